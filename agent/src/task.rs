@@ -30,6 +30,8 @@ where
     F: Future<Output: Send> + Send + 'static,
 {
     let counted = Counted::new();
+    // Unboxed it would stand twice in its task, and many times on the stack on its way there.
+    let future = Box::pin(future);
     tokio::spawn(
         async move {
             let _counted = counted;

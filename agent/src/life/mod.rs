@@ -102,7 +102,9 @@ fn run_loaded(words: &[String], loaded: Loaded, interfaces: &Interfaces, ui: Ui)
         }
         Ok((log, dispatch)) => {
             let life = Life { words, interfaces, loaded, log, ui };
-            let end = dispatcher::with_default(&dispatch, || runtime.block_on(life.run()));
+            // Boxed: each copy on the way into the runtime would take its pages of the stack for good.
+            let life = Box::pin(life.run());
+            let end = dispatcher::with_default(&dispatch, || runtime.block_on(life));
             match end {
                 Ok(End::Success) => ExitCode::SUCCESS,
                 Ok(End::Failure) => ExitCode::FAILURE,

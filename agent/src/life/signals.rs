@@ -103,7 +103,8 @@ pub(super) fn watch_early(telemetry: Telemetry) -> io::Result<()> {
     // Whoever started the agent may have blocked some, and scripts would inherit that.
     SigSet::empty().thread_set_mask()?;
     for number in HARMLESS.into_iter().map(|signal| signal as i32).chain(REAL_TIME) {
-        drop(signal(SignalKind::from_raw(number))?);
+        // Emulators such as Valgrind keep some for themselves.
+        drop(signal(SignalKind::from_raw(number)));
     }
     let mut dump = signal(SignalKind::user_defined1())?;
     let mut fatal = Vec::new();

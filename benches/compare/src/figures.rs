@@ -83,7 +83,7 @@ macro_rules! figures {
 /// All figures in the order of the table.
 pub(crate) const FIGURES: &[Figure] = figures! {
     "start.answer" "start to first RPC answer" "ms" 1 Goal::NotAbove,
-        "from starting the process to its answer to `handshake` and `stats`; connecting is tried every half millisecond; \
+        "from starting the process to its answer to `handshake` and `stats`; connecting is tried every 0.1 ms; \
          an agent alone; median of the starts of a round";
     "start.members" "`members` on the command line" "ms" 1 Goal::NotAbove,
         "from starting `PROGRAM members` to its end, against an agent of the same program that is alone; median";

@@ -58,7 +58,7 @@ impl Pace {
             throughput: Duration::from_secs(3),
             forms: 3,
             starts: 15,
-            events: 20,
+            events: 40,
             flood: 2_000,
             losses: 3,
             keys: 100_000,

@@ -14,7 +14,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// How long a client in haste looks for an answer before it sleeps: longer than the system takes to wake a process.
 const HASTE: Duration = Duration::from_micros(100);
 /// Between two attempts to connect to an agent that is starting.
-const CONNECT_PAUSE: Duration = Duration::from_micros(500);
+const CONNECT_PAUSE: Duration = Duration::from_micros(100);
 /// What one read takes at most; also the size of the buffer until an answer is larger.
 const CHUNK: usize = 64 * 1024;
 /// A larger answer is an error: 1,000 members take a quarter of this.
