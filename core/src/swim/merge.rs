@@ -33,7 +33,7 @@ pub(crate) struct AliveClaim<'a> {
 }
 
 impl AliveClaim<'_> {
-    fn profile(&self, node: NodeId) -> Profile {
+    pub(super) fn profile(&self, node: NodeId) -> Profile {
         Profile {
             node,
             addr: self.addr,
@@ -70,7 +70,10 @@ impl Swim {
         let contradicts = node == self.me && contradicts(claim, old, cx.pool);
         let says = Says::Alive { address, contradicts };
         match self.weigh(node, old, Claim { incarnation: claim.incarnation, says }, cx.config) {
-            Verdict::Conflict => on_conflict(node, old, claim, cx),
+            Verdict::Conflict => {
+                on_conflict(node, old, claim, cx);
+                self.keep_heir(node, old, claim, cause, cx);
+            }
             Verdict::Refuted => {
                 cx.note(|| Note::Contradicted { meta: claim.meta.into(), vsn: claim.vsn });
                 self.refute(Accusation::Alive, None, claim.incarnation, cx);
@@ -78,6 +81,7 @@ impl Swim {
             Verdict::Becomes(_) => {
                 let Some(profile) = self.new_profile(claim, old, address, cx) else { return };
                 self.end_suspicion(node, cx);
+                self.heirs.remove(&node);
                 let (incarnation, state) = (claim.incarnation, MemberState::Alive);
                 let member = Member { profile, incarnation, state };
                 self.accept_alive(node, Some(old), member, cause, cx);
@@ -290,6 +294,20 @@ impl Swim {
         cx.timers.add(suspicion.deadline(), TimerKind::Suspicion(node));
         trace_suspicion(node, &suspicion, cx);
         self.suspicions.insert(node, suspicion);
+        if self.has_heir(node, cx.now) {
+            self.hasten_suspicion(node, cx);
+        }
+    }
+
+    /// If `node` is suspected, nobody is going to confirm it.
+    pub(super) fn hasten_suspicion(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
+        let Some(suspicion) = self.suspicions.get_mut(&node) else { return };
+        let before = suspicion.deadline();
+        if suspicion.hasten() {
+            cx.timers.cancel(before, TimerKind::Suspicion(node));
+            cx.timers.add(suspicion.deadline(), TimerKind::Suspicion(node));
+            trace_suspicion(node, suspicion, cx);
+        }
     }
 
     fn confirm_suspicion(
@@ -312,9 +330,14 @@ impl Swim {
         self.broadcast_suspect(node, incarnation, from, cx);
     }
 
-    /// A suspicion ran out: the suspect is dead.
+    /// A suspicion ran out: the suspect is dead. The timer of a dead member calls its heir.
     pub(super) fn on_suspicion_expired(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
-        self.end_suspicion(node, cx);
+        match self.suspicions.get(&node) {
+            None => return self.hear_heir(node, cx),
+            // It has come back and is suspected anew since its heir was called.
+            Some(suspicion) if cx.now < suspicion.deadline() => return,
+            Some(_) => self.end_suspicion(node, cx),
+        }
         let Some(member) = self.table.get(node) else { return };
         let mutated = cx.config.is_mutant(Mutant::SuspicionNeverExpires);
         if member.state == MemberState::Suspect && !mutated {
@@ -357,6 +380,7 @@ impl Swim {
             cause,
         });
         cx.actions.push(Action::Upcall(Upcall::Departed(node)));
+        self.call_heir(node, cx);
         Some(ticket)
     }
 

@@ -4,6 +4,7 @@
 
 mod awareness;
 mod gossip;
+mod heir;
 mod merge;
 mod precedence;
 mod probe;
@@ -61,6 +62,7 @@ pub(crate) struct Swim {
     has_left: bool,
     table: MemberTable,
     suspicions: IdMap<Suspicion>,
+    heirs: IdMap<heir::Heir>,
     awareness: Awareness,
     probe: Option<ProbeRound>,
     probe_missed: bool,
@@ -104,6 +106,7 @@ impl Swim {
             has_left: false,
             table,
             suspicions: IdMap::default(),
+            heirs: IdMap::default(),
             awareness: Awareness::new(cx.config.awareness_max_multiplier),
             probe: None,
             probe_missed: false,

@@ -59,6 +59,16 @@ impl Suspicion {
         (self.min, self.max)
     }
 
+    /// No more confirmations are waited for: the shortest timeout counts. Returns whether that is news.
+    pub(crate) fn hasten(&mut self) -> bool {
+        let waited = self.confirmations < self.confirmations_max;
+        if waited {
+            self.confirmations_max = self.confirmations;
+            self.deadline = self.start.plus_nanos(self.min);
+        }
+        waited
+    }
+
     /// Counts a further accuser. Returns whether it is new and still matters; the deadline may have moved forward,
     /// even into the past.
     pub(crate) fn confirm(&mut self, accuser: u64) -> bool {

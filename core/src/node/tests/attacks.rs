@@ -69,6 +69,20 @@ fn attack(wire: &mut Wire, node: usize, bytes: &[u8]) {
     wire.input(node, Input::Datagram { from: addr(9), bytes });
 }
 
+#[test]
+fn a_claim_from_elsewhere_takes_a_name_only_if_its_holder_dies_soon() {
+    for (lives_for, moves) in [(0, true), (40, false)] {
+        let mut wire = cluster(Options::lan(), 2);
+        attack(&mut wire, 0, &alive("n1", 77, 9, b""));
+        wire.run(seconds(lives_for));
+        wire.crash(1);
+        wire.run(seconds(15));
+        let id = wire.pool.find("n1").expect("a name");
+        let member = wire.node(0).member(id, &wire.pool).expect("a member");
+        assert_eq!(member.profile.socket_addr() != addr(1), moves, "{lives_for} s");
+    }
+}
+
 /// Fills the intent queue of node 0, which is limited to 16 intents.
 fn two_nodes_with_a_full_queue() -> Wire {
     let mut wire = cluster(Options { queue_depth_max: 16, ..Options::lan() }, 2);

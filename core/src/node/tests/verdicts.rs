@@ -86,7 +86,7 @@ fn two_of_five_that_move_at_once_are_both_known_again() {
     wire.join(6, &[0]);
     // Neither hears the farewell of the other: it has to find the old address dead.
     let took = [wire.until_known("n3", 5, 90), wire.until_known("n4", 6, 90)];
-    assert!(took.iter().sum::<u64>() < 90, "{took:?}");
+    assert!(took.iter().sum::<u64>() < 15, "nobody confirms that, and it does not wait: {took:?}");
 }
 
 #[test]
