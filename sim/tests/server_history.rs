@@ -89,6 +89,15 @@ fn a_hanging_disk_is_marked_and_named_where_an_election_waits_for_it() {
 }
 
 #[test]
+fn a_leader_that_gives_way_for_its_disk_is_said_to() {
+    let leader = leader_dies().0 + 1;
+    let hang = format!("[[fault]]\nat = \"5s\"\nhang_disk = [\"host{leader}\"]\n");
+    let (document, servers) = recorded(&scenario(&format!("{CRASH}{hang}")), LIMIT);
+    let told = WhyLeader::new(&document, &servers.expect("it has servers")).text(None, None);
+    assert!(told.contains(&format!("host{leader} still waits for its disk")), "{told}");
+}
+
+#[test]
 fn operations_tell_who_did_what_and_what_came_of_it() {
     let (_, _, servers) = leader_dies();
     assert_eq!(servers.keys, ["a", "b", "only one"]);

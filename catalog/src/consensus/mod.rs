@@ -64,6 +64,8 @@ const MESSAGES_MAX: usize = 64;
 const PROPOSED_BYTES: u64 = 64 << 20;
 /// Bytes of entries that are kept for servers that lag a little.
 const KEPT_BYTES: u64 = 64 << 20;
+/// The same for a server that has got the tables, and needs what follows them.
+const NEEDED_BYTES: u64 = 1 << 30;
 
 /// What is to be stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -210,6 +212,12 @@ impl Consensus {
     /// The last entry that is agreed on.
     pub(crate) fn committed(&self) -> u64 {
         self.raw.raft.raft_log.committed
+    }
+
+    /// The last entry on the own disk, if the others have agreed on more without it.
+    pub(crate) fn overtaken_at(&self) -> Option<u64> {
+        let log = &self.raw.raft.raft_log;
+        (log.committed > log.persisted).then_some(log.persisted)
     }
 
     /// The last entry that a server is known to have, and whether it was heard of lately; asked of the leader.
@@ -425,9 +433,13 @@ impl Consensus {
         Past::certain(store, servers, self.last_applied(), (hard.term, hard.vote))
     }
 
-    /// Forgets entries that nobody will ask for; not while a server gets the tables, which needs what follows them.
-    pub(crate) fn shorten(&mut self, kept: usize) {
-        self.raw.mut_store().shorten(kept, KEPT_BYTES);
+    /// Forgets entries that nobody will ask for. `needed`: a server will ask for those after this one.
+    pub(crate) fn shorten(&mut self, kept: usize, needed: Option<u64>) {
+        let (entries, bytes) = needed.map_or((kept, KEPT_BYTES), |after| {
+            let lacks = usize::try_from(self.last().saturating_sub(after)).unwrap_or(usize::MAX);
+            (kept.max(lacks), NEEDED_BYTES)
+        });
+        self.raw.mut_store().shorten(entries, bytes);
     }
 
     /// The tables of a leader have arrived, as they were at `place`.

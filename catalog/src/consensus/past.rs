@@ -102,6 +102,26 @@ impl Past {
         self.log.base.index + self.log.entries.len() as u64
     }
 
+    /// The last entry with the term in which it was written. Of two logs the one with the later term is newer, then the
+    /// longer one.
+    #[must_use]
+    pub fn written(&self) -> Place {
+        let term = self.log.entries.back().map_or(self.log.base.term, |entry| entry.term);
+        Place { index: self.last(), term }
+    }
+
+    /// The beginning of a cluster of this server alone, for when the others are lost for good. All of the log counts: its end
+    /// may have been acknowledged, and nobody is left to ask.
+    #[must_use]
+    pub fn recover(mut self, me: ServerId, peer: Peer) -> Image {
+        self.log.hard.commit = self.last();
+        self.finish(me, peer.clone());
+        let mut image = Image::of(&self.store);
+        (image.index, image.term) = (self.last() + 1, self.log.hard.term + 1);
+        image.servers = Servers::voting([(me, peer)]);
+        image
+    }
+
     /// Takes the records of a file over, but no entries from `end` on: the next file begins with what took their place.
     ///
     /// Returns how many of its bytes make sense.
@@ -188,9 +208,9 @@ impl Past {
             (hard.term, hard.vote, hard.commit) = (1, me, last);
             self.servers = Servers::voting([(me, peer)]);
         }
+        let written = self.written();
         let hard = &mut self.log.hard;
-        hard.term =
-            hard.term.max(self.log.entries.back().map_or(self.log.base.term, |entry| entry.term));
+        hard.term = hard.term.max(written.term);
         hard.commit = hard.commit.clamp(self.log.base.index, last);
         let agreed = hard.commit - self.log.base.index;
         for entry in self.log.entries.iter().take(usize::try_from(agreed).unwrap_or(usize::MAX)) {

@@ -1,7 +1,8 @@
 //! What the log carries: one variant for each kind of change, and its encoding.
 //!
 //! Every entry that was ever written opens in every later release: fields have names, new ones have defaults, and the first
-//! byte is the number of the format.
+//! byte is the number of the format. All releases know the same kinds of change, and may lead each other. A further kind may
+//! be written only when every server has said in its greeting that it knows it.
 
 mod catalog;
 mod key;
@@ -207,6 +208,22 @@ mod tests {
         entry.encode(&mut bytes);
         assert_eq!(bytes, WRITTEN);
         assert_eq!(Entry::decode(&bytes), Ok(entry));
+    }
+
+    /// A server passes over a kind that it does not know, and has other tables than its leader from then on.
+    #[test]
+    fn every_kind_of_change_is_one_that_all_releases_know() {
+        fn kinds<T: for<'a> Deserialize<'a> + core::fmt::Debug>() -> String {
+            let error = decode::<T>(b"\x01\x81\xa1?\xc0").unwrap_err().to_string();
+            error.split('`').skip(3).step_by(2).collect::<Vec<_>>().join(" ")
+        }
+        assert_eq!(
+            kinds::<Change>(),
+            "Key Transaction CreateSession DestroySession Register Deregister Coordinates PutQuery DeleteQuery Restore"
+        );
+        assert_eq!(kinds::<Operation>(), "Key Test Node Service Check Wrong Refused");
+        assert_eq!(kinds::<KeyChange>(), "Set SetIf Acquire Release Delete DeleteIf DeleteAll");
+        assert_eq!(kinds::<ServerChange>(), "Put Remove");
     }
 
     #[test]

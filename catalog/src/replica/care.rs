@@ -57,6 +57,11 @@ pub(super) fn next(
             Some(peer) if !peer.votes && has_caught_up(server.id) => {
                 return Some(ServerChange::Put(server.id, Peer { node_id, name, votes: true }));
             }
+            // Its address is found by its name.
+            Some(peer) if (&peer.name, &peer.node_id) != (&name, &node_id) => {
+                let peer = Peer { node_id, name, votes: peer.votes };
+                return Some(ServerChange::Put(server.id, peer));
+            }
             Some(_) => {}
         }
     }

@@ -11,6 +11,7 @@ mod transfer;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use uuid::Uuid;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, duration_nanos};
 
@@ -24,7 +25,7 @@ use crate::store::{Image, Store};
 use frame::Frame;
 use reads::Reads;
 use sessions::Renewals;
-use transfer::{Arriving, Sending};
+use transfer::{Arriving, Loading, Sending};
 
 /// Keys that are sent as quickly as an entry of the log, with all that it takes to begin anew.
 const KEYS_PER_ENTRY: usize = 4;
@@ -43,6 +44,9 @@ pub struct Replica {
     reads: Reads,
     renewals: Renewals,
     sending: BTreeMap<ServerId, Sending>,
+    loading: BTreeMap<ServerId, Loading>,
+    /// Where the own disk has stood while others went on, and since when.
+    overtaken: Option<(u64, Instant)>,
     arriving: Option<Arriving>,
     /// The tables of a leader that wait for the disk, with the token.
     arrived: Option<(u64, Image)>,
@@ -74,6 +78,8 @@ impl Replica {
             reads: Reads::default(),
             renewals: Renewals::default(),
             sending: BTreeMap::new(),
+            loading: BTreeMap::new(),
+            overtaken: None,
             arriving: None,
             arrived: None,
             outputs: Vec::new(),
@@ -193,8 +199,19 @@ impl Replica {
     pub fn shorten(&mut self) {
         if self.sending.is_empty() {
             let kept = self.settings.kept.max(self.store.keys().len() / KEYS_PER_ENTRY);
-            self.consensus.shorten(kept);
+            self.consensus.shorten(kept, self.loading.values().map(|loading| loading.has).min());
         }
+    }
+
+    /// From now on so many voters stay, however dead they are.
+    pub fn set_voters_min(&mut self, voters: usize) {
+        self.settings.voters_min = voters;
+    }
+
+    /// Whether this leader ends a session, or has just ended it, because nobody renewed it.
+    #[must_use]
+    pub fn has_expired(&self, session: Uuid) -> bool {
+        self.renewals.has_expired(session)
     }
 
     /// What is to be done since the last call.
@@ -316,6 +333,10 @@ impl Replica {
             }
             Ask::Read => self.reads.ask(id),
             Ask::Renew(session) => {
+                // Its end is in the log already: the holder must not be told that it lives.
+                if self.has_expired(session) && self.store.sessions().get(session).is_some() {
+                    return Err(Failure::Busy);
+                }
                 self.renewals.renew(session, now);
                 self.answer(id, Ok(Answer::Done));
             }
@@ -339,6 +360,7 @@ impl Replica {
 
     /// Does all that follows from what has happened.
     fn go_on(&mut self, now: Instant) {
+        self.look_at_disk(now);
         loop {
             self.look_at_role(now);
             self.look_at_sending(now);
@@ -347,6 +369,19 @@ impl Replica {
             }
             let Some(work) = self.consensus.work() else { return };
             self.carry_out(work, now);
+        }
+    }
+
+    /// A leader answers only what its own disk has. It gives way when that stands still, but only to others who do better:
+    /// where all disks are slow, elections would make it worse. It cannot stand again before its disk has taken something.
+    fn look_at_disk(&mut self, now: Instant) {
+        let at = self.consensus.overtaken_at().filter(|_| self.consensus.leads());
+        match self.overtaken.filter(|(stood, _)| at == Some(*stood)) {
+            None => self.overtaken = at.map(|at| (at, now)),
+            Some((_, since)) if now.nanos_since(since) >= self.patience() => {
+                self.consensus.step_down();
+            }
+            Some(_) => {}
         }
     }
 
@@ -391,7 +426,13 @@ impl Replica {
     fn look_at_sending(&mut self, now: Instant) {
         if !self.consensus.leads() {
             self.sending.clear();
+            self.loading.clear();
         }
+        let near = self.consensus.last().saturating_sub(self.settings.kept as u64 / 2);
+        self.loading.retain(|to, loading| {
+            let progress = self.consensus.progress(*to);
+            progress.is_some_and(|(matched, _)| loading.goes_on(matched, near, now))
+        });
         let (patience, mut late) = (self.patience(), Vec::new());
         self.sending.retain(|to, sending| {
             let is_late = now.nanos_since(sending.moved) >= patience;
@@ -471,6 +512,7 @@ impl Replica {
         };
         if sending.take(count, now) {
             self.sending.remove(&to);
+            self.loading.insert(to, Loading::new(index, now));
             self.consensus.report_snapshot(to, true);
         } else {
             self.send_pieces(to);

@@ -1,7 +1,7 @@
 //! Sessions that nobody renews end. Only the leader counts, and what it has counted is not in the log: under a new leader each
 //! session gets a full new period.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 use uwasa_core::duration;
@@ -16,6 +16,8 @@ const LOOK: u64 = 500 * MILLISECOND;
 #[derive(Default)]
 pub(super) struct Renewals {
     renewed: BTreeMap<Uuid, Instant>,
+    /// Those that were found silent.
+    expired: BTreeSet<Uuid>,
     next: Option<Instant>,
 }
 
@@ -28,6 +30,10 @@ impl Renewals {
     /// Somebody has renewed it.
     pub(super) fn renew(&mut self, id: Uuid, now: Instant) {
         self.renewed.insert(id, now);
+    }
+
+    pub(super) fn has_expired(&self, id: Uuid) -> bool {
+        self.expired.contains(&id)
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -54,6 +60,9 @@ impl Renewals {
                 silent.push(id);
             }
         }
+        // One look longer than they live: why they ended is asked afterwards.
+        self.expired.retain(|id| self.renewed.contains_key(id));
+        self.expired.extend(&silent);
         self.renewed = living;
         self.next = Some(now.plus_nanos(LOOK));
         silent

@@ -1,6 +1,6 @@
 //! Tables on their way to a server that lags behind: piece by piece, each acknowledged.
 
-use uwasa_core::time::Instant;
+use uwasa_core::time::{Instant, SECOND};
 
 use super::frame::Piece;
 use crate::consensus::Place;
@@ -9,6 +9,8 @@ use crate::store::{Image, Pieces, Store};
 
 /// Pieces on their way at once.
 const AHEAD: u64 = 4;
+/// How long a server may take to store the tables: a gigabyte on a very slow disk.
+const STORING: u64 = 300 * SECOND;
 
 /// Tables that are sent.
 pub(super) struct Sending {
@@ -55,6 +57,27 @@ impl Sending {
             (self.taken, self.moved) = (count, now);
         }
         self.taken == self.sent && self.pieces.peek().is_none()
+    }
+}
+
+/// A server that has all pieces. It needs the log behind them until it has caught up, or it would get tables for ever.
+pub(super) struct Loading {
+    /// The last entry that it has, or will have with the tables.
+    pub(super) has: u64,
+    moved: Instant,
+}
+
+impl Loading {
+    pub(super) fn new(has: u64, now: Instant) -> Self {
+        Self { has, moved: now }
+    }
+
+    /// It has acknowledged up to `matched`; from `near` on the log is kept anyway. Whether it is still waited for.
+    pub(super) fn goes_on(&mut self, matched: u64, near: u64, now: Instant) -> bool {
+        if matched > self.has {
+            (self.has, self.moved) = (matched, now);
+        }
+        matched < near.max(self.has) && now.nanos_since(self.moved) < STORING
     }
 }
 

@@ -20,13 +20,12 @@ const KEY: &[u8] = b"k";
 /// How long clients wait for an answer.
 const PATIENCE: u64 = 5 * SECOND;
 
-#[expect(clippy::large_enum_variant, reason = "there are few")]
 enum Event {
     /// Something for a server that began so often.
-    Input(usize, u64, Input),
+    Input(usize, u64, Box<Input>),
     /// A write is on disk.
     Synced(usize, u64, Option<u64>),
-    Wake(usize, u64),
+    Wake(usize),
     Begin(usize),
     Client(usize),
 }
@@ -44,12 +43,14 @@ struct Host {
     imaged: u64,
     /// It never comes back.
     gone: bool,
+    /// When it is woken next.
+    alarm: Option<Instant>,
 }
 
 impl Host {
     const fn new(disk: Disk) -> Self {
         let (paused, busy) = (Instant::ZERO, Instant::ZERO);
-        Self { disk, replica: None, life: 0, paused, busy, imaged: 1, gone: false }
+        Self { disk, replica: None, life: 0, paused, busy, imaged: 1, gone: false, alarm: None }
     }
 }
 
@@ -96,6 +97,11 @@ pub(crate) struct World {
     pub(crate) pause: u64,
     /// How often a server got the tables of another one.
     pub(crate) replaced: u64,
+    /// How long a disk takes for those.
+    pub(crate) storing: u64,
+    pub(crate) answers: Vec<Result<Answer, Failure>>,
+    /// The founders, whose number is kept.
+    founders: usize,
 }
 
 fn id(host: usize) -> ServerId {
@@ -122,6 +128,9 @@ impl World {
             quiet: false,
             pause: 20 * MILLISECOND,
             replaced: 0,
+            storing: 0,
+            answers: Vec::new(),
+            founders: servers,
         };
         for host in 0..servers {
             let mut disk = Disk::default();
@@ -149,13 +158,14 @@ impl World {
             peer: Peer::default(),
             cluster: 7,
             election: Duration::from_secs(1),
-            voters_min: 3,
+            voters_min: self.founders,
             kept: 50,
         };
         let mut seed = [0; 32];
         self.rng.fill(&mut seed);
         let replica = Replica::open(settings, past, seed, self.now).expect("it opens");
         self.hosts[host].life += 1;
+        self.hosts[host].alarm = None;
         self.hosts[host].replica = Some(replica);
         self.carry_out(host);
     }
@@ -182,28 +192,51 @@ impl World {
 
     /// Gossip tells all servers which ones are gone.
     pub(crate) fn tell(&mut self) {
-        let known = |(host, it): (usize, &Host)| Known {
+        let gone: Vec<usize> = (0..self.hosts.len()).filter(|host| self.is_gone(*host)).collect();
+        self.tell_failed(&gone);
+    }
+
+    pub(crate) fn tell_failed(&mut self, failed: &[usize]) {
+        let known = |host: usize| Known {
             id: id(host),
             node_id: String::new(),
             name: String::new(),
-            health: if it.gone { Health::Failed } else { Health::Alive },
+            health: if failed.contains(&host) { Health::Failed } else { Health::Alive },
         };
-        let known: Vec<Known> = self.hosts.iter().enumerate().map(known).collect();
+        let known: Vec<Known> = (0..self.hosts.len()).map(known).collect();
         for host in 0..self.hosts.len() {
-            self.at(0, Event::Input(host, self.hosts[host].life, Input::Known(known.clone())));
+            self.at(
+                0,
+                Event::Input(host, self.hosts[host].life, Input::Known(known.clone()).into()),
+            );
         }
     }
 
     /// A server is asked to let another one lead.
     pub(crate) fn hand_over(&mut self, host: usize) {
-        let ask = Input::Ask { id: 0, ask: Ask::Transfer(None) };
-        self.at(0, Event::Input(host, self.hosts[host].life, ask));
+        self.order(host, Ask::Transfer(None));
+    }
+
+    /// Asks a server by no client; the answer goes to `answers`.
+    pub(crate) fn order(&mut self, host: usize, ask: Ask) {
+        self.input(host, self.hosts[host].life, Input::Ask { id: 0, ask });
+    }
+
+    pub(crate) fn replica(&self, host: usize) -> &Replica {
+        self.hosts[host].replica.as_ref().expect("it runs")
+    }
+
+    pub(crate) fn pass(&mut self, time: u64) {
+        self.run(self.now.plus_nanos(time));
     }
 
     /// Who votes, as a server knows it.
     pub(crate) fn voters(&self, host: usize) -> Vec<usize> {
-        let replica = self.hosts[host].replica.as_ref().expect("it runs");
-        replica.servers().voters().map(|id| usize::try_from(id - 1).expect("few")).collect()
+        self.replica(host)
+            .servers()
+            .voters()
+            .map(|id| usize::try_from(id - 1).expect("few"))
+            .collect()
     }
 
     /// Who votes, if all of them run and know the same.
@@ -303,13 +336,21 @@ impl World {
                 }
                 Output::Replace(image) => {
                     self.replaced += 1;
+                    self.hang(host, self.storing);
                     self.hosts[host].disk.replace(&image);
                 }
+                Output::Answer { id: 0, result } => self.answers.push(result),
                 Output::Answer { id, result } => self.answer(host, id, result),
             }
         }
-        if let Some(deadline) = deadline {
-            self.at(deadline.nanos_since(self.now), Event::Wake(host, life));
+        self.wake_at(host, deadline);
+    }
+
+    fn wake_at(&mut self, host: usize, deadline: Option<Instant>) {
+        let Some(due) = deadline.map(|deadline| deadline.max(self.now)) else { return };
+        if self.hosts[host].alarm.is_none_or(|alarm| due < alarm) {
+            self.hosts[host].alarm = Some(due);
+            self.at(due.nanos_since(self.now), Event::Wake(host));
         }
     }
 
@@ -321,7 +362,7 @@ impl World {
         let slow = if self.rng.chance(10_000) { SECOND } else { 2 * MILLISECOND };
         let delay = MILLISECOND / 5 + self.rng.below(slow);
         let life = self.hosts[to].life;
-        self.at(delay, Event::Input(to, life, Input::Peer { from: id(from), bytes }));
+        self.at(delay, Event::Input(to, life, Input::Peer { from: id(from), bytes }.into()));
     }
 
     fn input(&mut self, host: usize, life: u64, input: Input) {
@@ -330,7 +371,7 @@ impl World {
         }
         let paused = self.hosts[host].paused;
         if paused > self.now {
-            let event = Event::Input(host, life, input);
+            let event = Event::Input(host, life, input.into());
             self.at(paused.nanos_since(self.now), event);
             return;
         }
@@ -350,12 +391,14 @@ impl World {
             }
             self.now = at;
             match event {
-                Event::Input(host, life, input) => self.input(host, life, input),
-                Event::Wake(host, life) => {
-                    let replica = self.hosts[host].replica.as_ref();
-                    let is_due = replica.and_then(Replica::deadline).is_some_and(|due| due <= at);
-                    if is_due {
-                        self.input(host, life, Input::Timeout);
+                Event::Input(host, life, input) => self.input(host, life, *input),
+                Event::Wake(host) if self.hosts[host].alarm == Some(at) => {
+                    self.hosts[host].alarm = None;
+                    let deadline = self.hosts[host].replica.as_ref().and_then(Replica::deadline);
+                    if deadline.is_some_and(|due| due <= at) {
+                        self.input(host, self.hosts[host].life, Input::Timeout);
+                    } else {
+                        self.wake_at(host, deadline);
                     }
                 }
                 Event::Synced(host, life, token) => {
@@ -367,7 +410,7 @@ impl World {
                     }
                 }
                 Event::Begin(host) if !self.is_up(host) && !self.is_gone(host) => self.begin(host),
-                Event::Begin(_) => {}
+                Event::Begin(_) | Event::Wake(_) => {}
                 Event::Client(client) => self.go_on(client),
             }
         }
@@ -424,7 +467,7 @@ impl World {
         let server = self.clients[client].server;
         let life = self.hosts[server].life;
         let delay = MILLISECOND / 5 + self.rng.below(MILLISECOND);
-        self.at(delay, Event::Input(server, life, Input::Ask { id: number, ask }));
+        self.at(delay, Event::Input(server, life, Input::Ask { id: number, ask }.into()));
     }
 
     fn answer(&mut self, host: usize, id: AskId, result: Result<Answer, Failure>) {

@@ -144,10 +144,15 @@ impl<'a> WhyLeader<'a> {
             .elections
             .iter()
             .find(|it| it.server != server && !it.trial && it.term > term && it.at <= loss);
+        let hangs = |(whose, at, takes): &(u32, u64, u64)| {
+            *whose == server && (*at..at.saturating_add(*takes)).contains(&loss)
+        };
         let gives_up = if !has_majority {
             format!("{name} hears no majority any more, and gives up the lead")
         } else if let Some(later) = later {
             format!("{name} hears of term {}, and gives up the lead", later.term)
+        } else if self.servers.slow_syncs.iter().any(hangs) {
+            format!("{name} still waits for its disk, and gives up the lead")
         } else {
             let recent = loss.saturating_sub(CAUSES_WITHIN);
             let of_late = self.document.happenings.iter();
