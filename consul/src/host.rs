@@ -8,8 +8,10 @@ use tokio::sync::{Notify, watch};
 use uwasa_agent::log::Log;
 use uwasa_agent::metrics::Telemetry;
 use uwasa_agent::task;
+use uwasa_catalog::entry::{Change, Deregistration, Registration};
 use uwasa_catalog::http::Facts;
 use uwasa_catalog::local::Local;
+use uwasa_catalog::store::Store;
 use uwasa_core::time::Instant;
 
 use crate::config::Config;
@@ -142,8 +144,12 @@ impl Host {
                 let sees_others =
                     !host.server.serves() && host.with_local(|local, _| local.follows().len() > 1);
                 let look = if sees_others { now + LOOK } else { compare };
-                // Whatever it waited for has come, or time has.
-                let _ = tokio::time::timeout_at(look.min(compare), host.news.notified()).await;
+                tokio::select! {
+                    () = tokio::time::sleep_until(look.min(compare)) => {}
+                    () = host.news.notified() => {}
+                    // It may have lost all that it knew of this host.
+                    () = host.server.met() => compare = now,
+                }
             }
         });
     }
@@ -152,14 +158,18 @@ impl Host {
     async fn tell_servers(&self, is_whole: bool) -> Result<(), String> {
         let nodes = self.with_local(|local, _| local.follows());
         let store = self.server.look_at(&nodes).await?;
-        if let Some(own) = members::own_news(self, &store) {
+        if let Some(own) = members::own_news(self, &store).await? {
             self.server.have_changed(own).await?;
         }
         let changes = self.with_local(|local, _| {
+            // With news of its own it cannot tell who has made a difference.
+            let is_calm = !local.has_news();
             if is_whole {
                 local.compare_all(&store);
             }
-            local.take_news(&store)
+            let changes = local.take_news(&store);
+            changes.iter().filter(|_| is_calm).for_each(|change| tell_undone(change, &store));
+            changes
         });
         let mut changes = changes.into_iter();
         while let Some(change) = changes.next() {
@@ -214,5 +224,28 @@ impl Host {
             }
             tokio::time::sleep(RELEASE / 50).await;
         }
+    }
+}
+
+/// Whoever has edited the catalog behind the back of this agent finds in its log where the edit went.
+fn tell_undone(change: &Change, store: &Store) {
+    let (node, id, what) =
+        if let Change::Register(Registration { node, service, checks, .. }) = change {
+            // New output of a check is no edit.
+            let edited = checks.iter().find(|check| {
+                store
+                    .checks()
+                    .get(&node.name, &check.id)
+                    .is_none_or(|row| row.check.status != check.status)
+            });
+            let id = service.as_ref().map(|service| &service.id).or(edited.map(|check| &check.id));
+            (&node.name, id, "restores")
+        } else if let Change::Deregister(Deregistration { node, service_id, check_id }) = change {
+            (node, service_id.as_ref().or(check_id.as_ref()), "removes")
+        } else {
+            return;
+        };
+    if let Some(id) = id {
+        tracing::info!(target: "agent", "agent {node} {what} {id} in the catalog: services and checks of its node are changed at the agent");
     }
 }

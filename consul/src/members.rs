@@ -1,29 +1,26 @@
 //! What a server does for the members that gossip knows: hosts enter the catalog, fail, and leave it.
 
-use std::collections::BTreeMap;
+mod nodes;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use uwasa_agent::event::{AgentEvent, Member, MemberStatus};
+use uwasa_agent::event::{AgentEvent, Member, MemberEventKind};
 use uwasa_agent::filter::Filter;
 use uwasa_agent::task;
-use uwasa_catalog::entry::{
-    CRITICAL, Change, Check, Coordinate, Deregistration, Node, PASSING, Registration, Service,
-};
+use uwasa_catalog::entry::{Change, Coordinate, Node, Registration, Service};
 use uwasa_catalog::store::Store;
 
 use crate::gossip::VERSION;
 use crate::host::Host;
 use crate::remote;
+use nodes::{CHECK, alive};
 
 /// Events that wait; who loses one finds the difference at the next comparison.
 const EVENTS: usize = 4_096;
 const COMPARE: Duration = Duration::from_secs(60);
 /// How often the own coordinate is told.
 const COORDINATES: Duration = Duration::from_secs(15);
-
-/// The check that gossip makes.
-const CHECK: &str = "serfHealth";
 
 /// Brings the catalog up to date now and from now on.
 ///
@@ -42,6 +39,9 @@ pub(crate) async fn follow(host: &Arc<Host>) -> Result<(), String> {
         let mut compare = tokio::time::interval(COMPARE);
         let mut coordinates = tokio::time::interval(COORDINATES);
         let (mut status, mut led, mut told) = (host.server.follow_status(), false, None);
+        let mut missed = Vec::new();
+        // After a long wait for the disk two comparisons must not follow each other at once.
+        compare.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             let done = tokio::select! {
                 event = events.next() => match event.as_deref() {
@@ -52,17 +52,21 @@ pub(crate) async fn follow(host: &Arc<Host>) -> Result<(), String> {
                         }
                         Ok(())
                     }
-                    Some(AgentEvent::Members { .. }) => all(&host).await,
+                    Some(AgentEvent::Members { kind: MemberEventKind::Reap, members }) => {
+                        let names: Vec<_> = members.iter().map(|member| member.name.to_string()).collect();
+                        all(&host, &names).await
+                    }
+                    Some(AgentEvent::Members { .. }) => all(&host, &[]).await,
                     Some(AgentEvent::Query { .. }) => Ok(()),
                 },
-                _ = compare.tick() => all(&host).await,
+                _ = compare.tick() => compare_all(&host, &mut missed).await,
                 _ = coordinates.tick() => tell_coordinate(&host, &mut told).await,
                 changed = status.changed() => {
                     if changed.is_err() {
                         return;
                     }
                     // What the last leader has not told any more.
-                    if begins(&mut led, host.server.leads()) { all(&host).await } else { Ok(()) }
+                    if begins(&mut led, host.server.leads()) { all(&host, &[]).await } else { Ok(()) }
                 }
             };
             if let Err(error) = done {
@@ -76,20 +80,6 @@ pub(crate) async fn follow(host: &Arc<Host>) -> Result<(), String> {
 /// Whether this server has just begun to lead; `led`: whether it did when it was last asked.
 fn begins(led: &mut bool, leads: bool) -> bool {
     !std::mem::replace(led, leads) && leads
-}
-
-fn health(status: &str, output: &str) -> Check {
-    Check {
-        id: CHECK.to_owned(),
-        name: "Serf Health Status".to_owned(),
-        status: status.to_owned(),
-        output: output.to_owned(),
-        ..Check::default()
-    }
-}
-
-fn alive() -> Check {
-    health(PASSING, "Agent alive and reachable")
 }
 
 /// This host with its server; `whole`: with all that is known of it.
@@ -131,73 +121,62 @@ fn own(host: &Host, whole: bool) -> Change {
 }
 
 /// What the catalog does not know yet of this host and its server.
-pub(crate) fn own_news(host: &Host, store: &Store) -> Option<Change> {
+///
+/// # Errors
+/// Its name or id is that of another living agent: whatever this one said would undo what that one says.
+pub(crate) async fn own_news(host: &Host, store: &Store) -> Result<Option<Change>, String> {
     let wanted = own(host, true);
-    let Change::Register(Registration { node, service, .. }) = &wanted else { return None };
+    let Change::Register(Registration { node, service, .. }) = &wanted else { return Ok(None) };
     let name = &host.config.node;
     let is_known = store.nodes().get(name).is_some_and(|row| row.node == *node)
         && store.checks().get(name, CHECK).is_some()
         && service.as_ref().is_none_or(|service| {
             store.services().get(name, &service.id).is_some_and(|row| row.service == *service)
         });
-    (!is_known).then_some(wanted)
-}
-
-/// What is to be changed for a member; `None`: nothing.
-fn wanted(host: &Host, member: &Member) -> Option<Change> {
-    let store = host.server.store();
-    let row = store.nodes().get(&member.name);
-    let known = store.checks().get(&member.name, CHECK).map(|row| row.check.clone());
-    match member.status? {
-        MemberStatus::Left => {
-            let gone =
-                Deregistration { node: member.name.to_string(), ..Deregistration::default() };
-            row.map(|_| Change::Deregister(gone))
-        }
-        status @ (MemberStatus::Alive | MemberStatus::Leaving | MemberStatus::Failed) => {
-            let check = if status == MemberStatus::Failed {
-                health(CRITICAL, "Agent not live or unreachable")
-            } else {
-                alive()
-            };
-            let address = member.addr?.to_string();
-            let id = member.tags.get("id").unwrap_or_default().to_owned();
-            let same = row.is_some_and(|row| row.node.address == address && row.node.id == id);
-            if same && known.as_ref() == Some(&check) {
-                return None;
-            }
-            // The host itself tells the rest.
-            let mut node = row.map(|row| row.node.clone()).unwrap_or_default();
-            if node.address != address {
-                node.tagged_addresses = BTreeMap::from([("lan".to_owned(), address.clone())]);
-            }
-            node = Node { name: member.name.to_string(), id, address, ..node };
-            // What the host has told meanwhile is better.
-            let skip_node_update = same || row.is_none();
-            Some(Change::Register(Registration {
-                node,
-                skip_node_update,
-                service: None,
-                checks: vec![check],
-            }))
-        }
+    if is_known {
+        return Ok(None);
     }
+    let members = of_datacenter(host).await;
+    nodes::may_register(store, node, &members, host.server.leads())?;
+    Ok(Some(wanted))
 }
 
-/// What a leader does for the members that gossip knows.
-async fn all(host: &Host) -> Result<(), String> {
+/// What a leader does for the members that gossip knows. `forgotten`: nodes that go unless gossip knows them after all.
+async fn all(host: &Host, forgotten: &[String]) -> Result<(), String> {
     if !host.server.leads() {
         return Ok(());
     }
-    for member in host.rings.lan.members().await {
-        if *member.name == *host.config.node {
-            continue;
+    let members = of_datacenter(host).await;
+    for member in members.iter().filter(|member| *member.name != *host.config.node) {
+        match nodes::wanted(&host.server.store(), member, &members) {
+            Ok(Some(wanted)) => host.server.have_changed(wanted).await?,
+            Ok(None) => {}
+            Err(conflict) => tracing::warn!(target: "agent", "{conflict}"),
         }
-        if let Some(wanted) = wanted(host, &member) {
-            host.server.have_changed(wanted).await?;
+    }
+    if !forgotten.is_empty() {
+        let unknown = nodes::unknown(&host.server.store(), &members);
+        for node in unknown.into_iter().filter(|node| forgotten.contains(node)) {
+            tracing::info!(target: "agent", "node {node} leaves the catalog: gossip knows it no longer");
+            host.server.have_changed(nodes::gone(node)).await?;
         }
     }
     Ok(())
+}
+
+/// The same from time to time. Nodes that are `missed` twice in a row go: a leader that has just begun may not know all yet.
+async fn compare_all(host: &Host, missed: &mut Vec<String>) -> Result<(), String> {
+    all(host, &std::mem::take(missed)).await?;
+    if host.server.leads() {
+        *missed = nodes::unknown(&host.server.store(), &of_datacenter(host).await);
+    }
+    Ok(())
+}
+
+async fn of_datacenter(host: &Host) -> Vec<Member> {
+    let mut members = host.rings.lan.members().await;
+    members.retain(|member| member.tags.get("dc").is_none_or(|dc| dc == host.config.datacenter));
+    members
 }
 
 async fn tell_coordinate(host: &Host, told: &mut Option<Coordinate>) -> Result<(), String> {

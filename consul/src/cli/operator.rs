@@ -1,6 +1,7 @@
 //! `operator raft` and `operator autopilot`: the servers.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -8,7 +9,8 @@ use serde_json::{Map, Value, json};
 use uwasa_agent::go::columns;
 
 use super::call::{Call, Outcome};
-use super::say;
+use super::{say, warn};
+use crate::server;
 
 const AUTOPILOT: &str = "/v1/operator/autopilot/configuration";
 
@@ -42,6 +44,30 @@ pub(super) fn peers(call: &Call) -> Outcome {
     }));
     say(&columns::format(&lines));
     Ok(0)
+}
+
+pub(super) fn inspect(call: &Call) -> Outcome {
+    if call.words.is_empty() {
+        return Err("Missing DATA_DIR argument: the data folder of a server".into());
+    }
+    let mut found = Vec::new();
+    for dir in &call.words {
+        match server::last_entry(Path::new(dir)) {
+            Ok(place) => found.push((place.term, place.index, dir)),
+            Err(error) => warn(&format!("Error inspecting {dir}: {error}")),
+        }
+    }
+    found.sort_by_key(|(term, index, _)| std::cmp::Reverse((*term, *index)));
+    let Some((_, _, newest)) = found.first() else { return Ok(1) };
+    say(&format!("{:<8}{:<14}Folder", "Term", "Index"));
+    found.iter().for_each(|(term, index, dir)| say(&format!("{term:<7} {index:<13} {dir}")));
+    say(&format!(
+        "\nThe newest data has the highest term, then the highest index: here that of {newest}.\n\
+         If most servers are lost for good and no other has newer data: stop all servers, make the empty file\n\
+         {}, and start that one. Then start the others with empty data folders.",
+        Path::new(newest).join(server::RECOVER).display()
+    ));
+    Ok(u8::from(found.len() < call.words.len()))
 }
 
 pub(super) fn remove(call: &Call) -> Outcome {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::api::{Api, path};
 use crate::watch::Pair;
@@ -46,11 +46,12 @@ impl<'a> Session<'a> {
     /// Renews it, and returns once it may have ended: whoever holds something by it must let go now.
     pub(super) async fn keep(&self) {
         let place = path("/v1/session/renew/", &self.id);
+        let mut next = self.renewed.get() + TTL / 2;
         loop {
             let end = self.renewed.get() + TTL;
             tokio::select! {
                 () = tokio::time::sleep_until(end) => return,
-                () = sleep(TTL / 2) => {}
+                () = tokio::time::sleep_until(next) => {}
             }
             let sent = Instant::now();
             let answer = tokio::select! {
@@ -58,10 +59,13 @@ impl<'a> Session<'a> {
                 answer = self.api.send("PUT", &place, &[], Bytes::new()) => answer,
             };
             match answer.map(|answer| answer.status) {
-                Ok(200) => self.renewed.set(sent),
+                Ok(200) => {
+                    self.renewed.set(sent);
+                    next = sent + TTL / 2;
+                }
                 Ok(404) => return,
                 // Asked again until the time is up.
-                _ => sleep(PAUSE).await,
+                _ => next = Instant::now() + PAUSE,
             }
         }
     }

@@ -1,6 +1,6 @@
 //! All commands, with their flags and help.
 
-use std::fmt::Write as _;
+mod forms;
 
 use uwasa_agent::manual;
 
@@ -9,7 +9,6 @@ use super::{
     agents, catalog, event, exec, keyring, kv, lock, manual as pages, members, operator, services,
     snapshot, tls, trees, watch,
 };
-use crate::config::flag_keys;
 
 /// What a flag takes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -90,7 +89,7 @@ const fn local(command: Command) -> Command {
 
 use Kind::{List, Number, On, Switch, Text, Time};
 
-static COMMANDS: [Command; 41] = [
+static COMMANDS: [Command; 42] = [
     // Its flags are those of the configuration: see `config/flags.rs`.
     local(command(
         "agent",
@@ -338,6 +337,13 @@ static COMMANDS: [Command; 41] = [
         ],
         operator::set,
     ),
+    local(command(
+        "operator raft inspect",
+        "DATA_DIR...",
+        "Shows whose data is newest, and how to go on without lost servers",
+        &[],
+        operator::inspect,
+    )),
     command(
         "operator raft list-peers",
         "",
@@ -526,70 +532,4 @@ pub(super) fn overview(group: &str) -> String {
     format!(
         "Usage: consul {start}{flags}<command> [<args>]\n\nCommands:{lines}\n\nconsul {start}<command> -help tells more."
     )
-}
-
-impl Command {
-    fn all_flags(&self) -> impl Iterator<Item = &'static Flag> {
-        self.flags.iter().chain(if self.asks { CLIENT } else { &[] })
-    }
-
-    /// Whether it has this flag.
-    pub(super) fn has(&self, name: &str) -> bool {
-        self.all_flags().any(|flag| flag.0 == name)
-    }
-
-    /// The agent's other flags, with the keys of the configuration that they set.
-    fn more_flags(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let all = (self.name == "agent").then(flag_keys).into_iter().flatten();
-        all.filter(move |(flag, _)| !self.has(flag))
-    }
-
-    /// For the manual.
-    fn described(&self) -> manual::Command {
-        let flag = |name: &str, what: String| manual::Flag { name: name.to_owned(), what };
-        let flags = self.all_flags().map(|Flag(name, _, what)| flag(name, (*what).to_owned()));
-        let more = self.more_flags().map(|(name, key)| flag(name, format!("Sets {key}")));
-        let flags = flags.chain(more).collect();
-        manual::Command { name: self.name, what: self.what, help: self.help(), flags }
-    }
-
-    /// Its flags for clap.
-    pub(super) fn clap(&self) -> clap::Command {
-        clap::Command::new(self.name).args(self.all_flags().map(|flag| flag.1.clap(flag.0)))
-    }
-
-    /// Its help.
-    pub(super) fn help(&self) -> String {
-        let flags = |title: &str, flags: &[Flag]| -> String {
-            if flags.is_empty() {
-                return String::new();
-            }
-            let lines = flags.iter().map(|Flag(name, kind, what)| {
-                let value = match kind {
-                    Switch | On => "",
-                    Time => "=<duration>",
-                    Number => "=<number>",
-                    Text(_) | List => "=<text>",
-                };
-                format!("\n  -{name}{value}\n      {what}")
-            });
-            format!("\n\n{title}:{}", lines.collect::<String>())
-        };
-        let words = if self.words.is_empty() { String::new() } else { format!(" {}", self.words) };
-        let more = self.more_flags().fold(String::new(), |mut more, (flag, key)| {
-            if more.is_empty() {
-                more.push_str("\n\nFlags that set a key of the configuration, see docs/consul.md:");
-            }
-            let _ = write!(more, "\n  -{flag:<31}{key}");
-            more
-        });
-        let client = if self.asks { CLIENT } else { &[] };
-        format!(
-            "Usage: consul {} [flags]{words}\n\n  {}.{}{}{more}",
-            self.name,
-            self.what,
-            flags("Flags", self.flags),
-            flags("Flags of all commands that ask an agent", client)
-        )
-    }
 }

@@ -118,7 +118,7 @@ async fn live(words: &[String], config: Config, output: Output) -> Result<ExitCo
         config,
     });
     server::serve(&host, port);
-    host.server.follow(&host.rings.lan, &host.config.node).await;
+    host.server.follow(&host.rings.lan, &host.config.node, &host.config.datacenter).await;
     members::follow(&host).await?;
     host.keep();
     names::serve(&host.config, &host.server)?;
@@ -148,6 +148,9 @@ fn keep_alive(host: &Arc<Host>) {
 }
 
 /// Follows signals and requests to reload, until one asks the agent to end; whether it is to leave first.
+///
+/// # Errors
+/// Signals cannot be heard, or its name is taken.
 async fn asked_to_end(
     host: &Arc<Host>,
     words: &[String],
@@ -165,6 +168,9 @@ async fn asked_to_end(
         tokio::select! {
             _ = interrupt.recv() => return Ok(!leaves("skip_leave_on_interrupt", host.config.server)),
             _ = terminate.recv() => return Ok(leaves("leave_on_terminate", !host.config.server)),
+            () = host.rings.lan.gossip_stopped() => return Err(format!(
+                "another living agent is called {} too: give one of them another -node", host.config.node
+            )),
             _ = hangup.recv() => {
                 if let Err(error) = reload(host, words, watches).await {
                     tracing::error!(target: "agent", "nothing was reloaded: {error}");

@@ -117,7 +117,7 @@ impl Names {
         let Ok(request) = Message::from_vec(bytes) else {
             return dns::refuse(bytes).map_or(Look::Silence, Look::Answer);
         };
-        if !self.server.serves() && dns::needs_tables(&request, &self.settings) {
+        if !self.server.has_tables() && dns::needs_tables(&request, &self.settings) {
             return Look::Ask(Box::new(request), None);
         }
         let came = came(by_datagram);

@@ -1,4 +1,4 @@
-//! What must be on disk before others hear of it, and the thread that writes it: a leader whose disk hangs goes on to lead.
+//! What must be on disk before others hear of it, and the thread that writes it: heartbeats never wait for a disk.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -7,17 +7,14 @@ use std::sync::{Arc, Weak, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::sync::oneshot;
-use uwasa_agent::file::write_atomically;
-use uwasa_agent::go::errors::os_text;
 use uwasa_catalog::consensus::Past;
 use uwasa_catalog::entry::{self, Peer, ServerId};
-use uwasa_catalog::replica::founding::{Founding, Identity, Plan, Step, Word};
+use uwasa_catalog::replica::founding::{Founding, Plan, Step, Word};
 use uwasa_catalog::replica::{
     Answer, Ask, AskId, ClusterId, Failure, Input, Output, Replica, Settings,
 };
-use uwasa_catalog::store::Image;
+use uwasa_catalog::store::{Image, Store};
 use uwasa_core::time::Instant;
 
 use super::awaited::Awaited;
@@ -26,21 +23,19 @@ use super::frames::{Hello, Kind};
 use super::journal::Journal;
 use super::links::Links;
 use super::roster::{Member, Roster};
-use super::{Failed, Shared, Status};
+use super::{Failed, Shared, Status, folder, sessions};
 use crate::chance;
 
 /// What is taken at once.
 const BATCH: usize = 1_024;
-/// Voters that stay, however dead they are.
-const VOTERS_MIN: usize = 3;
 /// Entries that are kept at least for servers that lag a little.
 const KEPT: usize = 1_024;
 /// How often a disk that failed is tried again.
 const AGAIN: Duration = Duration::from_millis(250);
 /// While a disk fails or hangs, nothing is taken that would have to be written beyond so many bytes.
 const UNWRITTEN_MAX: usize = 64 << 20;
-/// Only the owner reads it.
-const MODE: u32 = 0o600;
+/// How long the word of what is agreed on waits for a write to go with. After a restart a server shows as much as that says.
+const LINGER: Duration = Duration::from_millis(50);
 
 /// Something that happens to a server.
 pub(super) enum Event {
@@ -88,6 +83,8 @@ pub(super) struct Engine {
     asks: BTreeMap<AskId, oneshot::Sender<Result<Answer, Failed>>>,
     next_ask: AskId,
     unwritten: Batch,
+    /// When that is written although nobody waits for it.
+    lingers_until: Option<Instant>,
     /// What the disk said when it failed.
     trouble: Option<String>,
 }
@@ -98,25 +95,7 @@ impl Engine {
     /// # Errors
     /// The log cannot be read or written.
     pub(super) fn open(start: Start) -> Result<Self, String> {
-        let (journal, past) = match &start.dir {
-            None => (None, Past::new(None)),
-            Some(dir) => {
-                let (journal, past) = Journal::open(&dir.join("server"))?;
-                (Some(journal), past)
-            }
-        };
-        let mut identity = match &start.dir {
-            None => None,
-            Some(dir) => read_identity(&dir.join("server/identity"))?,
-        }
-        .unwrap_or_else(|| Identity::new(new_id()));
-        if past.is_empty() {
-            // Who never got anything of a cluster is free to look for one.
-            identity.cluster = None;
-        } else if identity.cluster.is_none() {
-            let promised = identity.promised().map(|plan| plan.cluster);
-            identity.cluster = Some(promised.unwrap_or_else(new_id));
-        }
+        let (journal, past, identity) = folder::open(start.dir.as_deref(), &start.peer)?;
         let (id, now) = (identity.id, start.shared.now());
         let seed = chance::bytes();
         let cluster = identity.cluster;
@@ -135,6 +114,7 @@ impl Engine {
             asks: BTreeMap::new(),
             next_ask: 0,
             unwritten: Batch::default(),
+            lingers_until: None,
             trouble: None,
         };
         engine.save_identity()?;
@@ -165,6 +145,8 @@ impl Engine {
                 if catch_unwind(AssertUnwindSafe(move || self.run(&queue))).is_err() {
                     tracing::error!(target: "agent", "the server has failed and takes part no longer: restart this agent");
                 }
+                // Tables that nobody keeps up to date answer nothing.
+                shared.publish(Store::default());
                 shared.status.send_replace(Arc::default());
             });
         };
@@ -178,6 +160,7 @@ impl Engine {
                 Stage::Founding(founding) => Some(founding.deadline()),
                 Stage::Running(replica) => replica.deadline(),
             };
+            let due = due.into_iter().chain(self.lingers_until).min();
             let left = due.map(|due| Duration::from_nanos(due.nanos_since(self.now())));
             let left = if self.trouble.is_some() { Some(AGAIN) } else { left };
             let first = match left {
@@ -217,7 +200,7 @@ impl Engine {
                 Event::Ask(_, reply) if !self.is_running() => drop(reply.send(Err(Failed::Later))),
                 Event::Ask(ask, reply) => inputs.extend(self.ask(ask, reply)),
                 Event::Word(from, word) => self.hear_word(from, word),
-                Event::Met(hello) => self.roster.meet(hello),
+                Event::Met(hello) => self.meet(hello),
                 Event::Members(members) => self.roster.members = members,
                 Event::Written(outcome) => {
                     self.written(outcome.unwrap_or_else(|panic| resume_unwind(panic)));
@@ -230,8 +213,17 @@ impl Engine {
         if let Stage::Running(replica) = &mut self.stage {
             let known = self.roster.news(self.cluster, replica.servers());
             inputs.extend(known.map(Input::Known));
+            replica.set_voters_min(self.roster.voters_min(replica.servers()));
             replica.handle_all(inputs, now);
             self.carry_out();
+        }
+    }
+
+    fn meet(&mut self, hello: Hello) {
+        let is_stranger = hello.cluster.zip(self.cluster).is_some_and(|(its, own)| its != own);
+        let name = hello.name.clone();
+        if self.roster.meet(hello) && is_stranger {
+            tracing::warn!(target: "agent", "server {name} belongs to another cluster, and is not heard: keep the gossip of the two apart, or start it with an empty data folder");
         }
     }
 
@@ -369,11 +361,7 @@ impl Engine {
         let (Stage::Founding(founding), Some(dir)) = (&self.stage, &self.start.dir) else {
             return Ok(());
         };
-        let path = dir.join("server/identity");
-        let mut bytes = Vec::new();
-        entry::encode(founding.identity(), &mut bytes);
-        write_atomically(&path, &bytes, MODE)
-            .map_err(|error| format!("cannot write {}: {}", path.display(), os_text(&error)))
+        folder::save_identity(dir, founding.identity())
     }
 
     fn run_in(&mut self, cluster: ClusterId, past: Past) -> Result<(), String> {
@@ -382,7 +370,7 @@ impl Engine {
             peer: self.start.peer.clone(),
             cluster,
             election: self.start.election,
-            voters_min: VOTERS_MIN,
+            voters_min: self.start.expect,
             kept: KEPT,
         };
         let replica = Replica::open(settings, past, chance::bytes(), self.now())?;
@@ -394,7 +382,7 @@ impl Engine {
     }
 
     /// Says who this server is, to those who know it and those who will.
-    fn tell_others(&self) {
+    fn tell_others(&mut self) {
         let hello = Hello {
             id: self.id,
             name: self.start.peer.name.clone(),
@@ -402,10 +390,10 @@ impl Engine {
             cluster: self.cluster,
             expect: self.start.expect,
         };
-        let mut bytes = Vec::new();
-        entry::encode(&hello, &mut bytes);
+        let frame = hello.frame();
+        self.roster.meet(hello.clone());
         self.start.shared.set_hello(hello);
-        self.start.links.send_all(&(Kind::Hello, Bytes::from(bytes)));
+        self.start.links.send_all(&frame);
     }
 
     /// Does all that follows from what was taken.
@@ -416,9 +404,7 @@ impl Engine {
                 tracing::debug!(target: "agent", "a message of server {from:x} was thrown away: {}", refused.0);
             }
             let outputs = replica.take_outputs();
-            if outputs.is_empty() {
-                break;
-            }
+            let is_last = outputs.is_empty();
             let mut answers = Vec::new();
             for output in outputs {
                 match output {
@@ -440,23 +426,35 @@ impl Engine {
                     Failure::Unknown => Failed::Unknown,
                 }));
             }
-            if self.trouble.is_none() {
-                self.write();
+            let is_stored = self.trouble.is_none() && self.write();
+            if is_last && !is_stored {
+                return;
             }
         }
-        self.publish();
     }
 
     /// Has on disk what waits, unless it is at work. Whoever is alone has nobody else to care for, and writes at once.
-    fn write(&mut self) {
-        let Stage::Running(replica) = &mut self.stage else { return };
-        // What nobody waits for, such as how much is agreed on, goes with what comes next.
-        let Some(token) = self.unwritten.token.filter(|_| !self.is_writing) else { return };
+    /// Returns whether something was written at once, or has failed.
+    fn write(&mut self) -> bool {
+        let Stage::Running(replica) = &mut self.stage else { return false };
+        if self.is_writing {
+            return false;
+        }
+        let now = self.start.shared.now();
+        if self.unwritten.token.is_none() && self.trouble.is_none() {
+            // All that a server alone has written is agreed on.
+            let matters = self.unwritten.len() > 0 && !replica.is_alone();
+            self.lingers_until = matters.then(|| self.lingers_until.unwrap_or(now + LINGER));
+            if self.lingers_until.is_none_or(|until| now < until) {
+                return false;
+            }
+        }
+        self.lingers_until = None;
         let mut batch = std::mem::take(&mut self.unwritten);
         let Some(journal) = self.journal.take() else {
-            replica.handle(Input::Stored(token), self.start.shared.now());
+            replica.handle_all(batch.token.map(Input::Stored), now);
             replica.shorten();
-            return;
+            return true;
         };
         if batch.first == 0 {
             batch.first = replica.last().index + 1;
@@ -471,6 +469,7 @@ impl Engine {
             Some(written) => self.written(written),
             None => self.is_writing = true,
         }
+        !self.is_writing
     }
 
     /// Something is on disk, or cannot be.
@@ -527,8 +526,11 @@ impl Engine {
         let Stage::Running(replica) = &mut self.stage else { return };
         let shared = &self.start.shared;
         if replica.store().index() != shared.index() {
-            shared.publish(replica.store().clone());
-            replica.store_mut().take_news();
+            let before = shared.publish(replica.store().clone());
+            let news = replica.store_mut().take_news();
+            if replica.leads() {
+                sessions::tell_ends(&news, &before, replica);
+            }
         }
         if self.trouble.is_some() && replica.is_alone() {
             // It goes on answering questions.
@@ -551,22 +553,5 @@ impl Engine {
             }
             !is_same
         });
-    }
-}
-
-fn new_id() -> u64 {
-    u64::from_le_bytes(chance::bytes()).max(1)
-}
-
-fn read_identity(path: &std::path::Path) -> Result<Option<Identity>, String> {
-    match std::fs::read(path) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(format!("cannot read {}: {}", path.display(), os_text(&error))),
-        Ok(bytes) => entry::decode(&bytes).map(Some).map_err(|error| {
-            format!(
-                "{} cannot be read: {error}. Without it this server is a new one: move its folder away, and the others send it all they have",
-                path.display()
-            )
-        }),
     }
 }

@@ -46,6 +46,15 @@ pub(crate) struct Hello {
     pub(crate) expect: usize,
 }
 
+impl Hello {
+    /// For those who were greeted with another.
+    pub(super) fn frame(&self) -> Frame {
+        let mut bytes = Vec::new();
+        entry::encode(self, &mut bytes);
+        (Kind::Hello, bytes.into())
+    }
+}
+
 /// What a frame is about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {

@@ -76,7 +76,7 @@ fn path_of(dir: &Path, first: u64) -> PathBuf {
 }
 
 /// Makes new names in a folder last.
-fn sync_dir(dir: &Path) -> Result<(), String> {
+pub(super) fn sync_dir(dir: &Path) -> Result<(), String> {
     let synced = File::open(dir).and_then(|folder| sync(&folder));
     synced.map_err(|error| failed("cannot sync", dir, &error))
 }
@@ -113,26 +113,42 @@ fn restore(dir: &Path) -> Result<Option<Image>, String> {
     Ok(None)
 }
 
-impl Journal {
-    /// Opens the log of a folder, and tells what it holds.
-    pub(super) fn open(dir: &Path) -> Result<(Self, Past), String> {
-        fs::create_dir_all(dir).map_err(|error| failed("cannot create", dir, &error))?;
-        let image = restore(dir)?;
-        let imaged = image.as_ref().map_or(0, |image| image.index);
-        let mut past = Past::new(image);
-        let segments = numbered(dir, "log-")?;
-        let mut whole = 0;
-        for (number, (_, path)) in segments.iter().enumerate() {
-            // What a failed write has left behind was refused, and others took its place in the next segment.
-            let end = segments.get(number + 1).map_or(u64::MAX, |(first, _)| *first);
-            let bytes = fs::read(path).map_err(|error| failed("cannot read", path, &error))?;
-            whole = past.read(&bytes.into(), end).map_err(|damage| {
+/// What a folder holds.
+pub(super) struct Found {
+    pub(super) past: Past,
+    /// The last entry in the image.
+    imaged: u64,
+    segments: Vec<(u64, PathBuf)>,
+    /// Bytes of the last segment that make sense.
+    whole: usize,
+}
+
+/// Reads the log of a folder, and writes nothing.
+pub(super) fn read(dir: &Path) -> Result<Found, String> {
+    let image = restore(dir)?;
+    let imaged = image.as_ref().map_or(0, |image| image.index);
+    let mut past = Past::new(image);
+    let segments = numbered(dir, "log-")?;
+    let mut whole = 0;
+    for (number, (_, path)) in segments.iter().enumerate() {
+        // What a failed write has left behind was refused, and others took its place in the next segment.
+        let end = segments.get(number + 1).map_or(u64::MAX, |(first, _)| *first);
+        let bytes = fs::read(path).map_err(|error| failed("cannot read", path, &error))?;
+        whole = past.read(&bytes.into(), end).map_err(|damage| {
                 format!(
                     "{} is {damage}. Restore a backup, or move the file away to go on without what follows",
                     path.display()
                 )
             })?;
-        }
+    }
+    Ok(Found { past, imaged, segments, whole })
+}
+
+impl Journal {
+    /// Opens the log of a folder, and tells what it holds.
+    pub(super) fn open(dir: &Path) -> Result<(Self, Past), String> {
+        fs::create_dir_all(dir).map_err(|error| failed("cannot create", dir, &error))?;
+        let Found { past, imaged, segments, whole } = read(dir)?;
         // A new segment, so that nothing is written behind a torn end; the last one again if it brought nothing new.
         let (first, last) = (past.last() + 1, segments.last().map_or(0, |(last, _)| *last));
         let segment = if first > last {

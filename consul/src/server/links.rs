@@ -5,15 +5,15 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tokio::io::{AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::sync::{mpsc, oneshot};
 use uwasa_agent::go::errors::os_text;
 use uwasa_catalog::entry::{self, ServerId};
 
-use super::calls::{Call, Said};
+use super::calls::{Call, Said, What};
 use super::door;
 use super::frames::{self, Frame, Hello, Kind};
 use crate::tls::{self, Settings, Tls};
@@ -26,6 +26,8 @@ const BATCH_BYTES: usize = 1 << 20;
 const IDLE_BYTES: usize = 16 << 10;
 /// The pause between two calls of a server that does not answer.
 const PAUSE: Duration = Duration::from_millis(250);
+/// After this time without a word a server is asked whether it is there, and after as much again it counts as silent.
+pub(super) const DOUBT: Duration = Duration::from_millis(250);
 
 type Waiting = Arc<Mutex<BTreeMap<u64, oneshot::Sender<Said>>>>;
 
@@ -34,6 +36,21 @@ type Waiting = Arc<Mutex<BTreeMap<u64, oneshot::Sender<Said>>>>;
 struct Link {
     frames: mpsc::Sender<Frame>,
     waiting: Waiting,
+    pulse: Arc<Mutex<Pulse>>,
+}
+
+/// Whether a server answers. The system of one that is frozen goes on taking what is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pulse {
+    Heard,
+    /// It was asked then whether it is there, and has said nothing since.
+    Asked(Instant),
+}
+
+impl Link {
+    fn is_silent(&self) -> bool {
+        matches!(*lock(&self.pulse), Pulse::Asked(at) if at.elapsed() >= DOUBT)
+    }
 }
 
 /// Servers that can be spoken to.
@@ -100,9 +117,30 @@ impl Links {
         lock(&self.links).values().for_each(|link| drop(link.frames.try_send(frame.clone())));
     }
 
+    pub(super) fn has(&self, to: ServerId) -> bool {
+        lock(&self.links).contains_key(&to)
+    }
+
     /// A server that can be asked, if there is one.
     pub(crate) fn any(&self) -> Option<ServerId> {
-        lock(&self.links).keys().next().copied()
+        lock(&self.links).iter().find(|(_, link)| !link.is_silent()).map(|(id, _)| *id)
+    }
+
+    /// Asks a server whether it is there, once for all who doubt it.
+    pub(super) fn probe(&self, to: ServerId) {
+        let Some(link) = lock(&self.links).get(&to).cloned() else { return };
+        let mut pulse = lock(&link.pulse);
+        if *pulse == Pulse::Heard {
+            *pulse = Pulse::Asked(Instant::now());
+            // Nobody waits for the answer: that it comes is all.
+            let nothing = Call { what: What::Nodes(Vec::new()), is_last: true };
+            let number = self.next.fetch_add(1, Ordering::Relaxed);
+            let _ = link.frames.try_send((Kind::Call, frames::numbered(number, &nothing)));
+        }
+    }
+
+    pub(super) fn is_silent(&self, to: ServerId) -> bool {
+        lock(&self.links).get(&to).is_some_and(Link::is_silent)
     }
 
     /// Asks a server. `None`: there is no way to it, and nothing has happened.
@@ -119,12 +157,12 @@ impl Links {
         Some(answer.await.map_err(|_| "the connection to the server broke".to_owned()))
     }
 
-    /// Calls the server at an address again and again, and tells who answers.
+    /// Calls the server at an address again and again, and tells who answers; `met` says whether that one is wanted.
     pub(super) async fn keep(
         &self,
         addr: SocketAddr,
         own: impl Fn() -> Hello,
-        met: impl Fn(Hello),
+        met: impl Fn(Hello) -> bool,
     ) {
         let mut told = String::new();
         loop {
@@ -150,18 +188,22 @@ impl Links {
         &self,
         addr: SocketAddr,
         own: &impl Fn() -> Hello,
-        met: &impl Fn(Hello),
+        met: &impl Fn(Hello) -> bool,
     ) -> io::Result<()> {
         let settings = self.tls.settings();
         let mut stream = door::call(&settings, addr).await?;
         let other = frames::greet(&mut stream, &own()).await?;
         let id = other.id;
+        let meet = |hello| {
+            met(hello).then_some(()).ok_or_else(|| io::Error::other("it is of another cluster"))
+        };
+        meet(other)?;
         let (frames, mut queue) = mpsc::channel::<Frame>(FRAMES);
         let waiting = Waiting::default();
-        let link = Link { frames, waiting: Arc::clone(&waiting) };
+        let pulse = Arc::new(Mutex::new(Pulse::Heard));
+        let link = Link { frames, waiting: Arc::clone(&waiting), pulse: Arc::clone(&pulse) };
         lock(&self.links).insert(id, link.clone());
         let _listed = Listed { links: self, id, link };
-        met(other);
         let (reader, mut writer) = tokio::io::split(stream);
         let write = async {
             let mut out = Vec::new();
@@ -182,7 +224,16 @@ impl Links {
         let hear = async {
             let mut reader = BufReader::new(reader);
             loop {
+                // A large answer counts from its first byte.
+                reader.fill_buf().await?;
+                *lock(&pulse) = Pulse::Heard;
                 let (kind, bytes) = frames::next(&mut reader).await?;
+                if kind == Kind::Hello
+                    && let Ok(hello) = entry::decode::<Hello>(&bytes)
+                    && hello.id == id
+                {
+                    meet(hello)?;
+                }
                 if let (Kind::Reply, Some((number, said))) = (kind, frames::number(&bytes))
                     && let Some(asked) = lock(&waiting).remove(&number)
                     && let Ok(said) = entry::decode(said)
@@ -222,7 +273,7 @@ mod tests {
         let (met, mut told) = mpsc::channel(1);
         let ways = links.clone();
         let kept = tokio::spawn(async move {
-            ways.keep(addr, || hello(0), |other| met.try_send(other.id).unwrap()).await;
+            ways.keep(addr, || hello(0), |other| met.try_send(other.id).is_ok()).await;
         });
         let (mut stream, _) = listener.accept().await.unwrap();
         frames::greet(&mut stream, &hello(7)).await.unwrap();

@@ -5,22 +5,27 @@ mod calls;
 mod disk;
 mod door;
 mod engine;
+mod folder;
 mod frames;
+mod home;
 mod journal;
 mod links;
 mod peers;
 mod port;
 mod roster;
 mod search;
+mod sessions;
+#[cfg(test)]
+mod tests;
 mod waiting;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, mpsc};
 use std::time::{Duration, Instant as Clock};
 
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use uuid::Uuid;
 use uwasa_catalog::entry::{Change, Peer, ServerId, Servers};
 use uwasa_catalog::http::{Consistency, Fresh, Read, Response};
@@ -30,7 +35,9 @@ use uwasa_core::time::{Instant, MILLISECOND};
 
 pub(crate) use calls::{Call, Said, What};
 use engine::{Engine, Event};
+pub(crate) use folder::{RECOVER, last_entry};
 use frames::Hello;
+use home::Home;
 use links::Links;
 pub(crate) use peers::address;
 pub(crate) use port::{listen, serve};
@@ -108,6 +115,10 @@ pub(crate) struct Shared {
     hello: Mutex<Hello>,
     /// Of a client: gossip knows a server that lives.
     knows_servers: AtomicBool,
+    /// Of a client: somebody waits, and no server answers.
+    lacks_server: Notify,
+    has_met: Notify,
+    home: Mutex<Home>,
     origin: Clock,
 }
 
@@ -137,7 +148,12 @@ impl Shared {
         self.hello.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn publish(&self, mut store: Store) {
+    fn home(&self) -> MutexGuard<'_, Home> {
+        self.home.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the tables that counted until now.
+    fn publish(&self, mut store: Store) -> Arc<Store> {
         let (news, index) = (store.take_news(), store.index());
         // The old tables are dropped when the lock is free again.
         let mut store = Arc::new(store);
@@ -147,6 +163,7 @@ impl Shared {
         );
         self.index.send_replace(index);
         self.waiting.wake(&news);
+        store
     }
 }
 
@@ -169,6 +186,9 @@ impl Server {
             heard: AtomicU64::new(0),
             hello: Mutex::new(hello),
             knows_servers: AtomicBool::new(false),
+            lacks_server: Notify::new(),
+            has_met: Notify::new(),
+            home: Mutex::default(),
             origin: Clock::now(),
         });
         let links = Links::new(tls);
@@ -198,6 +218,26 @@ impl Server {
     /// Whether there is a server to ask: this host is one, or gossip knows one that lives.
     pub(crate) fn knows_servers(&self) -> bool {
         self.serves() || self.shared.knows_servers.load(Ordering::Relaxed)
+    }
+
+    /// Whether this host can answer from tables of its own. Those of a new server are empty, and would empty load balancers.
+    pub(crate) fn has_tables(&self) -> bool {
+        self.serves() && self.shared.index() > 0
+    }
+
+    /// Whether this host has found those that it needs: a server its leader and all that vote, a client any server.
+    pub(crate) fn is_in_touch(&self) -> bool {
+        if !self.serves() {
+            return self.links.any().is_some();
+        }
+        let status = self.status();
+        status.leader.is_some()
+            && status.servers.voters().all(|id| id == status.id || self.links.has(id))
+    }
+
+    /// Waits until this client has been greeted by a server anew.
+    pub(crate) async fn met(&self) {
+        self.shared.has_met.notified().await;
     }
 
     /// Whether this host leads.
@@ -333,9 +373,15 @@ impl Server {
 
     /// Calls a server from now on; ends when the task does.
     async fn keep_link(self, addr: SocketAddr) {
-        let (shared, events) = (Arc::clone(&self.shared), self.clone());
-        let met = move |hello| events.tell(Event::Met(hello));
-        self.links.keep(addr, move || shared.hello(), met).await;
+        let met = |hello: Hello| {
+            let is_welcome = self.serves() || self.shared.home().admits(addr, &hello);
+            if is_welcome && !self.serves() {
+                self.shared.has_met.notify_one();
+            }
+            self.tell(Event::Met(hello));
+            is_welcome
+        };
+        self.links.keep(addr, || self.shared.hello(), met).await;
     }
 
     /// Hears another server in the agreement.

@@ -1,4 +1,5 @@
-//! Ways to the servers that gossip knows: a server keeps one to each of the others, a client to one of them.
+//! Ways to the servers that gossip knows: a server keeps one to each of the others, a client to one of them, and
+//! to more while none of those answers.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -6,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::task::AbortHandle;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 use uwasa_agent::agent::Agent;
 use uwasa_agent::event::{Member as Gossiped, MemberStatus};
 use uwasa_agent::filter::Filter;
@@ -15,6 +16,7 @@ use uwasa_catalog::replica::Health;
 
 use super::Server;
 use super::engine::Event;
+use super::links::DOUBT;
 use super::roster::Member;
 use crate::chance;
 
@@ -24,9 +26,8 @@ const EVENTS: usize = 1_024;
 const KINDS: &str = "member-join,member-leave,member-failed,member-update,member-reap";
 /// How often all members are looked at, whatever gossip tells.
 const LOOK: Duration = Duration::from_secs(60);
-/// How often a client looks whether its server answers, and how long one that is new to it may take to do so.
+/// How often a client looks whether its server answers.
 const CHECK: Duration = Duration::from_millis(500);
-const CHECKS_MAX: u32 = 4;
 /// Several members that come or go together are looked at together.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -52,17 +53,19 @@ struct Ways {
     server: Server,
     own: String,
     kept: BTreeMap<String, Kept>,
-    /// How often a client has found no answer at its server.
-    silent: u32,
+    datacenter: String,
+    /// A client calls no further server before: the last one may be about to answer.
+    next: Instant,
 }
 
 impl Server {
     /// Keeps ways to the servers of a ring from now on.
-    pub(crate) async fn follow(&self, ring: &Agent, own: &str) {
+    pub(crate) async fn follow(&self, ring: &Agent, own: &str, datacenter: &str) {
         let filters = Filter::parse_list(KINDS).unwrap_or_default();
         let mut events = ring.subscribe(EVENTS, filters, "servers".to_owned()).await;
         let (own, kept) = (own.to_owned(), BTreeMap::new());
-        let mut ways = Ways { server: self.clone(), own, kept, silent: 0 };
+        let (datacenter, next) = (datacenter.to_owned(), Instant::now());
+        let mut ways = Ways { server: self.clone(), own, kept, datacenter, next };
         let ring = ring.clone();
         task::spawn(async move {
             let mut look = interval(LOOK);
@@ -75,11 +78,7 @@ impl Server {
                         None => return,
                     },
                     _ = look.tick() => {}
-                    _ = check.tick(), if !ways.server.serves() => {
-                        if !ways.is_deaf() {
-                            continue;
-                        }
-                    }
+                    () = ways.need(&mut check), if !ways.server.serves() => {}
                 }
                 ways.look(&ring.members().await);
             }
@@ -88,29 +87,31 @@ impl Server {
 }
 
 impl Ways {
-    /// Whether this client needs another server.
-    fn is_deaf(&mut self) -> bool {
-        if self.server.links.any().is_some() {
-            self.silent = 0;
-            return false;
+    /// Waits until this client needs another server.
+    async fn need(&self, check: &mut Interval) {
+        tokio::time::sleep_until(self.next).await;
+        loop {
+            tokio::select! {
+                _ = check.tick() => {}
+                () = self.server.shared.lacks_server.notified() => {}
+            }
+            if !self.server.is_in_touch() {
+                return;
+            }
         }
-        self.silent += 1;
-        if self.silent > CHECKS_MAX {
-            self.silent = 0;
-            self.kept.clear();
-        }
-        self.kept.is_empty()
     }
 
     fn look(&mut self, members: &[Gossiped]) {
-        let others = members.iter().filter(|member| *member.name != *self.own);
-        let servers: BTreeMap<String, (SocketAddr, Health)> = others
+        let here = members.iter().filter(|member| member.tags.get("dc") == Some(&self.datacenter));
+        let servers: BTreeMap<String, (SocketAddr, Health)> = here
             .filter_map(|member| {
                 let health = match member.status? {
                     MemberStatus::Alive => Health::Alive,
                     MemberStatus::Failed => Health::Failed,
                     MemberStatus::Leaving | MemberStatus::Left => Health::Left,
                 };
+                // The leader lets others go, never itself.
+                let health = if *member.name == *self.own { Health::Alive } else { health };
                 Some((member.name.to_string(), (address(member)?, health)))
             })
             .collect();
@@ -121,21 +122,33 @@ impl Ways {
         });
         if self.server.serves() {
             for (name, (addr, health)) in &servers {
-                if *health != Health::Left && !self.kept.contains_key(name) {
+                if *health != Health::Left && *name != self.own && !self.kept.contains_key(name) {
                     self.keep(name, *addr);
                 }
             }
             let member =
                 |(name, (_, health)): (String, (SocketAddr, Health))| Member { name, health };
             self.server.tell(Event::Members(servers.into_iter().map(member).collect()));
-        } else if self.kept.is_empty() {
-            let living: Vec<_> =
-                servers.iter().filter(|(_, (_, health))| *health == Health::Alive).collect();
-            let at = usize::try_from(chance::below(living.len() as u64)).unwrap_or(0);
-            if let Some((name, (addr, _))) = living.get(at) {
-                self.keep(name, *addr);
-            }
-            self.server.shared.knows_servers.store(!living.is_empty(), Ordering::Relaxed);
+        } else {
+            self.choose(&servers);
+        }
+    }
+
+    /// Has a client call one more of the servers that live, if none answers.
+    fn choose(&mut self, servers: &BTreeMap<String, (SocketAddr, Health)>) {
+        let living = || servers.iter().filter(|(_, (_, health))| *health == Health::Alive);
+        let addrs: Vec<SocketAddr> = living().map(|(_, (addr, _))| *addr).collect();
+        self.server.shared.home().look(&addrs);
+        self.server.shared.knows_servers.store(!addrs.is_empty(), Ordering::Relaxed);
+        let now = Instant::now();
+        if !self.kept.is_empty() && (self.server.is_in_touch() || now < self.next) {
+            return;
+        }
+        self.next = now + DOUBT;
+        let free: Vec<_> = living().filter(|(name, _)| !self.kept.contains_key(*name)).collect();
+        let at = usize::try_from(chance::below(free.len() as u64)).unwrap_or(0);
+        if let Some((name, (addr, _))) = free.get(at) {
+            self.keep(name, *addr);
         }
     }
 

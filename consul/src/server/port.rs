@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::io::{AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
@@ -19,7 +19,7 @@ use uwasa_catalog::store::{Applied, Image};
 use super::door::{self, Caller};
 use super::engine::Event;
 use super::frames::{self, Frame, Kind};
-use super::{Call, Failed, Said, What};
+use super::{Call, Failed, Said, Turn, What};
 use crate::config::Config;
 use crate::host::Host;
 use crate::tls::{self, Settings};
@@ -93,27 +93,15 @@ impl Drop for Answering {
 async fn hear(host: &Arc<Host>, stream: TcpStream) -> io::Result<()> {
     let (server, settings) = (&host.server, host.tls.settings());
     let Caller { mut stream, serves } = door::open(&settings, stream).await?;
-    let other = frames::greet(&mut stream, &server.shared.hello()).await?;
+    let mut own = server.shared.hello();
+    let other = frames::greet(&mut stream, &own).await?;
     let from = other.id;
     if from != 0 {
         serves?;
     }
     server.tell(Event::Met(other));
-    let (reader, mut writer) = tokio::io::split(stream);
-    let (replies, mut waiting) = mpsc::channel::<Frame>(REPLIES);
-    let write = async {
-        let mut out = Vec::new();
-        while let Some(frame) = waiting.recv().await {
-            frames::put(&mut out, &frame);
-            while let Ok(frame) = waiting.try_recv() {
-                frames::put(&mut out, &frame);
-            }
-            writer.write_all(&out).await?;
-            writer.flush().await?;
-            out = Vec::new();
-        }
-        Ok(())
-    };
+    let (reader, writer) = tokio::io::split(stream);
+    let (replies, waiting) = mpsc::channel::<Frame>(REPLIES);
     let answering = Answering(Tasks::default());
     let read = async {
         let mut reader = BufReader::new(reader);
@@ -136,6 +124,13 @@ async fn hear(host: &Arc<Host>, stream: TcpStream) -> io::Result<()> {
                 Kind::Call => {
                     let Some((number, call)) = frames::number(&bytes) else { continue };
                     let call: Call = entry::decode(call).map_err(io::Error::other)?;
+                    // A client that came before there was a cluster hears which one it has become.
+                    if own.cluster.is_none() && from == 0 {
+                        own = server.shared.hello();
+                        if own.cluster.is_some() {
+                            let _ = replies.send(own.frame()).await;
+                        }
+                    }
                     start(host, &answering.0, (number, call), replies.clone());
                 }
                 Kind::Forget => {
@@ -150,10 +145,28 @@ async fn hear(host: &Arc<Host>, stream: TcpStream) -> io::Result<()> {
         }
     };
     tokio::select! {
-        done = write => done,
+        done = reply(writer, waiting) => done,
         done = read => done,
         () = host.tls.outgrows(&settings, Settings::verifies) => Ok(()),
     }
+}
+
+/// Writes answers; those that wait go together.
+async fn reply(
+    mut writer: impl AsyncWrite + Unpin,
+    mut waiting: mpsc::Receiver<Frame>,
+) -> io::Result<()> {
+    let mut out = Vec::new();
+    while let Some(frame) = waiting.recv().await {
+        frames::put(&mut out, &frame);
+        while let Ok(frame) = waiting.try_recv() {
+            frames::put(&mut out, &frame);
+        }
+        writer.write_all(&out).await?;
+        writer.flush().await?;
+        out = Vec::new();
+    }
+    Ok(())
 }
 
 /// Answers in a task of its own: some answers wait for news.
@@ -193,6 +206,14 @@ async fn answer(host: &Arc<Host>, Call { what, is_last }: Call) -> Said {
         },
         What::Tell(_) if is_last => Said::NotLeader,
         What::Tell(change) => Said::Done(server.have_changed(change).await),
+        What::Nodes(_) | What::Name { .. } if !server.has_tables() => {
+            if !is_last
+                && let Ok(Turn::There(said)) = server.search().next(|| what.clone(), true).await
+            {
+                return said;
+            }
+            Said::NotLeader
+        }
         What::Nodes(nodes) => Said::Nodes(Image::of_nodes(&server.store(), &nodes).encode().into()),
         What::Name { question, settings, by_datagram } => {
             Said::Name(names::answer_for(&server.store(), &settings, &question, by_datagram))

@@ -7,6 +7,9 @@ use uwasa_catalog::replica::{ClusterId, Health, Known};
 
 use super::frames::Hello;
 
+/// Voters that stay, however dead they are and however few are expected.
+const VOTERS_MIN: usize = 3;
+
 /// A server as gossip knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Member {
@@ -17,26 +20,27 @@ pub(crate) struct Member {
 #[derive(Default)]
 pub(super) struct Roster {
     pub(super) members: Vec<Member>,
-    /// By the name of the node: an empty disk makes a new server of it.
+    /// This server too. By the name of the node: an empty disk makes a new server of it.
     met: BTreeMap<String, Hello>,
-    /// Servers whose nodes have others in their place.
-    replaced: BTreeMap<ServerId, Hello>,
     told: Vec<Known>,
 }
 
 impl Roster {
-    /// A server says who it is.
-    pub(super) fn meet(&mut self, hello: Hello) {
-        let id = hello.id;
-        if id == 0 {
-            return;
+    /// A server says who it is. Returns whether that is news.
+    pub(super) fn meet(&mut self, hello: Hello) -> bool {
+        if hello.id == 0 || self.met.get(&hello.name) == Some(&hello) {
+            return false;
         }
-        self.replaced.remove(&id);
-        if let Some(old) = self.met.insert(hello.name.clone(), hello)
-            && old.id != id
-        {
-            self.replaced.insert(old.id, old);
-        }
+        // It may have had another name.
+        self.met.retain(|_, known| known.id != hello.id);
+        self.met.insert(hello.name.clone(), hello);
+        true
+    }
+
+    /// Voters that stay: as many as any of the servers expects, for whoever came later may have been told no number.
+    pub(super) fn voters_min(&self, servers: &Servers) -> usize {
+        let ours = self.met.values().filter(|hello| servers.get(hello.id).is_some());
+        ours.map(|hello| hello.expect).fold(VOTERS_MIN, usize::max)
     }
 
     fn is_alive(&self, name: &str) -> bool {
@@ -72,16 +76,23 @@ impl Roster {
             health,
         };
         let is_ours = |hello: &&Hello| hello.cluster.is_none() || hello.cluster == cluster;
+        let listed = |(id, peer): (ServerId, &Peer), health| {
+            let Peer { node_id, name, .. } = peer.clone();
+            Known { id, node_id, name, health }
+        };
+        let unheard =
+            || servers.all().filter(|(id, _)| self.met.values().all(|hello| hello.id != *id));
         let living = self.members.iter().filter_map(|member| {
             if let Some(hello) = self.met.get(&member.name) {
                 return Some(hello).filter(is_ours).map(|hello| known(hello, member.health));
             }
             // It has not been heard since this server began: it may be dead for long.
-            let (id, peer) = servers.all().find(|(_, peer)| peer.name == member.name)?;
-            let Peer { node_id, name, .. } = peer.clone();
-            Some(Known { id, node_id, name, health: member.health })
+            let server = unheard().find(|(_, peer)| peer.name == member.name)?;
+            Some(listed(server, member.health))
         });
-        let replaced = self.replaced.values().map(|hello| known(hello, Health::Failed));
+        // Their nodes have other servers in their place.
+        let replaced = unheard().filter(|(_, peer)| self.met.contains_key(&peer.name));
+        let replaced = replaced.map(|server| listed(server, Health::Failed));
         let all: Vec<Known> = living.chain(replaced).collect();
         (all != self.told).then(|| {
             self.told.clone_from(&all);
@@ -116,15 +127,33 @@ mod tests {
         assert_eq!(roster.news(Some(1), &Servers::default()), None, "nothing has happened");
         roster.meet(hello(8, "a", None));
         let expected = [(8, Health::Alive), (7, Health::Failed)];
-        assert_eq!(told(&mut roster, &Servers::default()), expected);
+        assert_eq!(told(&mut roster, &only(7, "a")), expected);
+    }
+
+    fn only(id: ServerId, name: &str) -> Servers {
+        Servers::voting([(id, Peer { name: name.to_owned(), ..Peer::default() })])
+    }
+
+    #[test]
+    fn a_server_that_was_replaced_before_this_one_began_is_gone_too() {
+        let mut roster = roster(&[("a", Health::Alive)]);
+        roster.meet(hello(8, "a", None));
+        assert_eq!(told(&mut roster, &only(7, "a")), [(8, Health::Alive), (7, Health::Failed)]);
+    }
+
+    #[test]
+    fn a_renamed_server_does_not_fail_with_its_old_name() {
+        let mut roster = roster(&[("a", Health::Failed), ("b", Health::Alive)]);
+        roster.meet(hello(7, "a", Some(1)));
+        roster.meet(hello(7, "b", Some(1)));
+        assert_eq!(told(&mut roster, &only(7, "a")), [(7, Health::Alive)]);
     }
 
     #[test]
     fn a_server_that_died_before_this_one_began_is_known_by_its_name() {
         let mut roster = roster(&[("a", Health::Failed), ("other", Health::Alive)]);
         roster.meet(hello(9, "other", Some(2)));
-        let peer = Peer { name: "a".to_owned(), ..Peer::default() };
-        let servers = Servers::voting([(7, peer)]);
+        let servers = only(7, "a");
         assert_eq!(told(&mut roster, &servers), [(7, Health::Failed)], "and no other cluster's");
     }
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout, timeout_at};
-use uwasa_catalog::entry::Change;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use uwasa_catalog::entry::{Change, ServerId};
 use uwasa_catalog::store::{Applied, Image, Store};
 
+use super::links::DOUBT;
 use super::{Call, Failed, Said, Server, What};
 
 /// What is said when no leader was found in time.
@@ -14,6 +15,10 @@ pub(crate) const NO_LEADER: &str = "No cluster leader";
 const NO_SERVER: &str = "No known Consul servers";
 /// How soon it is asked again, if nothing is heard of a leader meanwhile.
 const PAUSE: Duration = Duration::from_millis(50);
+/// How long the answer of a server that led until now is waited for.
+const LAST_WORD: Duration = Duration::from_secs(1);
+/// A server is not silent while a backup is on its way there, at this rate or faster.
+const BYTES_PER_SECOND: u64 = 1 << 20;
 
 /// Somebody looks for the leader.
 pub(crate) struct Search<'a> {
@@ -21,6 +26,8 @@ pub(crate) struct Search<'a> {
     until: Instant,
     /// This host was asked already.
     tried: bool,
+    /// A server was asked, and gave no answer.
+    was_broken: bool,
 }
 
 /// Where the leader was found.
@@ -55,15 +62,53 @@ impl Search<'_> {
             }
             let serves = self.server.serves();
             let to = if serves { self.server.status().leader } else { self.server.links.any() };
-            let Some(to) = to else { continue };
+            let Some(to) = to else {
+                self.server.shared.lacks_server.notify_one();
+                continue;
+            };
             let call = Call { what: call(), is_last: serves };
-            match self.server.links.call(to, &call).await {
+            let said = tokio::select! {
+                biased;
+                said = self.server.links.call(to, &call) => said,
+                why = self.hopeless(to, &call, repeats) => Some(Err(why.to_owned())),
+            };
+            match said {
                 None | Some(Ok(Said::NotLeader)) => {}
                 Some(Ok(said)) => return Ok(Turn::There(said)),
-                Some(Err(_)) if repeats => {}
+                Some(Err(_)) if repeats => {
+                    // A question that has waited for news has not waited for a leader.
+                    if !std::mem::replace(&mut self.was_broken, true) {
+                        self.until = Instant::now() + self.server.hold;
+                    }
+                }
                 Some(Err(error)) => return Err(format!("rpc error making call: {error}")),
             }
         }
+    }
+
+    /// Ends when the answer of a server is not worth waiting for. Time alone cannot tell: answers may wait for news.
+    async fn hopeless(&self, to: ServerId, call: &Call, repeats: bool) -> &'static str {
+        let Server { shared, links, hold, .. } = self.server;
+        sleep(DOUBT).await;
+        if self.server.serves() {
+            let _ = shared.status.subscribe().wait_for(|status| status.leader != Some(to)).await;
+            // One that has handed over still tells what has become of a change.
+            sleep(if repeats { Duration::ZERO } else { LAST_WORD }).await;
+            return "the server leads no longer";
+        }
+        links.probe(to);
+        let bytes = if let What::Http { body, .. } = &call.what { body.len() as u64 } else { 0 };
+        let until = Instant::now() + *hold + Duration::from_secs(bytes / BYTES_PER_SECOND);
+        sleep(DOUBT).await;
+        while links.is_silent(to) {
+            if (repeats && links.any().is_some()) || Instant::now() >= until {
+                return "the server does not answer";
+            }
+            shared.lacks_server.notify_one();
+            sleep(PAUSE).await;
+        }
+        // If it fails later, gossip says so and the way is closed.
+        std::future::pending().await
     }
 
     async fn pause(&self) -> Result<(), String> {
@@ -83,12 +128,12 @@ impl Server {
     /// agent has just begun and may be about to hear of one.
     pub(crate) fn search(&self) -> Search<'_> {
         let since = if self.knows_servers() { Instant::now() } else { self.shared.origin.into() };
-        Search { server: self, until: since + self.hold, tried: false }
+        Search { server: self, until: since + self.hold, tried: false, was_broken: false }
     }
 
     /// Begins to look for the leader on behalf of this agent, which may be about to hear of the first server.
     fn search_patiently(&self) -> Search<'_> {
-        Search { server: self, until: Instant::now() + self.hold, tried: false }
+        Search { server: self, until: Instant::now() + self.hold, tried: false, was_broken: false }
     }
 
     /// Has a change of this agent itself made, wherever the leader is.

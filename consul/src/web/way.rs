@@ -14,17 +14,39 @@ enum Who {
     Here,
     /// Any server.
     Server,
+    /// Any server that has got the tables.
+    Tables,
     /// The leader. `repeats`: asking twice does no harm.
     Leader { repeats: bool },
 }
 
-fn who(plan: &Plan) -> Who {
+impl Who {
+    /// Whether this host answers without leading.
+    fn is_here(self, host: &Host) -> bool {
+        match self {
+            Self::Here => true,
+            Self::Server => host.server.serves(),
+            Self::Tables => host.server.has_tables(),
+            Self::Leader { .. } => false,
+        }
+    }
+}
+
+fn is_stale(request: &Request<'_>) -> bool {
+    let (_, query) = request.target.split_once('?').unwrap_or_default();
+    query.split('&').any(|pair| pair.split('=').next() == Some("stale"))
+}
+
+fn who(plan: &Plan, request: &Request<'_>) -> Who {
     match plan {
-        Plan::Read(read) if read.consistency == Consistency::Stale => Who::Server,
+        Plan::Read(read) if read.consistency == Consistency::Stale => Who::Tables,
         Plan::Read(_) | Plan::Renew { .. } => Who::Leader { repeats: true },
         Plan::Write(_) => Who::Leader { repeats: false },
         Plan::Program(program) => match program {
-            Program::Leader | Program::Peers | Program::Save { stale: true } => Who::Server,
+            Program::Leader | Program::Peers => Who::Server,
+            Program::Save { stale: true } => Who::Tables,
+            // Who the servers are is asked most when none of them leads.
+            Program::Servers if is_stale(request) => Who::Server,
             Program::Servers
             | Program::Autopilot
             | Program::Health
@@ -56,14 +78,11 @@ fn who(plan: &Plan) -> Who {
 /// Answers a request, wherever that is possible.
 pub(super) async fn answer(host: &Host, request: &Request<'_>, facts: &Facts) -> Reply {
     let plan = http::plan(request, facts, &mut chance::id);
-    let repeats = match who(&plan) {
-        Who::Here => return here(host, plan).await.unwrap_or_else(failed),
-        Who::Server if host.server.serves() => {
-            return here(host, plan).await.unwrap_or_else(failed);
-        }
-        Who::Server => true,
-        Who::Leader { repeats } => repeats,
-    };
+    let who = who(&plan, request);
+    if who.is_here(host) {
+        return here(host, plan).await.unwrap_or_else(failed);
+    }
+    let repeats = who != Who::Leader { repeats: false };
     let call = || What::Http {
         method: request.method.to_owned(),
         target: request.target.to_owned(),
@@ -97,7 +116,7 @@ pub(crate) async fn answer_for(
 ) -> Option<Response> {
     let reply = if is_last {
         let plan = http::plan(request, facts, &mut chance::id);
-        if !host.server.leads() && who(&plan) != Who::Server {
+        if !host.server.leads() {
             return None;
         }
         match here(host, plan).await {

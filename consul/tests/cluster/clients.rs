@@ -11,7 +11,7 @@ use crate::run;
 const WEB: &str = "web.service.consul";
 
 /// The addresses of a name, as an agent tells them.
-fn addresses(agent: &Agent, name: &str) -> Option<Vec<Value>> {
+pub(crate) fn addresses(agent: &Agent, name: &str) -> Option<Vec<Value>> {
     let answer = decode(&exchange(agent.ip, &question(name, 1), false).ok()?);
     let records = answer["answer"].as_array()?.iter().map(|record| record["data"].clone());
     Some(records.collect())

@@ -62,6 +62,14 @@ impl Cluster {
         agents.iter().for_each(|at| _ = self.agents[*at].end());
     }
 
+    /// Kills agents, and their disks with them.
+    pub(crate) fn wipe(&mut self, agents: &[usize]) {
+        self.kill(agents);
+        for at in agents {
+            std::fs::remove_dir_all(self.agents[*at].dir.path().join("data")).expect("it has data");
+        }
+    }
+
     pub(crate) fn running(&self) -> impl Iterator<Item = &Agent> {
         self.agents.iter().filter(|agent| agent.runs())
     }

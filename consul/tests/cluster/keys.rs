@@ -87,3 +87,9 @@ pub(crate) fn write_while(
     });
     acknowledged.into_inner().unwrap()
 }
+
+/// Writes some keys, and tells all that begin so.
+pub(crate) fn some_keys(agent: &Agent, prefix: &str) -> BTreeSet<String> {
+    write_while(prefix, &[agent], |go_on| go_on(200));
+    kept(agent, prefix)
+}

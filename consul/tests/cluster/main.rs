@@ -16,10 +16,15 @@ mod history;
 mod keys;
 mod lan;
 mod losses;
+mod moves;
+mod nodes;
 #[path = "../replay/packet.rs"]
 #[allow(dead_code, reason = "other test programs use more of it")]
 mod packet;
+mod recovery;
 mod servers;
+mod sessions;
+mod silence;
 mod strangers;
 mod tls;
 #[path = "../replay/value.rs"]
@@ -41,4 +46,11 @@ fn run(agent: &Agent, words: &[&str]) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     assert!(done.status.success(), "{words:?}: {}{}", text(&done.stdout), text(&done.stderr));
     text(&done.stdout)
+}
+
+/// Waits until the log of an agent has a line with all these parts.
+fn logs(agent: &Agent, parts: &[&str]) {
+    agent::wait_for(&format!("{} logs {parts:?}", agent.name()), || {
+        agent.log().lines().any(|line| parts.iter().all(|part| line.contains(part))).then_some(())
+    });
 }

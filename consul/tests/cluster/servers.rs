@@ -1,37 +1,12 @@
-//! Servers come, move, leave and are taken away.
-
-use std::collections::BTreeSet;
+//! Servers come, leave and are taken away.
 
 use nix::sys::signal::Signal;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::agent::{Agent, address, call, wait_for};
+use crate::agent::{Agent, call, wait_for};
 use crate::group::Cluster;
-use crate::keys::{ask, has_itself, kept, write_soon, write_while};
+use crate::keys::{ask, has_itself, kept, some_keys, write_soon, write_while};
 use crate::run;
-
-/// Writes some keys, and tells all that begin so.
-fn some_keys(agent: &Agent, prefix: &str) -> BTreeSet<String> {
-    write_while(prefix, &[agent], |go_on| go_on(200));
-    kept(agent, prefix)
-}
-
-#[test]
-fn a_server_comes_back_at_another_address_and_counts_there() {
-    let mut cluster = Cluster::new(3, 0);
-    let moved = cluster.followers()[0];
-    let keys = some_keys(&cluster.agents[moved], "before/");
-    cluster.agents[moved].stop(Signal::SIGTERM);
-    cluster.agents[moved].move_to(address());
-    cluster.start();
-    cluster.settled();
-    cluster.decide(&[0, 1, 2]);
-    has_itself(&cluster.agents[moved], "before/", &keys);
-    // Without its vote there would be no majority.
-    let other = *cluster.followers().iter().find(|at| **at != moved).unwrap_or(&cluster.leader());
-    cluster.kill(&[other]);
-    write_soon(&cluster.agents[moved], "after");
-}
 
 #[test]
 fn a_fourth_server_with_an_empty_disk_gets_the_tables_and_replaces_a_dead_one() {
@@ -177,38 +152,65 @@ fn a_single_server_grows_into_three_with_all_it_has() {
 }
 
 #[test]
-fn a_backup_that_is_restored_at_one_agent_is_there_at_all() {
-    let cluster = Cluster::new(3, 1);
-    let (client, file) = (&cluster.agents[3], "backup.tgz");
-    let keys = some_keys(client, "saved/");
-    run(client, &["snapshot", "save", file]);
-    some_keys(client, "later/");
-    assert_eq!(client.send("DELETE", "/v1/kv/saved/?recurse", &Value::Null).status, 200);
-    run(client, &["snapshot", "restore", file]);
-    for agent in &cluster.agents {
-        has_itself(agent, "saved/", &keys);
-        wait_for("what came later is gone", || {
-            let later = call(agent.ip, ("GET", "/v1/kv/later/?keys&stale"), &[], None).ok()?;
-            (later.status == 404).then_some(())
-        });
-    }
-    write_soon(client, "after");
-    cluster.settled();
+fn the_data_folder_of_the_first_format_grows_into_three_servers() {
+    let mut cluster = Cluster::prepared(3, 0);
+    let first = &mut cluster.agents[0];
+    let (folder, log) = (first.dir.path().join("data/server"), "log-00000000000000000001");
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::copy(
+        format!("{}/tests/data/format-1/server/{log}", env!("CARGO_MANIFEST_DIR")),
+        folder.join(log),
+    )
+    .unwrap();
+    first.config["bootstrap_expect"] = json!(1);
+    cluster.start();
+    cluster.decide(&[0, 1, 2]);
+    cluster.kill(&[0]);
+    write_soon(&cluster.agents[1], "after");
+    assert_eq!(ask(&cluster.agents[2], "/v1/kv/colour?raw").text(), "blue");
 }
 
 #[test]
-fn what_the_last_server_has_founds_another_cluster() {
+fn as_many_voters_stay_as_were_expected() {
+    let mut cluster = Cluster::new(5, 0);
+    let (leader, dead) = (cluster.leader(), cluster.followers()[0]);
+    cluster.kill(&[dead]);
+    wait_for("it is known to be dead", || {
+        cluster.agents[leader].get("/v1/health/state/critical")[0].as_object().map(drop)
+    });
+    some_keys(&cluster.agents[leader], "meanwhile/");
+    assert_eq!(peers(&cluster.agents[leader]).len(), 5);
+}
+
+#[test]
+fn servers_that_have_all_left_begin_again_with_their_data() {
     let mut cluster = Cluster::new(3, 0);
-    let last = cluster.followers()[0];
-    let keys = some_keys(&cluster.agents[last], "old/");
-    has_itself(&cluster.agents[last], "old/", &keys);
-    let gone: Vec<usize> = (0..3).filter(|at| *at != last).collect();
-    cluster.kill(&gone);
-    let last = &cluster.agents[last];
-    run(last, &["snapshot", "save", "-stale", "backup.tgz"]);
-    let file = last.dir.path().join("backup.tgz");
-    let other = Cluster::new(3, 0);
-    run(&other.agents[0], &["snapshot", "restore", file.to_str().expect("a text")]);
-    other.agents.iter().for_each(|agent| has_itself(agent, "old/", &keys));
-    write_soon(&other.agents[1], "after");
+    let keys = some_keys(&cluster.agents[0], "before/");
+    for agent in &mut cluster.agents {
+        run(agent, &["leave"]);
+        assert!(agent.end().success());
+    }
+    cluster.start();
+    cluster.decide(&[0, 1, 2]);
+    assert_eq!(kept(&cluster.agents[0], "before/"), keys);
+}
+
+#[test]
+fn a_server_that_ran_out_of_descriptors_heals_by_itself() {
+    let mut cluster = Cluster::prepared(3, 0);
+    let short = &mut cluster.agents[0];
+    short.through = ["sh", "-c", "ulimit -n 100; exec \"$@\"", "sh"].map(str::to_owned).to_vec();
+    cluster.start();
+    cluster.settled();
+    let short = &cluster.agents[0];
+    let call = |port| {
+        let patience = std::time::Duration::from_millis(20);
+        std::net::TcpStream::connect_timeout(&(short.ip, port).into(), patience).ok()
+    };
+    let crowd: Vec<_> = [8300, 8500].into_iter().cycle().take(500).filter_map(call).collect();
+    crate::logs(short, &["too many open files"]);
+    let keys = some_keys(&cluster.agents[1], "during/");
+    drop(crowd);
+    has_itself(short, "during/", &keys);
+    write_soon(short, "after");
 }
