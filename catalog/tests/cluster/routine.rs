@@ -7,6 +7,11 @@ use uwasa_core::time::{MILLISECOND, SECOND};
 use crate::world::World;
 use crate::{check, runs};
 
+/// By nobody who would stop to read at a server that lags.
+fn write() -> Ask {
+    Ask::Change(Change::Transaction(Vec::new()))
+}
+
 /// Servers under writes, and who leads them.
 fn running(seed: u64, servers: usize, pause: u64) -> (World, usize) {
     let mut world = World::new(seed, servers, 2);
@@ -20,7 +25,6 @@ fn running(seed: u64, servers: usize, pause: u64) -> (World, usize) {
 fn a_leader_whose_disk_stands_still_gives_way() {
     for seed in 0..runs(10) {
         let (mut world, old) = running(seed, 3, 100 * MILLISECOND);
-        let write = || Ask::Change(Change::Transaction(Vec::new()));
         world.hang(old, 15 * SECOND);
         let goes_on = (0..10).any(|_| {
             world.leader().into_iter().for_each(|leader| world.order(leader, write()));
@@ -48,11 +52,20 @@ fn a_leader_stays_if_its_disk_hangs_briefly_or_with_all_others() {
 #[test]
 fn the_log_is_kept_while_a_slow_disk_stores_the_tables() {
     for seed in 0..runs(10) {
-        let (mut world, leader) = running(seed, 3, 20 * MILLISECOND);
+        let (mut world, leader) = running(seed, 3, SECOND);
         world.storing = 10 * SECOND;
         let new = world.add();
         world.tell();
-        world.pass(25 * SECOND);
+        // This network lets pieces overtake each other, which connections do not: it may take several tries.
+        let arrives = (0..600).any(|_| {
+            world.pass(100 * MILLISECOND);
+            world.replaced > 0
+        });
+        assert!(arrives, "seed {seed}");
+        for _ in 0..1_500 {
+            world.order(leader, write());
+            world.pass(10 * MILLISECOND);
+        }
         assert!(world.voters(leader).contains(&new), "seed {seed}: {}", world.roles());
     }
 }
