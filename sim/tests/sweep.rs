@@ -378,8 +378,22 @@ fn tune_finds_settings_that_a_run_confirms_on_fresh_seeds() {
     let output = sim(&dir, &args);
     assert_eq!(output.status.code(), Some(1));
     assert!(text(&output.stdout).contains("No settings tried meet every wish"));
+    let page = fs::read_to_string(dir.join("out/report.html")).expect("a page");
+    assert!(page.contains("verdict miss\">No settings tried") && page.contains(">MISSED<"));
     let error = refused(&dir, &["tune", "--nodes", "9", "--want", "detect=5", "--want", "speed=3"]);
     assert!(error.contains("no unit"), "{error}");
+}
+
+#[test]
+fn a_share_times_a_hundred_is_told_without_its_rounding_error() {
+    let dir = folder("tune-percent");
+    let args = "tune --nodes 5 --loss 0.07 --budget 2 --out out --quiet --want detect=9s";
+    let output = sim(&dir, &args.split(' ').collect::<Vec<_>>());
+    let read = |name| fs::read_to_string(dir.join("out").join(name)).expect("a file");
+    for told in [text(&output.stdout), read("tuned.toml"), read("pareto.svg"), read("report.html")]
+    {
+        assert!(told.contains(" 7 % loss"), "{told}");
+    }
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::runner::{self, Progress};
 use crate::scenario::Nanos;
 use crate::tune::{
     Ask, Pauses, Searched, Standing, TuneError, Tuned, Want, Wish, agent_words, default_detection,
-    latency, loss, search, write_all,
+    latency, loss, search, write_with,
 };
 
 const EXAMPLES: &str = "\
@@ -71,7 +71,7 @@ pub(super) struct TuneArgs {
     /// Runs side by side; all cores unless given. The results do not depend on it
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
-    /// Where scenario, agent configuration, curve and numbers go
+    /// Where page, scenario, agent configuration, curve and numbers go
     #[arg(long, value_name = "DIR", default_value = "reports/tune")]
     out: PathBuf,
     /// No progress
@@ -137,13 +137,15 @@ pub(super) fn tune(args: &TuneArgs, console: &mut Console) -> Exit {
             };
         }
     };
+    let mut remarks = lines.clone();
     if stop.load(Ordering::Relaxed) {
         let runs = counted(tuned.runs, "run");
         console.error(format!("interrupted: the search is not finished, this is what {runs} tell"));
+        remarks.push("The search was interrupted.".into());
     }
     lines.iter().for_each(|line| console.line(line));
     let exit = tell(&ask, &tuned, console);
-    match write_all(&ask, &tuned, &args.out) {
+    match write_with(&ask, &tuned, &tuned.whole_again_s, &remarks, &args.out) {
         Ok(files) => {
             files.iter().for_each(|file| console.line(format!("wrote {}", file.display())));
             let scenario = shell_word(&args.out.join("tuned.toml").display().to_string());
@@ -213,7 +215,7 @@ fn tell(ask: &Ask, tuned: &Searched, console: &mut Console) -> Exit {
     console.line(format!(
         "{} nodes, {} % loss: {:.0} settings by formula, {} simulated in {}",
         grouped(ask.nodes.into()),
-        100.0 * ask.loss,
+        ask.loss_percent(),
         tuned.looked_at,
         tuned.tried.iter().filter(|it| it.trial.runs > 0).count(),
         counted(tuned.runs, "run")
@@ -221,19 +223,10 @@ fn tell(ask: &Ask, tuned: &Searched, console: &mut Console) -> Exit {
     console.line("");
     let answers = best.trial.answers(ask);
     let worst = answers.iter().map(|answer| answer.standing).max().unwrap_or(Standing::Met);
-    console.line(match worst {
-        Standing::Met => "These settings meet every wish:",
-        Standing::Unproven => "These settings meet every wish as far as the runs tell:",
-        Standing::Missed => "No settings tried meet every wish. These come nearest:",
-    });
+    console.line(format!("{}:", worst.verdict()));
     console.line(format!("  {}", best.setting.toml()));
     for answer in &answers {
-        let word = match answer.standing {
-            Standing::Met => "MET",
-            Standing::Unproven => "UNPROVEN",
-            Standing::Missed => "MISSED",
-        };
-        console.line(format!("  {word:8}  {}", answer.wish));
+        console.line(format!("  {:8}  {}", answer.standing.word(), answer.wish));
         console.line(format!("            {}", answer.measured));
     }
     if let Some(whole) = tuned.whole_again_s.first().filter(|it| it.seeds > 0) {
@@ -260,11 +253,7 @@ fn tell(ask: &Ask, tuned: &Searched, console: &mut Console) -> Exit {
 
 /// The settings that nothing beats.
 fn front(tuned: &Tuned, console: &mut Console) {
-    let mut rows: Vec<_> = tuned.tried.iter().filter(|it| it.pareto).collect();
-    rows.sort_by(|a, b| {
-        let time = |it: &crate::tune::Tried| it.trial.detect_p95().unwrap_or(f64::INFINITY);
-        time(a).total_cmp(&time(b))
-    });
+    let rows = tuned.front();
     if rows.is_empty() {
         console.line("No settings tried made 95 of 100 crashes known to every node: there is no Pareto front.");
         console.line("");
@@ -272,11 +261,11 @@ fn front(tuned: &Tuned, console: &mut Console) {
     }
     console.line("Pareto front (nothing tried is better in all three):");
     console
-        .line("  detect p95       B/s  false/node-week  runs  probe  susp  gossip  relays  retr");
+        .line("  detect p95       B/s  false/node-week  runs  probe  susp  gossip  relays  retr  timeout  health  push/pull");
     for it in rows.iter().take(ROWS) {
         let setting = &it.setting;
         console.line(format!(
-            "  {:>10} {:>9.0} {:>16.2} {:>5} {:>4}ms {:>2}x{:<2} {:>1}/{}ms {:>7} {:>5}",
+            "  {:>10} {:>9.0} {:>16.2} {:>5} {:>4}ms {:>2}x{:<2} {:>1}/{}ms {:>7} {:>5} {:>6}ms {:>7} {:>8}ms",
             figure(it.trial.detect_p95(), 2, " s"),
             it.trial.bytes_mean(),
             it.trial.false_failures_per_node_week(),
@@ -287,7 +276,10 @@ fn front(tuned: &Tuned, console: &mut Console) {
             setting.gossip_nodes,
             setting.gossip_interval_ms,
             setting.indirect_checks,
-            setting.retransmit_mult
+            setting.retransmit_mult,
+setting.probe_timeout_ms,
+setting.awareness_max_multiplier,
+setting.push_pull_interval_ms
         ));
     }
     if rows.len() > ROWS {

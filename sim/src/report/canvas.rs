@@ -203,7 +203,7 @@ pub(super) fn svg(picture: &impl Paint, label: &str, pixels: Size) -> Result<Str
          stroke-linejoin=\"round\"",
         pixels.0,
         pixels.1,
-        super::html::escape(label)
+        super::markup::escape(label)
     );
     Ok(text.replacen(&head, &shown, 1).replace(" \"/>", "\"/>"))
 }

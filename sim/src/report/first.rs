@@ -7,7 +7,7 @@ use super::canvas::{self, Size};
 use super::chart::Chart;
 use super::facts::{Facts, counted, trimmed};
 use super::figures::Figure;
-use super::html::Page;
+use super::markup::Page;
 use super::stats::seconds;
 use super::{keys, servers};
 use crate::scenario::short;

@@ -1,85 +1,12 @@
 //! `report.html`: one page that shows everything without a single thing to fetch; scripts draw only the recorded run.
 
-use std::fmt::{Display, Write as _};
-
 use super::answers::Run;
 use super::facts::{Facts, counted, portable, portable_place, trimmed};
 use super::figures::Figure;
+use super::markup::{Page, escape};
 use super::{first, invariants, see, tables};
 use crate::outcome::{ExpectOutcome, Outcome};
 use crate::scenario::Scenario;
-
-const STYLE: &str = include_str!("../../assets/report.css");
-
-/// Makes text safe inside an element or a quoted attribute.
-pub(super) fn escape(text: &str) -> String {
-    let mut safe = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
-            '&' => safe.push_str("&amp;"),
-            '<' => safe.push_str("&lt;"),
-            '>' => safe.push_str("&gt;"),
-            '"' => safe.push_str("&quot;"),
-            '\'' => safe.push_str("&#39;"),
-            '\n' | '\t' => safe.push(letter),
-            other if other.is_control() => safe.push('\u{FFFD}'),
-            other => safe.push(other),
-        }
-    }
-    safe
-}
-
-/// A page under construction.
-pub(super) struct Page(String);
-
-impl Page {
-    /// Markup.
-    pub(super) fn raw(&mut self, markup: impl Display) {
-        // Writing to a String cannot fail.
-        let _ = write!(self.0, "{markup}");
-    }
-
-    /// An element with text in it.
-    pub(super) fn element(&mut self, open: &str, text: &str) {
-        let name = open.split(' ').next().unwrap_or(open);
-        self.raw(format_args!("<{open}>{}</{name}>\n", escape(text)));
-    }
-
-    /// A part that is folded until somebody opens it. `gist` says in a few words what is in it.
-    pub(super) fn fold(
-        &mut self,
-        title: &str,
-        gist: &str,
-        open: bool,
-        inside: impl FnOnce(&mut Self),
-    ) {
-        self.raw(if open { "<details open=\"\">\n<summary>" } else { "<details>\n<summary>" });
-        self.element("h2", title);
-        self.element("span", gist);
-        self.raw("</summary>\n");
-        inside(self);
-        self.raw("</details>\n");
-    }
-
-    /// A table; columns whose heading starts with `#` hold numbers.
-    pub(super) fn table(&mut self, head: &[&str], rows: &[Vec<String>]) {
-        let number = |index: usize| head.get(index).is_some_and(|name| name.starts_with('#'));
-        self.raw("<div class=\"wide\"><table>\n<tr>");
-        for (index, name) in head.iter().enumerate() {
-            let class = if number(index) { "th class=\"n\"" } else { "th" };
-            self.element(class, name.trim_start_matches('#'));
-        }
-        self.raw("</tr>\n");
-        for row in rows {
-            self.raw("<tr>");
-            for (index, cell) in row.iter().enumerate() {
-                self.element(if number(index) { "td class=\"n\"" } else { "td" }, cell);
-            }
-            self.raw("</tr>\n");
-        }
-        self.raw("</table></div>\n");
-    }
-}
 
 /// The whole page. Each figure comes with its SVG, if it has one; `first` are those on the first screen.
 pub(super) fn page(
@@ -90,15 +17,9 @@ pub(super) fn page(
 ) -> String {
     let Run { scenario, results, outcome, .. } = run;
     let facts = Facts::new(scenario);
-    let mut page = Page(String::new());
-    page.raw("<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>\n");
-    page.raw("<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>\n");
-    page.element("title", &format!("{} – simulation report", scenario.name));
-    page.raw(format_args!(
-        "<style>\n{STYLE}{}{}</style>\n</head>\n<body>\n<main>\n",
-        if first.len() > 1 { first::TABS } else { "" },
-        recorded.map_or("", |_| see::STYLE)
-    ));
+    let styles =
+        [if first.len() > 1 { first::TABS } else { "" }, recorded.map_or("", |_| see::STYLE)];
+    let mut page = Page::new(&format!("{} – simulation report", scenario.name), &styles.concat());
     first::screen(&mut page, run, first, &facts);
     verdicts(&mut page, scenario, outcome);
     invariants::section(&mut page, outcome);
@@ -117,8 +38,7 @@ pub(super) fn page(
         tables::seeds(page, run);
     });
     source(&mut page, scenario, outcome);
-    page.raw("</main>\n</body>\n</html>\n");
-    page.0
+    page.finish()
 }
 
 /// What was expected in detail. It is open if something was missed.

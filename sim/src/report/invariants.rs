@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::html::{Page, escape};
+use super::markup::{Page, escape};
 use super::stats::seconds;
 use crate::outcome::{InvariantOutcome, Outcome};
 

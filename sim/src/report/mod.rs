@@ -19,6 +19,7 @@ mod flags;
 mod html;
 mod invariants;
 mod keys;
+mod markup;
 mod missing;
 mod order;
 pub mod overlay;
@@ -41,6 +42,8 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 pub(crate) use self::axis::thousands;
+pub(crate) use self::facts::{counted, trimmed};
+pub(crate) use self::markup::Page;
 pub use self::summary::SCHEMA;
 use crate::base::folder;
 use crate::history;

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::html::escape;
+use super::markup::escape;
 use crate::history::Document;
 
 /// Parts of one script, in this order.

@@ -3,7 +3,7 @@
 use super::answers::Run;
 use super::axis::{group_digits, thousands};
 use super::facts::{Facts, counted, trimmed};
-use super::html::Page;
+use super::markup::Page;
 use super::stats::{number, reached, seconds};
 use super::summary;
 use crate::analytic;

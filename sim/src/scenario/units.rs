@@ -96,7 +96,7 @@ pub(super) fn parse_share(value: f64) -> Result<u32, String> {
     }
     if value > 1.0 {
         let hint = if value <= 100.0 {
-            format!("for {value} % write {}", value / 100.0)
+            format!("for {value} % write {}", libm::round(value * 1e4) / f64::from(PPM))
         } else {
             "for 25 % write 0.25".into()
         };

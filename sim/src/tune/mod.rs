@@ -6,6 +6,8 @@
 
 mod bounds;
 mod output;
+mod page;
+mod pareto;
 mod space;
 mod trial;
 mod wish;
@@ -19,12 +21,14 @@ use serde::Serialize;
 use thiserror::Error;
 
 use crate::outcome::Quantiles;
+use crate::report::trimmed;
 use crate::runner::{self, Progress, RunError};
 use crate::scenario::{Nanos, ScenarioErrors, parse};
 use crate::sweep::{Aftermath, Figures};
 
 pub use crate::base::folder::Unwritable as WriteError;
 pub use bounds::{binomial_upper, poisson_upper};
+pub(crate) use output::write_with;
 pub use output::{agent_words, fresh_seeds, write, write_all};
 pub use space::{Guess, Setting};
 pub use trial::{Answer, Standing, Trial, WEEK, scenario};
@@ -49,6 +53,13 @@ pub struct Ask {
     pub budget: usize,
 }
 
+impl Ask {
+    /// The loss as people wrote it: a hundred times 0.07 is not quite 7.
+    pub(crate) fn loss_percent(&self) -> String {
+        trimmed(100.0 * self.loss, 6)
+    }
+}
+
 /// One setting that was simulated.
 #[derive(Clone, Debug, Serialize)]
 pub struct Tried {
@@ -71,6 +82,16 @@ pub struct Tuned {
     pub looked_at: f64,
     /// Runs.
     pub runs: usize,
+}
+
+impl Tuned {
+    /// The settings that nothing beats, the fastest to detect first.
+    pub(crate) fn front(&self) -> Vec<&Tried> {
+        let time = |it: &Tried| it.trial.detect_p95().unwrap_or(f64::INFINITY);
+        let mut front: Vec<_> = self.tried.iter().filter(|it| it.pareto).collect();
+        front.sort_by(|a, b| time(a).total_cmp(&time(b)));
+        front
+    }
 }
 
 /// The same, and what stands beside it.

@@ -1,9 +1,11 @@
-//! What a search leaves behind: a scenario that confirms it, the curve as picture and numbers, words for the agent.
+//! What a search leaves behind: a scenario that confirms it, a page, numbers, words for the agent.
 
 use std::path::{Path, PathBuf};
 
+use super::page::page;
+use super::pareto::picture;
 use super::trial::{Answer, WEEK, scenario};
-use super::{Ask, Searched, Setting, Tried, Tuned, poisson_upper};
+use super::{Ask, Searched, Tried, Tuned, poisson_upper};
 use crate::base::folder::{self, Unwritable as WriteError};
 use crate::outcome::Quantiles;
 use serde::Serialize;
@@ -75,12 +77,12 @@ struct Document<'a> {
     tried: Vec<JsonTried<'a>>,
 }
 
-/// Writes `tuned.toml`, `agent.json`, `tune.json` and `pareto.svg` to `out`, and returns where.
+/// Writes `tuned.toml`, `agent.json`, `tune.json`, `pareto.svg` and `report.html` to `out`, and returns where.
 ///
 /// # Errors
 /// The file that could not be written.
 pub fn write(ask: &Ask, tuned: &Tuned, out: &Path) -> Result<Vec<PathBuf>, WriteError> {
-    write_with(ask, tuned, &[], out)
+    write_with(ask, tuned, &[], &[], out)
 }
 
 /// The same, with what stands beside it in `tune.json`.
@@ -88,13 +90,15 @@ pub fn write(ask: &Ask, tuned: &Tuned, out: &Path) -> Result<Vec<PathBuf>, Write
 /// # Errors
 /// The file that could not be written.
 pub fn write_all(ask: &Ask, found: &Searched, out: &Path) -> Result<Vec<PathBuf>, WriteError> {
-    write_with(ask, &found.tuned, &found.whole_again_s, out)
+    write_with(ask, &found.tuned, &found.whole_again_s, &[], out)
 }
 
-fn write_with(
+/// `remarks` stand beside the verdict of the page.
+pub(crate) fn write_with(
     ask: &Ask,
     tuned: &Tuned,
     whole_again_s: &[Quantiles],
+    remarks: &[String],
     out: &Path,
 ) -> Result<Vec<PathBuf>, WriteError> {
     let mut files = Vec::new();
@@ -105,6 +109,8 @@ fn write_with(
     }
     files.push(("tune.json".into(), document(ask, tuned, whole_again_s).into_bytes()));
     files.push(("pareto.svg".into(), picture(ask, tuned).into_bytes()));
+    let html = page(ask, tuned, whole_again_s.first(), remarks);
+    files.push(("report.html".into(), html.into_bytes()));
     folder::exchange(out, &files, &|name| name == "tuned.toml" || name == "agent.json")
 }
 
@@ -141,81 +147,10 @@ fn document(ask: &Ask, tuned: &Tuned, whole_again_s: &[Quantiles]) -> String {
     text
 }
 
-const WIDTH: f64 = 900.0;
-const HEIGHT: f64 = 560.0;
-const EDGE: f64 = 70.0;
-
-/// Detection against bytes, one dot per setting: filled on the front, orange where a living node was declared failed.
-fn picture(ask: &Ask, tuned: &Tuned) -> String {
-    let dots: Vec<(f64, &Tried)> =
-        tuned.tried.iter().filter_map(|it| Some((it.trial.detect_p95()?, it))).collect();
-    let largest = |values: &mut dyn Iterator<Item = f64>| values.fold(1.0, f64::max) * 1.05;
-    let right = largest(&mut dots.iter().map(|(time, _)| *time));
-    let top = largest(&mut dots.iter().map(|(_, it)| it.trial.bytes_mean()));
-    let x = |time: f64| EDGE + time / right * (WIDTH - 2.0 * EDGE);
-    let y = |bytes: f64| HEIGHT - EDGE - bytes / top * (HEIGHT - 2.0 * EDGE);
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" font-family=\"sans-serif\" \
-         font-size=\"14\">\n<rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n<text x=\"{EDGE}\" y=\"28\" \
-         font-size=\"18\">Settings for {} nodes at {} % loss: detection against bytes</text>\n<text x=\"{EDGE}\" y=\"50\" \
-         fill=\"#5a5a5a\">filled: on the Pareto front; orange: living nodes were declared failed; ring: chosen</text>\n",
-        ask.nodes,
-        100.0 * ask.loss
-    );
-    for part in 0..=4 {
-        let share = f64::from(part) / 4.0;
-        let (time, bytes) = (share * right, share * top);
-        svg.push_str(&format!(
-            "<path d=\"M{:.1} {EDGE}V{:.1}M{EDGE} {:.1}H{:.1}\" stroke=\"#e4e4e4\"/><text x=\"{:.1}\" y=\"{:.1}\" \
-             text-anchor=\"middle\">{time:.1} s</text><text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"end\">{:.1} kB/s</text>\n",
-            x(time),
-            HEIGHT - EDGE,
-            y(bytes),
-            WIDTH - EDGE,
-            x(time),
-            HEIGHT - EDGE + 20.0,
-            EDGE - 6.0,
-            y(bytes) + 5.0,
-            bytes / 1e3
-        ));
-    }
-    for (time, it) in &dots {
-        let colour = if it.trial.false_failed > 0 { "#e69f00" } else { "#0072b2" };
-        let fill = if it.pareto { colour } else { "none" };
-        svg.push_str(&format!(
-            "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"6\" fill=\"{fill}\" stroke=\"{colour}\"><title>{}</title></circle>\n",
-            x(*time),
-            y(it.trial.bytes_mean()),
-            words(&it.setting)
-        ));
-    }
-    if let Some(best) = tuned.tried.first()
-        && let Some(time) = best.trial.detect_p95()
-    {
-        svg.push_str(&format!(
-            "<circle cx=\"{:.1}\" cy=\"{:.1}\" r=\"11\" fill=\"none\" stroke=\"#222\"/>\n",
-            x(time),
-            y(best.trial.bytes_mean())
-        ));
-    }
-    svg.push_str(&format!(
-        "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">95 of 100 crashes known to every node after</text>\n</svg>\n",
-        WIDTH / 2.0,
-        HEIGHT - 18.0
-    ));
-    svg
-}
-
-/// A setting in a few words, for a table or a tooltip.
-fn words(setting: &Setting) -> String {
-    let pairs = setting.pairs().map(|(key, value)| format!("{key}={}", value.replace('"', "")));
-    pairs.join(" ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tune::{Guess, Trial};
+    use crate::tune::{Guess, Setting, Trial};
 
     fn ask(seeds: Vec<u64>) -> Ask {
         Ask {

@@ -87,6 +87,12 @@ impl Setting {
         ]
     }
 
+    /// Those of [`Self::pairs`] in which `base` has another value.
+    pub(super) fn differing(&self, base: &Self) -> impl Iterator<Item = (&'static str, String)> {
+        let both = self.pairs().into_iter().zip(base.pairs());
+        both.filter_map(|(own, base)| (own != base).then_some(own))
+    }
+
     /// `config = { … }` on one line.
     #[must_use]
     pub fn toml(&self) -> String {
@@ -100,11 +106,11 @@ impl Setting {
     pub fn agent(&self) -> String {
         let profile = self.profile();
         let base = if profile.is_some() { self } else { &Self::LAN };
-        let differing = self.pairs().into_iter().zip(base.pairs()).filter(|(own, lan)| own != lan);
         // A value is written alike in TOML and JSON.
         let decoded = |text: &str| serde_json::from_str::<Value>(text).ok();
-        let gossip: Map<String, Value> = differing
-            .filter_map(|((key, value), _)| Some((key.to_owned(), decoded(&value)?)))
+        let gossip: Map<String, Value> = self
+            .differing(base)
+            .filter_map(|(key, value)| Some((key.to_owned(), decoded(&value)?)))
             .collect();
         let agent = Agent { profile: profile.unwrap_or("lan"), gossip };
         serde_json::to_string_pretty(&agent).unwrap_or_default()

@@ -58,6 +58,26 @@ pub enum Standing {
     Missed,
 }
 
+impl Standing {
+    /// In one word.
+    pub(crate) const fn word(self) -> &'static str {
+        match self {
+            Self::Met => "MET",
+            Self::Unproven => "UNPROVEN",
+            Self::Missed => "MISSED",
+        }
+    }
+
+    /// What is said of the best settings if their worst wish fared so.
+    pub(crate) const fn verdict(self) -> &'static str {
+        match self {
+            Self::Met => "These settings meet every wish",
+            Self::Unproven => "These settings meet every wish as far as the runs tell",
+            Self::Missed => "No settings tried meet every wish. These come nearest",
+        }
+    }
+}
+
 /// One wish and how it fared.
 #[derive(Clone, Debug, Serialize)]
 pub struct Answer {
@@ -253,7 +273,7 @@ pub fn scenario(ask: &Ask, setting: &Setting, seeds: &str) -> String {
          duration = \"{}\"\nstart = \"warm\"\nnetwork = {{ latency = {{ median = \"{median}\", p99 = \"{p99}\" }}, loss = \
          {} }}\n{}\n",
         ask.nodes,
-        100.0 * ask.loss,
+        ask.loss_percent(),
         ask.nodes,
         format_duration(end),
         ask.loss,

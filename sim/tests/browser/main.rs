@@ -268,3 +268,28 @@ fn a_thousand_nodes() {
 fn ten_thousand_nodes() {
     check("10000", &in_memory(TEN_THOUSAND));
 }
+
+#[test]
+fn the_first_screen_of_a_search_has_its_answers_and_the_configuration() {
+    let Some(program) = program() else { return };
+    let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("page-tune");
+    let args = "tune --nodes 9 --loss 0.03 --budget 40 --want detect=2x --want bytes=20kB/s --out";
+    let mut sim = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
+    let ran = sim.args(args.split(' ')).arg(&out).output().expect("sim runs");
+    assert!(String::from_utf8_lossy(&ran.stdout).contains("report.html"), "{ran:?}");
+    let mut browser = Browser::start(&program, "tune");
+    browser.open(&out.join("report.html"));
+    for (size, phone, last) in [((1280, 800), false, "header"), ((390, 844), true, "header pre")] {
+        browser.resize(size, phone);
+        let bottom = format!("document.querySelector('{last}').getBoundingClientRect().bottom");
+        let bottom = browser.eval(&bottom).as_f64().expect("a number");
+        assert!(bottom <= f64::from(size.1), "the first screen of {size:?} ends at {bottom}");
+        assert_eq!(browser.eval("document.documentElement.scrollWidth"), json!(size.0));
+    }
+    assert_eq!(browser.eval("document.querySelectorAll('.answers li').length"), json!(2));
+    let compared = "document.querySelector('.status').innerText.includes('2 times as fast is')";
+    assert_eq!(browser.eval(compared), json!(true));
+    let file = std::fs::read_to_string(out.join("agent.json")).expect("a configuration");
+    assert_eq!(browser.eval("document.querySelector('header pre').innerText"), json!(file.trim()));
+    assert!(browser.complaints.is_empty(), "{:#?}", browser.complaints);
+}
