@@ -1,6 +1,7 @@
 //! Tests of telemetry: intervals under a clock of the test, the dump against Serf's, bounds, and sinks over loopback.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::io::Write as _;
 use std::sync::Mutex;
 
 use metrics::{counter, gauge, histogram, with_local_recorder};
@@ -500,74 +501,31 @@ fn members_queues_and_times_are_told_in_base_units() {
     assert!(!page.contains("\nserf_agent_runtime_alloc_bytes 0\n"), "{page}");
 }
 
-/// What `promtool check metrics` says of a family.
-fn complaint(name: &str, kind: &str, help: &str) -> Option<&'static str> {
-    const ABBREVIATIONS: [&str; 14] =
-        ["s", "ms", "us", "ns", "sec", "b", "kb", "mb", "gb", "tb", "pb", "m", "h", "d"];
-    const OTHER_UNITS: [&str; 9] = [
-        "minutes",
-        "hours",
-        "days",
-        "weeks",
-        "bits",
-        "milliseconds",
-        "microseconds",
-        "kilobytes",
-        "megabytes",
-    ];
-    let words: Vec<&str> = name.split('_').collect();
-    let has = |list: &[&str]| words.iter().skip(1).any(|word| list.contains(word));
-    let camel = name
-        .as_bytes()
-        .windows(2)
-        .any(|two| two[0].is_ascii_lowercase() && two[1].is_ascii_uppercase());
-    if help.is_empty() {
-        Some("no help text")
-    } else if (kind == "counter") != name.ends_with("_total") {
-        Some("counters end in _total, and nothing else does")
-    } else if ["_sum", "_count", "_bucket"].iter().any(|end| name.ends_with(end)) {
-        Some("reserved ending")
-    } else if has(&["counter", "gauge", "summary", "histogram"]) {
-        Some("type in the name")
-    } else if has(&OTHER_UNITS) {
-        Some("no base unit")
-    } else if has(&ABBREVIATIONS) {
-        Some("abbreviated unit")
-    } else if camel {
-        Some("camel case")
-    } else {
-        None
-    }
-}
-
 /// Serf's own names stay as they are; each of those refused has one beside it that is not.
 #[test]
 fn promtool_accepts_all_but_some_of_serf_s_names() {
-    let page = whole_page();
-    let mut refused = Vec::new();
-    let (mut families, mut helps) = (BTreeSet::new(), BTreeMap::new());
-    for line in page.lines() {
-        let words: Vec<&str> = line.splitn(4, ' ').collect();
-        match words[..] {
-            ["#", "HELP", name, help] => {
-                helps.insert(name, help);
-            }
-            ["#", "TYPE", name, kind] => {
-                assert!(families.insert(name), "{name} comes twice");
-                let complaint = complaint(name, kind, helps.get(name).copied().unwrap_or_default());
-                refused.extend(complaint.map(|why| (name, why)));
-            }
-            _ => {}
-        }
-    }
+    let page = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&page, whole_page()).expect("written");
+    let mut promtool = std::process::Command::new("promtool");
+    promtool.args(["check", "metrics"]).stdin(page.reopen().expect("the page"));
+    let Ok(checked) = promtool.output() else {
+        let required = std::env::var_os("UWASA_REQUIRE_PEER").is_some_and(|it| it == "1");
+        assert!(!required, "UWASA_REQUIRE_PEER=1, but there is no `promtool` on PATH");
+        // Past the harness, which hides what a test prints when it passes.
+        let _ = writeln!(std::io::stderr(), "skipped: no `promtool` on PATH to check the metrics");
+        return;
+    };
+    let complaints = String::from_utf8_lossy(&checked.stderr);
+    let refused: Vec<&str> = complaints.lines().filter_map(|it| it.split(' ').next()).collect();
     assert_eq!(
         refused,
         [
-            ("serf_agent_memberlist_probeNode", "camel case"),
-            ("serf_agent_memberlist_pushPullNode", "camel case"),
-            ("serf_agent_runtime_total_gc_pause_ns", "abbreviated unit"),
-            ("serf_agent_serf_coordinate_adjustment_ms", "abbreviated unit"),
-            ("serf_agent_serf_snapshot_appendLine", "camel case"),
-        ]
+            "serf_agent_memberlist_probeNode",
+            "serf_agent_memberlist_pushPullNode",
+            "serf_agent_runtime_total_gc_pause_ns",
+            "serf_agent_serf_coordinate_adjustment_ms",
+            "serf_agent_serf_snapshot_appendLine",
+        ],
+        "{complaints}"
     );
 }
