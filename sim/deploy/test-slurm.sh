@@ -1,7 +1,8 @@
 #!/bin/bash
 # Proves the job files against a real Slurm on this machine: one node with munged, slurmctld and slurmd in a temporary
 # folder, a sweep as an array, one task killed half-way and requeued, the merge after it, and the bytes compared with a
-# sweep in one piece. Needs Debian's slurm-wlm and munge, and root; installs them if they are missing.
+# sweep in one piece; then the commands of README.md. Network and processes are its own.
+# Needs Debian's slurm-wlm and munge, and root; installs them if they are missing.
 #
 #   cargo build --release -p uwasa-sim && SIM=target/release/sim sim/deploy/test-slurm.sh
 set -euo pipefail
@@ -14,6 +15,10 @@ export SIM
 if ! command -v slurmctld slurmd munged sbatch >/dev/null; then
   apt-get -o DPkg::Lock::Timeout=600 install -y slurm-wlm munge >/dev/null
 fi
+[ "${1-}" = inside ] || exec unshare --net --pid --mount-proc --fork --kill-child "$0" inside
+ip link set lo up
+# Slurm resolves no name on a machine that has nothing but 127.0.0.1.
+ip address add 10.9.8.7 dev lo
 
 dir=$(mktemp -d)
 chmod 755 "$dir"
@@ -36,7 +41,8 @@ ClusterName=proof
 SlurmctldHost=$host(127.0.0.1)
 SlurmUser=root
 AuthType=auth/munge
-AuthInfo=socket=$dir/munge/socket
+# A task that is requeued waits until its former credential has expired.
+AuthInfo=socket=$dir/munge/socket,cred_expire=20
 CredType=cred/munge
 SlurmctldPort=26817
 SlurmdPort=26818
@@ -104,6 +110,11 @@ for _ in $(seq 600); do
   sleep 1
 done
 squeue --states=all --jobs="$array,$merge" --format='%.12i %.10j %.10T'
-[ "$state" = COMPLETED ] || { cat "$dir"/work/slurm-*.out; exit 1; }
+[ "$state" = COMPLETED ] || { cat slurm-*.out; exit 1; }
 diff --recursive whole parts/whole
 echo "array of 4 tasks and merge: the same bytes as one sweep ($(wc -l <whole/results.jsonl) rows)"
+
+root=$here/../..
+ln -s "$root/scenarios" "$root/sim" .
+timeout 600 "$root"/.ci/paste sim/deploy/README.md
+test "$(wc -l <reports/loss/whole/results.jsonl)" = 60
