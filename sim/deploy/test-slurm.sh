@@ -67,7 +67,7 @@ CONF
 export SLURM_CONF="$dir/slurm.conf"
 
 munged --foreground --force --key-file="$dir/munge.key" --socket="$dir/munge/socket" --pid-file="$dir/munge/pid" \
-  --log-file="$dir/munge/log" --seed-file="$dir/munge/seed" &
+  --log-file="$dir/munge/log" --seed-file="$dir/munge/seed" 2>"$dir/munged.log" &
 pids+=($!)
 slurmctld -D -f "$SLURM_CONF" >"$dir/slurmctld.log" 2>&1 &
 pids+=($!)

@@ -397,6 +397,14 @@ fn a_share_times_a_hundred_is_told_without_its_rounding_error() {
 }
 
 #[test]
+fn false_failures_are_told_in_the_unit_of_the_wish() {
+    let args = "tune --nodes 5 --budget 2 --out out --quiet --want false-failures=1/node-hour";
+    let out = text(&sim(&folder("tune-unit"), &args.split(' ').collect::<Vec<_>>()).stdout);
+    assert!(out.contains(" node-hours; ") && out.contains(" per node-hour\n"), "{out}");
+    assert!(!out.contains(" in 0.00 node-"), "{out}");
+}
+
+#[test]
 fn tune_measures_the_default_where_a_wish_is_about_it() {
     let dir = folder("tune-faster");
     let args = ["tune", "--nodes", "9", "--budget", "40", "--out", "out", "--quiet"];

@@ -208,6 +208,7 @@ mod tests {
         assert_eq!(parse_share(0.25), Ok(250_000));
         assert_eq!(parse_share(1.0), Ok(PPM));
         assert!(parse_share(25.0).expect_err("percent").contains("write 0.25"));
+        assert!(parse_share(1.1).expect_err("percent").ends_with("write 0.011"));
         assert!(parse_share(-0.1).is_err());
         assert!(parse_share(f64::NAN).is_err());
     }

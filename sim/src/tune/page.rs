@@ -50,7 +50,7 @@ fn answers(page: &mut Page, ask: &Ask, best: &Tried, remarks: &[String]) {
     let worst = answers.iter().map(|it| it.standing).max().unwrap_or(Standing::Met);
     page.raw("<p class=\"status\">");
     page.element(&format!("span class=\"verdict {}\"", class(worst)), worst.verdict());
-    remarks.iter().for_each(|remark| page.element("span", remark));
+    remarks.iter().for_each(|remark| page.element("span", &remark.replace('`', "")));
     page.raw("</p>\n<ul class=\"answers\">\n");
     for answer in answers {
         page.raw("<li>");

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::bounds::{binomial_upper, poisson_upper};
 use super::space::Setting;
-use super::wish::CRASHES_PER_MILLE;
+use super::wish::{CRASHES_PER_MILLE, span_of};
 use super::{Ask, Want};
 use crate::outcome::{Quantiles, count, seconds};
 use crate::scenario::{Nanos, format_duration, normal_quantile};
@@ -171,7 +171,8 @@ impl Trial {
                     format!("mean {:.0} B/s, at most {most:.0} B/s in one run", self.bytes_mean()),
                 )
             }
-            Want::FalseFailures { rate, .. } => {
+            Want::FalseFailures { rate, text } => {
+                let (span, span_s) = span_of(text).unwrap_or(("week", WEEK));
                 let upper =
                     poisson_upper(self.false_failed) / self.node_seconds.max(f64::MIN_POSITIVE);
                 let seen = count(self.false_failed) / self.node_seconds.max(f64::MIN_POSITIVE);
@@ -183,10 +184,10 @@ impl Trial {
                     Standing::Missed
                 };
                 let words = format!(
-                    "{} in {:.2} node-weeks; with 95 % confidence at most {:.2} per node-week",
+                    "{} in {:.2} node-{span}s; with 95 % confidence at most {:.2} per node-{span}",
                     self.false_failed,
-                    self.node_seconds / WEEK,
-                    upper * WEEK
+                    self.node_seconds / span_s,
+                    upper * span_s
                 );
                 (standing, words)
             }

@@ -107,6 +107,11 @@ impl FromStr for Want {
     }
 }
 
+/// Name and seconds of the span that a rate is written with.
+pub(super) fn span_of(rate: &str) -> Option<(&'static str, f64)> {
+    SPANS.into_iter().find(|(name, _)| rate.ends_with(name))
+}
+
 /// `1/node-week` as a rate per node and second.
 fn failure_rate(text: &str) -> Result<f64, String> {
     let wrong = || format!("\"{text}\" is no rate: write one such as 1/node-week or 0.1/node-day");
