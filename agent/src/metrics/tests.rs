@@ -512,7 +512,7 @@ fn promtool_accepts_all_but_some_of_serf_s_names() {
         let required = std::env::var_os("UWASA_REQUIRE_PEER").is_some_and(|it| it == "1");
         assert!(!required, "UWASA_REQUIRE_PEER=1, but there is no `promtool` on PATH");
         // Past the harness, which hides what a test prints when it passes.
-        let _ = writeln!(std::io::stderr(), "skipped: no `promtool` on PATH to check the metrics");
+        let _ = writeln!(io::stderr(), "skipped: no `promtool` on PATH to check the metrics");
         return;
     };
     let complaints = String::from_utf8_lossy(&checked.stderr);
