@@ -277,9 +277,9 @@ fn front(tuned: &Tuned, console: &mut Console) {
             setting.gossip_interval_ms,
             setting.indirect_checks,
             setting.retransmit_mult,
-setting.probe_timeout_ms,
-setting.awareness_max_multiplier,
-setting.push_pull_interval_ms
+            setting.probe_timeout_ms,
+            setting.awareness_max_multiplier,
+            setting.push_pull_interval_ms
         ));
     }
     if rows.len() > ROWS {
