@@ -5,7 +5,7 @@ set -euo pipefail
 dir=${1:-/tmp/churn} duration=${2:-1h} agents=${3:-60} rate=${4:-30}
 agent=${AGENT:-target/release/agent}
 mkdir -p "$dir"
-[[ -n ${AGENT:-} ]] || cargo build --release --quiet --package uwasa-agent --bin agent
+[[ -n ${AGENT:-} ]] || cargo build --release --quiet --bin agent
 
 "$agent" swarm -nodes "$agents" -churn "$rate" -duration "$duration" -report "$dir/report.jsonl" > "$dir/log.txt"
 

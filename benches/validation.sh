@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 runs=${1:-20} at_once=${2:-1}
 agent=${AGENT:-target/release/agent}
-[[ -n ${AGENT:-} ]] || cargo build --release --quiet --package uwasa-agent --bin agent
+[[ -n ${AGENT:-} ]] || cargo build --release --quiet --bin agent
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 

@@ -1,4 +1,5 @@
-//! Tells the program which commit it was built from: `UWASA_COMMIT` if it is set, else what `.git` says, else `unknown`.
+//! Tells the program which commit it was built from: `UWASA_COMMIT` if it is set, else in release builds what `.git`
+//! says, else `unknown`.
 //! Builds the scenarios of the library into it, so that it has them wherever it is installed.
 
 use std::fs;
@@ -7,7 +8,9 @@ use std::path::{Path, PathBuf};
 fn main() {
     println!("cargo:rerun-if-env-changed=UWASA_COMMIT");
     let given = std::env::var("UWASA_COMMIT").ok();
-    let commit = given.or_else(head).unwrap_or_else(|| "unknown".into());
+    // Watching HEAD rebuilds the crate and its tests after every commit. Reading it without watching would go stale.
+    let release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
+    let commit = given.or_else(|| release.then(head).flatten()).unwrap_or_else(|| "unknown".into());
     println!("cargo:rustc-env=UWASA_COMMIT={commit}");
     let out = std::env::var_os("OUT_DIR").expect("cargo names a folder for what is made");
     fs::write(Path::new(&out).join("library.rs"), library()).expect("the folder can be written");

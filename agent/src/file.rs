@@ -4,9 +4,8 @@ mod attributes;
 mod leftovers;
 mod read;
 mod replace;
-mod text;
 
 pub use leftovers::remove_leftovers;
 pub use read::{Kind, ReadError, read_text};
 pub use replace::{sync, write_atomically};
-pub(crate) use text::position;
+pub use uwasa_config::text::decode as decode_text;

@@ -5,6 +5,7 @@
 
 #[doc(hidden)]
 pub mod agent;
+mod answer;
 mod cli;
 #[doc(hidden)]
 pub mod config;
@@ -32,7 +33,6 @@ pub mod log;
 pub mod manual;
 pub mod mdns;
 pub mod metrics;
-mod nearest;
 pub mod rpc;
 #[doc(hidden)]
 pub mod sockets;

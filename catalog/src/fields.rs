@@ -1,8 +1,20 @@
-//! JSON objects as people write them: names in any case, and a clear word about what does not fit.
+//! Reads user-written JSON objects field by field, with case-insensitive names and errors that name the field.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
+use uwasa_core::text::start;
+
+/// Most problems, and most unknown names of inner objects, that are reported.
+const PROBLEMS_MAX: usize = 100;
+/// Bytes of a name or value that a message shows.
+const SHOWN_BYTES: usize = 200;
+
+/// Truncates a string for an error message.
+fn brief(text: &str) -> String {
+    let shown = start(text, SHOWN_BYTES);
+    if shown.len() < text.len() { format!("{shown}...") } else { text.to_owned() }
+}
 
 /// How names of fields are compared, and what their values may be.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -13,14 +25,58 @@ pub enum Style {
     Request,
 }
 
-/// An object whose fields are taken one by one. What nobody took was not asked for.
+impl Style {
+    fn is_same(self, key: &str, name: &str) -> bool {
+        fn letters(text: &str) -> impl Iterator<Item = u8> {
+            text.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
+        }
+        match self {
+            Self::File => key.eq_ignore_ascii_case(name),
+            Self::Request => letters(key).eq(letters(name)),
+        }
+    }
+}
+
+/// A field that is invalid or unknown, and where it is in the document.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct FieldError {
+    /// Its path, such as `services.checks.ttl`; empty for the document itself.
+    pub path: String,
+    /// The index in each list of objects on that path, outermost first.
+    pub indexes: Vec<usize>,
+    /// What is wrong with its value; `None` if the field is unknown.
+    pub reason: Option<String>,
+}
+
+impl FieldError {
+    fn new(path: String, reason: Option<String>) -> Self {
+        Self { path, indexes: Vec::new(), reason }
+    }
+}
+
+impl std::fmt::Display for FieldError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match (self.path.as_str(), &self.reason) {
+            (path, None) => write!(f, "invalid config key {path}"),
+            ("", Some(reason)) => write!(f, "the document {reason}"),
+            (path, Some(reason)) => write!(f, "'{path}' {reason}"),
+        }
+    }
+}
+
+impl std::error::Error for FieldError {}
+
+/// An object whose fields are taken one by one. Those left at the end are unknown fields.
 #[derive(Debug)]
 pub struct Fields {
     style: Style,
-    /// Where it stands: empty, or `service.check` and the like.
+    /// The object's path: empty at the top level, or such as `service.check`.
     path: String,
     rest: Vec<(String, Value)>,
-    problems: Vec<String>,
+    /// The unknown fields of nested objects.
+    unknown: Vec<FieldError>,
+    problems: Vec<FieldError>,
 }
 
 /// Go's name for the kind of a value.
@@ -39,21 +95,29 @@ impl Fields {
     /// The fields of an object; `null` is an empty one. Of a name that is given twice the last value counts.
     ///
     /// # Errors
-    /// It is no object.
+    /// The value is not an object.
     pub fn new(style: Style, path: &str, value: Value) -> Result<Self, String> {
+        Self::open(style, path, value).map_err(|error| error.to_string())
+    }
+
+    /// [`Fields::new`] with a typed error.
+    ///
+    /// # Errors
+    /// The value is not an object.
+    pub fn open(style: Style, path: &str, value: Value) -> Result<Self, FieldError> {
         let object = match value {
             Value::Object(object) => object,
             Value::Null => Map::new(),
             other => {
-                let what =
-                    if path.is_empty() { "the document".to_owned() } else { format!("'{path}'") };
-                return Err(format!("{what} expected an object, got a {}", kind(&other)));
+                let reason = format!("expected an object, got a {}", kind(&other));
+                return Err(FieldError::new(path.to_owned(), Some(reason)));
             }
         };
         Ok(Self {
             style,
             path: path.to_owned(),
             rest: object.into_iter().collect(),
+            unknown: Vec::new(),
             problems: Vec::new(),
         })
     }
@@ -70,37 +134,33 @@ impl Fields {
         if self.path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.path) }
     }
 
-    fn is_called(&self, key: &str, name: &str) -> bool {
-        match self.style {
-            Style::File => key.eq_ignore_ascii_case(name),
-            Style::Request => {
-                let plain = |text: &str| text.chars().filter(|c| *c != '_').collect::<String>();
-                plain(key).eq_ignore_ascii_case(&plain(name))
-            }
-        }
+    /// The value of a field, which is not taken.
+    pub(crate) fn peek(&self, name: &str) -> Option<&Value> {
+        let mut fields = self.rest.iter().rev();
+        fields.find(|(key, _)| self.style.is_same(key, name)).map(|(_, value)| value)
     }
 
     /// Takes a field, by its name in `snake_case`; `null` counts as absent.
     pub fn take(&mut self, name: &str) -> Option<Value> {
-        let mut found = None;
-        while let Some(at) = self.rest.iter().position(|(key, _)| self.is_called(key, name)) {
-            found = Some(self.rest.remove(at).1);
-        }
-        found.filter(|value| !value.is_null())
+        let style = self.style;
+        let found = self.rest.extract_if(.., |(key, _)| style.is_same(key, name)).last();
+        found.map(|(_, value)| value).filter(|value| !value.is_null())
     }
 
-    /// Tells of something that is wrong with a field.
+    /// Records an error in a field.
     pub fn wrong(&mut self, name: &str, why: &str) {
-        let at = self.at(name);
-        self.problems.push(format!("'{at}' {why}"));
+        if self.problems.len() < PROBLEMS_MAX {
+            self.problems.push(FieldError::new(self.at(name), Some(why.to_owned())));
+        }
     }
 
     fn expected<T>(&mut self, name: &str, wanted: &str, value: &Value) -> Option<T> {
-        self.wrong(name, &format!("expected a {wanted}, got a {}: {value}", kind(value)));
+        let shown = brief(&value.to_string());
+        self.wrong(name, &format!("expected a {wanted}, got a {}: {shown}", kind(value)));
         None
     }
 
-    /// A text, if it is given.
+    /// Takes an optional string.
     pub fn text(&mut self, name: &str) -> Option<String> {
         match self.take(name)? {
             Value::String(text) => Some(text),
@@ -108,12 +168,12 @@ impl Fields {
         }
     }
 
-    /// A text, or an empty one.
+    /// Takes a string; empty if absent.
     pub fn text_or_empty(&mut self, name: &str) -> String {
         self.text(name).unwrap_or_default()
     }
 
-    /// An integer, if it is given.
+    /// Takes an optional integer.
     pub fn integer(&mut self, name: &str) -> Option<i64> {
         let value = self.take(name)?;
         match value.as_i64() {
@@ -122,7 +182,7 @@ impl Fields {
         }
     }
 
-    /// A natural number, if it is given.
+    /// Takes an optional non-negative integer.
     pub fn natural(&mut self, name: &str) -> Option<u64> {
         let value = self.take(name)?;
         match value.as_u64() {
@@ -131,7 +191,7 @@ impl Fields {
         }
     }
 
-    /// A truth value, if it is given.
+    /// Takes an optional boolean.
     pub fn boolean(&mut self, name: &str) -> Option<bool> {
         match self.take(name)? {
             Value::Bool(value) => Some(value),
@@ -139,7 +199,7 @@ impl Fields {
         }
     }
 
-    /// A duration in nanoseconds, if it is given and not an empty text.
+    /// Takes a duration in nanoseconds; `None` if it is absent or an empty string.
     pub fn duration(&mut self, name: &str) -> Option<i64> {
         match self.take(name)? {
             Value::String(text) if text.is_empty() => None,
@@ -157,7 +217,7 @@ impl Fields {
         }
     }
 
-    /// A list of values, if it is given.
+    /// Takes an optional list.
     pub fn list(&mut self, name: &str) -> Option<Vec<Value>> {
         match self.take(name)? {
             Value::Array(values) => Some(values),
@@ -165,7 +225,7 @@ impl Fields {
         }
     }
 
-    /// A list of texts; empty if it is not given.
+    /// Takes a list of strings; empty if absent.
     pub fn texts(&mut self, name: &str) -> Vec<String> {
         let mut texts = Vec::new();
         for (at, value) in self.list(name).unwrap_or_default().into_iter().enumerate() {
@@ -181,7 +241,7 @@ impl Fields {
         texts
     }
 
-    /// A map from texts to texts; empty if it is not given.
+    /// Takes a map of strings; empty if absent.
     pub fn map(&mut self, name: &str) -> BTreeMap<String, String> {
         let mut map = BTreeMap::new();
         for (key, value) in self.object(name).unwrap_or_default() {
@@ -193,7 +253,7 @@ impl Fields {
         map
     }
 
-    /// An object whose names mean something to the user, if it is given.
+    /// Takes an optional object whose keys the user chooses.
     pub fn object(&mut self, name: &str) -> Option<Map<String, Value>> {
         match self.take(name)? {
             Value::Object(object) => Some(object),
@@ -201,23 +261,28 @@ impl Fields {
         }
     }
 
-    /// An object with fields of its own, read by `read`, if it is given.
+    /// Takes an optional nested object, and reads it with `read`.
     pub fn inner<T>(&mut self, name: &str, read: impl FnOnce(&mut Self) -> T) -> Option<T> {
         let value = self.take(name)?;
         self.read_inner(self.at(name), value, read)
     }
 
-    /// A list of such objects; empty if it is not given.
+    /// Takes a list of nested objects; empty if absent.
     pub fn inners<T>(&mut self, name: &str, mut read: impl FnMut(&mut Self) -> T) -> Vec<T> {
         let values = self.list(name).unwrap_or_default();
         let at = self.at(name);
-        values
-            .into_iter()
-            .filter_map(|value| self.read_inner(at.clone(), value, &mut read))
-            .collect()
+        let one = |(index, value)| {
+            let (problems, unknown) = (self.problems.len(), self.unknown.len());
+            let inner = self.read_inner(at.clone(), value, &mut read);
+            for error in self.problems[problems..].iter_mut().chain(&mut self.unknown[unknown..]) {
+                error.indexes.insert(0, index);
+            }
+            inner
+        };
+        values.into_iter().enumerate().filter_map(one).collect()
     }
 
-    /// A map from texts to objects, each read by `read`; empty if it is not given.
+    /// Takes a map of nested objects, and reads each with `read`; empty if absent.
     pub fn inner_map<T>(
         &mut self,
         name: &str,
@@ -225,13 +290,13 @@ impl Fields {
     ) -> BTreeMap<String, T> {
         let (object, at) = (self.object(name).unwrap_or_default(), self.at(name));
         let one = |(key, value): (String, Value)| {
-            let inner = self.read_inner(format!("{at}.{key}"), value, &mut read)?;
+            let inner = self.read_inner(format!("{at}.{}", brief(&key)), value, &mut read)?;
             Some((key, inner))
         };
         object.into_iter().filter_map(one).collect()
     }
 
-    /// A map from texts to lists of texts; empty if it is not given.
+    /// Takes a map of string lists; empty if absent.
     pub fn lists(&mut self, name: &str) -> BTreeMap<String, Vec<String>> {
         let mut map = BTreeMap::new();
         for (key, value) in self.object(name).unwrap_or_default() {
@@ -252,7 +317,7 @@ impl Fields {
     /// Whether a field is a number.
     #[must_use]
     pub fn is_number(&self, name: &str) -> bool {
-        self.rest.iter().any(|(key, value)| self.is_called(key, name) && value.is_number())
+        self.rest.iter().any(|(key, value)| self.style.is_same(key, name) && value.is_number())
     }
 
     fn read_inner<T>(
@@ -261,46 +326,55 @@ impl Fields {
         value: Value,
         read: impl FnOnce(&mut Self) -> T,
     ) -> Option<T> {
-        match Self::new(self.style, &at, value) {
+        let (read, problems) = match Self::open(self.style, &at, value) {
             Ok(mut fields) => {
                 let read = read(&mut fields);
-                self.problems.append(&mut fields.problems);
-                self.rest.extend(fields.rest.into_iter().map(|(key, _)| {
-                    // Once is enough for those that lie deeper.
-                    let key = if key.contains('\u{0}') { key } else { format!("{at}\u{0}{key}") };
-                    (key, Value::Null)
-                }));
-                Some(read)
+                let room = PROBLEMS_MAX.saturating_sub(self.unknown.len());
+                self.unknown.extend(fields.unknown_fields().take(room));
+                (Some(read), fields.problems)
             }
-            Err(problem) => {
-                self.problems.push(problem);
-                None
-            }
-        }
+            Err(problem) => (None, vec![problem]),
+        };
+        let room = PROBLEMS_MAX.saturating_sub(self.problems.len());
+        self.problems.extend(problems.into_iter().take(room));
+        read
     }
 
-    /// Ends the reading. Names that nobody took are no problem.
+    /// The fields not taken, here and in nested objects.
+    fn unknown_fields(&self) -> impl Iterator<Item = FieldError> {
+        let own = self.rest.iter().map(|(key, _)| FieldError::new(self.at(&brief(key)), None));
+        own.chain(self.unknown.iter().cloned()).take(PROBLEMS_MAX)
+    }
+
+    /// Finishes reading, and ignores unknown fields.
     ///
     /// # Errors
-    /// What was wrong, one text for each.
+    /// One message per error.
     pub fn finish(self) -> Result<(), Vec<String>> {
-        if self.problems.is_empty() { Ok(()) } else { Err(self.problems) }
+        let messages: Vec<_> = self.problems.iter().map(ToString::to_string).collect();
+        if messages.is_empty() { Ok(()) } else { Err(messages) }
     }
 
-    /// Ends the reading; names that nobody took are problems.
+    /// Finishes reading, and treats unknown fields as errors.
     ///
     /// # Errors
-    /// What was wrong, one text for each; unknown names as `unknown` tells them.
-    pub fn finish_strictly(mut self, unknown: impl Fn(&str) -> String) -> Result<(), Vec<String>> {
-        for (key, _) in std::mem::take(&mut self.rest) {
-            // Fields of inner objects carry their path in front.
-            let path = match key.split_once('\u{0}') {
-                Some((path, key)) => format!("{path}.{key}"),
-                None => self.at(&key),
-            };
-            self.problems.push(unknown(&path));
-        }
-        self.finish()
+    /// One message per error. `unknown` formats those for unknown fields.
+    pub fn finish_strictly(self, unknown: impl Fn(&str) -> String) -> Result<(), Vec<String>> {
+        let message = |error: &FieldError| match error.reason {
+            Some(_) => error.to_string(),
+            None => unknown(&error.path),
+        };
+        self.close().map_err(|errors| errors.iter().map(message).collect())
+    }
+
+    /// [`Fields::finish_strictly`] with typed errors.
+    ///
+    /// # Errors
+    /// The invalid fields, then the unknown ones.
+    pub fn close(mut self) -> Result<(), Vec<FieldError>> {
+        let mut errors = std::mem::take(&mut self.problems);
+        errors.extend(self.unknown_fields());
+        if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 }
 
@@ -333,6 +407,18 @@ mod tests {
             fields.finish_strictly(str::to_owned),
             Err(vec!["service.EnableTagOverride".to_owned()])
         );
+    }
+
+    #[test]
+    fn messages_about_a_huge_document_stay_small() {
+        let unknown: Map<String, Value> = (0..5_000).map(|n| (format!("u{n}"), json!(1))).collect();
+        let object = json!({"addresses": {"k".repeat(100_000): unknown}, "tags": vec![0; 5_000]});
+        let mut fields = Fields::new(Style::Request, "", object).unwrap();
+        fields.inner_map("addresses", |_| ());
+        fields.texts("tags");
+        let problems = fields.finish_strictly(str::to_owned).unwrap_err();
+        assert_eq!(problems.len(), 2 * PROBLEMS_MAX);
+        assert!(problems.iter().all(|problem| problem.len() < 2 * SHOWN_BYTES));
     }
 
     #[test]

@@ -1,8 +1,9 @@
-//! What the hosts of a cluster say about themselves, and what its users keep in it: nodes, services, checks, keys and
-//! sessions, as tables that a log makes; and what HTTP and DNS answer from them.
+//! The sans-IO core of the `consul` agent: Raft, the state store (nodes, services, checks, KV, sessions and prepared
+//! queries), the agent's local state, and the HTTP and DNS interfaces to them.
 //!
-//! An [`entry::Entry`] is one change; a [`store::Store`] is what all of them made. The same entries give the same tables on
-//! every server, so nothing here reads a clock or draws a number: both come with the entry.
+//! An [`entry::Entry`] is one command in the Raft log; a [`store::Store`] is the state after applying the entries in
+//! order. Every server must reach the same state, so applying reads no clock and no RNG: the time and new ids come with
+//! the entry.
 //!
 //! ```
 //! use bytes::Bytes;
@@ -22,12 +23,25 @@
     reason = "most code picks one kind of JSON value, record or outcome, and treats the others alike"
 )]
 
-pub mod consensus;
+pub mod agent;
+pub mod api;
+mod compat;
 pub mod dns;
 pub mod entry;
 pub mod fields;
 pub mod filter;
 pub mod http;
+mod json;
 pub mod local;
+pub mod mutant;
+mod query;
+pub mod raft;
 pub mod replica;
+pub mod rpc;
+pub mod server;
+pub mod storage;
 pub mod store;
+
+// Former name; see `compat`.
+#[doc(hidden)]
+pub use self::raft as consensus;

@@ -125,6 +125,7 @@ class Node:
                 [self.patroni, str(self.folder / "patroni.yml")],
                 cwd=self.folder,
                 env={"PATH": os.environ["PATH"]},  # Patroni takes settings from there, too.
+                stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
                 start_new_session=True,

@@ -1,8 +1,13 @@
-//! Times as people and clients read them.
+//! The wall clock, and the timestamp formats of the API.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tz::UtcDateTime;
+
+/// The wall clock: the time since 1970.
+pub(crate) fn wall() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
 
 /// `[date, time]` of a moment in UTC.
 fn parts(at: SystemTime) -> [String; 2] {

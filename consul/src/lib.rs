@@ -1,31 +1,35 @@
-//! Agent for services, health checks, DNS, keys and locks, compatible with HashiCorp Consul's, on Uwasa's gossip core.
+//! An agent for service discovery, health checks, DNS, the KV store and locks, compatible with HashiCorp Consul's, on
+//! Uwasa's gossip core.
 //!
-//! What is known lies in the tables of `uwasa-catalog`; this package moves bytes, files, processes and time.
+//! `uwasa-catalog` holds the state and makes the decisions; this package does the I/O: sockets, files, processes and
+//! timers. Its top-level modules form layers without an import cycle; only `daemon` knows all parts of an agent.
 
-mod chance;
-mod checks;
+mod agent;
+mod backup;
 mod cli;
-mod client;
 mod clock;
 mod config;
-mod events;
+mod connections;
+mod console;
+mod daemon;
+mod dns;
+mod driver;
+mod exec;
+mod fetched;
 mod gossip;
-mod host;
-mod kept;
-mod life;
-mod members;
-mod names;
-mod page;
-mod remote;
-mod server;
+mod http;
+mod http_client;
+mod logging;
+mod process;
+mod rng;
+mod rpc;
+mod storage;
 mod tls;
 mod watch;
-mod watches;
-mod web;
 
 use std::process::ExitCode;
 
-/// The whole program: reads the command line and runs it.
+/// Parses the command line and runs the command.
 #[must_use]
 pub fn main() -> ExitCode {
     cli::main(std::env::args_os())

@@ -5,6 +5,7 @@
 
 #[cfg(feature = "bench")]
 pub(crate) mod bench;
+mod oldest_first;
 
 use std::collections::VecDeque;
 

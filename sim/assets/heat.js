@@ -40,13 +40,13 @@ class Heat {
     const grouped = [];
     if (per > 1) grouped.push(`each row stands for ${per} observers`);
     if (this.columns[0].length > 1) grouped.push(`each column for ${this.columns[0].length} subjects`);
-    const part = `${subjects.length} of ${run.hosts} nodes across`;
-    let which = `all ${run.hosts} nodes across`;
-    if (run.doubted.length === 0 && subjects.length < run.hosts) which = `the first ${part}: nobody was ever doubted`;
-    else if (!all && subjects.length < run.doubted.length) which = `the first ${part}, of ${run.doubted.length} that somebody doubted`;
-    else if (!all && subjects.length < run.hosts) which = `only the ${part} that anybody ever doubted`;
+    const part = `${subjects.length} of ${run.hosts} nodes as columns`;
+    let which = `all ${run.hosts} nodes as columns`;
+    if (run.doubted.length === 0 && subjects.length < run.hosts) which = `the first ${part}: no node was suspected`;
+    else if (!all && subjects.length < run.doubted.length) which = `the first ${part}, of ${run.doubted.length} that were suspected`;
+    else if (!all && subjects.length < run.hosts) which = `${part}: those that were suspected`;
     element("heat-about").textContent =
-      `${run.hosts} observers down, ${which}${grouped.length ? `; ${grouped.join(", ")}, coloured by the worst view in it, over the view that most have where few share it` : ""}.`;
+      `${run.hosts} observers as rows, ${which}${grouped.length ? `; ${grouped.join(", ")}. A cell shows its worst view, drawn over the majority view if only few share it` : ""}.`;
     this.clock.span(0, run.duration, this.clock.until > 1 ? this.clock.time : this.opening());
   }
 
@@ -75,7 +75,7 @@ class Heat {
 
   words(time) {
     const doing = this.run.happenings.findLast((it) => it[0] <= time);
-    return `${seconds(time)}${doing ? ` – last act of the scenario: ${doing[1]} at ${seconds(doing[0])}` : ""}`;
+    return `${seconds(time)}${doing ? ` – last scenario action: ${doing[1]} at ${seconds(doing[0])}` : ""}`;
   }
 
   layout(width) {
@@ -168,7 +168,7 @@ class Heat {
     });
     pen.textAlign = "right";
     pen.fillStyle = colours.ink;
-    pen.fillText("in truth", left - 6, top - 12);
+    pen.fillText("true state", left - 6, top - 12);
   }
 
   // The strip above the map: what is so, whatever anybody thinks.
@@ -190,7 +190,7 @@ class Heat {
     if (!subjects || line >= lines.length || y < box.top - 20) return null;
     const time = this.clock.time;
     if (line < 0) {
-      return { observer: null, subject: null, words: `In truth ${run.name(subjects[0])} ${run.truthWords(subjects[0], time)}${subjects.length > 1 ? ` (and ${subjects.length - 1} more in this column)` : ""}.` };
+      return { observer: null, subject: null, words: `True state: ${run.name(subjects[0])} ${run.truthWords(subjects[0], time)}${subjects.length > 1 ? ` (and ${subjects.length - 1} more in this column)` : ""}.` };
     }
     const observers = lines[line];
     const [observer, subject] = [observers[0], subjects[0]];
@@ -200,7 +200,7 @@ class Heat {
     }
     if (observer === subject) return { observer, subject: null, words: `${run.name(observer)} itself.` };
     const view = views.of(observer, views.column.get(subject));
-    return { observer, subject, words: `${run.name(observer)} sees ${run.name(subject)} as ${WORDS[view]}. In truth it ${run.truthWords(subject, time)}. Click: why?` };
+    return { observer, subject, words: `${run.name(observer)} sees ${run.name(subject)} as ${WORDS[view]}. True state: it ${run.truthWords(subject, time)}. Click for the cause.` };
   }
 
   blockWords(observers, subjects, index) {
@@ -219,7 +219,7 @@ class Heat {
     return {
       observer: pair?.[0] ?? observers[0],
       subject: pair?.[1] ?? null,
-      words: `${span(observers)} about ${span(subjects)}: ${parts.join(", ")} of ${cell.pairs} pairs. Click: why?`,
+      words: `${span(observers)} about ${span(subjects)}: ${parts.join(", ")} of ${cell.pairs} pairs. Click for the cause.`,
     };
   }
 }

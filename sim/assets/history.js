@@ -59,9 +59,9 @@ class Run {
 
   truthWords(host, at) {
     const life = this.livesOf[host].findLast((it) => it[1] <= at);
-    if (!life) return "was not started yet";
+    if (!life) return "has not started yet";
     if (at >= life[2] && life[3] !== "") return `${life[3]} at ${seconds(life[2])}`;
-    return this.truth(host, at) === "paused" ? "is paused or blocked" : "runs";
+    return this.truth(host, at) === "paused" ? "is paused or blocked" : "is running";
   }
 
   startView(observer, subject) {
@@ -118,15 +118,15 @@ class Run {
     let explained = at === null ? changes.findLastIndex(against) : changes.findLastIndex((it) => it.at <= at);
     if (explained < 0) explained = changes.length - 1;
     const line = (time, text) => `  ${seconds(time).padStart(10)}  ${text}\n`;
-    let text = `What ${this.name(observer)} thought of ${this.name(subject)}:\n`;
+    let text = `${this.name(observer)}’s view of ${this.name(subject)}:\n`;
     changes.forEach((it, index) => {
       text += line(it.at, WORDS[it.view] + (index === explained ? "   <- why?" : ""));
     });
     text += "\n";
     const { row, view } = changes[explained];
     if (row !== null) for (const [time, words] of this.chain(row)) text += line(time, words);
-    else if (view === VIEW.none) text += "Nothing to tell: it had not heard of it.\n";
-    else text += "Nothing to tell: in this scenario everybody knew everybody from the start.\n";
+    else if (view === VIEW.none) text += "No changes: the observer had not heard of the subject.\n";
+    else text += "No changes: in this scenario all nodes know each other from the start.\n";
     return this.omitted ? `${text}\n${this.omitted}\n` : text;
   }
 }

@@ -83,11 +83,11 @@ class NodeTimeline {
       it.paint(it);
     }
     this.drawHappenings(y);
-    timeAxis(pen, colours, { from: 0, until: run.duration, y: y + 2, left, right, to, label: "seconds of the run" });
+    timeAxis(pen, colours, { from: 0, until: run.duration, y: y + 2, left, right, to, label: "time in seconds" });
     const more = this.doubts.length - this.lanes.length;
     element("node-about").textContent =
       `${run.name(this.node)}: ${this.ownProbes.length} of its probes failed, ${this.probesOf.length} probes of it failed` +
-      `${more > 0 ? `; it doubted ${more} more nodes than are drawn` : ""}. Point at a lane for details.`;
+      `${more > 0 ? `; it suspected ${more} more nodes than are shown` : ""}. Hover over a lane for details.`;
   }
 
   bar(it, from, until, fill) {
@@ -167,7 +167,7 @@ class NodeTimeline {
       pen.fillRect(from, 32, Math.max(2, until - from), bottom - 32);
       pen.globalAlpha = 1;
       pen.fillStyle = colours.soft;
-      pen.fillText(fitted(pen, `${others} more acts of the scenario`, this.right - from), from, 10);
+      pen.fillText(fitted(pen, `${others} more scenario actions`, this.right - from), from, 10);
       free[0] = this.right;
     }
     for (const [at, what] of lines.slice(0, HAPPENINGS_MAX)) {

@@ -2,7 +2,7 @@
 async function see() {
   const state = element("see-state");
   if (typeof DecompressionStream === "undefined") {
-    state.textContent = "This browser is too old to unpack the recorded run: any of 2023 or later can.";
+    state.textContent = "This browser cannot decompress the recorded run: use one from 2023 or later.";
     return;
   }
   const run = new Run(await unpack());
@@ -17,7 +17,7 @@ async function see() {
     let text;
     if (unknown.length > 0) text = `No node is called “${element(unknown[0]).value}”.\n`;
     else if (observer === subject) text = "Observer and subject are the same node: name two.\n";
-    else if (Number.isNaN(at) || (at !== null && (at < 0 || at > run.duration))) text = `The moment must be between 0 and ${run.duration / 1e6} seconds.\n`;
+    else if (Number.isNaN(at) || (at !== null && (at < 0 || at > run.duration))) text = `The time must be between 0 and ${run.duration / 1e6} seconds.\n`;
     else text = run.why(observer, subject, at);
     element("why-answer").textContent = text;
   };

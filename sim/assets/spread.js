@@ -55,7 +55,7 @@ class Spread {
     element("spread-about").textContent =
       `${times.length} nodes, the first at ${seconds(this.from)}, half of them after ${seconds(times[Math.floor((times.length - 1) / 2)] - this.from)}, ` +
       `the last after ${seconds(last - this.from)}; at most ${deepest} hops; ${streams} by push/pull` +
-      `${this.beyond ? `. ${this.beyond} came later than the picture shows: tick “latecomers”` : ""}.`;
+      `${this.beyond ? `. ${this.beyond} received it after the end of the axis: tick “late receivers”` : ""}.`;
     this.clock.span(this.from, this.until, this.until);
   }
 
@@ -82,7 +82,7 @@ class Spread {
     const to = (at) => left + ((at - from) / (until - from)) * (right - left);
     const y = (point) => top + (point.line + 0.5) * step;
     Object.assign(this, { to, y });
-    timeAxis(pen, colours, { from, until, y: top + Math.max(60, shown * step) + 4, left, right, to, origin: from, label: "seconds after the first" });
+    timeAxis(pen, colours, { from, until, y: top + Math.max(60, shown * step) + 4, left, right, to, origin: from, label: "seconds after the first node" });
     const path = this.path();
     const draw = (point) => this.drawPoint(pen, colours, point, time, { to, y, left, labels, path, step });
     const all = points.slice(0, shown);
@@ -160,7 +160,7 @@ class Spread {
       this.draw(this.clock.time);
     }
     if (!best) return "";
-    const hops = best.hop === 0 ? "it begins here" : `hop ${best.hop}`;
+    const hops = best.hop === 0 ? "origin" : `hop ${best.hop}`;
     return `${seconds(best.at)}, ${seconds(best.at - this.from)} after the first, ${hops}:\n${this.run.sentence(best.row)}`;
   }
 }

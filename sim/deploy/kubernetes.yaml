@@ -1,11 +1,11 @@
-# One sweep as an indexed Job: pod i of 8 runs shard (i + 1)/8. A second Job, suspended at first, joins the shards.
+# One sweep as an indexed Job: pod i of 8 runs shard (i + 1)/8. A second Job, suspended at first, merges the shards.
 #
 #   kubectl create configmap sim-scenario --from-file=scenario.toml=scenarios/52-nodes.toml
 #   kubectl apply -f sim/deploy/kubernetes.yaml
 #   kubectl wait --for=condition=complete --timeout=-1s job/sim-sweep
 #   kubectl patch job/sim-merge --patch '{"spec": {"suspend": false}}'
 #
-# Change together: completions, parallelism and SHARDS. A pod that is evicted goes on where it stopped.
+# Change together: completions, parallelism and SHARDS. A pod that is evicted resumes where it stopped.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

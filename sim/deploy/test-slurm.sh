@@ -4,7 +4,7 @@
 # sweep in one piece; then the commands of README.md. Network and processes are its own.
 # Needs Debian's slurm-wlm and munge, and root; installs them if they are missing.
 #
-#   cargo build --release -p uwasa-sim && SIM=target/release/sim sim/deploy/test-slurm.sh
+#   cargo build --release --bin sim && SIM=target/release/sim sim/deploy/test-slurm.sh
 set -euo pipefail
 
 here=$(cd "$(dirname "$0")" && pwd)

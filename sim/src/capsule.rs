@@ -50,7 +50,7 @@ pub enum CapsuleError {
     #[error("{}", other_version(*.0, FORMAT))]
     Format(u32),
     /// The hash is no number.
-    #[error("hash = \"{0}\" is no hash: it has 16 hexadecimal digits")]
+    #[error("hash = \"{0}\" is invalid: expected 16 hexadecimal digits")]
     Hash(String),
 }
 

@@ -200,6 +200,7 @@ fn unit(name: &str) -> &'static str {
         "bytes_per_node_second" => "B/s",
         "datagrams_per_node_second" => "/s",
         "held" | "invariants_broken" => "",
+        zone if zone.ends_with(".locks_lost") || zone.ends_with(".unresolved") => "",
         counted if counted.starts_with("false_fail") || counted.ends_with("packets_per_node") => "",
         _ => "s",
     }
@@ -218,7 +219,7 @@ fn words(metric: &Metric) -> String {
         return match (metric.a.never == pairs, metric.b.never == pairs) {
             (true, _) => "never in A".into(),
             (_, true) => "never in B".into(),
-            _ => "in no seed on both sides".into(),
+            _ => "no seed has a value on both sides".into(),
         };
     };
     let decimals = decimals(effect.mean.abs().max(effect.low.abs()).max(effect.high.abs()));
@@ -235,6 +236,8 @@ fn words(metric: &Metric) -> String {
     let lower = effect.mean < 0.0;
     let (near, far) = if lower { (-high, -low) } else { (low, high) };
     let direction = match (metric.unit, lower) {
+        ("s", true) if metric.name.starts_with("zone.") => "shorter",
+        ("s", false) if metric.name.starts_with("zone.") => "longer",
         ("s", true) => "faster",
         ("s", false) => "slower",
         (_, true) => "less",

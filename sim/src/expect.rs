@@ -1,5 +1,6 @@
 //! Expectations of a scenario, judged when the clock passes them.
 
+mod objectives;
 mod serf;
 mod writes;
 
@@ -240,9 +241,9 @@ fn share_of_events(
     let needed = needed(sent, events_ppm);
     let mut times: Vec<Nanos> = times.into_iter().flatten().collect();
     times.sort_unstable();
-    let mut measured = format!("{met} of {sent} events, of {needed} needed");
+    let mut measured = format!("{met} of {sent} events, {needed} required");
     if met < sent {
-        measured += &format!("; the first to miss: {}", first.measured);
+        measured += &format!("; first miss: {}", first.measured);
     }
     Verdict { held: met >= needed, measured, at: times.get(needed as usize - 1).copied() }
 }
@@ -381,9 +382,9 @@ fn judge_detection(gone: &Gone, ppm: u32, within: Nanos, scene: Evidence<'_>) ->
 fn judge_false_failures(scene: Evidence<'_>) -> Verdict {
     let count = scene.oracle.false_failures_len();
     let measured = match scene.oracle.first_false_failure() {
-        None => "0 false failures".to_string(),
+        None => "0 false positives".to_string(),
         Some((at, observer, subject)) => format!(
-            "{count} false failure{}, the first at {}: {} declared {} dead",
+            "{count} false positive{}, the first at {}: {} declared {} dead",
             if count == 1 { "" } else { "s" },
             seconds(at),
             scene.name(observer),

@@ -3,6 +3,7 @@
 //! Facts are heard while the world works and change nothing: a run has the same trace hash whether somebody listens or
 //! not. Every [`Fact::Input`] is followed by the facts that it caused, up to the next input of any node.
 
+mod cluster;
 mod server;
 
 use uwasa_core::command::{Command, OpError, Reply};
@@ -17,6 +18,10 @@ pub use crate::moved::fact::*;
 use crate::net::hazards::Damage;
 use crate::net::{Fabric, Fate};
 use crate::scenario::{Nanos, NodeIndex, Scenario};
+pub use cluster::{
+    Call, CallKind, CallResult, DiskDamage, Health, HostState, LockLoss, LockStep, Lookup,
+    Registered, SessionEnd, Version, Watch,
+};
 pub use server::{Agreed, Answered, Claim, Deed, ServerFact, Sight};
 
 /// Where and when a fact holds.

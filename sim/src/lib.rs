@@ -1,6 +1,6 @@
 //! Deterministic cluster simulator.
 //!
-//! The rooms stand in one chain: each imports only rooms that are listed before it in `sim/tests/tidy.rs`.
+//! The rooms stand in one chain: each imports only rooms that are listed before it in `sim/tests/it/tidy.rs`.
 
 pub mod analytic;
 mod base;

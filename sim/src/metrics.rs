@@ -1,5 +1,6 @@
 //! What one run measured. Plain data: the world writes it, expectations and reports read it.
 
+pub mod impact;
 mod invariant;
 pub mod servers;
 mod writes;
@@ -171,9 +172,9 @@ impl Totals {
     pub const fn hazards(&self) -> [(&'static str, u64); 4] {
         [
             ("Datagrams lost in bursts", self.datagrams_burst),
-            ("Datagrams too long for the way", self.datagrams_too_long),
-            ("Datagrams damaged on their way", self.datagrams_damaged),
-            ("Datagrams sent again by the network", self.datagrams_replayed),
+            ("Datagrams over the MTU", self.datagrams_too_long),
+            ("Datagrams corrupted in transit", self.datagrams_damaged),
+            ("Datagrams replayed by the network", self.datagrams_replayed),
         ]
     }
 
@@ -228,17 +229,17 @@ impl Totals {
     pub const fn serf(&self) -> [(&'static str, u64); 12] {
         [
             ("Queries sent", self.queries),
-            ("Acks to queries", self.query_acks),
-            ("Answers to queries", self.query_responses),
-            ("Acks and answers that came again", self.query_duplicates),
-            ("Messages passed on for others", self.relayed),
+            ("Query acks", self.query_acks),
+            ("Query responses", self.query_responses),
+            ("Duplicate acks and responses", self.query_duplicates),
+            ("Messages relayed", self.relayed),
             ("Join and leave intents accepted", self.intents_accepted),
             ("Leaves refuted", self.intents_refuted),
-            ("Member records erased", self.member_reaps),
-            ("Failed members that came back soon", self.flaps),
-            ("Changes of keyrings", self.key_changes),
+            ("Members reaped", self.member_reaps),
+            ("Member flaps", self.flaps),
+            ("Keyring changes", self.key_changes),
             ("Processes started from a snapshot", self.snapshot_restarts),
-            ("Votes about names", self.conflict_votes),
+            ("Name conflict votes", self.conflict_votes),
         ]
     }
 }

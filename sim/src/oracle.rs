@@ -2,6 +2,7 @@
 //!
 //! Every number is kept up to date edge by edge, so that reading one never means walking the cluster.
 
+mod availability;
 mod coordinates;
 mod events;
 mod matrix;
@@ -14,6 +15,7 @@ mod size;
 mod whole;
 mod writes;
 
+pub(crate) use availability::Availability;
 pub use coordinates::{Coordinates, Within};
 pub use events::{Events, Sent};
 pub use matrix::{Matrix, NodeSet};
@@ -29,7 +31,7 @@ use uwasa_core::trace::{Cause, MemberState, Trace};
 use crate::fact::Scene;
 use crate::metrics::{Aftermath, Departure, FalseFailure};
 use crate::net::Fabric;
-use crate::scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
+use crate::scenario::{ExpectKind, Fault, Nanos, NodeIndex, Scenario};
 use sick::Sick;
 use size::Sizes;
 use whole::Whole;
@@ -261,6 +263,11 @@ impl Oracle {
             self.converged_at = self.exact_since;
         }
         self.curve.disturb(now);
+    }
+
+    /// A fault that names roles begins, with its hosts resolved.
+    pub fn add_fault(&mut self, fault: &Fault) {
+        self.sick.add(fault);
     }
 
     /// A state change of `observer`.

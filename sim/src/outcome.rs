@@ -5,7 +5,10 @@
 //! [`Outcome::timing`] is a pure function of scenario and results, so it is the same on every machine.
 
 mod aftermath;
+mod false_positives;
+mod impact;
 mod invariants;
+mod shown;
 mod size;
 mod spread;
 mod words;
@@ -21,7 +24,11 @@ pub(crate) use crate::base::{PPM, count, seconds};
 use crate::metrics::SeedResult;
 use crate::scenario::{Expect, ExpectKind, Nanos, Scenario};
 pub use aftermath::Aftermath;
+pub(crate) use false_positives::FalsePositives;
+pub use impact::ZoneFigures;
+pub(crate) use impact::{LONGEST, host_in_zone, in_zone, length};
 pub use invariants::{Failure, InvariantOutcome};
+pub(crate) use shown::Shown;
 pub use size::{SizeFigures, size_in_words};
 pub(crate) use words::percent;
 pub use words::{WHOLE_AGAIN, expectation_in_words, state_word, status_word};
@@ -332,7 +339,7 @@ fn counted(results: &[SeedResult], index: usize, seeds_ppm: u32) -> ExpectOutcom
             Some(verdict) => {
                 misses.push(Miss { seed: result.seed, measured: verdict.measured.clone() });
             }
-            None => misses.push(Miss { seed: result.seed, measured: "not judged".into() }),
+            None => misses.push(Miss { seed: result.seed, measured: "not evaluated".into() }),
         }
     }
     let allowed = misses_allowed(results.len(), seeds_ppm);
@@ -421,7 +428,7 @@ fn times_in_words(figures: &Quantiles) -> String {
         figure(figures.max, 3, " s")
     );
     if figures.never > 0 {
-        words.push_str(&format!("; in {} of {} seeds never", figures.never, figures.seeds));
+        words.push_str(&format!("; never in {} of {} seeds", figures.never, figures.seeds));
     }
     words
 }
@@ -541,7 +548,7 @@ mod tests {
         assert_eq!((expect.held, expect.misses_allowed, expect.misses[0].seed), (3, 1, 2));
         assert_eq!(
             expect.measured,
-            "median 0.300 s, p99 never, slowest never; in 1 of 4 seeds never"
+            "median 0.300 s, p99 never, slowest never; never in 1 of 4 seeds"
         );
         assert!(!judged(&[good(1), bad(2), bad(3), good(4)]).met);
     }

@@ -225,7 +225,7 @@ pub fn jobs_of(
     if fitting >= wanted {
         return Jobs { count: wanted, limited: None };
     }
-    let about = format!("a world of {nodes} nodes needs about {}", gibibytes(world));
+    let about = format!("a simulation of {nodes} nodes needs about {}", gibibytes(world));
     let free = gibibytes(available);
     let limited = if world > available {
         format!("{about} of memory and only {free} are free: it may not fit")

@@ -3,6 +3,7 @@
 //! Operations log as Serf's agent does, and their errors are the texts that clients know.
 
 mod addresses;
+mod answers;
 mod errors;
 mod joins;
 mod keys;
@@ -22,14 +23,12 @@ use bytes::Bytes;
 use tokio::sync::{Mutex as Turn, mpsc, watch};
 use uwasa_core::command::{Command, KeyReport, OpError, QueryParams};
 use uwasa_core::coordinate::Coordinate;
-use uwasa_core::msg::serf::QueryResponse;
-use uwasa_core::wire::serf::query_response_len;
 
 use self::shown::{EVENT_BYTES_MAX, QUERY_BYTES_MAX, shown};
 pub(crate) use self::stats::Census;
 pub(crate) use self::tags::log_restored;
 use crate::driver::{self, Ended, Handle, Request, Subscriber};
-use crate::event::{AgentEvent, Member, QueryId};
+use crate::event::{AgentEvent, Member};
 use crate::filter::Filter;
 
 /// Why an operation failed, as a client is told.
@@ -305,33 +304,6 @@ impl Agent {
             answer => answer,
         };
         answer.map_err(errors::general)
-    }
-
-    /// Answers a query that came as an event.
-    ///
-    /// # Errors
-    ///
-    /// Answered before, over, or too large.
-    pub async fn respond(&self, query: QueryId, payload: Bytes) -> Result<(), AgentError> {
-        let answer = self.driver.command(Command::Respond { query, payload }).await;
-        if let Err(error @ (OpError::ResponseTooLarge { .. } | OpError::RelayTooLarge { .. })) =
-            &answer
-        {
-            tracing::warn!(target: "agent", "{error}");
-        }
-        answer.map_err(errors::response)?;
-        Ok(())
-    }
-
-    /// Bytes that an answer to `query` may have.
-    pub fn answer_max(&self, query: QueryId) -> usize {
-        let QueryId { ltime, id } = query;
-        let limit = self.driver.config.query_response_bytes_max;
-        // As long as allowed, so that the length takes as many bytes as it will.
-        let payload = vec![0; limit];
-        let from = self.name();
-        let answer = QueryResponse { ltime, id, from, flags: 0, payload: Some(&payload) };
-        (2 * limit).saturating_sub(query_response_len(&answer))
     }
 
     /// Forces a failed member out; `prune` erases it.

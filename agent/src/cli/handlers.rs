@@ -86,8 +86,8 @@ pub(super) fn run(call: &Call<'_>) -> ExitCode {
         ["show", name] => find(name).map(Handler::script),
         ["install", ref words @ ..] => install(words),
         ["demo"] => Err(Stop::Failed(demo())),
-        [] => Err(Stop::Misuse("Say what is to be done: list, show, install or demo.".to_owned())),
-        _ => Err(Stop::Misuse(format!("What is {}?", quote(&words.join(" "))))),
+        [] => Err(Stop::Misuse("Specify a subcommand: list, show, install or demo.".to_owned())),
+        _ => Err(Stop::Misuse(format!("Unknown subcommand {}.", quote(&words.join(" "))))),
     };
     match done {
         Ok(text) => {
@@ -126,7 +126,7 @@ fn install(words: &[&str]) -> Result<String, Stop> {
         [name] => (name, "."),
         [name, folder] => (name, folder),
         _ => {
-            let why = "Say which handler is to be installed, and into which folder.";
+            let why = "Specify the handler to install, and optionally a directory.";
             return Err(Stop::Misuse(why.to_owned()));
         }
     };
@@ -137,7 +137,7 @@ fn install(words: &[&str]) -> Result<String, Stop> {
 fn write(handler: &Handler, folder: &Path, force: bool) -> Result<String, String> {
     let folder = folder
         .canonicalize()
-        .map_err(|error| format!("the folder {}: {}", folder.display(), os_text(&error)))?;
+        .map_err(|error| format!("the directory {}: {}", folder.display(), os_text(&error)))?;
     let path = folder.join(format!("{}.sh", handler.name));
     let failed = |error| format!("{}: {}", path.display(), os_text(&error));
     let script = handler.script();
@@ -165,7 +165,7 @@ fn write(handler: &Handler, folder: &Path, force: bool) -> Result<String, String
 fn demo() -> String {
     let program = match std::env::current_exe() {
         Ok(program) => program,
-        Err(error) => return format!("this program is not found: {}", os_text(&error)),
+        Err(error) => return format!("cannot locate this program: {}", os_text(&error)),
     };
     let error = Command::new("/bin/sh").args(["-c", DEMO, "demo"]).env("SERF", program).exec();
     format!("/bin/sh: {}", os_text(&error))

@@ -9,13 +9,13 @@ use crate::manual::{self, Flag};
 const MORE: &[(&str, &str)] = &[
     (
         "ENVIRONMENT",
-        "SERF_RPC_ADDR  address of the agent that commands talk to, in place of -rpc-addr\n\
-         SERF_RPC_AUTH  its token, in place of -rpc-auth",
+        "SERF_RPC_ADDR  RPC address of the agent; the default for -rpc-addr\nSERF_RPC_AUTH  RPC auth token; the default \
+         for -rpc-auth",
     ),
     (
         "SEE ALSO",
-        "agent.md, which comes with the program: settings, event handlers, files, metrics.\n\
-         security.md: who can do what without key or token.",
+        "agent.md, which comes with the program: settings, event handlers, files, metrics.\nsecurity.md: the threat \
+         model, encryption and RPC authentication.",
     ),
 ];
 
@@ -27,7 +27,7 @@ pub(super) fn run(call: &Call<'_>) -> ExitCode {
             print(&text);
             ExitCode::SUCCESS
         }
-        None => call.refuse("Error: one shell at most, and only bash, fish or zsh"),
+        None => call.refuse("Error: specify at most one shell: bash, fish or zsh"),
     }
 }
 

@@ -1,7 +1,8 @@
 //! Names that no member has: what is said of them, and whom they may have meant.
 
+use uwasa_config::nearest::nearest;
+
 use crate::go::quote::quote;
-use crate::nearest::nearest;
 use crate::rpc::client::Client;
 
 /// What is to be said of those among `names` that no member has: one line each. Nothing if the agent does not tell who its

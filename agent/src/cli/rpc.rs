@@ -128,7 +128,7 @@ pub(super) fn failed(what: &str) -> impl Fn(ClientError) -> Stop {
     move |error| {
         if error.is_silence() {
             remark(
-                "Something accepts connections there and keeps silent: a stopped agent, or a port that is not the one \
+                "Something accepts connections there but does not respond: a stopped agent, or a port that is not the one \
                  for commands (-rpc-addr, SERF_RPC_ADDR)",
             );
         }

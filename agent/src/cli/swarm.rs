@@ -63,7 +63,7 @@ fn run_plan(plan: Plan, threads: usize) -> Result<(), String> {
         .worker_threads(threads)
         .enable_all()
         .build()
-        .map_err(|error| format!("The threads cannot be started: {error}"))?;
+        .map_err(|error| format!("Failed to start threads: {error}"))?;
     runtime.block_on(async {
         let mut stop = Stop::signals().map_err(|error| format!("No signals: {error}"))?;
         swarm::run(plan, threads, &mut Show::default(), &mut stop).await.map(drop)
@@ -130,7 +130,9 @@ fn read(matches: &ArgMatches) -> Result<(Plan, usize), Vec<String>> {
     let churn = reader.number("churn", 0, 0, 60_000);
     let words: Vec<&str> = flags::words(matches).collect();
     if !words.is_empty() {
-        reader.problems.push(format!("what is {:?}? There are only flags", words.join(" ")));
+        reader
+            .problems
+            .push(format!("unexpected arguments {:?}: swarm takes only flags", words.join(" ")));
     }
     let (join_every, join_after) = (reader.time("join-every"), reader.time("join-after"));
     let duration = reader.time("duration").filter(|duration| !duration.is_zero());

@@ -63,7 +63,7 @@ pub(super) static ENTRIES: &[Entry] = &[
     ),
     Entry::new(
         "handlers",
-        "Scripts for event handlers, ready to use",
+        "Installs ready-made event handler scripts",
         help::HANDLERS,
         handlers::run,
     )

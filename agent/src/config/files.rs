@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use uwasa_config::serf::{decode, is_config_file};
+
 use super::Config;
-use super::decode::decode;
 use crate::file::{ReadError, read_text};
 use crate::go::errors::os_text;
 
@@ -83,7 +83,7 @@ fn files_of(path: &str) -> Result<(Vec<PathBuf>, bool), String> {
         let entry = entry.map_err(|error| failed("readdirent", &error))?;
         let name = entry.file_name();
         let is_file = entry.file_type().is_ok_and(|kind| !kind.is_dir());
-        if is_file && name.as_bytes().ends_with(b".json") {
+        if is_file && is_config_file(&name) {
             files.push(entry.path());
         }
     }

@@ -1,4 +1,4 @@
-//! What is advertised on machines as people have them. `agent/tests/accidents/addresses.rs` holds the same rules
+//! What is advertised on machines as people have them. `agent/tests/it/accidents/addresses.rs` holds the same rules
 //! against Serf itself.
 
 use super::*;

@@ -1,17 +1,14 @@
 //! The way from the command line to a configuration that has passed the first checks.
 
 use tracing::Level;
+use uwasa_config::serf::{self, settle};
 
 use super::interface::Interfaces;
 use super::resolve::resolve;
-use super::{Config, SECOND, files, flags, gossip};
-use crate::go::duration;
+use super::{Config, files, flags};
 use crate::go::flags::FlagError;
 use crate::handlers::Handler;
 use crate::log;
-
-/// Longest age of members that the core keeps, in nanoseconds: 30 days.
-const AGE_MAX: i64 = 30 * 24 * 3_600 * SECOND;
 
 /// A configuration and what comes with it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -130,45 +127,13 @@ fn check(config: &Config, interfaces: &Interfaces, problems: &mut Vec<String>) {
         let format = &config.log_format;
         problems.push(format!("Invalid log format: {format}. Valid log formats are: [serf json]"));
     }
-    problems.append(&mut gossip::check(config));
-}
-
-/// Carries out what old keys mean, and keeps numbers within their limits; gives the warnings about it.
-fn settle(config: &mut Config) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if !config.role.is_empty() {
-        warnings.push("Deprecation warning: 'Role' has been replaced with 'Tags'".to_owned());
-        config.tags.insert("role".into(), config.role.clone());
-    }
-    for (name, value) in [
-        ("RetryInterval", &mut config.retry_interval),
-        ("BroadcastTimeout", &mut config.broadcast_timeout),
-    ] {
-        if *value < SECOND {
-            *value = SECOND;
-            warnings.push(format!("Warning: '{name}' is too low. Setting to 1s"));
-        }
-    }
-    if config.rejoin_after_leave && config.snapshot_path.is_empty() {
-        warnings.push("Warning: 'RejoinAfterLeave' enabled without snapshot file".into());
-    }
-    for (name, value) in [
-        ("BroadcastTimeout", &mut config.broadcast_timeout),
-        ("ReconnectInterval", &mut config.reconnect_interval),
-        ("ReconnectTimeout", &mut config.reconnect_timeout),
-        ("TombstoneTimeout", &mut config.tombstone_timeout),
-    ] {
-        if *value > AGE_MAX {
-            *value = AGE_MAX;
-            let limit = duration::format(AGE_MAX);
-            warnings.push(format!("Warning: '{name}' is too high. Setting to {limit}"));
-        }
-    }
-    warnings
+    problems.append(&mut serf::check(config));
 }
 
 #[cfg(test)]
 mod tests {
+    use uwasa_config::serf::SECOND;
+
     use super::*;
 
     fn load(words: &[&str]) -> Result<Loaded, LoadError> {

@@ -1,6 +1,7 @@
 //! From texts to what they stand for: addresses, key and profile.
 
 use ipnet::IpNet;
+pub(crate) use uwasa_config::serf::profile;
 use uwasa_core::config::Options;
 
 use super::Config;
@@ -64,20 +65,6 @@ pub(crate) fn resolve(config: &Config, interfaces: &Interfaces) -> Resolution {
 
 fn keep<T>(result: Result<T, String>, problems: &mut Vec<String>) -> Option<T> {
     result.map_err(|problem| problems.push(problem)).ok()
-}
-
-/// The core's settings for a timing profile.
-///
-/// # Errors
-///
-/// Serf's text for a name that is none.
-pub(crate) fn profile(name: &str) -> Result<Options, String> {
-    match name {
-        "lan" => Ok(Options::lan()),
-        "wan" => Ok(Options::wan()),
-        "local" => Ok(Options::local()),
-        other => Err(format!("Unknown profile: {other}")),
-    }
 }
 
 /// The address to listen on when an interface is named: an address of it, which must be `bind` if that is one address.

@@ -222,11 +222,11 @@ impl Complaints {
 fn tell_silenced(records: u64, serious: bool) {
     if serious {
         tracing::warn!(
-            target: "memberlist", "{records} more records about what others sent were not written"
+            target: "memberlist", "{records} more log lines about invalid messages were suppressed"
         );
     } else {
         tracing::debug!(
-            target: "memberlist", "{records} more records about what others sent were not written"
+            target: "memberlist", "{records} more log lines about invalid messages were suppressed"
         );
     }
 }

@@ -170,7 +170,9 @@ pub fn open(path: &Path) -> io::Result<File> {
     }
     if found.len() > BYTES_MAX {
         let limit = BYTES_MAX >> 20;
-        return Err(io::Error::other(format!("is larger than {limit} MiB, which no snapshot is")));
+        return Err(io::Error::other(format!(
+            "is larger than {limit} MiB, the limit for a snapshot"
+        )));
     }
     Ok(file)
 }
@@ -197,7 +199,7 @@ async fn write(
         let Ok((back, error)) = written.await else { return };
         writer = back;
         if was_damaged && !writer.damaged {
-            tracing::info!(target: "serf", "The snapshot is whole again");
+            tracing::info!(target: "serf", "Snapshot writes have recovered");
         }
         if let Some(error) = error {
             // One report waiting says it all.
@@ -222,7 +224,7 @@ impl Writer {
         let mut first = None;
         if !self.damaged && !self.is_in_place() {
             self.damaged = true;
-            first = Some(io::Error::other("somebody removed or changed it, it is written anew"));
+            first = Some(io::Error::other("the file was removed or changed, rewriting it"));
         }
         for action in actions {
             if self.damaged && !matches!(action, DiskAction::Replace(_)) {

@@ -44,7 +44,7 @@ use disk::Disk;
 pub use disk::open as open_snapshot;
 use keys::KeyringFile;
 use narrate::{Narrator, milliseconds};
-use requests::Pending;
+use requests::{Call, Pending};
 pub use requests::{Handle, JoinAnswer, Request, Subscriber};
 use streams::{StreamEvent, Streams};
 
@@ -189,7 +189,7 @@ enum Flow {
 impl Driver {
     async fn run(
         mut self,
-        mut requests: mpsc::Receiver<Request>,
+        mut requests: mpsc::Receiver<Call>,
         mut disk_failures: Option<mpsc::Receiver<io::Error>>,
     ) {
         let mut flow = self.drain();
@@ -226,15 +226,15 @@ impl Driver {
     /// One turn: what woke the loop, a batch of whatever else waits, and the timers.
     fn turn(
         &mut self,
-        request: Option<Request>,
+        request: Option<Call>,
         event: Option<StreamEvent>,
-        requests: &mut mpsc::Receiver<Request>,
+        requests: &mut mpsc::Receiver<Call>,
         buffer: &mut [u8],
     ) -> Flow {
         let mut next = request;
         for _ in 0..BATCH {
             let Some(request) = next.take().or_else(|| requests.try_recv().ok()) else { break };
-            if let end @ Flow::End(_) = self.on_request(request) {
+            if let end @ Flow::End(_) = self.on_call(request) {
                 return end;
             }
         }

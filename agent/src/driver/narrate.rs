@@ -147,7 +147,7 @@ impl Narrator {
                     self.full_told = Some(Instant::now());
                     tracing::error!(
                         target: "agent",
-                        "No room for more members, or for more names of former ones: newcomers are ignored. \
+                        "The limit of members, or of names of former members, is reached: new nodes are ignored. \
                          A restart forgets former names"
                     );
                 }

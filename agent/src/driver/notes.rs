@@ -76,7 +76,7 @@ impl Driver {
             target: "serf",
             member = own.name,
             address = %rival,
-            "Nobody answers for '{}' at {rival} any more: this node keeps the name, and tells the others its address ({})",
+            "Nobody answers for '{}' at {rival} any more: this node keeps the name, and advertises its address ({})",
             own.name,
             own.profile.socket_addr()
         );

@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::mpsc::error::TrySendError;
@@ -20,7 +21,7 @@ use super::narrate::Narrator;
 use super::streams::{StreamEvent, Streams, words};
 use super::{Driver, Ended, Family, Flow, describe};
 use crate::agent::QueryRecord;
-use crate::event::{AgentEvent, Member};
+use crate::event::{AgentEvent, Member, QueryId};
 use crate::filter::Filter;
 
 /// Records of one query that may wait for whoever asked; further ones are dropped and counted.
@@ -63,6 +64,13 @@ pub enum Request {
         reply: oneshot::Sender<io::Result<()>>,
     },
     Stop(oneshot::Sender<()>),
+}
+
+/// What waits in the driver's queue: a request of the public API, or one that only this crate makes.
+#[derive(Debug)]
+pub(super) enum Call {
+    Request(Request),
+    TimeToAnswer { query: QueryId, reply: oneshot::Sender<Duration> },
 }
 
 /// What comes of a query.
@@ -118,7 +126,7 @@ pub struct Handle {
     pub config: Arc<Config>,
     pub addr: SocketAddr,
     pub bind_port: u16,
-    requests: mpsc::Sender<Request>,
+    requests: mpsc::Sender<Call>,
     ended: watch::Receiver<Option<Ended>>,
     left: Arc<AtomicBool>,
     inputs: Arc<AtomicU64>,
@@ -128,7 +136,7 @@ impl Handle {
     pub(super) fn new(
         me: &Identity,
         config: Arc<Config>,
-        requests: mpsc::Sender<Request>,
+        requests: mpsc::Sender<Call>,
         ended: watch::Receiver<Option<Ended>>,
     ) -> Self {
         Self {
@@ -145,8 +153,17 @@ impl Handle {
 
     /// Sends a request and waits for its answer; `None` once the driver has ended.
     pub async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Option<T> {
+        self.call(|reply| Call::Request(request(reply))).await
+    }
+
+    /// How long a query can still be answered; zero if it is over or answered.
+    pub(crate) async fn time_to_answer(&self, query: QueryId) -> Duration {
+        self.call(|reply| Call::TimeToAnswer { query, reply }).await.unwrap_or_default()
+    }
+
+    async fn call<T>(&self, call: impl FnOnce(oneshot::Sender<T>) -> Call) -> Option<T> {
         let (reply, answer) = oneshot::channel();
-        self.requests.send(request(reply)).await.ok()?;
+        self.requests.send(call(reply)).await.ok()?;
         answer.await.ok()
     }
 
@@ -270,7 +287,17 @@ fn failure_text(seed: SocketAddr, failure: JoinFailure, streams: &mut Streams) -
 }
 
 impl Driver {
-    pub(super) fn on_request(&mut self, request: Request) -> Flow {
+    pub(super) fn on_call(&mut self, call: Call) -> Flow {
+        match call {
+            Call::Request(request) => self.on_request(request),
+            Call::TimeToAnswer { query, reply } => {
+                let deadline = self.node.answer_deadline(query).map_or(0, |at| at.as_nanos());
+                answer(reply, Duration::from_nanos(deadline.saturating_sub(self.now().as_nanos())))
+            }
+        }
+    }
+
+    fn on_request(&mut self, request: Request) -> Flow {
         match request {
             Request::Command { command, reply } => self.command(command, Pending::Command(reply)).1,
             Request::Join { seeds, replay, reply } => {

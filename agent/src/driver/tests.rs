@@ -13,7 +13,9 @@ use uwasa_core::wire::seal::NONCE_BYTES;
 use uwasa_core::wire::swim::encode_ping;
 
 use super::*;
-use crate::agent::{Agent, Settings};
+use crate::agent::{Agent, QueryRecord, Settings, Subscription};
+use crate::answer::Answer;
+use crate::event::QueryId;
 use crate::filter::Filter;
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -179,4 +181,62 @@ async fn an_agent_goes_on_from_its_snapshot() {
     two.shut_down().await;
     let again = agent("two", Some(file));
     wait_for_members(&again, 2).await;
+}
+
+/// Asks from `asker` and returns the query as `events` tell it, with what comes of it.
+async fn ask(
+    asker: &Agent,
+    events: &mut Subscription,
+    relay_factor: u8,
+) -> (QueryId, mpsc::Receiver<QueryRecord>) {
+    let timeout = Duration::from_secs(60);
+    let query = QueryParams { name: "q".into(), relay_factor, timeout, ..QueryParams::default() };
+    let records = asker.query(query).await.unwrap();
+    let event = events.next().await.unwrap();
+    let AgentEvent::Query { id, .. } = &*event else { panic!("{event:?}") };
+    (*id, records)
+}
+
+async fn response(mut records: mpsc::Receiver<QueryRecord>) -> Bytes {
+    let record = records.recv().await;
+    let Some(QueryRecord::Response { payload, .. }) = record else { panic!("{record:?}") };
+    payload
+}
+
+#[tokio::test]
+async fn a_clients_answer_that_is_too_long_is_truncated_unless_it_is_replaced() {
+    let agent = agent("one", None);
+    let filters = Filter::parse_list("query").unwrap();
+    let mut events = agent.subscribe(8, filters, "test".to_owned()).await;
+    let long = Bytes::from(vec![b'x'; 4_000]);
+
+    let (id, records) = ask(&agent, &mut events, 0).await;
+    let error = agent.respond_for_client(id, long.clone()).await.unwrap_err();
+    assert!(error.0.ends_with("response exceeds limit of 1024 bytes"), "{error}");
+    let payload = response(records).await;
+    assert!(payload.starts_with(b"[too long: 4000 bytes, start cut off]\nxxx"), "{payload:?}");
+    assert_eq!(payload.len(), agent.answer_max(id));
+
+    let (id, records) = ask(&agent, &mut events, 0).await;
+    agent.respond_for_client(id, long).await.unwrap_err();
+    agent.respond_for_client(id, Bytes::from_static(b"short")).await.unwrap();
+    assert_eq!(response(records).await, "short");
+}
+
+#[tokio::test]
+async fn a_truncated_answer_leaves_room_for_the_envelope_of_a_relay() {
+    let (one, two) = (agent("one", None), agent("two", None));
+    let address = one.local().await.socket_addr().unwrap().to_string();
+    assert_eq!(two.join(&[address], false).await.contacted, 1);
+    wait_for_members(&one, 2).await;
+    let filters = Filter::parse_list("query").unwrap();
+    let mut events = one.subscribe(8, filters, "test".to_owned()).await;
+    let (id, records) = ask(&one, &mut events, 1).await;
+    assert!(one.answer_wait(id).await > Duration::ZERO);
+    let mut answer = Answer::default();
+    answer.push(vec![b'x'; 4_000], 4_000);
+    one.respond_truncated(id, &answer).await;
+    assert!(response(records).await.starts_with(b"[too long"));
+    // A query counts as answered only when the copies for the relays have been sent too.
+    assert_eq!(one.answer_wait(id).await, Duration::ZERO);
 }

@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 
 use nix::libc::O_NONBLOCK;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-
-use super::text;
+use uwasa_config::text;
 
 /// Largest text file that is read, in bytes.
 const TEXT_BYTES_MAX: u64 = 16 << 20;
@@ -108,7 +107,9 @@ fn read_pipe(mut pipe: &File, bytes_max: u64, bytes: &mut Vec<u8>) -> io::Result
         let left = end.saturating_duration_since(Instant::now());
         let mut ready = [PollFd::new(pipe.as_fd(), PollFlags::POLLIN)];
         if poll(&mut ready, PollTimeout::try_from(left).unwrap_or(PollTimeout::ZERO))? == 0 {
-            return Err(io::Error::other(format!("this pipe has not ended in {PIPE_PATIENCE:?}")));
+            return Err(io::Error::other(format!(
+                "the pipe was not closed within {PIPE_PATIENCE:?}"
+            )));
         }
         match pipe.read(&mut piece)? {
             0 => break,

@@ -1,7 +1,6 @@
 //! Habits of Go's standard library that users of Serf see: addresses, names, flags, durations, JSON, quoted text, columns.
 
 pub mod address;
-pub mod base64;
 pub mod columns;
 mod dns;
 pub mod errors;
@@ -9,7 +8,7 @@ pub mod flags;
 pub mod integer;
 pub mod json;
 pub mod names;
-pub mod quote;
 pub mod regexp;
 
+pub use uwasa_config::go::{base64, quote};
 pub use uwasa_core::duration;

@@ -1,4 +1,4 @@
-//! One event for one handler: what the script is told, what the log says of it, and its answer to a query.
+//! One event for one handler: what the script is told, and what the log says of it.
 
 use core::time::Duration;
 use std::time::Instant;
@@ -19,14 +19,14 @@ const OUTPUT: usize = 8192;
 /// Bytes of a failed script's output that are logged with the failure. The end tells most.
 const COMPLAINT: usize = 1024;
 
-/// Runs the script of `handler` for `event`, to its end.
+/// Runs the script of `handler` for `event`, to its end. Returns its output if it succeeded.
 pub(super) async fn invoke<B: Backend>(
     backend: &B,
     background: &Background,
     handler: &Handler,
     event: &AgentEvent,
     timeout: Option<Duration>,
-) {
+) -> Option<Output> {
     let script = &*handler.script;
     let environment = environment(&backend.local().await, event);
     let output_max = match event {
@@ -53,14 +53,10 @@ pub(super) async fn invoke<B: Backend>(
     if let Some(output) = &finished.output {
         log_output(output, script, event);
     }
-    let output = finished.output.map(|output| output.tail).unwrap_or_default();
-    match finished.error {
-        Some(error) => {
-            tracing::error!(target: "agent", "Error invoking script '{script}': {error}");
-            log_complaint(&output);
-        }
-        None => answer(backend, event, output).await,
-    }
+    let Some(error) = finished.error else { return finished.output };
+    tracing::error!(target: "agent", "Error invoking script '{script}': {error}");
+    log_complaint(&finished.output.map(|output| output.tail).unwrap_or_default());
+    None
 }
 
 fn log_output(output: &Output, script: &str, event: &AgentEvent) {
@@ -88,20 +84,6 @@ fn log_complaint(output: &[u8]) {
     let dots = if last.len() < output.len() { "..." } else { "" };
     let text = String::from_utf8_lossy(last);
     tracing::error!(target: "agent", lines = true, "The failed script wrote: {dots}{text}");
-}
-
-/// What a script wrote is its answer, if it was asked.
-async fn answer<B: Backend>(backend: &B, event: &AgentEvent, output: Vec<u8>) {
-    let AgentEvent::Query { id, .. } = event else {
-        return;
-    };
-    if output.is_empty() {
-        return;
-    }
-    if let Err(error) = backend.respond(*id, Bytes::from(output)).await {
-        let label = event.label();
-        tracing::warn!(target: "agent", "Failed to respond to query '{label}': {error}");
-    }
 }
 
 /// Variables that a script gets on top of the agent's own.

@@ -4,8 +4,8 @@
 //!
 //! Serf runs every script of every event one after another, in the loop that also feeds RPC streams: one slow script
 //! holds up everything. Scripts rely on that order more than they know. One script adds a member to a load balancer's
-//! file and another one removes it; a deploy must be over before the restart that was sent after it; of two answers to a
-//! query the first one counts. So order is kept where it can matter, and given up elsewhere.
+//! file and another one removes it; a deploy must be over before the restart that was sent after it; the outputs for a
+//! query make one answer. So order is kept where it can matter, and given up elsewhere.
 //!
 //! Two handlers are *related* if they run the same script, or if they hear the same: anything about members counts as
 //! the same, so do all user events, and queries of the same name. `*` hears everything. Handlers that are related,
@@ -26,6 +26,7 @@ mod background;
 mod invoke;
 mod lane;
 pub mod process;
+mod reply;
 #[cfg(test)]
 mod tests;
 
@@ -36,10 +37,12 @@ use bytes::Bytes;
 use tokio::sync::Semaphore;
 
 use crate::agent::{Agent, AgentError};
+use crate::answer::Answer;
 use crate::event::{AgentEvent, Member, QueryId};
 use crate::filter::Filter;
 use crate::handlers::background::Background;
 use crate::handlers::lane::{Lane, Lanes};
+use crate::handlers::reply::Reply;
 use crate::task;
 
 /// Scripts of one agent that run at once.
@@ -99,6 +102,13 @@ pub(crate) trait Backend: Send + Sync + 'static {
         payload: Bytes,
     ) -> impl Future<Output = Result<(), AgentError>> + Send;
 
+    /// Sends as much of a refused answer as fits, unless the query is over or answered.
+    fn respond_truncated(&self, query: QueryId, answer: &Answer)
+    -> impl Future<Output = ()> + Send;
+
+    /// How long an answer to a query may be held back.
+    fn answer_wait(&self, query: QueryId) -> impl Future<Output = Duration> + Send;
+
     /// Bytes that an answer to a query may have.
     fn answer_max(&self, query: QueryId) -> usize;
 }
@@ -110,6 +120,14 @@ impl Backend for Agent {
 
     async fn respond(&self, query: QueryId, payload: Bytes) -> Result<(), AgentError> {
         Self::respond(self, query, payload).await
+    }
+
+    async fn respond_truncated(&self, query: QueryId, answer: &Answer) {
+        Self::respond_truncated(self, query, answer).await;
+    }
+
+    async fn answer_wait(&self, query: QueryId) -> Duration {
+        Self::answer_wait(self, query).await
     }
 
     fn answer_max(&self, query: QueryId) -> usize {
@@ -203,12 +221,21 @@ impl<B: Backend> Dispatcher<B> {
     async fn work(&self, lane: &Lane) {
         lane.wait_for_earlier().await;
         while let Some(job) = lane.next() {
-            for handler in lane.handlers_of(&job) {
-                let Ok(_running) = self.processes.acquire().await else {
-                    return;
+            let Self { backend, background, timeout, processes, .. } = self;
+            let mut reply = Reply::to(&job.event, backend);
+            let handlers = lane.handlers_of(&job).count();
+            for (finished, handler) in lane.handlers_of(&job).enumerate() {
+                let run = async {
+                    let _running = processes.acquire().await.ok()?;
+                    invoke::invoke(backend, background, handler, &job.event, *timeout).await
                 };
-                let Self { backend, background, timeout, .. } = self;
-                invoke::invoke(backend, background, handler, &job.event, *timeout).await;
+                match &mut reply {
+                    Some(reply) => reply.collect(run, handlers - finished).await,
+                    None => drop(run.await),
+                }
+            }
+            if let Some(reply) = &mut reply {
+                reply.send().await;
             }
         }
     }

@@ -1,28 +1,23 @@
 //! One run of a script: the shell, its pipes, its end.
 
+mod running;
+
 use core::time::Duration;
 use std::borrow::Cow;
-use std::io::{self, PipeReader, Read as _};
-use std::os::fd::OwnedFd;
+use std::io;
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::{ExitStatus, Stdio};
+use std::path::Path;
+use std::process::ExitStatus;
 
 use bytes::Bytes;
 use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::unix::pipe;
-use tokio::process::{Child, ChildStdin, Command};
+use rustix::fs::{Access, access};
+use tokio::process::Command;
 
 use crate::descriptors;
 use crate::go::errors::os_text;
-use crate::handlers::background::{Feeding, Left};
-
-/// Bytes read at once at least.
-const CHUNK: usize = 4096;
-
-/// What a pipe may hold, unless root made it larger: more was not in it when the script ended.
-const PIPE_MAX: usize = 1 << 20;
+use crate::handlers::background::Left;
+pub use running::{Running, StartError};
 
 /// Becomes the shell that runs the script, with another limit of open files. Only the new process itself can set it.
 const WITH_LIMIT: &str = r#"ulimit -S -n "$1" 2>/dev/null; exec "$0" -c "$2""#;
@@ -77,6 +72,12 @@ pub struct Output {
 }
 
 impl Output {
+    /// An empty buffer that keeps the last `max` bytes.
+    #[must_use]
+    pub fn new(max: usize) -> Self {
+        Self { tail: Vec::new(), written: 0, max }
+    }
+
     /// Takes what was read to the end of `tail`.
     fn took(&mut self, read: usize) {
         self.written += read;
@@ -87,110 +88,36 @@ impl Output {
 /// Runs `/bin/sh -c script` until the shell has ended, whoever may still hold its output: a job that it started in the
 /// background is no part of it. Dropping the future leaves the script alone.
 pub async fn run(run: Run<'_>) -> Finished {
-    let (mut child, pipe) = match start(&run) {
-        Ok(started) => started,
-        Err(error) => return Finished { output: None, error: Some(error), code: None, left: None },
+    let mut script = match start(&run) {
+        Ok(script) => script,
+        Err(error) => {
+            return Finished {
+                output: None,
+                error: Some(error.to_string()),
+                code: None,
+                left: None,
+            };
+        }
     };
-    let group = child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw);
-    let mut script = Script {
-        feeding: Some(Box::pin(feed(child.stdin.take(), run.stdin))),
-        pipe: Some(pipe),
-        output: Output { tail: Vec::new(), written: 0, max: run.output_max },
-    };
-    let ended = |end: Result<ExitStatus, String>| match end {
+    let mut output = Output::new(run.output_max);
+    let ended = |end: io::Result<ExitStatus>| match end {
         Ok(status) => (failure(status), status.code()),
-        Err(error) => (Some(error), None),
+        Err(error) => (Some(format!("wait: {}", os_text(&error))), None),
     };
     let (error, code) = match run.timeout {
-        None => ended(script.attend(&mut child).await),
+        None => ended(script.collect(&mut output).await),
         // Until the shell is reaped, nobody else can get the number of its group.
-        Some(limit) => match tokio::time::timeout(limit, script.attend(&mut child)).await {
+        Some(limit) => match tokio::time::timeout(limit, script.collect(&mut output)).await {
             Ok(end) => ended(end),
-            Err(_) => (Some(kill(&mut child, group, limit).await), None),
+            Err(_) => (Some(kill(&mut script, &mut output, limit).await), None),
         },
     };
-    let left = script.rest();
-    Finished { output: Some(script.output), error, code, left }
+    Finished { output: Some(output), error, code, left: script.left() }
 }
 
-/// The agent's side of a running script.
-struct Script {
-    /// Until all is written.
-    feeding: Option<Feeding>,
-    /// Until all writers are gone.
-    pipe: Option<pipe::Receiver>,
-    output: Output,
-}
-
-impl Script {
-    /// Feeds the script and reads what it writes until the shell has ended. Safe to cancel.
-    async fn attend(&mut self, child: &mut Child) -> Result<ExitStatus, String> {
-        loop {
-            let Self { feeding, pipe, output } = self;
-            let feed = async {
-                match feeding {
-                    Some(feeding) => feeding.await,
-                    None => std::future::pending().await,
-                }
-            };
-            let read = async {
-                match pipe {
-                    Some(pipe) => {
-                        output.tail.reserve(CHUNK);
-                        pipe.read_buf(&mut output.tail).await
-                    }
-                    None => std::future::pending().await,
-                }
-            };
-            tokio::select! {
-                biased;
-                () = feed => self.feeding = None,
-                status = child.wait() => {
-                    return status.map_err(|error| format!("wait: {}", os_text(&error)));
-                }
-                read = read => match read {
-                    Ok(read @ 1..) => self.output.took(read),
-                    Ok(0) | Err(_) => self.pipe = None,
-                },
-            }
-        }
-    }
-
-    /// Reads what was in the pipe when the shell ended. Gives what is left to be done for others who still hold it.
-    fn rest(&mut self) -> Option<Left> {
-        let pipe = self.pipe.take().and_then(|pipe| self.read_out(pipe).ok().flatten());
-        let feeding = self.feeding.take();
-        if pipe.is_none() && feeding.is_some() {
-            log_broken_input("file already closed");
-        }
-        pipe.map(|output| Left { output, feeding })
-    }
-
-    /// Reads on without waiting; gives the pipe back unless all writers are gone. Not through the runtime, which says
-    /// that nothing is there as long as it has not heard of it.
-    fn read_out(&mut self, pipe: pipe::Receiver) -> io::Result<Option<pipe::Receiver>> {
-        let mut pipe = PipeReader::from(pipe.into_nonblocking_fd()?);
-        let mut chunk = [0; 4 * CHUNK];
-        let mut left = PIPE_MAX;
-        while left > 0 {
-            match pipe.read(&mut chunk) {
-                Ok(0) => return Ok(None),
-                Ok(read) => {
-                    self.output.tail.extend_from_slice(&chunk[..read]);
-                    self.output.took(read);
-                    left = left.saturating_sub(read);
-                }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                Err(error) => return Err(error),
-            }
-        }
-        pipe::Receiver::from_owned_fd(OwnedFd::from(pipe)).map(Some)
-    }
-}
-
-/// The command for a program, and what it is called.
-fn command(program: Program<'_>) -> (Command, &str) {
+/// The command that runs a program under the limit of open files that this process was started with.
+#[must_use]
+pub fn command(program: Program<'_>) -> Command {
     let limit = descriptors::original_limit().map(|limit| limit.to_string());
     let mut command = Command::new("/bin/sh");
     match (program, limit) {
@@ -198,62 +125,50 @@ fn command(program: Program<'_>) -> (Command, &str) {
         (Program::Script(script), Some(limit)) => {
             command.args(["-c", WITH_LIMIT, "/bin/sh"]).arg(limit).arg(script);
         }
-        (Program::Plain(words), None) => {
-            let (name, arguments) =
-                words.split_first().map_or(("", words), |(name, rest)| (name.as_str(), rest));
-            command = Command::new(name);
-            command.args(arguments);
-            return (command, name);
-        }
-        (Program::Plain(words), Some(limit)) => {
+        // The shell would turn a program that cannot start into exit status 126 or 127.
+        (Program::Plain(words @ [name, ..]), Some(limit))
+            if is_executable(name) && is_executable("/bin/sh") =>
+        {
             command.args(["-c", PROGRAM_WITH_LIMIT]).arg(limit).args(words);
         }
+        (Program::Plain(words), _) => {
+            command = Command::new(words.first().map_or("", String::as_str));
+            command.args(words.iter().skip(1));
+        }
     }
-    (command, "/bin/sh")
+    command
 }
 
-/// Starts the shell. Both its outputs are one pipe, so what it writes keeps its order.
-fn start(run: &Run<'_>) -> Result<(Child, pipe::Receiver), String> {
+/// Whether a path, or a name in `PATH`, is a file that this process may execute.
+fn is_executable(name: &str) -> bool {
+    let fits = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
+    if name.contains('/') {
+        return fits(Path::new(name));
+    }
+    let path = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+    std::env::split_paths(&path).any(|directory| fits(&directory.join(name)))
+}
+
+fn start(run: &Run<'_>) -> Result<Running, StartError> {
     let environment = run.environment;
     if environment.iter().any(|(name, value)| name.contains('\0') || value.contains('\0')) {
-        return Err("exec: environment variable contains NUL".to_owned());
+        return Err(StartError::Environment);
     }
-    let no_pipe = |error| format!("pipe2: {}", os_text(&error));
-    let (reader, writer) = io::pipe().map_err(no_pipe)?;
-    let stderr = writer.try_clone().map_err(no_pipe)?;
-    let (mut command, name) = command(run.program);
+    let mut command = command(run.program);
     command.envs(environment.iter().map(|(name, value)| (name, value)));
-    command.stdin(Stdio::piped()).stdout(writer).stderr(stderr);
     if run.timeout.is_some() {
         command.process_group(0);
     }
-    let child =
-        command.spawn().map_err(|error| format!("fork/exec {name}: {}", os_text(&error)))?;
-    let output = pipe::Receiver::from_owned_fd(reader.into()).map_err(no_pipe)?;
-    Ok((child, output))
-}
-
-/// Writes the standard input; what a script does not read is its own business.
-async fn feed(input: Option<ChildStdin>, payload: Bytes) {
-    if let (Some(mut input), false) = (input, payload.is_empty())
-        && let Err(error) = input.write_all(&payload).await
-    {
-        log_broken_input(&os_text(&error));
-    }
-}
-
-fn log_broken_input(why: &str) {
-    tracing::error!(target: "", "Error writing payload: write |1: {why}");
+    Running::start(command, Some(run.stdin.clone()), true)
 }
 
 /// Kills the group and reaps the shell.
-async fn kill(child: &mut Child, group: Option<Pid>, limit: Duration) -> String {
-    if let Some(group) = group
-        && let Err(error) = killpg(group, Signal::SIGKILL)
-    {
+async fn kill(script: &mut Running, output: &mut Output, limit: Duration) -> String {
+    let group = script.id();
+    if let Err(error) = killpg(group, Signal::SIGKILL) {
         tracing::warn!(target: "agent", "Failed to kill process group {group}: {error}");
     }
-    match child.wait().await {
+    match script.collect(output).await {
         Ok(_) => format!("timed out after {limit:?}"),
         Err(error) => format!("wait: {}", os_text(&error)),
     }

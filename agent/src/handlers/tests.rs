@@ -85,6 +85,8 @@ struct Fake {
     answers: Mutex<Vec<(QueryId, Bytes)>>,
     /// Longer answers than those that Serf sends by default.
     answer_max: usize,
+    /// Whether an answer must be sent at once.
+    urgent: bool,
 }
 
 impl Backend for Fake {
@@ -107,6 +109,14 @@ impl Backend for Fake {
             return Ok(());
         };
         Err(AgentError(format!("failed to respond to key query: {why}")))
+    }
+
+    async fn respond_truncated(&self, query: QueryId, answer: &Answer) {
+        let _ = self.respond(query, answer.payload(self.answer_max(query)).into()).await;
+    }
+
+    async fn answer_wait(&self, _: QueryId) -> Duration {
+        if self.urgent { Duration::ZERO } else { LONG }
     }
 
     fn answer_max(&self, _: QueryId) -> usize {
@@ -261,6 +271,8 @@ fn recorded(transcript: &str) -> Vec<String> {
     records.retain(own);
     // Serf waits for what the script started in the background; that is no part of the script here.
     records.retain(|r| !r.contains("Script 'sleep 2 & echo parent-exits' slow"));
+    // Serf refuses the output of a second handler; here it is part of the answer.
+    records.retain(|r| !r.ends_with("response already sent"));
     records.iter().map(|record| expand(record)).collect()
 }
 
@@ -300,7 +312,9 @@ async fn scripts_behave_and_log_as_under_serf() {
     assert_eq!(records, expected);
     let answers = world.dispatcher.backend.answers.lock().unwrap();
     let answers: Vec<_> = answers.iter().map(|(_, payload)| payload.clone()).collect();
-    assert_eq!(answers, ["A".repeat(900).as_str(), "onlystderr\n", "first\n"]);
+    let cut = |bytes| format!("{:A<980}", format!("[too long: {bytes} bytes, start cut off]\n"));
+    let (big, fit, huge) = (cut(1100), "A".repeat(900), cut(20_000));
+    assert_eq!(answers, [&*big, &*fit, &*huge, "onlystderr\n", "first\nsecond\n"]);
 }
 
 #[test]
@@ -345,10 +359,16 @@ async fn the_agents_environment_is_inherited() {
 
 #[tokio::test]
 async fn a_script_that_does_not_read_its_input_is_logged() {
-    let world = World::new(&["user=exec <&-; true"], Settings::default());
+    // The script stays until the write has failed: a fork of another test may hold the pipe for a moment.
+    let world = World::new(&[&format!("user=exec <&-; {GATE}")], Settings::default());
     world.user("x", &"x".repeat(1 << 20));
+    let (mut records, end) = (Vec::new(), Instant::now() + LONG);
+    while records.is_empty() && Instant::now() < end {
+        sleep(Duration::from_millis(5)).await;
+        records = world.records.take_notable();
+    }
+    world.make("go");
     world.idle().await;
-    let records = world.records.take_notable();
     assert_eq!(records, ["[ERR] Error writing payload: write |1: broken pipe"]);
 }
 
@@ -586,9 +606,39 @@ async fn answers_are_as_long_as_they_may_be() {
     let answers = world.dispatcher.backend.answers.lock().unwrap();
     let lengths: Vec<usize> = answers.iter().map(|(_, payload)| payload.len()).collect();
     assert_eq!(lengths, [20_000, 20_000]);
+    assert!(answers[1].1.starts_with(b"[too long: 30000 bytes, start cut off]\n"));
     let records = world.records.take_notable();
-    assert_eq!(records.len(), 1);
     assert!(records[0].ends_with("generated 30000 bytes of output, truncated to 20000"));
+}
+
+#[tokio::test]
+async fn a_handler_that_fails_or_is_silent_takes_nothing_from_the_answer() {
+    let specs = ["query=echo no; exit 1", "query:x=printf one", "*=true", "query=echo two"];
+    let world = World::new(&specs, Settings::default());
+    world.query("x", QueryId::default());
+    world.idle().await;
+    let answers = world.dispatcher.backend.answers.lock().unwrap();
+    assert_eq!(*answers, [(QueryId::default(), Bytes::from("one\ntwo\n"))]);
+}
+
+#[tokio::test]
+async fn a_slow_second_handler_does_not_hold_the_answer_past_its_time() {
+    let slow = format!("query={GATE}; echo two");
+    let mut world = World::new(&["query=echo one", &slow], Settings::default());
+    world.backend().urgent = true;
+    world.query("x", QueryId::default());
+    let answers = || world.dispatcher.backend.answers.lock().unwrap().clone();
+    let answered = async {
+        while answers().is_empty() {
+            sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(LONG, answered).await.expect("an answer while the second handler runs");
+    world.make("go");
+    world.idle().await;
+    assert_eq!(answers()[0].1, "one\n[incomplete: 1 more handler had not finished]\n");
+    let records = world.records.take_notable();
+    assert!(records.iter().any(|record| record.ends_with("response already sent")), "{records:?}");
 }
 
 #[tokio::test]

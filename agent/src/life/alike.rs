@@ -64,7 +64,7 @@ impl Told {
 
     fn tell(&self, others: &[String]) {
         if others.is_empty() {
-            tracing::info!(target: "agent", "All members tell the same settings of the protocol");
+            tracing::info!(target: "agent", "All members advertise the same gossip settings");
             return;
         }
         let named = others.get(..NAMED).unwrap_or(others).join(", ");
@@ -74,8 +74,8 @@ impl Told {
         };
         tracing::warn!(
             target: "agent",
-            "Members with other settings of the protocol than this one ({}): {named}{more}. They may call each other \
-             failed wrongly or late: give all the same 'profile' and 'gossip'",
+            "Members whose gossip settings differ from this agent's ({}): {named}{more}. They may declare each other \
+             failed wrongly or late: give all members the same 'profile' and 'gossip'",
             self.value
         );
     }

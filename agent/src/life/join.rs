@@ -79,7 +79,7 @@ async fn end_loneliness(
     discovery: Option<&Discovery>,
 ) {
     let list = seeds.join(" ");
-    tracing::info!(target: "agent", "Alone in the cluster, joining until somebody is found: [{list}]");
+    tracing::info!(target: "agent", "Alone in the cluster, retrying the join until a member is found: [{list}]");
     let mut pace = Pace::new(config);
     while agent.is_alone().await {
         if let Some(discovery) = discovery {
@@ -124,7 +124,7 @@ impl Strangers {
         let addresses: Vec<_> = found.iter().map(SocketAddr::to_string).collect();
         if asked.is_none() {
             let list = addresses.join(" ");
-            tracing::info!(target: "agent", "Joining seeds that are no members: [{list}]");
+            tracing::info!(target: "agent", "Joining seeds that are not members: [{list}]");
         }
         let joined = agent.try_join(&addresses, config.replay_on_join).await;
         // Whoever answers and is still no member is the agent itself, or hides behind another address.

@@ -32,6 +32,7 @@ use crate::rpc::server::Server;
 use crate::task;
 use alike::Told;
 use moves::{Changes, Place};
+pub use signals::watch_early;
 use signals::{Caught, Signals};
 use start::Started;
 use ui::{Fact, Ui};
@@ -157,7 +158,7 @@ impl Life<'_> {
             ui.step(notice);
         }
         let resolved = resolution.outcome?;
-        signals::watch_early(telemetry.clone())
+        watch_early(telemetry.clone())
             .map_err(|error| one(format!("Error setting up signals: {error}")))?;
         ui.step("Starting Serf agent...");
         let handlers = self.loaded.handlers.clone();
@@ -343,7 +344,7 @@ impl Running<'_> {
                     tracing::warn!(target: "agent", "Serf shutdown detected, quitting");
                     tracing::error!(
                         target: "agent",
-                        "Nobody asked for this end, another node carries the name of this one: exit status 1"
+                        "Unrequested shutdown, another node has this node's name: exit status 1"
                     );
                     return End::Failure;
                 }
@@ -390,7 +391,7 @@ impl Running<'_> {
         let changed = changed(&self.started, &loaded.config);
         if !changed.is_empty() {
             let keys = changed.join(", ");
-            tracing::warn!(target: "agent", "Changed, but needs a restart to have effect: {keys}");
+            tracing::warn!(target: "agent", "Changed, but takes effect only after a restart: {keys}");
         }
         if let Some(told) = &self.told {
             told.add_to(&mut loaded.config);

@@ -39,7 +39,7 @@ impl Changes {
         if let Err(error) = &socket {
             tracing::warn!(
                 target: "agent",
-                "Changes of this machine's addresses cannot be heard of: {}", os_text(error)
+                "Failed to watch this machine's addresses: {}", os_text(error)
             );
         }
         Self { socket: socket.ok(), pending: false }
@@ -136,17 +136,17 @@ impl Place {
             Next::Listen(bind, addr) => match bind::bind(bind) {
                 Ok(bound) => (bind, addr, Some((bound.udp, bound.tcp))),
                 Err(error) => {
-                    tracing::error!(target: "agent", "Failed to follow the machine to {bind}: {error}");
+                    tracing::error!(target: "agent", "Failed to move to the new address {bind}: {error}");
                     return;
                 }
             },
         };
         tracing::warn!(
             target: "agent",
-            "address {} is gone from this machine: from now on others are told {addr}", self.addr.ip()
+            "address {} is gone from this machine: now advertising {addr}", self.addr.ip()
         );
         if let Err(error) = agent.move_to(addr, sockets).await {
-            tracing::error!(target: "agent", "Failed to follow the machine to {addr}: {}", os_text(&error));
+            tracing::error!(target: "agent", "Failed to move to the new address {addr}: {}", os_text(&error));
             return;
         }
         if let Some(discovery) = discovery {

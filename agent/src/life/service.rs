@@ -44,6 +44,6 @@ where
 
 fn tell(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
-        tracing::debug!(target: "agent", "The service manager cannot be told {states:?}: {error}");
+        tracing::debug!(target: "agent", "Failed to notify the service manager of {states:?}: {error}");
     }
 }

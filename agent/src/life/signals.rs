@@ -99,7 +99,10 @@ impl Signals {
 }
 
 /// From now on SIGUSR1 shows telemetry on standard error, and other signals do what they do to a program in Go.
-pub(super) fn watch_early(telemetry: Telemetry) -> io::Result<()> {
+///
+/// # Errors
+/// A signal handler cannot be installed.
+pub fn watch_early(telemetry: Telemetry) -> io::Result<()> {
     // Whoever started the agent may have blocked some, and scripts would inherit that.
     SigSet::empty().thread_set_mask()?;
     for number in HARMLESS.into_iter().map(|signal| signal as i32).chain(REAL_TIME) {

@@ -50,7 +50,7 @@ pub(super) fn start(
     tracing::info!(target: "agent", "Serf agent starting");
     if !config.gossip.is_empty() {
         let settings = summary(config);
-        tracing::info!(target: "agent", "Settings of the protocol: {settings}. All members need the same");
+        tracing::info!(target: "agent", "Gossip settings: {settings}. All members need the same");
     }
     create(config, resolved, handlers, interfaces, kept)
         .map_err(|error| format!("Failed to start the Serf agent: Error creating Serf: {error}"))

@@ -201,7 +201,7 @@ impl Querier {
                 Ok(()) => sockets.push((family, socket)),
                 Err(error) => {
                     let error = go_error(family, &socket, &error);
-                    tracing::debug!(target: "agent.mdns", "Cannot ask: {error}");
+                    tracing::debug!(target: "agent.mdns", "Failed to send query: {error}");
                     failure.get_or_insert(error);
                 }
             }

@@ -12,13 +12,9 @@ use crate::agent::Census;
 /// Samples whose names in Serf have a unit or a case that Prometheus does without: the name, ours in seconds, and what
 /// it is.
 const TIMES: [(&str, &str, &str); 6] = [
-    ("memberlist.probeNode", "uwasa_probe_duration_seconds", "Time of a probe of another member"),
-    ("memberlist.gossip", "uwasa_gossip_duration_seconds", "Time to send news to other members"),
-    (
-        "memberlist.pushPullNode",
-        "uwasa_push_pull_duration_seconds",
-        "Time of an exchange of full states",
-    ),
+    ("memberlist.probeNode", "uwasa_probe_duration_seconds", "Duration of a probe"),
+    ("memberlist.gossip", "uwasa_gossip_duration_seconds", "Duration of a gossip round"),
+    ("memberlist.pushPullNode", "uwasa_push_pull_duration_seconds", "Duration of a push/pull"),
     (
         "serf.coordinate.adjustment-ms",
         "uwasa_coordinate_adjustment_seconds",
@@ -27,12 +23,12 @@ const TIMES: [(&str, &str, &str); 6] = [
     (
         "serf.snapshot.appendLine",
         "uwasa_snapshot_append_duration_seconds",
-        "Time to write a line of the snapshot",
+        "Time to append a line to the snapshot",
     ),
     (
         "serf.snapshot.compact",
         "uwasa_snapshot_compact_duration_seconds",
-        "Time to write the snapshot anew",
+        "Time to compact the snapshot",
     ),
 ];
 
@@ -112,7 +108,7 @@ impl Page {
         for (status, count) in census.members {
             self.line(&format!("uwasa_members{{status=\"{status}\"}}"), count);
         }
-        self.head("uwasa_queued_messages", "gauge", "Messages that wait to be passed on, by queue");
+        self.head("uwasa_queued_messages", "gauge", "Messages waiting to be broadcast, by queue");
         for (queue, depth) in census.queues {
             self.line(&format!("uwasa_queued_messages{{queue=\"{queue}\"}}"), depth);
         }
@@ -167,7 +163,7 @@ impl Page {
             ),
             (
                 "uwasa_anonymous_memory_bytes",
-                "Memory of the process that is not of files",
+                "Anonymous memory of the process",
                 memory.anonymous.map(text),
             ),
             ("uwasa_tasks", "Tasks of the agent", Some(crate::task::live().to_string())),

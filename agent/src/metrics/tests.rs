@@ -237,7 +237,7 @@ fn prometheus_text() {
     });
     let text = page::text(&world.recorder.0, None);
     let expected = "\
-# HELP serf_agent_memberlist_health_score 0 if this agent trusts itself, more if it misses answers
+# HELP serf_agent_memberlist_health_score Lifeguard health score: 0 is healthy, higher is degraded
 # TYPE serf_agent_memberlist_health_score gauge
 serf_agent_memberlist_health_score 3
 # HELP serf_agent_serf_coordinate_adjustment_ms Correction of estimated round-trip times, in milliseconds

@@ -146,7 +146,7 @@ impl Backend for Running {
     }
 
     async fn respond(&self, query: QueryId, payload: Bytes) -> Result<(), AgentError> {
-        self.agent.respond(query, payload).await
+        self.agent.respond_for_client(query, payload).await
     }
 
     async fn force_leave(&self, name: &str, prune: bool) -> Result<(), AgentError> {

@@ -391,7 +391,7 @@ impl<B: Backend> Session<B> {
         });
         let sent = match told.await {
             Ok(left) => self.answer_with(left).await,
-            Err(_) => Err(End::Refused("the leave was broken off".to_owned())),
+            Err(_) => Err(End::Refused("the leave was aborted".to_owned())),
         };
         drop(answered);
         sent

@@ -132,7 +132,7 @@ pub fn parse_script(text: &str, nodes: usize) -> Result<Vec<(Duration, Action)>,
 fn parse_step(words: &[&str], nodes: usize) -> Result<(Duration, Action), String> {
     let (&at, rest) = words.split_first().unwrap_or((&"", &[]));
     let at = go::duration::parse(at).ok().and_then(|nanos| u64::try_from(nanos).ok());
-    let at = at.ok_or_else(|| format!("{:?} is no time such as 30s or 1m30s", words[0]))?;
+    let at = at.ok_or_else(|| format!("{:?} is not a duration such as 30s or 1m30s", words[0]))?;
     let action = match *rest {
         ["event", name] => Action::Event { name: name.into(), payload: String::new() },
         ["event", name, payload] => Action::Event { name: name.into(), payload: payload.into() },

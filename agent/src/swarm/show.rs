@@ -85,7 +85,7 @@ fn table(sample: &Sample) -> String {
         ("Time", format!("{:.0} s", sample.at_s)),
         ("Agents up / down", format!("{} / {}", sample.up, sample.down)),
         ("Members seen (min / median / max)", format!("{least} / {median} / {most}")),
-        ("False failures", sample.false_failures.to_string()),
+        ("False positives", sample.false_failures.to_string()),
         ("Events delivered", sample.events.to_string()),
         ("Packets / s", format!("{:.0}", sample.packets_per_s)),
         ("Kilobytes / s", format!("{:.0}", sample.bytes_per_s / 1e3)),
@@ -144,7 +144,7 @@ fn start(about: &About) -> String {
 fn event(spread: &Spread) -> String {
     let last = spread.delays_s.last().copied().unwrap_or(0.0);
     format!(
-        "{:>7.1} s  event {:?} of {}: {} of {} agents have it, the last after {last:.2} s",
+        "{:>7.1} s  event {:?} from {}: delivered to {} of {} agents, the last after {last:.2} s",
         spread.at_s,
         spread.name,
         spread.from,
@@ -159,7 +159,7 @@ fn gone(departure: &Departure) -> String {
     let word = if departure.how == "crash" { "failed" } else { "left" };
     let mistaken = match departure.mistaken {
         0 => String::new(),
-        count => format!(", {count} took it for the other"),
+        count => format!(", {count} confused failure and leave"),
     };
     format!(
         "{:>7.1} s  {} of {}: {} of {} agents marked it {word} after {first:.2} to {last:.2} s{mistaken}",

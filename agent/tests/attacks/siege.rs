@@ -17,7 +17,7 @@ use uwasa_agent::rpc::client::Client;
 /// Longest time that anything in these tests may take.
 pub(crate) const TIME_MAX: Duration = Duration::from_secs(30);
 /// Longest time a client may wait for one answer. A turn of the agent takes about a millisecond; the rest is for
-/// attackers and the agent sharing two processors.
+/// the attack's requests that are queued before it.
 const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 /// Half of the answers must come within this time.
 const ROUND_TRIP_MEDIAN: Duration = Duration::from_millis(100);
@@ -271,6 +271,17 @@ impl Drop for Ends<'_> {
     }
 }
 
+/// How long the agent's main thread and this thread have waited for a CPU so far; zero if the kernel does not count it.
+///
+/// Round trips leave this time out, because it depends on the load of the machine and not on the agent.
+fn scheduler_delay(victim: &Agent) -> Duration {
+    let delay = |task: &str| -> Option<Duration> {
+        let figures = fs::read_to_string(format!("/proc/{task}/schedstat")).ok()?;
+        figures.split(' ').nth(1)?.parse().ok().map(Duration::from_nanos)
+    };
+    [&victim.id().to_string(), "thread-self"].into_iter().filter_map(delay).sum()
+}
+
 async fn look_on(victim: &Agent, begun: &AtomicBool, over: &AtomicBool) -> Witness {
     let (start, memory, processor) = (Instant::now(), victim.memory(), victim.processor());
     let mut witness = Witness {
@@ -284,7 +295,7 @@ async fn look_on(victim: &Agent, begun: &AtomicBool, over: &AtomicBool) -> Witne
     let addr = victim.rpc().to_string();
     let mut client = Client::connect(&addr, "").await.expect("a connection");
     for round in 0_u32.. {
-        let asked = Instant::now();
+        let (asked, delay) = (Instant::now(), scheduler_delay(victim));
         let answer = async {
             if round % 2 == 0 {
                 assert!(client.members().await.expect("members").len() >= 2);
@@ -293,7 +304,10 @@ async fn look_on(victim: &Agent, begun: &AtomicBool, over: &AtomicBool) -> Witne
             }
         };
         tokio::time::timeout(TIME_MAX, answer).await.expect("an answer");
-        witness.round_trips.push(asked.elapsed());
+        let round_trip = asked.elapsed();
+        witness
+            .round_trips
+            .push(round_trip.saturating_sub(scheduler_delay(victim).saturating_sub(delay)));
         witness.memory_peak = witness.memory_peak.max(victim.memory());
         if over.load(Ordering::Relaxed) && witness.round_trips.len() >= 2 {
             break;

@@ -16,12 +16,18 @@ pub(crate) struct Node {
 pub(crate) enum Act {
     /// Lets time pass, in milliseconds: only where the recording did so and no sign could be waited for.
     Pause(u64),
+    /// Waits for the start of a 10 s telemetry interval, so that none ends during the next few seconds.
+    FreshInterval,
     /// Waits for a text in the step's standard output.
     Line(&'static str),
     /// Sends a signal to the step's process.
     Signal(Signal),
+    /// Waits until the step's process has a handler for the signal.
+    Handles(Signal),
     /// Writes a file, relative to the working directory.
     Write(&'static str, &'static str),
+    /// Writes a configuration file with keys that only this project's program knows; for any other program it is empty.
+    OwnConfig(&'static str, &'static str),
     Directory(&'static str),
     /// Runs a command that must succeed.
     Serf(&'static [&'static str]),
@@ -54,6 +60,8 @@ pub(crate) enum Act {
     NodeLog(&'static str, &'static str, &'static str),
     /// Listens at an address and never says anything.
     Hold(&'static str),
+    /// Waits for a connection to the address of the last `Hold`, and keeps it open.
+    Accept,
     /// Listens for UDP datagrams at an address and keeps them as lines under a label.
     Datagrams(&'static str, &'static str),
     /// Listens for one TCP stream at an address and keeps it under a label.
@@ -97,6 +105,8 @@ pub(crate) struct Case {
     pub(crate) name: &'static str,
     /// The steps have nothing to do with each other: each gets the cluster for itself.
     pub(crate) apart: bool,
+    /// Into how many trials the steps are split, each with its own cluster. For long cases whose steps change no state.
+    pub(crate) parts: usize,
     /// The step whose agent runs from before the first step to after the last; it is the node "frame".
     pub(crate) frame: Option<usize>,
     /// Changes mounts, so it cannot be run where a case has no space of its own.
@@ -112,6 +122,7 @@ impl Case {
     pub(crate) const PLAIN: Self = Self {
         name: "",
         apart: false,
+        parts: 1,
         frame: None,
         needs_private: false,
         cluster: &[],

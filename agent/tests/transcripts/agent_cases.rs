@@ -3,8 +3,9 @@
 use nix::sys::signal::Signal::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1};
 
 use crate::acts::Act::{
-    Datagrams, Directory, Hold, Keep, KeepFile, KeepHead, Kill, Line, NoSyslog, NodeLine, NodeLog,
-    Pause, Poll, Private, Serf, Signal, Start, StartAs, Stream, Syslog, Write,
+    Accept, Datagrams, Directory, FreshInterval, Hold, Keep, KeepFile, KeepHead, Kill, Line,
+    NoSyslog, NodeLine, NodeLog, Pause, Poll, Private, Serf, Signal, Start, StartAs, Stream,
+    Syslog, Write,
 };
 use crate::acts::{Act, At, Case, Node};
 use crate::compare::Shape;
@@ -16,7 +17,9 @@ const N31: &[Node] = &[Node { name: "n31", host: 31, args: &[] }];
 
 const N30_HI: &[Node] = &[Node { name: "n30", host: 30, args: &["-event-handler=query=echo hi"] }];
 
-const DIES: At = At { before: &[Start("n30")], during: &[Pause(1000), Kill("n30")], ..At::PLAIN };
+const DIES: At = At { before: &[Start("n30")], ..At::PLAIN };
+
+const KILL_AFTER_RESPONSE: &[Act] = &[Line("Response from"), Pause(300), Kill("n30")];
 
 const AFTER_UP_INT: &[Act] = &[UP, Signal(SIGINT)];
 const AFTER_UP_TERM: &[Act] = &[UP, Signal(SIGTERM)];
@@ -72,11 +75,20 @@ pub(crate) static AGENT_CASES: &[Case] = &[
         apart: true,
         cluster: N30_HI,
         around: &[
-            At { step: 0, ..DIES },
-            At { step: 1, ..DIES },
-            At { step: 2, ..DIES },
+            At { step: 0, during: KILL_AFTER_RESPONSE, ..DIES },
+            At {
+                step: 1,
+                // JSON is printed only at the end, so no output shows that the response has arrived.
+                during: &[NodeLine("n30", "Received event: query"), Pause(2000), Kill("n30")],
+                ..DIES
+            },
+            At { step: 2, during: KILL_AFTER_RESPONSE, ..DIES },
             At { step: 3, during: &[Line("member-join"), Kill("n30")], ..DIES },
-            At { step: 4, ..DIES },
+            At {
+                step: 4,
+                during: &[Line("Starting reachability test..."), Pause(1000), Kill("n30")],
+                ..DIES
+            },
         ],
         ..Case::PLAIN
     },
@@ -119,7 +131,7 @@ pub(crate) static AGENT_CASES: &[Case] = &[
             At {
                 step: 5,
                 before: &[Hold("127.0.77.99:7946")],
-                during: &[Line("==> Joining cluster"), Pause(300), Signal(SIGINT)],
+                during: &[Line("==> Joining cluster"), Accept, Signal(SIGINT)],
                 ..At::PLAIN
             },
         ],
@@ -271,7 +283,12 @@ pub(crate) static AGENT_CASES: &[Case] = &[
                 during: &[UP, Signal(SIGINT), Line("EventMemberLeave"), Signal(SIGHUP)],
                 ..At::PLAIN
             },
-            At { step: 7, during: &[UP, Signal(SIGUSR1), Pause(100), Signal(SIGINT)], ..At::PLAIN },
+            At {
+                step: 7,
+                before: &[FreshInterval],
+                during: &[UP, Signal(SIGUSR1), Pause(100), Signal(SIGINT)],
+                ..At::PLAIN
+            },
             At { step: 8, during: &[UP, Signal(SIGQUIT)], ..At::PLAIN },
         ],
         ..Case::PLAIN

@@ -3,8 +3,8 @@
 use nix::sys::signal::Signal::SIGINT;
 
 use crate::acts::Act::{
-    Exit, Freeze, KeepFile, Kill, Line, Members, NodeLine, NodeLog, Pause, Poll, Serf, Signal,
-    Start, StartAs, Until, Write,
+    Exit, Freeze, Handles, KeepFile, Kill, Line, Members, NodeLine, NodeLog, OwnConfig, Pause,
+    Poll, Serf, Signal, Start, StartAs, Until, Write,
 };
 use crate::acts::{At, Case, Node};
 use crate::compare::Shape;
@@ -124,14 +124,23 @@ pub(crate) static COMMAND_CASES: &[Case] = &[
     Case {
         name: "keys",
         cluster: &[
-            Node { name: "n11", host: 11, args: &["-keyring-file={DIR}/kr11.json"] },
+            Node {
+                name: "n11",
+                host: 11,
+                args: &["-keyring-file={DIR}/kr11.json", "-config-file={DIR}/gossip.json"],
+            },
             Node {
                 name: "n12",
                 host: 12,
-                args: &["-keyring-file={DIR}/kr12.json", "-join=127.0.77.11"],
+                args: &[
+                    "-keyring-file={DIR}/kr12.json",
+                    "-config-file={DIR}/gossip.json",
+                    "-join=127.0.77.11",
+                ],
             },
         ],
         prepare: &[
+            OwnConfig("gossip.json", r#"{"gossip": {"suspicion_mult": 30}}"#),
             Write("kr11.json", "[\"HvY8ubRZMgafUOWvrOadwOckVa1wN3QWAo46FVKbVN8=\"]"),
             Write(
                 "kr12.json",
@@ -143,15 +152,31 @@ pub(crate) static COMMAND_CASES: &[Case] = &[
             NodeLine("n11", "EventMemberJoin: n12"),
             NodeLine("n11", "agent: Received event: member-join"),
         ],
-        around: &[At {
-            step: 18,
-            after: &[
-                KeepFile("n11 keyring file afterwards", "kr11.json"),
-                KeepFile("n12 keyring file afterwards", "kr12.json"),
-                NodeLog("n11 agent stdout", "n11", ""),
-            ],
-            ..At::PLAIN
-        }],
+        around: &[
+            // Between steps 6 and 7 n11 cannot decrypt n12, suspects it and misses its refutation. Step 6 alone takes
+            // most of the default suspicion timeout, so `gossip.json` lengthens it. A push/pull then ends the suspicion.
+            At {
+                step: 7,
+                after: &[Serf(&["join", "-rpc-addr=127.0.77.12:7373", "127.0.77.11"])],
+                ..At::PLAIN
+            },
+            At {
+                step: 18,
+                free: &[
+                    add("agent: Gossip settings: ", "`gossip.json` changes one"),
+                    add(
+                        " more log lines about invalid messages ",
+                        "the log limits the rate of decryption errors",
+                    ),
+                ],
+                after: &[
+                    KeepFile("n11 keyring file afterwards", "kr11.json"),
+                    KeepFile("n12 keyring file afterwards", "kr12.json"),
+                    NodeLog("n11 agent stdout", "n11", ""),
+                ],
+                ..At::PLAIN
+            },
+        ],
         captures: &[("n11 agent stdout", Shape::Log)],
         ..Case::PLAIN
     },
@@ -241,7 +266,7 @@ pub(crate) static COMMAND_CASES: &[Case] = &[
                 ],
                 ..At::PLAIN
             },
-            At { step: 2, during: &[Pause(800), Signal(SIGINT)], ..At::PLAIN },
+            At { step: 2, during: &[Handles(SIGINT), Pause(800), Signal(SIGINT)], ..At::PLAIN },
         ],
         ..Case::PLAIN
     },
@@ -252,14 +277,18 @@ pub(crate) static COMMAND_CASES: &[Case] = &[
             NodeLine("n15", "agent: Received event: member-join"),
         ],
         around: &[At {
-            during: &[Pause(500), Serf(&["leave", "-rpc-addr=127.0.77.15:7373"])],
+            during: &[
+                NodeLine("n15", "Accepted client"),
+                Pause(500),
+                Serf(&["leave", "-rpc-addr=127.0.77.15:7373"]),
+            ],
             ..At::PLAIN
         }],
         ..Case::PLAIN
     },
     alone("no-agent"),
     web("query-json", &[]),
-    web("query-text", &[]),
+    Case { name: "query-text", parts: 3, ..WEB },
     web(
         "reachability",
         &[At {

@@ -1,5 +1,5 @@
 //! The recorded cases as they lie in `tests/data`.
-#![allow(dead_code, reason = "every test binary that includes this module uses another part of it")]
+#![allow(dead_code, reason = "`it` and `transcripts` use different parts of it")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
 
 use std::collections::BTreeMap;

@@ -8,7 +8,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use nix::mount::{MsFlags, mount};
 use nix::sys::signal::Signal;
@@ -37,6 +37,7 @@ struct Stage<'a> {
     nodes: BTreeMap<&'static str, Agent>,
     kept: Vec<(&'static str, String)>,
     held: Vec<TcpListener>,
+    accepted: Vec<TcpStream>,
     sinks: Vec<(&'static str, Arc<Mutex<Vec<u8>>>)>,
 }
 
@@ -55,6 +56,7 @@ pub(crate) fn play(
         nodes: BTreeMap::new(),
         kept: Vec::new(),
         held: Vec::new(),
+        accepted: Vec::new(),
         sinks: Vec::new(),
     };
     std::fs::create_dir(stage.dir()).map_err(|e| e.to_string())?;
@@ -222,9 +224,12 @@ impl Stage<'_> {
     fn act(&mut self, act: &Act, step: Option<&mut Program>) -> Check {
         match act {
             Act::Pause(ms) => sleep(Duration::from_millis(*ms)),
+            Act::FreshInterval => fresh_interval(),
             Act::Line(text) => line(step.ok_or("no step")?, text)?,
             Act::Signal(signal) => step.ok_or("no step")?.signal(*signal),
+            Act::Handles(signal) => handler(step.ok_or("no step")?, *signal)?,
             Act::Write(name, text) => self.write(name, text)?,
+            Act::OwnConfig(name, text) => self.write(name, if is_ours() { text } else { "{}" })?,
             Act::Directory(name) => {
                 std::fs::create_dir(self.dir().join(name)).map_err(|e| e.to_string())?
             }
@@ -255,6 +260,7 @@ impl Stage<'_> {
             Act::Hold(address) => {
                 self.held.push(TcpListener::bind(address).map_err(|e| format!("{address}: {e}"))?)
             }
+            Act::Accept => self.accepted.push(accept(self.held.last().ok_or("no listener")?)?),
             Act::Datagrams(label, address) => self.sinks.push((label, datagrams(address)?)),
             Act::Stream(label, address) => self.sinks.push((label, stream(address)?)),
             Act::NoSyslog => no_syslog()?,
@@ -381,6 +387,7 @@ impl Stage<'_> {
         self.start_n30(args)?;
         let n30 = self.node("n30")?;
         if args.contains(&"-log-level=warn") {
+            handler(&n30.program, Signal::SIGINT)?;
             sleep(Duration::from_millis(1500));
         } else {
             line(&mut n30.program, "agent: Received event: member-join")?;
@@ -414,6 +421,32 @@ fn line(program: &mut Program, text: &str) -> Check {
         Ok(())
     } else {
         Err(format!("{text:?} does not come; so far:\n{}", program.stdout()))
+    }
+}
+
+fn fresh_interval() {
+    while UNIX_EPOCH.elapsed().is_ok_and(|now| now.as_secs() % 10 > 2) {
+        sleep(Duration::from_millis(100));
+    }
+}
+
+fn handler(program: &Program, signal: Signal) -> Check {
+    wait_for(&format!("a handler for {signal}"), || program.handles(signal).then_some(()))
+}
+
+fn accept(listener: &TcpListener) -> Check<TcpStream> {
+    listener.set_nonblocking(true).map_err(|e| e.to_string())?;
+    wait_for("a connection", || listener.accept().ok().map(|(stream, _)| stream))
+}
+
+fn wait_for<T>(what: &str, ask: impl Fn() -> Option<T>) -> Check<T> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match ask() {
+            Some(answer) => return Ok(answer),
+            None if Instant::now() > deadline => return Err(format!("{what} does not come")),
+            None => sleep(Duration::from_millis(10)),
+        }
     }
 }
 

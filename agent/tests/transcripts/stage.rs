@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use nix::sched::CloneFlags;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use tokio::signal::unix::SignalKind;
 
 /// How long anything that must happen is waited for.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
@@ -27,6 +28,28 @@ pub(crate) fn binary() -> PathBuf {
 /// Whether the program under test is this project's own one.
 pub(crate) fn is_ours() -> bool {
     std::env::var_os("UWASA_TRANSCRIPT_BIN").is_none()
+}
+
+/// Makes the programs under test start with the default action for the signals that cases send.
+///
+/// A shell starts background jobs with SIGINT and SIGQUIT ignored, `nohup` adds SIGHUP, and children inherit that. A
+/// handler is not inherited, so this process replaces "ignore" with a handler that does nothing.
+pub(crate) fn stop_passing_on_ignored_signals() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+    let _context = runtime.enter();
+    for signal in [Signal::SIGHUP, Signal::SIGINT, Signal::SIGQUIT] {
+        if is_in_mask(std::process::id(), "SigIgn:", signal) {
+            // Tokio never removes a handler.
+            drop(tokio::signal::unix::signal(SignalKind::from_raw(signal as i32)).unwrap());
+        }
+    }
+}
+
+/// Whether a signal is in one of the masks in `/proc/PID/status`.
+fn is_in_mask(process: u32, field: &str, signal: Signal) -> bool {
+    let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+    let mask = status.lines().find_map(|line| line.strip_prefix(field)).unwrap();
+    u64::from_str_radix(mask.trim(), 16).unwrap() & (1 << (signal as i32 - 1)) != 0
 }
 
 /// Whether every case can have a network of its own; without that they share one and must run one after another.
@@ -158,6 +181,11 @@ impl Program {
         self.stdout.wait(patience, done)
     }
 
+    /// Whether the program has installed a handler for the signal.
+    pub(crate) fn handles(&self, signal: Signal) -> bool {
+        is_in_mask(self.child.id(), "SigCgt:", signal)
+    }
+
     pub(crate) fn signal(&self, signal: Signal) {
         let id = i32::try_from(self.child.id()).unwrap();
         kill(Pid::from_raw(id), signal).unwrap();
@@ -175,11 +203,11 @@ impl Program {
         self.ended.map(|status| status.code().unwrap_or_else(|| -status.signal().unwrap_or(0)))
     }
 
-    /// Waits for the end and takes everything; a child of it may still hold the pipes, so they are not waited for long.
+    /// Waits for the end and takes all output. A child of the program may still hold the pipes, so that wait is shorter.
     pub(crate) fn finish(mut self, patience: Duration) -> Option<Finished> {
         let exit = self.wait(patience)?;
         for output in [&self.stdout, &self.stderr] {
-            output.wait(Duration::from_millis(500), |_| false);
+            output.wait(Duration::from_secs(3), |_| false);
         }
         Some(Finished { stdout: self.stdout.text(), stderr: self.stderr.text(), exit })
     }

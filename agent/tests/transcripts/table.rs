@@ -13,14 +13,17 @@ pub(crate) fn cases() -> impl Iterator<Item = &'static Case> {
 /// Cases that are not run, with the reason.
 pub(crate) static NOT_RUN: &[(&str, &str)] = &[];
 
+const TRUNCATED: &str = "the asker gets the end of an answer that is too long";
+const JOINED: &str = "the outputs of all handlers of a query are one answer";
+
 /// Deliberate differences of this project's program from the recordings.
 pub(crate) static DIFFERENCES: &[Difference] = &[
     Difference {
         case: "agent-name-conflict",
         step: 0,
         from: "agent: Serf shutdown detected, quitting\n",
-        to: "agent: Serf shutdown detected, quitting\n    {TS} [ERR] agent: Nobody asked for this end, \
-             another node carries the name of this one: exit status 1\n",
+        to: "agent: Serf shutdown detected, quitting\n    {TS} [ERR] agent: Unrequested shutdown, \
+             another node has this node's name: exit status 1\n",
         exit: Some(1),
         reason: "whoever watches the agent starts it again",
     },
@@ -61,10 +64,56 @@ pub(crate) static DIFFERENCES: &[Difference] = &[
         reason: "a script ends when its shell does, whatever that started in the background",
     },
     Difference {
+        case: "handler-behaviour",
+        step: 11,
+        from: "Query 'big' dispatched\nAck from 'n55'\nTotal Acks: 1\nTotal Responses: 0\n",
+        to: "Query 'big' dispatched\nAck from 'n55'\n\
+             Response from 'n55': [too long: 1100 bytes, start cut off]\n{A*942}\n\
+             Total Acks: 1\nTotal Responses: 1\n",
+        exit: None,
+        reason: TRUNCATED,
+    },
+    Difference {
+        case: "handler-behaviour",
+        step: 13,
+        from: "Query 'huge' dispatched\nAck from 'n55'\nTotal Acks: 1\nTotal Responses: 0\n",
+        to: "Query 'huge' dispatched\nAck from 'n55'\n\
+             Response from 'n55': [too long: 20000 bytes, start cut off]\n{A*941}\n\
+             Total Acks: 1\nTotal Responses: 1\n",
+        exit: None,
+        reason: TRUNCATED,
+    },
+    Difference {
+        case: "handler-behaviour",
+        step: 18,
+        from: "response exceeds limit of 1024 bytes\n",
+        to: "response exceeds limit of 1024 bytes\n    \
+             {TS} [WARN] agent: Sent the response truncated to {N} bytes\n",
+        exit: None,
+        reason: TRUNCATED,
+    },
+    Difference {
+        case: "handler-behaviour",
+        step: 17,
+        from: "Response from 'n55': first\n",
+        to: "Response from 'n55': first\nsecond\n",
+        exit: None,
+        reason: JOINED,
+    },
+    Difference {
+        case: "handler-behaviour",
+        step: 18,
+        from: "    {TS} [WARN] agent: Failed to respond to query 'query: twice': \
+               failed to respond to key query: response already sent\n",
+        to: "",
+        exit: None,
+        reason: JOINED,
+    },
+    Difference {
         case: "agent-reload",
         step: 0,
         from: "    {TS} [INFO] serf: EventMemberUpdate: n30\n",
-        to: "    {TS} [WARN] agent: Changed, but needs a restart to have effect: rpc_auth\n    \
+        to: "    {TS} [WARN] agent: Changed, but takes effect only after a restart: rpc_auth\n    \
              {TS} [INFO] serf: EventMemberUpdate: n30\n",
         exit: None,
         reason: "a new value without effect is a surprise at the next restart",

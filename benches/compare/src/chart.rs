@@ -23,15 +23,16 @@ const STEP: f64 = 48.0;
 const ROW: f64 = 22.0;
 const TOP: f64 = 34.0;
 
-/// The picture as SVG. Names must not contain markup; those of the figures do not.
-pub(crate) fn svg(bars: &[Bar<'_>]) -> String {
+/// The picture as SVG. Names must not contain markup; those of the figures and programs do not.
+pub(crate) fn svg(bars: &[Bar<'_>], [first, second]: [&str; 2]) -> String {
     let bottom = TOP + ROW * bars.iter().map(|_| 1.0).sum::<f64>();
     let height = bottom + 12.0;
     let mut text = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" font-family=\"sans-serif\" \
          font-size=\"12\">\n<rect width=\"{WIDTH}\" height=\"{height}\" fill=\"#fff\"/>\n"
     );
-    for (power, label) in [(-4.0, "1/16"), (-2.0, "1/4"), (0.0, "A = B"), (2.0, "4"), (4.0, "16")] {
+    let equal = format!("{first} = {second}");
+    for (power, label) in [(-4.0, "1/16"), (-2.0, "1/4"), (0.0, &equal), (2.0, "4"), (4.0, "16")] {
         let x = MIDDLE + STEP * power;
         // Writing to a string cannot fail.
         let _ok = writeln!(
@@ -69,7 +70,7 @@ mod tests {
 
     #[test]
     fn a_quarter_reaches_two_steps_to_the_left_and_extremes_are_cut() {
-        let bar = |ratio| svg(&[Bar { name: "x", ratio, met: Some(true) }]);
+        let bar = |ratio| svg(&[Bar { name: "x", ratio, met: Some(true) }], ["Uwasa", "Serf"]);
         assert!(bar(0.25).contains("<rect x=\"464.0\" y=\"38.0\" width=\"96.0\""), "{}", bar(0.25));
         assert!(bar(1e9).contains("width=\"240.0\""));
     }

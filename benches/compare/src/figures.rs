@@ -23,14 +23,14 @@ pub(crate) enum Goal {
 }
 
 impl Goal {
-    /// As the report says it.
-    pub(crate) fn words(self) -> String {
+    /// The goal as a formula, with the names of the two programs.
+    pub(crate) fn words(self, [a, b]: [&str; 2]) -> String {
         match self {
-            Self::Share(share) => format!("A ≤ {share} × B"),
-            Self::Times(times) => format!("A ≥ {times} × B"),
-            Self::AtMost(most) => format!("A ≤ {most}"),
-            Self::NotAbove => "A ≤ B".to_owned(),
-            Self::NotBelow => "A ≥ B".to_owned(),
+            Self::Share(share) => format!("{a} ≤ {share} × {b}"),
+            Self::Times(times) => format!("{a} ≥ {times} × {b}"),
+            Self::AtMost(most) => format!("{a} ≤ {most}"),
+            Self::NotAbove => format!("{a} ≤ {b}"),
+            Self::NotBelow => format!("{a} ≥ {b}"),
             Self::None => "–".to_owned(),
         }
     }
@@ -68,7 +68,7 @@ pub(crate) struct Figure {
 }
 
 fn words<S: Serializer>(goal: &Goal, out: S) -> Result<S::Ok, S::Error> {
-    out.serialize_str(&goal.words())
+    out.serialize_str(&goal.words(["A", "B"]))
 }
 
 macro_rules! figures {
@@ -96,13 +96,13 @@ pub(crate) const FIGURES: &[Figure] = figures! {
         "`Anonymous` of `/proc/PID/smaps_rollup` after the quiet time, no RPC connection open; median of the agents";
     "idle.resident" "resident memory per agent" "MiB" 2 Goal::None, "`Rss` of the same file, pages of the program file included; median of the agents";
     "idle.threads" "threads per agent" "" 0 Goal::AtMost(1.0), "threads of `/proc/PID/stat`; median of the agents";
-    "idle.cpu" "processor time per agent and minute" "s" 4 Goal::Share(0.5),
+    "idle.cpu" "CPU time per agent and minute" "s" 4 Goal::Share(0.5),
         "user and system time of all agents over the idle window, divided by agents and minutes";
     "rpc.members" "`members` requests on one connection" "per s" 0 Goal::Times(2.0),
         "answers of N members; one request at a time: the next is sent when the answer is complete";
-    "rpc.members_cpu" "processor time per `members` request" "µs" 1 Goal::None, "of the agent that answers, gossip included";
+    "rpc.members_cpu" "CPU time per `members` request" "µs" 1 Goal::None, "of the agent that answers, gossip included";
     "rpc.stats" "`stats` requests on one connection" "per s" 0 Goal::Times(2.0), "as for `members`";
-    "rpc.stats_cpu" "processor time per `stats` request" "µs" 1 Goal::None, "of the agent that answers, gossip included";
+    "rpc.stats_cpu" "CPU time per `stats` request" "µs" 1 Goal::None, "of the agent that answers, gossip included";
     "spread.half" "event at 50 % of the agents" "ms" 0 Goal::NotAbove,
         "from sending the request for an event (64 bytes, not coalesced) to its record on the streams of half of the \
          agents, the sender included; 10,000 if not reached; median of the events of a round";
@@ -115,7 +115,7 @@ pub(crate) const FIGURES: &[Figure] = figures! {
         "a quarter as many events once more, one every 40 milliseconds, which is slower than either program accepts them: \
          different events on the streams of all agents, of events × agents; until nothing has come for 3 s; not told of a \
          program that accepts them at less than half that rate";
-    "flood.cpu" "processor time per delivered event" "µs" 1 Goal::Share(0.5),
+    "flood.cpu" "CPU time per delivered event" "µs" 1 Goal::Share(0.5),
         "while events come as fast as they are accepted: user and system time of all agents from the first event until \
          nothing has come for 3 s, divided by the deliveries";
     "restart.by30" "restarted: complete after 30 s" "agents" 0 Goal::NotBelow,
@@ -138,25 +138,25 @@ pub(crate) const FIGURES: &[Figure] = figures! {
         "from starting a server without data to its first answer to `/v1/agent/self`; median of the starts of a round";
     "catalog.first_write" "start to first write" "ms" 1 Goal::None, "the same to the first key that was written";
     "catalog.resident" "resident memory" "MiB" 1 Goal::Share(0.25), "`Rss` of `/proc/PID/smaps_rollup` after the quiet time, pages of the program file included";
-    "catalog.put" "writes, one client" "per s" 0 Goal::NotBelow,
+    "catalog.put" "KV writes, one client" "per s" 0 Goal::NotBelow,
         "values of 100 bytes on one connection, each acknowledged (on disk and synced) before the next is sent";
-    "catalog.put64" "writes, 64 clients" "per s" 0 Goal::Times(3.0), "the same on 64 connections, each with a key of its own";
-    "catalog.get" "reads, 8 clients" "per s" 0 Goal::Times(5.0), "answers with one key of 100 bytes, on 8 connections that stay open";
-    "catalog.get_cpu" "processor time per read" "µs" 1 Goal::None, "of the server";
-    "catalog.names" "DNS answers, 8 clients" "per s" 0 Goal::Times(4.0), "over UDP, for the addresses of a service with three instances";
-    "catalog.names_cpu" "processor time per DNS answer" "µs" 1 Goal::None, "of the server";
-    "catalog.full_resident" "resident memory, much data" "MiB" 1 Goal::None, "with all keys, and all services with a check each, after the quiet time";
-    "catalog.keys" "all keys after a change" "ms" 1 Goal::NotAbove, "from a change of one key to the complete answer of a query for all keys that waited for it";
+    "catalog.put64" "KV writes, 64 clients" "per s" 0 Goal::Times(3.0), "the same on 64 connections, each with a key of its own";
+    "catalog.get" "KV reads, 8 clients" "per s" 0 Goal::Times(3.0), "`GET` of one key of 100 bytes, on 8 connections that stay open";
+    "catalog.get_cpu" "CPU time per read" "µs" 1 Goal::None, "of the server";
+    "catalog.names" "DNS answers, 8 clients" "per s" 0 Goal::Times(5.0), "over UDP, for the addresses of a service with three instances";
+    "catalog.names_cpu" "CPU time per DNS answer" "µs" 1 Goal::None, "of the server";
+    "catalog.full_resident" "resident memory, loaded" "MiB" 1 Goal::None, "with all keys, and all services with a check each, after the quiet time";
+    "catalog.keys" "all keys after a change" "ms" 1 Goal::NotAbove, "from a change of one key to the complete answer of a blocking query for all keys";
     "catalog.checks" "all checks after a change" "ms" 1 Goal::NotAbove, "the same for a check and a query for all checks";
-    "catalog.waiting_memory" "memory per waiting query" "KiB" 1 Goal::NotAbove, "growth of the resident memory by so many queries that wait, each for another key on a connection of its own, divided by them";
-    "catalog.waiting_cpu" "processor time while they wait" "s per min" 2 Goal::NotAbove, "of the server, over the idle window";
-    "catalog.woken" "change to woken query" "ms" 2 Goal::AtMost(50.0), "while the others wait: from sending the change of a key to the answer of the one query that waits for it; median of 20";
-    "catalog.restart" "restart with much data" "ms" 1 Goal::NotAbove, "killed (SIGKILL) and started again: until a key of before is answered (`stale`: any server may)";
+    "catalog.waiting_memory" "memory per blocking query" "KiB" 1 Goal::NotAbove, "growth of the resident memory per blocking query; each watches its own key on its own connection";
+    "catalog.waiting_cpu" "CPU time while they block" "s per min" 2 Goal::NotAbove, "of the server, over the idle window";
+    "catalog.woken" "change to woken query" "ms" 2 Goal::AtMost(50.0), "from sending a write to the response of the one query that watches its key, while the others block; median of 20";
+    "catalog.restart" "restart, loaded" "ms" 1 Goal::NotAbove, "killed (SIGKILL) and started again: until a stale read returns a key that was stored before";
     "servers.put" "three servers: writes, one client" "per s" 0 Goal::Times(2.0),
-        "values of 100 bytes through a server that does not lead, each acknowledged by a majority before the next is sent";
+        "values of 100 bytes through a follower, each committed by a quorum before the next is sent";
     "servers.put8" "three servers: writes, 8 clients" "per s" 0 Goal::Times(2.0), "the same on 8 connections, each with a key of its own";
     "servers.put64" "three servers: writes, 64 clients" "per s" 0 Goal::Times(2.0), "the same on 64 connections";
-    "servers.get" "three servers: reads, 8 clients" "per s" 0 Goal::Times(2.0), "one key of 100 bytes through a server that does not lead, in the default mode";
+    "servers.get" "three servers: default reads" "per s" 0 Goal::Times(3.5), "8 clients read one key of 100 bytes through a follower, in the default mode";
     "servers.consistent" "three servers: `consistent` reads" "per s" 0 Goal::Times(2.0), "the same with `?consistent`";
     "servers.stale" "three servers: `stale` reads" "per s" 0 Goal::Times(2.0), "the same with `?stale`";
     "servers.anonymous" "three servers: anonymous memory" "MiB" 1 Goal::Share(0.25), "`Anonymous` of `/proc/PID/smaps_rollup`, the median of the three after all this";

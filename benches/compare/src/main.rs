@@ -39,6 +39,9 @@ struct Cli {
     a: PathBuf,
     /// The program it is compared with
     b: PathBuf,
+    /// Names of the two programs in the report [default: Uwasa, and Consul or Serf]
+    #[arg(long, num_args = 2, value_names = ["A", "B"], value_parser = name)]
+    names: Vec<String>,
     /// Agents of a cluster
     #[arg(long, default_value_t = 52, value_parser = clap::value_parser!(u8).range(3..=250))]
     agents: u8,
@@ -66,6 +69,13 @@ Exit codes:
   3    a section could not be measured, or the machine failed
   130  interrupted";
 
+/// A name that needs no escaping in Markdown, SVG or a shell.
+fn name(text: &str) -> Result<String, &'static str> {
+    let is_plain =
+        !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "-.".contains(c));
+    is_plain.then(|| text.to_owned()).ok_or("use letters, digits, `-` and `.`")
+}
+
 fn main() -> ExitCode {
     let cli = Cli::parse();
     match run(&cli) {
@@ -81,7 +91,11 @@ fn main() -> ExitCode {
 
 /// Whether every section was measured.
 fn run(cli: &Cli) -> Result<bool, Failure> {
-    let programs = [program(&cli.a)?, program(&cli.b)?];
+    let mut programs = [program(&cli.a)?, program(&cli.b)?];
+    let defaults = ["Uwasa", if programs[1].has_catalog() { "Consul" } else { "Serf" }];
+    for (at, program) in programs.iter_mut().enumerate() {
+        program.name = cli.names.get(at).map_or(defaults[at], String::as_str).to_owned();
+    }
     let pace = match (cli.quick, programs[0].has_catalog()) {
         (true, _) => Pace::quick(),
         (false, true) => Pace::servers(cli.rounds.into()),
@@ -157,7 +171,11 @@ fn command(cli: &Cli, has_catalog: bool) -> String {
         true => String::new(),
         false => format!(" --out {}", cli.out.display()),
     };
-    format!("cargo compare {} {} {size}{only}{out}", cli.a.display(), cli.b.display())
+    let names = match cli.names.is_empty() {
+        true => String::new(),
+        false => format!(" --names {}", cli.names.join(" ")),
+    };
+    format!("cargo compare {} {} {size}{names}{only}{out}", cli.a.display(), cli.b.display())
 }
 
 fn place(side: Side, path: &Path, home: &Path, round: usize, own: &Own) -> Result<Place, Failure> {
@@ -175,7 +193,7 @@ fn program(path: &Path) -> Result<Program, Failure> {
     let output = Command::new(path).arg("version").output().map_err(what())?;
     let text = String::from_utf8_lossy(&output.stdout);
     let version = text.lines().next().unwrap_or_default().to_owned();
-    Ok(Program { path: path.display().to_string(), version, bytes })
+    Ok(Program { name: String::new(), path: path.display().to_string(), version, bytes })
 }
 
 fn machine() -> Machine {

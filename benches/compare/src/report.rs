@@ -24,6 +24,8 @@ pub(crate) enum Side {
 /// Which program a side is.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Program {
+    /// Its name in the table and the chart.
+    pub(crate) name: String,
     /// As given on the command line.
     pub(crate) path: String,
     /// First line of its `version`.
@@ -103,14 +105,19 @@ impl Outcome {
         Some(Line { figure, a, b, ratio, met })
     }
 
+    fn names(&self) -> [&str; 2] {
+        self.programs.each_ref().map(|program| &*program.name)
+    }
+
     fn lines(&self) -> Vec<Line> {
         FIGURES.iter().filter_map(|figure| self.line(figure)).collect()
     }
 
     /// The table, as Markdown.
     pub(crate) fn table(&self) -> String {
-        let mut text = String::from(
-            "| figure | unit | A | B | A / B | to reach | |\n|---|---|---:|---:|---:|---|---|\n",
+        let names @ [first, second] = self.names();
+        let mut text = format!(
+            "| figure | unit | {first} | {second} | {first} / {second} | goal | |\n|---|---|---:|---:|---:|---|---|\n",
         );
         for line in self.lines() {
             let Figure { name, unit, decimals, goal, .. } = *line.figure;
@@ -126,7 +133,7 @@ impl Outcome {
                 Some(false) => "**missed**",
                 None => "",
             };
-            let (a, b, goal) = (cell(&line.a), cell(&line.b), goal.words());
+            let (a, b, goal) = (cell(&line.a), cell(&line.b), goal.words(names));
             // Writing to a string cannot fail.
             let _ok = writeln!(text, "| {name} | {unit} | {a} | {b} | {ratio} | {goal} | {met} |");
         }
@@ -155,7 +162,7 @@ impl Outcome {
             let ratio = line.ratio.filter(|ratio| *ratio > 0.0)?;
             Some(Bar { name: line.figure.name, ratio, met: line.met })
         });
-        chart::svg(&bars.collect::<Vec<_>>())
+        chart::svg(&bars.collect::<Vec<_>>(), self.names())
     }
 
     fn json(&self) -> Json<'_> {
@@ -177,40 +184,41 @@ impl Outcome {
         let Pace { agents, rounds, settle, window, keys, services, waiting, .. } = self.pace;
         let has_catalog = self.programs[0].has_catalog();
         let size = match has_catalog {
-            true => format!("keys: {keys}; services: {services}; waiting queries: {waiting}"),
+            true => format!("keys: {keys}; services: {services}; blocking queries: {waiting}"),
             false => format!("agents: {agents}"),
         };
         let [a, b] = &self.programs;
         let (met, judged) = self.score();
-        let program = |side: &str, program: &Program| {
-            let Program { path, version, bytes } = program;
+        let program = |program: &Program| {
+            let Program { name, path, version, bytes } = program;
             format!(
-                "- {side}: `{path}`, version {version}, {:.1} MiB\n",
+                "- {name}: `{path}`, reports version {version}, {:.1} MiB\n",
                 *bytes as f64 / 1024.0 / 1024.0
             )
         };
         let load: Vec<String> = self.load.iter().map(|load| format!("{load:.2}")).collect();
         let mut text = format!(
             "# Two agents compared as whole processes\n\n```\n{}\n```\n\n{}{}- {size}; rounds: {rounds}; {} with \
-             {} processors, Linux {}; load before the rounds: {}\n- {met} of {judged} goals met\n\n",
+             {} CPUs, Linux {}; load before the rounds: {}\n- {met} of {judged} goals met\n\n",
             self.command,
-            program("A", a),
-            program("B", b),
+            program(a),
+            program(b),
             self.machine.processor,
             self.machine.cores,
             self.machine.kernel,
             load.join(", "),
         );
         text.push_str(&self.table());
-        text.push_str("\n![A divided by B, figure by figure](ratios.svg)\n");
+        let [first, second] = self.names();
+        text.push_str(&format!("\n![{first} divided by {second}, figure by figure](ratios.svg)\n"));
         text.push_str(&format!("\n{HOW_TO_READ}\n## How it was measured\n\n"));
         let how = match has_catalog {
             true => HOW_SERVERS,
             false => HOW_AGENTS,
         };
         text.push_str(&format!(
-            "The programs take turns; every second round begins with B. {how} Quiet time before memory is read: {} s; idle \
-             window: {} s. This tool runs on the same machine, and takes its share of the processors.\n\n",
+            "The programs take turns; every second round begins with {second}. {how} Quiet time before memory is read: {} s; idle \
+             window: {} s. This tool runs on the same machine, and takes its share of the CPUs.\n\n",
             settle.as_secs(),
             window.as_secs(),
         ));
@@ -220,8 +228,9 @@ impl Outcome {
         if !self.troubles.is_empty() {
             text.push_str("\n## Sections that ended early\n\n");
             for Trouble { round, side, section, what } in &self.troubles {
+                let name = self.names()[*side as usize];
                 text.push_str(&format!(
-                    "- round {round}, {side:?}, {section}: {}\n",
+                    "- round {round}, {name}, {section}: {}\n",
                     what.replace('\n', " ")
                 ));
             }
@@ -242,8 +251,8 @@ One server runs as `PROGRAM agent -server -bootstrap-expect=1 -node=n0 -data-dir
 output to a file, with data on the same disk for both programs.";
 
 const HOW_TO_READ: &str = "\
-Each cell is the median of the rounds, with the smallest and the largest in brackets. Goals compare medians; \"A ≤ B\"
-and \"A ≥ B\" leave 5 % for noise. A range of A that overlaps the range of B says that the difference may be chance.
+Each cell is the median of the rounds, with the smallest and the largest in brackets. Goals compare medians; a goal without
+a factor leaves 5 % for noise. Where the two ranges overlap, the difference may be chance.
 ";
 
 /// All values of a figure and side.
@@ -290,10 +299,15 @@ mod tests {
     use super::*;
 
     fn outcome(values: &[(Side, &'static str, &[f64])]) -> Outcome {
-        let program = Program { path: "x".into(), version: "1".into(), bytes: 1 };
+        let program = |name: &str| Program {
+            name: name.into(),
+            path: "x".into(),
+            version: "1".into(),
+            bytes: 1,
+        };
         Outcome {
             command: "cargo compare x x".into(),
-            programs: [program.clone(), program],
+            programs: [program("Uwasa"), program("Serf")],
             machine: Machine { processor: "p".into(), cores: 2, kernel: "k".into() },
             load: vec![0.5],
             pace: Pace::quick(),
@@ -314,12 +328,12 @@ mod tests {
         let table = outcome.table();
         assert!(
             table.contains(
-                "| 2.00 (1.00–3.00) | 4.00 (4.00–4.00) | 0.50 | A ≤ 0.25 × B | **missed** |"
+                "| 2.00 (1.00–3.00) | 4.00 (4.00–4.00) | 0.50 | Uwasa ≤ 0.25 × Serf | **missed** |"
             ),
             "{table}"
         );
-        assert!(table.contains("| 0 (0–0) | 0 (0–0) | – | A ≤ B | met |"), "{table}");
-        assert!(table.contains("| 9 (9–9) | – | – | A ≥ 2 × B |  |"), "{table}");
+        assert!(table.contains("| 0 (0–0) | 0 (0–0) | – | Uwasa ≤ Serf | met |"), "{table}");
+        assert!(table.contains("| 9 (9–9) | – | – | Uwasa ≥ 2 × Serf |  |"), "{table}");
         assert_eq!(outcome.score(), (1, 2));
     }
 }

@@ -1,101 +1,128 @@
-//! DNS as a function: a question and the tables give an answer, or names that other name servers must be asked for.
+//! The sans-IO DNS interface: answers a query from the state store, or says what a recursor must be asked.
 
+mod cache;
+mod chain;
+mod completion;
+mod endpoint;
+mod lookup;
 mod name;
 mod size;
-
+mod srv;
+#[cfg(test)]
+mod tests;
 mod zone;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
-use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::{Name, RData, Record, RecordType};
+use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
+use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
+use hickory_proto::rr::{Name, Record, RecordType};
 use serde::{Deserialize, Serialize};
 use uwasa_core::rng::Rng;
 
+pub use crate::query::Source;
 use crate::store::Store;
-use name::Asked;
+pub use cache::AnswerCache;
+pub use completion::{Completion, Lookup};
+use name::NameKind;
+use size::Budget;
 
-/// Settings of the name server. Times are seconds.
+// Former names; see `crate::compat`.
+#[doc(hidden)]
+pub use self::{ExternalName as Outside, QueryContext as Came, needs_store as needs_tables};
+
+/// The largest TTL, in seconds (RFC 2181, section 8).
+const TTL_MAX: u32 = i32::MAX.unsigned_abs();
+
+/// The DNS configuration. Times are in seconds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Settings {
-    /// The own zone, without the dot at its end.
+    /// The zone, without the trailing dot.
     pub domain: String,
-    /// Another name of the zone; may be empty.
+    /// An alternative name of the zone; may be empty.
     pub alt_domain: String,
-    /// The datacentre.
+    /// The local datacenter.
     pub datacenter: String,
-    /// How long what is said of nodes may be kept.
+    /// The TTL of node lookups.
     pub node_ttl: u32,
-    /// How long what is said of services may be kept, by name, `prefix*` or `*`.
+    /// The TTL of service lookups, by name, `prefix*` or `*`.
     pub service_ttl: BTreeMap<String, u32>,
-    /// `refresh`, `retry`, `expire` and the time that "no such name" may be kept.
+    /// The SOA's `refresh`, `retry`, `expire` and negative-caching TTL.
     pub soa: [u32; 4],
-    /// Instances that warn are left out too.
+    /// Also excludes instances in the warning state.
     pub only_passing: bool,
-    /// Answers that were cut say so.
+    /// Sets the TC flag when instances were left out.
     pub enable_truncate: bool,
-    /// Names are written in full.
+    /// Disables name compression.
     pub disable_compression: bool,
-    /// Most answers over UDP to those who name no larger size.
+    /// Most answer records over UDP for clients without a larger EDNS size.
     pub udp_answer_limit: usize,
     /// Most addresses in an answer; 0: no limit.
     pub a_record_limit: usize,
-    /// What is known of nodes is told with their addresses.
+    /// Adds node metadata as TXT records to address answers.
     pub node_meta_txt: bool,
-    /// Other name servers answer for other zones.
+    /// Recursors are configured for other zones.
     pub recurses: bool,
 }
 
-/// How a question came.
+/// How and when a query arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Came {
-    /// In a datagram, whose answers must be short.
+pub struct QueryContext {
+    /// The query came over UDP, which limits the response size.
     pub by_datagram: bool,
-    /// The time, in seconds since 1970.
+    /// The Unix time, in seconds.
     pub at: u32,
 }
 
-/// What follows from a question.
+/// The result of a query.
 #[derive(Clone, PartialEq, Debug)]
 #[expect(clippy::large_enum_variant, reason = "it lives as long as one question")]
 pub enum Outcome {
-    /// The answer.
+    /// The reply.
     Answer(Reply),
-    /// Another name server is asked the same.
+    /// The query is forwarded to a recursor.
     Forward,
 }
 
-/// An answer that still fits any way.
+/// A reply that is not yet encoded or trimmed to a size limit.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Reply {
     query: Query,
     code: ResponseCode,
     authoritative: bool,
     recursion_available: bool,
-    /// Instances of a service: some are enough for clients that take little.
+    /// The answers are service instances, so a subset is a valid answer.
     is_choice: bool,
+    /// Records were left out before this reply was built.
+    is_truncated: bool,
+    /// The CNAME chain from the question's name to the name of `answers`.
+    aliases: Vec<Record>,
     answers: Vec<Answer>,
+    /// If the answers are a random choice of addresses of one family and nothing else: the address of each instance.
+    candidates: Vec<IpAddr>,
     authorities: Vec<Record>,
     additionals: Vec<Record>,
-    /// A name outside the own zone to which the answer leads, if somebody can be asked for it.
-    pub outside: Option<Outside>,
+    /// A name outside the zone to which the answer leads, if there are recursors. [`Completion`] resolves it, and any
+    /// others.
+    pub outside: Option<ExternalName>,
 }
 
-/// A record and what is told with it.
+/// An answer record with its additional records.
 #[derive(Clone, PartialEq, Debug)]
 struct Answer {
     record: Record,
     extra: Vec<Record>,
 }
 
-/// A name outside the own zone.
+/// A name outside the zone, which a recursor must resolve.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Outside {
+pub struct ExternalName {
     /// The name.
     pub name: Name,
-    /// What is looked for.
+    /// The record type to look up.
     pub kind: RecordType,
-    /// The TTL that its addresses get beside a location; `None`: they are answers, as they come.
+    /// For an SRV target, the TTL of its additional records; `None`: the records go unchanged into the answer section.
     ttl: Option<u32>,
 }
 
@@ -107,7 +134,10 @@ impl Reply {
             authoritative: true,
             recursion_available: settings.recurses,
             is_choice: false,
+            is_truncated: false,
+            aliases: Vec::new(),
             answers: Vec::new(),
+            candidates: Vec::new(),
             authorities: Vec::new(),
             additionals: Vec::new(),
             outside: None,
@@ -121,96 +151,133 @@ impl Reply {
             authoritative: false,
             recursion_available,
             is_choice: false,
+            is_truncated: false,
+            aliases: Vec::new(),
             answers: Vec::new(),
+            candidates: Vec::new(),
             authorities: Vec::new(),
             additionals: Vec::new(),
             outside: None,
         }
     }
 
-    fn add(&mut self, name: &Name, ttl: u32, data: RData) {
-        let record = Record::from_rdata(name.clone(), ttl, data);
-        self.answers.push(Answer { record, extra: Vec::new() });
+    fn add(&mut self, records: impl IntoIterator<Item = Record>) {
+        self.answers.extend(records.into_iter().map(|record| Answer { record, extra: Vec::new() }));
     }
 
-    /// Takes what another name server says of [`Self::outside`].
-    pub fn add_outside(&mut self, records: Vec<Record>) {
+    fn add_additional(&mut self, records: impl IntoIterator<Item = Record>, ttl: u32) {
+        self.additionals.extend(records.into_iter().map(|mut record| {
+            record.ttl = ttl;
+            record
+        }));
+    }
+
+    /// Adds a recursor's records for [`Self::outside`].
+    pub fn add_external(&mut self, records: Vec<Record>) {
         let Some(outside) = self.outside.take() else { return };
-        match outside.ttl {
-            None => {
-                self.answers
-                    .extend(records.into_iter().map(|record| Answer { record, extra: Vec::new() }));
-            }
-            Some(ttl) => self.additionals.extend(records.into_iter().map(|mut record| {
-                record.ttl = ttl;
-                record
-            })),
+        if let Some(ttl) = outside.ttl {
+            return self.add_additional(records, ttl);
         }
+        let (aliases, others): (Vec<_>, Vec<_>) =
+            records.into_iter().partition(|record| record.record_type() == RecordType::CNAME);
+        self.aliases.extend(aliases);
+        self.add(others);
     }
 
-    /// The bytes of the answer to `request`.
+    /// Encodes the response to `request`.
     #[must_use]
-    pub fn encode(self, request: &Message, settings: &Settings, came: Came) -> Vec<u8> {
-        size::encode(self, request, settings, came)
+    pub fn encode(self, request: &Message, settings: &Settings, context: QueryContext) -> Vec<u8> {
+        Budget::new(request, settings, context).encode(self)
     }
 }
 
-/// The answer to a message that makes no sense, if it has an id.
+/// FORMERR for a malformed message; `None` if it has no complete header or is itself a response.
 #[must_use]
 pub fn refuse(bytes: &[u8]) -> Option<Vec<u8>> {
     let id = bytes.get(..2).map(|id| u16::from_be_bytes([id[0], id[1]]))?;
-    // Answers to answers would never end.
+    // Responding to a response could loop forever.
     let is_answer = bytes.get(2).is_some_and(|flags| flags & 0x80 != 0);
     (bytes.len() >= 12 && !is_answer)
         .then(|| Message::error_msg(id, OpCode::Query, ResponseCode::FormErr).to_vec().ok())
         .flatten()
 }
 
-/// Whether the tables are needed to answer a message.
+/// SERVFAIL for a question that neither a server nor a recursor has answered.
 #[must_use]
-pub fn needs_tables(request: &Message, settings: &Settings) -> bool {
-    let is_question = request.metadata.message_type == MessageType::Query
-        && request.metadata.op_code == OpCode::Query;
-    let is_ours = |query: &Query| Asked::new(query.name(), settings) != Asked::Other;
+pub fn server_failure(
+    request: &Message,
+    settings: &Settings,
+    context: QueryContext,
+) -> Option<Vec<u8>> {
+    let reply = Reply::failed(request.queries.first()?, ResponseCode::ServFail, true);
+    Some(reply.encode(request, settings, context))
+}
+
+/// The error code for a request that is rejected without a lookup.
+fn rejection(request: &Message) -> Option<ResponseCode> {
+    if request.version() > 0 {
+        Some(ResponseCode::BADVERS)
+    } else if request.metadata.op_code != OpCode::Query {
+        Some(ResponseCode::NotImp)
+    } else {
+        (request.queries.len() != 1).then_some(ResponseCode::FormErr)
+    }
+}
+
+/// Whether answering a message needs the state store.
+#[must_use]
+pub fn needs_store(request: &Message, settings: &Settings) -> bool {
+    let is_question =
+        request.metadata.message_type == MessageType::Query && rejection(request).is_none();
+    let is_ours = |query: &Query| NameKind::new(query.name(), settings) != NameKind::Other;
     is_question && request.queries.first().is_some_and(is_ours)
 }
 
-/// What follows from a message with a question.
+/// [`answer_from`] for a query whose source is unknown.
 #[must_use]
 pub fn answer(
     store: &Store,
     settings: &Settings,
     request: &Message,
-    came: Came,
+    context: QueryContext,
+    rng: &mut Rng,
+) -> Option<Outcome> {
+    answer_from(store, settings, request, context, Source::default(), rng)
+}
+
+/// Answers a query; `None` if the message is not one. Prepared queries sort by `source`, whose address an EDNS client
+/// subnet overrides.
+#[must_use]
+pub fn answer_from(
+    store: &Store,
+    settings: &Settings,
+    request: &Message,
+    context: QueryContext,
+    mut source: Source<'_>,
     rng: &mut Rng,
 ) -> Option<Outcome> {
     let query = request.queries.first()?;
     if request.metadata.message_type != MessageType::Query {
         return None;
     }
-    if request.metadata.op_code != OpCode::Query {
-        return Some(Outcome::Answer(Reply::failed(query, ResponseCode::NotImp, false)));
+    if let Some(code) = rejection(request) {
+        return Some(Outcome::Answer(Reply::failed(query, code, false)));
     }
-    let zone = zone::Zone { store, settings, query, at: came.at, rng };
-    Some(match Asked::new(query.name(), settings) {
-        Asked::Zone(labels) => Outcome::Answer(zone.answer(&labels)),
-        Asked::Reverse(ip) => match zone.reverse(ip) {
+    let subnet = request.edns.as_ref().and_then(|edns| edns.option(EdnsCode::Subnet));
+    if let Some(EdnsOption::Subnet(subnet)) = subnet {
+        source.ip = Some(subnet.addr());
+    }
+    let capacity = Budget::new(request, settings, context).capacity();
+    let zone =
+        zone::Zone { store, settings, query, source, at: context.at, rng, capacity, cost: 0 };
+    Some(match NameKind::new(query.name(), settings) {
+        NameKind::Zone(labels) => Outcome::Answer(zone.answer(&labels)),
+        NameKind::Reverse(ip) => match zone.reverse(ip) {
             Some(reply) => Outcome::Answer(reply),
             None if settings.recurses => Outcome::Forward,
             None => Outcome::Answer(Reply::failed(query, ResponseCode::ServFail, true)),
         },
-        Asked::Other if settings.recurses => Outcome::Forward,
-        Asked::Other => Outcome::Answer(Reply::failed(query, ResponseCode::Refused, false)),
+        NameKind::Other if settings.recurses => Outcome::Forward,
+        NameKind::Other => Outcome::Answer(Reply::failed(query, ResponseCode::Refused, false)),
     })
-}
-
-/// The EDNS part of an answer: the size that was asked for, and the client's network.
-fn edns(request: &Message) -> Option<Edns> {
-    let asked = request.edns.as_ref()?;
-    let mut edns = Edns::new();
-    edns.set_max_payload(asked.max_payload());
-    if let Some(network) = asked.option(hickory_proto::rr::rdata::opt::EdnsCode::Subnet) {
-        edns.options_mut().insert(network.clone());
-    }
-    Some(edns)
 }

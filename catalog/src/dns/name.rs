@@ -1,4 +1,4 @@
-//! Names as questions and answers write them.
+//! Parses and classifies domain names.
 
 use std::net::IpAddr;
 
@@ -6,30 +6,24 @@ use hickory_proto::rr::Name;
 
 use super::Settings;
 
-/// What a question is about.
+/// The zone that a queried name belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Asked {
-    /// The own zone: the labels before it, as they were asked.
+pub(super) enum NameKind {
+    /// Our zone, with the labels before the domain in lower case.
     Zone(Vec<String>),
-    /// The name of an address; `None`: it is incomplete.
+    /// A reverse lookup; `None` if the address is incomplete.
     Reverse(Option<IpAddr>),
     /// Any other zone.
     Other,
 }
 
-impl Asked {
+impl NameKind {
     pub(super) fn new(name: &Name, settings: &Settings) -> Self {
-        let labels: Vec<String> =
-            name.iter().map(|label| String::from_utf8_lossy(label).into_owned()).collect();
-        for domain in [&settings.domain, &settings.alt_domain] {
-            let zone: Vec<&str> = domain.split('.').filter(|label| !label.is_empty()).collect();
-            if zone.is_empty() || zone.len() > labels.len() {
-                continue;
-            }
-            let (before, end) = labels.split_at(labels.len() - zone.len());
-            if end.iter().zip(&zone).all(|(label, wanted)| label.eq_ignore_ascii_case(wanted)) {
-                return Self::Zone(before.to_vec());
-            }
+        let lower = |label| String::from_utf8_lossy(label).to_ascii_lowercase();
+        let mut labels: Vec<String> = name.iter().map(lower).collect();
+        if let Some(length) = domain_length(name, settings) {
+            labels.truncate(labels.len() - length);
+            return Self::Zone(labels);
         }
         let ends = |wanted: [&str; 2]| {
             let last = labels.iter().rev().zip(wanted.iter().rev());
@@ -41,6 +35,24 @@ impl Asked {
         }
         Self::Other
     }
+}
+
+/// How many labels at the end of a name are `domain` or `alt_domain`; the longer counts if one lies inside the other.
+fn domain_length(name: &Name, settings: &Settings) -> Option<usize> {
+    let length = |domain: &str| {
+        let (mut labels, mut length) = (name.iter().rev(), 0);
+        for wanted in domain.rsplit('.').filter(|label| !label.is_empty()) {
+            labels.next().filter(|label| label.eq_ignore_ascii_case(wanted.as_bytes()))?;
+            length += 1;
+        }
+        (length > 0).then_some(length)
+    };
+    length(&settings.domain).max(length(&settings.alt_domain))
+}
+
+/// Whether the catalog is the authority for a name.
+pub(super) fn is_in_zone(name: &Name, settings: &Settings) -> bool {
+    domain_length(name, settings).is_some()
 }
 
 /// The address that a reverse name stands for.
@@ -64,7 +76,7 @@ fn address(labels: &[String]) -> Option<IpAddr> {
     }
 }
 
-/// A name from its text; `None` if DNS cannot carry it.
+/// Parses a name; `None` if it is not valid in DNS.
 pub(super) fn parse(text: &str) -> Option<Name> {
     let labels = text.split('.').filter(|label| !label.is_empty()).map(str::as_bytes);
     let mut name = Name::from_labels(labels).ok()?;

@@ -1,109 +1,162 @@
-//! Answers that fit: datagrams are short, and some clients take few records.
+//! Encodes a reply within the limits on message size and record count.
 
-use hickory_proto::op::{Message, MessageType, OpCode};
-use hickory_proto::rr::Record;
-use hickory_proto::serialize::binary::{BinEncodable as _, BinEncoder, NameEncoding};
+use hickory_proto::op::{Edns, Message, MessageType, Metadata, OpCode, emit_message_parts};
+use hickory_proto::rr::rdata::opt::EdnsCode;
+use hickory_proto::rr::{Record, RecordType};
+use hickory_proto::serialize::binary::{BinEncoder, NameEncoding};
 
-use super::{Answer, Came, Reply, Settings, edns};
+use super::{Answer, QueryContext, Reply, Settings};
 
-/// What a datagram may have if the client says nothing.
+/// The size of a datagram without EDNS.
 const PLAIN_BYTES_MAX: usize = 512;
-/// Records that such a client gets at most, with those told beside the answers.
+/// The largest UDP payload over IPv4, whatever size EDNS announces.
+const DATAGRAM_BYTES_MAX: usize = 65_507;
+/// Records that a client without a larger EDNS size gets for its instances, additional ones included.
 const PLAIN_RECORDS_MAX: usize = 8;
+/// The size of an A record with a compressed name.
+const RECORD_BYTES_MIN: usize = 16;
 
-pub(super) fn encode(
-    mut reply: Reply,
-    request: &Message,
-    settings: &Settings,
-    came: Came,
-) -> Vec<u8> {
-    let payload = request.edns.as_ref().map_or(0, |edns| usize::from(edns.max_payload()));
-    let is_plain = came.by_datagram && payload <= PLAIN_BYTES_MAX;
-    let bytes_max = match came.by_datagram {
-        true if is_plain => PLAIN_BYTES_MAX,
-        true => payload,
-        false => usize::from(u16::MAX),
-    };
-    let all = reply.answers.len();
-    if is_plain && reply.is_choice {
-        reply.answers.truncate(settings.udp_answer_limit.max(1));
-        let records =
-            |answers: &[Answer]| answers.iter().map(|answer| 1 + answer.extra.len()).sum::<usize>();
-        while reply.answers.len() > 1 && records(&reply.answers) > PLAIN_RECORDS_MAX {
-            reply.answers.pop();
-        }
-    }
-    let cut = settings.enable_truncate && reply.answers.len() < all;
-    let whole = bytes(&reply, reply.answers.len(), true, cut, request, settings);
-    if whole.len() <= bytes_max {
-        return whole;
-    }
-    // By halves: the size grows with the number of answers.
-    let (mut fits, mut beyond) = (0, reply.answers.len());
-    while beyond - fits > 1 {
-        let middle = usize::midpoint(fits, beyond);
-        if bytes(&reply, middle, true, false, request, settings).len() <= bytes_max {
-            fits = middle;
+/// What is sent in the additional section.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Additional {
+    All,
+    /// All but node metadata.
+    Addresses,
+    None,
+}
+
+/// The limits of the reply to one request.
+pub(super) struct Budget<'a> {
+    request: &'a Message,
+    settings: &'a Settings,
+    /// UDP without an EDNS size above 512.
+    is_plain: bool,
+    bytes_max: usize,
+}
+
+impl<'a> Budget<'a> {
+    pub(super) fn new(request: &'a Message, settings: &'a Settings, context: QueryContext) -> Self {
+        let payload = request.edns.as_ref().map_or(0, |edns| usize::from(edns.max_payload()));
+        let bytes_max = if context.by_datagram {
+            payload.clamp(PLAIN_BYTES_MAX, DATAGRAM_BYTES_MAX)
         } else {
-            beyond = middle;
+            usize::from(u16::MAX)
+        };
+        Self { request, settings, is_plain: bytes_max == PLAIN_BYTES_MAX, bytes_max }
+    }
+
+    /// A number of instances that is sure not to fit.
+    pub(super) fn capacity(&self) -> usize {
+        if self.is_plain { PLAIN_RECORDS_MAX + 1 } else { self.bytes_max / RECORD_BYTES_MIN }
+    }
+
+    /// Encodes as many answers as fit. The CNAME chain is never cut.
+    pub(super) fn encode(&self, mut reply: Reply) -> Vec<u8> {
+        let all = reply.answers.len();
+        let mut wanted = all;
+        if self.is_plain && reply.is_choice {
+            wanted = wanted.min(self.settings.udp_answer_limit.max(1));
+            let records = |answers: &[Answer]| -> usize {
+                answers.iter().map(|answer| 1 + answer.extra.len()).sum()
+            };
+            while wanted > 1 && records(&reply.answers[..wanted]) > PLAIN_RECORDS_MAX {
+                wanted -= 1;
+            }
         }
+        // Some instances of a service are a valid answer; a part of any other record set is not.
+        let tells_cut = self.settings.enable_truncate || !reply.is_choice;
+        for additional in [Additional::All, Additional::Addresses, Additional::None] {
+            let emit = |count: usize| {
+                let lacks_addresses = additional == Additional::None && reply.is_choice;
+                self.emit(&reply, count, additional, tells_cut && (count < all || lacks_addresses))
+            };
+            if let Some(bytes) = emit(wanted) {
+                return bytes;
+            }
+            if !reply.is_choice && additional != Additional::None {
+                continue;
+            }
+            // The size grows with the number of answers.
+            let (mut fits, mut beyond, mut best) = (0, wanted, None);
+            while beyond - fits > 1 {
+                let middle = usize::midpoint(fits, beyond);
+                match emit(middle) {
+                    Some(bytes) => (fits, best) = (middle, Some(bytes)),
+                    None => beyond = middle,
+                }
+            }
+            if let Some(bytes) = best {
+                return bytes;
+            }
+        }
+        // Not even one answer fits: the client asks again over TCP.
+        (reply.aliases, reply.authorities) = (Vec::new(), Vec::new());
+        self.emit(&reply, 0, Additional::None, true).unwrap_or_default()
     }
-    let with_extra = fits > 0 || reply.answers.is_empty();
-    let count = if with_extra { fits } else { 1 };
-    let cut = settings.enable_truncate && (count < all || !with_extra);
-    let encoded = bytes(&reply, count, with_extra, cut, request, settings);
-    if encoded.len() <= bytes_max {
-        return encoded;
+
+    /// Whether a reply fits as a whole.
+    pub(super) fn fits(&self, reply: &Reply) -> bool {
+        self.emit(reply, reply.answers.len(), Additional::All, false).is_some()
     }
-    // Not even one answer fits: the client asks again over TCP.
-    bytes(
-        &Reply { answers: Vec::new(), additionals: Vec::new(), ..reply },
-        0,
-        false,
-        true,
-        request,
-        settings,
-    )
+
+    /// The message with the first `count` answers, if it fits.
+    fn emit(
+        &self,
+        reply: &Reply,
+        count: usize,
+        additional: Additional,
+        is_cut: bool,
+    ) -> Option<Vec<u8>> {
+        let asked = &self.request.metadata;
+        let mut metadata = Metadata::new(asked.id, MessageType::Response, asked.op_code);
+        metadata.authoritative = reply.authoritative;
+        metadata.recursion_desired = asked.recursion_desired;
+        metadata.checking_disabled = asked.checking_disabled;
+        metadata.recursion_available = reply.recursion_available;
+        metadata.response_code = reply.code;
+        let answers = &reply.answers[..count];
+        let is_sent = |record: &&Record| match additional {
+            Additional::All => true,
+            Additional::Addresses => record.record_type() != RecordType::TXT,
+            Additional::None => false,
+        };
+        let extra = answers.iter().flat_map(|answer| &answer.extra).chain(&reply.additionals);
+        let mut bytes = Vec::with_capacity(PLAIN_BYTES_MAX);
+        let mut encoder = BinEncoder::new(&mut bytes);
+        if self.settings.disable_compression {
+            encoder.set_name_encoding(NameEncoding::Uncompressed);
+        }
+        let header = emit_message_parts(
+            &metadata,
+            &mut (asked.op_code == OpCode::Query).then_some(&reply.query).into_iter(),
+            &mut reply.aliases.iter().chain(answers.iter().map(|answer| &answer.record)),
+            &mut reply.authorities.iter(),
+            &mut extra.filter(is_sent),
+            self.edns().as_ref(),
+            None,
+            &mut encoder,
+        );
+        // The encoder drops what lies beyond 64 KiB and says so with TC.
+        if header.ok()?.metadata.truncation || bytes.len() > self.bytes_max {
+            return None;
+        }
+        if is_cut || reply.is_truncated {
+            bytes[2] |= TC;
+        }
+        Some(bytes)
+    }
+
+    /// The OPT record of the reply: version 0, the size that was asked for, and the client's subnet.
+    fn edns(&self) -> Option<Edns> {
+        let asked = self.request.edns.as_ref()?;
+        let mut edns = Edns::new();
+        edns.set_max_payload(asked.max_payload());
+        if let Some(subnet) = asked.option(EdnsCode::Subnet) {
+            edns.options_mut().insert(subnet.clone());
+        }
+        Some(edns)
+    }
 }
 
-/// The message with the first answers.
-fn bytes(
-    reply: &Reply,
-    count: usize,
-    with_extra: bool,
-    cut: bool,
-    request: &Message,
-    settings: &Settings,
-) -> Vec<u8> {
-    let mut message =
-        Message::new(request.metadata.id, MessageType::Response, request.metadata.op_code);
-    message.metadata.authoritative = reply.authoritative;
-    message.metadata.recursion_desired = request.metadata.recursion_desired;
-    message.metadata.recursion_available = reply.recursion_available;
-    message.metadata.response_code = reply.code;
-    message.metadata.truncation = cut;
-    if request.metadata.op_code == OpCode::Query {
-        message.add_query(reply.query.clone());
-    }
-    let answers = reply.answers.get(..count).unwrap_or_default();
-    message.insert_answers(answers.iter().map(|answer| answer.record.clone()).collect());
-    message.insert_authorities(reply.authorities.clone());
-    if with_extra {
-        let extra = answers.iter().flat_map(|answer| &answer.extra).chain(&reply.additionals);
-        let extra: Vec<Record> = extra.cloned().collect();
-        message.insert_additionals(extra);
-    }
-    if let Some(edns) = edns(request) {
-        message.set_edns(edns);
-    }
-    let mut bytes = Vec::with_capacity(512);
-    let mut encoder = BinEncoder::new(&mut bytes);
-    if settings.disable_compression {
-        encoder.set_name_encoding(NameEncoding::Uncompressed);
-    }
-    match message.emit(&mut encoder) {
-        Ok(()) => bytes,
-        // Larger than any message can be.
-        Err(_) => vec![0; usize::from(u16::MAX) + 1],
-    }
-}
+/// The truncation flag in the third byte of a message.
+const TC: u8 = 0x02;

@@ -1,45 +1,45 @@
-//! Nodes, services and checks, as they are registered.
+//! Catalog registrations: nodes, service instances and health checks.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// A name as it is compared: without regard to case.
+/// A name in lower case, for case-insensitive comparison.
 #[must_use]
 pub fn folded(name: &str) -> String {
     name.to_lowercase()
 }
 
-/// A host.
+/// A catalog node.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Node {
-    /// What it is called.
+    /// The node name.
     pub name: String,
-    /// What it is, whatever it is called; may be empty.
+    /// The node id, which survives a rename; may be empty.
     pub id: String,
-    /// Where it is.
+    /// The IP address or host name.
     pub address: String,
-    /// Other addresses by what they are for.
+    /// Further addresses by tag, such as `lan` and `wan`.
     pub tagged_addresses: BTreeMap<String, String>,
-    /// What else is known of it.
+    /// Node metadata.
     pub meta: BTreeMap<String, String>,
 }
 
 /// An address with a port.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Address {
-    /// Address or name.
+    /// The IP address or host name.
     pub address: String,
-    /// Port.
+    /// The port.
     pub port: i64,
 }
 
-/// What share of the traffic an instance gets.
+/// The load-balancing weights of an instance.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Weights {
-    /// While its checks pass.
+    /// The weight while all checks pass.
     pub passing: i64,
-    /// While one of them warns.
+    /// The weight while a check is in the warning state.
     pub warning: i64,
 }
 
@@ -49,90 +49,90 @@ impl Default for Weights {
     }
 }
 
-/// An instance of a service on a host.
+/// A service instance on a node.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Service {
-    /// Unique on its node.
+    /// The service id, unique on its node.
     pub id: String,
-    /// What all instances are called.
+    /// The service name, shared by all instances.
     pub name: String,
-    /// Words by which instances can be chosen.
+    /// Tags by which queries select instances.
     pub tags: Vec<String>,
-    /// Where it is, if that is not where its node is.
+    /// The instance's address; empty if it is the node's.
     pub address: String,
-    /// Other addresses by what they are for.
+    /// Further addresses by tag.
     pub tagged_addresses: BTreeMap<String, Address>,
-    /// What else is known of it.
+    /// Service metadata.
     pub meta: BTreeMap<String, String>,
-    /// Port.
+    /// The port.
     pub port: i64,
-    /// Its share of the traffic.
+    /// The load-balancing weights.
     pub weights: Weights,
-    /// Tags that are changed in the catalog stay as they are there.
+    /// Anti-entropy keeps tags that were changed in the catalog.
     pub enable_tag_override: bool,
 }
 
-/// All is well.
+/// The status of a healthy check.
 pub const PASSING: &str = "passing";
-/// It works, and somebody should look at it.
+/// The status of a degraded check. The instance still gets traffic.
 pub const WARNING: &str = "warning";
-/// Nothing gets traffic, and sessions end.
+/// The status of a failing check. The instance gets no traffic, and dependent sessions are invalidated.
 pub const CRITICAL: &str = "critical";
 
-/// What a check of a node or of a service says.
+/// A health check of a node or service instance, with its latest result.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Check {
-    /// Unique on its node.
+    /// The check id, unique on its node.
     pub id: String,
-    /// What people call it.
+    /// The display name.
     pub name: String,
-    /// How it stands: [`PASSING`], [`WARNING`] or [`CRITICAL`]. Whoever writes to the catalog may use other words.
+    /// [`PASSING`], [`WARNING`] or [`CRITICAL`]. A direct catalog write may store other strings.
     pub status: String,
-    /// What people should know about it.
+    /// Free-form notes for operators.
     pub notes: String,
-    /// What it said last.
+    /// The output of the last run.
     pub output: String,
-    /// The service it is about; empty: the node.
+    /// The id of the checked service; empty for a node check.
     pub service_id: String,
-    /// How it is made: `http`, `ttl` and the like; may be empty.
+    /// The check type, such as `http` or `ttl`; may be empty.
     pub kind: String,
 }
 
-/// A node, one of its services, and checks.
+/// Registers a node, optionally with one service and with checks.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Registration {
     /// The node.
     pub node: Node,
-    /// Leaves a node that is there as it is.
+    /// Leaves the node unchanged if it exists.
     pub skip_node_update: bool,
-    /// A service on it.
+    /// A service on the node.
     pub service: Option<Service>,
-    /// Checks on it.
+    /// Checks on the node.
     pub checks: Vec<Check>,
 }
 
-/// What is taken out of the catalog: the check if one is named, else the service, else the node.
+/// Deregisters the check if one is named, else the service if one is named, else the node.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Deregistration {
-    /// The node.
+    /// The node name.
     pub node: String,
-    /// A service on it, with its checks.
+    /// The service to remove, with its checks.
     pub service_id: Option<String>,
-    /// A check on it.
+    /// The check to remove.
     pub check_id: Option<String>,
 }
 
-/// What a transaction does to a row of the catalog.
+/// A transaction verb for a node, service or check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum RowVerb {
-    /// Writes it.
+    /// Writes the row.
     Set,
-    /// Writes it if nobody has since that index; 0: if it is absent.
+    /// Compare-and-set: writes the row if it has this modify index; 0: if it is absent.
     SetIf(u64),
-    /// Reads it; fails if it is absent.
+    /// Reads the row; fails if it is absent.
     Get,
-    /// Deletes it.
+    /// Deletes the row.
     Delete,
-    /// Deletes it if nobody has written it since that index.
+    /// Deletes the row if it has this modify index.
     DeleteIf(u64),
 }

@@ -1,68 +1,68 @@
-//! Changes of keys.
+//! KV operations.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// What becomes of a key.
+/// A write to a key.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum KeyChange {
-    /// Writes it. Who holds it goes on holding it.
+    /// Writes the key. An existing lock is kept.
     Set {
-        /// New value.
+        /// The new value.
         value: Bytes,
-        /// New flags, of which only applications know what they mean.
+        /// The new flags, which are opaque to the server.
         flags: u64,
     },
-    /// Writes it if nobody has since that index; 0: if it is absent.
+    /// Compare-and-set: writes the key if it has this modify index.
     SetIf {
-        /// New value.
+        /// The new value.
         value: Bytes,
-        /// New flags.
+        /// The new flags.
         flags: u64,
-        /// Its index when it was read.
+        /// The expected modify index; 0 if the key must be absent.
         index: u64,
     },
-    /// Writes it and takes its lock, if nobody else holds that.
+    /// Writes the key and acquires its lock, unless another session holds it or a lock delay is active.
     Acquire {
-        /// New value.
+        /// The new value.
         value: Bytes,
-        /// New flags.
+        /// The new flags.
         flags: u64,
-        /// Who is to hold it.
+        /// The acquiring session.
         session: Uuid,
     },
-    /// Writes it and gives its lock back, if this session holds that.
+    /// Writes the key and releases its lock, if this session holds it.
     Release {
-        /// New value.
+        /// The new value.
         value: Bytes,
-        /// New flags.
+        /// The new flags.
         flags: u64,
-        /// Who holds it.
+        /// The holding session.
         session: Uuid,
     },
-    /// Deletes it. That it is absent is no error.
+    /// Deletes the key. An absent key is not an error.
     Delete,
-    /// Deletes it if nobody has written it since that index.
+    /// Deletes the key if it has this modify index.
     DeleteIf {
-        /// Its index when it was read.
+        /// The expected modify index.
         index: u64,
     },
-    /// Deletes every key that begins so.
+    /// Deletes every key with this prefix.
     DeleteAll,
 }
 
-/// What a transaction asks about a key.
+/// A read or condition on a key within a transaction.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum KeyTest {
-    /// Its row; fails if it is absent.
+    /// Reads the key; fails if it is absent.
     Read,
-    /// The rows of every key that begins so.
+    /// Reads every key with this prefix.
     ReadAll,
-    /// Fails if it was written since that index, or is absent.
+    /// Fails unless the key exists with this modify index.
     Index(u64),
-    /// Fails unless this session holds it.
+    /// Fails unless this session holds the lock.
     HeldBy(String),
-    /// Fails if it is there.
+    /// Fails if the key exists.
     Absent,
 }

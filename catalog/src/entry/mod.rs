@@ -1,10 +1,12 @@
-//! What the log carries: one variant for each kind of change, and its encoding.
+//! The commands in the Raft log, and their encoding.
 //!
-//! Every entry that was ever written opens in every later release: fields have names, new ones have defaults, and the first
-//! byte is the number of the format. All releases know the same kinds of change, and may lead each other. A further kind may
-//! be written only when every server has said in its greeting that it knows it.
+//! Every release can decode the entries of earlier ones: fields are named, new fields have defaults, and the first byte
+//! is the format version. All releases know the same variants of [`Change`], so any of them can lead the others. A new
+//! kind of entry may be proposed only after every server has announced support for it in its handshake.
 
 mod catalog;
+mod check_definition;
+mod details;
 mod key;
 mod query;
 mod servers;
@@ -19,116 +21,122 @@ pub use catalog::{
     Address, CRITICAL, Check, Deregistration, Node, PASSING, Registration, RowVerb, Service,
     WARNING, Weights, folded,
 };
+pub use check_definition::CheckDefinition;
+pub use details::{Command, Details};
 pub use key::{KeyChange, KeyTest};
-pub use query::PreparedQuery;
-pub use servers::{Peer, ServerChange, ServerId, Servers};
+pub use query::{PreparedQuery, QueryOptions};
+pub use servers::{Membership, Peer, ServerChange, ServerId};
 pub use session::{Behavior, Session};
 
-/// The first byte of an encoded entry.
-const FORMAT: u8 = 1;
+// Former names; see `crate::compat`.
+#[doc(hidden)]
+pub use self::Membership as Servers;
 
-/// One change, as all servers make it.
+/// The format version, which is the first byte of an encoded entry.
+pub(crate) const FORMAT: u8 = 1;
+
+/// A command in the Raft log.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Entry {
-    /// When it was made, in nanoseconds of the cluster's time. It never falls from one entry to the next.
+    /// The cluster time of the proposal, in nanoseconds. It never decreases from one entry to the next.
     pub at: u64,
-    /// What changes.
+    /// The change.
     pub change: Change,
 }
 
-/// What an entry changes.
+/// A change of the state store.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum Change {
-    /// One key, or all with a prefix.
+    /// Writes or deletes a key, or deletes a prefix.
     Key {
         /// The key or prefix.
         key: Bytes,
-        /// What becomes of it.
+        /// The operation.
         change: KeyChange,
     },
-    /// All of these or none.
+    /// Applies all operations or none.
     Transaction(Vec<Operation>),
-    /// A session begins.
+    /// Creates a session.
     CreateSession(Session),
-    /// A session ends. That it has ended before is no error.
+    /// Destroys a session. An unknown session is not an error.
     DestroySession(Uuid),
-    /// A node with services and checks, or parts of it.
+    /// Registers a node, service or checks.
     Register(Registration),
-    /// A check, a service with its checks, or a node with all it has.
+    /// Deregisters a check, a service with its checks, or a node with everything on it.
     Deregister(Deregistration),
-    /// Where nodes are in the space of round trip times. Unknown nodes are left out.
+    /// Updates network coordinates by node name. Unknown nodes are skipped.
     Coordinates(Vec<(String, Coordinate)>),
-    /// A prepared query, new or in the place of the one with its id.
+    /// Creates a prepared query, or replaces the one with the same id.
     PutQuery(PreparedQuery),
-    /// A prepared query goes. That it is absent is no error.
+    /// Deletes a prepared query. An unknown id is not an error.
     DeleteQuery(Uuid),
-    /// All tables become those of an encoded [`Image`](crate::store::Image).
+    /// Replaces the state with an encoded [`Snapshot`](crate::store::Snapshot).
     Restore(Bytes),
 }
 
-/// A network coordinate.
+/// A Vivaldi network coordinate.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Coordinate {
-    /// Position.
+    /// The Euclidean position, in seconds.
     pub vec: Vec<f64>,
-    /// How sure it is.
+    /// The error estimate; lower means more confidence.
     pub error: f64,
-    /// What the position cannot tell.
+    /// An offset to distances, for latency that the position cannot model.
     pub adjustment: f64,
-    /// Distance to the space in which all meet.
+    /// The latency of the node's access link.
     pub height: f64,
 }
 
-/// One step of a transaction.
+/// One operation of a transaction.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum Operation {
-    /// Changes a key, or all with a prefix; fails where the same change alone would be refused.
+    /// A KV write. An unmet condition fails the transaction.
     Key {
         /// The key or prefix.
         key: Bytes,
-        /// What becomes of it.
+        /// The write.
         change: KeyChange,
     },
-    /// Looks at a key, and may fail for what it finds.
+    /// A KV read or condition.
     Test {
         /// The key or prefix.
         key: Bytes,
-        /// What is asked.
+        /// The read or condition.
         test: KeyTest,
     },
-    /// A node.
+    /// An operation on a node.
     Node {
-        /// What becomes of it.
+        /// The verb.
         verb: RowVerb,
-        /// The node, of which only the name counts unless it is written.
+        /// The node. Reads and deletes use only its name.
         node: Node,
     },
-    /// An instance of a service.
+    /// An operation on a service instance.
     Service {
-        /// What becomes of it.
+        /// The verb.
         verb: RowVerb,
-        /// Its node.
+        /// The node name.
         node: String,
-        /// The instance, of which only the id counts unless it is written.
+        /// The instance. Reads and deletes use only its id.
         service: Service,
     },
-    /// A check.
+    /// An operation on a check.
     Check {
-        /// What becomes of it.
+        /// The verb.
         verb: RowVerb,
-        /// Its node.
+        /// The node name.
         node: String,
-        /// The check, of which only the id counts unless it is written.
+        /// The check. Reads and deletes use only its id.
         check: Check,
     },
-    /// A verb that does not exist, and what is said of it: the transaction fails with it, and with whatever else is wrong.
+    /// An unknown verb, with its error message. It fails the transaction, and is reported with the other failures.
     Wrong(String),
-    /// A change that makes no sense, and why.
+    /// An invalid write, with its error message.
     Refused(String),
 }
 
 impl Operation {
-    /// Whether it only looks.
+    /// Whether the operation is read-only.
     #[must_use]
     pub fn is_read(&self) -> bool {
         match self {
@@ -141,31 +149,31 @@ impl Operation {
     }
 }
 
-/// Why bytes are no entry, or no image.
+/// Why an entry or snapshot cannot be decoded.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum EncodingError {
-    /// There are none.
+    /// The input is empty.
     #[error("nothing where data should be")]
     Empty,
-    /// A later release wrote it.
+    /// The format version is unknown, so a later release wrote it.
     #[error("data of format {0}, which a later version writes: this one knows {FORMAT}")]
     Format(u8),
-    /// It is damaged.
+    /// The input is corrupt.
     #[error("damaged data: {0}")]
     Damaged(String),
 }
 
-/// Appends a value with the number of the format: whatever is stored, or travels between servers.
+/// Appends the format version and the value in MessagePack. Used for what is stored or sent between servers.
 ///
 /// # Panics
-/// If the value has no form in this format, such as a map whose keys are no texts.
+/// If the value cannot be serialized.
 pub fn encode<T: Serialize>(value: &T, out: &mut Vec<u8>) {
     out.push(FORMAT);
     rmp_serde::encode::write_named(out, value)
         .expect("memory takes it, and every field has a form");
 }
 
-/// Reads back what [`encode`] wrote.
+/// Decodes what [`encode`] wrote.
 ///
 /// # Errors
 /// [`EncodingError`].
@@ -183,7 +191,7 @@ impl Entry {
         encode(self, out);
     }
 
-    /// Reads an entry back.
+    /// Decodes an entry.
     ///
     /// # Errors
     /// [`EncodingError`].
@@ -196,7 +204,7 @@ impl Entry {
 mod tests {
     use super::*;
 
-    /// The first entry of this format that was ever written.
+    /// An entry as the first release encoded it.
     const WRITTEN: &[u8] = b"\x01\x82\xa2at\x07\xa6change\x81\xa3Key\x82\xa3key\xc4\x01a\xa6change\x81\xa3Set\x82\xa5value\xc4\x02\
         \x00\xff\xa5flags\x2a";
 
@@ -210,7 +218,7 @@ mod tests {
         assert_eq!(Entry::decode(&bytes), Ok(entry));
     }
 
-    /// A server passes over a kind that it does not know, and has other tables than its leader from then on.
+    /// A server skips a variant that it does not know, and its state then diverges from the leader's.
     #[test]
     fn every_kind_of_change_is_one_that_all_releases_know() {
         fn kinds<T: for<'a> Deserialize<'a> + core::fmt::Debug>() -> String {

@@ -1,4 +1,4 @@
-//! Prepared queries: what is to be asked of the catalog, kept under a name.
+//! Prepared queries: stored service lookups.
 
 use std::collections::BTreeMap;
 
@@ -8,28 +8,45 @@ use uuid::Uuid;
 /// A prepared query.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct PreparedQuery {
-    /// Its id, drawn by whoever made the entry.
+    /// The id, generated before the entry is proposed.
     pub id: Uuid,
-    /// What it can be called by; may be empty.
+    /// The name by which it can be executed; may be empty.
     pub name: String,
-    /// The session it ends with; may be empty.
+    /// The session whose end deletes the query; may be empty.
     pub session: String,
-    /// The service that is looked for.
+    /// The service to look up.
     pub service: String,
-    /// How many of the nearest datacentres are asked if nobody here is well.
+    /// Failover: how many of the nearest datacenters to try if no local instance is healthy.
     pub nearest: i64,
-    /// Datacentres that are asked then.
+    /// Failover: further datacenters to try.
     pub datacenters: Vec<String>,
-    /// Instances that warn are left out too.
+    /// Also excludes instances in the warning state.
     pub only_passing: bool,
-    /// The node from which distance counts; may be empty.
+    /// The node by whose round-trip time results are sorted; may be empty.
     pub near: String,
     /// Tags that an instance must have, or with `!` must not have.
     pub tags: Vec<String>,
-    /// What must be known of the node.
+    /// Required node metadata.
     pub node_meta: BTreeMap<String, String>,
-    /// What must be known of the service.
+    /// Required service metadata.
     pub service_meta: BTreeMap<String, String>,
-    /// How long an answer by DNS may be kept, as it was written; may be empty.
+    /// The TTL of DNS answers, as the client wrote it; may be empty.
     pub ttl: String,
+}
+
+/// Further fields of a [`PreparedQuery`].
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct QueryOptions {
+    /// The query is a `name_prefix_match` template: it matches every name that begins with its own.
+    pub is_template: bool,
+    /// `Template.Regexp`, whose groups are `${match(N)}`; may be empty.
+    pub regexp: String,
+    /// Tags that are empty after interpolation are dropped.
+    pub remove_empty_tags: bool,
+    /// Checks that do not count for an instance's health.
+    pub ignore_check_ids: Vec<String>,
+    /// The ACL token that the query runs with; may be empty.
+    pub token: String,
 }

@@ -1,4 +1,4 @@
-//! Who takes part: servers that vote, and servers that learn.
+//! The Raft membership: voters and learners.
 
 use std::collections::BTreeMap;
 
@@ -6,57 +6,57 @@ use serde::{Deserialize, Serialize};
 
 use super::EncodingError;
 
-/// A server as consensus knows it. It belongs to a data folder: an empty disk is a new server, whatever its name and address.
+/// A Raft server id. It belongs to a data directory: an empty disk is a new server, whatever its name and address.
 pub type ServerId = u64;
 
-/// What is known of a server beside its id. Addresses are not: they change, and gossip knows them.
+/// A member of the Raft cluster. Its address is not stored, because addresses change and gossip knows them.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Peer {
-    /// The id of its node.
+    /// The node id.
     pub node_id: String,
-    /// The name of its node.
+    /// The node name.
     pub name: String,
-    /// Its voice counts. Others only learn what was agreed on.
+    /// Whether the server is a voter. A learner only replicates the log.
     pub votes: bool,
 }
 
-/// The servers of a cluster.
+/// The Raft membership of a cluster.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-pub struct Servers(BTreeMap<ServerId, Peer>);
+pub struct Membership(BTreeMap<ServerId, Peer>);
 
-/// One server comes, changes or goes.
+/// A membership change of one server.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ServerChange {
-    /// It takes part as this says.
+    /// Adds or updates the server.
     Put(ServerId, Peer),
-    /// It takes part no longer.
+    /// Removes the server.
     Remove(ServerId),
 }
 
-impl Servers {
-    /// Servers that all vote.
+impl Membership {
+    /// A membership in which all servers are voters.
     #[must_use]
     pub fn voting(servers: impl IntoIterator<Item = (ServerId, Peer)>) -> Self {
         Self(servers.into_iter().map(|(id, peer)| (id, Peer { votes: true, ..peer })).collect())
     }
 
-    /// One of them.
+    /// The server with this id.
     #[must_use]
     pub fn get(&self, id: ServerId) -> Option<&Peer> {
         self.0.get(&id)
     }
 
-    /// All of them by id.
+    /// All servers, ordered by id.
     pub fn all(&self) -> impl Iterator<Item = (ServerId, &Peer)> {
         self.0.iter().map(|(id, peer)| (*id, peer))
     }
 
-    /// Those that vote.
+    /// The ids of the voters.
     pub fn voters(&self) -> impl Iterator<Item = ServerId> {
         self.all().filter(|(_, peer)| peer.votes).map(|(id, _)| id)
     }
 
-    /// Makes a change.
+    /// Applies a membership change.
     pub(crate) fn change(&mut self, change: &ServerChange) {
         match change {
             ServerChange::Put(id, peer) => self.0.insert(*id, peer.clone()),
@@ -66,7 +66,7 @@ impl Servers {
 }
 
 impl ServerChange {
-    /// Who it is about.
+    /// The id of the affected server.
     #[must_use]
     pub fn server(&self) -> ServerId {
         match self {

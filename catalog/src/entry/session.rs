@@ -1,43 +1,43 @@
-//! Sessions: who may hold locks, and for how long.
+//! Sessions, which hold KV locks.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// What becomes of the keys that a session holds when it ends.
+/// What happens to a session's locked keys when it is invalidated.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub enum Behavior {
-    /// They stay, and others may acquire them.
+    /// The locks are released and the keys stay.
     #[default]
     Release,
-    /// They are deleted.
+    /// The keys are deleted.
     Delete,
 }
 
 /// A session.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Session {
-    /// Its id, drawn by whoever made the entry.
+    /// The id, generated before the entry is proposed.
     pub id: Uuid,
-    /// What people call it; may be empty.
+    /// The display name; may be empty.
     pub name: String,
-    /// The node it lives on: it ends with it.
+    /// The session's node. Deregistering it invalidates the session.
     pub node: String,
-    /// How long its keys cannot be acquired after it has ended, in nanoseconds.
+    /// How long the session's keys cannot be acquired after it is invalidated, in nanoseconds.
     pub lock_delay: u64,
-    /// What becomes of its keys.
+    /// What happens to the locked keys on invalidation.
     pub behavior: Behavior,
-    /// How long it lives without being renewed, as it was written; empty: for ever.
+    /// The TTL, as the client wrote it; empty if there is none.
     pub ttl: String,
-    /// Checks of its node that must not be critical.
+    /// Node checks that must not be critical.
     pub node_checks: Vec<String>,
-    /// Checks of services on its node that must not be critical.
+    /// Service checks on the node that must not be critical.
     pub service_checks: Vec<String>,
-    /// The same in the form of old clients, who name checks of both kinds.
+    /// The legacy `Checks` field, which lists checks of both kinds.
     pub old_checks: Vec<String>,
 }
 
 impl Session {
-    /// All checks that it depends on.
+    /// The ids of all checks that the session depends on.
     pub fn checks(&self) -> impl Iterator<Item = &str> {
         let all = self.node_checks.iter().chain(&self.service_checks).chain(&self.old_checks);
         all.map(String::as_str)

@@ -1,36 +1,46 @@
-//! `?filter=`: expressions over the fields of an answer, such as `Service == web and "v2" in Tags`.
+//! `?filter=`: expressions over the fields of a response, such as `Service == web and "v2" in Tags`.
 
+mod cost;
 mod parse;
 pub mod schema;
 
 use serde_json::Value;
-use uwasa_core::pattern::TagPattern;
 
+pub(crate) use cost::Budget;
+use cost::{Pattern, TooCostly};
 use schema::Kind;
 
-/// A filter that fits the fields of an answer.
+/// A parsed filter, validated against a response's schema.
 #[derive(Debug)]
 pub struct Filter(Option<Expr>);
 
-/// A part of an expression.
+/// A node of the expression tree.
 #[derive(Debug)]
 enum Expr {
-    Or(Box<Self>, Box<Self>),
-    And(Box<Self>, Box<Self>),
+    Or(Vec<Self>),
+    And(Vec<Self>),
     Not(Box<Self>),
-    Match { path: Vec<String>, test: Test },
+    Match { path: Path, test: Test },
 }
 
-/// What is asked of a field.
+/// The path of a field.
+#[derive(Debug)]
+struct Path {
+    names: Vec<String>,
+    /// It leads through no map or list, so a field that the answer leaves out has the empty value of its kind.
+    has_default: bool,
+}
+
+/// A condition on a field.
 #[derive(Debug)]
 enum Test {
     Is(Literal),
     Contains(String),
     Empty,
-    Matches(TagPattern),
+    Matches(Pattern),
 }
 
-/// A value in the expression, as the field wants it.
+/// A literal, converted to the field's type.
 #[derive(Debug)]
 enum Literal {
     Text(String),
@@ -39,10 +49,10 @@ enum Literal {
 }
 
 impl Filter {
-    /// Reads a filter for answers of this kind. An empty text lets everything pass.
+    /// Parses a filter for responses with this schema. An empty string matches everything.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// A message about the syntax error, or the selector or value that does not fit the schema.
     pub fn parse(text: &str, kind: &Kind) -> Result<Self, String> {
         if text.trim().is_empty() {
             return Ok(Self(None));
@@ -52,45 +62,77 @@ impl Filter {
             .map_err(|error| format!("Failed to create boolean expression evaluator: {error}"))
     }
 
-    /// Whether it lets everything pass.
+    /// Whether the filter is empty, and so matches everything.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    /// Whether an element of the answer passes.
+    /// Whether an element of the response matches.
     #[must_use]
     pub fn passes(&self, element: &Value) -> bool {
-        self.0.as_ref().is_none_or(|expr| expr.holds(element))
+        self.passes_within(element, &mut Budget::unlimited()).unwrap_or(false)
+    }
+
+    /// [`Self::passes`] for one of the elements of an answer, which share a budget.
+    pub(crate) fn passes_within(
+        &self,
+        element: &Value,
+        budget: &mut Budget,
+    ) -> Result<bool, TooCostly> {
+        let Some(expr) = &self.0 else { return Ok(true) };
+        budget.grant(element);
+        let holds = expr.holds(element, budget);
+        budget.check().map(|()| holds)
     }
 }
 
 impl Expr {
-    fn holds(&self, element: &Value) -> bool {
+    fn holds(&self, element: &Value, budget: &mut Budget) -> bool {
         match self {
-            Self::Or(one, other) => one.holds(element) || other.holds(element),
-            Self::And(one, other) => one.holds(element) && other.holds(element),
-            Self::Not(inner) => !inner.holds(element),
-            Self::Match { path, test } => any(element, path, &|value| test.holds(value)),
+            Self::Or(parts) => parts.iter().any(|part| part.holds(element, budget)),
+            Self::And(parts) => parts.iter().all(|part| part.holds(element, budget)),
+            Self::Not(inner) => !inner.holds(element, budget),
+            Self::Match { path, test } => {
+                budget.spend(1)
+                    && any(element, &path.names, &mut |value| match value {
+                        Some(value) => budget.spend(test.cost(value)) && test.holds(value),
+                        None => budget.spend(1) && path.has_default && test.holds(&Value::Null),
+                    })
+            }
         }
     }
 }
 
-/// Whether a value at the path fits; of lists on the way one element is enough.
-fn any(value: &Value, path: &[String], fits: &dyn Fn(&Value) -> bool) -> bool {
+/// Whether a value at the path satisfies `fits`; in a list, one element is enough. `fits` gets `None` for an absent
+/// value.
+fn any(value: &Value, path: &[String], fits: &mut dyn FnMut(Option<&Value>) -> bool) -> bool {
     match (path, value) {
-        ([], value) => fits(value),
+        ([], value) => fits(Some(value)),
         (path, Value::Array(elements)) => elements.iter().any(|element| any(element, path, fits)),
-        ([name, rest @ ..], value) => value.get(name).is_some_and(|value| any(value, rest, fits)),
+        ([name, rest @ ..], value) => match value.get(name) {
+            Some(value) => any(value, rest, fits),
+            None => fits(None),
+        },
     }
 }
 
 impl Test {
+    /// Most steps that [`Self::holds`] takes.
+    fn cost(&self, value: &Value) -> usize {
+        1 + match (self, value) {
+            (Self::Matches(pattern), Value::String(text)) => pattern.cost(text),
+            (Self::Contains(_), Value::String(text)) => text.len() / 16,
+            (Self::Contains(_), Value::Array(elements)) => elements.len(),
+            _ => 0,
+        }
+    }
+
     fn holds(&self, value: &Value) -> bool {
         match self {
-            Self::Is(Literal::Text(text)) => value.as_str() == Some(text),
-            Self::Is(Literal::Number(number)) => value.as_f64() == Some(*number),
-            Self::Is(Literal::Bool(wanted)) => value.as_bool() == Some(*wanted),
+            Self::Is(Literal::Text(text)) => value.as_str().unwrap_or_default() == text,
+            Self::Is(Literal::Number(number)) => value.as_f64().unwrap_or_default() == *number,
+            Self::Is(Literal::Bool(wanted)) => value.as_bool().unwrap_or_default() == *wanted,
             Self::Contains(wanted) => match value {
                 Value::Array(elements) => {
                     elements.iter().any(|element| element.as_str() == Some(wanted))
@@ -105,7 +147,7 @@ impl Test {
                 Value::Null => true,
                 Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
             },
-            Self::Matches(pattern) => value.as_str().is_some_and(|text| pattern.is_match(text)),
+            Self::Matches(pattern) => pattern.is_match(value.as_str().unwrap_or_default()),
         }
     }
 }
@@ -149,6 +191,12 @@ mod tests {
             ("Service matches \"^w\"", true),
             ("Service not matches \"^.$\"", true),
             ("EnableTagOverride == false", true),
+            ("Kind == \"\" and Connect.Native == false and Proxy.LocalServicePort == 0", true),
+            ("Kind != \"\" or TaggedAddresses is not empty", false),
+            ("TaggedAddresses.lan.Port == 0", false),
+            ("Meta[\"rack\"] == r1 and r1 in Meta[`rack`]", true),
+            ("Meta[\"ra.ck\"] == r1", false),
+            (r#"ID matches "b-\\d" and ID matches "b-\d" and ID matches `b-\d`"#, true),
             ("notable == 1 or Port == 80", false),
         ] {
             if text.starts_with("notable") {
@@ -176,6 +224,25 @@ mod tests {
         }
         let deep = format!("{}Port == 1{}", "(".repeat(1_000), ")".repeat(1_000));
         assert!(error(&deep).contains("deep"));
+    }
+
+    #[test]
+    fn a_long_chain_of_conditions_needs_no_deep_stack() {
+        for (operator, expected) in [("or", true), ("and", false)] {
+            let text = format!("{}Port == 80", format!("Port == 1 {operator} ").repeat(100_000));
+            assert_eq!(passes(&text), expected);
+        }
+    }
+
+    #[test]
+    fn regular_expressions_are_bounded_in_number_and_in_work() {
+        let parse = |text: &str| Filter::parse(text, &schema::CHECK);
+        let many = vec!["Output matches a"; 65].join(" or ");
+        assert!(parse(&many).unwrap_err().contains("more than 64 regular expressions"));
+        let check = json!({"Output": "a".repeat(100_000)});
+        let passes = |text| parse(text).unwrap().passes_within(&check, &mut Budget::default());
+        assert_eq!(passes("Output matches `^a+$`"), Ok(true));
+        assert_eq!(passes("Output matches `(a?){1000}b`"), Err(TooCostly));
     }
 
     proptest! {

@@ -1,18 +1,19 @@
-//! From text to expression: `or` binds loosest, then `and`, then `not`.
+//! The filter parser. `or` binds loosest, then `and`, then `not`.
 
-use uwasa_core::pattern::TagPattern;
-
+use super::cost::Pattern;
 use super::schema::Kind;
-use super::{Expr, Literal, Test};
+use super::{Expr, Literal, Path, Test};
 
 /// Deepest nesting; the parser recurses this deep.
 const DEPTH_MAX: usize = 100;
+/// Most regular expressions; each takes time to compile, and memory.
+const PATTERNS_MAX: usize = 64;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum Token {
     /// A bare word: a selector, a value or an operator.
     Word(String),
-    /// A text in quotes.
+    /// A quoted string.
     Quoted(String),
     /// `==`, `!=`, `(` or `)`.
     Sign(&'static str),
@@ -40,12 +41,16 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
             let end = inner
                 .find(first)
                 .ok_or_else(|| format!("the text that begins with {rest} does not end"))?;
-            tokens.push(Token::Quoted(inner[..end].to_owned()));
+            let text = &inner[..end];
+            // In double quotes a backslash may be doubled, as Go requires.
+            tokens.push(Token::Quoted(if first == '"' {
+                text.replace(r"\\", r"\")
+            } else {
+                text.to_owned()
+            }));
             end + 2
         } else {
-            let ends =
-                |c: char| c.is_whitespace() || matches!(c, '(' | ')' | '"' | '`' | '=' | '!');
-            let end = rest.find(ends).unwrap_or(rest.len());
+            let end = word_len(rest);
             if end == 0 {
                 return Err(format!(
                     "\"{first}\" is no operator: use ==, !=, in, contains, matches or is empty"
@@ -59,8 +64,47 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
     Ok(tokens)
 }
 
+/// The key in `["key"]` at the start of a text, and what follows it.
+fn subscript(text: &str) -> Option<(&str, &str)> {
+    let inner = text.strip_prefix('[')?;
+    let quote = inner.chars().next().filter(|c| matches!(c, '"' | '`'))?;
+    let (key, rest) = inner[1..].split_once(quote)?;
+    Some((key, rest.strip_prefix(']')?))
+}
+
+/// The length of the bare word at the start of a text, with its subscripts.
+fn word_len(text: &str) -> usize {
+    let mut rest = text;
+    while let Some(c) = rest.chars().next()
+        && !c.is_whitespace()
+        && !matches!(c, '(' | ')' | '"' | '`' | '=' | '!')
+    {
+        rest = subscript(rest).map_or(&rest[c.len_utf8()..], |(_, rest)| rest);
+    }
+    text.len() - rest.len()
+}
+
+/// The names in a selector such as `Service.Meta["a.b"]`.
+fn names(selector: &str) -> Vec<&str> {
+    let (mut names, mut rest) = (Vec::new(), selector);
+    loop {
+        let ends = |(at, c): &(usize, char)| *c == '.' || subscript(&rest[*at..]).is_some();
+        let end = rest.char_indices().find(ends).map_or(rest.len(), |(at, _)| at);
+        names.push(&rest[..end]);
+        rest = &rest[end..];
+        while let Some((key, after)) = subscript(rest) {
+            names.push(key);
+            rest = after;
+        }
+        if rest.is_empty() {
+            return names;
+        }
+        rest = rest.strip_prefix('.').unwrap_or(rest);
+    }
+}
+
 pub(super) fn parse(text: &str, kind: &Kind) -> Result<Expr, String> {
-    let mut parser = Parser { tokens: tokens(text)?, at: 0, depth: 0, kind };
+    let mut parser = Parser { tokens: tokens(text)?, at: 0, depth: 0, patterns: 0, kind };
     let expr = parser.or()?;
     match parser.next() {
         None => Ok(expr),
@@ -74,6 +118,7 @@ struct Parser<'a> {
     tokens: Vec<Token>,
     at: usize,
     depth: usize,
+    patterns: usize,
     kind: &'a Kind,
 }
 
@@ -84,7 +129,7 @@ impl Parser<'_> {
         token
     }
 
-    /// Takes a word of the language if it comes next.
+    /// Consumes a keyword if it comes next.
     fn takes(&mut self, word: &str) -> bool {
         let comes = matches!(self.tokens.get(self.at), Some(Token::Word(next)) if next.eq_ignore_ascii_case(word));
         self.at += usize::from(comes);
@@ -92,19 +137,25 @@ impl Parser<'_> {
     }
 
     fn or(&mut self) -> Result<Expr, String> {
-        let mut expr = self.and()?;
-        while self.takes("or") {
-            expr = Expr::Or(Box::new(expr), Box::new(self.and()?));
-        }
-        Ok(expr)
+        self.chain("or", Self::and, Expr::Or)
     }
 
     fn and(&mut self) -> Result<Expr, String> {
-        let mut expr = self.not()?;
-        while self.takes("and") {
-            expr = Expr::And(Box::new(expr), Box::new(self.not()?));
+        self.chain("and", Self::not, Expr::And)
+    }
+
+    /// Parts with an operator between them. They stay a flat list, so that only parentheses and `not` make a tree deep.
+    fn chain(
+        &mut self,
+        operator: &str,
+        part: fn(&mut Self) -> Result<Expr, String>,
+        join: fn(Vec<Expr>) -> Expr,
+    ) -> Result<Expr, String> {
+        let mut parts = vec![part(self)?];
+        while self.takes(operator) {
+            parts.push(part(self)?);
         }
-        Ok(expr)
+        Ok(if parts.len() == 1 { parts.remove(0) } else { join(parts) })
     }
 
     fn not(&mut self) -> Result<Expr, String> {
@@ -215,23 +266,30 @@ impl Parser<'_> {
         }
     }
 
-    fn matches(&self, selector: &str, value: &str, negated: bool) -> Result<Expr, String> {
+    fn matches(&mut self, selector: &str, value: &str, negated: bool) -> Result<Expr, String> {
+        self.patterns += 1;
+        if self.patterns > PATTERNS_MAX {
+            return Err(format!(
+                "the expression has more than {PATTERNS_MAX} regular expressions: join them with |"
+            ));
+        }
         let (path, kind) = self.resolve(selector)?;
         if !matches!(kind, Kind::Text) {
             return Err(unfit("Matches", selector));
         }
-        let pattern = TagPattern::new(value).map_err(|error| {
+        let pattern = Pattern::new(value).map_err(|error| {
             format!("Failed to compile regular expression \"{value}\": {error}")
         })?;
         Ok(condition(path, Test::Matches(pattern), negated))
     }
 
-    /// The path of a selector, and what lies there.
-    fn resolve(&self, selector: &str) -> Result<(Vec<String>, &Kind), String> {
+    /// The path of a selector, and the type of its field.
+    fn resolve(&self, selector: &str) -> Result<(Path, &Kind), String> {
         let unknown = || format!("Selector \"{selector}\" is not valid");
         let mut kind = self.kind;
-        let mut path = Vec::new();
-        for name in selector.split('.') {
+        let mut path = Path { names: Vec::new(), has_default: true };
+        for name in names(selector) {
+            path.has_default &= matches!(kind, Kind::Object(_));
             while let Kind::List(element) = kind {
                 kind = element;
             }
@@ -242,13 +300,13 @@ impl Parser<'_> {
                 Kind::Map(value) => value,
                 Kind::Text | Kind::Number | Kind::Bool | Kind::List(_) => return Err(unknown()),
             };
-            path.push(name.to_owned());
+            path.names.push(name.to_owned());
         }
         Ok((path, kind))
     }
 }
 
-fn condition(path: Vec<String>, test: Test, negated: bool) -> Expr {
+fn condition(path: Path, test: Test, negated: bool) -> Expr {
     let found = Expr::Match { path, test };
     if negated { Expr::Not(Box::new(found)) } else { found }
 }

@@ -1,19 +1,19 @@
-//! The fields that filters may ask for, by the kind of answer.
+//! The fields that filters may select, for each kind of response.
 
-/// What a field holds.
+/// The type of a field.
 #[derive(Debug)]
 pub enum Kind {
-    /// A text.
+    /// A string.
     Text,
     /// A number.
     Number,
-    /// A truth value.
+    /// A boolean.
     Bool,
-    /// A list; fields of its elements can be asked for.
+    /// A list. Selectors may reach into its elements.
     List(&'static Self),
-    /// A map with names that users choose.
+    /// A map whose keys users choose.
     Map(&'static Self),
-    /// Known fields.
+    /// An object with fixed fields.
     Object(&'static [(&'static str, Self)]),
 }
 
@@ -22,6 +22,16 @@ const WORDS: Kind = Kind::List(&Kind::Text);
 const WEIGHTS: Kind = Kind::Object(&[("Passing", Kind::Number), ("Warning", Kind::Number)]);
 const ADDRESSES: Kind =
     Kind::Map(&Kind::Object(&[("Address", Kind::Text), ("Port", Kind::Number)]));
+/// The fields of the service mesh are empty in every service, and filters use that to select ordinary ones.
+const CONNECT: Kind = Kind::Object(&[("Native", Kind::Bool)]);
+const PROXY: Kind = Kind::Object(&[
+    ("DestinationServiceName", Kind::Text),
+    ("DestinationServiceID", Kind::Text),
+    ("LocalServiceAddress", Kind::Text),
+    ("LocalServicePort", Kind::Number),
+    ("Upstreams", Kind::List(&Kind::Object(&[("DestinationName", Kind::Text)]))),
+    ("MeshGateway", Kind::Object(&[("Mode", Kind::Text)])),
+]);
 
 /// A service of `/v1/agent/services`.
 pub const AGENT_SERVICE: Kind = Kind::Object(&[
@@ -35,6 +45,8 @@ pub const AGENT_SERVICE: Kind = Kind::Object(&[
     ("TaggedAddresses", ADDRESSES),
     ("Weights", WEIGHTS),
     ("EnableTagOverride", Kind::Bool),
+    ("Proxy", PROXY),
+    ("Connect", CONNECT),
     ("CreateIndex", Kind::Number),
     ("ModifyIndex", Kind::Number),
 ]);
@@ -85,6 +97,8 @@ pub const INSTANCE: Kind = Kind::Object(&[
     ("ServiceMeta", TEXTS),
     ("ServicePort", Kind::Number),
     ("ServiceEnableTagOverride", Kind::Bool),
+    ("ServiceProxy", PROXY),
+    ("ServiceConnect", CONNECT),
     ("CreateIndex", Kind::Number),
     ("ModifyIndex", Kind::Number),
 ]);

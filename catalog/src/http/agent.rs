@@ -1,18 +1,17 @@
-//! `/v1/agent/` and what else an agent answers by itself.
+//! `/v1/agent/` and the other endpoints that an agent handles itself.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use bytes::Bytes;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-use super::shape::{AddressShape, CheckShape, WeightsShape, addresses};
-use super::{Ask, Event, Outcome, Plan, Program, Response};
+use super::{AgentRequest, Ask, Event, Outcome, Parsed, Response, boolean};
+use crate::api::shape::{AddressShape, CheckShape, WeightsShape, addresses};
 use crate::entry::{CRITICAL, PASSING, Service, WARNING};
-use crate::filter::Filter;
 use crate::filter::schema;
-use crate::local::{Definition, Local, Source, Wanted, Way};
+use crate::filter::{Budget, Filter};
+use crate::local::{CheckSpec, EditError, Local, Operation, ServiceSpec};
 
 /// Largest payload of an event with its name and filters.
 const EVENT_BYTES_MAX: usize = 512;
@@ -20,13 +19,34 @@ const EVENT_BYTES_MAX: usize = 512;
 fn local(
     call: impl FnOnce(&mut Local, uwasa_core::time::Instant) -> Response + Send + 'static,
 ) -> Outcome {
-    Ok(Plan::Local(Box::new(call)))
+    Ok(Parsed::Local(Box::new(call)))
+}
+
+/// Submits a change of the local state.
+fn edit(operation: Operation) -> Outcome {
+    local(move |local, now| match local.submit(operation, now) {
+        Ok(()) => Response::empty(200),
+        Err(error @ EditError::UnknownService(_)) => Response::text(404, error.to_string()),
+        Err(error) => Response::text(500, error.to_string()),
+    })
+}
+
+/// A parameter that is on by its presence, unless its value is false.
+fn switch(ask: &Ask<'_>, name: &str) -> bool {
+    ask.params.get(name).is_some_and(|value| boolean(value) != Some(false))
+}
+
+/// Refuses a parameter that later versions of Consul know here.
+fn unsupported(name: &str, remedy: &str) -> Response {
+    Response::text(400, format!("Bad request: ?{name} is not supported here: {remedy}"))
 }
 
 /// A service as its own agent shows it.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct ServiceShape<'a> {
+    #[serde(skip_serializing_if = "str::is_empty")]
+    kind: &'a str,
     #[serde(rename = "ID")]
     id: &'a str,
     service: &'a str,
@@ -40,11 +60,22 @@ struct ServiceShape<'a> {
     enable_tag_override: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     content_hash: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    proxy: Option<Map<String, Value>>,
 }
 
 impl<'a> ServiceShape<'a> {
-    fn new(service: &'a Service) -> Self {
+    fn new(local: &'a Local, service: &'a Service) -> Self {
+        let options = local.service_options(&service.id);
+        let mut proxy = options.and_then(|options| options.proxy.clone());
+        if let Some(proxy) = &mut proxy {
+            for always in ["MeshGateway", "Expose"] {
+                proxy.entry(always).or_insert_with(|| json!({}));
+            }
+        }
         Self {
+            kind: options.map_or("", |options| &options.kind),
+            proxy,
             id: &service.id,
             service: &service.name,
             tags: &service.tags,
@@ -59,33 +90,40 @@ impl<'a> ServiceShape<'a> {
     }
 }
 
-/// A service of this host, and a hash of its content.
+/// A local service as JSON, and a hash of its content.
 #[must_use]
 pub fn service_with_hash(local: &Local, id: &str, pretty: bool) -> (Response, String) {
     let Some(service) = local.service(id) else {
         return (Response::text(404, format!("unknown service ID: {id}")), String::new());
     };
     let mut hasher = DefaultHasher::new();
-    super::json::write(&ServiceShape::new(service), false).hash(&mut hasher);
+    super::json::write(&ServiceShape::new(local, service), false).hash(&mut hasher);
     let hash = format!("{:016x}", hasher.finish());
-    let shape = ServiceShape { content_hash: Some(&hash), ..ServiceShape::new(service) };
+    let shape = ServiceShape { content_hash: Some(&hash), ..ServiceShape::new(local, service) };
     (Response::json(&shape, pretty).with("X-Consul-Contenthash", hash.clone()), hash)
 }
 
 pub(super) fn service(ask: &mut Ask<'_>) -> Outcome {
     let (_, wait) = ask.blocking()?;
     let hash = ask.params.get("hash").unwrap_or_default().to_owned();
-    Ok(Plan::Program(Program::Service { id: ask.name(), hash, wait, pretty: ask.pretty() }))
+    ask.agent(AgentRequest::Service { id: ask.name(), hash, wait })
 }
 
-/// Shapes by id, those that pass the filter.
+/// A JSON object of the shapes that pass the filter, keyed by id.
 fn by_id<'a, T: Serialize>(
     shapes: impl Iterator<Item = (&'a str, T)>,
     filter: &Filter,
     pretty: bool,
 ) -> Response {
     let values = shapes.filter_map(|(id, shape)| Some((id, serde_json::to_value(shape).ok()?)));
-    let passed: BTreeMap<&str, Value> = values.filter(|(_, value)| filter.passes(value)).collect();
+    let (mut passed, mut budget) = (BTreeMap::new(), Budget::default());
+    for (id, value) in values {
+        match filter.passes_within(&value, &mut budget) {
+            Ok(true) => drop(passed.insert(id, value)),
+            Ok(false) => {}
+            Err(error) => return Response::text(400, error.to_string()),
+        }
+    }
     Response::json(&passed, pretty)
 }
 
@@ -98,7 +136,7 @@ pub(super) fn services(ask: &mut Ask<'_>) -> Outcome {
     let (filter, pretty) = (filter(ask, &schema::AGENT_SERVICE)?, ask.pretty());
     local(move |local, _| {
         by_id(
-            local.services().map(|service| (&*service.id, ServiceShape::new(service))),
+            local.services().map(|service| (&*service.id, ServiceShape::new(local, service))),
             &filter,
             pretty,
         )
@@ -114,74 +152,55 @@ pub(super) fn checks(ask: &mut Ask<'_>) -> Outcome {
     })
 }
 
-/// Whether a check may come by HTTP.
-fn admit(ask: &Ask<'_>, checks: &[Definition]) -> Result<(), Response> {
-    let is_script = |check: &Definition| matches!(check.way, Way::Script { .. });
-    if ask.facts.remote_scripts || !checks.iter().any(is_script) {
-        return Ok(());
+/// Checks that a valid check may be registered over HTTP, and applies the agent's output limit.
+fn admit(ask: &Ask<'_>, check: &mut CheckSpec) -> Result<(), Response> {
+    if let Some(conflict) = check.conflict() {
+        return Err(Response::text(400, format!("Invalid check: {conflict}")));
     }
-    let text = "Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true";
-    Err(Response::text(500, text))
+    if check.is_script() && !ask.context.remote_scripts {
+        let text = "Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true";
+        return Err(Response::text(500, text));
+    }
+    check.limit_output(ask.context.output_max);
+    Ok(())
 }
 
 pub(super) fn register_service(ask: &mut Ask<'_>) -> Outcome {
-    let mut wanted = ask.fields(true, Wanted::read)?;
-    if wanted.service.name.is_empty() {
+    let mut spec = ask.fields(true, ServiceSpec::read)?;
+    if spec.service.name.is_empty() {
         return Err(Response::text(400, "Missing service name"));
     }
-    if matches!(wanted.service.address.as_str(), "0.0.0.0" | "[::]" | "::") {
+    if matches!(spec.service.address.as_str(), "0.0.0.0" | "[::]" | "::") {
         return Err(Response::text(400, "Invalid service address"));
     }
-    if !wanted.checks.iter().all(Definition::has_known_status) {
+    if !spec.checks.iter().all(|check| check.definition.has_known_status()) {
         return Err(Response::text(400, "Status for checks must 'passing', 'warning', 'critical'"));
     }
-    wanted.check().map_err(|error| Response::text(400, error))?;
-    wanted.checks.iter_mut().for_each(|check| check.keep_at_most(ask.facts.output_max));
-    admit(ask, &wanted.checks)?;
-    let replace = ask
-        .params
-        .get("replace-existing-checks")
-        .is_some_and(|value| boolean(value) != Some(false));
-    local(move |local, now| {
-        local.register(wanted, Source::Request, replace, now);
-        Response::empty(200)
-    })
+    spec.check().map_err(|error| Response::text(400, error))?;
+    spec.checks.iter_mut().try_for_each(|check| admit(ask, check))?;
+    edit(Operation::RegisterService { spec, replace: switch(ask, "replace-existing-checks") })
 }
 
 pub(super) fn deregister_service(ask: &mut Ask<'_>) -> Outcome {
-    let id = ask.name_or("Missing service ID")?;
-    local(move |local, _| {
-        local.deregister(&id);
-        Response::empty(200)
-    })
+    edit(Operation::DeregisterService(ask.name_or("Missing service ID")?))
 }
 
 pub(super) fn register_check(ask: &mut Ask<'_>) -> Outcome {
-    let mut check = ask.fields(true, Definition::read)?;
+    let mut spec = ask.fields(true, CheckSpec::read_standalone)?;
+    let check = &mut spec.definition;
     if check.name.is_empty() {
         return Err(Response::text(400, "Missing check name"));
-    }
-    if check.id.is_empty() {
-        check.id.clone_from(&check.name);
     }
     if !check.has_known_status() {
         return Err(Response::text(400, "Bad check status"));
     }
     check.check().map_err(|error| Response::text(400, format!("Invalid check: {error}")))?;
-    check.keep_at_most(ask.facts.output_max);
-    admit(ask, std::slice::from_ref(&check))?;
-    local(move |local, now| match local.register_check(check, Source::Request, now) {
-        Ok(()) => Response::empty(200),
-        Err(error) => Response::text(500, error),
-    })
+    admit(ask, &mut spec)?;
+    edit(Operation::RegisterCheck(spec))
 }
 
 pub(super) fn deregister_check(ask: &mut Ask<'_>) -> Outcome {
-    let id = ask.name_or("Missing check ID")?;
-    local(move |local, _| {
-        local.deregister_check(&id);
-        Response::empty(200)
-    })
+    edit(Operation::DeregisterCheck(ask.name_or("Missing check ID")?))
 }
 
 fn report(id: String, status: &'static str, output: String) -> Outcome {
@@ -204,15 +223,7 @@ pub(super) fn update_check(ask: &mut Ask<'_>) -> Outcome {
     report(ask.name(), known, output)
 }
 
-fn boolean(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
-    }
-}
-
-/// The reason for maintenance; `None`: it ends.
+/// The reason for maintenance; `None` disables it.
 fn reason(ask: &Ask<'_>) -> Result<Option<String>, Response> {
     let enable =
         ask.params.get("enable").ok_or_else(|| Response::text(400, "Missing value for enable"))?;
@@ -222,27 +233,17 @@ fn reason(ask: &Ask<'_>) -> Result<Option<String>, Response> {
 }
 
 pub(super) fn maintenance(ask: &mut Ask<'_>) -> Outcome {
-    let reason = reason(ask)?;
-    local(move |local, now| match local.maintain(None, reason.as_deref(), now) {
-        Ok(()) => Response::empty(200),
-        Err(error) => Response::text(500, error),
-    })
+    edit(Operation::Maintenance { service: None, reason: reason(ask)? })
 }
 
 pub(super) fn service_maintenance(ask: &mut Ask<'_>) -> Outcome {
-    let (id, reason) = (ask.name_or("Missing service ID")?, reason(ask)?);
-    local(move |local, now| match local.maintain(Some(&id), reason.as_deref(), now) {
-        Ok(()) => Response::empty(200),
-        Err(error) => Response::text(404, error),
-    })
+    let service = Some(ask.name_or("Missing service ID")?);
+    edit(Operation::Maintenance { service, reason: reason(ask)? })
 }
 
-/// How a service stands, with the status code that load balancers read.
+/// The health of a service, with the status code that load balancers read.
 fn health(local: &Local, service: &Service) -> (u16, &'static str, Value) {
     let status = local.aggregated(&service.id);
-    let counts = |check: &&crate::entry::Check| {
-        check.service_id.is_empty() || check.service_id == service.id
-    };
     let check = |check: &crate::entry::Check| {
         let about = local.service(&check.service_id);
         let mut shape = json!(CheckShape::new(local.node(), check, about, (0, 0)).bare());
@@ -253,8 +254,8 @@ fn health(local: &Local, service: &Service) -> (u16, &'static str, Value) {
         });
         shape
     };
-    let checks: Vec<Value> = local.checks().filter(counts).map(check).collect();
-    let value = json!({"AggregatedStatus": status, "Service": ServiceShape::new(service), "Checks": checks});
+    let checks: Vec<Value> = local.checks_for(&service.id).into_iter().map(check).collect();
+    let value = json!({"AggregatedStatus": status, "Service": ServiceShape::new(local, service), "Checks": checks});
     (code(status), status, value)
 }
 
@@ -316,30 +317,34 @@ pub(super) fn members(ask: &mut Ask<'_>) -> Outcome {
             "Network segments are not supported in this version of Consul",
         ));
     }
-    Ok(Plan::Program(Program::Members { wan: ask.params.has("wan") }))
+    if ask.params.get("filter").is_some_and(|filter| !filter.is_empty()) {
+        return Err(unsupported("filter", "filter the answer instead"));
+    }
+    ask.agent(AgentRequest::Members { wan: switch(ask, "wan") })
 }
 
 pub(super) fn join(ask: &mut Ask<'_>) -> Outcome {
-    Ok(Plan::Program(Program::Join { address: ask.name(), wan: ask.params.has("wan") }))
+    ask.agent(AgentRequest::Join { address: ask.name(), wan: switch(ask, "wan") })
 }
 
 pub(super) fn force_leave(ask: &mut Ask<'_>) -> Outcome {
-    Ok(Plan::Program(Program::ForceLeave { node: ask.name(), prune: ask.params.has("prune") }))
+    if switch(ask, "wan") {
+        return Err(unsupported("wan", "members can be forced out of the LAN pool only"));
+    }
+    ask.agent(AgentRequest::ForceLeave { node: ask.name(), prune: switch(ask, "prune") })
 }
 
 pub(super) fn monitor(ask: &mut Ask<'_>) -> Outcome {
     let level =
         ask.params.get("loglevel").filter(|level| !level.is_empty()).unwrap_or("info").to_owned();
-    Ok(Plan::Program(Program::Monitor { level, json: ask.params.has("logjson") }))
+    ask.agent(AgentRequest::Monitor { level, json: switch(ask, "logjson") })
 }
 
 pub(super) fn metrics(ask: &mut Ask<'_>) -> Outcome {
-    Ok(Plan::Program(Program::Metrics {
-        prometheus: ask.params.get("format") == Some("prometheus"),
-    }))
+    ask.agent(AgentRequest::Metrics { prometheus: ask.params.get("format") == Some("prometheus") })
 }
 
-/// The filters of events.
+/// An event with the request's filters.
 fn event(ask: &Ask<'_>, name: String) -> Result<Event, Response> {
     let text = |key: &str| ask.params.get(key).unwrap_or_default().to_owned();
     let event = Event {
@@ -362,7 +367,7 @@ fn event(ask: &Ask<'_>, name: String) -> Result<Event, Response> {
     Ok(event)
 }
 
-/// Errors as the original's library lists them.
+/// Formats a list of errors as Consul does.
 #[must_use]
 pub fn listed(errors: &[String]) -> String {
     let word = if errors.len() == 1 { "error" } else { "errors" };
@@ -382,53 +387,32 @@ pub(super) fn fire(ask: &mut Ask<'_>) -> Outcome {
         let text = format!("error broadcasting event to segment \"\": {what}");
         return Err(Response::text(500, listed(&[text])));
     }
-    Ok(Plan::Program(Program::Fire { event, pretty: ask.pretty() }))
+    ask.agent(AgentRequest::Fire(event))
 }
 
 pub(super) fn events(ask: &mut Ask<'_>) -> Outcome {
-    let filter = event(ask, ask.params.get("name").unwrap_or_default().to_owned())?;
+    // Only `name` selects here: clients also send the filters of `fire`, which Consul ignores.
+    let name = ask.params.get("name").unwrap_or_default().to_owned();
     let (index, wait) = ask.blocking()?;
-    Ok(Plan::Program(Program::Events { filter, index, wait, pretty: ask.pretty() }))
-}
-
-pub(super) fn remove_peer(ask: &mut Ask<'_>) -> Outcome {
-    let text = |key: &str| ask.params.get(key).filter(|text| !text.is_empty()).map(str::to_owned);
-    let (id, address) = (text("id"), text("address"));
-    let wrong = match (&id, &address) {
-        (None, None) => {
-            "Bad request: Must specify either ?id with the server's ID or ?address with IP:port of peer to remove"
-        }
-        (Some(_), Some(_)) => "Bad request: Must specify only one of ?id or ?address",
-        _ => return Ok(Plan::Program(Program::RemovePeer { id, address })),
-    };
-    Err(Response::text(400, wrong))
-}
-
-pub(super) fn transfer(ask: &mut Ask<'_>) -> Outcome {
-    ask.check_dc()?;
-    let id = ask.params.get("id").filter(|text| !text.is_empty()).map(str::to_owned);
-    Ok(Plan::Program(Program::Transfer { id }))
+    ask.agent(AgentRequest::Events { name, index, wait })
 }
 
 pub(super) fn keyring(ask: &mut Ask<'_>) -> Outcome {
-    Ok(Plan::Program(Program::Keys { method: ask.method.to_owned(), body: ask.body.clone() }))
-}
-
-pub(super) fn autopilot(ask: &mut Ask<'_>) -> Outcome {
-    ask.check_dc()?;
-    Ok(Plan::Program(if ask.method == "GET" {
-        Program::Autopilot
-    } else {
-        Program::SetAutopilot { settings: ask.body.clone() }
-    }))
+    let body: Value = serde_json::from_slice(&ask.body).unwrap_or_default();
+    let key = body.get("Key").or_else(|| body.get("key")).and_then(Value::as_str);
+    let key = key.unwrap_or_default().to_owned();
+    ask.agent(match ask.method {
+        "GET" => AgentRequest::ListKeys,
+        "POST" => AgentRequest::InstallKey(key),
+        "PUT" => AgentRequest::UseKey(key),
+        _ => AgentRequest::RemoveKey(key),
+    })
 }
 
 pub(super) fn snapshot(ask: &mut Ask<'_>) -> Outcome {
     ask.check_dc()?;
-    let archive: Bytes = ask.body.clone();
-    Ok(Plan::Program(if ask.method == "GET" {
-        Program::Save { stale: ask.params.has("stale") }
-    } else {
-        Program::Restore { archive }
-    }))
+    ask.agent(match ask.method {
+        "GET" => AgentRequest::Save { stale: ask.params.has("stale") },
+        _ => AgentRequest::Restore(ask.body.clone()),
+    })
 }

@@ -1,10 +1,14 @@
-//! Bodies of requests: the first JSON value counts, whatever follows it.
+//! Request bodies. The first JSON value is read, and whatever follows it is ignored.
 
 use serde::Deserialize as _;
 use serde_json::Value;
 
+pub(super) use super::tenancy::default_tenancy;
 use super::{Ask, Response};
 use crate::fields::{Fields, Style};
+
+/// The limit is that of `serde_json`.
+const TOO_DEEP: &str = "lists and objects are nested more than 127 levels deep";
 
 impl Ask<'_> {
     /// The first value of the body.
@@ -14,7 +18,7 @@ impl Ask<'_> {
             serde_json::error::Category::Eof if self.body.trim_ascii().is_empty() => {
                 "EOF".to_owned()
             }
-            _ => error.to_string(),
+            _ => error.to_string().replace("recursion limit exceeded", TOO_DEEP),
         })
     }
 
@@ -31,6 +35,25 @@ impl Ask<'_> {
         let unknown = |path: &str| format!("json: unknown field \"{path}\"");
         let done = if strict { fields.finish_strictly(unknown) } else { fields.finish() };
         done.map(|()| read).map_err(|problems| undecoded(&problems.join("; ")))
+    }
+}
+
+/// Whether a value is what client libraries send for a field that the user has not set.
+pub(super) fn is_unset(value: &Value) -> bool {
+    match value {
+        Value::Null => true,
+        Value::Bool(set) => !set,
+        Value::Number(number) => number.as_f64() == Some(0.0),
+        Value::String(text) => text.is_empty() || text == "0s",
+        Value::Array(values) => values.is_empty(),
+        Value::Object(fields) => fields.values().all(is_unset),
+    }
+}
+
+/// Takes a field of Consul's API that has no effect here, and refuses it if it is set.
+pub(super) fn unsupported(fields: &mut Fields, name: &str, remedy: &str) {
+    if fields.take(name).is_some_and(|value| !is_unset(&value)) {
+        fields.wrong(name, &format!("is not supported: {remedy}"));
     }
 }
 

@@ -1,62 +1,52 @@
-//! `/v1/coordinate/`: where hosts are in the space of round trip times.
+//! `/v1/coordinate/`: network coordinates.
 
-use uwasa_core::coordinate::{Coordinate as Place, DIMENSIONS};
+use uwasa_core::coordinate::DIMENSIONS;
 
-use super::shape::{CoordShape, CoordinateShape};
-use super::{Ask, Outcome, Response, write};
-use crate::entry::{Change, Coordinate, folded};
-use crate::store::{CoordinateRow, Topic};
+use super::body::{default_tenancy, unsupported};
+use super::{Ask, Outcome, Response};
+use crate::api::{Mutation, Query};
+use crate::entry::Coordinate;
+use crate::fields::Fields;
 
-/// How long a packet takes there and back, in nanoseconds.
-pub(super) fn distance(one: &Coordinate, other: &Coordinate) -> i64 {
-    let place = |of: &Coordinate| {
-        let vec = <[f64; DIMENSIONS]>::try_from(of.vec.as_slice()).ok()?;
-        Some(Place { vec, error: of.error, adjustment: of.adjustment, height: of.height })
+/// The coordinates of all nodes, or of one.
+pub(super) fn list(ask: &Ask<'_>, node: Option<String>) -> Outcome {
+    let segment = ask.params.get("segment").unwrap_or_default().to_owned();
+    ask.read(Query::Coordinates { node, segment })
+}
+
+fn read(fields: &mut Fields) -> Coordinate {
+    let number = |fields: &mut Fields, name: &str, value: Option<serde_json::Value>| {
+        value.map_or(0.0, |value| {
+            value.as_f64().unwrap_or_else(|| {
+                fields.wrong(name, &format!("expected a number, got {value}"));
+                0.0
+            })
+        })
     };
-    place(one).zip(place(other)).map_or(i64::MAX, |(one, other)| one.distance(&other))
-}
-
-fn shape(row: &CoordinateRow) -> CoordinateShape<'_> {
-    CoordinateShape { node: &row.node, segment: "", coord: CoordShape(&row.coordinate) }
-}
-
-pub(super) fn nodes(ask: &mut Ask<'_>) -> Outcome {
-    let pretty = ask.pretty();
-    ask.read(Topic::Coordinates, move |store| {
-        Response::json(&store.coordinates().all().map(shape).collect::<Vec<_>>(), pretty)
-    })
-}
-
-pub(super) fn node(ask: &mut Ask<'_>) -> Outcome {
-    let (name, pretty) = (folded(&ask.name()), ask.pretty());
-    ask.read(Topic::Coordinates, move |store| match store.coordinates().get(&name) {
-        Some(row) => Response::json(&[shape(row)], pretty),
-        None => Response::empty(404),
-    })
+    let [error, adjustment, height] = ["Error", "Adjustment", "Height"].map(|name| {
+        let value = fields.take(name);
+        number(fields, name, value)
+    });
+    // One more is enough to see that there are too many.
+    let vec = fields.list("vec").unwrap_or_default().into_iter().take(DIMENSIONS + 1);
+    let vec = vec.map(|value| number(fields, "Vec", Some(value))).collect();
+    Coordinate { vec, error, adjustment, height }
 }
 
 pub(super) fn update(ask: &mut Ask<'_>) -> Outcome {
-    let (node, coordinate) = ask.fields(false, |fields| {
-        fields.take("segment");
-        let coordinate = fields.inner("coord", |coord| {
-            let mut number =
-                |name: &str| coord.take(name).and_then(|value| value.as_f64()).unwrap_or(0.0);
-            let (error, adjustment, height) =
-                (number("error"), number("adjustment"), number("height"));
-            let vec = coord.list("vec").unwrap_or_default();
-            Coordinate {
-                vec: vec.iter().filter_map(serde_json::Value::as_f64).collect(),
-                error,
-                adjustment,
-                height,
-            }
-        });
-        (fields.text_or_empty("node"), coordinate)
+    let (datacenter, node, coordinate) = ask.fields(false, |fields| {
+        default_tenancy(fields);
+        unsupported(fields, "Segment", "there are no network segments");
+        (
+            fields.text_or_empty("datacenter"),
+            fields.text_or_empty("node"),
+            fields.inner("coord", read),
+        )
     })?;
+    ask.check_datacenter(&datacenter)?;
     let known = coordinate.filter(|coordinate| coordinate.vec.len() == DIMENSIONS);
     let coordinate = known.ok_or_else(|| {
         Response::text(400, format!("incompatible coordinate: Vec needs {DIMENSIONS} numbers"))
     })?;
-    ask.check_dc()?;
-    Ok(write(Change::Coordinates(vec![(node, coordinate)]), |_| Response::empty(200)))
+    ask.write(Mutation::Coordinate(node, coordinate))
 }

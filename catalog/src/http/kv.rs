@@ -1,46 +1,11 @@
-//! `/v1/kv/`: keys and their values.
+//! `/v1/kv/`: the KV store.
 
 use bytes::Bytes;
-use serde::Serialize;
-use uuid::Uuid;
 
-use super::{Ask, Outcome, Response};
-use crate::entry::{Change, KeyChange};
-use crate::store::{Row, Store, Topic};
-
-/// A key as clients know it.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct KeyShape {
-    lock_index: u64,
-    key: String,
-    flags: u64,
-    value: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    session: Option<String>,
-    create_index: u64,
-    modify_index: u64,
-}
-
-impl KeyShape {
-    /// `with_value`: otherwise it is told as absent.
-    pub(super) fn new(key: &Bytes, row: &Row, with_value: bool) -> Self {
-        Self {
-            lock_index: row.lock_index,
-            key: String::from_utf8_lossy(key).into_owned(),
-            flags: row.flags,
-            value: (with_value && !row.value.is_empty()).then(|| base64(&row.value)),
-            session: row.session.map(|session| session.to_string()),
-            create_index: row.create_index,
-            modify_index: row.modify_index,
-        }
-    }
-}
-
-pub(super) fn base64(bytes: &[u8]) -> String {
-    use base64::Engine as _;
-    base64::prelude::BASE64_STANDARD.encode(bytes)
-}
+use super::session::parse_id;
+use super::{Ask, Outcome, Parsed, Response};
+use crate::api::{Mutation, Query, check_value};
+use crate::entry::KeyChange;
 
 pub(super) fn handle(ask: &mut Ask<'_>) -> Outcome {
     let key = ask.rest.clone();
@@ -56,54 +21,21 @@ fn missing_key() -> Response {
 }
 
 fn get(ask: &Ask<'_>, key: Bytes) -> Outcome {
-    let pretty = ask.pretty();
-    if ask.params.has("keys") {
+    ask.read(if ask.params.has("keys") {
         let separator = ask.params.get("separator").or_else(|| ask.params.get("seperator"));
-        let separator = separator.unwrap_or_default().as_bytes().to_vec();
-        return ask
-            .read(Topic::Tree(key.clone()), move |store| names(store, &key, &separator, pretty));
-    }
-    if ask.params.has("recurse") {
-        return ask.read(Topic::Tree(key.clone()), move |store| {
-            let rows: Vec<_> =
-                store.keys().all(&key).map(|(key, row)| KeyShape::new(key, row, true)).collect();
-            if rows.is_empty() { Response::empty(404) } else { Response::json(&rows, pretty) }
-        });
-    }
-    if key.is_empty() {
+        Query::Keys { prefix: key, separator: separator.unwrap_or_default().to_owned() }
+    } else if ask.params.has("recurse") {
+        Query::Tree(key)
+    } else if key.is_empty() {
         return Err(missing_key());
-    }
-    let raw = ask.params.has("raw");
-    ask.read(Topic::Key(key.clone()), move |store| match store.keys().get(&key) {
-        None => Response::empty(404),
-        Some(row) if raw => Response { status: 200, headers: Vec::new(), body: row.value.clone() }
-            .with("Content-Type", "text/plain")
-            .with("X-Content-Type-Options", "nosniff")
-            .with("Content-Security-Policy", "sandbox"),
-        Some(row) => Response::json(&[KeyShape::new(&key, row, true)], pretty),
+    } else if ask.params.has("raw") {
+        Query::Value(key)
+    } else {
+        Query::Key(key)
     })
 }
 
-/// Names of keys, cut behind the first separator that follows the prefix.
-fn names(store: &Store, prefix: &Bytes, separator: &[u8], pretty: bool) -> Response {
-    let mut names: Vec<String> = Vec::new();
-    for (key, _) in store.keys().all(prefix) {
-        let rest = &key[prefix.len()..];
-        let cut = rest.windows(separator.len().max(1)).position(|part| part == separator);
-        let end = cut.map_or(key.len(), |at| prefix.len() + at + separator.len());
-        let name = String::from_utf8_lossy(&key[..end]);
-        if names.last().is_none_or(|last| *last != name) {
-            names.push(name.into_owned());
-        }
-    }
-    if names.is_empty() && !prefix.is_empty() {
-        Response::empty(404)
-    } else {
-        Response::json(&names, pretty)
-    }
-}
-
-/// A parameter that must be a natural number if it is there.
+/// An optional parameter that must be a non-negative integer.
 fn number(ask: &Ask<'_>, name: &str) -> Result<Option<u64>, Response> {
     let Some(text) = ask.params.get(name) else { return Ok(None) };
     let wrong = || {
@@ -115,25 +47,12 @@ fn number(ask: &Ask<'_>, name: &str) -> Result<Option<u64>, Response> {
     text.parse().map(Some).map_err(|_| wrong())
 }
 
-/// A parameter that must be the id of a session if it is there.
-fn session(ask: &Ask<'_>, name: &str) -> Result<Option<Uuid>, Response> {
+/// The session id in an optional parameter, unparsed.
+fn session<'a>(ask: &'a Ask<'_>, name: &str) -> Result<Option<&'a str>, Response> {
     match ask.params.get(name) {
-        None => Ok(None),
         Some("") => Err(Response::text(500, "missing session")),
-        Some(text) => session_id(text).map(Some),
+        text => Ok(text),
     }
-}
-
-pub(super) fn session_id(text: &str) -> Result<Uuid, Response> {
-    let id = Uuid::try_parse(text).ok().filter(|_| text.len() == 36);
-    id.ok_or_else(|| {
-        Response::text(
-            400,
-            format!(
-                "invalid session \"{text}\": an id has 36 characters, as in 8-4-4-4-12 hex digits"
-            ),
-        )
-    })
 }
 
 fn put(ask: &Ask<'_>, key: Bytes) -> Outcome {
@@ -145,26 +64,24 @@ fn put(ask: &Ask<'_>, key: Bytes) -> Outcome {
     if given > 1 {
         return Err(Response::text(400, format!("Conflicting flags: {}", ask.params)));
     }
-    let limit = ask.facts.value_bytes_max;
-    if ask.body.len() > limit {
-        let text = format!(
-            "Request body({} bytes) too large, max size: {limit} bytes. See limits.kv_max_value_size",
-            ask.body.len()
-        );
-        return Err(Response::text(413, text));
-    }
+    check_value(&ask.body, ask.context)?;
     ask.check_dc()?;
     let (value, flags) = (ask.body.clone(), number(ask, "flags")?.unwrap_or(0));
     let change = if let Some(index) = number(ask, "cas")? {
         KeyChange::SetIf { value, flags, index }
-    } else if let Some(session) = session(ask, "acquire")? {
+    } else if let Some(text) = session(ask, "acquire")? {
+        let unknown = || Response::text(500, format!("invalid session \"{text}\""));
+        let session = parse_id(text).ok_or_else(unknown)?;
         KeyChange::Acquire { value, flags, session }
-    } else if let Some(session) = session(ask, "release")? {
+    } else if let Some(text) = session(ask, "release")? {
+        let Some(session) = parse_id(text) else {
+            return Ok(Parsed::Response(Response::json(&false, ask.pretty())));
+        };
         KeyChange::Release { value, flags, session }
     } else {
         KeyChange::Set { value, flags }
     };
-    Ok(ask.change(Change::Key { key, change }))
+    ask.write(Mutation::Key { key, change })
 }
 
 fn delete(ask: &Ask<'_>, key: Bytes) -> Outcome {
@@ -181,5 +98,5 @@ fn delete(ask: &Ask<'_>, key: Bytes) -> Outcome {
         None if recurse => KeyChange::DeleteAll,
         None => KeyChange::Delete,
     };
-    Ok(ask.change(Change::Key { key, change }))
+    ask.write(Mutation::Key { key, change })
 }

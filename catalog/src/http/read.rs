@@ -1,124 +1,59 @@
-//! Questions to the tables: how fresh the answer must be, and how long it may wait for news.
+//! The parameters and response headers of reads: consistency modes and blocking queries.
 
-use std::fmt;
+use std::time::Duration;
 
 use uwasa_core::duration;
 
-use super::{Ask, Outcome, Plan, Response};
-use crate::store::{Store, Topic};
+use super::{Ask, Outcome, Response};
+use crate::api::{Consistency, Operation, Query, Read, Reply, WAIT_MAX, Wait};
 
-const SECOND: i64 = 1_000_000_000;
-/// Longest wait of a blocking query, and the one if nothing is said.
-const WAIT_MAX: i64 = 600 * SECOND;
-const WAIT: i64 = 300 * SECOND;
+/// The default wait of a blocking query.
+const WAIT: Wait = WAIT_MAX / 2;
 
-/// How fresh an answer must be.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Consistency {
-    /// The leader answers.
-    Leader,
-    /// Any server answers from its own state.
-    Stale,
-    /// The leader answers after it has confirmed that it leads.
-    Consistent,
-}
-
-impl Consistency {
-    fn word(self) -> &'static str {
-        match self {
-            Self::Leader => "leader",
-            Self::Stale => "stale",
-            Self::Consistent => "consistent",
-        }
+/// The response to a read.
+pub(super) fn respond(read: &Read, reply: Reply) -> Response {
+    // As in Consul, only the catalog, health and prepared queries have the headers below.
+    let is_plain = matches!(
+        read.query,
+        Query::Key(_)
+            | Query::Value(_)
+            | Query::Tree(_)
+            | Query::Keys { .. }
+            | Query::Transaction(_)
+            | Query::Coordinates { .. }
+            | Query::Session(_)
+            | Query::NodeSessions(_)
+            | Query::Sessions
+    );
+    if is_plain || reply.read.is_none() {
+        return reply.into();
     }
-}
-
-/// How fresh the tables are from which an answer comes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Fresh {
-    /// Somebody leads, as far as is known.
-    pub has_leader: bool,
-    /// Milliseconds since the leader was heard.
-    pub last_contact: u64,
-}
-
-impl Fresh {
-    /// The leader's own tables.
-    pub const LEADER: Self = Self { has_leader: true, last_contact: 0 };
-}
-
-/// How long a reader waits for news, in nanoseconds.
-pub type Wait = i64;
-
-/// A question to the tables.
-pub struct Read {
-    /// What the answer is about.
-    pub topic: Topic,
-    /// The index that the client knows: the answer waits until the topic has moved beyond it. 0: it does not wait.
-    pub index: u64,
-    /// How long it waits at most.
-    pub wait: Wait,
-    /// How fresh it must be.
-    pub consistency: Consistency,
-    /// The answer says how fresh it is.
-    tells_consistency: bool,
-    answer: Box<dyn Fn(&Store) -> Response + Send + Sync>,
-}
-
-impl fmt::Debug for Read {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Read")
-            .field("topic", &self.topic)
-            .field("index", &self.index)
-            .finish_non_exhaustive()
-    }
-}
-
-impl Read {
-    /// The answer from tables as they are.
-    #[must_use]
-    pub fn answer(&self, store: &Store, fresh: Fresh) -> Response {
-        let mut response = (self.answer)(store);
-        if response.status == 400 {
-            return response;
-        }
-        let index = store.index_of(&self.topic);
-        response.headers.extend([
-            ("X-Consul-Index", index.to_string()),
-            ("X-Consul-Knownleader", fresh.has_leader.to_string()),
-            ("X-Consul-Lastcontact", fresh.last_contact.to_string()),
-        ]);
-        if self.tells_consistency {
-            response
-                .headers
-                .push(("X-Consul-Effective-Consistency", self.consistency.word().to_owned()));
-        }
-        response
-    }
-}
-
-/// The headers of an answer that no table gave.
-pub(super) fn without_index(response: Response) -> Response {
-    response
-        .with("X-Consul-Index", "1")
-        .with("X-Consul-Knownleader", "false")
-        .with("X-Consul-Lastcontact", "0")
+    let response =
+        Response::from(reply).with("X-Consul-Effective-Consistency", read.consistency.as_str());
+    // Responses come from the state store, not from a cache, so their age is 0.
+    if read.cached { response.with("Age", "0").with("X-Cache", "HIT") } else { response }
 }
 
 impl Ask<'_> {
+    /// `?max_stale`; a duration that is not positive sets no limit.
+    fn max_stale(&self) -> Result<Option<Duration>, Response> {
+        let Some(text) = self.params.get("max_stale").filter(|text| !text.is_empty()) else {
+            return Ok(None);
+        };
+        let limit = duration::parse(text)
+            .map_err(|_| Response::text(400, format!("Invalid max_stale value \"{text}\"")))?;
+        Ok((limit > 0).then(|| Duration::from_nanos(limit.unsigned_abs())))
+    }
+
     fn consistency(&self) -> Result<Consistency, Response> {
-        let (stale, consistent) = (self.params.has("stale"), self.params.has("consistent"));
+        let stale = self.max_stale()?.is_some() || self.params.has("stale");
+        let consistent = self.params.has("consistent");
         for (other, name) in [(stale, "stale"), (self.params.has("cached"), "cached")] {
             if other && consistent {
                 let text =
                     format!("Cannot specify ?{name} with ?consistent, conflicting semantics.");
                 return Err(Response::text(400, text));
             }
-        }
-        if let Some(limit) = self.params.get("max_stale")
-            && duration::parse(limit).is_err()
-        {
-            return Err(Response::text(400, format!("Invalid max_stale value \"{limit}\"")));
         }
         Ok(match (stale, consistent) {
             (true, _) => Consistency::Stale,
@@ -127,7 +62,7 @@ impl Ask<'_> {
         })
     }
 
-    /// The index that the client knows, and how long it waits.
+    /// Parses `?index` and `?wait`.
     pub(super) fn blocking(&self) -> Result<(u64, Wait), Response> {
         let wait = match self.params.get("wait") {
             None | Some("") => WAIT,
@@ -143,34 +78,11 @@ impl Ask<'_> {
         Ok((index, wait))
     }
 
-    /// A question to the tables that answers with a status of its own.
-    pub(super) fn read(
-        &self,
-        topic: Topic,
-        answer: impl Fn(&Store) -> Response + Send + Sync + 'static,
-    ) -> Outcome {
+    /// A read with the request's consistency mode and blocking parameters.
+    pub(super) fn read(&self, query: Query) -> Outcome {
         let (index, wait) = self.blocking()?;
-        let consistency = self.consistency()?;
-        self.check_dc()?;
-        let answer = Box::new(answer);
-        Ok(Plan::Read(Read { topic, index, wait, consistency, tells_consistency: false, answer }))
-    }
-
-    /// The same, whose answer says how fresh it is.
-    pub(super) fn read_telling(
-        &self,
-        topic: Topic,
-        answer: impl Fn(&Store) -> Response + Send + Sync + 'static,
-    ) -> Outcome {
+        let (consistency, max_stale) = (self.consistency()?, self.max_stale()?);
         let cached = self.params.has("cached");
-        let answer = move |store: &Store| {
-            let response = answer(store);
-            // A server has nothing older than its tables.
-            if cached { response.with("Age", "0").with("X-Cache", "HIT") } else { response }
-        };
-        Ok(match self.read(topic, answer)? {
-            Plan::Read(read) => Plan::Read(Read { tells_consistency: true, ..read }),
-            other => other,
-        })
+        self.request(Operation::Read(Read { query, index, wait, consistency, max_stale, cached }))
     }
 }

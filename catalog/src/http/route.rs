@@ -1,17 +1,21 @@
-//! Which path leads where, and with which methods.
+//! The routing table: paths, methods and handlers.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
 
 use bytes::Bytes;
 use uuid::Uuid;
 
 use super::target::{self, Params};
 use super::{
-    Ask, Facts, Outcome, Plan, Program, Request, Response, agent, catalog, coordinate, health, kv,
-    query, session, txn,
+    AgentRequest, Ask, Outcome, Request, RequestContext, Response, agent, catalog, coordinate, kv,
+    query, registration, session, tenancy, txn,
 };
+use crate::api::{Operator, Query};
 
 type Handler = fn(&mut Ask<'_>) -> Outcome;
 
-/// A path, its methods, and who answers. A path that ends with a slash stands for all that begin so.
+/// A path, its methods and its handler. A path that ends with a slash matches as a prefix. The first match wins.
 struct Route(&'static str, &'static str, Handler);
 
 const GET: &str = "GET";
@@ -25,36 +29,36 @@ const ROUTES: &[Route] = &[
     Route("/v1/session/renew/", PUT, session::renew),
     Route("/v1/session/info/", GET, session::info),
     Route("/v1/session/node/", GET, session::of_node),
-    Route("/v1/session/list", GET, session::list),
-    Route("/v1/catalog/register", PUT, catalog::register),
-    Route("/v1/catalog/deregister", PUT, catalog::deregister),
+    Route("/v1/session/list", GET, |ask| ask.read(Query::Sessions)),
+    Route("/v1/catalog/register", PUT, registration::register),
+    Route("/v1/catalog/deregister", PUT, registration::deregister),
     Route("/v1/catalog/datacenters", GET, catalog::datacenters),
     Route("/v1/catalog/nodes", GET, catalog::nodes),
     Route("/v1/catalog/services", GET, catalog::services),
-    Route("/v1/catalog/service/", GET, catalog::service),
-    Route("/v1/catalog/connect/", GET, catalog::none),
-    Route("/v1/catalog/gateway-services/", GET, catalog::null),
+    Route("/v1/catalog/service/", GET, catalog::instances),
+    Route("/v1/catalog/connect/", GET, |ask| ask.read(Query::Proxies)),
+    Route("/v1/catalog/gateway-services/", GET, |ask| ask.read(Query::GatewayServices)),
     Route("/v1/catalog/node/", GET, catalog::node),
     Route("/v1/catalog/node-services/", GET, catalog::node_services),
-    Route("/v1/health/node/", GET, health::of_node),
-    Route("/v1/health/checks/", GET, health::of_service),
-    Route("/v1/health/state/", GET, health::in_state),
-    Route("/v1/health/service/", GET, health::service),
-    Route("/v1/health/connect/", GET, catalog::none),
-    Route("/v1/health/ingress/", GET, catalog::none),
-    Route("/v1/coordinate/nodes", GET, coordinate::nodes),
-    Route("/v1/coordinate/node/", GET, coordinate::node),
-    Route("/v1/coordinate/datacenters", GET, |_| Ok(Plan::Program(Program::Datacenters))),
+    Route("/v1/health/node/", GET, catalog::node_checks),
+    Route("/v1/health/checks/", GET, catalog::service_checks),
+    Route("/v1/health/state/", GET, catalog::checks),
+    Route("/v1/health/service/", GET, catalog::health),
+    Route("/v1/health/connect/", GET, |ask| ask.read(Query::Proxies)),
+    Route("/v1/health/ingress/", GET, |ask| ask.read(Query::Proxies)),
+    Route("/v1/coordinate/nodes", GET, |ask| coordinate::list(ask, None)),
+    Route("/v1/coordinate/node/", GET, |ask| coordinate::list(ask, Some(ask.name()))),
+    Route("/v1/coordinate/datacenters", GET, |ask| ask.agent(AgentRequest::WanCoordinates)),
     Route("/v1/coordinate/update", PUT, coordinate::update),
     Route("/v1/query", "GET,POST", query::all),
     Route("/v1/query/", "GET,PUT,DELETE", query::one),
-    Route("/v1/agent/self", GET, |_| Ok(Plan::Program(Program::Myself))),
-    Route("/v1/agent/host", GET, |_| Ok(Plan::Program(Program::Host))),
+    Route("/v1/agent/self", GET, |ask| ask.agent(AgentRequest::Describe)),
+    Route("/v1/agent/host", GET, |ask| ask.agent(AgentRequest::Host)),
     Route("/v1/agent/members", GET, agent::members),
     Route("/v1/agent/join/", PUT, agent::join),
-    Route("/v1/agent/leave", PUT, |_| Ok(Plan::Program(Program::Leave))),
+    Route("/v1/agent/leave", PUT, |ask| ask.agent(AgentRequest::Leave)),
     Route("/v1/agent/force-leave/", PUT, agent::force_leave),
-    Route("/v1/agent/reload", PUT, |_| Ok(Plan::Program(Program::Reload))),
+    Route("/v1/agent/reload", PUT, |ask| ask.agent(AgentRequest::Reload)),
     Route("/v1/agent/monitor", GET, agent::monitor),
     Route("/v1/agent/metrics", GET, agent::metrics),
     Route("/v1/agent/maintenance", PUT, agent::maintenance),
@@ -75,43 +79,54 @@ const ROUTES: &[Route] = &[
     Route("/v1/agent/token/", PUT, no_acl),
     Route("/v1/event/fire/", PUT, agent::fire),
     Route("/v1/event/list", GET, agent::events),
-    Route("/v1/status/leader", GET, |ask| of_cluster(ask, Program::Leader)),
-    Route("/v1/status/peers", GET, |ask| of_cluster(ask, Program::Peers)),
-    Route("/v1/operator/raft/configuration", GET, |ask| of_cluster(ask, Program::Servers)),
-    Route("/v1/operator/raft/peer", "DELETE", agent::remove_peer),
-    Route("/v1/operator/raft/transfer-leader", "POST", agent::transfer),
+    Route("/v1/status/leader", GET, |ask| ask.operator(Operator::Leader)),
+    Route("/v1/status/peers", GET, |ask| ask.operator(Operator::Peers)),
+    Route("/v1/operator/raft/configuration", GET, |ask| {
+        ask.operator(Operator::Configuration { stale: ask.params.has("stale") })
+    }),
+    Route("/v1/operator/raft/peer", "DELETE", remove_peer),
+    Route("/v1/operator/raft/transfer-leader", "POST", |ask| {
+        ask.operator(Operator::Transfer(ask.given("id")))
+    }),
     Route("/v1/operator/keyring", "GET,POST,PUT,DELETE", agent::keyring),
-    Route("/v1/operator/autopilot/configuration", "GET,PUT", agent::autopilot),
-    Route("/v1/operator/autopilot/health", GET, |ask| of_cluster(ask, Program::Health)),
+    Route("/v1/operator/autopilot/configuration", "GET,PUT", |ask| {
+        ask.operator(if ask.method == GET { Operator::Autopilot } else { Operator::SetAutopilot })
+    }),
+    Route("/v1/operator/autopilot/health", GET, |ask| ask.operator(Operator::Health)),
     Route("/v1/snapshot", "GET,PUT", agent::snapshot),
-    Route("/v1/internal/ui/nodes", GET, health::ui_nodes),
-    Route("/v1/internal/ui/services", GET, health::ui_services),
+    Route("/v1/internal/ui/nodes", GET, |ask| ask.read(Query::NodeSummary)),
+    Route("/v1/internal/ui/services", GET, |ask| ask.read(Query::ServiceSummary)),
     Route("/v1/acl/", "GET,PUT,POST,DELETE", no_acl),
-    Route("/ui/", GET, |_| Ok(Plan::Program(Program::Page))),
+    Route("/ui/", GET, |ask| ask.agent(AgentRequest::Ui)),
 ];
 
 fn no_acl(_: &mut Ask<'_>) -> Outcome {
     Err(Response::text(401, "ACL support disabled"))
 }
 
-/// What the whole cluster answers, wherever it is asked.
-fn of_cluster(ask: &Ask<'_>, program: Program) -> Outcome {
+fn remove_peer(ask: &mut Ask<'_>) -> Outcome {
     ask.check_dc()?;
-    Ok(Plan::Program(program))
-}
-
-/// The route of a path and what follows it.
-fn find(path: &[u8]) -> Option<(&'static Route, Bytes)> {
-    let exact = ROUTES.iter().find(|route| route.0.as_bytes() == path);
-    let within = || {
-        let fits = |route: &&Route| route.0.ends_with('/') && path.starts_with(route.0.as_bytes());
-        ROUTES.iter().filter(fits).max_by_key(|route| route.0.len())
+    let wrong = match (ask.given("id"), ask.given("address")) {
+        (Some(id), None) => return ask.operator(Operator::RemoveById(id)),
+        (None, Some(address)) => return ask.operator(Operator::RemoveByAddress(address)),
+        (None, None) => {
+            "Must specify either ?id with the server's ID or ?address with IP:port of peer to remove"
+        }
+        (Some(_), Some(_)) => "Must specify only one of ?id or ?address",
     };
-    exact.or_else(within).map(|route| (route, Bytes::copy_from_slice(&path[route.0.len()..])))
+    Err(Response::text(400, format!("Bad request: {wrong}")))
 }
 
-/// Where the client is to look instead.
-fn moved(method: &str, path: &[u8], query: Option<&str>) -> Response {
+/// The route of a path, and the rest of the path.
+fn find(path: &[u8]) -> Option<(&'static Route, &[u8])> {
+    ROUTES.iter().find_map(|route| {
+        let rest = path.strip_prefix(route.0.as_bytes())?;
+        (rest.is_empty() || route.0.ends_with('/')).then_some((route, rest))
+    })
+}
+
+/// A redirect to another path.
+fn redirect(method: &str, path: &[u8], query: Option<&str>) -> Response {
     let mut location = target::encode(path, false);
     if let Some(query) = query {
         location = format!("{location}?{query}");
@@ -127,37 +142,52 @@ fn moved(method: &str, path: &[u8], query: Option<&str>) -> Response {
     response
 }
 
-/// The name under which the time for a request is counted: its method and path, without what clients choose themselves.
+/// The path or prefix of the route that a request target matches. Requests with the same method and route have the same
+/// [`metric_name`].
 #[must_use]
-pub fn figure(method: &str, target: &str) -> Option<String> {
+pub fn route_of(target: &str) -> Option<&'static str> {
     let path = target.split_once('?').map_or(target, |(path, _)| path);
-    let (route, _) = find(path.as_bytes())?;
+    find(path.as_bytes()).map(|(route, _)| route.0)
+}
+
+/// The name of a request's latency metric: its method and path, without the parts that clients choose.
+#[must_use]
+pub fn metric_name(method: &str, target: &str) -> Option<String> {
     let known = ["GET", "PUT", "POST", "DELETE"].contains(&method);
-    let name = route.0.replace('/', ".");
+    let name = route_of(target)?.replace('/', ".");
     known.then(|| format!("http.{method}{name}{}", if name.ends_with('.') { "_" } else { "" }))
 }
 
-pub(super) fn plan(request: &Request<'_>, facts: &Facts, id: &mut dyn FnMut() -> Uuid) -> Outcome {
+pub(super) fn parse(
+    request: &Request<'_>,
+    context: &RequestContext,
+    source_ip: Option<IpAddr>,
+    id: &mut dyn FnMut() -> Uuid,
+) -> Outcome {
     let (raw, query) = match request.target.split_once('?') {
         Some((path, query)) => (path, Some(query)),
         None => (request.target, None),
     };
-    let path = target::decode(raw);
+    let path: Cow<'_, [u8]> =
+        if raw.contains('%') { target::decode(raw).into() } else { raw.as_bytes().into() };
     if path.iter().any(|byte| *byte < 0x20 || *byte == 0x7f) {
         return Err(Response::empty(400));
     }
-    let cleaned = target::clean(&path);
-    if cleaned != path {
-        return Err(moved(request.method, &cleaned, query));
+    let may_change =
+        !path.starts_with(b"/") || path.windows(2).any(|pair| matches!(pair, [b'/', b'/' | b'.']));
+    if let Some(cleaned) =
+        may_change.then(|| target::clean(&path)).filter(|cleaned| **cleaned != *path)
+    {
+        return Err(redirect(request.method, &cleaned, query));
     }
-    if path == b"/" {
-        return Err(moved(request.method, b"/ui/", None));
+    if *path == *b"/" {
+        return Err(redirect(request.method, b"/ui/", None));
     }
     let Some((route, rest)) = find(&path) else {
         let folder = [&*path, b"/"].concat();
         let is_folder = ROUTES.iter().any(|route| route.0.as_bytes() == folder);
         return Err(if is_folder {
-            moved(request.method, &folder, query)
+            redirect(request.method, &folder, query)
         } else {
             Response::empty(404)
         });
@@ -170,7 +200,7 @@ pub(super) fn plan(request: &Request<'_>, facts: &Facts, id: &mut dyn FnMut() ->
     if method == "OPTIONS" {
         let is_query = route.0 == "/v1/query/";
         let response = if is_query {
-            Response::json(&serde_json::json!({}), facts.pretty)
+            Response::json(&serde_json::json!({}), context.pretty)
         } else {
             Response::empty(200)
         };
@@ -182,5 +212,19 @@ pub(super) fn plan(request: &Request<'_>, facts: &Facts, id: &mut dyn FnMut() ->
         );
     }
     let params = Params::parse(query.unwrap_or_default());
-    (route.2)(&mut Ask { facts, method, rest, params, body: request.body.clone(), id })
+    tenancy::check_params(&params)?;
+    let (rest, body) = (Bytes::copy_from_slice(rest), request.body.clone());
+    (route.2)(&mut Ask { context, method, rest, params, body, source_ip, id })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_route_is_hidden_by_an_earlier_prefix() {
+        for Route(path, ..) in ROUTES {
+            assert_eq!(route_of(path), Some(*path));
+        }
+    }
 }

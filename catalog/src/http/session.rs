@@ -1,21 +1,17 @@
-//! `/v1/session/`: who may hold locks.
+//! `/v1/session/`: sessions.
 
 use bytes::Bytes;
-use serde_json::{Value, json};
+use serde_json::Value;
 use uuid::Uuid;
-use uwasa_core::duration;
 
-use super::kv::session_id;
-use super::shape::SessionShape;
-use super::{Ask, Outcome, Plan, Response, write};
-use crate::entry::{Behavior, Change, Session, folded};
+use super::body::default_tenancy;
+use super::{Ask, Outcome, Parsed, Response};
+use crate::api::{Mutation, Operation, Query, check_ttl, session_not_found};
+use crate::entry::{Behavior, Session};
 use crate::fields::Fields;
-use crate::store::{Applied, Store, Topic};
 
-const SECOND: i64 = 1_000_000_000;
 const LOCK_DELAY: u64 = 15_000_000_000;
-const TTL_MAX: i64 = 24 * 3_600 * SECOND;
-/// The check of a node by gossip, on which sessions depend if nothing else is said.
+/// The gossip health check, on which sessions depend by default.
 const NODE_CHECK: &str = "serfHealth";
 
 pub(super) fn create(ask: &mut Ask<'_>) -> Outcome {
@@ -25,38 +21,20 @@ pub(super) fn create(ask: &mut Ask<'_>) -> Outcome {
     }
     let mut session = ask.fields(false, read)?.map_err(|error| Response::text(400, error))?;
     if session.node.is_empty() {
-        session.node.clone_from(&ask.facts.node);
+        session.node.clone_from(&ask.context.node);
     }
-    check_ttl(&session.ttl, ask.facts.session_ttl_min)
-        .map_err(|error| Response::text(400, error))?;
-    let (id, pretty) = ((ask.id)(), ask.pretty());
-    session.id = id;
-    Ok(write(Change::CreateSession(session), move |applied| match applied {
-        Applied::Change(Ok(_)) => Response::json(&json!({"ID": id.to_string()}), pretty),
-        other => super::refused(other),
-    }))
-}
-
-fn check_ttl(ttl: &str, least: i64) -> Result<(), String> {
-    if ttl.is_empty() {
-        return Ok(());
-    }
-    let time =
-        duration::parse(ttl).map_err(|error| format!("Session TTL '{ttl}' invalid: {error}"))?;
-    if time != 0 && !(least..=TTL_MAX).contains(&time) {
-        let [least, most] = [least, TTL_MAX].map(duration::format);
-        return Err(format!("Invalid Session TTL '{time}', must be between [{least}={most}]"));
-    }
-    Ok(())
+    check_ttl(&session.ttl, ask.context)?;
+    ask.write(Mutation::CreateSession(session))
 }
 
 fn read(fields: &mut Fields) -> Result<Session, String> {
+    default_tenancy(fields);
     let behavior = match fields.text_or_empty("behavior").as_str() {
         "" | "release" => Behavior::Release,
         "delete" => Behavior::Delete,
         other => return Err(format!("Invalid Behavior setting '{other}': use release or delete")),
     };
-    // Small numbers are seconds; nobody wants a delay of some nanoseconds.
+    // Small numbers are seconds, since a delay of a few nanoseconds is useless.
     let is_number = fields.is_number("lock_delay");
     let lock_delay = match fields.duration("lock_delay") {
         Some(number @ 0..1_000) if is_number => number.unsigned_abs() * 1_000_000_000,
@@ -69,11 +47,14 @@ fn read(fields: &mut Fields) -> Result<Session, String> {
     let node_checks = fields.list("node_checks").map(texts);
     let node_checks = match (&node_checks, &old_checks) {
         (Some(checks), _) => checks.clone(),
-        // An empty list in the old form means no check at all.
+        // An empty legacy `Checks` list means no checks at all.
         (None, Some(old)) if old.is_empty() => Vec::new(),
         (None, _) => vec![NODE_CHECK.to_owned()],
     };
-    let service_checks = fields.inners("service_checks", |check| check.text_or_empty("id"));
+    let service_checks = fields.inners("service_checks", |check| {
+        default_tenancy(check);
+        check.text_or_empty("id")
+    });
     Ok(Session {
         id: Uuid::nil(),
         name: fields.text_or_empty("name"),
@@ -94,52 +75,44 @@ fn texts(values: Vec<Value>) -> Vec<String> {
         .collect()
 }
 
-/// The id in the path.
-fn id(ask: &Ask<'_>) -> Result<Uuid, Response> {
-    session_id(&ask.name_or("Missing session")?)
+/// The length of a session id.
+const ID_LEN: usize = 36;
+
+/// Parses a session id. `None` if it is not a UUID, so that no session has it.
+pub(super) fn parse_id(text: &str) -> Option<Uuid> {
+    Uuid::try_parse(text).ok().filter(|_| text.len() == ID_LEN)
+}
+
+/// The id in the path of a write. As in Consul, a string of the wrong length is an error there.
+fn id(ask: &Ask<'_>) -> Result<Option<Uuid>, Response> {
+    let text = ask.name_or("Missing session")?;
+    if text.len() != ID_LEN {
+        let text = format!(
+            "invalid session \"{text}\": an id has {ID_LEN} characters, as in 8-4-4-4-12 hex digits"
+        );
+        return Err(Response::text(400, text));
+    }
+    ask.check_dc()?;
+    Ok(parse_id(&text))
 }
 
 pub(super) fn destroy(ask: &mut Ask<'_>) -> Outcome {
-    let id = id(ask)?;
-    ask.check_dc()?;
-    Ok(ask.change(Change::DestroySession(id)))
-}
-
-pub(super) fn renew(ask: &mut Ask<'_>) -> Outcome {
-    let id = id(ask)?;
-    ask.check_dc()?;
-    Ok(Plan::Renew { id, pretty: ask.pretty() })
-}
-
-/// The answer to a renewal.
-#[must_use]
-pub fn renewed(store: &Store, id: Uuid, pretty: bool) -> Response {
-    match store.sessions().get(id) {
-        Some(row) => Response::json(&[SessionShape::new(row)], pretty),
-        None => Response::text(404, format!("Session id '{id}' not found")),
+    match id(ask)? {
+        Some(id) => ask.write(Mutation::DestroySession(id)),
+        None => Ok(Parsed::Response(Response::json(&true, ask.pretty()))),
     }
 }
 
+pub(super) fn renew(ask: &mut Ask<'_>) -> Outcome {
+    let id = id(ask)?.ok_or_else(|| session_not_found(&ask.name()))?;
+    ask.request(Operation::Renew(id))
+}
+
 pub(super) fn info(ask: &mut Ask<'_>) -> Outcome {
-    let (id, pretty) = (id(ask)?, ask.pretty());
-    ask.read(Topic::Session(id), move |store| {
-        let rows: Vec<_> = store.sessions().get(id).into_iter().map(SessionShape::new).collect();
-        Response::json(&rows, pretty)
-    })
+    // No session has the nil UUID.
+    ask.read(Query::Session(parse_id(&ask.name_or("Missing session")?).unwrap_or(Uuid::nil())))
 }
 
 pub(super) fn of_node(ask: &mut Ask<'_>) -> Outcome {
-    let (node, pretty) = (ask.name_or("Missing node name")?, ask.pretty());
-    ask.read(Topic::SessionsOn(folded(&node)), move |store| {
-        let rows: Vec<_> = store.sessions().of_node(&node).map(SessionShape::new).collect();
-        Response::json(&rows, pretty)
-    })
-}
-
-pub(super) fn list(ask: &mut Ask<'_>) -> Outcome {
-    let pretty = ask.pretty();
-    ask.read(Topic::Sessions, move |store| {
-        let rows: Vec<_> = store.sessions().all().map(SessionShape::new).collect();
-        Response::json(&rows, pretty)
-    })
+    ask.read(Query::NodeSessions(ask.name_or("Missing node name")?))
 }

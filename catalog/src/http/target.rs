@@ -1,9 +1,9 @@
-//! The target of a request: a path as Go's server cleans it, and what follows the question mark.
+//! The request target: the path, cleaned as Go's server does it, and the query string.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// Undoes percent-encoding; what is no encoded byte stays as it is.
+/// Percent-decodes a string. Invalid escapes stay as they are.
 #[must_use]
 pub fn decode(text: &str) -> Vec<u8> {
     let bytes = text.as_bytes();
@@ -26,7 +26,7 @@ pub fn decode(text: &str) -> Vec<u8> {
     decoded
 }
 
-/// Writes bytes as they may stand in a path, or with `query` in a value behind the question mark.
+/// Percent-encodes bytes for a path or, with `query`, for a query value.
 #[must_use]
 pub fn encode(bytes: &[u8], query: bool) -> String {
     let mut text = String::new();
@@ -42,7 +42,7 @@ pub fn encode(bytes: &[u8], query: bool) -> String {
     text
 }
 
-/// A path without empty parts, `.` and `..`; a slash at its end stays.
+/// Removes empty, `.` and `..` segments from a path. A trailing slash stays.
 #[must_use]
 pub fn clean(path: &[u8]) -> Vec<u8> {
     let mut parts: Vec<&[u8]> = Vec::new();
@@ -62,12 +62,12 @@ pub fn clean(path: &[u8]) -> Vec<u8> {
     cleaned
 }
 
-/// What follows the question mark.
+/// The query parameters.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Params(BTreeMap<String, Vec<String>>);
 
 impl Params {
-    /// Reads `a=1&b`.
+    /// Parses a query string such as `a=1&b`.
     #[must_use]
     pub fn parse(query: &str) -> Self {
         let text =
@@ -80,19 +80,19 @@ impl Params {
         params
     }
 
-    /// Whether it is there, with whatever value.
+    /// Whether a parameter is present, with any value.
     #[must_use]
     pub fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
 
-    /// The first value, if it is there.
+    /// The first value of a parameter.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).and_then(|values| values.first()).map(String::as_str)
     }
 
-    /// All values.
+    /// All values of a parameter.
     #[must_use]
     pub fn all(&self, name: &str) -> &[String] {
         self.0.get(name).map_or(&[], Vec::as_slice)

@@ -1,49 +1,52 @@
-//! What people write about a service or a check, in files and over HTTP.
+//! Service and check definitions, from configuration files and the agent API.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::spec::CheckSpec;
 use crate::entry::{Address, CRITICAL, PASSING, Service, WARNING, Weights};
 use crate::fields::{Fields, Style};
 
 const SECOND: i64 = 1_000_000_000;
-/// Shorter intervals become this one.
+/// Shorter intervals are raised to this.
 const INTERVAL_MIN: i64 = SECOND;
-/// A service that is critical is removed after this time at the earliest.
+/// The least `deregister_critical_service_after`.
 const DEREGISTER_MIN: i64 = 60 * SECOND;
-/// Most bytes of output that are kept of a check.
+/// Largest weight: SRV records have 16 bits for it.
+const WEIGHT_MAX: i64 = 65_535;
+/// The default limit of a check's output, in bytes.
 pub const OUTPUT_MAX: usize = 4_096;
 
-/// How a check is made.
+/// The kind of a check, with its target.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Way {
-    /// Somebody reports, again and again.
+pub enum CheckKind {
+    /// The application reports the status before a TTL expires.
     Ttl,
-    /// A program is run.
+    /// Runs a program.
     Script {
         /// The program and its arguments.
         args: Vec<String>,
     },
-    /// A page is fetched.
+    /// Sends an HTTP request.
     Http {
-        /// Its address.
+        /// The URL.
         url: String,
         /// The method; empty: GET.
         method: String,
-        /// Headers.
+        /// The request headers.
         header: BTreeMap<String, Vec<String>>,
-        /// The body.
+        /// The request body.
         body: String,
-        /// Whoever answers is trusted.
+        /// Accepts any server certificate.
         tls_skip_verify: bool,
     },
-    /// A connection is opened.
+    /// Opens a TCP connection to this address.
     Tcp(String),
-    /// A datagram is sent.
+    /// Sends a UDP datagram to this address.
     Udp(String),
-    /// Other checks decide.
+    /// Mirrors the checks of another service or node.
     Alias {
         /// The node; empty: this one.
         node: String,
@@ -52,10 +55,10 @@ pub enum Way {
     },
 }
 
-impl Way {
-    /// What clients call it.
+impl CheckKind {
+    /// The check's `Type` in the HTTP API.
     #[must_use]
-    pub fn word(&self) -> &'static str {
+    pub fn as_str(&self) -> &'static str {
         match self {
             Self::Ttl => "ttl",
             Self::Script { .. } => "script",
@@ -67,41 +70,41 @@ impl Way {
     }
 }
 
-/// A check as it was asked for. Durations are nanoseconds.
+/// The definition of a check that this agent runs. Durations are in nanoseconds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Definition {
-    /// Unique on this host.
+pub struct LocalCheckDefinition {
+    /// The check id, unique on this node.
     pub id: String,
-    /// What people call it.
+    /// The display name.
     pub name: String,
-    /// What people should know about it.
+    /// Free-form notes for operators.
     pub notes: String,
-    /// The service it is about; empty: the host.
+    /// The id of the checked service; empty for a node check.
     pub service_id: String,
-    /// How it stands until it has run; empty: critical.
+    /// The initial status; empty: critical.
     pub status: String,
-    /// How it is made.
-    pub way: Way,
-    /// From one run to the next.
+    /// The kind and target.
+    pub way: CheckKind,
+    /// The time between runs.
     pub interval: i64,
-    /// Longest run; 0: as usual.
+    /// The timeout of a run; 0: the default.
     pub timeout: i64,
-    /// Longest silence.
+    /// The longest time between two updates of a TTL check.
     pub ttl: i64,
-    /// So many good results in a row make it pass.
+    /// Consecutive successes needed to become passing.
     pub success_before_passing: i64,
-    /// So many bad results in a row make it critical.
+    /// Consecutive failures needed to become critical.
     pub failures_before_critical: i64,
-    /// So many bad results in a row make it warn.
+    /// Consecutive failures needed to become warning.
     pub failures_before_warning: i64,
-    /// The service goes when it was critical for so long; 0: it stays.
+    /// Deregisters the service after the check was critical for this long; 0: never.
     pub deregister_after: i64,
-    /// Bytes of output that are kept.
+    /// The limit of the stored output, in bytes.
     pub output_max: usize,
 }
 
-impl Definition {
-    /// Reads a check. What is wrong with single fields is told by `fields`; what does not fit together by [`Self::check`].
+impl LocalCheckDefinition {
+    /// Reads a check. Errors in single fields are collected in `fields`; [`Self::check`] validates the whole.
     pub fn read(fields: &mut Fields) -> Self {
         let text = Fields::text_or_empty;
         let (args, http, tcp, udp) =
@@ -112,17 +115,17 @@ impl Definition {
         let header = fields.lists("header");
         let tls_skip_verify = fields.boolean("tls_skip_verify").unwrap_or(false);
         let way = if !args.is_empty() {
-            Way::Script { args }
+            CheckKind::Script { args }
         } else if !http.is_empty() {
-            Way::Http { url: http, method, header, body, tls_skip_verify }
+            CheckKind::Http { url: http, method, header, body, tls_skip_verify }
         } else if !tcp.is_empty() {
-            Way::Tcp(tcp)
+            CheckKind::Tcp(tcp)
         } else if !udp.is_empty() {
-            Way::Udp(udp)
+            CheckKind::Udp(udp)
         } else if alias_node.is_empty() && alias_service.is_empty() {
-            Way::Ttl
+            CheckKind::Ttl
         } else {
-            Way::Alias { node: alias_node, service: alias_service }
+            CheckKind::Alias { node: alias_node, service: alias_service }
         };
         let output_max = fields.integer("output_max_size").unwrap_or(0);
         if output_max < 0 {
@@ -149,23 +152,31 @@ impl Definition {
         }
     }
 
-    /// Whether its parts fit together; brings times within their bounds.
+    /// Validates the definition, and raises durations to their minimums.
     ///
     /// # Errors
-    /// What does not fit.
+    /// A message that says what is invalid.
     pub fn check(&mut self) -> Result<(), String> {
         if self.interval > 0 && self.ttl > 0 {
             return Err("Interval and TTL cannot both be specified".to_owned());
         }
         match self.way {
-            Way::Ttl if self.ttl <= 0 => return Err("TTL must be > 0 for TTL checks".to_owned()),
-            Way::Ttl | Way::Alias { .. } => {}
-            Way::Script { .. } | Way::Http { .. } | Way::Tcp(_) | Way::Udp(_)
+            CheckKind::Ttl if self.ttl <= 0 => {
+                return Err("TTL must be > 0 for TTL checks".to_owned());
+            }
+            CheckKind::Ttl | CheckKind::Alias { .. } => {}
+            CheckKind::Script { .. }
+            | CheckKind::Http { .. }
+            | CheckKind::Tcp(_)
+            | CheckKind::Udp(_)
                 if self.interval <= 0 =>
             {
                 return Err("Interval must be > 0 for Script, HTTP, or TCP checks".to_owned());
             }
-            Way::Script { .. } | Way::Http { .. } | Way::Tcp(_) | Way::Udp(_) => {
+            CheckKind::Script { .. }
+            | CheckKind::Http { .. }
+            | CheckKind::Tcp(_)
+            | CheckKind::Udp(_) => {
                 self.interval = self.interval.max(INTERVAL_MIN);
             }
         }
@@ -175,28 +186,28 @@ impl Definition {
         Ok(())
     }
 
-    /// Keeps no more bytes of its output than the agent allows.
+    /// Lowers the output limit to the agent's.
     pub fn keep_at_most(&mut self, bytes: usize) {
         self.output_max = self.output_max.min(bytes);
     }
 
-    /// Whether the status it begins with is one that checks have.
+    /// Whether the initial status is valid.
     #[must_use]
     pub fn has_known_status(&self) -> bool {
         matches!(self.status.as_str(), "" | PASSING | WARNING | CRITICAL)
     }
 }
 
-/// A service with its checks, as it was asked for.
+/// The definition of a service with its checks.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Wanted {
+pub struct ServiceDefinition {
     /// The service.
     pub service: Service,
-    /// Its checks; their ids are set.
-    pub checks: Vec<Definition>,
+    /// The service's checks, with their ids filled in.
+    pub checks: Vec<LocalCheckDefinition>,
 }
 
-/// The fields of a service that definitions and the catalog write alike.
+/// Reads the service fields that agent definitions and catalog registrations share.
 pub(crate) fn service_of(fields: &mut Fields, id: String, name: String) -> Service {
     Service {
         id: if id.is_empty() { name.clone() } else { id },
@@ -219,65 +230,82 @@ pub(crate) fn service_of(fields: &mut Fields, id: String, name: String) -> Servi
     }
 }
 
-impl Wanted {
-    /// Reads a service. What is wrong with single fields is told by `fields`; what does not fit together by
-    /// [`Self::check`].
+/// Reads a service and, with `read_check`, its checks. Empty checks are left out.
+pub(super) fn read_service(
+    fields: &mut Fields,
+    read_check: fn(&mut Fields) -> CheckSpec,
+) -> (Service, Vec<CheckSpec>) {
+    let (id, name) = (fields.text_or_empty("id"), fields.text_or_empty("name"));
+    // Fields of the service mesh and of ACLs.
+    for ignored in ["kind", "proxy", "connect", "token"] {
+        fields.take(ignored);
+    }
+    let check = |check: &mut Fields| {
+        let id = check.text("check_id").filter(|id| !id.is_empty());
+        let mut spec = read_check(check);
+        spec.definition.id = id.unwrap_or(spec.definition.id);
+        spec
+    };
+    // Generated check ids are numbered in this order.
+    let (one, mut checks) = (fields.inner("check", check), fields.inners("checks", check));
+    let at = if fields.style() == Style::File { checks.len() } else { 0 };
+    checks.splice(at..at, one);
+    checks.retain(|check| !check.is_empty());
+    let mut service = service_of(fields, id, name);
+    if let Ok(ip) = service.address.parse::<IpAddr>() {
+        let tags = if ip.is_ipv4() { ["lan_ipv4", "wan_ipv4"] } else { ["lan_ipv6", "wan_ipv6"] };
+        for tag in tags {
+            let own = Address { address: service.address.clone(), port: service.port };
+            service.tagged_addresses.entry(tag.to_owned()).or_insert(own);
+        }
+    }
+    let several = checks.len() > 1;
+    for (at, check) in checks.iter_mut().map(|check| &mut check.definition).enumerate() {
+        if check.id.is_empty() {
+            let number = if several { format!(":{}", at + 1) } else { String::new() };
+            check.id = format!("service:{}{number}", service.id);
+        }
+        if check.name.is_empty() {
+            check.name = format!("Service '{}' check", service.name);
+        }
+        check.service_id.clone_from(&service.id);
+    }
+    (service, checks)
+}
+
+/// Validates a service and its checks.
+pub(super) fn check_service<'a>(
+    service: &Service,
+    mut checks: impl Iterator<Item = &'a mut LocalCheckDefinition>,
+) -> Result<(), String> {
+    let Weights { passing, warning } = service.weights;
+    for (name, weight, least) in [("Passing", passing, 1), ("Warning", warning, 0)] {
+        if !(least..=WEIGHT_MAX).contains(&weight) {
+            return Err(format!(
+                "Invalid Weights: {name} must be between {least} and {WEIGHT_MAX}, not {weight}"
+            ));
+        }
+    }
+    check_meta(&service.meta).map_err(|error| format!("Invalid Service Meta: {error}"))?;
+    checks
+        .try_for_each(LocalCheckDefinition::check)
+        .map_err(|error| format!("Invalid check: {error}"))
+}
+
+impl ServiceDefinition {
+    /// Reads a service. Errors in single fields are collected in `fields`; [`Self::check`] validates the whole.
     pub fn read(fields: &mut Fields) -> Self {
-        let (id, name) = (fields.text_or_empty("id"), fields.text_or_empty("name"));
-        // What service meshes would need, and the token of access lists.
-        for ignored in ["kind", "proxy", "connect", "token"] {
-            fields.take(ignored);
-        }
-        let check = |check: &mut Fields| {
-            let id = check.text("check_id");
-            let definition = Definition::read(check);
-            Definition { id: id.unwrap_or(definition.id.clone()), ..definition }
-        };
-        // Their numbers follow this order.
-        let (one, mut checks) = (fields.inner("check", check), fields.inners("checks", check));
-        let at = if fields.style() == Style::File { checks.len() } else { 0 };
-        checks.splice(at..at, one);
-        let mut service = service_of(fields, id, name);
-        if let Ok(ip) = service.address.parse::<IpAddr>() {
-            let tags =
-                if ip.is_ipv4() { ["lan_ipv4", "wan_ipv4"] } else { ["lan_ipv6", "wan_ipv6"] };
-            for tag in tags {
-                let own = Address { address: service.address.clone(), port: service.port };
-                service.tagged_addresses.entry(tag.to_owned()).or_insert(own);
-            }
-        }
-        let several = checks.len() > 1;
-        for (at, check) in checks.iter_mut().enumerate() {
-            if check.id.is_empty() {
-                let number = if several { format!(":{}", at + 1) } else { String::new() };
-                check.id = format!("service:{}{number}", service.id);
-            }
-            if check.name.is_empty() {
-                check.name = format!("Service '{}' check", service.name);
-            }
-            check.service_id.clone_from(&service.id);
-        }
-        Self { service, checks }
+        let (service, checks) =
+            read_service(fields, |check| LocalCheckDefinition::read(check).into());
+        Self { service, checks: checks.into_iter().map(|check| check.definition).collect() }
     }
 
-    /// Whether its parts fit together.
+    /// Validates the service and its checks.
     ///
     /// # Errors
-    /// What does not fit.
+    /// A message that says what is invalid.
     pub fn check(&mut self) -> Result<(), String> {
-        let Weights { passing, warning } = self.service.weights;
-        for (name, weight) in [("Passing", passing), ("Warning", warning)] {
-            if weight < 1 {
-                return Err(format!(
-                    "Invalid Weights: {name} must be greater than 0, not {weight}"
-                ));
-            }
-        }
-        check_meta(&self.service.meta).map_err(|error| format!("Invalid Service Meta: {error}"))?;
-        self.checks
-            .iter_mut()
-            .try_for_each(Definition::check)
-            .map_err(|error| format!("Invalid check: {error}"))
+        check_service(&self.service, self.checks.iter_mut())
     }
 }
 
@@ -286,10 +314,10 @@ const META_PAIRS_MAX: usize = 64;
 const META_KEY_BYTES_MAX: usize = 128;
 const META_VALUE_BYTES_MAX: usize = 512;
 
-/// Whether metadata of a node or service can be taken.
+/// Validates the metadata of a node or service.
 ///
 /// # Errors
-/// The first pair that cannot.
+/// A message that says what is invalid.
 pub fn check_meta(meta: &BTreeMap<String, String>) -> Result<(), String> {
     if meta.len() > META_PAIRS_MAX {
         return Err(format!(

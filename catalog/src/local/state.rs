@@ -1,46 +1,55 @@
-//! One check of this host: from results to its status.
+//! The state of one local check: how results become its status.
 
 use uwasa_core::time::Instant;
 
-use super::definition::{Definition, Way};
+use super::definition::CheckKind;
+use super::spec::CheckSpec;
 use crate::entry::{CRITICAL, Check, PASSING, WARNING};
+
+/// The type of a maintenance check, and the status of a service that has one.
+pub(super) const MAINTENANCE: &str = "maintenance";
 
 /// Where a definition comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Source {
-    /// A file: it goes when the file no longer has it.
+    /// A configuration file. The definition is removed when the file no longer has it.
     File,
-    /// A request: it stays over restarts.
+    /// The agent API. The definition is persisted across restarts.
     Request,
 }
 
-/// A check of this host.
+/// A local check with its runtime state.
 #[derive(Clone, Debug)]
-pub(super) struct Own {
-    pub(super) definition: Definition,
+pub(super) struct LocalCheck {
+    pub(super) spec: CheckSpec,
     pub(super) source: Source,
-    /// How it stands.
+    /// The check as the catalog stores it, with its current status.
     pub(super) check: Check,
     good: i64,
     bad: i64,
-    /// When it is to run next, or when silence becomes a failure.
+    /// When the check runs next, or when its TTL expires.
     pub(super) due: Instant,
-    /// A run is under way: there is never a second one.
-    pub(super) running: bool,
-    /// Since when it is critical.
+    /// The number of the run in progress. Runs never overlap.
+    pub(super) running: Option<u64>,
+    /// The run in progress has an earlier definition, so its result is dropped.
+    pub(super) is_redefined: bool,
+    /// The status has been logged.
+    pub(super) is_announced: bool,
+    /// Since when the check is critical.
     pub(super) critical_since: Option<Instant>,
-    /// When output alone is told to the servers.
+    /// When a change of output alone is synced.
     pub(super) output_due: Option<Instant>,
 }
 
-/// Nanoseconds of a definition.
+/// A duration of a definition as unsigned nanoseconds.
 pub(super) fn nanos(duration: i64) -> u64 {
     u64::try_from(duration).unwrap_or(0)
 }
 
-impl Own {
-    /// A check that has not run. `spread`: when it runs first within its interval.
-    pub(super) fn new(definition: Definition, source: Source, now: Instant, spread: u64) -> Self {
+impl LocalCheck {
+    /// A check that has not run. `spread` staggers its first run within the interval.
+    pub(super) fn new(spec: CheckSpec, source: Source, now: Instant, spread: u64) -> Self {
+        let definition = &spec.definition;
         let status = if definition.status.is_empty() { CRITICAL } else { &definition.status };
         let check = Check {
             id: definition.id.clone(),
@@ -49,30 +58,56 @@ impl Own {
             notes: definition.notes.clone(),
             output: String::new(),
             service_id: definition.service_id.clone(),
-            kind: definition.way.word().to_owned(),
+            kind: spec.kind().to_owned(),
         };
         let due = match definition.way {
-            Way::Ttl => now.plus_nanos(nanos(definition.ttl)),
-            Way::Alias { .. } => now,
-            Way::Script { .. } | Way::Http { .. } | Way::Tcp(_) | Way::Udp(_) => {
-                now.plus_nanos(spread)
-            }
+            CheckKind::Ttl => now.plus_nanos(nanos(definition.ttl)),
+            CheckKind::Alias { .. } => now,
+            CheckKind::Script { .. }
+            | CheckKind::Http { .. }
+            | CheckKind::Tcp(_)
+            | CheckKind::Udp(_) => now.plus_nanos(spread),
         };
         let critical_since = (status == CRITICAL).then_some(now);
         Self {
-            definition,
+            spec,
             source,
             check,
             good: 0,
             bad: 0,
             due,
-            running: false,
+            running: None,
+            is_redefined: false,
+            is_announced: false,
             critical_since,
             output_due: None,
         }
     }
 
-    /// Takes a status over as it is. Returns whether the status is another one.
+    /// Inherits the state of an earlier definition. The status stays until the next result, so that a reload does not
+    /// take healthy services out of rotation.
+    pub(super) fn inherit(&mut self, old: &Self, now: Instant) {
+        self.set(&old.check.status, old.check.output.clone(), now);
+        self.critical_since = old.critical_since;
+        if !self.has_ttl() {
+            (self.running, self.is_redefined) = (old.running, old.running.is_some());
+        }
+    }
+
+    pub(super) fn is_defined_as(&self, spec: &CheckSpec) -> bool {
+        self.spec.definition == spec.definition && self.spec.options == spec.options
+    }
+
+    pub(super) fn is_maintenance(&self) -> bool {
+        self.check.kind == MAINTENANCE
+    }
+
+    /// Whether this is a TTL check, and not a maintenance check.
+    pub(super) fn has_ttl(&self) -> bool {
+        self.spec.definition.way == CheckKind::Ttl && !self.is_maintenance()
+    }
+
+    /// Sets the status directly. Returns whether it changed.
     pub(super) fn set(&mut self, status: &str, output: String, now: Instant) -> bool {
         let changed = self.check.status != status;
         if changed {
@@ -83,9 +118,9 @@ impl Own {
         changed
     }
 
-    /// Takes the result of a run, of which several in a row may be needed. Returns whether the status is another one.
-    pub(super) fn judge(&mut self, result: &str, output: String, now: Instant) -> bool {
-        let wanted = &self.definition;
+    /// Applies a run's result, subject to the thresholds for consecutive results. Returns whether the status changed.
+    pub(super) fn apply_result(&mut self, result: &str, output: String, now: Instant) -> bool {
+        let wanted = &self.spec.definition;
         let status = if result == CRITICAL {
             (self.good, self.bad) = (0, self.bad.saturating_add(1));
             if self.bad >= wanted.failures_before_critical {
@@ -110,36 +145,31 @@ impl Own {
     }
 }
 
-/// The status of several checks together, and the one that decides.
-pub(super) fn worst<'a>(
-    checks: impl Iterator<Item = &'a Check>,
-) -> (&'static str, Option<&'a Check>) {
-    let mut found = (PASSING, None);
-    for check in checks {
-        match (check.status.as_str(), found.0) {
-            (PASSING, _) | (WARNING, WARNING | CRITICAL) | (_, CRITICAL) => {}
-            (WARNING, _) => found = (WARNING, Some(check)),
-            _ => found = (CRITICAL, Some(check)),
-        }
-    }
-    found
+/// The aggregated status of several checks.
+pub(super) fn worst<'a>(checks: impl IntoIterator<Item = &'a Check>) -> &'static str {
+    checks.into_iter().fold(PASSING, |worst, check| match (check.status.as_str(), worst) {
+        (PASSING, _) | (_, CRITICAL) => worst,
+        (WARNING, _) => WARNING,
+        _ => CRITICAL,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::fields::{Fields, Style};
+    use crate::local::LocalCheckDefinition;
 
-    fn check(definition: serde_json::Value) -> Own {
+    fn check(definition: serde_json::Value) -> LocalCheck {
         let mut fields = Fields::new(Style::File, "", definition).unwrap();
-        let mut definition = Definition::read(&mut fields);
+        let mut definition = LocalCheckDefinition::read(&mut fields);
         definition.check().unwrap();
-        Own::new(definition, Source::Request, Instant::ZERO, 1)
+        LocalCheck::new(definition.into(), Source::Request, Instant::ZERO, 1)
     }
 
-    fn follow(mut own: Own, results: &[&str]) -> Vec<String> {
+    fn follow(mut own: LocalCheck, results: &[&str]) -> Vec<String> {
         let judged = results.iter().map(|result| {
-            own.judge(result, String::new(), Instant::ZERO);
+            own.apply_result(result, String::new(), Instant::ZERO);
             own.check.status.clone()
         });
         judged.collect()
@@ -162,7 +192,7 @@ mod tests {
     #[test]
     fn short_intervals_become_a_second() {
         assert_eq!(
-            check(serde_json::json!({"tcp": "x:1", "interval": "100ms"})).definition.interval,
+            check(serde_json::json!({"tcp": "x:1", "interval": "100ms"})).spec.definition.interval,
             1_000_000_000
         );
     }

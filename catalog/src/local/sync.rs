@@ -1,94 +1,114 @@
-//! Anti-entropy: what the servers know of this host follows what the host knows of itself.
+//! Anti-entropy: brings the catalog in line with the agent's local state.
 
-use super::state::Own;
+use super::state::LocalCheck;
 use super::{Item, Local};
 use crate::entry::{Change, Check, Deregistration, Node, Registration, Service};
 use crate::store::Store;
 
-/// What the servers say of a host themselves: its check by gossip, and their own service.
-const OF_SERVERS: [&str; 2] = ["serfHealth", "consul"];
+/// The check and the service that the servers register for a node themselves.
+const SERVER_OWNED: [&str; 2] = ["serfHealth", "consul"];
+/// Most bytes of node checks in one registration.
+const BATCH_BYTES: usize = 256 << 10;
 
 impl Local {
-    /// Compares all with the servers' tables, not only what has changed here.
+    /// Schedules a full sync: every local item and every catalog row of this node is compared.
     pub fn compare_all(&mut self, store: &Store) {
-        let known = |id: &str| !OF_SERVERS.contains(&id);
+        let known = |id: &str| !SERVER_OWNED.contains(&id);
         let services = store.services().of_node(&self.node).map(|row| row.service.id.clone());
         let checks = store.checks().of_node(&self.node).map(|row| row.check.id.clone());
         let there = services.filter(|id| known(id)).map(Item::Service);
-        self.unsaid.extend(there.chain(checks.filter(|id| known(id)).map(Item::Check)));
-        self.unsaid.extend(self.services.keys().cloned().map(Item::Service));
-        self.unsaid.extend(self.checks.keys().cloned().map(Item::Check));
+        self.unsynced.extend(there.chain(checks.filter(|id| known(id)).map(Item::Check)));
+        self.compare_local();
     }
 
-    /// Whether the servers have something to hear.
+    /// Schedules every local item to be compared.
+    pub(crate) fn compare_local(&mut self) {
+        self.unsynced.extend(self.services.keys().cloned().map(Item::Service));
+        self.unsynced.extend(self.checks.all().map(|own| Item::Check(own.check.id.clone())));
+    }
+
+    /// Whether any item waits to be synced.
     #[must_use]
-    pub fn has_news(&self) -> bool {
-        !self.unsaid.is_empty()
+    pub fn has_changes(&self) -> bool {
+        !self.unsynced.is_empty()
     }
 
-    /// What brings the servers' tables up to date, one change for each service with its checks. Each stands for itself: one
-    /// that is refused holds up no other.
-    pub fn take_news(&mut self, store: &Store) -> Vec<Change> {
-        let unsaid = std::mem::take(&mut self.unsaid);
+    /// Takes the changes that bring the catalog up to date: one per service with its checks, and batches for the node
+    /// checks. They are independent, so one that fails holds up no other.
+    pub fn take_changes(&mut self, store: &Store) -> Vec<Change> {
+        let unsynced = std::mem::take(&mut self.unsynced);
         let mut changes = Vec::new();
-        let mut told = std::collections::BTreeSet::new();
-        for item in &unsaid {
+        let mut sent = std::collections::BTreeSet::new();
+        for item in &unsynced {
             let Item::Service(id) = item else { continue };
             let row = store.services().get(&self.node, id);
             let Some(own) = self.services.get_mut(id) else {
-                changes.extend(row.map(|_| self.gone(Some(id.clone()), None)));
+                changes.extend(row.map(|_| self.deregistration(Some(id.clone()), None)));
                 continue;
             };
             if let Some(row) = row
                 && own.service.enable_tag_override
                 && !own.is_new
+                && own.service.tags != row.service.tags
             {
-                // Whoever changes tags in the catalog means it.
+                // With `enable_tag_override` the catalog's tags win.
                 own.service.tags.clone_from(&row.service.tags);
+                self.revision.services += 1;
             }
             own.is_new = false;
             let service = own.service.clone();
             if row.is_none_or(|row| row.service != service) {
-                let own = self.checks.values().filter(|own| own.check.service_id == *id);
-                let checks: Vec<Check> = own.map(|own| own.check.clone()).collect();
-                told.extend(checks.iter().map(|check| check.id.clone()));
-                changes.push(self.here(Some(service), checks));
+                let checks: Vec<Check> = self.checks_of(id).cloned().collect();
+                sent.extend(checks.iter().map(|check| check.id.clone()));
+                changes.push(self.registration(Some(service), checks));
             }
         }
-        for item in unsaid {
+        let mut of_node = Vec::new();
+        for item in unsynced {
             let Item::Check(id) = item else { continue };
             let row = store.checks().get(&self.node, &id);
             match self.checks.get(&id) {
-                Some(Own { check, .. })
-                    if row.is_none_or(|row| row.check != *check) && !told.contains(&id) =>
+                Some(LocalCheck { check, .. })
+                    if row.is_none_or(|row| row.check != *check) && !sent.contains(&id) =>
                 {
-                    changes.push(self.here(None, vec![check.clone()]));
+                    if check.service_id.is_empty() {
+                        of_node.push(check);
+                    } else {
+                        changes.push(self.registration(None, vec![check.clone()]));
+                    }
                 }
                 Some(_) => {}
-                // A check goes with its service.
+                // Deregistering a service also removes its checks.
                 None => changes.extend(
-                    row.filter(|row| self.stays(&row.check)).map(|_| self.gone(None, Some(id))),
+                    row.filter(|row| self.stays(&row.check))
+                        .map(|_| self.deregistration(None, Some(id))),
                 ),
             }
         }
+        changes.extend(batches(of_node).into_iter().map(|checks| self.registration(None, checks)));
         changes
     }
 
-    /// The servers have not heard of this change: they will be told again.
-    pub fn untold(&mut self, change: &Change) {
+    /// Schedules the items of a failed change to be synced again.
+    pub fn mark_unsynced(&mut self, change: &Change) {
+        if let Change::Register(Registration { service: Some(service), .. }) = change
+            && let Some(own) = self.services.get_mut(&service.id)
+        {
+            own.is_new = true;
+        }
+        self.compare_again(change);
+    }
+
+    /// Schedules the items of a change to be compared again.
+    pub(crate) fn compare_again(&mut self, change: &Change) {
         match change {
             Change::Register(Registration { service, checks, .. }) => {
-                if let Some(service) = service {
-                    if let Some(own) = self.services.get_mut(&service.id) {
-                        own.is_new = true;
-                    }
-                    self.unsaid.insert(Item::Service(service.id.clone()));
-                }
-                self.unsaid.extend(checks.iter().map(|check| Item::Check(check.id.clone())));
+                self.unsynced.extend(service.as_ref().map(|it| Item::Service(it.id.clone())));
+                self.unsynced.extend(checks.iter().map(|check| Item::Check(check.id.clone())));
             }
             Change::Deregister(Deregistration { service_id, check_id, .. }) => {
-                self.unsaid.extend(service_id.clone().map(Item::Service));
-                self.unsaid.extend(check_id.clone().map(Item::Check));
+                self.unsynced.extend(service_id.clone().map(Item::Service));
+                self.unsynced.extend(check_id.clone().map(Item::Check));
             }
             _ => {}
         }
@@ -98,12 +118,31 @@ impl Local {
         check.service_id.is_empty() || self.services.contains_key(&check.service_id)
     }
 
-    fn here(&self, service: Option<Service>, checks: Vec<Check>) -> Change {
+    fn registration(&self, service: Option<Service>, checks: Vec<Check>) -> Change {
         let node = Node { name: self.node.clone(), ..Node::default() };
         Change::Register(Registration { node, skip_node_update: true, service, checks })
     }
 
-    fn gone(&self, service_id: Option<String>, check_id: Option<String>) -> Change {
+    fn deregistration(&self, service_id: Option<String>, check_id: Option<String>) -> Change {
         Change::Deregister(Deregistration { node: self.node.clone(), service_id, check_id })
     }
+}
+
+/// Batches node checks. Each registration of them costs the servers a step for every service on the node, and none can
+/// fail.
+fn batches(checks: Vec<&Check>) -> Vec<Vec<Check>> {
+    let (mut batches, mut room) = (Vec::<Vec<Check>>::new(), 0);
+    for check in checks {
+        let texts = [&check.id, &check.name, &check.status, &check.notes, &check.output];
+        let bytes: usize = texts.iter().map(|text| text.len()).sum();
+        match batches.last_mut().filter(|_| bytes <= room) {
+            Some(batch) => batch.push(check.clone()),
+            None => {
+                batches.push(vec![check.clone()]);
+                room = BATCH_BYTES;
+            }
+        }
+        room = room.saturating_sub(bytes);
+    }
+    batches
 }

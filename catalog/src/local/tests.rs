@@ -1,10 +1,15 @@
-//! The host's own word against the tables, and services that stay critical: in virtual time.
+//! Anti-entropy and the reaping of critical services, in virtual time.
+
+mod persistence;
+mod scheduling;
+mod specs;
 
 use serde_json::{Value, json};
 
 use super::*;
-use crate::entry::{Change, Entry, Node, Registration};
+use crate::entry::{CRITICAL, Change, Entry, Node, PASSING, Registration};
 use crate::fields::{Fields, Style};
+use crate::store::Store;
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -13,8 +18,28 @@ struct World {
     local: Local,
 }
 
-fn wanted(definition: Value) -> Wanted {
-    Wanted::read(&mut Fields::new(Style::File, "", definition).expect("an object"))
+fn wanted(definition: Value) -> ServiceDefinition {
+    ServiceDefinition::read(&mut Fields::new(Style::File, "", definition).expect("an object"))
+}
+
+/// A valid service, as a request or a file gives it.
+fn spec(definition: Value) -> ServiceSpec {
+    let mut fields = Fields::new(Style::Request, "", definition).expect("an object");
+    let mut spec = ServiceSpec::read(&mut fields);
+    assert_eq!((fields.finish_strictly(str::to_owned), spec.check()), (Ok(()), Ok(())));
+    spec
+}
+
+fn registration(definition: Value) -> Operation {
+    Operation::RegisterService { spec: spec(definition), replace: false }
+}
+
+fn empty() -> Local {
+    Local::new("a", [0; 32], SECOND)
+}
+
+fn status<'a>(local: &'a Local, id: &str) -> &'a str {
+    &local.checks.get(id).expect("a check").check.status
 }
 
 fn at(seconds: u64) -> Instant {
@@ -22,7 +47,7 @@ fn at(seconds: u64) -> Instant {
 }
 
 impl World {
-    /// A host `a` with one service.
+    /// A node `a` with one service.
     fn new(definition: Value) -> Self {
         let mut world = Self { store: Store::default(), local: Local::new("a", [0; 32], SECOND) };
         let node = Node { name: "a".into(), address: "10.0.0.1".into(), ..Node::default() };
@@ -36,9 +61,9 @@ impl World {
         self.store.apply(index, &Entry { at: 0, change });
     }
 
-    /// Tells the servers what they do not know; how many changes that took.
+    /// Syncs to the catalog, and returns the number of changes.
     fn sync(&mut self) -> usize {
-        let changes = self.local.take_news(&self.store);
+        let changes = self.local.take_changes(&self.store);
         let count = changes.len();
         changes.into_iter().for_each(|change| self.apply(change));
         count
@@ -106,7 +131,7 @@ fn a_service_that_recovers_starts_its_time_anew() {
     assert!(world.local.service("web").is_some());
 }
 
-/// Whoever promotes a database registers it with other tags, and wants to be found by them.
+/// A promoted database is re-registered with new tags, and must be found by them.
 #[test]
 fn tags_of_a_registration_win_over_what_others_made_of_the_old_ones() {
     let service = |tag: &str| json!({"name": "db", "tags": [tag], "enable_tag_override": true});
@@ -115,10 +140,10 @@ fn tags_of_a_registration_win_over_what_others_made_of_the_old_ones() {
     let tags =
         |world: &World| world.store.services().get("a", "db").map(|row| row.service.tags.join(","));
     world.local.register(wanted(service("primary")), Source::Request, false, at(1));
-    let changes = world.local.take_news(&world.store);
+    let changes = world.local.take_changes(&world.store);
     assert_eq!(changes.len(), 1);
-    // No server answers: it is said again, and still counts.
-    changes.iter().for_each(|change| world.local.untold(change));
+    // No server answers, so the changes are retried, and the new tags still win.
+    changes.iter().for_each(|change| world.local.mark_unsynced(change));
     assert_eq!((world.sync(), tags(&world).as_deref()), (1, Some("primary")));
     let mut other = world.store.services().get("a", "db").expect("a service").service.clone();
     other.tags = vec!["drained".to_owned()];
@@ -128,4 +153,38 @@ fn tags_of_a_registration_win_over_what_others_made_of_the_old_ones() {
     world.apply(Change::Register(change));
     world.local.compare_all(&world.store);
     assert_eq!((world.sync(), tags(&world).as_deref()), (0, Some("drained")), "others mean it");
+}
+
+#[test]
+fn a_reload_keeps_overridden_tags_until_the_file_has_other_tags() {
+    let file = |tag: &str, port: i64| json!({"name": "db", "tags": [tag], "port": port, "enable_tag_override": true});
+    let mut world = World::new(file("new", 1));
+    world.sync();
+    let row = |world: &World| world.store.services().get("a", "db").expect("a row").service.clone();
+    let service = Some(Service { tags: vec!["active".to_owned()], ..row(&world) });
+    let node = Node { name: "a".into(), ..Node::default() };
+    let change = Registration { node, service, skip_node_update: true, checks: Vec::new() };
+    world.apply(Change::Register(change));
+    for (tag, port, expected) in
+        [("new", 1, "active"), ("new", 1, "active"), ("new", 2, "active"), ("newer", 2, "newer")]
+    {
+        world.local.load_files(vec![spec(file(tag, port))], Vec::new(), true, at(1)).unwrap();
+        world.local.compare_all(&world.store);
+        world.sync();
+        assert_eq!((row(&world).tags, row(&world).port), (vec![expected.to_owned()], port));
+    }
+}
+
+#[test]
+fn checks_of_the_node_travel_in_few_changes_of_bounded_size() {
+    let mut world = World::new(json!({"name": "web"}));
+    world.sync();
+    for number in 0..1_000 {
+        let check = json!({"id": number.to_string(), "ttl": "1h", "notes": "n".repeat(1_000)});
+        let check = LocalCheckDefinition::read(
+            &mut Fields::new(Style::File, "", check).expect("an object"),
+        );
+        world.local.register_check(check, Source::File, at(0)).unwrap();
+    }
+    assert_eq!((world.sync(), world.store.checks().of_node("a").count()), (4, 1_000));
 }

@@ -1,46 +1,47 @@
-//! What servers send each other: messages of the agreement, and tables in pieces. Each frame names its cluster, so that two
-//! clusters never mix.
+//! Frames between replicas: Raft messages, snapshot chunks and their acknowledgements. Each frame carries the cluster
+//! id, so that two clusters never mix.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::{Deserialize, Serialize};
 
-use crate::consensus::{self, Vote};
-use crate::entry::{self, Servers};
-use crate::store::Image;
+use crate::entry::{self, Membership};
+use crate::raft::{self, Vote};
+use crate::store::Snapshot;
 
-/// The id of a cluster, drawn when it was founded.
+/// The id of a cluster, drawn at random during bootstrap.
 pub type ClusterId = u64;
 
 const MESSAGE: u8 = 1;
-const PIECE: u8 = 2;
-const TAKEN: u8 = 3;
+const CHUNK: u8 = 2;
+const CHUNK_ACK: u8 = 3;
 
-/// A piece of the tables of a leader.
+/// A chunk of a leader's snapshot.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub(super) struct Piece {
+pub(super) struct Chunk {
     /// The leader's term.
     pub(super) term: u64,
-    /// Which piece it is, from 0 on.
+    /// The sequence number, starting at 0.
     pub(super) number: u64,
     pub(super) is_last: bool,
-    /// The servers, as the tables know them.
-    pub(super) servers: Servers,
-    pub(super) image: Image,
+    /// The membership at the snapshot's index.
+    pub(super) servers: Membership,
+    #[serde(rename = "image")]
+    pub(super) snapshot: Snapshot,
 }
 
-/// What a message between servers says about who is to lead; `None`: it is about something else.
+/// The election message in a frame; `None` for any other frame.
 #[must_use]
 pub fn vote_in(bytes: &Bytes) -> Option<Vote> {
     let (_, rest) = bytes.split_at_checked(8)?;
-    (rest.first() == Some(&MESSAGE)).then(|| consensus::vote(&bytes.slice(9..)))?
+    (rest.first() == Some(&MESSAGE)).then(|| raft::vote(&bytes.slice(9..)))?
 }
 
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Frame {
     Message(Bytes),
-    Piece(Box<Piece>),
-    /// The answer to a piece: the index of the tables, and how many pieces have come.
-    Taken {
+    Chunk(Box<Chunk>),
+    /// Acknowledges the first `count` chunks of the snapshot at `index`.
+    ChunkAck {
         index: u64,
         count: u64,
     },
@@ -55,12 +56,12 @@ impl Frame {
                 out.put_u8(MESSAGE);
                 out.put_slice(bytes);
             }
-            Self::Piece(piece) => {
-                out.put_u8(PIECE);
-                entry::encode(piece, &mut out);
+            Self::Chunk(chunk) => {
+                out.put_u8(CHUNK);
+                entry::encode(chunk, &mut out);
             }
-            Self::Taken { index, count } => {
-                out.put_u8(TAKEN);
+            Self::ChunkAck { index, count } => {
+                out.put_u8(CHUNK_ACK);
                 out.put_u64_le(*index);
                 out.put_u64_le(*count);
             }
@@ -68,16 +69,16 @@ impl Frame {
         out.into()
     }
 
-    /// Reads a frame; `None`: it is none, or one of another cluster.
+    /// Decodes a frame; `None` if it is malformed or from another cluster.
     pub(super) fn decode(cluster: ClusterId, mut bytes: Bytes) -> Option<Self> {
         if bytes.len() < 9 || bytes.get_u64_le() != cluster {
             return None;
         }
         match bytes.get_u8() {
             MESSAGE => Some(Self::Message(bytes)),
-            PIECE => entry::decode(&bytes).ok().map(|piece| Self::Piece(Box::new(piece))),
-            TAKEN if bytes.len() == 16 => {
-                Some(Self::Taken { index: bytes.get_u64_le(), count: bytes.get_u64_le() })
+            CHUNK => entry::decode(&bytes).ok().map(|chunk| Self::Chunk(Box::new(chunk))),
+            CHUNK_ACK if bytes.len() == 16 => {
+                Some(Self::ChunkAck { index: bytes.get_u64_le(), count: bytes.get_u64_le() })
             }
             _ => None,
         }

@@ -1,144 +1,145 @@
-//! What goes into a server and comes out of it.
+//! The inputs and outputs of a [`Replica`](super::Replica).
 
 use core::time::Duration;
 
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::{ClusterId, Known};
-use crate::entry::{Change, Peer, ServerChange, ServerId, Servers};
-use crate::store::{Applied, Image, Store};
+use super::{ClusterId, GossipMember};
+use crate::entry::{Change, Membership, Peer, ServerChange, ServerId};
+use crate::store::{Applied, Snapshot, Store};
 
-/// The name under which somebody asks.
+/// The caller's id for a request. The answer carries it.
 pub type AskId = u64;
 
 /// Settings of a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Settings {
-    /// Who it is.
+    /// This server's Raft id.
     pub me: ServerId,
-    /// Its node.
+    /// This server's node id and name.
     pub peer: Peer,
-    /// Its cluster.
+    /// The id of the cluster.
     pub cluster: ClusterId,
-    /// How long followers wait for their leader.
+    /// The election timeout.
     pub election: Duration,
-    /// Voters that stay, however dead they are.
+    /// Autopilot removes no failed voter if that would leave fewer than this.
     pub voters_min: usize,
-    /// Entries that are kept at least for servers that lag a little; others get the tables.
+    /// Least number of entries kept for lagging followers. A follower that is further behind gets a snapshot.
     pub kept: usize,
 }
 
-/// Something that happens to a server.
+/// An event for a replica.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "it lives as long as one request")]
 pub enum Input {
-    /// Time has passed.
+    /// The deadline has passed.
     Timeout,
-    /// Another server says something.
+    /// A frame has arrived from a peer.
     Peer {
-        /// Who.
+        /// The sender.
         from: ServerId,
-        /// What.
+        /// The encoded frame.
         bytes: Bytes,
     },
-    /// What was stored with this token, and all before it, is on disk.
+    /// The WAL write with this token, and every earlier one, is synced.
     Stored(u64),
-    /// Somebody asks.
+    /// A client request.
     Ask {
-        /// The name for the answer.
+        /// The id that the answer will carry.
         id: AskId,
-        /// What.
+        /// The request.
         ask: Ask,
     },
-    /// Whoever asked has gone.
+    /// The client has gone, so its request needs no answer.
     Forget(AskId),
-    /// The servers that gossip knows.
-    Known(Vec<Known>),
+    /// The servers in the gossip pool, for autopilot.
+    Known(Vec<GossipMember>),
 }
 
-/// What can be asked of a leader.
+/// A request to the leader.
 #[derive(Clone, PartialEq, Debug)]
 #[expect(clippy::large_enum_variant, reason = "it lives as long as one request")]
 pub enum Ask {
-    /// To change the tables.
+    /// Commits and applies a change of the state store.
     Change(Change),
-    /// Up to where the tables count now.
+    /// Returns the index that a state store must reach to serve a current read. Uses the lease if it is valid, else
+    /// ReadIndex.
     Read,
-    /// To let a session live on.
+    /// Renews a session's TTL.
     Renew(Uuid),
-    /// To change who takes part.
+    /// Changes the membership.
     Servers(ServerChange),
-    /// To hand over to another server, or to any.
+    /// Transfers leadership to this server; `None`: to the most up-to-date voter.
     Transfer(Option<ServerId>),
 }
 
-/// An answer.
+/// The result of a successful request.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Answer {
-    /// The change is in the log for good, and this came of it.
+    /// The change is committed and applied, with this result.
     Applied(Applied),
-    /// Tables with this index tell the truth.
+    /// The read index: a state store that has applied it is current.
     Index(u64),
-    /// It is done.
+    /// The request succeeded and has no result.
     Done,
 }
 
-/// Why there is no answer.
+/// Why a request failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Failure {
-    /// Another server leads, or none as far as is known. Nothing has happened.
+    /// This server is not the leader; the value is the leader, if known. The request had no effect.
     NotLeader(Option<ServerId>),
-    /// Something has to end first. Nothing has happened.
+    /// The leader cannot take the request now, as during another membership change. The request had no effect.
     Busy,
-    /// Leadership ended meanwhile: a change may still take place.
+    /// Leadership was lost after the proposal. The change may still be committed.
     Unknown,
 }
 
-/// What a server wants to be done, in this order.
+/// An effect for the driver to carry out. The order of outputs matters.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// Another server is told something.
+    /// Sends a frame to a peer.
     Send {
-        /// Who.
+        /// The recipient.
         to: ServerId,
-        /// What.
+        /// The encoded frame.
         bytes: Bytes,
     },
-    /// Records go to the end of the log on disk.
+    /// Appends records to the WAL.
     Store {
-        /// To be named when they are there; `None`: nobody waits.
+        /// To be reported with [`Input::Stored`] after the fsync; `None` if the write needs none.
         token: Option<u64>,
-        /// The first entry among them; 0: there is none.
+        /// The index of the first entry in `records`; 0 if there is none.
         first: u64,
-        /// The records.
+        /// The encoded records.
         records: Vec<u8>,
     },
-    /// An image takes the place of all that is on disk. Nothing is to be named: records follow.
-    Replace(Box<Image>),
-    /// Somebody gets an answer.
+    /// Replaces the stored snapshot and WAL with this snapshot. The token of the following [`Output::Store`] covers it.
+    Replace(Box<Snapshot>),
+    /// Answers a request.
     Answer {
-        /// Who.
+        /// The id of the request.
         id: AskId,
-        /// The answer.
+        /// The result.
         result: Result<Answer, Failure>,
     },
 }
 
-/// All that a server knows at one moment, at no cost; to be encoded when there is time.
+/// A copy-on-write view of a server's state. It is cheap to take, and can be encoded on another thread.
 #[derive(Clone, Debug)]
-pub struct Moment {
+pub struct SnapshotView {
     pub(super) store: Store,
     pub(super) term: u64,
-    pub(super) servers: Servers,
+    pub(super) servers: Membership,
 }
 
-impl Moment {
-    /// The image of it.
+impl SnapshotView {
+    /// Copies the view into a snapshot.
     #[must_use]
-    pub fn image(&self) -> Image {
-        let mut image = Image::of(&self.store);
-        (image.term, image.servers) = (self.term, self.servers.clone());
-        image
+    pub fn snapshot(&self) -> Snapshot {
+        let mut snapshot = Snapshot::of(&self.store);
+        (snapshot.term, snapshot.servers) = (self.term, self.servers.clone());
+        snapshot
     }
 }

@@ -1,12 +1,14 @@
-//! A server as a value: the log that it shares with others, the tables that the log makes, and what a leader does for all.
+//! A server as a sans-IO state machine: Raft, the state store, and the leader's duties (reads, session TTLs, autopilot
+//! and snapshot transfer).
 
-mod care;
-pub mod founding;
+mod autopilot;
+pub mod bootstrap;
 mod frame;
 mod io;
-mod reads;
-mod sessions;
-mod transfer;
+mod read_index;
+mod session_ttl;
+mod snapshot;
+mod status;
 
 use std::collections::BTreeMap;
 
@@ -15,256 +17,317 @@ use uuid::Uuid;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, duration_nanos};
 
-pub use care::{Health, Known};
+pub use autopilot::{GossipMember, Health};
 pub use frame::{ClusterId, vote_in};
-pub use io::{Answer, Ask, AskId, Failure, Input, Moment, Output, Settings};
+pub use io::{Answer, Ask, AskId, Failure, Input, Output, Settings, SnapshotView};
+pub use status::{Contact, Follower, RaftStatus, Role};
 
-use crate::consensus::{self, Consensus, Content, Past, Place, Refused, Work};
-use crate::entry::{Change, Entry, ServerChange, ServerId, Servers};
-use crate::store::{Image, Store};
+use crate::entry::{self, Change, Command, Details, Entry, Membership, ServerChange, ServerId};
+use crate::mutant::Planted;
+use crate::raft::{self, Content, LogId, RaftNode, Ready, RecoveredState, Refused};
+use crate::store::restore::Step;
+use crate::store::{Snapshot, Store};
 use frame::Frame;
-use reads::Reads;
-use sessions::Renewals;
-use transfer::{Arriving, Loading, Sending};
+use read_index::PendingReads;
+use session_ttl::SessionTimers;
+use snapshot::{CatchUp, IncomingSnapshot, OutgoingSnapshot};
+use status::Contacts;
 
-/// Keys that are sent as quickly as an entry of the log, with all that it takes to begin anew.
+// Former names; see `crate::compat`.
+#[doc(hidden)]
+pub use self::{GossipMember as Known, SnapshotView as Moment, bootstrap as founding};
+
+/// Sending this many keys in a snapshot costs about as much as replicating one log entry.
 const KEYS_PER_ENTRY: usize = 4;
 
-/// A running server.
+/// One server. The driver passes it [`Input`]s and carries out its [`Output`]s.
 pub struct Replica {
     settings: Settings,
-    consensus: Consensus,
+    raft: RaftNode,
     store: Store,
-    servers: Servers,
-    known: Vec<Known>,
-    /// The cluster's time when this server began to lead, and when that was.
+    servers: Membership,
+    known: Vec<GossipMember>,
+    /// The cluster time and the local time when this server became a ready leader; `None` in other roles.
     clock: Option<(u64, Instant)>,
-    /// Changes on their way through the log, by their index.
+    /// Pending proposals by log index, with their term and request id.
     changes: BTreeMap<u64, (u64, AskId)>,
-    reads: Reads,
-    renewals: Renewals,
-    sending: BTreeMap<ServerId, Sending>,
-    loading: BTreeMap<ServerId, Loading>,
-    /// Where the own disk has stood while others went on, and since when.
+    contacts: Contacts,
+    reads: PendingReads,
+    session_timers: SessionTimers,
+    outgoing: BTreeMap<ServerId, OutgoingSnapshot>,
+    catching_up: BTreeMap<ServerId, CatchUp>,
+    /// The index at which the leader's own WAL has stalled behind the commit index, and since when.
     overtaken: Option<(u64, Instant)>,
-    arriving: Option<Arriving>,
-    /// The tables of a leader that wait for the disk, with the token.
-    arrived: Option<(u64, Image)>,
+    incoming: Option<IncomingSnapshot>,
+    /// A received snapshot that waits for the WAL write with this token.
+    installing: Option<(u64, Snapshot)>,
     outputs: Vec<Output>,
     refused: Vec<(ServerId, Refused)>,
+    mutant: Planted,
 }
 
 impl Replica {
-    /// Goes on where the past has ended.
+    /// Starts from the recovered state.
     ///
     /// # Errors
-    /// What is on disk contradicts itself.
+    /// The recovered state is inconsistent.
     pub fn open(
         settings: Settings,
-        past: Past,
+        recovered: RecoveredState,
         seed: [u8; 32],
         now: Instant,
     ) -> Result<Self, String> {
         let (me, rng) = ((settings.me, settings.peer.clone()), Rng::from_seed(seed));
-        let (consensus, store, servers) = Consensus::open(me, past, settings.election, rng, now)?;
+        let mutant = recovered.mutant;
+        let (raft, store, servers) = RaftNode::open(me, recovered, settings.election, rng, now)?;
         let mut replica = Self {
             settings,
-            consensus,
+            raft,
             store,
             servers,
             known: Vec::new(),
             clock: None,
             changes: BTreeMap::new(),
-            reads: Reads::default(),
-            renewals: Renewals::default(),
-            sending: BTreeMap::new(),
-            loading: BTreeMap::new(),
+            contacts: Contacts::default(),
+            reads: PendingReads::default(),
+            session_timers: SessionTimers::default(),
+            outgoing: BTreeMap::new(),
+            catching_up: BTreeMap::new(),
             overtaken: None,
-            arriving: None,
-            arrived: None,
+            incoming: None,
+            installing: None,
             outputs: Vec::new(),
             refused: Vec::new(),
+            mutant,
         };
-        replica.go_on(now);
+        replica.advance(now);
         Ok(replica)
     }
 
-    /// The tables as they are now.
+    /// The state store.
     #[must_use]
     pub fn store(&self) -> &Store {
         &self.store
     }
 
-    /// The tables, to take their news.
+    /// The state store, for [`Store::take_changes`].
     pub fn store_mut(&mut self) -> &mut Store {
         &mut self.store
     }
 
-    /// Who takes part.
+    /// The applied Raft membership.
     #[must_use]
-    pub fn servers(&self) -> &Servers {
+    pub fn servers(&self) -> &Membership {
         &self.servers
     }
 
-    /// Who leads, as far as is known.
+    /// The leader, if one is known.
     #[must_use]
     pub fn leader(&self) -> Option<ServerId> {
-        self.consensus.leader()
+        self.raft.leader()
     }
 
-    /// Whether this server leads, and answers.
+    /// Whether this server is the leader and serves requests.
     #[must_use]
-    pub fn leads(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         self.clock.is_some()
     }
 
-    /// Whether this server wants to lead, or was elected and does not answer yet.
+    /// Whether this server is a candidate, or a new leader that has not yet applied an entry of its term.
     #[must_use]
-    pub fn stands(&self) -> bool {
-        !self.leads() && self.consensus.stands()
+    pub fn is_candidate(&self) -> bool {
+        !self.is_leader() && self.raft.is_candidate()
     }
 
-    /// The last entry of the log, agreed on or not, with the term in which it was written.
+    /// The index and term of the last log entry, committed or not.
     #[must_use]
-    pub fn written(&self) -> Place {
-        self.consensus.last_written()
+    pub fn last_log_id(&self) -> LogId {
+        self.raft.last_log_id()
     }
 
-    /// The term, and the last entry.
+    /// The index of the last log entry, with the current term.
     #[must_use]
-    pub fn last(&self) -> Place {
-        Place { index: self.consensus.last(), term: self.consensus.term() }
+    pub fn last(&self) -> LogId {
+        LogId { index: self.raft.last(), term: self.raft.term() }
     }
 
-    /// Until when the tables of this server tell the truth without a question; `None`: it must be asked.
+    /// The term and the bytes of a log entry, for observers such as the simulator; `None` if the entry is compacted or
+    /// beyond the end. It is committed if the state store has reached its index.
     #[must_use]
-    pub fn current_until(&self) -> Option<Instant> {
-        if self.is_alone() {
+    pub fn entry(&self, index: u64) -> Option<(u64, Bytes)> {
+        self.raft.entry(index)
+    }
+
+    /// Until when the state store may be read without a read barrier; `None` if [`Ask::Read`] is needed.
+    #[must_use]
+    pub fn lease_expiry(&self) -> Option<Instant> {
+        if self.is_sole_voter() {
             return Some(Instant::MAX);
         }
-        self.lease().filter(|_| self.store.index() >= self.consensus.committed())
+        self.lease().filter(|_| self.store.index() >= self.raft.committed())
     }
 
-    /// Until when nobody else can lead.
+    /// The end of the leader lease. No other server can be elected before it.
     fn lease(&self) -> Option<Instant> {
-        self.leads().then_some(())?;
-        if self.consensus.is_alone() { Some(Instant::MAX) } else { self.reads.lease() }
+        self.is_leader().then_some(())?;
+        if self.raft.is_sole_voter() { Some(Instant::MAX) } else { self.reads.lease() }
     }
 
-    /// All that is needed for the next start, instead of the log up to now; `None`: others are just taking its place.
+    /// A view of the applied state, which can replace the log so far; `None` while a leader's snapshot is being
+    /// installed.
     #[must_use]
-    pub fn moment(&self) -> Option<Moment> {
+    pub fn snapshot_view(&self) -> Option<SnapshotView> {
         let (store, term, servers) = (&self.store, self.applied().term, &self.servers);
-        self.arrived.is_none().then(|| Moment {
+        self.installing.is_none().then(|| SnapshotView {
             store: store.clone(),
             term,
             servers: servers.clone(),
         })
     }
 
-    /// Whether this server is the only one that votes.
+    /// Whether this server is the only voter.
     #[must_use]
-    pub fn is_alone(&self) -> bool {
-        self.consensus.is_alone()
+    pub fn is_sole_voter(&self) -> bool {
+        self.raft.is_sole_voter()
     }
 
-    /// Forgets what could not be stored, and begins again with what was. Only for a server that is alone: others may know
-    /// already what it forgets. Changes on their way did not take place.
+    /// Drops all unapplied entries and restarts from the applied state, after a failed WAL write. Pending proposals
+    /// have no effect. Only a sole voter may do this, because peers could already hold the dropped entries.
     ///
     /// # Errors
-    /// Never, as long as memory is whole.
-    pub fn begin_again(&mut self, seed: [u8; 32], now: Instant) -> Result<(), String> {
+    /// Only if the state in memory is inconsistent.
+    pub fn reset_to_applied(&mut self, seed: [u8; 32], now: Instant) -> Result<(), String> {
         let me = (self.settings.me, self.settings.peer.clone());
-        let past = self.consensus.past(self.store.clone(), self.servers.clone());
+        let recovered = self.raft.applied_state(self.store.clone(), self.servers.clone());
         let rng = Rng::from_seed(seed);
-        let (consensus, store, servers) =
-            Consensus::open(me, past, self.settings.election, rng, now)?;
-        (self.consensus, self.store, self.servers) = (consensus, store, servers);
+        let (raft, store, servers) =
+            RaftNode::open(me, recovered, self.settings.election, rng, now)?;
+        (self.raft, self.store, self.servers) = (raft, store, servers);
         self.outputs.clear();
         self.changes.clear();
         self.clock = None;
-        self.go_on(now);
+        self.session_timers.end();
+        self.advance(now);
         Ok(())
     }
 
-    /// Lets others lead, because this server cannot store anything.
-    pub fn give_way(&mut self, now: Instant) {
-        if self.consensus.leads() {
-            self.consensus.step_down();
-            self.go_on(now);
+    /// Steps down if this server is the leader, as when it cannot write its WAL.
+    pub fn step_down(&mut self, now: Instant) {
+        if self.raft.is_leader() {
+            self.raft.step_down();
+            self.advance(now);
         }
     }
 
-    /// Forgets entries that nobody will ask for: who lacks more of them gets the tables, sooner the smaller those are.
-    pub fn shorten(&mut self) {
-        if self.sending.is_empty() {
+    /// Compacts the in-memory log, unless a snapshot is being sent. A larger state store keeps more entries, because
+    /// its snapshot costs more to send.
+    pub fn compact(&mut self) {
+        if self.outgoing.is_empty() {
             let kept = self.settings.kept.max(self.store.keys().len() / KEYS_PER_ENTRY);
-            self.consensus.shorten(kept, self.loading.values().map(|loading| loading.has).min());
+            self.raft
+                .compact(kept, self.catching_up.values().map(|catching_up| catching_up.has).min());
         }
     }
 
-    /// From now on so many voters stay, however dead they are.
+    /// Sets [`Settings::voters_min`].
     pub fn set_voters_min(&mut self, voters: usize) {
         self.settings.voters_min = voters;
     }
 
-    /// Whether this leader ends a session, or has just ended it, because nobody renewed it.
+    /// Whether this leader is destroying the session, or has just destroyed it, because its TTL expired.
     #[must_use]
     pub fn has_expired(&self, session: Uuid) -> bool {
-        self.renewals.has_expired(session)
+        self.session_timers.has_expired(session)
     }
 
-    /// What is to be done since the last call.
+    /// Takes the outputs produced since the last call.
     pub fn take_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)
     }
 
-    /// Messages that were thrown away since the last call, and why.
+    /// Takes the senders and reasons of the frames dropped since the last call.
     pub fn take_refused(&mut self) -> Vec<(ServerId, Refused)> {
         std::mem::take(&mut self.refused)
     }
 
-    /// When time matters next.
+    /// When [`Input::Timeout`] is due next.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
-        let sending =
-            self.sending.values().map(|sending| sending.moved.plus_nanos(self.patience()));
-        let others = [self.consensus.deadline(), self.renewals.deadline()];
-        others.into_iter().flatten().chain(sending).min()
+        let outgoing = self
+            .outgoing
+            .values()
+            .map(|outgoing| outgoing.last_progress.plus_nanos(self.stall_timeout()));
+        let others = [self.raft.deadline(), self.session_timers.deadline()];
+        others.into_iter().flatten().chain(outgoing).min()
     }
 
-    /// Two time-outs: who says nothing for so long is not counted on.
-    fn patience(&self) -> u64 {
+    /// Two election timeouts. A peer or disk that makes no progress for this long counts as stalled.
+    fn stall_timeout(&self) -> u64 {
         2 * duration_nanos(self.settings.election)
     }
 
-    fn applied(&self) -> Place {
-        self.consensus.last_applied()
+    fn applied(&self) -> LogId {
+        self.raft.last_applied()
     }
 
-    /// Takes something that happens.
+    /// Handles one input.
     pub fn handle(&mut self, input: Input, now: Instant) {
         self.handle_all([input], now);
     }
 
-    /// Takes all that has happened meanwhile: changes that come together are written together.
+    /// Handles a batch of inputs. Its proposals share one WAL write (group commit).
     pub fn handle_all(&mut self, inputs: impl IntoIterator<Item = Input>, now: Instant) {
-        inputs.into_iter().for_each(|input| self.take(input, now));
-        self.go_on(now);
+        inputs.into_iter().for_each(|input| self.step(input, now));
+        self.advance(now);
     }
 
-    fn take(&mut self, input: Input, now: Instant) {
+    /// [`Ask::Change`] for a change with details. The outputs follow with the next [`Self::handle_all`].
+    pub fn propose(&mut self, id: AskId, change: Change, details: Details, now: Instant) {
+        self.submit(id, now, |at| {
+            let mut bytes = Vec::new();
+            entry::encode(&Command::new(at, change, details), &mut bytes);
+            bytes
+        });
+    }
+
+    /// Proposes a step of a restore, like [`Self::propose`]. Every server must know such steps.
+    pub fn propose_restore(&mut self, id: AskId, step: &Step, now: Instant) {
+        self.submit(id, now, |at| step.encode(at));
+    }
+
+    /// [`Ask::Read`] without the lease: the answer waits for a ReadIndex round that begins after this call, so it does not
+    /// depend on clocks. The outputs follow with the next [`Self::handle_all`].
+    pub fn read_index(&mut self, id: AskId, now: Instant) {
+        match self.cluster_time(now) {
+            Ok(_) => self.reads.ask(id),
+            Err(failure) => self.answer(id, Err(failure)),
+        }
+    }
+
+    /// Proposes the entry that `encode` builds from the cluster time.
+    fn submit(&mut self, id: AskId, now: Instant, encode: impl FnOnce(u64) -> Vec<u8>) {
+        self.raft.timeout(now);
+        self.update_role(now);
+        let at = self.cluster_time(now);
+        match at.and_then(|at| self.raft.propose(encode(at)).ok_or(Failure::Busy)) {
+            Ok(log_id) => self.wait_for(log_id, id),
+            Err(failure) => self.answer(id, Err(failure)),
+        }
+    }
+
+    /// Handles an input. The outputs follow with the next [`Self::handle_all`].
+    pub(crate) fn step(&mut self, input: Input, now: Instant) {
         match input {
-            Input::Timeout => self.consensus.timeout(now),
-            Input::Peer { from, bytes } => self.hear(from, bytes, now),
+            Input::Timeout => self.raft.timeout(now),
+            Input::Peer { from, bytes } => self.receive(from, bytes, now),
             Input::Stored(token) => {
-                let work = self.consensus.stored(token);
+                let ready = self.raft.stored(token);
                 self.install(token);
-                self.carry_out(work, now);
+                self.handle_ready(ready, now);
             }
             Input::Ask { id, ask } => {
-                self.consensus.timeout(now);
-                self.look_at_role(now);
+                self.raft.timeout(now);
+                self.update_role(now);
                 if let Err(failure) = self.ask(id, ask, now) {
                     self.answer(id, Err(failure));
                 }
@@ -286,190 +349,170 @@ impl Replica {
         self.outputs.push(Output::Send { to, bytes });
     }
 
-    fn hear(&mut self, from: ServerId, bytes: Bytes, now: Instant) {
-        let heard = match Frame::decode(self.settings.cluster, bytes) {
+    fn receive(&mut self, from: ServerId, bytes: Bytes, now: Instant) {
+        let result = match Frame::decode(self.settings.cluster, bytes) {
             None => Err(Refused("it is of another cluster, or makes no sense")),
-            Some(Frame::Message(bytes)) => self.consensus.hear(from, bytes, now),
-            Some(Frame::Piece(piece)) => {
-                self.take_piece(from, *piece, now);
+            Some(Frame::Message(bytes)) => self.raft.step(from, bytes, now),
+            Some(Frame::Chunk(chunk)) => {
+                self.on_chunk(from, *chunk, now);
                 Ok(())
             }
-            Some(Frame::Taken { index, count }) => {
-                self.go_on_sending(from, index, count, now);
+            Some(Frame::ChunkAck { index, count }) => {
+                self.on_chunk_ack(from, index, count, now);
                 Ok(())
             }
         };
-        if let Err(refused) = heard {
-            self.refused.push((from, refused));
+        match result {
+            Ok(()) => self.note_contact(from, now),
+            Err(refused) => self.refused.push((from, refused)),
         }
     }
 
-    /// Asks something of this server.
+    /// Handles a client request.
     fn ask(&mut self, id: AskId, ask: Ask, now: Instant) -> Result<(), Failure> {
-        let Some((at, since)) = self.clock else {
-            let leader = self.leader().filter(|leader| *leader != self.settings.me);
-            return Err(Failure::NotLeader(leader));
-        };
+        self.cluster_time(now)?;
         match ask {
-            Ask::Change(change) => {
-                let at = at.saturating_add(now.nanos_since(since));
-                let mut bytes = Vec::new();
-                Entry { at, change }.encode(&mut bytes);
-                let place = self.consensus.propose(bytes).ok_or(Failure::Busy)?;
-                self.wait_for(place, id);
-            }
+            Ask::Change(change) => self.propose(id, change, Details::default(), now),
             Ask::Servers(change) => {
                 let is_last = self.servers.voters().eq([change.server()]);
                 if is_last && matches!(change, ServerChange::Remove(_)) {
                     return Err(Failure::Busy);
                 }
-                let place = self.consensus.propose_change(&change).ok_or(Failure::Busy)?;
-                self.wait_for(place, id);
+                let log_id = self.raft.propose_change(&change).ok_or(Failure::Busy)?;
+                self.wait_for(log_id, id);
             }
             Ask::Read if self.lease().is_some_and(|until| now < until) => {
-                // Others may know what a majority has, while the own disk is late.
-                let index = self.consensus.committed();
+                // Use the commit index: followers may have applied entries that this server's disk still lacks.
+                let index = self.raft.committed();
                 self.answer(id, Ok(Answer::Index(index)));
             }
             Ask::Read => self.reads.ask(id),
             Ask::Renew(session) => {
-                // Its end is in the log already: the holder must not be told that it lives.
+                // The session's destruction is already proposed, so its holder must not be told that it lives.
                 if self.has_expired(session) && self.store.sessions().get(session).is_some() {
                     return Err(Failure::Busy);
                 }
-                self.renewals.renew(session, now);
+                self.session_timers.renew(session, now);
                 self.answer(id, Ok(Answer::Done));
             }
             Ask::Transfer(to) => {
-                let has = |id: &ServerId| self.consensus.progress(*id).unwrap_or_default();
+                let has = |id: &ServerId| self.raft.progress(*id).unwrap_or_default();
                 let others = self.servers.voters().filter(|id| *id != self.settings.me);
                 let to = to.or_else(|| others.max_by_key(has)).ok_or(Failure::Busy)?;
-                // Whoever takes over must not find questions answered here.
+                // The new leader may be elected at once, so drop the lease and fail the pending reads.
                 let asks = self.reads.end();
                 asks.into_iter().for_each(|id| self.answer(id, Err(Failure::NotLeader(None))));
-                self.consensus.transfer(to);
+                self.raft.transfer(to);
                 self.answer(id, Ok(Answer::Done));
             }
         }
         Ok(())
     }
 
-    fn wait_for(&mut self, place: Place, id: AskId) {
-        self.changes.insert(place.index, (place.term, id));
+    /// The cluster time, which only the leader knows.
+    fn cluster_time(&self, now: Instant) -> Result<u64, Failure> {
+        let leader = || self.leader().filter(|leader| *leader != self.settings.me);
+        let (at, since) = self.clock.ok_or_else(|| Failure::NotLeader(leader()))?;
+        Ok(at.saturating_add(now.nanos_since(since)))
     }
 
-    /// Does all that follows from what has happened.
-    fn go_on(&mut self, now: Instant) {
-        self.look_at_disk(now);
+    fn wait_for(&mut self, log_id: LogId, id: AskId) {
+        self.changes.insert(log_id.index, (log_id.term, id));
+    }
+
+    /// Runs Raft and the leader's tasks until no work is left.
+    fn advance(&mut self, now: Instant) {
+        self.check_disk(now);
         loop {
-            self.look_at_role(now);
-            self.look_at_sending(now);
-            if self.leads() {
-                self.lead(now);
+            self.update_role(now);
+            self.expire_transfers(now);
+            if self.is_leader() {
+                self.run_leader_tasks(now);
             }
-            let Some(work) = self.consensus.work() else { return };
-            self.carry_out(work, now);
+            let Some(ready) = self.raft.ready() else { return };
+            self.handle_ready(ready, now);
         }
     }
 
-    /// A leader answers only what its own disk has. It gives way when that stands still, but only to others who do better:
-    /// where all disks are slow, elections would make it worse. It cannot stand again before its disk has taken something.
-    fn look_at_disk(&mut self, now: Instant) {
-        let at = self.consensus.overtaken_at().filter(|_| self.consensus.leads());
+    /// Steps down if the local WAL stalls while followers commit, because a leader applies only what it has synced. If
+    /// all disks are slow it stays, since an election would not help. It cannot campaign again until a write completes.
+    fn check_disk(&mut self, now: Instant) {
+        let at = self.raft.overtaken_at().filter(|_| self.raft.is_leader());
         match self.overtaken.filter(|(stood, _)| at == Some(*stood)) {
             None => self.overtaken = at.map(|at| (at, now)),
-            Some((_, since)) if now.nanos_since(since) >= self.patience() => {
-                self.consensus.step_down();
+            Some((_, since)) if now.nanos_since(since) >= self.stall_timeout() => {
+                self.raft.step_down();
             }
             Some(_) => {}
         }
     }
 
-    /// Begins to lead when all that was agreed on before is known, and ends with the role.
-    fn look_at_role(&mut self, now: Instant) {
-        let leads = self.consensus.is_settled();
-        if leads == self.leads() {
+    /// Starts serving once an entry of the own term is applied. Fails the pending requests when leadership ends.
+    fn update_role(&mut self, now: Instant) {
+        let is_leader = self.raft.has_committed_own_term();
+        if is_leader == self.is_leader() {
             return;
         }
-        self.clock = leads.then(|| (self.store.at(), now));
-        self.renewals.end();
-        if !leads {
+        self.clock = is_leader.then(|| (self.store.at(), now));
+        self.session_timers.end();
+        if !is_leader {
             let asks = self.reads.end();
             asks.into_iter().for_each(|id| self.answer(id, Err(Failure::NotLeader(None))));
-            // They may be agreed on all the same.
+            // These proposals may still be committed.
             let changes = std::mem::take(&mut self.changes);
             changes.into_values().for_each(|(_, id)| self.answer(id, Err(Failure::Unknown)));
         }
     }
 
-    /// What a leader does by itself.
-    fn lead(&mut self, now: Instant) {
-        self.reads.retry(now, self.patience() / 2);
+    /// Starts ReadIndex rounds, expires sessions and runs autopilot.
+    fn run_leader_tasks(&mut self, now: Instant) {
+        self.reads.retry(now, self.stall_timeout() / 2);
         if let Some(number) = self.reads.begin(now) {
-            self.consensus.ask_round(number);
+            self.raft.read_index(number);
         }
-        for session in self.renewals.silent(&self.store, now) {
+        for session in self.session_timers.overdue(&self.store, now) {
             let at = self.clock.map_or(0, |(at, since)| at.saturating_add(now.nanos_since(since)));
             let mut bytes = Vec::new();
             Entry { at, change: Change::DestroySession(session) }.encode(&mut bytes);
-            // The next look finds it again.
-            self.consensus.propose(bytes);
+            // If the proposal is dropped, the next scan repeats it.
+            self.raft.propose(bytes);
         }
-        let least = self.settings.voters_min;
-        if let Some(change) = care::next(&self.servers, &self.known, least, &self.consensus) {
-            // One is under way, or the next input finds it again.
-            self.consensus.propose_change(&change);
+        let voters_min = self.settings.voters_min;
+        if let Some(change) = autopilot::next(&self.servers, &self.known, voters_min, &self.raft) {
+            // If another change is pending, a later input repeats this one.
+            self.raft.propose_change(&change);
         }
     }
 
-    /// Gives up tables that nobody takes, also before this server answers; with the role it gives up all.
-    fn look_at_sending(&mut self, now: Instant) {
-        if !self.consensus.leads() {
-            self.sending.clear();
-            self.loading.clear();
-        }
-        let near = self.consensus.last().saturating_sub(self.settings.kept as u64 / 2);
-        self.loading.retain(|to, loading| {
-            let progress = self.consensus.progress(*to);
-            progress.is_some_and(|(matched, _)| loading.goes_on(matched, near, now))
-        });
-        let (patience, mut late) = (self.patience(), Vec::new());
-        self.sending.retain(|to, sending| {
-            let is_late = now.nanos_since(sending.moved) >= patience;
-            late.extend(is_late.then_some(*to));
-            !is_late
-        });
-        late.into_iter().for_each(|to| self.consensus.report_snapshot(to, false));
-    }
-
-    fn carry_out(&mut self, work: Work, now: Instant) {
-        if let Some(place) = work.snapshot {
-            let token = work.save.as_ref().and_then(|save| save.token).unwrap_or(0);
-            if let Some(arriving) =
-                self.arriving.take_if(|arriving| arriving.image.index == place.index)
+    fn handle_ready(&mut self, ready: Ready, now: Instant) {
+        if let Some(log_id) = ready.snapshot {
+            let token = ready.save.as_ref().and_then(|save| save.token).unwrap_or(0);
+            if let Some(incoming) =
+                self.incoming.take_if(|incoming| incoming.snapshot.index == log_id.index)
             {
-                self.outputs.push(Output::Replace(Box::new(arriving.image.clone())));
-                self.arrived = Some((token, arriving.image));
+                self.outputs.push(Output::Replace(Box::new(incoming.snapshot.clone())));
+                self.installing = Some((token, incoming.snapshot));
             }
         }
-        if let Some(save) = work.save {
+        if let Some(save) = ready.save {
             let (token, first, records) = (save.token, save.first, save.records);
             self.outputs.push(Output::Store { token, first, records });
         }
-        for (to, bytes) in work.messages {
+        for (to, bytes) in ready.messages {
             self.send(to, &Frame::Message(bytes));
         }
-        for to in work.behind {
-            let (place, term) = (self.applied(), self.consensus.term());
-            let sending = Sending::new(self.store.clone(), place, term, self.servers.clone(), now);
-            self.sending.insert(to, sending);
-            self.send_pieces(to);
+        for to in ready.need_snapshot {
+            let (log_id, term) = (self.applied(), self.raft.term());
+            let outgoing =
+                OutgoingSnapshot::new(self.store.clone(), log_id, term, self.servers.clone(), now);
+            self.outgoing.insert(to, outgoing);
+            self.send_chunks(to);
         }
-        for (place, content) in work.agreed {
-            self.apply(place, &content);
+        for (log_id, content) in ready.committed {
+            self.apply(log_id, &content);
         }
-        for (number, index) in work.confirmed {
-            let is_safe = !self.consensus.may_lose_at_once();
+        for (number, index) in ready.read_states {
+            let is_safe = !self.raft.has_begun_transfer();
             let lease = if is_safe { duration_nanos(self.settings.election) / 10 * 8 } else { 0 };
             for id in self.reads.confirm(number, lease) {
                 self.answer(id, Ok(Answer::Index(index.max(self.store.index()))));
@@ -477,8 +520,8 @@ impl Replica {
         }
     }
 
-    fn apply(&mut self, place: Place, content: &Content) {
-        let applied = consensus::apply(&mut self.store, place.index, content);
+    fn apply(&mut self, log_id: LogId, content: &Content) {
+        let applied = raft::apply(&mut self.store, log_id.index, content, self.mutant);
         let changed = match content {
             Content::Servers(change) => {
                 self.servers.change(change);
@@ -486,65 +529,14 @@ impl Replica {
             }
             Content::Nothing | Content::Entry(_) => None,
         };
-        self.consensus.applied(place, changed);
-        let Some((term, id)) = self.changes.remove(&place.index) else { return };
+        self.raft.applied(log_id, changed);
+        let Some((term, id)) = self.changes.remove(&log_id.index) else { return };
         let result = match applied {
-            // Another leader has put something else in its place.
-            _ if term != place.term => Err(Failure::NotLeader(None)),
+            // Another leader has overwritten the proposal.
+            _ if term != log_id.term => Err(Failure::NotLeader(None)),
             Some(applied) => Ok(Answer::Applied(applied)),
             None => Ok(Answer::Done),
         };
         self.answer(id, result);
-    }
-
-    fn send_pieces(&mut self, to: ServerId) {
-        let pieces = self.sending.get_mut(&to).map(Sending::next).unwrap_or_default();
-        for piece in pieces {
-            self.send(to, &Frame::Piece(Box::new(piece)));
-        }
-    }
-
-    fn go_on_sending(&mut self, to: ServerId, index: u64, count: u64, now: Instant) {
-        let Some(sending) =
-            self.sending.get_mut(&to).filter(|sending| sending.place.index == index)
-        else {
-            return;
-        };
-        if sending.take(count, now) {
-            self.sending.remove(&to);
-            self.loading.insert(to, Loading::new(index, now));
-            self.consensus.report_snapshot(to, true);
-        } else {
-            self.send_pieces(to);
-        }
-    }
-
-    fn take_piece(&mut self, from: ServerId, piece: frame::Piece, now: Instant) {
-        let (is_last, index) = (piece.is_last, piece.image.index);
-        match &mut self.arriving {
-            Some(arriving) if arriving.continues(from, &piece) => arriving.add(piece),
-            _ if piece.number == 0 => self.arriving = Some(Arriving::new(from, piece)),
-            _ => return,
-        }
-        let Some(arriving) = &self.arriving else { return };
-        let (count, term) = (arriving.count, arriving.term);
-        let place = Place { index, term: arriving.image.term };
-        let servers = arriving.image.servers.clone();
-        self.send(from, &Frame::Taken { index, count });
-        if is_last
-            && let Err(refused) = self.consensus.hear_snapshot(from, term, place, &servers, now)
-        {
-            self.refused.push((from, refused));
-        }
-    }
-
-    /// The tables of a leader are on disk, and count from now on.
-    fn install(&mut self, token: u64) {
-        let Some((_, image)) = self.arrived.take_if(|(wanted, _)| *wanted <= token) else { return };
-        self.servers = image.servers.clone();
-        let place = Place { index: image.index, term: image.term };
-        self.store = image.store(place.index);
-        self.store.replaced();
-        self.consensus.applied(place, None);
     }
 }

@@ -1,25 +1,25 @@
-//! What the checks of hosts and services say.
+//! The table of health checks.
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use crate::entry::{CRITICAL, Check, folded};
+use crate::entry::{CRITICAL, Check, CheckDefinition, folded};
 
-/// One check.
+/// A stored check.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckRow {
-    /// The folded name of its host.
+    /// The node name in lower case.
     pub node: String,
-    /// As it was registered last.
+    /// The latest registration.
     pub check: Check,
-    /// Index of the entry that made it.
+    /// The index of the entry that created the row.
     pub create_index: u64,
-    /// Index of the entry that changed it last.
+    /// The index of the entry that last changed the row.
     pub modify_index: u64,
 }
 
 impl CheckRow {
-    /// Whether what it is about gets no traffic.
+    /// Whether the status is critical.
     #[must_use]
     pub fn is_critical(&self) -> bool {
         self.check.status == CRITICAL
@@ -29,59 +29,113 @@ impl CheckRow {
 /// All checks.
 #[derive(Clone, Default, Debug)]
 pub struct Checks {
-    rows: OrdMap<(String, String), CheckRow>,
-    moved: u64,
+    pub(super) rows: OrdMap<(String, String), CheckRow>,
+    /// The definitions of the checks that have one, keyed like `rows`.
+    pub(super) definitions: OrdMap<(String, String), CheckDefinition>,
+    /// The keys of the rows by service id, which is empty for checks of the node.
+    by_service: OrdSet<(String, (String, String))>,
+    modify_index: u64,
 }
 
 impl Checks {
-    /// One check.
+    /// The check with this id on a node.
     #[must_use]
     pub fn get(&self, node: &str, id: &str) -> Option<&CheckRow> {
         self.rows.get(&(folded(node), id.to_owned()))
     }
 
-    /// All checks by host and id.
+    /// All checks, ordered by node and id.
     pub fn all(&self) -> impl Iterator<Item = &CheckRow> {
         self.rows.values()
     }
 
-    /// Those of a host and its services by id.
-    pub fn of_node(&self, node: &str) -> impl Iterator<Item = &CheckRow> {
+    /// The node and service checks of a node, ordered by id.
+    pub fn of_node(&self, node: &str) -> impl Iterator<Item = &CheckRow> + use<'_> {
         let node = folded(node);
         let here = self.rows.range((node.clone(), String::new())..);
         here.take_while(move |((on, _), _)| *on == node).map(|(_, row)| row)
     }
 
-    /// The index at which any check changed last.
+    /// The checks of one service instance by id; with an empty `service_id`, those of the node itself.
+    pub fn of_service(
+        &self,
+        node: &str,
+        service_id: &str,
+    ) -> impl Iterator<Item = &CheckRow> + use<'_> {
+        let (node, service_id) = (folded(node), service_id.to_owned());
+        let from = self.by_service.range((service_id.clone(), (node.clone(), String::new()))..);
+        let keys = from.take_while(move |(of, (on, _))| *of == service_id && *on == node);
+        keys.filter_map(|(_, key)| self.rows.get(key))
+    }
+
+    /// A check's definition for external monitors, if its registration had one.
+    #[must_use]
+    pub fn definition(&self, node: &str, id: &str) -> Option<&CheckDefinition> {
+        self.definitions.get(&(folded(node), id.to_owned()))
+    }
+
+    /// The index of the last change to any check.
     #[must_use]
     pub fn index(&self) -> u64 {
-        self.moved
+        self.modify_index
     }
 
-    /// Checks as an image holds them.
-    pub(super) fn restored(rows: Vec<CheckRow>, index: u64) -> Self {
-        let key = |row: CheckRow| ((row.node.clone(), row.check.id.clone()), row);
-        Self { rows: rows.into_iter().map(key).collect(), moved: index }
+    /// Adds rows of a snapshot.
+    pub(super) fn load(
+        &mut self,
+        rows: Vec<CheckRow>,
+        definitions: Vec<((String, String), CheckDefinition)>,
+    ) {
+        rows.into_iter().for_each(|row| self.insert(row));
+        self.definitions.extend(definitions);
     }
 
-    /// Takes a registration over. Returns whether it changed anything.
-    pub(super) fn put(&mut self, index: u64, node: &str, check: &Check) -> bool {
-        let old = self.get(node, &check.id);
-        if old.is_some_and(|old| old.check == *check) {
+    fn insert(&mut self, row: CheckRow) {
+        let key = (row.node.clone(), row.check.id.clone());
+        let service_id = row.check.service_id.clone();
+        match self.rows.insert(key.clone(), row) {
+            Some(old) if old.check.service_id == service_id => return,
+            Some(old) => drop(self.by_service.remove(&(old.check.service_id, key.clone()))),
+            None => {}
+        }
+        self.by_service.insert((service_id, key));
+    }
+
+    /// Sets the table's index after loading. Earlier deletes count as made at this index.
+    pub(super) fn loaded_at(&mut self, index: u64) {
+        self.modify_index = index;
+    }
+
+    /// Inserts or updates a check. Returns whether anything changed.
+    pub(super) fn put(
+        &mut self,
+        index: u64,
+        node: &str,
+        check: &Check,
+        definition: Option<&CheckDefinition>,
+    ) -> bool {
+        let key = (folded(node), check.id.clone());
+        let old = self.rows.get(&key);
+        if old.is_some_and(|old| old.check == *check) && self.definitions.get(&key) == definition {
             return false;
         }
         let create_index = old.map_or(index, |old| old.create_index);
-        let node = folded(node);
-        let key = (node.clone(), check.id.clone());
-        let row = CheckRow { node, check: check.clone(), create_index, modify_index: index };
-        self.rows.insert(key, row);
-        self.moved = index;
+        let node = key.0.clone();
+        self.insert(CheckRow { node, check: check.clone(), create_index, modify_index: index });
+        match definition {
+            Some(definition) => self.definitions.insert(key, definition.clone()),
+            None => self.definitions.remove(&key),
+        };
+        self.modify_index = index;
         true
     }
 
     pub(super) fn remove(&mut self, index: u64, node: &str, id: &str) -> Option<CheckRow> {
-        let row = self.rows.remove(&(folded(node), id.to_owned()))?;
-        self.moved = index;
+        let key = (folded(node), id.to_owned());
+        let row = self.rows.remove(&key)?;
+        self.definitions.remove(&key);
+        self.by_service.remove(&(row.check.service_id.clone(), key));
+        self.modify_index = index;
         Some(row)
     }
 }

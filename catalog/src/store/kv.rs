@@ -1,4 +1,4 @@
-//! Keys with their values, and who holds the lock of each.
+//! The KV store and its locks.
 
 use std::ops::Bound;
 
@@ -7,96 +7,109 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::moves::Moves;
+use super::modify_indexes::ModifyIndexes;
+use super::prefix_index::PrefixIndex;
 
-/// One key.
+/// A KV entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Row {
-    /// What was written.
+    /// The value.
     pub value: Bytes,
-    /// What applications wrote beside it.
+    /// Flags that are opaque to the server.
     pub flags: u64,
-    /// Who holds its lock.
+    /// The session that holds the lock.
     pub session: Option<Uuid>,
-    /// How often its lock was taken since it is there.
+    /// How often the lock was acquired since the key was created.
     pub lock_index: u64,
-    /// Index of the entry that made it.
+    /// The index of the entry that created the key.
     pub create_index: u64,
-    /// Index of the entry that changed it last.
+    /// The index of the entry that last changed the key.
     pub modify_index: u64,
 }
 
-/// All keys, in the order of their bytes.
+/// All KV entries, in byte order of their keys.
 #[derive(Clone, Default, Debug)]
 pub struct Keys {
-    rows: OrdMap<Bytes, Row>,
-    /// Keys that were deleted.
-    deleted: Moves<Bytes>,
-    /// Locks by who holds them.
+    pub(super) rows: OrdMap<Bytes, Row>,
+    /// Tombstones.
+    deleted: ModifyIndexes<Bytes>,
+    /// Writes and deletes since the floor of `deleted`.
+    changes: PrefixIndex,
+    /// Locked keys by session.
     held: OrdSet<(Uuid, Bytes)>,
 }
 
 /// What a write does to a lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Lock {
-    /// Nothing.
+    /// Leaves the lock as it is.
     Keep,
-    /// Takes it for this session; nobody else holds it.
+    /// Acquires the lock for this session. The caller has checked that no other holds it.
     Take(Uuid),
-    /// Gives it back.
+    /// Releases the lock.
     Drop,
 }
 
 impl Keys {
-    /// One key.
+    /// The entry with this key.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&Row> {
         self.rows.get(key)
     }
 
-    /// All keys that begin so, in order.
+    /// All entries with this prefix, in order.
     pub fn all<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = (&'a Bytes, &'a Row)> {
         self.rows.range::<_, [u8]>(from(prefix)).take_while(move |(key, _)| key.starts_with(prefix))
     }
 
-    /// The keys behind one of them, in order; `None`: all.
-    pub(super) fn behind<'a>(
-        &'a self,
-        key: Option<&'a Bytes>,
-    ) -> impl Iterator<Item = (&'a Bytes, &'a Row)> {
-        let from = key.map_or(Bound::Unbounded, Bound::Excluded);
-        self.rows.range::<_, Bytes>((from, Bound::Unbounded))
+    /// The first key that is not less than `start`.
+    pub(crate) fn first_from(&self, start: &[u8]) -> Option<&Bytes> {
+        self.rows.range::<_, [u8]>(from(start)).next().map(|(key, _)| key)
     }
 
-    /// How many there are.
+    /// The number of keys.
     #[must_use]
     pub fn len(&self) -> usize {
         self.rows.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
-    /// The index at which a key was written or deleted last; 0: never, as far as is known.
+    /// The index of a key's last write or delete; 0 if none is known.
     #[must_use]
     pub fn index_of(&self, key: &[u8]) -> u64 {
         self.get(key).map_or_else(|| self.deleted.of(key), |row| row.modify_index)
     }
 
-    /// The index at which one of the keys that begin so was written or deleted last.
+    /// The index of the last write or delete under a prefix.
     #[must_use]
     pub fn index_of_all(&self, prefix: &[u8]) -> u64 {
-        let written = self.all(prefix).map(|(_, row)| row.modify_index).max().unwrap_or(0);
-        written.max(self.deleted.last::<[u8]>(from(prefix), |key| key.starts_with(prefix)))
+        self.changes.max(prefix).max(self.deleted.floor())
     }
 
-    /// Keys as an image holds them.
-    pub(super) fn restored(rows: Vec<(Bytes, Row)>, index: u64) -> Self {
-        let held = rows.iter().filter_map(|(key, row)| Some((row.session?, key.clone()))).collect();
-        Self { rows: rows.into_iter().collect(), deleted: Moves::since(index), held }
+    /// Adds rows of a snapshot.
+    pub(super) fn load(&mut self, rows: Vec<(Bytes, Row)>) {
+        self.held.extend(rows.iter().filter_map(|(key, row)| Some((row.session?, key.clone()))));
+        self.rows.extend(rows);
+    }
+
+    /// Resets the tombstones after loading. Earlier deletes count as made at this index.
+    pub(super) fn loaded_at(&mut self, index: u64) {
+        self.deleted = ModifyIndexes::since(index);
+        self.rebuild_changes();
+    }
+
+    /// Rebuilds the prefix index after the tombstone floor has risen. The floor covers every change up to it.
+    fn rebuild_changes(&mut self) {
+        self.changes = PrefixIndex::default();
+        let floor = self.deleted.floor();
+        for (key, row) in self.rows.iter().filter(|(_, row)| row.modify_index > floor) {
+            self.changes.insert(key, row.modify_index);
+        }
     }
 
     /// Writes a key. Returns whether that changed anything.
@@ -130,16 +143,33 @@ impl Keys {
             session.map(|session| self.held.insert((session, key.clone())));
         }
         self.deleted.forget(key);
+        self.changes.insert(key, index);
         self.rows.insert(key.clone(), row);
         true
     }
 
-    /// Deletes a key. Returns whether it was there.
+    /// Deletes a key. Returns whether it existed.
     pub(super) fn delete(&mut self, index: u64, key: &Bytes) -> bool {
-        let Some(row) = self.rows.remove(key) else { return false };
-        row.session.map(|session| self.held.remove(&(session, key.clone())));
-        self.deleted.note(key.clone(), index);
-        true
+        let is_there = self.rows.contains_key(key);
+        self.delete_all(index, std::slice::from_ref(key));
+        is_there
+    }
+
+    /// Deletes keys. If their tombstones overflow, the prefix index is rebuilt once, from the keys that remain.
+    pub(super) fn delete_all(&mut self, index: u64, keys: &[Bytes]) {
+        let (floor, mut uncovered) = (self.deleted.floor(), Vec::new());
+        for key in keys {
+            let Some(row) = self.rows.remove(key) else { continue };
+            row.session.map(|session| self.held.remove(&(session, key.clone())));
+            self.deleted.note(key.clone(), index);
+            // Otherwise the floor already covers this delete.
+            uncovered.extend((index != floor || row.modify_index > floor).then_some(key));
+        }
+        if self.deleted.floor() == floor {
+            uncovered.into_iter().for_each(|key| self.changes.insert(key, index));
+        } else {
+            self.rebuild_changes();
+        }
     }
 
     /// The keys that a session holds.

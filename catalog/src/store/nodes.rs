@@ -1,68 +1,85 @@
-//! Hosts by name.
+//! The table of nodes.
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use super::moves::Moves;
+use super::modify_indexes::ModifyIndexes;
 use crate::entry::{Node, folded};
 
-/// One host.
+/// A stored node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeRow {
-    /// As it was registered last.
+    /// The latest registration.
     pub node: Node,
-    /// Index of the entry that made it.
+    /// The index of the entry that created the row.
     pub create_index: u64,
-    /// Index of the entry that changed it last.
+    /// The index of the entry that last changed the row.
     pub modify_index: u64,
 }
 
-/// All hosts.
+/// All nodes.
 #[derive(Clone, Default, Debug)]
 pub struct Nodes {
-    rows: OrdMap<String, NodeRow>,
-    /// By folded name: when the host or anything on it changed.
-    changed: Moves<String>,
-    moved: u64,
+    pub(super) rows: OrdMap<String, NodeRow>,
+    /// Id and folded name of the nodes that have an id.
+    by_id: OrdSet<(String, String)>,
+    /// By folded name and by id: the last change to the node or anything on it.
+    changed: ModifyIndexes<String>,
+    modify_index: u64,
 }
 
 impl Nodes {
-    /// One host; its name in any case.
+    /// The node with this name, which is case-insensitive.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&NodeRow> {
         self.rows.get(&folded(name))
     }
 
-    /// The one with this id.
+    /// The node with this id.
     #[must_use]
     pub fn with_id(&self, id: &str) -> Option<&NodeRow> {
-        (!id.is_empty()).then(|| self.all().find(|row| row.node.id == id)).flatten()
+        let (found, name) = self.by_id.range((id.to_owned(), String::new())..).next()?;
+        self.rows.get(name).filter(|_| found == id)
     }
 
-    /// All of them by name.
+    /// All nodes, ordered by name.
     pub fn all(&self) -> impl Iterator<Item = &NodeRow> {
         self.rows.values()
     }
 
-    /// The index at which one changed last.
+    /// The index of the last change to any node.
     #[must_use]
     pub fn index(&self) -> u64 {
-        self.moved
+        self.modify_index
     }
 
-    /// The index at which a host, one of its services or checks changed last.
+    /// The index of the last change to a node, its services or its checks.
     #[must_use]
     pub fn index_of(&self, name: &str) -> u64 {
         self.changed.of(&folded(name))
     }
 
-    /// Hosts as an image holds them.
-    pub(super) fn restored(rows: Vec<NodeRow>, index: u64) -> Self {
-        let rows = rows.into_iter().map(|row| (folded(&row.node.name), row)).collect();
-        Self { rows, changed: Moves::since(index), moved: index }
+    /// Adds rows of a snapshot.
+    pub(super) fn load(&mut self, rows: Vec<NodeRow>) {
+        rows.into_iter().for_each(|row| self.insert(row));
     }
 
-    /// Something on it changed. Returns the names under which it may be known: its own, folded, and its id.
+    fn insert(&mut self, row: NodeRow) {
+        let (id, name) = (row.node.id.clone(), folded(&row.node.name));
+        if let Some(old) = self.rows.insert(name.clone(), row) {
+            self.by_id.remove(&(old.node.id, name.clone()));
+        }
+        if !id.is_empty() {
+            self.by_id.insert((id, name));
+        }
+    }
+
+    /// Sets the table's indexes after loading. Earlier deletes count as made at this index.
+    pub(super) fn loaded_at(&mut self, index: u64) {
+        (self.changed, self.modify_index) = (ModifyIndexes::since(index), index);
+    }
+
+    /// Raises a node's index. Returns the keys by which it can be watched: its folded name and its id.
     pub(super) fn touch(&mut self, index: u64, name: &str) -> Vec<String> {
         let id = self.get(name).map(|row| row.node.id.clone()).filter(|id| !id.is_empty());
         let names: Vec<String> = [Some(folded(name)), id].into_iter().flatten().collect();
@@ -70,7 +87,7 @@ impl Nodes {
         names
     }
 
-    /// Takes a registration over. Returns whether it changed anything.
+    /// Inserts or updates a node. Returns whether anything changed.
     pub(super) fn put(&mut self, index: u64, node: &Node, create_index: Option<u64>) -> bool {
         let old = self.get(&node.name);
         if old.is_some_and(|old| old.node == *node) {
@@ -78,14 +95,15 @@ impl Nodes {
         }
         let create_index = old.map(|old| old.create_index).or(create_index).unwrap_or(index);
         let row = NodeRow { node: node.clone(), create_index, modify_index: index };
-        self.rows.insert(folded(&node.name), row);
-        self.moved = index;
+        self.insert(row);
+        self.modify_index = index;
         true
     }
 
     pub(super) fn remove(&mut self, index: u64, name: &str) -> Option<NodeRow> {
         let row = self.rows.remove(&folded(name))?;
-        self.moved = index;
+        self.by_id.remove(&(row.node.id.clone(), folded(name)));
+        self.modify_index = index;
         Some(row)
     }
 }

@@ -1,55 +1,55 @@
-//! Instances of services, by host and by name.
+//! The table of service instances, indexed by node and by service name.
 
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use super::moves::Moves;
+use super::modify_indexes::ModifyIndexes;
 use crate::entry::{Service, folded};
 
-/// One instance.
+/// A stored service instance.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ServiceRow {
-    /// The folded name of its host.
+    /// The node name in lower case.
     pub node: String,
-    /// As it was registered last.
+    /// The latest registration.
     pub service: Service,
-    /// Index of the entry that made it.
+    /// The index of the entry that created the row.
     pub create_index: u64,
-    /// Index of the entry that changed it last.
+    /// The index of the entry that last changed the row.
     pub modify_index: u64,
 }
 
 /// All instances.
 #[derive(Clone, Default, Debug)]
 pub struct Services {
-    rows: OrdMap<(String, String), ServiceRow>,
-    /// Folded name, host and id.
+    pub(super) rows: OrdMap<(String, String), ServiceRow>,
+    /// The index by name: folded service name, node and service id.
     names: OrdSet<(String, String, String)>,
-    /// By folded name: when an instance, one of its checks or its host changed.
-    changed: Moves<String>,
-    moved: u64,
+    /// By folded service name: the last change to an instance, its checks or its node.
+    changed: ModifyIndexes<String>,
+    modify_index: u64,
 }
 
 impl Services {
-    /// One instance.
+    /// The instance with this id on a node.
     #[must_use]
     pub fn get(&self, node: &str, id: &str) -> Option<&ServiceRow> {
         self.rows.get(&(folded(node), id.to_owned()))
     }
 
-    /// All instances by host and id.
+    /// All instances, ordered by node and id.
     pub fn all(&self) -> impl Iterator<Item = &ServiceRow> {
         self.rows.values()
     }
 
-    /// Those of a host by id.
+    /// The instances on a node, ordered by id.
     pub fn of_node(&self, node: &str) -> impl Iterator<Item = &ServiceRow> {
         let node = folded(node);
         let here = self.rows.range((node.clone(), String::new())..);
         here.take_while(move |((on, _), _)| *on == node).map(|(_, row)| row)
     }
 
-    /// Those of a name, in any case.
+    /// The instances of a service. The name is case-insensitive.
     pub fn named(&self, name: &str) -> impl Iterator<Item = &ServiceRow> {
         let name = folded(name);
         let all = self.names.range((name.clone(), String::new(), String::new())..);
@@ -57,40 +57,38 @@ impl Services {
         all.filter_map(|(_, node, id)| self.rows.get(&(node.clone(), id.clone())))
     }
 
-    /// The index at which any instance changed last.
+    /// The index of the last change to any instance.
     #[must_use]
     pub fn index(&self) -> u64 {
-        self.moved
+        self.modify_index
     }
 
-    /// The index at which something about the instances of this name changed last: they, their checks, their hosts.
+    /// The index of the last change to a service's instances, their checks or their nodes.
     #[must_use]
     pub fn index_of(&self, name: &str) -> u64 {
         self.changed.of(&folded(name))
     }
 
-    /// Instances as an image holds them.
-    pub(super) fn restored(rows: Vec<ServiceRow>, index: u64) -> Self {
-        let name = |row: &ServiceRow| {
-            (folded(&row.service.name), row.node.clone(), row.service.id.clone())
-        };
-        Self {
-            names: rows.iter().map(name).collect(),
-            rows: rows
-                .into_iter()
-                .map(|row| ((row.node.clone(), row.service.id.clone()), row))
-                .collect(),
-            changed: Moves::since(index),
-            moved: index,
+    /// Adds rows of a snapshot.
+    pub(super) fn load(&mut self, rows: Vec<ServiceRow>) {
+        for row in rows {
+            let (node, id) = (row.node.clone(), row.service.id.clone());
+            self.names.insert((folded(&row.service.name), node.clone(), id.clone()));
+            self.rows.insert((node, id), row);
         }
     }
 
-    /// Something changed that is told with the instances of this name.
+    /// Sets the table's indexes after loading. Earlier deletes count as made at this index.
+    pub(super) fn loaded_at(&mut self, index: u64) {
+        (self.changed, self.modify_index) = (ModifyIndexes::since(index), index);
+    }
+
+    /// Raises a service's index.
     pub(super) fn touch(&mut self, index: u64, name: &str) {
         self.changed.note(folded(name), index);
     }
 
-    /// Takes a registration over. Returns whether it changed anything.
+    /// Inserts or updates an instance. Returns whether anything changed.
     pub(super) fn put(&mut self, index: u64, node: &str, service: &Service) -> bool {
         let old = self.get(node, &service.id);
         if old.is_some_and(|old| old.service == *service) {
@@ -103,14 +101,14 @@ impl Services {
         let key = (node.clone(), service.id.clone());
         let row = ServiceRow { node, service: service.clone(), create_index, modify_index: index };
         self.rows.insert(key, row);
-        self.moved = index;
+        self.modify_index = index;
         true
     }
 
     pub(super) fn remove(&mut self, index: u64, node: &str, id: &str) -> Option<Service> {
         let row = self.rows.remove(&(folded(node), id.to_owned()))?;
         self.names.remove(&(folded(&row.service.name), row.node, row.service.id.clone()));
-        self.moved = index;
+        self.modify_index = index;
         Some(row.service)
     }
 }

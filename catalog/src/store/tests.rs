@@ -3,7 +3,9 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::entry::{CRITICAL, KeyTest, Node, Operation, Service};
+use crate::entry::{
+    CRITICAL, Check, Deregistration, KeyTest, Node, Operation, Registration, Service,
+};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -46,7 +48,7 @@ fn host(name: &str) -> Registration {
 }
 
 impl Log {
-    /// With a host `a` whose checks `alive` and `web` pass, and a service `web` on it.
+    /// A store with a node `a` that has a service `web` and the passing checks `alive` and `web`.
     fn with_host() -> Self {
         let mut log = Self::default();
         let service = Service { id: "web".into(), name: "web".into(), ..Service::default() };
@@ -61,18 +63,18 @@ impl Log {
         self.store.apply(self.index, &Entry { at: self.now, change })
     }
 
-    fn change(&mut self, change: Change) -> Result<bool, Refusal> {
+    fn change(&mut self, change: Change) -> Result<bool, ApplyError> {
         match self.apply(change) {
             Applied::Change(result) => result,
             Applied::Transaction(_) => panic!("no transaction was asked for"),
         }
     }
 
-    fn key(&mut self, key: &str, change: KeyChange) -> Result<bool, Refusal> {
+    fn key(&mut self, key: &str, change: KeyChange) -> Result<bool, ApplyError> {
         self.change(Change::Key { key: bytes(key), change })
     }
 
-    fn session(&mut self, session: u128, checks: &[&str], delay: u64) -> Result<bool, Refusal> {
+    fn session(&mut self, session: u128, checks: &[&str], delay: u64) -> Result<bool, ApplyError> {
         self.change(Change::CreateSession(Session {
             id: id(session),
             name: String::new(),
@@ -111,7 +113,7 @@ fn one_session_at_a_time_holds_a_key_and_anybody_may_write_it() {
     assert_eq!(log.value("l"), Some(&b"6"[..]));
     assert_eq!(log.key("l", acquire("8", 3)), Ok(true));
     assert_eq!(log.store.keys().get(b"l").map(|row| row.lock_index), Some(2));
-    assert_eq!(log.key("l", acquire("9", 5)), Err(Refusal::NoSession(id(5))));
+    assert_eq!(log.key("l", acquire("9", 5)), Err(ApplyError::NoSession(id(5))));
 }
 
 #[test]
@@ -147,7 +149,7 @@ fn an_ended_session_lets_go_and_its_keys_rest() {
 #[test]
 fn a_session_ends_with_its_checks_and_with_its_node() {
     let mut log = Log::with_host();
-    assert_eq!(log.session(1, &["nocheck"], 0), Err(Refusal::NoCheck("nocheck".into())));
+    assert_eq!(log.session(1, &["nocheck"], 0), Err(ApplyError::NoCheck("nocheck".into())));
     for (session, checks) in [(1, &["alive", "web"][..]), (3, &["alive"]), (5, &[])] {
         assert_eq!(log.session(session, checks, 0), Ok(true));
     }
@@ -156,7 +158,7 @@ fn a_session_ends_with_its_checks_and_with_its_node() {
     assert_eq!(log.store.sessions().all().count(), 3);
     assert_eq!(log.change(Change::Register(say(CRITICAL))), Ok(true));
     assert_eq!(log.store.sessions().all().count(), 2);
-    assert_eq!(log.session(1, &["web"], 0), Err(Refusal::CriticalCheck("web".into())));
+    assert_eq!(log.session(1, &["web"], 0), Err(ApplyError::CriticalCheck("web".into())));
     let alive = Some("alive".into());
     let gone = Deregistration { node: "a".into(), check_id: alive, ..Deregistration::default() };
     assert_eq!(log.change(Change::Deregister(gone)), Ok(true));
@@ -165,7 +167,7 @@ fn a_session_ends_with_its_checks_and_with_its_node() {
     assert_eq!(log.change(Change::Deregister(gone)), Ok(true));
     assert_eq!(log.store.sessions().all().count(), 0);
     assert_eq!(log.store.services().all().count() + log.store.checks().all().count(), 0);
-    assert_eq!(log.session(1, &[], 0), Err(Refusal::NoNode));
+    assert_eq!(log.session(1, &[], 0), Err(ApplyError::NoNode));
 }
 
 #[test]
@@ -179,7 +181,7 @@ fn a_transaction_takes_place_as_a_whole_or_not_at_all() {
     let Found::Key(key, row, true) = &rows[1] else { panic!("{rows:?}") };
     assert_eq!((&key[..], &row.value[..]), (&b"x"[..], &b"1"[..]), "a step sees those before it");
     let failed = log.apply(Change::Transaction(vec![write("x", "3"), read("no"), write("", "4")]));
-    let why = vec![(1, Refusal::Missing(bytes("no"))), (2, Refusal::NoKey)];
+    let why = vec![(1, ApplyError::Missing(bytes("no"))), (2, ApplyError::NoKey)];
     assert_eq!(failed, Applied::Transaction(Err(why)));
     assert_eq!(log.value("x"), Some(&b"1"[..]));
 }
@@ -188,11 +190,11 @@ fn a_transaction_takes_place_as_a_whole_or_not_at_all() {
 fn a_refused_registration_leaves_nothing_behind() {
     let mut log = Log::default();
     let wrong = Registration { checks: vec![check("c", "passing", "nosuch")], ..host("b") };
-    assert_eq!(log.change(Change::Register(wrong)), Err(Refusal::NoService("b".into())));
+    assert_eq!(log.change(Change::Register(wrong)), Err(ApplyError::NoService("b".into())));
     assert_eq!(log.store.nodes().all().count(), 0);
 }
 
-/// A server that was killed reads such a log before it answers. With a copy of all news for each entry this takes minutes.
+/// A killed server replays such a log before it answers. Copying all changed topics for each entry would take minutes.
 #[test]
 fn a_long_log_is_read_in_steps_of_equal_length() {
     let mut log = Log::default();
@@ -202,7 +204,7 @@ fn a_long_log_is_read_in_steps_of_equal_length() {
         assert!(matches!(log.apply(Change::Transaction(steps)), Applied::Transaction(Ok(_))));
     }
     assert_eq!((log.store.nodes().all().count(), log.store.keys().len()), (20_000, 20_000));
-    assert!(log.store.take_news().len() >= 40_000);
+    assert!(log.store.take_changes().len() >= 40_000);
 }
 
 #[test]
@@ -277,7 +279,7 @@ proptest! {
         for change in changes {
             let old: Vec<(Bytes, Row)> =
                 log.store.keys().all(b"").map(|(key, row)| (key.clone(), row.clone())).collect();
-            // What was refused or changed nothing is still an entry of the log.
+            // A change that fails or has no effect still takes a log index.
             let _applied = log.apply(change);
             let keys = log.store.keys();
             let indexes = [keys.index_of(b"a"), keys.index_of(b"a/b"), keys.index_of_all(b"a"), keys.index_of_all(b"")];
@@ -291,4 +293,43 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn the_index_of_a_prefix_never_falls_when_tombstones_are_dropped() {
+    let mut log = Log::default();
+    for number in 0..66_000 {
+        assert_eq!(log.key(&format!("many/{number}"), set("")), Ok(true));
+    }
+    assert_eq!(log.key("many/", KeyChange::DeleteAll), Ok(true));
+    assert_eq!(log.key("other", set("")), Ok(true));
+    let index_of = |prefix: &str| log.store.keys().index_of_all(prefix.as_bytes());
+    assert_eq!(["many/0", "many/9999", "o"].map(index_of), [66_001, 66_001, 66_002]);
+}
+
+#[test]
+fn changes_that_nobody_takes_do_not_pile_up() {
+    let mut log = Log::default();
+    for number in 0..500 {
+        let name = number.to_string();
+        let service = Some(Service { id: name.clone(), name, ..Service::default() });
+        assert_eq!(log.change(Change::Register(Registration { service, ..host("a") })), Ok(true));
+    }
+    for round in 0..400 {
+        let checks = vec![check("alive", ["passing", CRITICAL][round % 2], "")];
+        assert_eq!(log.change(Change::Register(Registration { checks, ..host("a") })), Ok(true));
+    }
+    let changed = log.store.take_changes();
+    assert!(changed.len() < 2 * CHANGES_DEDUP_MIN, "{}", changed.len());
+    assert!(changed.contains(&Topic::Nodes), "the oldest change is still there");
+}
+
+#[test]
+fn many_checks_of_a_node_in_one_entry_touch_its_services_once() {
+    let mut log = Log::with_host();
+    log.store.take_changes();
+    let checks = (0..100).map(|number| check(&number.to_string(), "passing", "")).collect();
+    assert_eq!(log.change(Change::Register(Registration { checks, ..host("a") })), Ok(true));
+    let web = Topic::Service("web".into());
+    assert_eq!(log.store.take_changes().iter().filter(|topic| **topic == web).count(), 1);
 }

@@ -1,30 +1,30 @@
-//! What readers wait for.
+//! The topics that blocking queries watch.
 
 use bytes::Bytes;
 use uuid::Uuid;
 
 use super::Store;
 
-/// Something that moves: readers wait until its index has risen above the one they know.
+/// A part of the state with its own modify index. A blocking query waits until that exceeds the client's index.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Topic {
     /// One key.
     Key(Bytes),
-    /// All keys that begin so.
+    /// All keys with this prefix.
     Tree(Bytes),
-    /// The list of hosts.
+    /// The list of nodes.
     Nodes,
-    /// A host with its services and checks, by its folded name.
+    /// A node with its services and checks, by its folded name or its id.
     Node(String),
     /// The list of services.
     Services,
-    /// The instances of one service with their hosts and checks, by its folded name.
+    /// The instances of a service with their nodes and checks, by its folded name.
     Service(String),
     /// All checks.
     Checks,
     /// The list of sessions.
     Sessions,
-    /// The sessions of a host, by its folded name.
+    /// The sessions of a node, by its folded name.
     SessionsOn(String),
     /// One session.
     Session(Uuid),
@@ -32,12 +32,12 @@ pub enum Topic {
     Coordinates,
     /// The prepared queries.
     Queries,
-    /// Whatever there is: all tables were replaced.
+    /// The whole state. As a change, it means that all tables were replaced.
     All,
 }
 
 impl Store {
-    /// The index at which a topic moved last; at least 1, so that a reader who knows it waits.
+    /// The modify index of a topic. It is at least 1, because a query with index 0 does not block.
     #[must_use]
     pub fn index_of(&self, topic: &Topic) -> u64 {
         let index = match topic {
@@ -53,7 +53,7 @@ impl Store {
             Topic::Session(id) => self.sessions.index_of(*id),
             Topic::Coordinates => self.coordinates.index(),
             Topic::Queries => self.queries.index(),
-            Topic::All => self.index,
+            Topic::All => self.modify_index(),
         };
         index.max(1)
     }

@@ -1,4 +1,4 @@
-//! About one agent: `info`, `reload`, `maint`, `monitor`, `validate`.
+//! Commands for one agent: `info`, `reload`, `maint`, `monitor`, `validate`.
 
 use std::collections::BTreeMap;
 
@@ -8,67 +8,68 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::api::path;
-use super::call::{Call, Outcome};
+use super::call::{Call, CommandResult};
+use super::error::{ArgumentError, CliError, Context as _, QUERYING};
 use super::text::write;
 use super::{say, warn};
 use crate::config;
+use crate::console::one_line;
 
-pub(super) fn info(call: &Call) -> Outcome {
+pub(super) fn info(call: &Call) -> CommandResult {
     #[derive(Deserialize)]
-    struct Myself {
+    struct AgentSelf {
         #[serde(rename = "Stats")]
         stats: BTreeMap<String, BTreeMap<String, String>>,
     }
-    let myself: Myself = call
-        .api
-        .get("/v1/agent/self", &[])
-        .map_err(|error| format!("Error querying agent: {error}"))?;
-    for (section, figures) in &myself.stats {
+    let agent: AgentSelf = call.api.get("/v1/agent/self", &[]).context("Error querying agent")?;
+    for (section, stats) in &agent.stats {
         say(&format!("{section}:"));
-        figures.iter().for_each(|(name, value)| say(&format!("\t{name} = {value}")));
+        stats.iter().for_each(|(name, value)| say(&format!("\t{name} = {value}")));
     }
     Ok(0)
 }
 
-pub(super) fn reload(call: &Call) -> Outcome {
+pub(super) fn reload(call: &Call) -> CommandResult {
     call.api
-        .done("PUT", "/v1/agent/reload", &[], Bytes::new())
-        .map_err(|error| format!("Error reloading: {error}"))?;
+        .request_blocking("PUT", "/v1/agent/reload", &[], Bytes::new())
+        .context("Error reloading")?;
     say("Configuration reload triggered");
     Ok(0)
 }
 
-pub(super) fn maint(call: &Call) -> Outcome {
+pub(super) fn maint(call: &Call) -> CommandResult {
     let (enable, disable, service, reason) =
         (call.is("enable"), call.is("disable"), call.text("service"), call.text("reason"));
     if enable && disable {
-        return Err("Only one of -enable or -disable may be provided".into());
+        return Err(ArgumentError::EnableAndDisable.into());
     }
     if !reason.is_empty() && !enable {
-        return Err("Reason may only be provided with -enable".into());
+        return Err(ArgumentError::ReasonWithoutEnable.into());
     }
     if !service.is_empty() && !enable && !disable {
-        return Err("Service requires either -enable or -disable".into());
+        return Err(ArgumentError::ServiceWithoutAction.into());
     }
     if !enable && !disable {
         return maintenance(call);
     }
+    // `maint -enable web` must not take the whole node out.
+    call.no_args()?;
     let (doing, done) = if enable { ("enabling", "enabled") } else { ("disabling", "disabled") };
-    let (what, shown, place) = if service.is_empty() {
+    let (what, shown, endpoint) = if service.is_empty() {
         ("node", String::new(), "/v1/agent/maintenance".to_owned())
     } else {
         ("service", format!(" for \"{service}\""), path("/v1/agent/service/maintenance/", service))
     };
     let params = [("enable", if enable { "true" } else { "false" }), ("reason", reason)];
-    let changed = call.api.done("PUT", &place, &params, Bytes::new());
-    changed.map_err(|error| format!("Error {doing} {what} maintenance: {error}"))?;
+    let changed = call.api.request_blocking("PUT", &endpoint, &params, Bytes::new());
+    changed.map_err(|error| CliError::Maintenance { action: doing, subject: what, error })?;
     let title = if service.is_empty() { "Node" } else { "Service" };
     say(&format!("{title} maintenance is now {done}{shown}"));
     Ok(0)
 }
 
-/// Shows who is in maintenance.
-fn maintenance(call: &Call) -> Outcome {
+/// Lists the node and services that are in maintenance mode.
+fn maintenance(call: &Call) -> CommandResult {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Check {
@@ -80,31 +81,30 @@ fn maintenance(call: &Call) -> Outcome {
         #[serde(default)]
         notes: String,
     }
-    let failed = |error| format!("Error querying Consul agent: {error}");
-    let _: Value = call.api.get("/v1/agent/self", &[]).map_err(failed)?;
-    let checks: BTreeMap<String, Check> = call.api.get("/v1/agent/checks", &[]).map_err(failed)?;
+
+    let _: Value = call.api.get("/v1/agent/self", &[]).context(QUERYING)?;
+    let checks: BTreeMap<String, Check> =
+        call.api.get("/v1/agent/checks", &[]).context(QUERYING)?;
     for check in checks.values() {
+        let [node, service, notes] =
+            [&check.node, &check.service_id, &check.notes].map(|text| one_line(text));
         if check.check_id == "_node_maintenance" {
-            say(&format!("Node:\n  Name:   {}\n  Reason: {}\n", check.node, check.notes));
+            say(&format!("Node:\n  Name:   {node}\n  Reason: {notes}\n"));
         } else if check.check_id.starts_with("_service_maintenance:") {
-            say(&format!("Service:\n  ID:     {}\n  Reason: {}\n", check.service_id, check.notes));
+            say(&format!("Service:\n  ID:     {service}\n  Reason: {notes}\n"));
         }
     }
     Ok(0)
 }
 
-pub(super) fn monitor(call: &Call) -> Outcome {
+pub(super) fn monitor(call: &Call) -> CommandResult {
     let mut params = vec![("loglevel", call.text("log-level"))];
     if call.is("log-json") {
         params.push(("logjson", ""));
     }
-    let failed = |error: String| format!("Error starting monitor: {error}");
     call.api.runtime.block_on(async {
-        let (status, mut body) = call.api.stream("/v1/agent/monitor", &params).await.map_err(failed)?;
-        if status != 200 {
-            let text = body.collect().await.map(http_body_util::Collected::to_bytes).unwrap_or_default();
-            return Err(failed(format!("Unexpected response code: {status} ({})", String::from_utf8_lossy(&text))).into());
-        }
+        let body = call.api.stream("/v1/agent/monitor", &params).await;
+        let mut body = body.context("Error starting monitor")?;
         let mut interrupt = Box::pin(tokio::signal::ctrl_c());
         loop {
             let frame = tokio::select! {
@@ -122,15 +122,14 @@ pub(super) fn monitor(call: &Call) -> Outcome {
     })
 }
 
-pub(super) fn validate(call: &Call) -> Outcome {
-    if call.words.is_empty() {
-        return Err("Must specify at least one config file or directory".into());
+pub(super) fn validate(call: &Call) -> CommandResult {
+    if call.args.is_empty() {
+        return Err(ArgumentError::NoConfig.into());
     }
     let format = call.text("config-format");
-    config::check_format(format)?;
-    let loaded = config::load_files(&call.words, format)
-        .map_err(|problem| format!("Config validation failed: {problem}"))?;
-    loaded.warnings.iter().for_each(|warning| warn(warning));
+    config::check_format(format).map_err(CliError::ConfigFormat)?;
+    let loaded = config::load_files(&call.args, format).map_err(CliError::Validation)?;
+    loaded.warnings.iter().chain(&loaded.config.notes).for_each(warn);
     if !call.is("quiet") {
         say("Configuration is valid!");
     }

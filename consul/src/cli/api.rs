@@ -1,28 +1,66 @@
-//! The agent that a command asks, by HTTP.
+//! The CLI's client for the agent's HTTP API.
 
 use std::path::Path;
 
 use bytes::Bytes;
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;
 use uwasa_agent::file::{ReadError, read_text};
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::http::target::{decode, encode};
+use uwasa_catalog::http::target::{clean, decode, encode};
 
-use crate::client::{self, Fetch, Fetched};
-use crate::tls::{Calls, Wanted};
+use crate::fetched::StatusError;
+use crate::http_client::{self, Fetch, Fetched};
+use crate::tls::{ClientOptions, TlsClient};
 
 const ADDRESS: &str = "127.0.0.1:8500";
 
 /// Parameters of a request.
 pub(super) type Params<'a> = &'a [(&'a str, &'a str)];
 
-/// The agent.
+/// Why the client cannot be set up.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SetupError {
+    #[error("the runtime cannot start: {0}")]
+    Runtime(std::io::Error),
+    #[error("CONSUL_HTTP_SSL cannot be {0:?}: use true or false")]
+    Ssl(String),
+    #[error("Error loading token file: open {path}: {}", os_text(error))]
+    TokenFile { path: String, error: std::io::Error },
+}
+
+/// Why a request failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ApiError {
+    #[error("{0}: a name must not contain '//', or '.' or '..' between slashes")]
+    Path(String),
+    #[error("{} \"{url}\": {error}", http_client::verb(method))]
+    Send { method: String, url: String, error: Box<http_client::Error> },
+    /// No response to [`Api::stream`].
+    #[error(transparent)]
+    Stream(Box<http_client::Error>),
+    #[error(transparent)]
+    Status(#[from] StatusError),
+    #[error("the response body is incomplete: {0}")]
+    Body(hyper::Error),
+    #[error("cannot decode the response to {path}: {error}")]
+    Decode { path: String, error: serde_json::Error },
+}
+
+impl ApiError {
+    fn send(method: &str, url: &str, error: http_client::Error) -> Self {
+        Self::Send { method: method.to_owned(), url: url.to_owned(), error: Box::new(error) }
+    }
+}
+
+/// An API client.
 pub(super) struct Api {
     pub(super) runtime: Runtime,
     /// `http://127.0.0.1:8500`, or `unix:///path:`.
     base: String,
-    calls: Calls,
+    tls: TlsClient,
     headers: Vec<(String, String)>,
     /// Parameters of every request.
     common: Vec<(&'static str, String)>,
@@ -32,18 +70,18 @@ fn environment(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Where requests go.
+/// The base URL for an address.
 fn base(address: &str) -> String {
     if let Some(path) = address.strip_prefix("unix://") {
         return format!("unix://{path}:");
     }
-    let by_tls = address.starts_with("https://") || switch("CONSUL_HTTP_SSL") == Some(true);
-    let place = ["http://", "https://"].into_iter().find_map(|scheme| address.strip_prefix(scheme));
-    let scheme = if by_tls { "https" } else { "http" };
-    format!("{scheme}://{}", place.unwrap_or(address).trim_end_matches('/'))
+    let use_tls = address.starts_with("https://") || switch("CONSUL_HTTP_SSL") == Some(true);
+    let host = ["http://", "https://"].into_iter().find_map(|scheme| address.strip_prefix(scheme));
+    let scheme = if use_tls { "https" } else { "http" };
+    format!("{scheme}://{}", host.unwrap_or(address).trim_end_matches('/'))
 }
 
-/// A switch of the environment, as Go reads it.
+/// A boolean environment variable, parsed as Go does.
 fn switch(name: &str) -> Option<bool> {
     match environment(name)?.as_str() {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
@@ -52,18 +90,19 @@ fn switch(name: &str) -> Option<bool> {
     }
 }
 
-/// How the agent is called by HTTPS: flags win over the environment.
-fn calls(flag: impl Fn(&str) -> Option<String>) -> Calls {
+/// The TLS client. Flags take precedence over the environment.
+fn tls_client(flag: impl Fn(&str) -> Option<String>) -> TlsClient {
     let text = |name: &str, variable: &str| {
         flag(name).or_else(|| environment(variable)).unwrap_or_default()
     };
-    Calls::new(Wanted {
+    TlsClient::new(ClientOptions {
         ca_file: ("-ca-file", text("ca-file", "CONSUL_CACERT")),
         ca_path: ("-ca-path", text("ca-path", "CONSUL_CAPATH")),
         certificate: ("-client-cert", text("client-cert", "CONSUL_CLIENT_CERT")),
         key: ("-client-key", text("client-key", "CONSUL_CLIENT_KEY")),
         server_name: text("tls-server-name", "CONSUL_TLS_SERVER_NAME"),
-        takes_any: switch("CONSUL_HTTP_SSL_VERIFY") == Some(false),
+        skip_verify: switch("CONSUL_HTTP_SSL_VERIFY") == Some(false),
+        tls13_only: false,
         remedy: "name its CA with -ca-file or CONSUL_CACERT",
     })
 }
@@ -73,9 +112,14 @@ impl Api {
     ///
     /// # Errors
     /// The address or the file of the token cannot be used.
-    pub(super) fn new(flag: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
+    pub(super) fn new(flag: impl Fn(&str) -> Option<String>) -> Result<Self, SetupError> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| format!("the runtime cannot start: {error}"))?;
+        let runtime = runtime.map_err(SetupError::Runtime)?;
+        if let Some(value) = environment("CONSUL_HTTP_SSL")
+            && switch("CONSUL_HTTP_SSL").is_none()
+        {
+            return Err(SetupError::Ssl(value));
+        }
         let address = flag("http-addr").or_else(|| environment("CONSUL_HTTP_ADDR"));
         let file = flag("token-file").or_else(|| environment("CONSUL_HTTP_TOKEN_FILE"));
         let token = match (flag("token"), file) {
@@ -83,7 +127,7 @@ impl Api {
             (None, Some(file)) => {
                 let text = read_text(Path::new(&file)).map_err(|error| match error {
                     ReadError::Open(error) | ReadError::Read(error) => {
-                        format!("Error loading token file: open {file}: {}", os_text(&error))
+                        SetupError::TokenFile { path: file.clone(), error }
                     }
                 })?;
                 Some(text.trim().to_owned())
@@ -92,17 +136,25 @@ impl Api {
         };
         let mut common = Vec::new();
         common.extend(flag("datacenter").filter(|name| !name.is_empty()).map(|name| ("dc", name)));
+        // The agent refuses them by name: a command for another namespace must not act on this one.
+        for (name, variable) in [("ns", "CONSUL_NAMESPACE"), ("partition", "CONSUL_PARTITION")] {
+            common.extend(environment(variable).filter(|it| it != "default").map(|it| (name, it)));
+        }
         common.extend(flag("stale").map(|_| ("stale", String::new())));
         Ok(Self {
             runtime,
             base: base(address.as_deref().unwrap_or(ADDRESS)),
-            calls: calls(&flag),
+            tls: tls_client(&flag),
             headers: token.map(|token| ("X-Consul-Token".to_owned(), token)).into_iter().collect(),
             common,
         })
     }
 
-    /// The address of a page. Parameters are sorted by name, as errors show them.
+    pub(super) fn is_https(&self) -> bool {
+        self.base.starts_with("https://")
+    }
+
+    /// The URL of a request. Parameters are sorted by name, as errors show them.
     fn url(&self, path: &str, params: Params<'_>) -> String {
         let mut all: Vec<(&str, &str)> =
             self.common.iter().map(|(name, value)| (*name, value.as_str())).collect();
@@ -117,58 +169,55 @@ impl Api {
         format!("{}{path}{mark}{query}", self.base)
     }
 
-    /// Sends a request and gives the answer, whatever its status.
+    /// Sends a request and returns the response, whatever its status.
     ///
     /// # Errors
-    /// There is no answer.
+    /// No response arrived.
     pub(super) async fn send(
         &self,
         method: &str,
         path: &str,
         params: Params<'_>,
         body: Bytes,
-    ) -> Result<Fetched, String> {
+    ) -> Result<Fetched, ApiError> {
+        check_path(method, path)?;
         let url = self.url(path, params);
-        let (headers, calls) = (self.headers.clone(), &self.calls);
-        let fetch = Fetch { method, url: &url, headers, body, follow: true, calls };
-        client::fetch(&fetch)
-            .await
-            .map_err(|error| format!("{} \"{url}\": {error}", client::verb(method)))
+        let (headers, tls) = (self.headers.clone(), &self.tls);
+        let fetch = Fetch { method, url: &url, headers, body, follow: true, tls };
+        http_client::fetch(&fetch).await.map_err(|error| ApiError::send(method, &url, error))
     }
 
     /// Sends a request that must succeed.
     ///
     /// # Errors
-    /// There is no answer, or it is a refusal.
-    pub(super) async fn ask(
+    /// No response arrived, or its status is not 200.
+    pub(super) async fn request(
         &self,
         method: &str,
         path: &str,
         params: Params<'_>,
         body: Bytes,
-    ) -> Result<Fetched, String> {
+    ) -> Result<Fetched, ApiError> {
         successful(self.send(method, path, params, body).await?)
     }
 
-    /// Reads a value.
+    /// Gets and decodes a JSON value.
     ///
     /// # Errors
-    /// There is no answer, it is a refusal, or something else.
+    /// The request failed, or the body has another shape.
     pub(super) async fn read<T: DeserializeOwned>(
         &self,
         path: &str,
         params: Params<'_>,
-    ) -> Result<T, String> {
-        let answer = self.ask("GET", path, params, Bytes::new()).await?;
-        serde_json::from_slice(&answer.body)
-            .map_err(|error| format!("the answer of {path} cannot be read: {error}"))
+    ) -> Result<T, ApiError> {
+        parse(path, &self.request("GET", path, params, Bytes::new()).await?)
     }
 
-    /// Reads a path with its own parameters, whatever the status of the answer.
+    /// Gets a target that has its own query string, whatever the response status.
     ///
     /// # Errors
-    /// There is no answer.
-    pub(super) async fn target(&self, target: &str) -> Result<Fetched, String> {
+    /// No response arrived.
+    pub(super) async fn target(&self, target: &str) -> Result<Fetched, ApiError> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let pairs: Vec<(&str, String)> = query
             .split('&')
@@ -181,61 +230,101 @@ impl Api {
         self.send("GET", path, &params, Bytes::new()).await
     }
 
-    /// An answer whose body is read as it comes.
+    /// Gets a path that must succeed, and returns the body unread.
     ///
     /// # Errors
-    /// There is none.
+    /// No response arrived, or its status is not 200.
     pub(super) async fn stream(
         &self,
         path: &str,
         params: Params<'_>,
-    ) -> Result<client::Answer, String> {
-        client::stream("GET", &self.url(path, params), &self.headers, &self.calls).await
+    ) -> Result<Incoming, ApiError> {
+        let (url, body) = (self.url(path, params), http_client::whole(Bytes::new()));
+        let sent = http_client::stream("GET", &url, &self.headers, body, &self.tls).await;
+        successful_stream(sent.map_err(|error| ApiError::Stream(Box::new(error)))?).await
     }
 
-    /// [`Api::ask`], waited for.
+    /// Sends a request that must succeed, and streams both bodies.
     ///
     /// # Errors
-    /// As there.
-    pub(super) fn done(
+    /// No response arrived, or its status is not 200.
+    pub(super) async fn transfer(
+        &self,
+        method: &str,
+        path: &str,
+        body: http_client::Upload,
+    ) -> Result<Incoming, ApiError> {
+        let url = self.url(path, &[]);
+        let sent = http_client::stream(method, &url, &self.headers, body, &self.tls).await;
+        successful_stream(sent.map_err(|error| ApiError::send(method, &url, error))?).await
+    }
+
+    /// The blocking form of [`Api::request`].
+    ///
+    /// # Errors
+    /// See [`Api::request`].
+    pub(super) fn request_blocking(
         &self,
         method: &str,
         path: &str,
         params: Params<'_>,
         body: impl Into<Bytes>,
-    ) -> Result<Fetched, String> {
-        self.runtime.block_on(self.ask(method, path, params, body.into()))
+    ) -> Result<Fetched, ApiError> {
+        self.runtime.block_on(self.request(method, path, params, body.into()))
     }
 
-    /// [`Api::read`], waited for.
+    /// The blocking form of [`Api::read`].
     ///
     /// # Errors
-    /// As there.
+    /// See [`Api::read`].
     pub(super) fn get<T: DeserializeOwned>(
         &self,
         path: &str,
         params: Params<'_>,
-    ) -> Result<T, String> {
+    ) -> Result<T, ApiError> {
         self.runtime.block_on(self.read(path, params))
     }
+}
+
+/// The agent redirects a path with `//`, `.` or `..` to its clean form. A write would turn into a read there, and `..`
+/// leads to other endpoints.
+fn check_path(method: &str, path: &str) -> Result<(), ApiError> {
+    let climbs = path.split('/').any(|segment| segment == "..");
+    if climbs || method != "GET" && clean(path.as_bytes()) != path.as_bytes() {
+        return Err(ApiError::Path(path.to_owned()));
+    }
+    Ok(())
 }
 
 /// Refuses every status but 200.
 ///
 /// # Errors
-/// The status and what the agent said.
-pub(super) fn successful(answer: Fetched) -> Result<Fetched, String> {
-    if answer.status == 200 {
-        return Ok(answer);
+/// The status and the response body.
+pub(super) fn successful(response: Fetched) -> Result<Fetched, ApiError> {
+    if response.status == 200 {
+        return Ok(response);
     }
-    Err(format!(
-        "Unexpected response code: {} ({})",
-        answer.status,
-        String::from_utf8_lossy(&answer.body)
-    ))
+    Err(StatusError { status: response.status, body: response.body }.into())
 }
 
-/// The path of something with this name. Its slashes stay: names of keys have many.
+async fn successful_stream((status, body): http_client::Streamed) -> Result<Incoming, ApiError> {
+    if status == 200 {
+        return Ok(body);
+    }
+    let body = body.collect().await.map(|text| text.to_bytes()).unwrap_or_default();
+    Err(StatusError { status, body }.into())
+}
+
+/// Decodes the JSON response to a request for `path`.
+///
+/// # Errors
+/// The body has another shape.
+pub(super) fn parse<T: DeserializeOwned>(path: &str, response: &Fetched) -> Result<T, ApiError> {
+    serde_json::from_slice(&response.body)
+        .map_err(|error| ApiError::Decode { path: path.to_owned(), error })
+}
+
+/// Appends an encoded name to a path. Slashes are kept, because KV keys contain them.
 pub(super) fn path(start: &str, name: &str) -> String {
     format!("{start}{}", encode(name.as_bytes(), false))
 }

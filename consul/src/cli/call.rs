@@ -1,56 +1,94 @@
-//! One call of a command: its flags, its words, and the agent that it asks.
+//! One invocation of a command: its flags, its arguments and its API client.
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use uwasa_agent::go::flags;
 
 use super::api::Api;
+use super::error::{ArgumentError, CliError, UsageError};
 use super::table::{Command, Kind};
+use super::warn;
 
-/// Why a command failed.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Fault {
-    /// A text for standard error.
-    Text(String),
-    /// The same, and the help of the command follows.
-    Usage(String),
-}
+/// Commands that only the agent of `-http-addr` answers, whatever datacenter is named.
+const AGENT_ONLY: [&str; 11] = [
+    "force-leave",
+    "info",
+    "join",
+    "keyring",
+    "leave",
+    "maint",
+    "members",
+    "monitor",
+    "reload",
+    "services deregister",
+    "services register",
+];
+/// Commands without arguments that reject them with their own message, or ignore them as Consul does.
+const JUDGE_ARGUMENTS: [&str; 5] = ["catalog", "keygen", "leave", "maint", "reload"];
 
-impl From<String> for Fault {
-    fn from(text: String) -> Self {
-        Self::Text(text)
-    }
-}
+/// The exit status of a command, or why it failed.
+pub(super) type CommandResult = Result<u8, CliError>;
 
-impl From<&str> for Fault {
-    fn from(text: &str) -> Self {
-        Self::Text(text.to_owned())
-    }
-}
-
-/// The exit status of a command that worked.
-pub(super) type Outcome = Result<u8, Fault>;
-
-/// A call.
+/// A parsed command line.
 pub(super) struct Call {
     matches: ArgMatches,
-    /// The words behind the flags.
-    pub(super) words: Vec<String>,
-    /// The agent.
+    /// The positional arguments.
+    pub(super) args: Vec<String>,
+    /// The API client.
     pub(super) api: Api,
 }
 
 impl Call {
-    /// Reads the words behind the command's name.
+    /// Parses the arguments after the command's name.
     ///
     /// # Errors
-    /// A word does not fit, or the address of the agent is none.
-    pub(super) fn new(command: &'static Command, words: &[String]) -> Result<Self, Fault> {
-        let matches =
-            flags::parse(command.clap(), words).map_err(|error| Fault::Usage(error.to_string()))?;
-        let words = flags::words(&matches).map(str::to_owned).collect();
+    /// A flag, an argument or the agent's address is invalid.
+    pub(super) fn new(command: &'static Command, args: &[String]) -> Result<Self, CliError> {
+        let matches = flags::parse(command.clap(), args).map_err(UsageError::Flag)?;
+        let args = flags::words(&matches).map(str::to_owned).collect();
         let api = Api::new(|name| command.has(name).then(|| given(&matches, name)).flatten())?;
-        Ok(Self { matches, words, api })
+        let call = Self { matches, args, api };
+        call.check_unused(command)?;
+        Ok(call)
+    }
+
+    /// Rejects, or warns about, parts of the command line that would be ignored.
+    fn check_unused(&self, command: &Command) -> Result<(), CliError> {
+        if let Some(first) = self.args.first().filter(|_| !command.takes_args()) {
+            if let Some(flag) = self.args[1..].iter().find(|arg| arg.starts_with('-')) {
+                let (flag, argument) = (flag.clone(), first.clone());
+                return Err(ArgumentError::FlagAfterArgument {
+                    flag,
+                    argument,
+                    command: command.name,
+                }
+                .into());
+            }
+            if !JUDGE_ARGUMENTS.iter().any(|name| command.name.starts_with(name)) {
+                warn(&format!(
+                    "The argument {first:?} has no effect: consul {} takes none",
+                    command.name
+                ));
+            }
+        }
+        if AGENT_ONLY.contains(&command.name) {
+            self.warn_unused(
+                &["datacenter", "stale"],
+                "the agent at -http-addr handles this command locally",
+            );
+        }
+        if command.has("ca-file") && !self.api.is_https() {
+            let flags = ["ca-file", "ca-path", "client-cert", "client-key", "tls-server-name"];
+            self.warn_unused(&flags, "the agent's address does not begin with https://");
+        }
+        Ok(())
+    }
+
+    /// Warns of each of these flags that the command line has.
+    pub(super) fn warn_unused(&self, names: &[&str], why: &str) {
+        for name in names.iter().filter(|name| self.has(name)) {
+            warn(&format!("-{name} has no effect: {why}"));
+        }
     }
 
     /// The value of a flag; empty if it was not given and has no default.
@@ -64,8 +102,13 @@ impl Call {
     }
 
     /// Pairs written `key=value`.
-    pub(super) fn pairs(&self, name: &str) -> Vec<(&str, &str)> {
-        self.list(name).into_iter().map(|pair| pair.split_once('=').unwrap_or((pair, ""))).collect()
+    ///
+    /// # Errors
+    /// One has no `=`.
+    pub(super) fn pairs(&self, name: &'static str) -> Result<Vec<(&str, &str)>, CliError> {
+        let wrong = |pair: &str| ArgumentError::NotAPair { flag: name, value: pair.to_owned() };
+        let pairs = self.list(name).into_iter();
+        pairs.map(|pair| pair.split_once('=').ok_or_else(|| wrong(pair).into())).collect()
     }
 
     pub(super) fn is(&self, name: &str) -> bool {
@@ -82,32 +125,40 @@ impl Call {
         self.matches.value_source(name) == Some(ValueSource::CommandLine)
     }
 
-    /// The only word.
+    /// The single positional argument.
     ///
     /// # Errors
-    /// There is none, which `missing` says, or several.
-    pub(super) fn only(&self, missing: &str) -> Result<&str, Fault> {
-        match self.words.as_slice() {
-            [] => Err(missing.into()),
-            [word] => Ok(word),
-            words => Err(too_many("1", words.len())),
+    /// There is none (reported as `missing`), or there are several.
+    pub(super) fn only(&self, missing: impl Into<CliError>) -> Result<&str, CliError> {
+        if self.args.is_empty() { Err(missing.into()) } else { self.optional() }
+    }
+
+    /// The single positional argument; empty if there is none.
+    ///
+    /// # Errors
+    /// There are several.
+    pub(super) fn optional(&self) -> Result<&str, CliError> {
+        match self.args.as_slice() {
+            [] => Ok(""),
+            [arg] => Ok(arg),
+            args => Err(too_many(1, args.len())),
         }
     }
 
-    /// Refuses any word.
+    /// Rejects positional arguments.
     ///
     /// # Errors
     /// There is one.
-    pub(super) fn no_words(&self) -> Result<(), Fault> {
-        if self.words.is_empty() { Ok(()) } else { Err(too_many("0", self.words.len())) }
+    pub(super) fn no_args(&self) -> Result<(), CliError> {
+        if self.args.is_empty() { Ok(()) } else { Err(too_many(0, self.args.len())) }
     }
 }
 
-fn too_many(expected: &str, got: usize) -> Fault {
-    format!("Too many arguments (expected {expected}, got {got})").into()
+fn too_many(expected: usize, got: usize) -> CliError {
+    ArgumentError::TooMany { expected, got }.into()
 }
 
-/// The text of a flag of clients, whatever its kind.
+/// The value of an API client flag as a string, whatever its type.
 fn given(matches: &ArgMatches, name: &str) -> Option<String> {
     if let Ok(Some(text)) = matches.try_get_one::<String>(name) {
         return Some(text.clone());
@@ -125,7 +176,7 @@ impl Kind {
             Self::Switch => flags::switch(name),
             Self::On => flags::switch(name).default_value("true"),
             Self::Number => flags::integer(name),
-            Self::Time => flags::duration(name),
+            Self::Duration => flags::duration(name),
         }
     }
 }

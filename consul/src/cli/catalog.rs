@@ -1,15 +1,16 @@
 //! `catalog datacenters`, `catalog nodes`, `catalog services`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use serde::Deserialize;
 use uwasa_agent::go::columns;
 
-use super::api::{Params, path, successful};
-use super::call::{Call, Outcome};
+use super::api::{ApiError, Params, path};
+use super::call::{Call, CommandResult};
+use super::error::Context as _;
 use super::text::pairs;
 use super::{say, warn};
+use crate::console::one_line;
 
 /// A node, as far as it is shown.
 #[derive(Deserialize)]
@@ -22,7 +23,7 @@ struct Node {
     #[serde(default)]
     datacenter: String,
     tagged_addresses: Option<BTreeMap<String, String>>,
-    /// Of the node, whether the row is one of nodes or of services.
+    /// The node's metadata, in both node and service listings.
     #[serde(alias = "NodeMeta")]
     meta: Option<BTreeMap<String, String>>,
 }
@@ -35,20 +36,18 @@ fn listed(map: Option<&BTreeMap<String, String>>) -> String {
     pairs.collect::<Vec<_>>().join(", ")
 }
 
-pub(super) fn datacenters(call: &Call) -> Outcome {
-    call.no_words()?;
-    let names: Vec<String> = call
-        .api
-        .get("/v1/catalog/datacenters", &[])
-        .map_err(|error| format!("Error listing datacenters: {error}"))?;
-    names.iter().for_each(|name| say(name));
+pub(super) fn datacenters(call: &Call) -> CommandResult {
+    call.no_args()?;
+    let names: Vec<String> =
+        call.api.get("/v1/catalog/datacenters", &[]).context("Error listing datacenters")?;
+    names.iter().for_each(|name| say(&one_line(name)));
     Ok(0)
 }
 
-pub(super) fn nodes(call: &Call) -> Outcome {
-    call.no_words()?;
+pub(super) fn nodes(call: &Call) -> CommandResult {
+    call.no_args()?;
     let meta: Vec<String> =
-        call.pairs("node-meta").iter().map(|(key, value)| format!("{key}:{value}")).collect();
+        call.pairs("node-meta")?.iter().map(|(key, value)| format!("{key}:{value}")).collect();
     let mut params: Vec<(&str, &str)> =
         meta.iter().map(|pair| ("node-meta", pair.as_str())).collect();
     params.extend(
@@ -58,13 +57,12 @@ pub(super) fn nodes(call: &Call) -> Outcome {
             .filter(|(_, value)| !value.is_empty()),
     );
     let service = call.text("service");
-    let place = if service.is_empty() {
+    let endpoint = if service.is_empty() {
         "/v1/catalog/nodes".to_owned()
     } else {
         path("/v1/catalog/service/", service)
     };
-    let found: Vec<Node> =
-        call.api.get(&place, &params).map_err(|error| format!("Error listing nodes: {error}"))?;
+    let found: Vec<Node> = call.api.get(&endpoint, &params).context("Error listing nodes")?;
     if found.is_empty() {
         warn("No nodes match the given query - try expanding your search.");
         return Ok(0);
@@ -74,6 +72,7 @@ pub(super) fn nodes(call: &Call) -> Outcome {
         if detailed { "Node|ID|Address|DC|TaggedAddresses|Meta" } else { "Node|ID|Address|DC" }
             .to_owned(),
     ];
+    let mut seen = BTreeSet::new();
     for node in &found {
         let line = if detailed {
             let (addresses, meta) =
@@ -87,7 +86,7 @@ pub(super) fn nodes(call: &Call) -> Outcome {
             format!("{}|{id}|{}|{}", node.node, node.address, node.datacenter)
         };
         // Several instances of a service may run on one node.
-        if !lines.contains(&line) {
+        if seen.insert(line.clone()) {
             lines.push(line);
         }
     }
@@ -98,7 +97,7 @@ pub(super) fn nodes(call: &Call) -> Outcome {
 /// Names of services, and their tags.
 type Services = BTreeMap<String, Vec<String>>;
 
-fn services_of(call: &Call, node: &str, params: Params<'_>) -> Result<Services, String> {
+fn services_of(call: &Call, node: &str, params: Params<'_>) -> Result<Services, ApiError> {
     if node.is_empty() {
         return call.api.get("/v1/catalog/services", params);
     }
@@ -110,49 +109,44 @@ fn services_of(call: &Call, node: &str, params: Params<'_>) -> Result<Services, 
     }
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
-    struct Whole {
+    struct NodeServices {
         services: BTreeMap<String, Service>,
     }
-    let answer = call.api.runtime.block_on(call.api.send(
-        "GET",
-        &path("/v1/catalog/node/", node),
-        params,
-        Bytes::new(),
-    ))?;
-    let answer = successful(answer)?;
-    let whole: Option<Whole> =
-        serde_json::from_slice(&answer.body).map_err(|error| error.to_string())?;
+    let found: Option<NodeServices> = call.api.get(&path("/v1/catalog/node/", node), params)?;
     let mut services = Services::new();
-    for service in whole.into_iter().flat_map(|whole| whole.services.into_values()) {
+    for service in found.into_iter().flat_map(|found| found.services.into_values()) {
         services.entry(service.service).or_default().extend(service.tags.unwrap_or_default());
     }
     Ok(services)
 }
 
-pub(super) fn services(call: &Call) -> Outcome {
-    call.no_words()?;
+pub(super) fn services(call: &Call) -> CommandResult {
+    call.no_args()?;
     let meta: Vec<String> =
-        call.pairs("node-meta").iter().map(|(key, value)| format!("{key}:{value}")).collect();
+        call.pairs("node-meta")?.iter().map(|(key, value)| format!("{key}:{value}")).collect();
     let params: Vec<(&str, &str)> = meta.iter().map(|pair| ("node-meta", pair.as_str())).collect();
-    let found = services_of(call, call.text("node"), &params)
-        .map_err(|error| format!("Error listing services: {error}"))?;
+    if !call.text("node").is_empty() {
+        call.warn_unused(&["node-meta"], "-node already selects one node");
+    }
+    let found = services_of(call, call.text("node"), &params).context("Error listing services")?;
     if found.is_empty() {
         warn("No services match the given query - try expanding your search.");
         return Ok(0);
     }
     if !call.is("tags") {
-        found.keys().for_each(|name| say(name));
+        found.keys().for_each(|name| say(&one_line(name)));
         return Ok(0);
     }
-    let rows: Vec<(&str, String)> = found
+    let rows: Vec<_> = found
         .iter()
         .map(|(name, tags)| {
             let mut tags = tags.clone();
             tags.sort();
             tags.dedup();
-            (name.as_str(), tags.join(","))
+            (one_line(name), one_line(&tags.join(",")).into_owned())
         })
         .collect();
+    let rows: Vec<_> = rows.iter().map(|(name, tags)| (&**name, tags.clone())).collect();
     say(&pairs(&rows));
     Ok(0)
 }

@@ -1,63 +1,52 @@
-//! Commands that `watch` and `lock` run: with the terminal that they were given.
+//! The command that `watch` and `lock` run, with their standard output and their terminal.
 
-use std::io::IsTerminal as _;
-use std::process::{ExitStatus, Stdio};
+use std::os::unix::process::ExitStatusExt as _;
 
-use nix::sys::signal::{Signal, kill, killpg};
-use nix::unistd::Pid;
-use tokio::process::{Child, Command};
-use uwasa_agent::go::errors::os_text;
-use uwasa_agent::handlers::process::failure;
+use nix::sys::signal::Signal;
 
-/// Starts the words in a process group of their own, by a shell unless `shell` is off.
+use super::call::Call;
+use crate::process::terminal::Terminal;
+use crate::process::{self, Input, Job, JobError, Spec, StartError, shell};
+
+/// Starts the command, in a shell unless `-shell=false`.
 ///
 /// # Errors
-/// It does not start.
+/// The command does not start.
 pub(super) fn start(
-    words: &[String],
-    shell: bool,
-    environment: (&str, &str),
-    stdin: Stdio,
-) -> Result<Child, String> {
-    let mut command = if shell {
-        let mut command = Command::new("/bin/sh");
-        command.arg("-c").arg(words.join(" "));
-        command
-    } else {
-        let (name, arguments) = words.split_first().ok_or("a command is missing")?;
-        let mut command = Command::new(name);
-        command.args(arguments);
-        command
+    call: &Call,
+    args: &[String],
+    variable: (&str, &str),
+    input: Input,
+) -> Result<Job, StartError> {
+    let argv = if call.is("shell") { shell::command(&args.join(" ")) } else { args.to_vec() };
+    let environment = &[variable];
+    Job::start(Spec { args: &argv, environment, input, capture: false, supervised: true })
+}
+
+/// Waits for the job's end, or stops it with the signal that `stop` gives.
+///
+/// # Errors
+/// The job failed.
+pub(super) async fn supervise(
+    mut job: Job,
+    stop: impl Future<Output = Signal>,
+) -> Result<(), JobError> {
+    let terminal = Terminal::for_job(&job);
+    let run = async {
+        tokio::select! {
+            status = job.wait() => match status {
+                // A shell that was killed leaves its work running.
+                Ok(status) if status.signal().is_some() => job.stop(Signal::SIGTERM).await,
+                status => status,
+            },
+            signal = stop => job.stop(signal).await,
+        }
     };
-    command.env(environment.0, environment.1).stdin(stdin);
-    // Whoever reads from the terminal must stay in its group.
-    if !std::io::stdin().is_terminal() {
-        command.process_group(0);
-    }
-    let name = command.as_std().get_program().to_string_lossy().into_owned();
-    command.spawn().map_err(|error| format!("fork/exec {name}: {}", os_text(&error)))
-}
-
-fn id(child: &Child) -> Option<Pid> {
-    child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw)
-}
-
-/// Sends a signal to a command. What it has started is its own business.
-pub(super) fn signal(child: &Child, signal: Signal) {
-    // It may have ended meanwhile.
-    let _ = id(child).map(|id| kill(id, signal));
-}
-
-/// Ends a command and all that it started.
-pub(super) fn end(child: &Child) {
-    // It may have no group of its own.
-    let _ = id(child).map(|id| killpg(id, Signal::SIGKILL).or_else(|_| kill(id, Signal::SIGKILL)));
-}
-
-/// Why a command failed, if it did.
-pub(super) fn problem(status: std::io::Result<ExitStatus>) -> Option<String> {
-    match status {
-        Ok(status) => failure(status),
-        Err(error) => Some(os_text(&error)),
-    }
+    let status = tokio::select! {
+        status = run => status,
+        never = terminal.lend() => match never {},
+    };
+    drop(terminal);
+    job.finish().await;
+    process::check(status)
 }

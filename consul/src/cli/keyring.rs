@@ -6,18 +6,22 @@ use serde::Deserialize;
 use serde_json::json;
 use uwasa_agent::go::base64;
 
-use super::call::{Call, Fault, Outcome};
+use super::api::parse;
+use super::call::{Call, CommandResult};
+use super::error::{ArgumentError, Context as _, UsageError};
 use super::say;
-use crate::chance;
+use crate::rng;
 
-pub(super) fn generate(_: &Call) -> Outcome {
-    say(&base64::encode(&chance::bytes::<32>()));
+const PATH: &str = "/v1/operator/keyring";
+
+pub(super) fn generate(_: &Call) -> CommandResult {
+    say(&base64::encode(&rng::bytes::<32>()));
     Ok(0)
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Ring {
+struct Keyring {
     #[serde(rename = "WAN")]
     wan: bool,
     datacenter: String,
@@ -27,18 +31,18 @@ struct Ring {
     num_nodes: u32,
 }
 
-pub(super) fn run(call: &Call) -> Outcome {
+pub(super) fn run(call: &Call) -> CommandResult {
     let given = ["install", "use", "remove"].into_iter().filter(|name| !call.text(name).is_empty());
     let listed = ["list", "list-primary"].into_iter().filter(|name| call.is(name));
     let actions: Vec<&str> = given.chain(listed).collect();
     let action = match actions.as_slice() {
-        [] => return Err(Fault::Usage(String::new())),
+        [] => return Err(UsageError::NoKeyringAction.into()),
         [action] => *action,
-        _ => return Err("Only a single action is allowed".into()),
+        _ => return Err(ArgumentError::SeveralKeyringActions.into()),
     };
     let factor = call.number("relay-factor").unwrap_or(0);
     if !(0..=5).contains(&factor) {
-        return Err("Error parsing relay factor: Relay factor must be in range: [0, 5]".into());
+        return Err(ArgumentError::RelayFactor.into());
     }
     let factor = factor.to_string();
     let params: &[_] = if factor == "0" { &[] } else { &[("relay-factor", factor.as_str())] };
@@ -52,19 +56,20 @@ pub(super) fn run(call: &Call) -> Outcome {
     say(&format!("==> {text}..."));
     let body =
         if method == "GET" { String::new() } else { json!({"Key": call.text(action)}).to_string() };
-    let answer = call
-        .api
-        .done(method, "/v1/operator/keyring", params, body)
-        .map_err(|error| format!("error: {error}"))?;
+    let response = call.api.request_blocking(method, PATH, params, body).context("error")?;
     if method != "GET" {
         return Ok(0);
     }
-    let rings: Vec<Ring> =
-        serde_json::from_slice(&answer.body).map_err(|error| format!("error: {error}"))?;
-    for ring in rings {
-        say(&if ring.wan { "\nWAN:".to_owned() } else { format!("\n{} (LAN):", ring.datacenter) });
-        let keys = if action == "list" { &ring.keys } else { &ring.primary_keys };
-        keys.iter().for_each(|(key, count)| say(&format!("  {key} [{count}/{}]", ring.num_nodes)));
+    let keyrings: Vec<Keyring> = parse(PATH, &response).context("error")?;
+    for keyring in keyrings {
+        say(&if keyring.wan {
+            "\nWAN:".to_owned()
+        } else {
+            format!("\n{} (LAN):", keyring.datacenter)
+        });
+        let keys = if action == "list" { &keyring.keys } else { &keyring.primary_keys };
+        keys.iter()
+            .for_each(|(key, count)| say(&format!("  {key} [{count}/{}]", keyring.num_nodes)));
     }
     Ok(0)
 }

@@ -1,83 +1,116 @@
 //! `kv get`, `kv put`, `kv delete`.
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use uwasa_agent::go::base64;
 
-use super::api::{path, successful};
-use super::call::{Call, Fault, Outcome};
-use super::text::{data, pairs, write};
+use super::api::{ApiError, Params, parse, path, successful};
+use super::call::{Call, CommandResult};
+use super::error::{Context as _, QUERYING};
+use super::text::{DataError, data, pairs, write};
 use super::{say, warn};
+use crate::console::one_line;
 use crate::watch::Pair;
 
 const KEYS: &str = "/v1/kv/";
 
-fn problem(text: impl std::fmt::Display) -> Fault {
-    Fault::Text(format!("Error! {text}"))
+/// Why a `kv` command fails.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum KvError {
+    #[error("Missing KEY argument")]
+    NoKey,
+    #[error("Too many arguments (expected 1 or 2, got {0})")]
+    TooManyArguments(usize),
+    #[error("Failed writing data: Invalid key. Key must not begin with a '/': {key}")]
+    LeadingSlash { key: String },
+    #[error(transparent)]
+    Data(DataError),
+    #[error("Cannot base 64 decode data: {reason}")]
+    Base64 { reason: String },
+    #[error("Cannot specify -modify-index without -cas")]
+    IndexWithoutCas,
+    #[error(
+        "Must specify -modify-index with -cas: the ModifyIndex of kv get -detailed, or 0 to create a key"
+    )]
+    CasWithoutIndex,
+    #[error("Cannot specify both -cas and -recurse")]
+    CasAndRecurse,
+    #[error("Missing -session: -acquire and -release need a session ID")]
+    NoSession,
+    #[error("Cannot specify -session without -acquire or -release")]
+    SessionWithoutLock,
+    #[error("No key exists at: {key}")]
+    NotFound { key: String },
+    #[error("Failed writing data: {0}")]
+    Write(ApiError),
+    #[error("Did not acquire lock")]
+    NotAcquired,
+    #[error("Did not release lock")]
+    NotReleased,
+    #[error("Did not write to {key}: CAS failed")]
+    WriteConflict { key: String },
+    #[error("Did not delete key {key}: {error}")]
+    Delete { key: String, error: ApiError },
+    #[error("Did not delete key {key}: CAS failed")]
+    DeleteConflict { key: String },
 }
 
-/// Keys, as everybody writes them: without a slash in front.
+/// A key without a leading slash.
 fn name(key: &str) -> &str {
     key.strip_prefix('/').unwrap_or(key)
 }
 
-/// The rows of a key or a prefix; `None`: there is nothing.
+/// The entries of a key or prefix; `None` if there are none.
 ///
 /// # Errors
-/// The agent does not answer as it should.
-pub(super) fn rows(call: &Call, key: &str, recurse: bool) -> Result<Option<Vec<Pair>>, String> {
+/// The request failed.
+pub(super) fn rows(call: &Call, key: &str, recurse: bool) -> Result<Option<Vec<Pair>>, ApiError> {
     let params: &[_] = if recurse { &[("recurse", "")] } else { &[] };
-    let answer = call.api.runtime.block_on(call.api.send(
-        "GET",
-        &path(KEYS, name(key)),
-        params,
-        Bytes::new(),
-    ))?;
-    if answer.status == 404 {
-        return Ok(None);
-    }
-    let answer = successful(answer)?;
-    serde_json::from_slice(&answer.body)
-        .map(Some)
-        .map_err(|error| format!("the answer cannot be read: {error}"))
+    find(call, key, params)
 }
 
-pub(super) fn get(call: &Call) -> Outcome {
+/// Reads a key; `None` if the agent answers 404.
+fn find<T: DeserializeOwned>(
+    call: &Call,
+    key: &str,
+    params: Params<'_>,
+) -> Result<Option<T>, ApiError> {
+    let path = path(KEYS, name(key));
+    let response = call.api.runtime.block_on(call.api.send("GET", &path, params, Bytes::new()))?;
+    if response.status == 404 {
+        return Ok(None);
+    }
+    parse(&path, &successful(response)?).map(Some)
+}
+
+pub(super) fn get(call: &Call) -> CommandResult {
     let many = call.is("recurse") || call.is("keys");
-    let key = match call.words.as_slice() {
+    let key = match call.args.as_slice() {
         [] if many => "",
-        _ => call.only("Error! Missing KEY argument")?,
+        _ => call.only(KvError::NoKey)?,
     };
-    let failed = |error: String| format!("Error querying Consul agent: {error}");
+
     if call.is("keys") {
+        call.warn_unused(&["base64", "detailed"], "-keys lists names only");
         let params = [("keys", ""), ("separator", call.text("separator"))];
-        let answer = call.api.runtime.block_on(call.api.send(
-            "GET",
-            &path(KEYS, name(key)),
-            &params,
-            Bytes::new(),
-        ));
-        let answer = answer.map_err(failed)?;
-        if answer.status != 404 {
-            let names: Vec<String> =
-                serde_json::from_slice(&successful(answer).map_err(failed)?.body)
-                    .map_err(|error| failed(error.to_string()))?;
-            names.iter().for_each(|name| say(name));
-        }
+        let names: Option<Vec<String>> = find(call, key, &params).context(QUERYING)?;
+        names.iter().flatten().for_each(|name| say(&one_line(name)));
         return Ok(0);
     }
-    let found = rows(call, key, call.is("recurse")).map_err(failed)?;
+    call.warn_unused(&["separator"], "it needs -keys");
+    let found = rows(call, key, call.is("recurse")).context(QUERYING)?;
     if call.is("recurse") {
         for (at, pair) in found.unwrap_or_default().iter().enumerate() {
             if call.is("detailed") {
                 say(&format!("{}{}", if at > 0 { "\n" } else { "" }, details(call, pair)));
             } else {
-                write(&[pair.key.as_bytes(), b":", &shown(call, pair), b"\n"].concat());
+                write(&[one_line(&pair.key).as_bytes(), b":", &shown(call, pair), b"\n"].concat());
             }
         }
         return Ok(0);
     }
     let Some(pair) = found.as_deref().and_then(<[Pair]>::first) else {
-        return Err(problem(format!("No key exists at: {key}")));
+        return Err(KvError::NotFound { key: key.to_owned() }.into());
     };
     if call.is("detailed") {
         say(&details(call, pair));
@@ -93,7 +126,7 @@ fn shown(call: &Call, pair: &Pair) -> Vec<u8> {
     if call.is("base64") {
         return value.into_bytes();
     }
-    // The agent wrote it, so it can be read.
+    // The agent always sends valid base64.
     base64::decode(&value).unwrap_or_default()
 }
 
@@ -102,7 +135,7 @@ fn details(call: &Call, pair: &Pair) -> String {
     pairs(&[
         ("CreateIndex", pair.create_index.to_string()),
         ("Flags", pair.flags.to_string()),
-        ("Key", pair.key.clone()),
+        ("Key", one_line(&pair.key).into_owned()),
         ("LockIndex", pair.lock_index.to_string()),
         ("ModifyIndex", pair.modify_index.to_string()),
         ("Session", session),
@@ -110,36 +143,39 @@ fn details(call: &Call, pair: &Pair) -> String {
     ])
 }
 
-pub(super) fn put(call: &Call) -> Outcome {
-    let (key, word) = match call.words.as_slice() {
-        [] => return Err(problem("Missing KEY argument")),
+/// `-cas` and `-modify-index` mean something only together.
+fn check_cas(call: &Call) -> Result<(), KvError> {
+    match (call.is("cas"), call.has("modify-index")) {
+        (false, true) => Err(KvError::IndexWithoutCas),
+        (true, false) => Err(KvError::CasWithoutIndex),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn put(call: &Call) -> CommandResult {
+    let (key, arg) = match call.args.as_slice() {
+        [] => return Err(KvError::NoKey.into()),
         [key] => (key, ""),
-        [key, word] => (key, word.as_str()),
-        words => {
-            return Err(problem(format!(
-                "Too many arguments (expected 1 or 2, got {})",
-                words.len()
-            )));
-        }
+        [key, arg] => (key, arg.as_str()),
+        args => return Err(KvError::TooManyArguments(args.len()).into()),
     };
     if key.starts_with('/') {
-        return Err(problem(format!(
-            "Failed writing data: Invalid key. Key must not begin with a '/': {key}"
-        )));
+        return Err(KvError::LeadingSlash { key: key.clone() }.into());
     }
-    let mut value = data(word).map_err(problem)?;
+    let mut value = data(arg).map_err(KvError::Data)?;
     if call.is("base64") {
         value = base64::decode(&String::from_utf8_lossy(&value))
-            .map_err(|error| problem(format!("Cannot base 64 decode data: {error}")))?;
+            .map_err(|reason| KvError::Base64 { reason })?;
     }
     let (acquire, release) = (call.is("acquire"), call.is("release"));
     let session = call.text("session");
     if (acquire || release) && session.is_empty() {
-        return Err(problem("Missing -session: a lock belongs to a session"));
+        return Err(KvError::NoSession.into());
     }
-    if call.has("modify-index") && !call.is("cas") {
-        return Err(problem("Cannot specify -modify-index without -cas"));
+    if !session.is_empty() && !acquire && !release {
+        return Err(KvError::SessionWithoutLock.into());
     }
+    check_cas(call)?;
     let number = |name| call.number(name).unwrap_or(0).to_string();
     let (flags, index) = (number("flags"), number("modify-index"));
     let params: Vec<(&str, &str)> = [
@@ -151,11 +187,11 @@ pub(super) fn put(call: &Call) -> Outcome {
     .into_iter()
     .filter_map(|(set, pair)| set.then_some(pair))
     .collect();
-    let answer = call
+    let response = call
         .api
-        .done("PUT", &path(KEYS, key), &params, value)
-        .map_err(|error| problem(format!("Failed writing data: {error}")))?;
-    if answer.body.trim_ascii() == b"true" {
+        .request_blocking("PUT", &path(KEYS, key), &params, value)
+        .map_err(KvError::Write)?;
+    if response.body.trim_ascii() == b"true" {
         let done = match (acquire, release) {
             (true, _) => "Lock acquired on",
             (_, true) => "Lock released on",
@@ -164,36 +200,31 @@ pub(super) fn put(call: &Call) -> Outcome {
         say(&format!("Success! {done}: {key}"));
         return Ok(0);
     }
-    Err(problem(match (acquire, release) {
-        (true, _) => "Did not acquire lock".to_owned(),
-        (_, true) => "Did not release lock".to_owned(),
-        _ => format!("Did not write to {key}: CAS failed"),
-    }))
+    Err(match (acquire, release) {
+        (true, _) => KvError::NotAcquired.into(),
+        (_, true) => KvError::NotReleased.into(),
+        _ => KvError::WriteConflict { key: key.clone() }.into(),
+    })
 }
 
-pub(super) fn delete(call: &Call) -> Outcome {
+pub(super) fn delete(call: &Call) -> CommandResult {
     let recurse = call.is("recurse");
-    let key = if recurse && call.words.is_empty() {
-        ""
-    } else {
-        call.only("Error! Missing KEY argument")?
-    };
-    if call.has("modify-index") && !call.is("cas") {
-        return Err(problem("Cannot specify -modify-index without -cas"));
-    }
+    let key = if recurse && call.args.is_empty() { "" } else { call.only(KvError::NoKey)? };
     if recurse && call.is("cas") {
-        return Err(problem("Cannot specify both -cas and -recurse"));
+        return Err(KvError::CasAndRecurse.into());
     }
+    check_cas(call)?;
     let index = call.number("modify-index").unwrap_or(0).to_string();
     let params: &[_] = match (recurse, call.is("cas")) {
         (true, _) => &[("recurse", "")],
         (_, true) => &[("cas", &*index)],
         _ => &[],
     };
-    let answer = call.api.done("DELETE", &path(KEYS, name(key)), params, Bytes::new());
-    let answer = answer.map_err(|error| problem(format!("Did not delete key {key}: {error}")))?;
-    if answer.body.trim_ascii() != b"true" {
-        return Err(problem(format!("Did not delete key {key}: CAS failed")));
+    let response =
+        call.api.request_blocking("DELETE", &path(KEYS, name(key)), params, Bytes::new());
+    let response = response.map_err(|error| KvError::Delete { key: key.to_owned(), error })?;
+    if response.body.trim_ascii() != b"true" {
+        return Err(KvError::DeleteConflict { key: key.to_owned() }.into());
     }
     if recurse {
         say(&format!("Success! Deleted keys with prefix: {key}"));
@@ -201,7 +232,7 @@ pub(super) fn delete(call: &Call) -> Outcome {
         say(&format!("Success! Deleted key: {key}"));
     }
     if key.is_empty() {
-        warn("All keys are gone.");
+        warn("The prefix was empty, so all keys in the KV store were deleted.");
     }
     Ok(0)
 }

@@ -1,48 +1,44 @@
-//! `manual`: the manual page and completions for shells, made of the table of commands.
+//! `manual`: the manual page and shell completions, generated from the command table.
 
 use uwasa_agent::manual::Program;
 
-use super::call::{Call, Fault, Outcome};
+use super::call::{Call, CommandResult};
+use super::error::UsageError;
 use super::table;
 use super::text::write;
 
 const MORE: &[(&str, &str)] = &[
     (
         "ENVIRONMENT",
-        "CONSUL_HTTP_ADDR        the agent that commands ask, in place of -http-addr\n\
-         CONSUL_HTTP_TOKEN       the token for changes, in place of -token\n\
-         CONSUL_HTTP_TOKEN_FILE  a file with it, in place of -token-file\n\
-         CONSUL_HTTP_SSL         true: the agent is asked by HTTPS\n\
-         CONSUL_HTTP_SSL_VERIFY  false: whatever certificate it shows\n\
-         CONSUL_CACERT           the CA of its certificate, in place of -ca-file\n\
-         CONSUL_CAPATH           a folder with such files, in place of -ca-path\n\
-         CONSUL_CLIENT_CERT      the certificate to show, in place of -client-cert\n\
-         CONSUL_CLIENT_KEY       its key, in place of -client-key\n\
-         CONSUL_TLS_SERVER_NAME  the name in the agent's certificate, in place of -tls-server-name",
+        "CONSUL_HTTP_ADDR        the agent's address; default of -http-addr\n\
+         CONSUL_HTTP_TOKEN       the write token; default of -token\n\
+         CONSUL_HTTP_TOKEN_FILE  a file with the token; default of -token-file\n\
+         CONSUL_HTTP_SSL         true: connect with HTTPS\n\
+         CONSUL_HTTP_SSL_VERIFY  false: do not verify the agent's certificate\n\
+         CONSUL_CACERT           a CA certificate file; default of -ca-file\n\
+         CONSUL_CAPATH           a directory of CA certificates; default of -ca-path\n\
+         CONSUL_CLIENT_CERT      the client certificate; default of -client-cert\n\
+         CONSUL_CLIENT_KEY       the client's private key; default of -client-key\n\
+         CONSUL_TLS_SERVER_NAME  the server name to verify; default of -tls-server-name",
     ),
     (
         "SEE ALSO",
-        "consul.md, which comes with the program: settings, endpoints, names.\n\
-         security.md: who can do what without key or token.",
+        "consul.md, installed with the program: configuration, HTTP API and DNS.\n\
+         security.md: the security model, gossip encryption and the write token.",
     ),
 ];
 
-pub(super) fn run(call: &Call) -> Outcome {
-    let words: Vec<&str> = call.words.iter().map(String::as_str).collect();
-    let text = described().write(&words);
-    write(
-        text.ok_or_else(|| {
-            Fault::Usage("one shell at most, and only bash, fish or zsh".to_owned())
-        })?
-        .as_bytes(),
-    );
+pub(super) fn run(call: &Call) -> CommandResult {
+    let args: Vec<&str> = call.args.iter().map(String::as_str).collect();
+    let text = described().write(&args);
+    write(text.ok_or(UsageError::Shell)?.as_bytes());
     Ok(0)
 }
 
 fn described() -> Program {
     Program {
         name: "consul",
-        what: "services, health checks, DNS, keys and locks",
+        what: "services, health checks, DNS, KV store and locks",
         commands: table::described(),
         more: MORE,
     }
@@ -71,8 +67,8 @@ mod tests {
         for shell in ["bash", "fish", "zsh"] {
             let text = program.write(&[shell]).unwrap();
             for command in &program.commands {
-                let word = command.name.rsplit(' ').next().unwrap();
-                assert!(text.contains(word), "{shell}: {}", command.name);
+                let arg = command.name.rsplit(' ').next().unwrap();
+                assert!(text.contains(arg), "{shell}: {}", command.name);
                 for flag in &command.flags {
                     let name = &flag.name;
                     let known =

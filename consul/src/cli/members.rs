@@ -1,4 +1,4 @@
-//! Who is there: `members`, `join`, `leave`, `force-leave`, `rtt`.
+//! Membership commands: `members`, `join`, `leave`, `force-leave`, `rtt`.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,12 @@ use uwasa_agent::go::regexp;
 use uwasa_core::coordinate::Coordinate;
 
 use super::api::path;
-use super::call::{Call, Fault, Outcome};
+use super::call::{Call, CommandResult};
+use super::error::{ArgumentError, CliError, Context as _, UsageError};
 use super::{say, warn};
 
-/// The status of a list that nothing fits.
-const NOBODY: u8 = 2;
+/// The exit status when no member matches.
+const NO_MEMBERS: u8 = 2;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -41,7 +42,7 @@ impl Member {
         self.tags.get(name).map_or("", String::as_str)
     }
 
-    fn place(&self) -> String {
+    fn address(&self) -> String {
         if self.addr.contains(':') {
             format!("[{}]:{}", self.addr, self.port)
         } else {
@@ -50,11 +51,11 @@ impl Member {
     }
 
     fn line(&self, detailed: bool) -> String {
-        let (name, place, status) = (&self.name, self.place(), status(self.status));
+        let (name, address, status) = (&self.name, self.address(), status(self.status));
         if detailed {
             let tags: Vec<String> =
                 self.tags.iter().map(|(key, value)| format!("{key}={value}")).collect();
-            return format!("{name}|{place}|{status}|{}", tags.join(","));
+            return format!("{name}|{address}|{status}|{}", tags.join(","));
         }
         let build = self.tag("build").split(':').next().unwrap_or_default();
         let (kind, everywhere) = match self.tag("role") {
@@ -64,27 +65,26 @@ impl Member {
         };
         let segment = if self.tag("segment").is_empty() { everywhere } else { self.tag("segment") };
         format!(
-            "{name}|{place}|{status}|{kind}|{build}|{}|{}|{segment}",
+            "{name}|{address}|{status}|{kind}|{build}|{}|{}|{segment}",
             self.tag("vsn"),
             self.tag("dc")
         )
     }
 }
 
-pub(super) fn list(call: &Call) -> Outcome {
+pub(super) fn list(call: &Call) -> CommandResult {
     let pattern = regexp::compile(call.text("status"))
-        .map_err(|error| format!("Failed to compile status regexp: {error}"))?;
+        .map_err(|reason| ArgumentError::StatusFilter { reason })?;
     let mut params = vec![("segment", call.text("segment"))];
     if call.is("wan") {
+        call.warn_unused(&["segment"], "the WAN pool has no segments");
         params = vec![("wan", "1")];
     }
-    let mut members: Vec<Member> = call
-        .api
-        .get("/v1/agent/members", &params)
-        .map_err(|error| format!("Error retrieving members: {error}"))?;
+    let mut members: Vec<Member> =
+        call.api.get("/v1/agent/members", &params).context("Error retrieving members")?;
     members.retain(|member| pattern.is_match(status(member.status)));
     if members.is_empty() {
-        return Ok(NOBODY);
+        return Ok(NO_MEMBERS);
     }
     members.sort_by(|a, b| a.name.cmp(&b.name));
     let detailed = call.is("detailed");
@@ -100,52 +100,62 @@ pub(super) fn list(call: &Call) -> Outcome {
     Ok(0)
 }
 
-pub(super) fn join(call: &Call) -> Outcome {
-    if call.words.is_empty() {
-        return Err(Fault::Usage("At least one address to join must be specified.\n".to_owned()));
+pub(super) fn join(call: &Call) -> CommandResult {
+    if call.args.is_empty() {
+        return Err(UsageError::NoJoinAddress.into());
     }
     let params: &[_] = if call.is("wan") { &[("wan", "1")] } else { &[] };
     let mut joined = 0;
-    for address in &call.words {
-        match call.api.done("PUT", &path("/v1/agent/join/", address), params, Bytes::new()) {
+    for address in &call.args {
+        match call.api.request_blocking(
+            "PUT",
+            &path("/v1/agent/join/", address),
+            params,
+            Bytes::new(),
+        ) {
             Ok(_) => joined += 1,
             Err(error) => warn(&format!("Error joining address '{address}': {error}")),
         }
     }
     if joined == 0 {
-        return Err("Failed to join any nodes.".into());
+        return Err(CliError::NotJoined);
     }
     say(&format!("Successfully joined cluster by contacting {joined} nodes."));
-    Ok(u8::from(joined < call.words.len()))
+    Ok(u8::from(joined < call.args.len()))
 }
 
-pub(super) fn leave(call: &Call) -> Outcome {
-    if !call.words.is_empty() {
-        say("consul leave takes no words: it is the agent of -http-addr that leaves.");
-        return Err(format!("Error found unexpected args: [{}]", call.words.join(" ")).into());
+pub(super) fn leave(call: &Call) -> CommandResult {
+    if !call.args.is_empty() {
+        say(
+            "consul leave takes no arguments: the agent at -http-addr leaves. To remove another node, use force-leave.",
+        );
+        return Err(ArgumentError::Unexpected(call.args.clone()).into());
     }
     call.api
-        .done("PUT", "/v1/agent/leave", &[], Bytes::new())
-        .map_err(|error| format!("Error leaving: {error}"))?;
+        .request_blocking("PUT", "/v1/agent/leave", &[], Bytes::new())
+        .context("Error leaving")?;
     say("Graceful leave complete");
     Ok(0)
 }
 
-pub(super) fn force_leave(call: &Call) -> Outcome {
-    let [node] = call.words.as_slice() else {
-        return Err(Fault::Usage(
-            "A single node name must be specified to force leave.\n".to_owned(),
-        ));
+pub(super) fn force_leave(call: &Call) -> CommandResult {
+    let [node] = call.args.as_slice() else {
+        return Err(UsageError::ForceLeaveNode.into());
     };
     let params: &[_] = if call.is("prune") { &[("prune", "1")] } else { &[] };
-    let left = call.api.done("PUT", &path("/v1/agent/force-leave/", node), params, Bytes::new());
-    left.map_err(|error| format!("Error force leaving: {error}"))?;
+    let left = call.api.request_blocking(
+        "PUT",
+        &path("/v1/agent/force-leave/", node),
+        params,
+        Bytes::new(),
+    );
+    left.context("Error force leaving")?;
     Ok(0)
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Place {
+struct NodeCoordinate {
     node: String,
     coord: Point,
 }
@@ -170,58 +180,57 @@ impl From<Point> for Coordinate {
     }
 }
 
-/// The coordinates of a node, and of its datacentre if names have one.
-fn coordinate(call: &Call, wan: bool, name: &str) -> Result<Coordinate, Fault> {
-    let failed = |error: String| Fault::Text(format!("Error getting coordinates: {error}"));
-    let missing = || Fault::Text(format!("Could not find a coordinate for node \"{name}\""));
+/// The LAN or WAN network coordinate of a node.
+fn coordinate(call: &Call, wan: bool, name: &str) -> Result<Coordinate, CliError> {
+    let context = "Error getting coordinates";
+    let missing = || CliError::NoCoordinate { node: name.to_owned() };
     if !wan {
-        let all: Vec<Place> = call.api.get("/v1/coordinate/nodes", &[]).map_err(failed)?;
+        let all: Vec<NodeCoordinate> =
+            call.api.get("/v1/coordinate/nodes", &[]).context(context)?;
         return all
             .into_iter()
-            .find(|place| place.node == name)
-            .map(|place| place.coord.into())
+            .find(|entry| entry.node == name)
+            .map(|entry| entry.coord.into())
             .ok_or_else(missing);
     }
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Area {
         datacenter: String,
-        coordinates: Vec<Place>,
+        coordinates: Vec<NodeCoordinate>,
     }
     let (node, datacenter) = name.rsplit_once('.').unwrap_or((name, ""));
-    let areas: Vec<Area> = call.api.get("/v1/coordinate/datacenters", &[]).map_err(failed)?;
+    let areas: Vec<Area> = call.api.get("/v1/coordinate/datacenters", &[]).context(context)?;
     let area = areas.into_iter().find(|area| area.datacenter == datacenter).ok_or_else(missing)?;
     area.coordinates
         .into_iter()
-        .find(|place| place.node == node)
-        .map(|place| place.coord.into())
+        .find(|entry| entry.node == node)
+        .map(|entry| entry.coord.into())
         .ok_or_else(missing)
 }
 
-pub(super) fn distance(call: &Call) -> Outcome {
+pub(super) fn distance(call: &Call) -> CommandResult {
     let wan = call.is("wan");
-    if !(1..=2).contains(&call.words.len()) {
-        return Err(Fault::Usage("One or two node names must be specified\n".to_owned()));
+    if !(1..=2).contains(&call.args.len()) {
+        return Err(UsageError::RttNodes.into());
     }
-    if wan && call.words.iter().any(|name| !name.contains('.')) {
-        return Err("Node names must be specified as <node name>.<datacenter> with -wan".into());
+    if wan && call.args.iter().any(|name| !name.contains('.')) {
+        return Err(ArgumentError::WanNodeName.into());
     }
-    let first = &call.words[0];
-    let second = if let Some(name) = call.words.get(1) {
+    let first = &call.args[0];
+    let second = if let Some(name) = call.args.get(1) {
         name.clone()
     } else {
-        let own: Value = call
-            .api
-            .get("/v1/agent/self", &[])
-            .map_err(|error| format!("Unable to look up agent info: {error}"))?;
+        let own: Value =
+            call.api.get("/v1/agent/self", &[]).context("Unable to look up agent info")?;
         let text = |field: &str| own["Config"][field].as_str().unwrap_or_default().to_owned();
         if wan { format!("{}.{}", text("NodeName"), text("Datacenter")) } else { text("NodeName") }
     };
     let nanos = coordinate(call, wan, first)?.distance(&coordinate(call, wan, &second)?);
     let micros = nanos / 1_000;
-    let ring = if wan { "WAN" } else { "LAN" };
+    let pool = if wan { "WAN" } else { "LAN" };
     say(&format!(
-        "Estimated {first} <-> {second} rtt: {}.{:03} ms (using {ring} coordinates)",
+        "Estimated {first} <-> {second} rtt: {}.{:03} ms (using {pool} coordinates)",
         micros / 1_000,
         micros.unsigned_abs() % 1_000
     ));

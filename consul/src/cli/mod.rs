@@ -4,65 +4,51 @@ mod agents;
 mod api;
 mod call;
 mod catalog;
+mod error;
 mod event;
 mod exec;
+mod export;
 mod handler;
+mod import;
 mod keyring;
 mod kv;
 mod lock;
 mod manual;
 mod members;
 mod operator;
-mod semaphore;
 mod services;
 mod session;
 mod snapshot;
 mod table;
 mod text;
 mod tls;
-mod trees;
+
 mod watch;
 
 use std::ffi::OsString;
-use std::io::Write as _;
 use std::process::ExitCode;
 
-use call::{Call, Fault};
+use call::Call;
+use error::{ArgumentError, CliError};
 use table::Command;
 
-use crate::{gossip, life};
+use crate::console::{fail, say, warn};
+use crate::{daemon, gossip};
 
 /// The status of a command that does not exist.
 const UNKNOWN: u8 = 127;
 
-/// Writes a line to standard output. A reader that went away is no reason to stop.
-pub(crate) fn say(line: &str) {
-    let _ = writeln!(std::io::stdout().lock(), "{line}");
-}
-
-/// Writes a line to standard error.
-pub(crate) fn warn(line: &str) {
-    let _ = writeln!(std::io::stderr().lock(), "{line}");
-}
-
-/// Tells why a command failed.
-pub(crate) fn fail(line: &str) -> ExitCode {
-    warn(line);
-    ExitCode::FAILURE
-}
-
-/// Tells what is wrong with the words behind a command.
-pub(crate) fn misused(command: &str, text: &str) -> ExitCode {
+/// Prints a usage error, followed by the command's help.
+fn misused(command: &str, text: &str) -> ExitCode {
     let help =
         table::find(&[command.to_owned()]).map(|(command, _)| command.help()).unwrap_or_default();
     fail(&format!("{text}\n{help}"))
 }
 
 /// Runs the program with its command line.
-pub(crate) fn main(words: impl Iterator<Item = OsString>) -> ExitCode {
-    let words: Vec<String> =
-        words.skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
-    match words.first().map_or("", String::as_str) {
+pub(crate) fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
+    let args: Vec<String> = args.skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
+    match args.first().map_or("", String::as_str) {
         "--version" | "-version" | "-v" => {
             version();
             ExitCode::SUCCESS
@@ -71,9 +57,9 @@ pub(crate) fn main(words: impl Iterator<Item = OsString>) -> ExitCode {
             say(&table::overview(""));
             ExitCode::SUCCESS
         }
-        _ => match table::find(&words) {
+        _ => match table::find(&args) {
             Some((command, rest)) => run(command, rest),
-            None => unknown(&words),
+            None => unknown(&args),
         },
     }
 }
@@ -87,17 +73,29 @@ fn version() {
     say("");
 }
 
-/// A group that was called without a command of its own, or a name that nothing has.
-fn unknown(words: &[String]) -> ExitCode {
-    let depth = words.iter().take_while(|word| !word.starts_with('-')).count();
-    let group = (1..=depth)
-        .rev()
-        .map(|depth| words[..depth].join(" "))
-        .find(|group| table::is_group(group));
+/// `consul version`. Consul's Go test helper reads the JSON form.
+fn version_command(call: &Call) -> call::CommandResult {
+    match call.text("format") {
+        "pretty" => version(),
+        "json" => {
+            let protocol = serde_json::json!({"Default": 2, "Min": 2, "Max": 3});
+            let all = serde_json::json!({
+                "Version": gossip::VERSION, "Revision": "", "Prerelease": "", "RPC": protocol,
+            });
+            say(&format!("{all:#}"));
+        }
+        other => return Err(ArgumentError::VersionFormat(other.to_owned()).into()),
+    }
+    Ok(0)
+}
+
+/// Handles a command group without a subcommand, or an unknown command.
+fn unknown(args: &[String]) -> ExitCode {
+    let depth = args.iter().take_while(|arg| !arg.starts_with('-')).count();
+    let group =
+        (1..=depth).rev().map(|depth| args[..depth].join(" ")).find(|group| table::is_group(group));
     let usage = table::overview(group.as_deref().unwrap_or_default());
-    if words.iter().any(|word| matches!(word.as_str(), "-h" | "-help" | "--help"))
-        && group.is_some()
-    {
+    if args.iter().any(|arg| matches!(arg.as_str(), "-h" | "-help" | "--help")) && group.is_some() {
         say(&usage);
         return ExitCode::SUCCESS;
     }
@@ -105,20 +103,20 @@ fn unknown(words: &[String]) -> ExitCode {
     if group.is_some() { ExitCode::FAILURE } else { ExitCode::from(UNKNOWN) }
 }
 
-fn run(command: &'static Command, words: &[String]) -> ExitCode {
-    let asks_for_help = |word: &String| matches!(word.as_str(), "-h" | "-help" | "--help");
-    if words.iter().take_while(|word| word.starts_with('-')).any(asks_for_help) {
+fn run(command: &'static Command, args: &[String]) -> ExitCode {
+    let asks_for_help = |arg: &String| matches!(arg.as_str(), "-h" | "-help" | "--help");
+    if args.iter().take_while(|arg| arg.starts_with('-')).any(asks_for_help) {
         say(&command.help());
         return ExitCode::SUCCESS;
     }
-    // An agent reads its own flags, of which files know the names.
+    // The agent parses its own flags, which map to configuration keys.
     if command.name == "agent" {
-        return life::run(words);
+        return daemon::run(args, |error| misused("agent", error));
     }
-    let outcome = Call::new(command, words).and_then(|call| (command.run)(&call));
-    match outcome {
+    let result = Call::new(command, args).and_then(|call| (command.run)(&call));
+    match result {
         Ok(status) => ExitCode::from(status),
-        Err(Fault::Text(text)) => fail(&text),
-        Err(Fault::Usage(text)) => fail(&format!("{text}\n{}", command.help())),
+        Err(CliError::Usage(error)) => fail(&format!("{error}\n{}", command.help())),
+        Err(error) => fail(&error),
     }
 }

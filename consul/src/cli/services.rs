@@ -3,15 +3,39 @@
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
 
-use super::api::path;
-use super::call::{Call, Outcome};
-use super::say;
-use crate::config;
+use super::api::{ApiError, path};
+use super::call::{Call, CommandResult};
+use super::{say, warn};
+use crate::config::{self, ConfigError};
+use crate::console::one_line;
 
 /// Objects whose keys are the user's own.
 const OWN_KEYS: [&str; 4] = ["meta", "header", "tagged_addresses", "config"];
 
-/// Keys as requests have them: files write `enable_tag_override`, and requests know `EnableTagOverride` in any case.
+/// Why `services register` or `services deregister` fails.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ServiceError {
+    #[error("Service registration requires at least one argument or flags.")]
+    NothingToRegister,
+    #[error("Service registration requires arguments or -name, not both.")]
+    FilesAndName,
+    #[error("Service deregistration requires at least one argument or -id.")]
+    NothingToDeregister,
+    #[error("Service deregistration requires arguments or -id, not both.")]
+    FilesAndId,
+    #[error("-{flag} needs -name: it does not apply to services in files")]
+    FlagWithoutName { flag: &'static str },
+    #[error("-port cannot be {0}: use 0 to 65535")]
+    Port(i64),
+    #[error("Error: {0}")]
+    Files(ConfigError),
+    #[error("Error registering service \"{name}\": {error}")]
+    Register { name: String, error: ApiError },
+    #[error("Error deregistering service \"{id}\": {error}")]
+    Deregister { id: String, error: ApiError },
+}
+
+/// Converts keys from the file style (`enable_tag_override`) to the API style (`EnableTagOverride`, in any case).
 fn request(value: Value) -> Value {
     match value {
         Value::Array(values) => values.into_iter().map(request).collect(),
@@ -32,8 +56,11 @@ fn request(value: Value) -> Value {
 }
 
 /// The services of the files that the command line names.
-fn services(call: &Call) -> Result<Vec<Map<String, Value>>, String> {
-    config::services(&call.words).map_err(|error| format!("Error: {error}"))
+fn services(call: &Call) -> Result<Vec<Map<String, Value>>, ServiceError> {
+    let mut warnings = Vec::new();
+    let found = config::services(&call.args, &mut warnings);
+    warnings.iter().for_each(warn);
+    found.map_err(ServiceError::Files)
 }
 
 fn text(service: &Map<String, Value>, name: &str) -> String {
@@ -41,52 +68,54 @@ fn text(service: &Map<String, Value>, name: &str) -> String {
     found.and_then(|(_, value)| value.as_str()).unwrap_or_default().to_owned()
 }
 
-pub(super) fn register(call: &Call) -> Outcome {
+pub(super) fn register(call: &Call) -> CommandResult {
     let name = call.text("name");
-    let wanted = match (name.is_empty(), call.words.is_empty()) {
-        (true, true) => {
-            return Err("Service registration requires at least one argument or flags.".into());
+    let definitions = match (name.is_empty(), call.args.is_empty()) {
+        (true, true) => return Err(ServiceError::NothingToRegister.into()),
+        (false, false) => return Err(ServiceError::FilesAndName.into()),
+        (true, false) => {
+            let flags = ["id", "address", "port", "tag", "meta"];
+            if let Some(flag) = flags.into_iter().find(|flag| call.has(flag)) {
+                return Err(ServiceError::FlagWithoutName { flag }.into());
+            }
+            services(call)?
         }
-        (false, false) => {
-            return Err("Service registration requires arguments or -name, not both.".into());
-        }
-        (true, false) => services(call)?,
         (false, true) => {
+            let port = call.number("port").unwrap_or(0);
+            if u16::try_from(port).is_err() {
+                return Err(ServiceError::Port(port).into());
+            }
             let meta: Map<String, Value> = call
-                .pairs("meta")
+                .pairs("meta")?
                 .iter()
                 .map(|(key, value)| ((*key).to_owned(), json!(value)))
                 .collect();
             let service = json!({
                 "name": name, "id": call.text("id"), "address": call.text("address"),
-                "port": call.number("port").unwrap_or(0), "tags": call.list("tag"), "meta": meta,
+                "port": port, "tags": call.list("tag"), "meta": meta,
             });
             service.as_object().into_iter().cloned().collect()
         }
     };
-    for service in wanted {
+    for service in definitions {
         let name = text(&service, "name");
-        let registered = call.api.done(
+        let registered = call.api.request_blocking(
             "PUT",
             "/v1/agent/service/register",
             &[],
             request(service.into()).to_string(),
         );
-        registered.map_err(|error| format!("Error registering service \"{name}\": {error}"))?;
-        say(&format!("Registered service: {name}"));
+        registered.map_err(|error| ServiceError::Register { name: name.clone(), error })?;
+        say(&format!("Registered service: {}", one_line(&name)));
     }
     Ok(0)
 }
 
-pub(super) fn deregister(call: &Call) -> Outcome {
+pub(super) fn deregister(call: &Call) -> CommandResult {
     let id = call.text("id");
-    let ids = match (id.is_empty(), call.words.is_empty()) {
-        (true, true) => {
-            return Err("Service deregistration requires at least one argument or -id.".into());
-        }
-        (false, false) => {
-            return Err("Service deregistration requires arguments or -id, not both.".into());
-        }
+    let ids = match (id.is_empty(), call.args.is_empty()) {
+        (true, true) => return Err(ServiceError::NothingToDeregister.into()),
+        (false, false) => return Err(ServiceError::FilesAndId.into()),
         (false, true) => vec![id.to_owned()],
         (true, false) => {
             let id = |service: &Map<String, Value>| {
@@ -97,18 +126,18 @@ pub(super) fn deregister(call: &Call) -> Outcome {
         }
     };
     for id in ids {
-        let gone = call.api.runtime.block_on(call.api.send(
+        let result = call.api.runtime.block_on(call.api.send(
             "PUT",
             &path("/v1/agent/service/deregister/", &id),
             &[],
             Bytes::new(),
         ));
-        // What is not there is gone already.
-        let gone = gone.and_then(|answer| {
-            if answer.status == 404 { Ok(answer) } else { super::api::successful(answer) }
+        // A 404 means that the service is already deregistered.
+        let result = result.and_then(|response| {
+            if response.status == 404 { Ok(response) } else { super::api::successful(response) }
         });
-        gone.map_err(|error| format!("Error deregistering service \"{id}\": {error}"))?;
-        say(&format!("Deregistered service: {id}"));
+        result.map_err(|error| ServiceError::Deregister { id: id.clone(), error })?;
+        say(&format!("Deregistered service: {}", one_line(&id)));
     }
     Ok(0)
 }

@@ -1,4 +1,4 @@
-//! The session of a command: it lives as long as the command says so.
+//! The session of `lock` and `exec`, which the command renews while it runs.
 
 use std::time::Duration;
 
@@ -6,16 +6,46 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::Instant;
+use uwasa_catalog::http::target::clean;
 
-use super::api::{Api, path};
+use super::api::{Api, ApiError, Params, parse, path, successful};
+use super::call::Call;
+use super::error::ArgumentError;
 use crate::watch::Pair;
 
 /// How long the servers keep a session that is not renewed.
 const TTL: Duration = Duration::from_secs(15);
 /// How long to wait after a failure.
-pub(super) const PAUSE: Duration = Duration::from_secs(1);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a command tries to clean up before it leaves that to the session's TTL.
+pub(super) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What is held under a key, and by whom.
+/// A KV prefix as the HTTP API stores it, without slashes at its ends.
+pub(super) fn prefix(text: &str) -> String {
+    String::from_utf8_lossy(&clean(text.as_bytes())).trim_matches('/').to_owned()
+}
+
+/// The value of a duration flag, if it is given.
+///
+/// # Errors
+/// It is negative.
+pub(super) fn duration(call: &Call, flag: &'static str) -> Result<Option<Duration>, ArgumentError> {
+    let nanos = call.number(flag).map(|nanos| {
+        u64::try_from(nanos).map_err(|_| ArgumentError::NegativeDuration { flag, nanos })
+    });
+    Ok(nanos.transpose()?.map(Duration::from_nanos))
+}
+
+/// The result of one attempt to acquire a lock or a semaphore slot.
+pub(super) enum Attempt {
+    Held,
+    /// Others hold it at this index.
+    Busy(u64),
+    /// It looked free but was refused: another client was faster, or its lock delay has not expired.
+    Refused,
+}
+
+/// A session with a TTL.
 pub(super) struct Session<'a> {
     pub(super) api: &'a Api,
     pub(super) id: String,
@@ -24,13 +54,13 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    /// Begins one.
+    /// Creates a session.
     ///
     /// # Errors
     /// The agent refuses.
-    pub(super) async fn start(api: &'a Api, name: &str, behavior: &str) -> Result<Self, String> {
+    pub(super) async fn start(api: &'a Api, name: &str, behavior: &str) -> Result<Self, ApiError> {
         #[derive(Deserialize)]
-        struct Made {
+        struct Created {
             #[serde(rename = "ID")]
             id: String,
         }
@@ -38,14 +68,14 @@ impl<'a> Session<'a> {
         let body =
             json!({"Name": name, "TTL": format!("{}s", TTL.as_secs()), "Behavior": behavior})
                 .to_string();
-        let answer = api.ask("PUT", "/v1/session/create", &[], body.into()).await?;
-        let made: Made = serde_json::from_slice(&answer.body).map_err(|error| error.to_string())?;
-        Ok(Self { api, id: made.id, renewed: sent.into() })
+        let path = "/v1/session/create";
+        let created: Created = parse(path, &api.request("PUT", path, &[], body.into()).await?)?;
+        Ok(Self { api, id: created.id, renewed: sent.into() })
     }
 
-    /// Renews it, and returns once it may have ended: whoever holds something by it must let go now.
+    /// Keeps renewing the session. Returns once it may have expired: the caller must then give up its locks.
     pub(super) async fn keep(&self) {
-        let place = path("/v1/session/renew/", &self.id);
+        let endpoint = path("/v1/session/renew/", &self.id);
         let mut next = self.renewed.get() + TTL / 2;
         loop {
             let end = self.renewed.get() + TTL;
@@ -54,48 +84,48 @@ impl<'a> Session<'a> {
                 () = tokio::time::sleep_until(next) => {}
             }
             let sent = Instant::now();
-            let answer = tokio::select! {
+            let response = tokio::select! {
                 () = tokio::time::sleep_until(end) => return,
-                answer = self.api.send("PUT", &place, &[], Bytes::new()) => answer,
+                response = self.api.send("PUT", &endpoint, &[], Bytes::new()) => response,
             };
-            match answer.map(|answer| answer.status) {
+            match response.map(|response| response.status) {
                 Ok(200) => {
                     self.renewed.set(sent);
                     next = sent + TTL / 2;
                 }
                 Ok(404) => return,
-                // Asked again until the time is up.
-                _ => next = Instant::now() + PAUSE,
+                // Retry until the TTL expires.
+                _ => next = Instant::now() + RETRY_INTERVAL,
             }
         }
     }
 
-    /// Ends it. That it has ended already is no failure.
+    /// Destroys the session, ignoring errors.
     pub(super) async fn end(&self) {
         let _ =
             self.api.send("PUT", &path("/v1/session/destroy/", &self.id), &[], Bytes::new()).await;
     }
 
-    /// Writes a key that carries a lock.
+    /// Writes a key with `acquire`, `release` or `cas`, and returns whether that succeeded.
     ///
     /// # Errors
-    /// The agent does not answer, or refuses.
+    /// The request failed.
     pub(super) async fn write(
         &self,
         key: &str,
         (how, value): (&str, &str),
         flags: u64,
         body: impl Into<Bytes>,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, ApiError> {
         let flags = flags.to_string();
-        let answer = self
+        let response = self
             .api
-            .ask("PUT", &path("/v1/kv/", key), &[(how, value), ("flags", &flags)], body.into())
+            .request("PUT", &path("/v1/kv/", key), &[(how, value), ("flags", &flags)], body.into())
             .await?;
-        Ok(answer.body.trim_ascii() == b"true")
+        Ok(response.body.trim_ascii() == b"true")
     }
 
-    /// Deletes a key if nobody has written it since. Another's write is no failure.
+    /// Deletes a key by check-and-set, ignoring errors.
     pub(super) async fn delete(&self, row: &Pair) {
         let index = row.modify_index.to_string();
         let _ = self
@@ -104,27 +134,43 @@ impl<'a> Session<'a> {
             .await;
     }
 
-    /// The rows of a key or prefix, and their index; waits while that is `index`.
+    /// A consistent blocking query for a key or prefix. Returns the entries and their index.
     ///
     /// # Errors
-    /// The agent does not answer as it should.
+    /// The request failed.
     pub(super) async fn rows(
         &self,
         key: &str,
         recurse: bool,
         index: u64,
-    ) -> Result<(Vec<Pair>, u64), String> {
+    ) -> Result<(Vec<Pair>, u64), ApiError> {
         let index = index.to_string();
         let params = [("consistent", ""), ("index", &*index), ("recurse", "")];
         let params = if recurse { &params[..] } else { &params[..2] };
-        let answer = self.api.send("GET", &path("/v1/kv/", key), params, Bytes::new()).await?;
-        let at = answer.index.unwrap_or(0);
-        if answer.status == 404 {
+        self.read(key, params).await
+    }
+
+    /// As [`Session::rows`] of a prefix, in the consistency mode of the command line. Waits for at most `wait`.
+    ///
+    /// # Errors
+    /// The request failed.
+    pub(super) async fn list(
+        &self,
+        prefix: &str,
+        index: u64,
+        wait: Duration,
+    ) -> Result<(Vec<Pair>, u64), ApiError> {
+        let wait = format!("{}ms", wait.as_millis() + 1);
+        self.read(prefix, &[("index", &index.to_string()), ("recurse", ""), ("wait", &wait)]).await
+    }
+
+    async fn read(&self, key: &str, params: Params<'_>) -> Result<(Vec<Pair>, u64), ApiError> {
+        let path = path("/v1/kv/", key);
+        let response = self.api.send("GET", &path, params, Bytes::new()).await?;
+        let at = response.index.unwrap_or(0);
+        if response.status == 404 {
             return Ok((Vec::new(), at));
         }
-        let answer = super::api::successful(answer)?;
-        let rows = serde_json::from_slice(&answer.body)
-            .map_err(|error| format!("the answer cannot be read: {error}"))?;
-        Ok((rows, at))
+        Ok((parse(&path, &successful(response)?)?, at))
     }
 }

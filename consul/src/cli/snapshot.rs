@@ -1,53 +1,157 @@
 //! `snapshot save`, `restore`, `inspect`.
 
+use std::fs::{self, File};
+use std::io::{self, Read as _, Seek as _, Write as _};
+use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::Path;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use http_body_util::BodyExt as _;
+use hyper::body::{Body, Frame};
 use serde_json::Value;
+use tempfile::NamedTempFile;
+use uwasa_agent::file::sync;
 use uwasa_agent::go::errors::os_text;
 
-use super::call::{Call, Outcome};
+use super::api::ApiError;
+use super::call::{Call, CommandResult};
+use super::error::{CliError, Context as _};
 use super::say;
 use super::text::pairs;
-use crate::web::backup;
+use crate::backup::archive::{self, ArchiveError};
+use crate::{http_client, storage};
 
-/// Backups hold every key: they are for their owner.
-const MODE: u32 = 0o600;
+const PATH: &str = "/v1/snapshot";
+/// Bytes that are sent at once.
+const CHUNK_BYTES: u64 = 256 << 10;
 
-pub(super) fn save(call: &Call) -> Outcome {
-    let file = call.only("Missing FILE argument")?;
-    let answer = call
-        .api
-        .done("GET", "/v1/snapshot", &[], Bytes::new())
-        .map_err(|error| format!("Error saving snapshot: {error}"))?;
-    // Nothing replaces an older backup unless it can be read back.
-    let (meta, _) =
-        backup::open(&answer.body).map_err(|error| format!("Error verifying snapshot: {error}"))?;
-    uwasa_agent::file::write_atomically(Path::new(file), &answer.body, MODE).map_err(|error| {
-        format!("Error writing unverified snapshot file: open {file}: {}", os_text(&error))
+/// Why a snapshot file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SnapshotError {
+    #[error("Missing FILE argument")]
+    NoFile,
+    #[error("Error opening snapshot file: open {path}: {}", os_text(error))]
+    Open { path: String, error: io::Error },
+    #[error("Error writing unverified snapshot file: open {path}: {}", write_text(error))]
+    Write { path: String, error: io::Error },
+    #[error("Error verifying snapshot: {0}")]
+    Verify(#[from] ArchiveError),
+}
+
+/// As [`os_text`], also for a missing directory that `tempfile` reports without an OS error code.
+fn write_text(error: &io::Error) -> String {
+    if error.kind() == io::ErrorKind::NotFound {
+        return "no such file or directory".to_owned();
+    }
+    os_text(error)
+}
+
+/// The `meta.json` of an archive whose checksums match.
+fn verify(file: &File) -> Result<Value, SnapshotError> {
+    Ok(archive::read(file, |_, _| true)?)
+}
+
+fn directory(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// A file for the download, which only its owner reads: beside the target if possible.
+fn spool(target: &Path) -> io::Result<NamedTempFile> {
+    let beside = tempfile::Builder::new().prefix(".unverified-").tempfile_in(directory(target));
+    beside.or_else(
+        |error| if target.exists() { NamedTempFile::new() } else { Err(error.kind().into()) },
+    )
+}
+
+/// Replaces the target with the download, and keeps its owner and mode. What cannot be replaced, such as a
+/// device or a mount point, is written to.
+fn install(mut spool: NamedTempFile, target: &Path) -> io::Result<()> {
+    sync(spool.as_file())?;
+    let is_like = |old: fs::Metadata| {
+        old.is_file()
+            && fchown(spool.as_file(), Some(old.uid()), Some(old.gid())).is_ok()
+            && spool.as_file().set_permissions(old.permissions()).is_ok()
+    };
+    if fs::metadata(target).map_or(!target.is_symlink(), is_like) {
+        match spool.persist(target) {
+            Ok(_) => return storage::sync_dir(directory(target)).map_err(io::Error::other),
+            Err(refused) => spool = refused.file,
+        }
+    }
+    let mut file = File::create(target)?;
+    spool.rewind()?;
+    io::copy(&mut spool, &mut file)?;
+    sync(&file)
+}
+
+pub(super) fn save(call: &Call) -> CommandResult {
+    let name = call.only(SnapshotError::NoFile)?;
+    let target = fs::canonicalize(name).unwrap_or_else(|_| name.into());
+    let context = "Error saving snapshot";
+    let unwritten = |error| SnapshotError::Write { path: name.to_owned(), error };
+    let mut spool = call.api.runtime.block_on(async {
+        let mut body = call
+            .api
+            .transfer("GET", PATH, http_client::whole(Bytes::new()))
+            .await
+            .context(context)?;
+        let mut spool = spool(&target).map_err(unwritten)?;
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(ApiError::Body).context(context)?;
+            spool
+                .as_file_mut()
+                .write_all(&frame.into_data().unwrap_or_default())
+                .map_err(unwritten)?;
+        }
+        Ok::<_, CliError>(spool)
     })?;
+    // Nothing replaces an older backup unless it can be read back.
+    spool.rewind().map_err(unwritten)?;
+    let meta = verify(spool.as_file())?;
+    install(spool, &target).map_err(unwritten)?;
     say(&format!("Saved and verified snapshot to index {}", meta["Index"]));
     Ok(0)
 }
 
-fn read(file: &str) -> Result<Vec<u8>, String> {
-    std::fs::read(file)
-        .map_err(|error| format!("Error opening snapshot file: open {file}: {}", os_text(&error)))
+fn open(call: &Call) -> Result<File, CliError> {
+    let name = call.only(SnapshotError::NoFile)?;
+    let failed = |error| SnapshotError::Open { path: name.to_owned(), error };
+    let file = File::open(name).map_err(failed)?;
+    // A directory opens, and fails when it is read.
+    (&file).read(&mut []).map(drop).map_err(failed)?;
+    Ok(file)
 }
 
-pub(super) fn restore(call: &Call) -> Outcome {
-    let archive = read(call.only("Missing FILE argument")?)?;
-    call.api
-        .done("PUT", "/v1/snapshot", &[], archive)
-        .map_err(|error| format!("Error restoring snapshot: {error}"))?;
+/// A file as the body of a request. It blocks, which a command with one request can afford.
+struct FileBody(File);
+
+impl Body for FileBody {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let mut chunk = Vec::new();
+        Poll::Ready(match (&self.0).take(CHUNK_BYTES).read_to_end(&mut chunk) {
+            Ok(0) => None,
+            read => Some(read.map(|_| Frame::data(chunk.into()))),
+        })
+    }
+}
+
+pub(super) fn restore(call: &Call) -> CommandResult {
+    let sent = call.api.transfer("PUT", PATH, FileBody(open(call)?).boxed());
+    call.api.runtime.block_on(sent).map(drop).context("Error restoring snapshot")?;
     say("Restored snapshot");
     Ok(0)
 }
 
-pub(super) fn inspect(call: &Call) -> Outcome {
-    let archive = read(call.only("Missing FILE argument")?)?;
-    let (meta, _) =
-        backup::open(&archive).map_err(|error| format!("Error verifying snapshot: {error}"))?;
+pub(super) fn inspect(call: &Call) -> CommandResult {
+    let meta = verify(&open(call)?)?;
     let rows = ["ID", "Size", "Index", "Term", "Version"].map(|name| {
         let value: &Value = &meta[name];
         (name, value.as_str().map_or_else(|| value.to_string(), str::to_owned))

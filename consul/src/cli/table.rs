@@ -4,44 +4,45 @@ mod forms;
 
 use uwasa_agent::manual;
 
-use super::call::{Call, Outcome};
+use super::call::{Call, CommandResult};
+use super::error::ArgumentError;
 use super::{
-    agents, catalog, event, exec, keyring, kv, lock, manual as pages, members, operator, services,
-    snapshot, tls, trees, watch,
+    agents, catalog, event, exec, export, import, keyring, kv, lock, manual as pages, members,
+    operator, services, snapshot, tls, watch,
 };
 
-/// What a flag takes.
+/// The value type of a flag.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
-    /// A text, and its default.
+    /// A string, with its default.
     Text(&'static str),
-    /// Texts: it may be given many times.
+    /// A string flag that may be repeated.
     List,
     /// Off unless given.
     Switch,
     /// On unless `=false`.
     On,
     Number,
-    Time,
+    Duration,
 }
 
-/// A flag: its name, what it takes, what it does.
+/// A flag: its name, value type and description.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Flag(&'static str, Kind, &'static str);
 
 /// A command.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Command {
-    /// As it is called; groups have two or three words.
+    /// The name; that of a subcommand has two or three words.
     pub(super) name: &'static str,
-    /// What it does.
+    /// The description.
     what: &'static str,
-    /// The words behind its flags.
-    words: &'static str,
+    /// The synopsis of its positional arguments.
+    args: &'static str,
     flags: &'static [Flag],
-    /// It asks an agent.
-    asks: bool,
-    pub(super) run: fn(&Call) -> Outcome,
+    /// Whether it uses the HTTP API, and takes the client flags.
+    uses_api: bool,
+    pub(super) run: fn(&Call) -> CommandResult,
 }
 
 const CLIENT: &[Flag] = &[
@@ -50,44 +51,44 @@ const CLIENT: &[Flag] = &[
         Text(""),
         "The agent's address: ip:port, http://…, https://… or unix://…; else CONSUL_HTTP_ADDR, else 127.0.0.1:8500",
     ),
-    Flag("token", Text(""), "The token for changes; else CONSUL_HTTP_TOKEN"),
+    Flag("token", Text(""), "The write token; else CONSUL_HTTP_TOKEN"),
     Flag("token-file", Text(""), "A file with the token; else CONSUL_HTTP_TOKEN_FILE"),
-    Flag("datacenter", Text(""), "The datacentre that is asked"),
-    Flag("stale", Switch, "Any server may answer, also without a leader"),
+    Flag("datacenter", Text(""), "The datacenter to query"),
+    Flag("stale", Switch, "Allows a stale read from any server, also without a leader"),
     Flag(
         "ca-file",
         Text(""),
-        "The CA of the agent's certificate, for https://; else CONSUL_CACERT, else those of the system",
+        "The CA of the agent's certificate, for https://; else CONSUL_CACERT, else the system's CAs",
     ),
-    Flag("ca-path", Text(""), "A folder with such files; else CONSUL_CAPATH"),
-    Flag("client-cert", Text(""), "The certificate to show to the agent; else CONSUL_CLIENT_CERT"),
-    Flag("client-key", Text(""), "Its key; else CONSUL_CLIENT_KEY"),
+    Flag("ca-path", Text(""), "A directory of CA files; else CONSUL_CAPATH"),
+    Flag("client-cert", Text(""), "The client certificate; else CONSUL_CLIENT_CERT"),
+    Flag("client-key", Text(""), "The client certificate's private key; else CONSUL_CLIENT_KEY"),
     Flag(
         "tls-server-name",
         Text(""),
-        "The name in the agent's certificate, unless it is that in the address; else CONSUL_TLS_SERVER_NAME",
+        "The server name to verify, if it differs from the address; else CONSUL_TLS_SERVER_NAME",
     ),
 ];
 
-const NODE: Flag = Flag("node", Text(""), "An expression for names of nodes");
-const SERVICE: Flag = Flag("service", Text(""), "An expression for names of services on them");
-const TAG: Flag = Flag("tag", Text(""), "An expression for tags of these services");
+const NODE: Flag = Flag("node", Text(""), "A regular expression for node names");
+const SERVICE: Flag = Flag("service", Text(""), "A regular expression for service names");
+const TAG: Flag = Flag("tag", Text(""), "A regular expression for service tags; needs -service");
 
 const fn command(
     name: &'static str,
-    words: &'static str,
+    args: &'static str,
     what: &'static str,
     flags: &'static [Flag],
-    run: fn(&Call) -> Outcome,
+    run: fn(&Call) -> CommandResult,
 ) -> Command {
-    Command { name, what, words, flags, asks: true, run }
+    Command { name, what, args, flags, uses_api: true, run }
 }
 
 const fn local(command: Command) -> Command {
-    Command { asks: false, ..command }
+    Command { uses_api: false, ..command }
 }
 
-use Kind::{List, Number, On, Switch, Text, Time};
+use Kind::{Duration, List, Number, On, Switch, Text};
 
 static COMMANDS: [Command; 42] = [
     // Its flags are those of the configuration: see `config/flags.rs`.
@@ -96,43 +97,51 @@ static COMMANDS: [Command; 42] = [
         "",
         "Runs an agent",
         &[
-            Flag("dev", Switch, "One server in memory, for trying things out"),
-            Flag("server", Switch, "This agent keeps the catalog"),
-            Flag("bootstrap-expect", Number, "Servers that begin a cluster; 1 for a single one"),
-            Flag("data-dir", Text(""), "Where everything is kept"),
-            Flag(
-                "config-file",
-                List,
-                "A file of the configuration, JSON or HCL; may be given many times",
-            ),
-            Flag("config-dir", List, "A folder of such files; may be given many times"),
+            Flag("dev", Switch, "Development mode: one server that keeps its state in memory"),
+            Flag("server", Switch, "Runs as a server, which takes part in Raft"),
+            Flag("bootstrap-expect", Number, "The number of servers that bootstrap the cluster"),
+            Flag("data-dir", Text(""), "The data directory"),
+            Flag("config-file", List, "A configuration file, JSON or HCL; may be given many times"),
+            Flag("config-dir", List, "A directory of configuration files; may be given many times"),
             Flag("node", Text(""), "The name of this node; else the name of the machine"),
-            Flag("datacenter", Text("dc1"), "The datacentre of this agent"),
+            Flag("datacenter", Text("dc1"), "The datacenter of this agent"),
             Flag("bind", Text(""), "The address for gossip"),
-            Flag("advertise", Text(""), "The address that others are told"),
-            Flag("client", Text("127.0.0.1"), "Addresses for HTTP and DNS, separated by blanks"),
+            Flag("advertise", Text(""), "The address to advertise to other agents"),
+            Flag("client", Text("127.0.0.1"), "Addresses for HTTP and DNS, separated by spaces"),
             Flag("http-port", Number, "The port for HTTP: 8500"),
             Flag("dns-port", Number, "The port for DNS: 8600"),
             Flag("join", List, "An agent to join at the start; may be given many times"),
-            Flag("retry-join", List, "The same, tried again until it works"),
-            Flag("recursor", List, "A name server for all other names; may be given many times"),
-            Flag("encrypt", Text(""), "The key for gossip, made by keygen"),
-            Flag("enable-script-checks", Switch, "Checks may run programs"),
-            Flag("enable-local-script-checks", Switch, "The same, for checks from files only"),
+            Flag("retry-join", List, "Like -join, but retries until it succeeds"),
+            Flag(
+                "recursor",
+                List,
+                "An upstream DNS server for names outside the domain; may be given many times",
+            ),
+            Flag("encrypt", Text(""), "The gossip encryption key, from keygen"),
+            Flag("enable-script-checks", Switch, "Allows script checks"),
+            Flag(
+                "enable-local-script-checks",
+                Switch,
+                "Allows script checks from configuration files only",
+            ),
             Flag("log-level", Text("info"), "trace, debug, info, warn or err"),
-            Flag("ui", Switch, "Shows a page for people at /ui/"),
+            Flag("ui", Switch, "Serves the web UI at /ui/"),
         ],
         |_| Ok(0),
     )),
-    command("catalog datacenters", "", "Lists the datacentres", &[], catalog::datacenters),
+    command("catalog datacenters", "", "Lists the datacenters", &[], catalog::datacenters),
     command(
         "catalog nodes",
         "",
         "Lists the nodes",
         &[
-            Flag("detailed", Switch, "Shows addresses and metadata, and whole ids"),
-            Flag("filter", Text(""), "An expression that chooses nodes"),
-            Flag("near", Text(""), "Sorts by the distance from this node; _agent: the agent's own"),
+            Flag("detailed", Switch, "Shows addresses and metadata, and full IDs"),
+            Flag("filter", Text(""), "A filter expression"),
+            Flag(
+                "near",
+                Text(""),
+                "Sorts by estimated round-trip time from this node; _agent: the agent's own",
+            ),
             Flag("node-meta", List, "Only nodes with this key=value; may be given many times"),
             Flag("service", Text(""), "Only nodes with this service"),
         ],
@@ -143,13 +152,13 @@ static COMMANDS: [Command; 42] = [
         "",
         "Lists the services",
         &[
-            Flag("node", Text(""), "Only those of this node, by name or id"),
+            Flag("node", Text(""), "Only services on this node, by name or id"),
             Flag(
                 "node-meta",
                 List,
-                "Only those of nodes with this key=value; may be given many times",
+                "Only services on nodes with this key=value; may be given many times",
             ),
-            Flag("tags", Switch, "Shows their tags"),
+            Flag("tags", Switch, "Shows the tags of each service"),
         ],
         catalog::services,
     ),
@@ -162,127 +171,127 @@ static COMMANDS: [Command; 42] = [
     ),
     command(
         "exec",
-        "COMMAND…",
+        "COMMAND… | -",
         "Runs a command on all agents that allow it",
         &[
             NODE,
             SERVICE,
             TAG,
-            Flag("prefix", Text("_rexec"), "The keys that carry command and output"),
-            Flag("shell", On, "Gives the words to a shell"),
-            Flag("wait", Time, "How long the output may pause before the end: 2s"),
-            Flag("wait-repl", Time, "How long the command has to reach all servers: 200ms"),
-            Flag("verbose", Switch, "Says what happens"),
+            Flag("prefix", Text("_rexec"), "The KV prefix for the command and its output"),
+            Flag("shell", On, "Runs the command with $SHELL -c, else /bin/sh"),
+            Flag("wait", Duration, "How long to wait for further nodes after the last output: 2s"),
+            Flag(
+                "wait-repl",
+                Duration,
+                "How long to wait for the job to replicate before the event is fired: 200ms",
+            ),
+            Flag("verbose", Switch, "Prints progress"),
         ],
         exec::run,
     ),
     command(
         "force-leave",
         "NODE",
-        "Has all others see a node as gone",
-        &[Flag("prune", Switch, "Forgets it at once")],
+        "Forces a member into the left state",
+        &[Flag("prune", Switch, "Also removes it from the member list")],
         members::force_leave,
     ),
-    command("info", "", "Shows figures of the agent", &[], agents::info),
+    command("info", "", "Shows the agent's Raft, gossip and runtime statistics", &[], agents::info),
     command(
         "join",
         "ADDRESS…",
-        "Has the agent join others",
-        &[Flag("wan", Switch, "Joins servers of other datacentres")],
+        "Tells the agent to join a cluster",
+        &[Flag("wan", Switch, "Joins the WAN gossip pool")],
         members::join,
     ),
-    local(command("keygen", "", "Makes a key for gossip", &[], keyring::generate)),
+    local(command("keygen", "", "Generates a gossip encryption key", &[], keyring::generate)),
     command(
         "keyring",
         "",
-        "Looks after the keys for gossip",
+        "Manages gossip encryption keys",
         &[
-            Flag("install", Text(""), "Adds this key everywhere"),
+            Flag("install", Text(""), "Installs this key on all members"),
             Flag("list", Switch, "Lists the keys"),
-            Flag("list-primary", Switch, "Lists the keys that encrypt"),
+            Flag("list-primary", Switch, "Lists the primary keys"),
             Flag("remove", Text(""), "Removes this key everywhere"),
-            Flag("use", Text(""), "Encrypts with this key from now on"),
-            Flag("relay-factor", Number, "Members that pass answers on, 0 to 5"),
+            Flag("use", Text(""), "Makes this the primary key"),
+            Flag("relay-factor", Number, "Members that relay each response, 0 to 5"),
         ],
         keyring::run,
     ),
     command(
         "kv delete",
         "KEY",
-        "Deletes keys",
+        "Deletes keys from the KV store",
         &[
-            Flag("cas", Switch, "Only if nobody has written it since -modify-index"),
-            Flag("modify-index", Number, "Its index when it was read"),
-            Flag("recurse", Switch, "All keys that begin so"),
+            Flag("cas", Switch, "Compare-and-set against -modify-index"),
+            Flag("modify-index", Number, "The expected modify index, for -cas"),
+            Flag("recurse", Switch, "Applies to all keys with this prefix"),
         ],
         kv::delete,
     ),
-    command("kv export", "[PREFIX]", "Writes keys as JSON", &[], trees::export),
+    command("kv export", "[PREFIX]", "Exports a KV prefix as JSON", &[], export::export),
     command(
         "kv get",
         "[KEY]",
-        "Reads keys",
+        "Reads keys from the KV store",
         &[
             Flag("base64", Switch, "Shows values in base64"),
-            Flag("detailed", Switch, "Shows all that is known of them"),
-            Flag("keys", Switch, "Lists names alone, up to the next separator"),
-            Flag("recurse", Switch, "All keys that begin so"),
-            Flag("separator", Text("/"), "What ends a name for -keys"),
+            Flag("detailed", Switch, "Also shows flags, indexes and session"),
+            Flag("keys", Switch, "Lists key names only, up to the next separator"),
+            Flag("recurse", Switch, "Applies to all keys with this prefix"),
+            Flag("separator", Text("/"), "The separator for -keys"),
         ],
         kv::get,
     ),
     command(
         "kv import",
         "DATA",
-        "Writes the keys of an export: JSON, @file, or - for standard input",
-        &[Flag("prefix", Text(""), "Stands before every key")],
-        trees::import,
+        "Imports a KV export: JSON, @file, or - for standard input",
+        &[Flag("prefix", Text(""), "A prefix for every imported key")],
+        import::run,
     ),
     command(
         "kv put",
         "KEY [DATA]",
-        "Writes a key: a text, @file, or - for standard input",
+        "Writes a key to the KV store: a string, @file, or - for standard input",
         &[
-            Flag("acquire", Switch, "Takes its lock for -session"),
+            Flag("acquire", Switch, "Acquires the key's lock for -session"),
             Flag("base64", Switch, "DATA is base64"),
-            Flag(
-                "cas",
-                Switch,
-                "Only if nobody has written it since -modify-index; 0: only if it is absent",
-            ),
-            Flag("flags", Number, "A number that is kept with it"),
-            Flag("modify-index", Number, "Its index when it was read"),
-            Flag("release", Switch, "Gives its lock back for -session"),
-            Flag("session", Text(""), "Who locks"),
+            Flag("cas", Switch, "Compare-and-set against -modify-index; 0: only if it is absent"),
+            Flag("flags", Number, "An integer stored with the key"),
+            Flag("modify-index", Number, "The expected modify index, for -cas"),
+            Flag("release", Switch, "Releases the key's lock held by -session"),
+            Flag("session", Text(""), "The session id, for -acquire and -release"),
         ],
         kv::put,
     ),
-    command("leave", "", "Has the agent leave and end", &[], members::leave),
+    command("leave", "", "Tells the agent to leave the cluster and shut down", &[], members::leave),
     command(
         "lock",
         "PREFIX COMMAND…",
         "Runs a command while it holds a lock",
         &[
             Flag("child-exit-code", Switch, "Exits with 2 if the command fails"),
-            Flag("monitor-retry", Number, "How often a failing look at the lock is tried again: 3"),
-            Flag("n", Number, "How many may hold it at once: 1"),
+            Flag("monitor-retry", Number, "Retries when monitoring the lock fails: 3"),
+            Flag("n", Number, "The number of holders; above 1 it is a semaphore: 1"),
             Flag("name", Text(""), "The name of the session"),
             Flag("pass-stdin", Switch, "The command reads standard input"),
-            Flag("shell", On, "Gives the words to a shell"),
-            Flag("timeout", Time, "How long to wait for the lock: without end"),
-            Flag("try", Time, "The same"),
-            Flag("verbose", Switch, "Says what happens"),
+            Flag("shell", On, "Runs the command with $SHELL -c, else /bin/sh"),
+            Flag("timeout", Duration, "How long to wait for the lock; by default no limit"),
+            Flag("try", Duration, "Same as -timeout"),
+            Flag("verbose", Switch, "Prints progress"),
         ],
         lock::run,
     ),
     command(
         "maint",
         "",
-        "Puts a node or a service into maintenance, or shows what is",
+        "Sets or shows the maintenance mode of the node or a service",
         &[
-            Flag("disable", Switch, "Ends it"),
-            Flag("enable", Switch, "Begins it"),
-            Flag("reason", Text(""), "Why"),
+            Flag("disable", Switch, "Disables maintenance mode"),
+            Flag("enable", Switch, "Enables maintenance mode"),
+            Flag("reason", Text(""), "The reason for the maintenance; needs -enable"),
             Flag("service", Text(""), "The id of a service; else the node"),
         ],
         agents::maint,
@@ -299,36 +308,43 @@ static COMMANDS: [Command; 42] = [
         "",
         "Lists the members of the cluster",
         &[
-            Flag("detailed", Switch, "Shows their tags"),
-            Flag("segment", Text("_all"), "For another program's segments"),
-            Flag("status", Text(".*"), "An expression for their state"),
-            Flag("wan", Switch, "Lists the servers of all datacentres"),
+            Flag("detailed", Switch, "Shows the tags of each member"),
+            Flag("segment", Text("_all"), "Lists only members of this network segment"),
+            Flag("status", Text(".*"), "A regular expression for the member status"),
+            Flag("wan", Switch, "Lists the WAN gossip pool"),
         ],
         members::list,
     ),
     command(
         "monitor",
         "",
-        "Shows the agent's log as it comes",
-        &[Flag("log-json", Switch, "As JSON"), Flag("log-level", Text("INFO"), "Its least level")],
+        "Streams the agent's log",
+        &[
+            Flag("log-json", Switch, "Prints the log as JSON"),
+            Flag("log-level", Text("INFO"), "The minimum log level"),
+        ],
         agents::monitor,
     ),
     command(
         "operator autopilot get-config",
         "",
-        "Shows how servers are looked after",
+        "Shows the autopilot configuration",
         &[],
         operator::settings,
     ),
     command(
         "operator autopilot set-config",
         "",
-        "Changes how servers are looked after",
+        "Fails: the autopilot configuration is read-only",
         &[
             Flag("cleanup-dead-servers", Text(""), "Removes dead servers: true or false"),
-            Flag("last-contact-threshold", Text(""), "Silence after which a server is unhealthy"),
+            Flag(
+                "last-contact-threshold",
+                Text(""),
+                "Time without contact after which a server is unhealthy",
+            ),
             Flag("max-trailing-logs", Text(""), "Entries that a healthy server may be behind"),
-            Flag("min-quorum", Text(""), "Servers that are never removed"),
+            Flag("min-quorum", Text(""), "The minimum number of voters to keep"),
             Flag(
                 "server-stabilization-time",
                 Text(""),
@@ -340,37 +356,34 @@ static COMMANDS: [Command; 42] = [
     local(command(
         "operator raft inspect",
         "DATA_DIR...",
-        "Shows whose data is newest, and how to go on without lost servers",
+        "Shows which data directory has the newest Raft log, to recover from a lost quorum",
         &[],
         operator::inspect,
     )),
-    command(
-        "operator raft list-peers",
-        "",
-        "Lists the servers that keep the catalog",
-        &[],
-        operator::peers,
-    ),
+    command("operator raft list-peers", "", "Lists the Raft peers", &[], operator::peers),
     command(
         "operator raft remove-peer",
         "",
-        "Removes a server",
-        &[Flag("address", Text(""), "Its address, ip:port"), Flag("id", Text(""), "Its id")],
+        "Removes a server from the Raft configuration",
+        &[
+            Flag("address", Text(""), "The server's address, ip:port"),
+            Flag("id", Text(""), "The server's ID"),
+        ],
         operator::remove,
     ),
     command(
         "operator raft transfer-leader",
         "",
-        "Lets another server lead",
-        &[Flag("id", Text(""), "Its id; any, unless given")],
+        "Transfers Raft leadership to another server",
+        &[Flag("id", Text(""), "The new leader's id; by default the most up-to-date voter")],
         operator::transfer,
     ),
-    command("reload", "", "Has the agent read its configuration again", &[], agents::reload),
+    command("reload", "", "Reloads the agent's configuration", &[], agents::reload),
     command(
         "rtt",
         "NODE [NODE]",
         "Estimates the round-trip time between nodes",
-        &[Flag("wan", Switch, "Between servers, named node.datacentre")],
+        &[Flag("wan", Switch, "Uses WAN coordinates; name servers as node.datacenter")],
         members::distance,
     ),
     command(
@@ -385,125 +398,125 @@ static COMMANDS: [Command; 42] = [
         "[FILE…]",
         "Registers the services of definition files",
         &[
-            Flag("address", Text(""), "Its address; else the node's"),
-            Flag("id", Text(""), "Its id; else its name"),
-            Flag("meta", List, "A key=value; may be given many times"),
+            Flag("address", Text(""), "The service's address; else the node's"),
+            Flag("id", Text(""), "The service's ID; else its name"),
+            Flag("meta", List, "Metadata as key=value; may be given many times"),
             Flag("name", Text(""), "The name of a service"),
-            Flag("port", Number, "Its port"),
+            Flag("port", Number, "The service's port"),
             Flag("tag", List, "A tag; may be given many times"),
         ],
         services::register,
     ),
-    local(command("snapshot inspect", "FILE", "Shows what a backup is", &[], snapshot::inspect)),
-    command("snapshot restore", "FILE", "Brings back a backup", &[], snapshot::restore),
+    local(command(
+        "snapshot inspect",
+        "FILE",
+        "Verifies a snapshot file and shows its metadata",
+        &[],
+        snapshot::inspect,
+    )),
+    command(
+        "snapshot restore",
+        "FILE",
+        "Restores the cluster's state from a snapshot file",
+        &[],
+        snapshot::restore,
+    ),
     command(
         "snapshot save",
         "FILE",
-        "Writes a backup of all that the servers know, and reads it back",
+        "Saves a snapshot of the cluster's state and verifies it",
         &[],
         snapshot::save,
     ),
     local(command(
         "tls ca create",
         "",
-        "Makes a certificate authority: DOMAIN-agent-ca.pem and its key",
+        "Creates a certificate authority: DOMAIN-agent-ca.pem and its key",
         &[
             Flag(
                 "additional-name-constraint",
                 List,
                 "Another name that -name-constraint allows; may be given many times",
             ),
-            Flag("days", Number, "How long it counts: 1825"),
+            Flag("days", Number, "Days of validity: 1825"),
             Flag("domain", Text("consul"), "The domain of the cluster"),
-            Flag(
-                "name-constraint",
-                Switch,
-                "Its certificates are for the domain and localhost only",
-            ),
+            Flag("name-constraint", Switch, "Restricts the CA to the domain and localhost"),
         ],
         tls::authority,
     )),
     local(command(
         "tls cert create",
         "",
-        "Makes a certificate for an agent, or for commands, and its key",
+        "Creates a certificate and key for an agent or the CLI",
         &[
-            Flag(
-                "additional-dnsname",
-                List,
-                "Another name that it is for; may be given many times",
-            ),
-            Flag(
-                "additional-ipaddress",
-                List,
-                "An address that it is for; may be given many times",
-            ),
-            Flag("ca", Text(""), "The file of the authority: DOMAIN-agent-ca.pem"),
-            Flag("cli", Switch, "For commands"),
-            Flag("client", Switch, "For a client"),
-            Flag("days", Number, "How long it counts: 365"),
-            Flag("dc", Text("dc1"), "The datacentre"),
+            Flag("additional-dnsname", List, "An additional DNS name; may be given many times"),
+            Flag("additional-ipaddress", List, "An additional IP address; may be given many times"),
+            Flag("ca", Text(""), "The CA certificate file: DOMAIN-agent-ca.pem"),
+            Flag("cli", Switch, "Creates a certificate for the CLI"),
+            Flag("client", Switch, "Creates a certificate for a client agent"),
+            Flag("days", Number, "Days of validity: 365"),
+            Flag("dc", Text("dc1"), "The datacenter"),
             Flag("domain", Text("consul"), "The domain of the cluster"),
-            Flag("key", Text(""), "The authority's key: DOMAIN-agent-ca-key.pem"),
-            Flag("node", Text(""), "With -server: also for NODE.server.DATACENTRE.DOMAIN"),
-            Flag("server", Switch, "For a server"),
+            Flag("key", Text(""), "The CA's private key file: DOMAIN-agent-ca-key.pem"),
+            Flag("node", Text(""), "With -server: also for NODE.server.DATACENTER.DOMAIN"),
+            Flag("server", Switch, "Creates a certificate for a server"),
         ],
         tls::certificate,
     )),
     local(command(
         "validate",
         "FILE…",
-        "Checks configuration files and folders",
+        "Validates configuration files and directories",
         &[
-            Flag("config-format", Text(""), "json or hcl, whatever the files are called"),
-            Flag("quiet", Switch, "Says nothing if they are right"),
+            Flag("config-format", Text(""), "json or hcl, overriding the file extensions"),
+            Flag("quiet", Switch, "Prints nothing on success"),
         ],
         agents::validate,
     )),
-    local(command("version", "", "Shows the version", &[], |_| {
-        super::version();
-        Ok(0)
-    })),
+    local(command(
+        "version",
+        "",
+        "Shows the version",
+        &[Flag("format", Text("pretty"), "pretty or json")],
+        super::version_command,
+    )),
     command(
         "watch",
         "[COMMAND…]",
-        "Shows a view once, or runs a command at every change of it",
+        "Prints the result of a query, or runs a command whenever it changes",
         &[
-            Flag("key", Text(""), "For -type=key"),
+            Flag("key", Text(""), "For -type=key: the key to watch"),
             Flag("name", Text(""), "For -type=event: only events of this name"),
             Flag(
                 "passingonly",
                 Text(""),
                 "For -type=service: only healthy instances, true or false",
             ),
-            Flag("prefix", Text(""), "For -type=keyprefix"),
-            Flag("service", Text(""), "For -type=service and checks"),
-            Flag("shell", On, "Gives the words to a shell"),
-            Flag("state", Text(""), "For -type=checks: passing, warning or critical"),
-            Flag("tag", List, "For -type=service; may be given many times"),
+            Flag("prefix", Text(""), "For -type=keyprefix: the KV prefix to watch"),
+            Flag("service", Text(""), "For -type=service and checks: the service name"),
+            Flag("shell", On, "Runs the command with $SHELL -c, else /bin/sh"),
+            Flag("state", Text(""), "For -type=checks: any, passing, warning or critical"),
+            Flag("tag", List, "For -type=service: a required tag; may be given many times"),
             Flag("type", Text(""), "key, keyprefix, services, nodes, service, checks or event"),
         ],
         watch::run,
     ),
-    // Older scripts call these so.
-    command("configtest", "", "", &[], |_| {
-        Err("configtest has become: consul validate FILE…".into())
-    }),
+    // Older command names that scripts still use.
+    command("configtest", "", "", &[], |_| Err(ArgumentError::Configtest.into())),
     local(command("help", "", "", &[], |_| {
         super::say(&overview(""));
         Ok(0)
     })),
 ];
 
-/// The command that the words begin with, and the other words.
-pub(super) fn find(words: &[String]) -> Option<(&'static Command, &[String])> {
+/// The command that the arguments begin with, and the remaining arguments.
+pub(super) fn find(args: &[String]) -> Option<(&'static Command, &[String])> {
     let fits = |command: &&Command| {
         let depth = command.name.split(' ').count();
-        words.len() >= depth
-            && command.name.split(' ').eq(words[..depth].iter().map(String::as_str))
+        args.len() >= depth && command.name.split(' ').eq(args[..depth].iter().map(String::as_str))
     };
     let command = COMMANDS.iter().find(fits)?;
-    Some((command, &words[command.name.split(' ').count()..]))
+    Some((command, &args[command.name.split(' ').count()..]))
 }
 
 /// All commands that are shown, for the manual.
@@ -511,11 +524,11 @@ pub(super) fn described() -> Vec<manual::Command> {
     COMMANDS.iter().filter(|command| !command.what.is_empty()).map(Command::described).collect()
 }
 
-/// Whether commands stand behind these words.
-pub(super) fn is_group(words: &str) -> bool {
+/// Whether these words name a group of subcommands.
+pub(super) fn is_group(args: &str) -> bool {
     COMMANDS
         .iter()
-        .any(|command| command.name.strip_prefix(words).is_some_and(|rest| rest.starts_with(' ')))
+        .any(|command| command.name.strip_prefix(args).is_some_and(|rest| rest.starts_with(' ')))
 }
 
 /// The commands, or those of a group.
@@ -530,6 +543,6 @@ pub(super) fn overview(group: &str) -> String {
         inside.iter().map(|(name, what)| format!("\n    {name:<width$}{what}")).collect();
     let flags = if group.is_empty() { "[--version] [--help] " } else { "" };
     format!(
-        "Usage: consul {start}{flags}<command> [<args>]\n\nCommands:{lines}\n\nconsul {start}<command> -help tells more."
+        "Usage: consul {start}{flags}<command> [<args>]\n\nCommands:{lines}\n\nRun consul {start}<command> -help for its flags."
     )
 }

@@ -1,13 +1,26 @@
 //! Text in columns, and values from the command line.
 
-use std::io::{Read as _, Write as _};
+use std::fs::File;
+use std::io::{self, Read};
 
+use uwasa_agent::file::Kind;
 use uwasa_agent::go::errors::os_text;
 
-/// Blanks between a name and its value.
+/// Spaces between a name and its value.
 const GAP: usize = 6;
+/// Most bytes that are read from a file or standard input.
+const DATA_BYTES_MAX: u64 = 512 << 20;
 
-/// Names and values; the values stand below each other.
+/// Why the data that an argument names cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DataError {
+    #[error("Failed to read stdin: {}", os_text(.0))]
+    Stdin(io::Error),
+    #[error("Failed to read file: open {path}: {}", os_text(error))]
+    File { path: String, error: io::Error },
+}
+
+/// Formats names and values in two aligned columns.
 pub(super) fn pairs(rows: &[(&str, String)]) -> String {
     let width = rows.iter().map(|(name, _)| name.chars().count()).max().unwrap_or(0) + GAP;
     let lines: Vec<String> =
@@ -15,29 +28,43 @@ pub(super) fn pairs(rows: &[(&str, String)]) -> String {
     lines.join("\n")
 }
 
-/// Writes bytes to standard output as they are.
+/// Writes bytes to standard output: as they are, or escaped if that is a terminal.
 pub(super) fn write(bytes: &[u8]) {
-    let mut out = std::io::stdout().lock();
-    // A reader that went away is no reason to stop.
-    let _ = out.write_all(bytes).and_then(|()| out.flush());
+    crate::console::write(io::stdout().lock(), bytes);
 }
 
 /// Data of the command line: itself, `@file`, or `-` for standard input.
 ///
 /// # Errors
 /// It cannot be read.
-pub(super) fn data(word: &str) -> Result<Vec<u8>, String> {
-    if word == "-" {
-        let mut bytes = Vec::new();
-        std::io::stdin()
-            .lock()
-            .read_to_end(&mut bytes)
-            .map_err(|error| format!("Failed to read stdin: {}", os_text(&error)))?;
-        return Ok(bytes);
+pub(super) fn data(arg: &str) -> Result<Vec<u8>, DataError> {
+    if arg == "-" {
+        return read_all(io::stdin().lock()).map_err(DataError::Stdin);
     }
-    match word.strip_prefix('@') {
-        Some(path) => std::fs::read(path)
-            .map_err(|error| format!("Failed to read file: open {path}: {}", os_text(&error))),
-        None => Ok(word.as_bytes().to_vec()),
+    match arg.strip_prefix('@') {
+        Some(path) => {
+            read_file(path).map_err(|error| DataError::File { path: path.to_owned(), error })
+        }
+        None => Ok(arg.as_bytes().to_vec()),
     }
+}
+
+fn read_file(path: &str) -> io::Result<Vec<u8>> {
+    let file = File::open(path)?;
+    let metadata = file.metadata()?;
+    // A terminal is a device too, but it ends.
+    if !io::IsTerminal::is_terminal(&file) {
+        Kind::of(&metadata)?;
+    }
+    if metadata.len() > DATA_BYTES_MAX { Err(too_large()) } else { read_all(file) }
+}
+
+fn read_all(source: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    source.take(DATA_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > DATA_BYTES_MAX { Err(too_large()) } else { Ok(bytes) }
+}
+
+fn too_large() -> io::Error {
+    io::Error::other(format!("more than {} MiB: split the data", DATA_BYTES_MAX >> 20))
 }

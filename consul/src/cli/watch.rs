@@ -1,96 +1,101 @@
 //! `watch`: shows a view once, or runs a command at every change of it.
 
-use std::process::Stdio;
+use std::time::Duration;
 
 use serde_json::{Map, Value, json};
-use tokio::io::AsyncWriteExt as _;
-use tokio::signal::unix::{SignalKind, signal};
 
-use super::call::{Call, Fault, Outcome};
-use super::handler;
+use super::call::{Call, CommandResult};
+use super::error::{ArgumentError, CliError, Context as _, QUERYING, UsageError};
 use super::text::write;
-use crate::watch::{Change, Follower, News, Watch};
+use super::{handler, warn};
+use crate::fetched::Fetched;
+use crate::process::Input;
+use crate::process::signals::Shutdown;
+use crate::watch::{Change, QueryError, Update, Watch, Watcher};
 
-/// What the flags say, as a configuration would.
-fn parameters(call: &Call) -> Result<Map<String, Value>, Fault> {
-    let mut said = Map::new();
+/// Time in which a running handler may finish by itself after a signal, so that a quick one is not cut off halfway.
+const FINISH_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The flags as the keys of a watch definition.
+fn parameters(call: &Call) -> Result<Map<String, Value>, CliError> {
+    let mut definition = Map::new();
     for name in ["type", "key", "prefix", "service", "state", "name"] {
         if !call.text(name).is_empty() {
-            said.insert(name.to_owned(), json!(call.text(name)));
+            definition.insert(name.to_owned(), json!(call.text(name)));
         }
     }
     if !call.list("tag").is_empty() {
-        said.insert("tag".to_owned(), json!(call.list("tag")));
+        definition.insert("tag".to_owned(), json!(call.list("tag")));
     }
     let passing = match call.text("passingonly") {
-        "" => return Ok(said),
+        "" => return Ok(definition),
         "1" | "t" | "T" | "true" | "TRUE" | "True" => true,
         "0" | "f" | "F" | "false" | "FALSE" | "False" => false,
-        text => {
-            let error = format!(
-                "Failed to parse passingonly flag: strconv.ParseBool: parsing \"{text}\": invalid syntax"
-            );
-            return Err(error.into());
-        }
+        text => return Err(ArgumentError::PassingOnly(text.to_owned()).into()),
     };
-    said.insert("passingonly".to_owned(), json!(passing));
-    Ok(said)
+    definition.insert("passingonly".to_owned(), json!(passing));
+    Ok(definition)
+}
+
+async fn query(call: &Call, target: &str) -> Result<Fetched, QueryError> {
+    call.api.target(target).await.map_err(|error| QueryError::Request(error.into()))
 }
 
 /// Waits for a view that differs from the last one.
-async fn next(call: &Call, follower: &mut Follower<'_>) -> Change {
+async fn next(call: &Call, watcher: &mut Watcher<'_>) -> Change {
     loop {
-        let answer = call.api.target(&follower.target()).await;
-        match follower.hear(answer) {
-            News::Change(change) => return change,
-            News::Nothing => {}
-            News::Pause(pause) => tokio::time::sleep(pause).await,
+        let response = query(call, &watcher.target()).await;
+        match watcher.update(response) {
+            Update::Change(change) => return change,
+            Update::Nothing => {}
+            Update::Failure { error, pause } => {
+                warn(&format!("Error querying Consul agent, retrying in {pause:?}: {error}"));
+                tokio::time::sleep(pause).await;
+            }
         }
     }
 }
 
-pub(super) fn run(call: &Call) -> Outcome {
+pub(super) fn run(call: &Call) -> CommandResult {
     if call.text("type").is_empty() {
-        return Err(Fault::Usage("Watch type must be specified\n".to_owned()));
+        return Err(UsageError::NoWatchType.into());
     }
     let watch = Watch::new(parameters(call)?)?;
-    let _: Value = call
-        .api
-        .get("/v1/agent/self", &[])
-        .map_err(|error| format!("Error querying Consul agent: {error}"))?;
+    let agent: Value = call.api.get("/v1/agent/self", &[]).context(QUERYING)?;
+    let datacenter = call.text("datacenter");
+    if let Some(own) = agent["Config"]["Datacenter"].as_str().filter(|_| !datacenter.is_empty()) {
+        watch.check_datacenter(datacenter, own)?;
+    }
     call.api.runtime.block_on(async {
-        let mut follower = Follower::new(&watch);
-        if call.words.is_empty() {
-            let answer = call.api.target(&follower.target()).await;
-            let view = answer
-                .and_then(|answer| follower.read(answer))
-                .map_err(|error| format!("Error querying Consul agent: {error}"))?;
-            write(&watch.show(&view.body, true)?);
+        let mut watcher = Watcher::new(&watch);
+        if call.args.is_empty() {
+            let response = query(call, &watcher.target()).await;
+            let view = response
+                .and_then(|response| watcher.read(response))
+                .map_err(CliError::WatchQuery)?;
+            write(&watch.show(&view.body, true).map_err(CliError::WatchView)?);
             return Ok(0);
         }
-        let no_signals = |error: std::io::Error| format!("cannot hear signals: {error}");
-        let mut terminate = signal(SignalKind::terminate()).map_err(no_signals)?;
-        let mut interrupt = signal(SignalKind::interrupt()).map_err(no_signals)?;
+        let mut shutdown = Shutdown::listen()?;
         loop {
             let change = tokio::select! {
-                change = next(call, &mut follower) => change,
-                _ = interrupt.recv() => return Ok(0),
-                _ = terminate.recv() => return Ok(0),
+                biased;
+                _ = shutdown.next() => return Ok(0),
+                change = next(call, &mut watcher) => change,
             };
-            let index = change.index.to_string();
-            let child = handler::start(
-                &call.words,
-                call.is("shell"),
-                ("CONSUL_INDEX", &index),
-                Stdio::piped(),
-            );
-            let mut child = child.map_err(|error| format!("Error executing handler: {error}"))?;
-            if let Some(mut stdin) = child.stdin.take() {
-                // What the command does not read is its own business.
-                let _ = stdin.write_all(&change.json).await;
-            }
-            if let Some(problem) = handler::problem(child.wait().await) {
-                return Err(format!("Error executing handler: {problem}").into());
+            let (index, input) = (change.index.to_string(), Input::Bytes(change.json.into()));
+            let job = handler::start(call, &call.args, ("CONSUL_INDEX", &index), input)
+                .map_err(CliError::HandlerStart)?;
+            let mut interrupted = false;
+            let stop = async {
+                let signal = shutdown.next().await;
+                interrupted = true;
+                tokio::time::sleep(FINISH_TIMEOUT).await;
+                signal
+            };
+            match handler::supervise(job, stop).await {
+                _ if interrupted => return Ok(0),
+                result => result.map_err(CliError::Handler)?,
             }
         }
     })

@@ -1,81 +1,38 @@
-//! The agent's configuration: files and flags, merged so that later ones win.
+//! The agent's configuration: files and flags, merged so that later ones win. `uwasa-config` has the format of the
+//! files; the checks that need this machine are here.
 
-mod decode;
+mod error;
 mod flags;
-mod hcl;
-mod idle;
 mod load;
+mod notes;
 mod protection;
 mod rules;
+mod tls;
+mod unix_sockets;
+mod warning;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use uwasa_catalog::local::{Definition, Wanted};
+use uwasa_config::consul::{RawConfig, declare, keys};
 
+pub(crate) use error::{ConfigError, LoadError, TlsConflict};
 pub(crate) use flags::keys as flag_keys;
-pub(crate) use load::{LoadError, Loaded, check_format, load, load_files, services};
-pub(crate) use protection::tls_problems;
+pub(crate) use keys::{
+    AddressConfig, AgentConfig, CheckConfig, DnsConfig, GossipConfig, HttpConfig, LimitsConfig,
+    LogConfig, RaftConfig, TelemetryConfig, TlsConfig,
+};
+pub(crate) use load::{Loaded, check_format, load, load_files, services};
+pub(crate) use rules::NoPrivateAddress;
+pub(crate) use tls::{PortTls, tls_conflicts};
+pub(crate) use unix_sockets::UnixSockets;
+pub(crate) use uwasa_config::consul::definitions::{Definitions, InvalidDefinition};
+pub(crate) use uwasa_config::consul::error::listed;
+pub(crate) use uwasa_config::consul::syntax;
+pub(crate) use warning::Warning;
 
-/// Everything that files and flags can say. `None` and empty lists: nothing was said.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Said {
-    pub(crate) texts: BTreeMap<&'static str, String>,
-    pub(crate) switches: BTreeMap<&'static str, bool>,
-    pub(crate) numbers: BTreeMap<&'static str, i64>,
-    /// In nanoseconds.
-    pub(crate) durations: BTreeMap<&'static str, i64>,
-    pub(crate) lists: BTreeMap<&'static str, Vec<String>>,
-    pub(crate) maps: BTreeMap<&'static str, BTreeMap<String, String>>,
-    /// Seconds by name of a service.
-    pub(crate) service_ttl: BTreeMap<String, u32>,
-    pub(crate) services: Vec<Wanted>,
-    pub(crate) checks: Vec<Definition>,
-    pub(crate) watches: Vec<serde_json::Value>,
-}
-
-impl Said {
-    /// Takes over what a later source says: single values replace, lists and maps grow.
-    pub(crate) fn merge(&mut self, later: Self) {
-        self.texts.extend(later.texts);
-        self.switches.extend(later.switches);
-        self.numbers.extend(later.numbers);
-        self.durations.extend(later.durations);
-        for (name, list) in later.lists {
-            self.lists.entry(name).or_default().extend(list);
-        }
-        for (name, map) in later.maps {
-            self.maps.entry(name).or_default().extend(map);
-        }
-        self.service_ttl.extend(later.service_ttl);
-        self.services.extend(later.services);
-        self.checks.extend(later.checks);
-        self.watches.extend(later.watches);
-    }
-
-    pub(crate) fn text(&self, name: &str) -> &str {
-        self.texts.get(name).map_or("", String::as_str)
-    }
-
-    pub(crate) fn is(&self, name: &str) -> bool {
-        self.switches.get(name).copied().unwrap_or(false)
-    }
-
-    pub(crate) fn number(&self, name: &str, default: i64) -> i64 {
-        self.numbers.get(name).copied().unwrap_or(default)
-    }
-
-    pub(crate) fn duration(&self, name: &str, default: i64) -> i64 {
-        self.durations.get(name).copied().unwrap_or(default)
-    }
-
-    pub(crate) fn list(&self, name: &str) -> &[String] {
-        self.lists.get(name).map_or(&[], Vec::as_slice)
-    }
-}
-
-/// Where an agent listens; 0: nowhere.
+/// The agent's ports; 0 disables one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Ports {
     pub(crate) dns: u16,
@@ -86,15 +43,15 @@ pub(crate) struct Ports {
     pub(crate) serf_wan: u16,
 }
 
-/// Where requests are heard.
+/// An address of the HTTP or HTTPS listener.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Place {
+pub(crate) enum ListenAddress {
     Ip(IpAddr),
-    /// A socket in the file system.
+    /// A Unix socket.
     Path(PathBuf),
 }
 
-/// A configuration that holds together.
+/// A validated configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Config {
     pub(crate) dev: bool,
@@ -104,12 +61,50 @@ pub(crate) struct Config {
     pub(crate) data_dir: String,
     pub(crate) bind: IpAddr,
     pub(crate) clients: Vec<IpAddr>,
-    pub(crate) http: Vec<Place>,
-    pub(crate) https: Vec<Place>,
-    pub(crate) dns: Vec<IpAddr>,
+    pub(crate) http_addresses: Vec<ListenAddress>,
+    pub(crate) https_addresses: Vec<ListenAddress>,
+    pub(crate) dns_addresses: Vec<IpAddr>,
     pub(crate) ports: Ports,
+    pub(crate) unix_sockets: UnixSockets,
     pub(crate) ui: bool,
-    pub(crate) said: Said,
-    /// For the log: what has no effect.
-    pub(crate) notes: Vec<String>,
+    pub(crate) agent: AgentConfig,
+    pub(crate) raft: RaftConfig,
+    pub(crate) addresses: AddressConfig,
+    pub(crate) tls: TlsConfig,
+    pub(crate) gossip: GossipConfig,
+    pub(crate) http: HttpConfig,
+    pub(crate) dns: DnsConfig,
+    pub(crate) checks: CheckConfig,
+    pub(crate) log: LogConfig,
+    pub(crate) telemetry: TelemetryConfig,
+    pub(crate) limits: LimitsConfig,
+    pub(crate) rpc_tls: PortTls,
+    pub(crate) https_tls: PortTls,
+    raw: RawConfig,
+    /// Warnings about settings that have no effect.
+    pub(crate) notes: Vec<Warning>,
+}
+
+impl Config {
+    /// How many servers bootstrap the cluster together; 0: this server waits to be added to one.
+    pub(crate) fn servers_expected(&self) -> usize {
+        if self.dev { 1 } else { self.agent.servers_expected(&self.gossip) }
+    }
+
+    /// The services and checks of the files.
+    ///
+    /// # Errors
+    /// The first definition that is not valid.
+    pub(crate) fn definitions(&self) -> Result<Definitions, InvalidDefinition> {
+        Definitions::of(&self.raw, &self.checks)
+    }
+
+    pub(crate) fn watch_definitions(&self) -> &[serde_json::Value] {
+        &self.raw.watches
+    }
+
+    /// DNS TTLs in seconds, by service name.
+    pub(crate) fn service_ttl(&self) -> &BTreeMap<String, u32> {
+        &self.raw.service_ttl
+    }
 }

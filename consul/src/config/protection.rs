@@ -1,44 +1,69 @@
-//! Settings of TLS that do not go together, whatever is in their files.
+//! Protective settings that the agent would not enforce. Each of them stops the start.
 
-use super::Config;
+use hyper::header::{HeaderName, HeaderValue};
 
-/// Who must show a certificate, and how servers are called.
-const INCOMING: [&str; 3] = ["verify_incoming", "verify_incoming_rpc", "verify_incoming_https"];
-const OUTGOING: [&str; 2] = ["verify_outgoing", "verify_server_hostname"];
-/// The older ones are taken for the third: nothing older is spoken.
-const VERSIONS: [&str; 5] = ["", "tls10", "tls11", "tls12", "tls13"];
+use super::declare::{Effect, key};
+use super::error::ProtectionError;
+use super::keys::KEYS;
+use super::{Config, RawConfig};
 
-/// All that is wrong. Whoever reads the files tells it together with what is wrong there.
-pub(crate) fn tls_problems(config: &Config) -> Vec<String> {
-    let said = &config.said;
-    let has = |name: &str| !said.text(name).is_empty();
+/// All such settings. Those of TLS are in [`super::tls_conflicts`].
+pub(super) fn unenforced(config: &Config) -> Vec<ProtectionError> {
+    let raw = &config.raw;
+    let mut found = acls(raw);
+    for &(name, kind, effect) in KEYS {
+        if let Effect::Refused(why) = effect
+            && raw.asks_for(name, kind)
+        {
+            found.push(ProtectionError::Unsupported { key: name, reason: why });
+        }
+    }
+    if !config.server && raw.number(key!("limits.rpc_rate")) > 0 {
+        let reason = "requests to servers are not rate-limited; remove it or set it to -1";
+        found.push(ProtectionError::Unsupported { key: key!("limits.rpc_rate"), reason });
+    }
+    found.extend(http(raw));
+    found
+}
+
+/// There are no ACLs, so a policy that denies anything would leave it open. A file that switches ACLs off explicitly
+/// is accepted.
+fn acls(raw: &RawConfig) -> Vec<ProtectionError> {
+    if raw.switches.get(key!("acl.enabled")) == Some(&false) {
+        return Vec::new();
+    }
+    // The key in the block wins over the legacy key.
+    let policy = |names: [&'static str; 2]| {
+        names.into_iter().map(|name| (name, raw.text(name))).find(|(_, value)| !value.is_empty())
+    };
+    let default = policy([key!("acl.default_policy"), key!("acl_default_policy")]);
+    let down = policy([key!("acl.down_policy"), key!("acl_down_policy")]);
+    let default = default.filter(|(_, value)| *value != "allow");
+    let down =
+        down.filter(|(_, value)| !matches!(*value, "allow" | "extend-cache" | "async-cache"));
+    let problem =
+        |(key, value): (_, &str)| ProtectionError::AclPolicy { key, value: value.to_owned() };
+    default.into_iter().chain(down).map(problem).collect()
+}
+
+/// Entries of `http_config` that could never match, or never be sent.
+fn http(raw: &RawConfig) -> Vec<ProtectionError> {
     let mut found = Vec::new();
-    for name in INCOMING.into_iter().chain(OUTGOING).filter(|name| said.is(name)) {
-        if !has("ca_file") && !has("ca_path") {
-            found.push(format!(
-                "{name} needs ca_file or ca_path: the CA whose certificates are good"
-            ));
+    for network in raw.list(key!("http_config.allow_write_http_from")) {
+        if network.parse::<ipnet::IpNet>().is_err() {
+            found.push(ProtectionError::Network(network.clone()));
         }
     }
-    let has_own = has("cert_file") || has("key_file");
-    for name in INCOMING.into_iter().filter(|name| config.server && said.is(name)) {
-        if !has_own && name != "verify_incoming_https" {
-            found.push(format!("{name} needs cert_file and key_file: a server that others call by TLS has a certificate of its own"));
+    for prefix in raw.list(key!("http_config.block_endpoints")) {
+        if !prefix.is_empty() && (!prefix.starts_with('/') || prefix.contains(['*', '?'])) {
+            found.push(ProtectionError::Endpoint(prefix.clone()));
         }
     }
-    if config.ports.https > 0 && !has_own {
-        found.push(
-            "ports.https needs cert_file and key_file: clients look at the certificate".to_owned(),
-        );
-    }
-    for [name, other] in [["cert_file", "key_file"], ["key_file", "cert_file"]] {
-        if has(name) && !has(other) {
-            found.push(format!("{name} needs {other}: a certificate and its key go together"));
+    for (name, value) in raw.maps.get(key!("http_config.response_headers")).into_iter().flatten() {
+        if HeaderName::from_bytes(name.as_bytes()).is_err() || HeaderValue::from_str(value).is_err()
+        {
+            found.push(ProtectionError::Header { name: name.clone(), value: value.clone() });
         }
-    }
-    let version = said.text("tls_min_version");
-    if !VERSIONS.contains(&version) {
-        found.push(format!("tls_min_version cannot be \"{version}\": use tls12 or tls13"));
     }
     found
 }

@@ -1,4 +1,4 @@
-//! Certificates and keys from files. Errors name the setting, the file, what is wrong and what helps.
+//! Loads certificates and keys. Errors name the setting, the file, the problem and the remedy.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,50 +11,43 @@ use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, Error, InconsistentKeys};
 use uwasa_agent::file::{ReadError, read_text};
-use uwasa_agent::go::errors::os_text;
 
-use super::calls::Named;
-use super::{provider, words};
+use super::client::Named;
+use super::error::{FileError, SettingError, TlsError};
+use super::explain::Validity;
+use super::{explain, provider};
 
-fn text(setting: &str, path: &Path) -> Result<String, String> {
-    read_text(path).map_err(|error| {
-        let (ReadError::Open(error) | ReadError::Read(error)) = error;
-        let (shown, why) = (path.display(), os_text(&error));
-        format!("{setting}: {shown}: {why}: name a file that the agent's user can read")
+fn text(path: &Path) -> Result<String, FileError> {
+    read_text(path).map_err(|(ReadError::Open(error) | ReadError::Read(error))| {
+        FileError::Unreadable(path.to_owned(), error)
     })
 }
 
 /// The certificates in a file, at least one.
-fn certificates(setting: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let text = text(setting, path)?;
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
+    let text = text(path)?;
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
-    let shown = path.display();
     match found {
-        Ok(found) if found.is_empty() => Err(format!(
-            "{setting}: {shown} has no certificate: it must be PEM, which has a line BEGIN CERTIFICATE"
-        )),
+        Ok(found) if found.is_empty() => Err(FileError::NoCertificate(path.to_owned())),
         Ok(found) => Ok(found),
-        Err(error) => Err(format!("{setting}: {shown} is damaged: {error}: copy it again")),
+        Err(error) => Err(FileError::Damaged(path.to_owned(), error)),
     }
 }
 
-fn key(setting: &str, path: &Path) -> Result<PrivateKeyDer<'static>, String> {
-    let text = text(setting, path)?;
+fn key(path: &Path) -> Result<PrivateKeyDer<'static>, FileError> {
+    let text = text(path)?;
     PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| {
-        let shown = path.display();
         if text.contains("ENCRYPTED") {
-            return format!("{setting}: {shown} has a passphrase: remove it with openssl pkey");
+            return FileError::Encrypted(path.to_owned());
         }
         if matches!(error, pem::Error::NoItemsFound) {
-            return format!(
-                "{setting}: {shown} has no key: it must be PEM, which has a line BEGIN PRIVATE KEY"
-            );
+            return FileError::NoKey(path.to_owned());
         }
-        format!("{setting}: {shown} is damaged: {error}: copy it again")
+        FileError::Damaged(path.to_owned(), error)
     })
 }
 
-/// What is wrong with a certificate as others see it who know these CAs.
+/// Verifies a chain as a peer that trusts these CAs would.
 fn verify(
     certificates: &[CertificateDer<'_>],
     authorities: &RootCertStore,
@@ -77,103 +70,112 @@ fn verify(
     }
 }
 
-/// Why a certificate does not count at this moment. Its time is looked at before its CA.
-fn outdated(certificate: &CertificateDer<'static>) -> Option<String> {
+/// Why a certificate is expired or not yet valid. An empty root store suffices, because validity is checked before the
+/// issuer.
+fn outdated(certificate: &CertificateDer<'static>) -> Option<Validity> {
     let verified = verify(std::slice::from_ref(certificate), &RootCertStore::empty());
-    verified.err().as_ref().and_then(words::time)
+    verified.err().as_ref().and_then(Validity::of)
 }
 
-/// Adds the CAs of a file. Those that have expired are trusted by nobody.
-fn add(authorities: &mut RootCertStore, setting: &str, path: &Path) -> Result<(), String> {
-    let (mut last, shown) = (String::new(), path.display());
-    let before = authorities.len();
-    for certificate in certificates(setting, path)? {
+/// Adds the CAs of a file, skipping expired ones.
+fn add(authorities: &mut RootCertStore, path: &Path) -> Result<(), FileError> {
+    let (mut last, before) = (None, authorities.len());
+    for certificate in certificates(path)? {
         if let Some(why) = outdated(&certificate) {
-            last = format!("{setting}: the certificate in {shown} {why}: replace it");
+            last = Some(FileError::Outdated(path.to_owned(), why));
         } else if let Err(error) = authorities.add(certificate) {
-            last = format!("{setting}: the certificate in {shown} cannot be used: {error}");
+            last = Some(FileError::Unusable(path.to_owned(), error));
         }
     }
-    if authorities.len() > before { Ok(()) } else { Err(last) }
+    last.filter(|_| authorities.len() == before).map_or(Ok(()), Err)
 }
 
-/// The CAs of a file, or of all files in a folder; a file wins.
+/// The CAs of a file or, if none is named, of all files in a directory. Errors are added to `problems`.
 pub(super) fn authorities(
-    (file_setting, file): &Named,
-    (setting, folder): &Named,
-) -> Result<Option<RootCertStore>, String> {
+    file: &Named,
+    dir: &Named,
+    problems: &mut Vec<SettingError>,
+) -> Option<RootCertStore> {
+    if file.1.is_empty() {
+        given(dir, authorities_in_dir, problems)
+    } else {
+        given(file, authorities_in_file, problems)
+    }
+}
+
+fn authorities_in_file(path: &Path) -> Result<RootCertStore, FileError> {
     let mut found = RootCertStore::empty();
-    if !file.is_empty() {
-        return add(&mut found, file_setting, Path::new(file)).map(|()| Some(found));
-    }
-    if folder.is_empty() {
-        return Ok(None);
-    }
-    let entries = fs::read_dir(folder).map_err(|error| {
-        let why = os_text(&error);
-        format!("{setting}: {folder}: {why}: name a folder that the agent's user can read")
-    })?;
+    add(&mut found, path).map(|()| found)
+}
+
+fn authorities_in_dir(dir: &Path) -> Result<RootCertStore, FileError> {
+    let entries =
+        fs::read_dir(dir).map_err(|error| FileError::UnreadableDir(dir.to_owned(), error))?;
     let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     paths.retain(|path| path.is_file());
     paths.sort();
-    // Other files may lie there, too.
-    let read: Vec<_> = paths.iter().map(|path| add(&mut found, setting, path)).collect();
+    // The directory may also hold other files.
+    let mut found = RootCertStore::empty();
+    let read: Vec<_> = paths.iter().map(|path| add(&mut found, path)).collect();
     if !found.is_empty() {
-        return Ok(Some(found));
+        return Ok(found);
     }
-    Err(read.into_iter().find_map(Result::err).unwrap_or_else(|| {
-        format!("{setting}: {folder} has no file: put the certificates of your CAs there, as PEM")
-    }))
+    Err(read
+        .into_iter()
+        .find_map(Result::err)
+        .unwrap_or_else(|| FileError::EmptyDir(dir.to_owned())))
 }
 
-/// What a file holds, if one is named; what is wrong is added to `problems`.
+/// Reads a file if one is named; errors are added to `problems`.
 fn given<T>(
     (setting, path): &Named,
-    read: fn(&str, &Path) -> Result<T, String>,
-    problems: &mut Vec<String>,
+    read: fn(&Path) -> Result<T, FileError>,
+    problems: &mut Vec<SettingError>,
 ) -> Option<T> {
-    let found = (!path.is_empty()).then(|| read(setting, Path::new(path)))?;
-    found.map_err(|why| problems.push(why)).ok()
+    let found = (!path.is_empty()).then(|| read(Path::new(path)))?;
+    found.map_err(|error| problems.push(SettingError::File { setting, error })).ok()
 }
 
 /// The certificate of this agent with its key. `None`: it has none, or something is wrong, which is added to `problems`.
 pub(super) fn own(
     [certificate, private]: [&Named; 2],
     authorities: Option<&RootCertStore>,
-    problems: &mut Vec<String>,
+    problems: &mut Vec<SettingError>,
 ) -> Option<CertifiedKey> {
     let chain = given(certificate, certificates, problems);
     let key = given(private, key, problems);
     let chain = chain?;
     let ((setting, certificate), (key_setting, private)) = (certificate, private);
     if let Some(why) = outdated(&chain[0]) {
-        problems.push(format!("{setting}: the certificate in {certificate} {why}: replace it"));
+        let error = FileError::Outdated(certificate.into(), why);
+        problems.push(SettingError::File { setting, error });
     }
     let verified = authorities.map(|known| verify(&chain, known));
     if let Some(Err(error @ (CertificateError::UnknownIssuer | CertificateError::BadSignature))) =
         verified
     {
-        let why = words::about(&error);
+        let why = explain::about(&error);
         tracing::warn!(target: "agent", "{setting}: the certificate in {certificate} {why}: agents that know no other CA refuse it");
     }
     let own = CertifiedKey::from_der(chain, key?, &provider());
     let failed = |error| {
         if error == Error::InconsistentKeys(InconsistentKeys::KeyMismatch) {
-            return format!(
-                "{key_setting}: the key in {private} is not that of the certificate in {certificate}: name two files that were made together"
-            );
+            return FileError::KeyMismatch { key: private.into(), certificate: certificate.into() };
         }
-        format!("{key_setting}: the key in {private} cannot be used: {error}")
+        FileError::UnusableKey(private.into(), error)
     };
-    own.map_err(|error| problems.push(failed(error))).ok()
+    own.map_err(|error| {
+        problems.push(SettingError::File { setting: key_setting, error: failed(error) })
+    })
+    .ok()
 }
 
-/// Whether a certificate counts, and a key is its own.
+/// Checks that a certificate is currently valid and matches the key.
 ///
 /// # Errors
-/// All that is wrong.
-pub(crate) fn check_pair(pair: [&Named; 2]) -> Result<(), String> {
+/// All problems found.
+pub(crate) fn check_pair(pair: [&Named; 2]) -> Result<(), TlsError> {
     let mut problems = Vec::new();
     own(pair, None, &mut problems);
-    if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
+    if problems.is_empty() { Ok(()) } else { Err(TlsError::Files(problems)) }
 }

@@ -1,11 +1,13 @@
-//! Keys in the forms that programs want: this one signs with PKCS #8, the original reads the older form only.
+//! Converts private keys: `rcgen` signs with PKCS #8, while Consul reads only the older SEC 1 form.
 
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
 use uwasa_agent::go::base64;
 
-/// The algorithms of keys, as ASN.1 names them.
+use super::TlsError;
+
+/// The ASN.1 algorithm identifiers.
 const P256: [u8; 21] = [
     0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a, 0x86, 0x48,
     0xce, 0x3d, 0x03, 0x01, 0x07,
@@ -16,13 +18,13 @@ const P384: [u8; 18] = [
 ];
 const RSA: [u8; 15] =
     [0x30, 0x0d, 0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01, 0x05, 0x00];
-/// How the name of the curve P-384 ends.
+/// The OID of the curve P-384.
 const CURVE_384: [u8; 7] = [0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x22];
 
-/// Where a new key on the curve P-256 has its number, and the point that belongs to it.
-const NUMBER: std::ops::Range<usize> = 36..68;
+/// The offsets of the private scalar and the public point in a new P-256 key.
+const SCALAR: std::ops::Range<usize> = 36..68;
 const POINT: std::ops::Range<usize> = 73..138;
-/// What stands around them in the older form.
+/// The SEC 1 bytes around them.
 const HEAD: [u8; 7] = [0x30, 0x77, 0x02, 0x01, 0x01, 0x04, 0x20];
 const MIDDLE: [u8; 17] = [
     0xa0, 0x0a, 0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07, 0xa1, 0x44, 0x03, 0x42,
@@ -32,8 +34,8 @@ const MIDDLE: [u8; 17] = [
 /// Length of a line of PEM.
 const LINE: usize = 64;
 
-/// A piece of ASN.1.
-fn piece(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+/// Encodes an ASN.1 element in DER.
+fn der_element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let inner = parts.concat();
     let length = inner.len().to_be_bytes();
     let length = &length[length.iter().position(|byte| *byte != 0).unwrap_or(length.len() - 1)..];
@@ -50,9 +52,9 @@ fn piece(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
 ///
 /// # Errors
 /// There is none.
-pub(crate) fn pkcs8(text: &str) -> Result<Vec<u8>, String> {
+pub(crate) fn pkcs8(text: &str) -> Result<Vec<u8>, TlsError> {
     let key = PrivateKeyDer::from_pem_slice(text.as_bytes());
-    let key = key.map_err(|error| format!("there is no key: {error}"))?;
+    let key = key.map_err(TlsError::NoKey)?;
     let (algorithm, inner): (&[u8], _) = match &key {
         PrivateKeyDer::Sec1(key) => {
             let inner = key.secret_sec1_der();
@@ -61,19 +63,19 @@ pub(crate) fn pkcs8(text: &str) -> Result<Vec<u8>, String> {
         }
         PrivateKeyDer::Pkcs1(key) => (&RSA, key.secret_pkcs1_der()),
         PrivateKeyDer::Pkcs8(key) => return Ok(key.secret_pkcs8_der().to_vec()),
-        _ => return Err("the key is of an unknown kind".to_owned()),
+        _ => return Err(TlsError::UnknownKey),
     };
-    Ok(piece(0x30, &[&[0x02, 0x01, 0x00], algorithm, &piece(0x04, &[inner])]))
+    Ok(der_element(0x30, &[&[0x02, 0x01, 0x00], algorithm, &der_element(0x04, &[inner])]))
 }
 
-/// A new key, and its PEM of the form that the original reads.
+/// A new key, and its PEM in the SEC 1 form that Consul reads.
 ///
 /// # Errors
-/// The system has no chance to give.
+/// The system's RNG fails.
 pub(crate) fn new_key() -> Result<(KeyPair, String), rcgen::Error> {
     let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let key = pair.serialize_der();
-    let parts = [&HEAD[..], &key[NUMBER], &MIDDLE, &key[POINT]];
+    let parts = [&HEAD[..], &key[SCALAR], &MIDDLE, &key[POINT]];
     let text = base64::encode(&parts.concat());
     let lines: Vec<_> = text.as_bytes().chunks(LINE).map(String::from_utf8_lossy).collect();
     let lines = lines.join("\n");

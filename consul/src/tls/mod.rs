@@ -1,14 +1,15 @@
-//! TLS: what the configuration asks for, and why others were refused.
+//! TLS: the current settings, and the logging of refused connections.
 
-mod calls;
-mod check;
+mod client;
+mod error;
+mod explain;
 mod files;
 mod keys;
+mod peer;
 mod refusals;
 mod settings;
-mod words;
+mod verify;
 
-use std::future;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,14 +17,16 @@ use std::time::Instant;
 use rustls::crypto::{CryptoProvider, ring};
 use tokio::sync::watch;
 
-pub(crate) use calls::{Calls, Wanted};
+pub(crate) use client::{ClientOptions, TlsClient};
+pub(crate) use error::TlsError;
+pub(crate) use explain::{refusal, refused};
 pub(crate) use files::check_pair;
 pub(crate) use keys::{new_key, pkcs8};
+pub(crate) use peer::Peer;
 use refusals::Refusals;
 pub(crate) use settings::Settings;
-pub(crate) use words::{refusal, refused};
 
-/// The cryptography that is used.
+/// The cryptography provider.
 #[expect(
     deprecated,
     reason = "the other one has key exchanges against quantum computers, and needs a C library"
@@ -32,7 +35,7 @@ fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
-/// The settings that count. Clones are handles to the same ones.
+/// The current TLS settings. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tls {
     settings: watch::Sender<Arc<Settings>>,
@@ -46,31 +49,29 @@ impl Tls {
         tls
     }
 
-    /// What a connection that begins at this moment goes by.
+    /// The settings for a new connection.
     pub(crate) fn settings(&self) -> Arc<Settings> {
         Arc::clone(&self.settings.borrow())
     }
 
-    /// Connections that begin later go by these.
+    /// Replaces the settings for later connections.
     pub(crate) fn replace(&self, settings: Settings) {
         self.settings.send_replace(Arc::new(settings));
     }
 
-    /// Waits until a protection is asked for that a connection has begun without.
-    pub(crate) async fn outgrows(&self, began: &Settings, protects: fn(&Settings) -> bool) {
-        if protects(began) {
-            return future::pending().await;
-        }
-        // The settings live as long as this handle.
-        let _ = self.settings.subscribe().wait_for(|now| protects(now)).await;
+    /// Waits until a reload brings settings that would refuse the peer of a connection that began with `began`.
+    pub(crate) async fn rejects(&self, began: &Arc<Settings>, peer: &Peer) {
+        let mut settings = self.settings.subscribe();
+        // The sender lives as long as this handle.
+        let _ = settings.wait_for(|now| !Arc::ptr_eq(now, began) && !now.admits(peer)).await;
     }
 
-    /// Says in the log why a connection came to nothing, if that is news.
-    pub(crate) fn tell(&self, ip: IpAddr, what: &str, why: &str) {
-        let Some(left) = self.refusals.hear(ip, why, Instant::now()) else { return };
+    /// Logs why a connection was refused, subject to a rate limit.
+    pub(crate) fn log_refusal(&self, ip: IpAddr, what: &str, why: &str) {
+        let Some(left) = self.refusals.record(ip, why, Instant::now()) else { return };
         tracing::warn!(target: "agent", "{what}: {why}");
         if left == 0 {
-            tracing::warn!(target: "agent", "the log tells of no more such connections for some minutes");
+            tracing::warn!(target: "agent", "the log tells of no more such connections for some minutes (the log of refused TLS connections is rate-limited)");
         }
     }
 }

@@ -1,178 +1,226 @@
-//! What the configuration asks for.
+//! Builds the rustls configurations from the agent's configuration.
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, verify_server_name};
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error, RootCertStore, ServerConfig, SupportedProtocolVersion};
-use uwasa_catalog::http::listed;
 
-use super::calls::{Calls, Wanted};
-use super::check::Check;
-use super::{files, provider};
-use crate::config::{self, Config};
+use super::client::{ClientOptions, TlsClient};
+use super::error::SettingError;
+use super::peer::{Handshake, Peer, Role};
+use super::verify::ServerVerifier;
+use super::{TlsError, files, provider};
+use crate::config::{self, Config, PortTls};
 
-/// What connections go by; by default they are plain.
+/// The TLS settings of all connections. The default is no TLS.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
-    /// How servers are called, if that is to be by TLS.
+    /// For outgoing RPC connections, if they use TLS.
     pub(crate) outgoing: Option<Arc<ClientConfig>>,
-    /// How this server is called by TLS, if it can be.
+    /// For incoming RPC connections, if this server has a certificate.
     pub(crate) incoming: Option<Arc<ServerConfig>>,
-    /// How HTTPS is served.
+    /// For the HTTPS listener.
     pub(crate) https: Option<Arc<ServerConfig>>,
-    /// Whoever calls this server must show a certificate.
-    verifies: bool,
-    /// So must clients of HTTPS.
-    verifies_https: bool,
-    /// What certificates of servers must be for.
+    /// The requirements for clients of the server port, and of HTTPS.
+    rpc_clients: ClientPolicy,
+    https_clients: ClientPolicy,
+    /// Checks the certificates of the servers that this agent calls.
+    servers: Option<Arc<ServerVerifier>>,
+    /// The name that server certificates must have.
     server: Option<ServerName<'static>>,
-    /// How checks and watches call others, and how they do if any certificate is good.
-    pages: Calls,
-    any_pages: Calls,
+    /// The TLS clients of checks and watches, with and without verification.
+    client: TlsClient,
+    insecure_client: TlsClient,
+}
+
+/// What a port requires of its clients.
+#[derive(Debug, Default)]
+struct ClientPolicy {
+    /// Checks their certificates, if they must show one.
+    verifier: Option<Arc<dyn ClientCertVerifier>>,
+    tls13_only: bool,
+}
+
+/// The contents of the files of a port.
+#[derive(Clone)]
+struct Credentials {
+    authorities: Option<RootCertStore>,
+    own: Option<CertifiedKey>,
+}
+
+impl Credentials {
+    fn read(port: &PortTls, problems: &mut Vec<SettingError>) -> Self {
+        let authorities = files::authorities(&port.ca_file, &port.ca_path, problems);
+        let own = files::own([&port.cert_file, &port.key_file], authorities.as_ref(), problems);
+        Self { authorities, own }
+    }
+}
+
+impl ClientPolicy {
+    fn new(port: &PortTls, credentials: &Credentials) -> Result<Self, TlsError> {
+        let trusted = credentials.authorities.clone().filter(|_| port.verify_incoming.is_some());
+        let verifier = trusted.map(|known| {
+            WebPkiClientVerifier::builder_with_provider(Arc::new(known), Arc::new(provider()))
+                .build()
+        });
+        Ok(Self { verifier: verifier.transpose()?, tls13_only: port.tls13_only() })
+    }
+
+    fn serve(&self, own: CertifiedKey) -> Result<Arc<ServerConfig>, Error> {
+        let builder = ServerConfig::builder_with_provider(Arc::new(provider()));
+        let builder = builder.with_protocol_versions(&versions(self.tls13_only))?;
+        let builder = match &self.verifier {
+            Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
+            None => builder.with_no_client_auth(),
+        };
+        Ok(Arc::new(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)))))
+    }
+
+    fn are_met_by(&self, handshake: &Handshake) -> bool {
+        let is_trusted = self.verifier.as_ref().is_none_or(|verifier| {
+            handshake.chain.split_first().is_some_and(|(first, others)| {
+                verifier.verify_client_cert(first, others, UnixTime::now()).is_ok()
+            })
+        });
+        is_trusted && (handshake.is_tls13 || !self.tls13_only)
+    }
 }
 
 impl Settings {
     /// Reads the files that the configuration names.
     ///
     /// # Errors
-    /// All that is wrong.
-    pub(crate) fn read(config: &Config) -> Result<Self, String> {
-        let said = &config.said;
-        let mut problems = config::tls_problems(config);
-        let file = |name| (name, said.text(name).to_owned());
-        let found = files::authorities(&file("ca_file"), &file("ca_path"));
-        let authorities = found.map_err(|why| problems.push(why)).ok().flatten();
-        let own = [&file("cert_file"), &file("key_file")];
-        let own = files::own(own, authorities.as_ref(), &mut problems);
-        let has_name = said.is("verify_server_hostname");
-        let server =
-            has_name.then(|| name(config).map_err(|why| problems.push(why)).ok()).flatten();
+    /// All problems found.
+    pub(crate) fn read(config: &Config) -> Result<Self, TlsError> {
+        let mut problems: Vec<SettingError> =
+            config::tls_conflicts(config).into_iter().map(Into::into).collect();
+        let (rpc, https) = (config.rpc_tls.clone(), config.https_tls.clone());
+        let rpc_credentials = Credentials::read(&rpc, &mut problems);
+        let files_of = |port: &PortTls| {
+            [&port.ca_file, &port.ca_path, &port.cert_file, &port.key_file].map(Clone::clone)
+        };
+        let https_credentials = if files_of(&https) == files_of(&rpc) {
+            rpc_credentials.clone()
+        } else {
+            Credentials::read(&https, &mut problems)
+        };
+        let server = rpc.verify_server_hostname.map(|_| name(config));
+        let server = server.and_then(|name| name.map_err(|error| problems.push(error)).ok());
         if !problems.is_empty() {
-            return Err(listed(&problems));
+            return Err(TlsError::Settings(problems));
         }
-        let versions: &[_] =
-            if said.text("tls_min_version") == "tls13" { &[&TLS13] } else { &[&TLS13, &TLS12] };
-        let asks = |name: &str| said.is("verify_incoming") || said.is(name);
-        let (verifies, verifies_https) =
-            (asks("verify_incoming_rpc"), asks("verify_incoming_https"));
-        let serve = |is_on: bool, verifies: bool| {
-            let trusted = authorities.clone().filter(|_| verifies);
-            let own = own.clone().filter(|_| is_on);
-            own.map(|own| incoming_by(versions, trusted, own)).transpose()
-        };
-        let (incoming, https) = (serve(config.server, verifies), serve(true, verifies_https));
-        let calls = has_name || said.is("verify_outgoing");
-        let outgoing = authorities.filter(|_| calls);
-        let call = |known| {
-            let check = Check::new(known, server.clone());
-            let mut config = outgoing_by(versions, Arc::new(check), own)?;
-            // Connections last, and each is to show its certificates.
+
+        let rpc_clients = ClientPolicy::new(&rpc, &rpc_credentials)?;
+        let https_clients = ClientPolicy::new(&https, &https_credentials)?;
+        let Credentials { authorities, own } = rpc_credentials;
+        let incoming = own.clone().filter(|_| config.server).map(|own| rpc_clients.serve(own));
+        let dials_with_tls = server.is_some() || rpc.verify_outgoing.is_some();
+        let servers = authorities.filter(|_| dials_with_tls);
+        let servers = servers.map(|known| Arc::new(ServerVerifier::new(known, server.clone())));
+        let outgoing = servers.clone().map(|check| {
+            let mut config = client_config(&versions(rpc.tls13_only()), check, own)?;
+            // Connections are long-lived, and each must present its certificates, so resumption is off.
             config.resumption = Resumption::disabled();
-            Ok(Arc::new(config))
-        };
-        let outgoing = outgoing.map(call);
-        let failed = |error: Error| format!("TLS cannot be set up: {error}");
+            Ok::<_, Error>(Arc::new(config))
+        });
         Ok(Self {
-            outgoing: outgoing.transpose().map_err(failed)?,
-            incoming: incoming.map_err(failed)?,
-            https: https.map_err(failed)?,
-            verifies,
-            verifies_https,
+            outgoing: outgoing.transpose()?,
+            incoming: incoming.transpose()?,
+            https: https_credentials.own.map(|own| https_clients.serve(own)).transpose()?,
+            rpc_clients,
+            https_clients,
+            servers,
             server,
-            pages: Calls::new(pages(config, false)),
-            any_pages: Calls::new(pages(config, true)),
+            client: TlsClient::new(client(config, &rpc, false)),
+            insecure_client: TlsClient::new(client(config, &rpc, true)),
         })
     }
 
-    /// Whether whoever calls this server must show a certificate.
+    /// Whether clients of the server port must present a certificate.
     pub(crate) fn verifies(&self) -> bool {
-        self.verifies
+        self.rpc_clients.verifier.is_some()
     }
 
-    /// Whether clients of HTTPS must show a certificate.
-    pub(crate) fn verifies_https(&self) -> bool {
-        self.verifies_https
+    /// Whether a new connection with this peer would be accepted now.
+    pub(super) fn admits(&self, peer: &Peer) -> bool {
+        let Some(handshake) = &peer.handshake else {
+            return if peer.role == Role::RpcServer {
+                self.outgoing.is_none()
+            } else {
+                !self.verifies()
+            };
+        };
+        let may_call = || self.incoming.is_some() && self.rpc_clients.are_met_by(handshake);
+        match peer.role {
+            Role::HttpsClient => self.https.is_some() && self.https_clients.are_met_by(handshake),
+            Role::RpcClient => may_call(),
+            Role::RaftPeer => may_call() && self.prove_server(Some(&handshake.chain)).is_ok(),
+            Role::RpcServer => self.servers.as_ref().is_none_or(|check| {
+                // Servers are called by address, so the check ignores the name that is passed.
+                let address = ServerName::from(IpAddr::from(Ipv4Addr::UNSPECIFIED));
+                let is_trusted = handshake.chain.split_first().is_some_and(|(first, others)| {
+                    check.verify_server_cert(first, others, &address, &[], UnixTime::now()).is_ok()
+                });
+                // One minimum version holds for both directions of the server port.
+                is_trusted && (handshake.is_tls13 || !self.rpc_clients.tls13_only)
+            }),
+        }
     }
 
-    /// Whether servers are called by TLS.
-    pub(crate) fn encrypts(&self) -> bool {
-        self.outgoing.is_some()
+    /// The TLS client of checks and watches.
+    pub(crate) fn client(&self, skip_verify: bool) -> &TlsClient {
+        if skip_verify { &self.insecure_client } else { &self.client }
     }
 
-    /// How pages are fetched; `takes_any`: whatever certificate is shown.
-    pub(crate) fn pages(&self, takes_any: bool) -> &Calls {
-        if takes_any { &self.any_pages } else { &self.pages }
-    }
-
-    /// Whether whoever has shown these certificates may speak as a server.
+    /// Checks that a peer with this chain may act as a server.
     ///
     /// # Errors
-    /// Servers must prove it, and these do not.
+    /// The server name is required, and the certificate lacks it.
     pub(crate) fn prove_server(&self, shown: Option<&[CertificateDer<'_>]>) -> Result<(), Error> {
-        let Some(name) = self.server.as_ref().filter(|_| self.verifies) else { return Ok(()) };
+        let Some(name) = self.server.as_ref().filter(|_| self.verifies()) else { return Ok(()) };
         let first = shown.and_then(<[_]>::first).ok_or(Error::NoCertificatesPresented)?;
         verify_server_name(&ParsedCertificate::try_from(first)?, name)
     }
 }
 
-/// How checks and watches call others: as anybody on this host would, or as this agent.
-fn pages(config: &Config, takes_any: bool) -> Wanted {
-    let said = &config.said;
+/// The client options of checks and watches: the system's CAs, or with `enable_agent_tls_for_checks` the agent's own
+/// files.
+fn client(config: &Config, own: &PortTls, skip_verify: bool) -> ClientOptions {
     let remedy =
         "install its CA on this host, or see tls_skip_verify and enable_agent_tls_for_checks";
-    let wanted = Wanted { takes_any, remedy, ..Wanted::default() };
-    if !said.is("enable_agent_tls_for_checks") {
-        return wanted;
+    let options = ClientOptions { skip_verify, remedy, ..ClientOptions::default() };
+    if !config.tls.for_checks {
+        return options;
     }
-    let file = |name| (name, said.text(name).to_owned());
-    Wanted {
-        ca_file: file("ca_file"),
-        ca_path: file("ca_path"),
-        certificate: file("cert_file"),
-        key: file("key_file"),
-        ..wanted
+    ClientOptions {
+        ca_file: own.ca_file.clone(),
+        ca_path: own.ca_path.clone(),
+        certificate: own.cert_file.clone(),
+        key: own.key_file.clone(),
+        tls13_only: own.tls13_only(),
+        ..options
     }
 }
 
-/// What certificates of servers are for: `server.dc1.consul`.
-fn name(config: &Config) -> Result<ServerName<'static>, String> {
-    let domain = match config.said.text("domain").trim_matches('.') {
-        "" => "consul",
-        domain => domain,
-    };
+/// The name in server certificates, such as `server.dc1.consul`.
+fn name(config: &Config) -> Result<ServerName<'static>, SettingError> {
+    let domain = config.dns.domain.trim_matches('.');
     let name = format!("server.{}.{domain}", config.datacenter);
-    ServerName::try_from(name.clone()).map_err(|_| {
-        format!(
-            "verify_server_hostname: no certificate can be for {name}: change datacenter or domain"
-        )
-    })
+    ServerName::try_from(name.clone()).map_err(|_| SettingError::ServerName(name))
 }
 
-fn incoming_by(
-    versions: &[&'static SupportedProtocolVersion],
-    trusted: Option<RootCertStore>,
-    own: CertifiedKey,
-) -> Result<Arc<ServerConfig>, Error> {
-    let provider = Arc::new(provider());
-    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider));
-    let builder = builder.with_protocol_versions(versions)?;
-    let builder = match trusted {
-        Some(known) => {
-            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(known), provider);
-            let verifier = verifier.build().map_err(|error| Error::General(error.to_string()))?;
-            builder.with_client_cert_verifier(verifier)
-        }
-        None => builder.with_no_client_auth(),
-    };
-    Ok(Arc::new(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)))))
+fn versions(tls13_only: bool) -> Vec<&'static SupportedProtocolVersion> {
+    if tls13_only { vec![&TLS13] } else { vec![&TLS13, &TLS12] }
 }
 
-pub(super) fn outgoing_by(
+pub(super) fn client_config(
     versions: &[&'static SupportedProtocolVersion],
     verifier: Arc<dyn ServerCertVerifier>,
     own: Option<CertifiedKey>,
@@ -187,28 +235,4 @@ pub(super) fn outgoing_by(
 }
 
 #[cfg(test)]
-mod tests {
-    use std::pin::pin;
-    use std::time::Duration;
-
-    use tokio::time::timeout;
-
-    use super::*;
-    use crate::tls::Tls;
-
-    #[tokio::test]
-    async fn what_began_without_a_protection_ends_when_it_is_asked_for() {
-        let tls = Tls::default();
-        let strict = || Settings { verifies: true, ..Settings::default() };
-        let began = tls.settings();
-        let mut ends = pin!(tls.outgrows(&began, Settings::verifies));
-        tls.replace(Settings::default());
-        assert!(timeout(Duration::ZERO, ends.as_mut()).await.is_err());
-        tls.replace(strict());
-        ends.await;
-        let began = tls.settings();
-        tls.replace(strict());
-        let ends = tls.outgrows(&began, Settings::verifies);
-        assert!(timeout(Duration::ZERO, ends).await.is_err(), "it began with it");
-    }
-}
+mod tests;

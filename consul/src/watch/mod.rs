@@ -1,21 +1,27 @@
-//! Watches: a view of the catalog that is asked for again whenever it changes.
+//! Watches: blocking queries that are repeated to follow a view of the catalog.
 
+pub(crate) mod definition;
+mod error;
+pub(crate) mod handler;
+mod keys;
 mod view;
 
 use std::time::Duration;
 
 use serde_json::{Map, Value};
 use uwasa_catalog::http::json;
-use uwasa_catalog::http::target::encode;
+use uwasa_catalog::http::target::{clean, encode};
 
+pub(crate) use error::{QueryError, WatchError};
+use keys::{refuse_rest, strings, switch, text};
 pub(crate) use view::Pair;
 use view::{Check, Event, Instance, Node, Services};
 
-use crate::client::Fetched;
+use crate::fetched::{Fetched, StatusError};
 
-/// Pauses after failures grow by this, up to the maximum.
-const PAUSE: Duration = Duration::from_secs(5);
-const PAUSE_MAX: Duration = Duration::from_secs(180);
+/// The retry backoff grows by this step, up to the maximum.
+const BACKOFF_STEP: Duration = Duration::from_secs(5);
+const BACKOFF_MAX: Duration = Duration::from_secs(180);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Kind {
@@ -36,86 +42,72 @@ pub(crate) struct Watch {
     target: String,
 }
 
-/// Takes a text out of what was said; the empty one says nothing.
-fn text(said: &mut Map<String, Value>, name: &str) -> Result<Option<String>, String> {
-    match said.remove(name) {
-        None => Ok(None),
-        Some(Value::String(text)) => Ok(Some(text).filter(|text| !text.is_empty())),
-        Some(other) => Err(format!("Expecting {name} to be a string, not {other}")),
-    }
+/// The path of a key or prefix. The HTTP API would redirect `/a` and `a//b` there, and the agent follows no redirect.
+fn kv_path(key: &str) -> String {
+    format!("/v1/kv{}", encode(&clean(key.as_bytes()), false))
 }
 
-fn tags(said: &mut Map<String, Value>) -> Result<Vec<String>, String> {
-    let wrong =
-        |value: &Value| format!("Expecting tag to be a string or a list of strings, not {value}");
-    match said.remove("tag") {
-        None => Ok(Vec::new()),
-        Some(Value::String(tag)) => Ok(vec![tag]),
-        Some(Value::Array(tags)) => tags
-            .iter()
-            .map(|tag| tag.as_str().map(str::to_owned).ok_or_else(|| wrong(tag)))
-            .collect(),
-        Some(other) => Err(wrong(&other)),
+fn checks_path(service: Option<String>, state: Option<String>) -> Result<String, WatchError> {
+    match (service, state.as_deref()) {
+        (Some(_), Some(_)) => Err(WatchError::ServiceAndState),
+        (Some(service), None) => {
+            Ok(format!("/v1/health/checks/{}", encode(service.as_bytes(), false)))
+        }
+        (None, None) => Ok("/v1/health/state/any".to_owned()),
+        (None, Some(state @ ("any" | "passing" | "warning" | "critical"))) => {
+            Ok(format!("/v1/health/state/{state}"))
+        }
+        (None, Some(state)) => Err(WatchError::UnknownState(state.to_owned())),
     }
 }
 
 impl Watch {
-    /// Reads what a configuration or the command line says; nothing may be left over.
+    /// Parses the parameters of a watch. Unknown keys are errors.
     ///
     /// # Errors
-    /// What is missing, unknown or of the wrong kind.
-    pub(crate) fn new(mut said: Map<String, Value>) -> Result<Self, String> {
-        let kind = text(&mut said, "type")?.ok_or("Watch type must be specified")?;
+    /// A key is missing, unknown or of the wrong type.
+    pub(crate) fn new(mut keys: Map<String, Value>) -> Result<Self, WatchError> {
+        let kind = text(&mut keys, "type")?.ok_or(WatchError::NoType)?;
         let mut params: Vec<(&str, String)> = Vec::new();
-        let mut one = |name: &str, what: &str| {
-            let found = text(&mut said, name)?;
-            found
-                .map(|name| encode(name.as_bytes(), false))
-                .ok_or_else(|| format!("Must specify a single {what} to watch"))
-        };
+        let mut one =
+            |name: &'static str| text(&mut keys, name)?.ok_or(WatchError::NoSubject(name));
         let (kind, path) = match kind.as_str() {
-            "key" => (Kind::Key, format!("/v1/kv/{}", one("key", "key")?)),
+            "key" => match kv_path(&one("key")?) {
+                path if path == "/v1/kv/" => {
+                    return Err(WatchError::NoSubject("key"));
+                }
+                path => (Kind::Key, path),
+            },
             "keyprefix" => {
                 params.push(("recurse", String::new()));
-                (Kind::KeyPrefix, format!("/v1/kv/{}", one("prefix", "prefix")?))
+                (Kind::KeyPrefix, kv_path(&one("prefix")?))
             }
             "services" => (Kind::Services, "/v1/catalog/services".to_owned()),
             "nodes" => (Kind::Nodes, "/v1/catalog/nodes".to_owned()),
             "service" => {
-                let path = format!("/v1/health/service/{}", one("service", "service")?);
-                params.extend(tags(&mut said)?.into_iter().map(|tag| ("tag", tag)));
-                match said.remove("passingonly") {
-                    Some(Value::Bool(true)) => params.push(("passing", String::new())),
-                    None | Some(Value::Bool(false)) => {}
-                    Some(other) => {
-                        return Err(format!("Expecting passingonly to be a boolean, not {other}"));
-                    }
+                let name = encode(one("service")?.as_bytes(), false);
+                let tags = strings("tag", &keys.remove("tag").unwrap_or_default())?;
+                params
+                    .extend(tags.into_iter().filter(|tag| !tag.is_empty()).map(|tag| ("tag", tag)));
+                if switch(&mut keys, "passingonly")? {
+                    params.push(("passing", String::new()));
                 }
-                (Kind::Service, path)
+                (Kind::Service, format!("/v1/health/service/{name}"))
             }
-            "checks" => (
-                Kind::Checks,
-                match (text(&mut said, "service")?, text(&mut said, "state")?) {
-                    (Some(_), Some(_)) => return Err("Cannot specify service and state".to_owned()),
-                    (Some(service), None) => {
-                        format!("/v1/health/checks/{}", encode(service.as_bytes(), false))
-                    }
-                    (None, state) => format!(
-                        "/v1/health/state/{}",
-                        encode(state.as_deref().unwrap_or("any").as_bytes(), false)
-                    ),
-                },
-            ),
+            "checks" => {
+                (Kind::Checks, checks_path(text(&mut keys, "service")?, text(&mut keys, "state")?)?)
+            }
             "event" => {
-                params.extend(text(&mut said, "name")?.map(|name| ("name", name)));
+                params.extend(text(&mut keys, "name")?.map(|name| ("name", name)));
                 (Kind::Event, "/v1/event/list".to_owned())
             }
-            other => return Err(format!("Unsupported watch type: {other}")),
+            other => return Err(WatchError::UnknownType(other.to_owned())),
         };
-        if !said.is_empty() {
-            let unknown: Vec<&str> = said.keys().map(String::as_str).collect();
-            return Err(format!("Invalid parameters: [{}]", unknown.join(" ")));
+        // Events come from the agent itself, not from a server.
+        if kind != Kind::Event && switch(&mut keys, "stale")? {
+            params.push(("stale", String::new()));
         }
+        refuse_rest(&keys)?;
         let query: Vec<String> = params
             .iter()
             .map(|(name, value)| format!("{name}={}", encode(value.as_bytes(), true)))
@@ -124,17 +116,28 @@ impl Watch {
         Ok(Self { kind, target: format!("{path}{mark}{}", query.join("&")) })
     }
 
-    /// The same, with a parameter more.
+    /// Adds a query parameter.
     pub(crate) fn with(mut self, name: &str, value: &str) -> Self {
         self.target = with(&self.target, name, value);
         self
     }
 
-    /// The view as handlers get it: in the order and with all the fields that they know.
+    /// Refuses to watch the events of another datacenter: the agent would answer with its own.
     ///
     /// # Errors
-    /// The answer is something else.
-    pub(crate) fn show(&self, body: &[u8], pretty: bool) -> Result<Vec<u8>, String> {
+    /// The watch asks for such events.
+    pub(crate) fn check_datacenter(&self, requested: &str, own: &str) -> Result<(), WatchError> {
+        if self.kind != Kind::Event || requested.eq_ignore_ascii_case(own) {
+            return Ok(());
+        }
+        Err(WatchError::OtherDatacenter { requested: requested.to_owned(), own: own.to_owned() })
+    }
+
+    /// The view as handlers get it, with Consul's fields in Consul's order.
+    ///
+    /// # Errors
+    /// The response has another shape.
+    pub(crate) fn show(&self, body: &[u8], pretty: bool) -> Result<Vec<u8>, QueryError> {
         fn shown<T: serde::de::DeserializeOwned + serde::Serialize>(
             body: &[u8],
             pretty: bool,
@@ -159,7 +162,11 @@ impl Watch {
             Kind::Checks => shown::<Vec<Check>>(body, pretty),
             Kind::Event => shown::<Vec<Event>>(body, pretty),
         };
-        shown.map_err(|error| format!("the answer of {} cannot be read: {error}", self.target))
+        shown.map_err(|error| self.undecodable(error))
+    }
+
+    fn undecodable(&self, error: serde_json::Error) -> QueryError {
+        QueryError::Decode { target: self.target.clone(), error }
     }
 }
 
@@ -168,40 +175,43 @@ fn with(target: &str, name: &str, value: &str) -> String {
     format!("{target}{mark}{name}={}", encode(value.as_bytes(), true))
 }
 
-/// A view that is new.
+/// A changed view.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Change {
     pub(crate) index: u64,
-    /// With a newline.
+    /// The view, ending in a newline.
     pub(crate) json: Vec<u8>,
 }
 
-/// What came of a question.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum News {
+/// The result of one query.
+#[derive(Debug)]
+pub(crate) enum Update {
     Change(Change),
     Nothing,
-    /// There was no answer: the next question is to wait so long.
-    Pause(Duration),
+    /// The query failed; the next one is to wait for `pause`.
+    Failure {
+        error: QueryError,
+        pause: Duration,
+    },
 }
 
 /// Follows a watch.
-pub(crate) struct Follower<'a> {
+pub(crate) struct Watcher<'a> {
     watch: &'a Watch,
     index: u64,
     last: Option<Vec<u8>>,
-    /// The newest event that was told.
+    /// The id of the newest event that was delivered.
     event: Option<String>,
-    /// Questions without an answer, one after the other.
+    /// Consecutive failed queries.
     failures: u32,
 }
 
-impl<'a> Follower<'a> {
+impl<'a> Watcher<'a> {
     pub(crate) fn new(watch: &'a Watch) -> Self {
         Self { watch, index: 0, last: None, event: None, failures: 0 }
     }
 
-    /// What is to be asked next: it is answered when the view has another index than the one that is known.
+    /// The target of the next query, which blocks on the last known index.
     pub(crate) fn target(&self) -> String {
         match self.index {
             0 => self.watch.target.clone(),
@@ -209,57 +219,52 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Takes an answer.
+    /// Checks the status of a response and records its index.
     ///
     /// # Errors
-    /// It is a refusal.
-    pub(crate) fn read(&mut self, mut answer: Fetched) -> Result<Fetched, String> {
-        match answer.status {
+    /// The status is neither 200 nor 404.
+    pub(crate) fn read(&mut self, mut response: Fetched) -> Result<Fetched, QueryError> {
+        match response.status {
             200 => {}
-            404 => answer.body = "null".into(),
-            status => {
-                return Err(format!(
-                    "Unexpected response code: {status} ({})",
-                    String::from_utf8_lossy(&answer.body)
-                ));
-            }
+            404 => response.body = "null".into(),
+            status => return Err(StatusError { status, body: response.body }.into()),
         }
-        // An index that falls belongs to other data: everything is asked anew.
-        let index = answer.index.unwrap_or(0);
+        // An index that goes backwards means that the state was replaced, so the watch starts over. The event index is
+        // a hash and has no order. With index 0, no query would block.
+        let index = response.index.unwrap_or(0).max(1);
         self.index = if index < self.index && self.watch.kind != Kind::Event { 0 } else { index };
-        Ok(answer)
+        Ok(response)
     }
 
-    /// Takes what came of the question. The first view is always new.
-    pub(crate) fn hear(&mut self, answer: Result<Fetched, String>) -> News {
-        let seen = answer.and_then(|answer| self.read(answer)).and_then(|answer| {
-            self.fresh(&answer.body).map(|json| (answer.index.unwrap_or(0), json))
+    /// Handles the result of a query. The first view always counts as a change.
+    pub(crate) fn update(&mut self, response: Result<Fetched, QueryError>) -> Update {
+        let seen = response.and_then(|response| self.read(response)).and_then(|response| {
+            self.new_view(&response.body).map(|json| (response.index.unwrap_or(0), json))
         });
         match seen {
             Ok((index, json)) => {
                 self.failures = 0;
                 if self.last.as_ref() == Some(&json) {
-                    return News::Nothing;
+                    return Update::Nothing;
                 }
                 self.last = Some(json.clone());
-                News::Change(Change { index, json })
+                Update::Change(Change { index, json })
             }
             Err(error) => {
                 self.failures += 1;
-                let pause = (PAUSE * self.failures).min(PAUSE_MAX);
-                tracing::warn!(target: "agent", "the watch of {} waits {pause:?}: {error}", self.watch.target);
-                News::Pause(pause)
+                let pause = (BACKOFF_STEP * self.failures).min(BACKOFF_MAX);
+                Update::Failure { error, pause }
             }
         }
     }
 
-    /// What of an answer was not told yet.
-    fn fresh(&mut self, body: &[u8]) -> Result<Vec<u8>, String> {
+    /// The view to deliver; for events, only those not delivered yet.
+    fn new_view(&mut self, body: &[u8]) -> Result<Vec<u8>, QueryError> {
         if self.watch.kind != Kind::Event {
             return self.watch.show(body, false);
         }
         let mut events: Vec<Event> =
-            serde_json::from_slice(body).map_err(|error| error.to_string())?;
+            serde_json::from_slice(body).map_err(|error| self.watch.undecodable(error))?;
         let known =
             self.event.as_ref().and_then(|id| events.iter().position(|event| &event.id == id));
         events.drain(..known.map_or(0, |at| at + 1));

@@ -2,16 +2,22 @@ use serde_json::json;
 
 use super::*;
 
-fn watch(said: &Value) -> Result<Watch, String> {
-    Watch::new(said.as_object().cloned().unwrap_or_default())
+fn watch(keys: &Value) -> Result<Watch, String> {
+    Watch::new(keys.as_object().cloned().unwrap_or_default()).map_err(|error| error.to_string())
 }
 
 #[test]
-fn what_is_wrong_is_said() {
-    for (said, error) in [
+fn invalid_definitions_name_their_cause() {
+    for (keys, error) in [
         (json!({}), "Watch type must be specified"),
         (json!({"type": "bogus"}), "Unsupported watch type: bogus"),
         (json!({"type": "key"}), "Must specify a single key to watch"),
+        (json!({"type": "key", "key": "/"}), "Must specify a single key to watch"),
+        (json!({"type": "event", "stale": true}), "Invalid parameters: [stale]"),
+        (
+            json!({"type": "checks", "state": "bogus"}),
+            "Unsupported state: bogus: use any, passing, warning or critical",
+        ),
         (json!({"type": "keyprefix", "prefix": ""}), "Must specify a single prefix to watch"),
         (json!({"type": "key", "key": "a", "prefix": "b"}), "Invalid parameters: [prefix]"),
         (
@@ -23,7 +29,7 @@ fn what_is_wrong_is_said() {
             "Expecting passingonly to be a boolean, not \"yes\"",
         ),
     ] {
-        assert_eq!(watch(&said), Err(error.to_owned()));
+        assert_eq!(watch(&keys), Err(error.to_owned()));
     }
 }
 
@@ -34,33 +40,55 @@ fn names_cannot_become_parameters() {
     assert_eq!(watch.target, "/v1/health/service/a%3Fpassing?tag=x%26y&tag=z");
 }
 
-fn answer(index: u64, body: &'static str) -> Result<Fetched, String> {
+#[test]
+fn keys_are_watched_where_the_api_stores_them() {
+    for (keys, target) in [
+        (json!({"type": "key", "key": "/app/version"}), "/v1/kv/app/version"),
+        (json!({"type": "key", "key": "a//b", "stale": true}), "/v1/kv/a/b?stale="),
+        (json!({"type": "keyprefix", "prefix": "/app/"}), "/v1/kv/app/?recurse="),
+        (json!({"type": "keyprefix", "prefix": "/"}), "/v1/kv/?recurse="),
+    ] {
+        assert_eq!(watch(&keys).expect("a watch").target, target);
+    }
+}
+
+/// The change of an update, or the backoff after its failure.
+fn seen(update: Update) -> Result<Option<Change>, Duration> {
+    match update {
+        Update::Change(change) => Ok(Some(change)),
+        Update::Nothing => Ok(None),
+        Update::Failure { pause, .. } => Err(pause),
+    }
+}
+
+fn response(index: u64, body: &'static str) -> Result<Fetched, QueryError> {
     Ok(Fetched { status: 200, reason: String::new(), index: Some(index), body: body.into() })
 }
 
 #[test]
-fn a_view_that_did_not_change_is_not_told_again() {
+fn an_unchanged_view_is_not_delivered_again() {
     let watch = watch(&json!({"type": "services"})).expect("a watch");
-    let mut follower = Follower::new(&watch);
+    let mut watcher = Watcher::new(&watch);
     let path = "/v1/catalog/services";
-    let change = |index, json: &str| News::Change(Change { index, json: json.as_bytes().to_vec() });
-    for (target, heard, news) in [
-        (path.to_owned(), answer(7, r#"{"a":[]}"#), change(7, "{\"a\":[]}\n")),
-        (format!("{path}?index=7"), answer(8, r#"{"a":[]}"#), News::Nothing),
-        (format!("{path}?index=8"), Err("nobody answers".to_owned()), News::Pause(PAUSE)),
-        (format!("{path}?index=8"), Err("nobody answers".to_owned()), News::Pause(2 * PAUSE)),
-        (format!("{path}?index=8"), answer(9, r#"{"b":[]}"#), change(9, "{\"b\":[]}\n")),
-        (format!("{path}?index=9"), answer(3, r#"{"b":[]}"#), News::Nothing),
-        // The data are other ones.
-        (path.to_owned(), answer(3, r#"{"b":[]}"#), News::Nothing),
+    let change = |index, json: &str| Ok(Some(Change { index, json: json.as_bytes().to_vec() }));
+    let unreachable = || Err(QueryError::Request("connection refused".into()));
+    for (target, result, update) in [
+        (path.to_owned(), response(7, r#"{"a":[]}"#), change(7, "{\"a\":[]}\n")),
+        (format!("{path}?index=7"), response(8, r#"{"a":[]}"#), Ok(None)),
+        (format!("{path}?index=8"), unreachable(), Err(BACKOFF_STEP)),
+        (format!("{path}?index=8"), unreachable(), Err(2 * BACKOFF_STEP)),
+        (format!("{path}?index=8"), response(9, r#"{"b":[]}"#), change(9, "{\"b\":[]}\n")),
+        (format!("{path}?index=9"), response(3, r#"{"b":[]}"#), Ok(None)),
+        // The index went backwards, so the watch starts over.
+        (path.to_owned(), response(3, r#"{"b":[]}"#), Ok(None)),
     ] {
-        assert_eq!(follower.target(), target);
-        assert_eq!(follower.hear(heard), news);
+        assert_eq!(watcher.target(), target);
+        assert_eq!(seen(watcher.update(result)), update);
     }
 }
 
 #[test]
-fn only_new_events_are_told() {
+fn only_new_events_are_delivered() {
     let watch = watch(&json!({"type": "event"})).expect("a watch");
     let event = |id: &str| {
         format!(
@@ -68,17 +96,18 @@ fn only_new_events_are_told() {
         )
     };
     let (one, two) = (event("1"), event("2"));
-    let mut follower = Follower::new(&watch);
-    for (index, body, told) in [
+    let mut watcher = Watcher::new(&watch);
+    for (index, body, delivered) in [
         (1, "[]".to_owned(), "[]\n".to_owned()),
         (5, format!("[{one}]"), format!("[{one}]\n")),
         (3, format!("[{one},{two}]"), format!("[{two}]\n")),
     ] {
-        let heard =
+        let result =
             Fetched { status: 200, reason: String::new(), index: Some(index), body: body.into() };
         assert_eq!(
-            follower.hear(Ok(heard)),
-            News::Change(Change { index, json: told.into_bytes() })
+            seen(watcher.update(Ok(result))),
+            Ok(Some(Change { index, json: delivered.into_bytes() }))
         );
+        assert_eq!(watcher.target(), format!("/v1/event/list?index={index}"));
     }
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-type Texts = BTreeMap<String, String>;
+type StringMap = BTreeMap<String, String>;
 
 /// Names of services, and their tags.
 pub(super) type Services = BTreeMap<String, Vec<String>>;
 
-/// A key.
+/// A KV entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Pair {
@@ -33,13 +33,13 @@ pub(super) struct Node {
     node: String,
     address: String,
     datacenter: String,
-    tagged_addresses: Option<Texts>,
-    meta: Option<Texts>,
+    tagged_addresses: Option<StringMap>,
+    meta: Option<StringMap>,
     create_index: u64,
     modify_index: u64,
 }
 
-/// An object of which nothing is used.
+/// An object whose fields are ignored.
 #[derive(Default, Serialize, Deserialize)]
 struct Empty {}
 
@@ -59,7 +59,7 @@ struct Weights {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Place {
+struct TaggedAddress {
     address: String,
     port: i64,
 }
@@ -71,11 +71,11 @@ struct Service {
     id: String,
     service: String,
     tags: Option<Vec<String>>,
-    meta: Option<Texts>,
+    meta: Option<StringMap>,
     port: i64,
     address: String,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    tagged_addresses: BTreeMap<String, Place>,
+    tagged_addresses: BTreeMap<String, TaggedAddress>,
     weights: Weights,
     enable_tag_override: bool,
     create_index: u64,
@@ -97,7 +97,7 @@ pub(super) struct Instance {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
-struct Definition {
+struct CheckDefinition {
     interval: String,
     timeout: String,
     deregister_critical_service_after: String,
@@ -112,7 +112,7 @@ struct Definition {
     tcp: String,
 }
 
-impl Default for Definition {
+impl Default for CheckDefinition {
     fn default() -> Self {
         let none = || "0s".to_owned();
         Self {
@@ -147,7 +147,7 @@ pub(super) struct Check {
     #[serde(rename = "Type", default)]
     kind: String,
     #[serde(default)]
-    definition: Definition,
+    definition: CheckDefinition,
     create_index: u64,
     modify_index: u64,
 }

@@ -178,6 +178,7 @@ pub const SETTINGS: &[Setting] = &[
     setting("dead_names_move", Slot::Rule(|r| &mut r.dead_names_move)),
     setting("refute_unheard_leaves", Slot::Rule(|r| &mut r.refute_unheard_leaves)),
     setting("leaves_at_once", Slot::Rule(|r| &mut r.leaves_at_once)),
+    setting("ordered_events", Slot::Rule(|r| &mut r.ordered_events)),
 ];
 
 #[cfg(test)]
@@ -310,6 +311,7 @@ mod tests {
             dead_names_move: _,
             refute_unheard_leaves: _,
             leaves_at_once: _,
+            ordered_events: _,
         } = StateRules::default();
     }
 }

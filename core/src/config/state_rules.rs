@@ -17,6 +17,9 @@ pub struct StateRules {
     pub refute_unheard_leaves: bool,
     /// Say that this node leaves at once. Off: memberlist's rule, at the next tick of gossip.
     pub leaves_at_once: bool,
+    /// Send and deliver user events and queries in the order of their Lamport times. Off: they are sent in the order of
+    /// memberlist's queue, and delivered as they stand in a packet or a push/pull.
+    pub ordered_events: bool,
 }
 
 impl StateRules {
@@ -28,6 +31,7 @@ impl StateRules {
             dead_names_move: false,
             refute_unheard_leaves: false,
             leaves_at_once: false,
+            ordered_events: false,
         }
     }
 }
@@ -39,6 +43,7 @@ impl Default for StateRules {
             dead_names_move: true,
             refute_unheard_leaves: true,
             leaves_at_once: true,
+            ordered_events: true,
         }
     }
 }

@@ -352,6 +352,12 @@ impl Node {
         self.swim.broadcasts_len()
     }
 
+    /// Until when `Command::Respond` may answer a delivered query; `None` if it is over or answered.
+    #[must_use]
+    pub fn answer_deadline(&self, query: QueryId) -> Option<Instant> {
+        self.serf.answer_deadline(query)
+    }
+
     /// The keys in use.
     #[must_use]
     pub fn keyring(&self) -> &Keyring {

@@ -2,6 +2,8 @@
 
 use core::net::SocketAddr;
 
+use smallvec::SmallVec;
+
 use super::{Node, Turn};
 use crate::config::{Mutant, NAME_BYTES_KEPT_MAX, is_strict_name};
 use crate::layer::{Action, Name, Send};
@@ -9,6 +11,7 @@ use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::{Alive, IndirectPing, MessageType, Ping, PushPullNode, Source};
 use crate::note::{Fault, Note};
 use crate::pool::{Vsn, WireAddr};
+use crate::serf::order::{Rank, rank};
 use crate::stats::DropReason;
 use crate::swim::{AliveClaim, RelayRequest};
 use crate::trace::Cause;
@@ -25,7 +28,19 @@ impl Node {
         if let Some(number) = unpacked.refused() {
             turn.out.note(|| Note::Dropped(Fault::Number(number)));
         }
+        // User events and queries come last, as senders pack them, and by their Lamport times.
+        let sorts = unpacked.len() > 1 && self.config.rules().ordered_events;
+        let mut ranked: SmallVec<[(Rank, usize); 4]> = SmallVec::new();
         for index in 0..unpacked.len() {
+            let message = unpacked.message(bytes, index);
+            let user = message.strip_prefix(&[MessageType::User as u8]).filter(|_| sorts);
+            match user.and_then(rank) {
+                Some(rank) => ranked.push((rank, index)),
+                None => self.on_message(from, message, turn),
+            }
+        }
+        ranked.sort_unstable();
+        for (_, index) in ranked {
             self.on_message(from, unpacked.message(bytes, index), turn);
         }
         turn.scratch.unpacked = unpacked;

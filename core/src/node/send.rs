@@ -185,7 +185,8 @@ impl Node {
         // The length kept in the queues counts the user-message byte already.
         let take = Take { overhead: USER_OVERHEAD - 1, room: left, parts_max, limit };
         let out = &mut *turn.out;
-        self.serf.outgoing.take(take, |message| {
+        let round = Outgoing::round(&self.swim, &self.config);
+        self.serf.outgoing.take(take, round, |message| {
             out.note(|| Note::Said { bytes: message.len() });
             packer.push(|out| {
                 out.push(MessageType::User as u8);

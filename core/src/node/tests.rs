@@ -7,6 +7,7 @@ mod joins;
 mod members;
 mod models;
 mod newcomers;
+mod order;
 mod probes;
 mod queries;
 mod serf;

@@ -121,11 +121,13 @@ impl UserCoalescer {
         self.window.deadline()
     }
 
-    /// Closes the window: the collected events in order of their names.
+    /// Closes the window: the collected events in order of their Lamport times, then of their names.
     pub(crate) fn flush(&mut self) -> Vec<Event> {
         self.window.close();
         self.pending_events = 0;
-        mem::take(&mut self.pending).into_values().flatten().map(Event::User).collect()
+        let mut events: Vec<_> = mem::take(&mut self.pending).into_values().flatten().collect();
+        events.sort_by_key(|event| event.ltime);
+        events.into_iter().map(Event::User).collect()
     }
 }
 

@@ -14,6 +14,7 @@ pub(crate) mod intents;
 mod internal;
 mod leave;
 pub(crate) mod members;
+pub(crate) mod order;
 pub(crate) mod outgoing;
 mod pipeline;
 pub(crate) mod query;

@@ -2,8 +2,12 @@
 //!
 //! Entries are complete messages and all different: nothing supersedes anything. docs/protocol.md, "Broadcast queue".
 
-use bytes::Bytes;
+use core::cmp::Reverse;
 
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use super::order::rank;
 use crate::config::Config;
 use crate::layer::SwimCx;
 use crate::math::retransmit_limit;
@@ -15,6 +19,9 @@ use crate::timers::TimerKind;
 use crate::trace::{QueueKind, Trace};
 
 const KINDS: [QueueKind; 3] = [QueueKind::Intent, QueueKind::Query, QueueKind::Event];
+
+/// Longest queue that is sent oldest first. A longer one is overloaded: there a new message must not wait for the backlog.
+const ORDERED_MAX: usize = 256;
 
 /// What waits to be gossiped.
 #[derive(Debug)]
@@ -69,9 +76,15 @@ impl Outgoing {
     }
 
     /// Hands out messages that fit, most urgent queue first. `take.overhead` counts the user-message byte already.
-    pub(crate) fn take(&mut self, take: Take, mut emit: impl FnMut(&Bytes)) -> Taken {
+    /// `round`: see [`Outgoing::round`].
+    pub(crate) fn take(
+        &mut self,
+        take: Take,
+        round: Option<u32>,
+        mut emit: impl FnMut(&Bytes),
+    ) -> Taken {
         let mut taken = Taken::default();
-        for queue in self.queues.iter_mut() {
+        for (queue, kind) in self.queues.iter_mut().zip(KINDS) {
             if queue.is_empty() {
                 continue;
             }
@@ -80,7 +93,10 @@ impl Outgoing {
                 parts_max: take.parts_max - taken.parts,
                 ..take
             };
-            let more = queue.take(take, &mut emit, |_finished| ());
+            let more = match round.filter(|_| kind != QueueKind::Intent) {
+                Some(round) => take_in_order(queue, take, round, &mut emit),
+                None => queue.take(take, &mut emit, |_finished| ()),
+            };
             taken.bytes += more.bytes;
             taken.parts += more.parts;
         }
@@ -91,6 +107,17 @@ impl Outgoing {
     /// Transmissions after which a message is finished: `n` counts all members Serf knows, in every status.
     pub(crate) fn transmit_limit(swim: &Swim, config: &Config) -> u32 {
         retransmit_limit(config.retransmit_mult, swim.records_len())
+    }
+
+    /// Successive packets that carry the same events and queries; `None` if their order is not kept. If one gossip tick
+    /// reaches all members, all get the same. Otherwise members pass messages on, and different ones spread sooner.
+    pub(crate) fn round(swim: &Swim, config: &Config) -> Option<u32> {
+        let peers = u32::try_from(swim.alive_len().saturating_sub(1)).unwrap_or(u32::MAX);
+        config.rules().ordered_events.then_some(if peers <= config.gossip_nodes {
+            peers
+        } else {
+            1
+        })
     }
 
     /// Has [`Outgoing::next_released`] tell when an intent is not queued any more.
@@ -130,6 +157,25 @@ impl Outgoing {
     fn note_empty(&mut self) {
         self.empty = self.queues.iter().all(BroadcastQueue::is_empty);
     }
+}
+
+/// Chooses the oldest user events or queries for a packet, and hands them out newest first.
+fn take_in_order(
+    queue: &mut BroadcastQueue<Bytes>,
+    take: Take,
+    round: u32,
+    emit: impl FnMut(&Bytes),
+) -> Taken {
+    let mut chosen: SmallVec<[Bytes; 4]> = SmallVec::new();
+    let choose = |message: &Bytes| chosen.push(message.clone());
+    let taken = if queue.len() <= ORDERED_MAX {
+        queue.take_oldest(take, round, choose)
+    } else {
+        queue.take(take, choose, |_finished| ())
+    };
+    chosen.sort_by_cached_key(|message| Reverse(rank(message)));
+    chosen.iter().for_each(emit);
+    taken
 }
 
 /// The look at the depths is armed only while something waits.

@@ -83,6 +83,12 @@ impl Serf {
         if ignore_old && sane_events {
             self.events.ignore_before(clocks.event);
         }
+        self.merge_events(state, cx);
+    }
+
+    /// Delivers the user events that are new here. The state lists them by slot of a ring, which wraps around.
+    fn merge_events(&mut self, state: &State<'_>, cx: &mut SwimCx<'_>) {
+        let mut news = Vec::new();
         for event in state.events() {
             let Ok((ltime, name, payload)) = event else {
                 cx.stats.drop(DropReason::Decode);
@@ -90,9 +96,13 @@ impl Serf {
             };
             // Whether it may be coalesced is not carried, and it is not gossiped again.
             let message = UserEventMessage { ltime, name, payload, coalesce: false };
-            if let Some(event) = self.events.receive(&message, cx.stats) {
-                self.deliver_user(event, EventPath::PushPull, cx);
-            }
+            news.extend(self.events.receive(&message, cx.stats));
+        }
+        if cx.config.rules().ordered_events {
+            news.sort_by_key(|event| event.ltime);
+        }
+        for event in news {
+            self.deliver_user(event, EventPath::PushPull, cx);
         }
     }
 

@@ -32,24 +32,24 @@ pub(crate) fn remedy(error: &io::Error) -> &'static str {
     const KNOWN: [(&[ErrorKind], &str); 5] = [
         (
             &[ErrorKind::NotADirectory, ErrorKind::AlreadyExists],
-            "a file is where a folder must be; move it away, or name another folder with --out",
+            "a file is in place of a directory; move it, or choose another directory with --out",
         ),
         (
             &[ErrorKind::IsADirectory],
-            "a folder is where a file must be; move it away, or name another place with --out",
+            "a directory is in place of a file; move it, or choose another path with --out",
         ),
         (
             &[ErrorKind::PermissionDenied],
-            "change the rights of the folder, or name another one with --out",
+            "change the directory's permissions, or choose another with --out",
         ),
-        (&[ErrorKind::ReadOnlyFilesystem], "name a folder on another disk with --out"),
+        (&[ErrorKind::ReadOnlyFilesystem], "choose a directory on another disk with --out"),
         (
             &[ErrorKind::StorageFull, ErrorKind::QuotaExceeded, ErrorKind::FileTooLarge],
-            "make room, or name a folder on another disk with --out",
+            "free some space, or choose a directory on another disk with --out",
         ),
     ];
     let known = KNOWN.iter().find(|(kinds, _)| kinds.contains(&error.kind()));
-    known.map_or("name another folder with --out", |(_, remedy)| remedy)
+    known.map_or("choose another directory with --out", |(_, remedy)| remedy)
 }
 
 /// Makes the folder if it is missing and tries whether a report can be written there, so that nobody computes for an hour
@@ -184,7 +184,7 @@ mod tests {
         let error =
             exchange(&folder, &files([("a.svg", "2"), ("z.json", "2")]), &none).unwrap_err();
         assert!(error.to_string().contains("z.json: "), "{error}");
-        assert!(error.to_string().contains("a folder is where a file must be"), "{error}");
+        assert!(error.to_string().contains("a directory is in place of a file"), "{error}");
         assert_eq!(content(&folder), before);
         fs::remove_dir_all(&folder).unwrap();
     }

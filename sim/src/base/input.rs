@@ -26,13 +26,13 @@ pub enum InputError {
     #[error("{0}")]
     System(#[from] io::Error),
     /// It is a folder.
-    #[error("it is a folder: name a file")]
+    #[error("it is a directory: specify a file")]
     Folder,
     /// It has more bytes than any such file.
-    #[error("it has more than {0} MiB, and no such file is that long: name another")]
+    #[error("it is larger than the limit of {0} MiB: specify another file")]
     Long(u64),
     /// A pipe or device that says nothing.
-    #[error("nothing came out of it for {0} s: write into it, or name a file")]
+    #[error("no data arrived for {0} s: write to the pipe, or specify a file")]
     Silent(u64),
     /// Its bytes are in an encoding that could be one of many.
     #[error(
@@ -45,7 +45,7 @@ pub enum InputError {
         byte: u8,
     },
     /// Its bytes are no text.
-    #[error("it is no text{0}: name a text file, saved as UTF-8")]
+    #[error("it is not text{0}: specify a UTF-8 text file")]
     Binary(&'static str),
 }
 
@@ -143,7 +143,7 @@ pub(crate) fn other_version(found: u32, known: u32) -> String {
 fn decoded(bytes: Vec<u8>) -> Result<String, InputError> {
     match bytes.as_slice() {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            Err(InputError::Binary(", or in UTF-32"))
+            Err(InputError::Binary(", or it is UTF-32"))
         }
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
@@ -167,7 +167,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, InputError> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let text: Result<String, _> =
         char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect();
-    text.ok().filter(|_| rest.is_empty()).ok_or(InputError::Binary(", or damaged UTF-16"))
+    text.ok().filter(|_| rest.is_empty()).ok_or(InputError::Binary(", or it is corrupt UTF-16"))
 }
 
 #[cfg(test)]
@@ -200,8 +200,8 @@ mod tests {
         for (bytes, part) in [
             (&b"a = 1\nb = \"caf\xe9\"\n"[..], "line 2 has the byte 0xE9, as in Latin-1"),
             (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
-            (b"\xff\xfea\0b", "damaged UTF-16"),
-            (b"\x7fELF\x02\x01\0\0\0", "it is no text: name a text file"),
+            (b"\xff\xfea\0b", "corrupt UTF-16"),
+            (b"\x7fELF\x02\x01\0\0\0", "it is not text: specify a UTF-8 text file"),
         ] {
             let error = decoded(bytes.into()).expect_err(part).to_string();
             assert!(error.contains(part), "{error}");
@@ -211,8 +211,8 @@ mod tests {
     #[test]
     fn folders_and_endless_files_are_refused_soon() {
         let error = |path: &str| bytes(Path::new(path), 1 << 20).expect_err(path).to_string();
-        assert!(error(env!("CARGO_MANIFEST_DIR")).contains("it is a folder"));
+        assert!(error(env!("CARGO_MANIFEST_DIR")).contains("it is a directory"));
         #[cfg(target_os = "linux")]
-        assert!(error("/dev/zero").contains("it has more than 1 MiB"));
+        assert!(error("/dev/zero").contains("larger than the limit of 1 MiB"));
     }
 }

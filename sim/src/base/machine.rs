@@ -23,7 +23,7 @@ fn memory_below(root: &Path) -> Option<Memory> {
     let proc = root.join("proc");
     let free = field(&proc.join("meminfo"), "MemAvailable:").map(|kib| Memory {
         bytes: kib.saturating_mul(1_024),
-        limit: "what the machine has free".into(),
+        limit: "the machine's free memory".into(),
     });
     let all = free.into_iter().chain(address_space(&proc)).chain(groups(root));
     all.min_by_key(|memory| memory.bytes)
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn free_memory_and_the_address_space() {
         let system = System::new("free");
-        assert_eq!(system.memory(), (64 * GIB, "what the machine has free".into()));
+        assert_eq!(system.memory(), (64 * GIB, "the machine's free memory".into()));
         let limits = format!("Max address space         {}   unlimited   bytes\n", 3 * GIB);
         system.file("proc/self/limits", &limits);
         assert_eq!(system.memory(), (2 * GIB, "the limit of ulimit -v".into()));

@@ -113,7 +113,9 @@ impl super::Checker for Checker {
                 if (by_another || vacant) && stage.phase.is_faithful() {
                     finding.violate(moment.at, || {
                         let (host, member) = (stage.host(moment.node), stage.member(target));
-                        format!("{host} took an answer for one of {member}, which did not give it")
+                        format!(
+                            "{host} accepted an ack as coming from {member}, which did not send it"
+                        )
                     });
                 }
             }
@@ -140,6 +142,6 @@ mod tests {
         assert!(stand.passes());
         stand.hear(0, &datagram(2));
         stand.trace(0, probe_acked(1));
-        assert!(stand.fails_with("took an answer for one of host2"));
+        assert!(stand.fails_with("accepted an ack as coming from host2"));
     }
 }

@@ -81,7 +81,7 @@ impl super::Checker for Checker {
                 if self.looked.is_multiple_of(LOOK_EVERY) && node.facts_len() > names {
                     finding.violate(moment.at, || {
                         let (host, facts) = (stage.host(moment.node), node.facts_len());
-                        format!("{host} queues {facts} facts about {names} members")
+                        format!("{host} has {facts} queued broadcasts about {names} members")
                     });
                 }
             }
@@ -108,7 +108,7 @@ impl super::Checker for Checker {
             let found = MALFORMED.iter().find(|reason| stats.dropped(**reason) > 0);
             if let Some(reason) = found {
                 finding.violate(at, || {
-                    format!("{} dropped what it received as {reason:?}", stage.host(host))
+                    format!("{} dropped a received message as {reason:?}", stage.host(host))
                 });
             }
         }

@@ -65,7 +65,7 @@ impl super::Checker for Checker {
                     finding.violate(moment.at, || {
                         let (host, member) = (stage.host(moment.node), stage.member(target));
                         format!(
-                            "{host} probed {member} in vain, although it lives and nothing is lost"
+                            "{host}'s probe of {member} failed, although it is alive and there is no packet loss"
                         )
                     });
                 }
@@ -79,7 +79,7 @@ impl super::Checker for Checker {
                 if stage.phase.members().contains(&subject.0) && stage.phase.is_live(subject.0) {
                     finding.violate(moment.at, || {
                         let (host, member) = (stage.host(moment.node), stage.member(subject));
-                        format!("{host} declared {member} dead, although it lives")
+                        format!("{host} declared {member} dead, although it is alive")
                     });
                 }
             }
@@ -99,7 +99,7 @@ mod tests {
         stand.trace(0, probe_acked(1));
         assert!(stand.passes());
         stand.trace(0, probe_failed(1, 1));
-        assert!(stand.fails_with("probed host2 in vain"));
+        assert!(stand.fails_with("probe of host2 failed"));
     }
 
     #[test]

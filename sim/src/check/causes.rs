@@ -96,8 +96,8 @@ impl super::Checker for Checker {
                     finding.violate(moment.at, || {
                         let (host, member) = (stage.host(moment.node), stage.member(subject));
                         format!(
-                            "{host} marked {member} {to:?} at incarnation {incarnation} by {cause:?}, for which there \
-                             is no reason"
+                            "{host} marked {member} {to:?} at incarnation {incarnation} by {cause:?}, but nothing caused \
+                             that"
                         )
                     });
                 }
@@ -119,7 +119,7 @@ mod tests {
     fn a_suspicion_that_nobody_raised_is_found() {
         let mut stand = Stand::new("causes", 3);
         stand.trace(0, edge_by(1, MemberState::Alive, SUSPECT, 1, GOSSIP));
-        assert!(stand.fails_with("no reason"));
+        assert!(stand.fails_with("nothing caused that"));
     }
 
     #[test]

@@ -75,7 +75,7 @@ mod tests {
         stand.wait(2_000_000_000);
         stand.hear(0, &Fact::Input(Arrived::Timeout));
         stand.wait(2_000_000_000_000);
-        assert!(stand.fails_with("host1 sees host2 as alive, although it is away"));
+        assert!(stand.fails_with("host1 sees host2 as alive, although it is down"));
     }
 
     #[test]
@@ -87,7 +87,7 @@ mod tests {
         stand.wait(2_000_000_000);
         stand.hear(0, &Fact::Input(Arrived::Timeout));
         stand.wait(2_000_000_000_000);
-        assert!(stand.fails_with("host1 sees host2 as leaving, although it lives"));
+        assert!(stand.fails_with("host1 sees host2 as leaving, although it is alive"));
     }
 
     #[test]

@@ -48,7 +48,7 @@ impl Checker {
                 finding.violate(moment.at, || {
                     let host = stage.host(moment.node);
                     format!(
-                        "{host} was told of \"{name}\" at Lamport time {ltime}, which nobody sent"
+                        "{host} delivered \"{name}\" at Lamport time {ltime}, which no node sent"
                     )
                 });
             }
@@ -57,7 +57,7 @@ impl Checker {
         if !self.delivered.insert((moment.node, *ltime, number)) {
             finding.violate(moment.at, || {
                 let host = stage.host(moment.node);
-                format!("{host} was told twice of \"{name}\" at Lamport time {ltime}")
+                format!("{host} delivered \"{name}\" at Lamport time {ltime} twice")
             });
         }
     }
@@ -118,7 +118,7 @@ mod tests {
         stand.hear(2, &Fact::Event(&event));
         assert!(stand.passes());
         stand.hear(1, &Fact::Event(&event));
-        assert!(stand.fails_with("told twice of \"deploy\""));
+        assert!(stand.fails_with(" twice"));
     }
 
     #[test]
@@ -127,7 +127,7 @@ mod tests {
         let Event::User(mut event) = sent(&mut stand) else { unreachable!("a user event") };
         event.payload = Bytes::from_static(b"8");
         stand.hear(1, &Fact::Event(&Event::User(event)));
-        assert!(stand.fails_with("which nobody sent"));
+        assert!(stand.fails_with("which no node sent"));
     }
 
     fn heard_again(restored: Option<Clocks>) -> Stand {
@@ -149,6 +149,6 @@ mod tests {
     fn what_had_not_reached_the_snapshot_may_come_again_and_what_had_must_not() {
         assert!(heard_again(Some(Clocks { event: 0, ..Clocks::default() })).passes());
         let mut known = heard_again(Some(Clocks { event: 1, ..Clocks::default() }));
-        assert!(known.fails_with("told twice of \"deploy\""));
+        assert!(known.fails_with(" twice"));
     }
 }

@@ -70,7 +70,7 @@ mod tests {
         stand.wait(1_000_000_000);
         assert!(stand.is_unknown(), "not due yet");
         stand.wait(1_000_000_000_000);
-        assert!(stand.fails_with("host1 sees host2 as Alive, although it is away"));
+        assert!(stand.fails_with("host1 sees host2 as Alive, although it is down"));
     }
 
     #[test]

@@ -63,7 +63,7 @@ impl Checker {
             });
             if let Some((host, _)) = missed {
                 finding.violate(at, || {
-                    format!("{} never had event \"{}\"", stage.host(*host), sent.name)
+                    format!("{} never received event \"{}\"", stage.host(*host), sent.name)
                 });
             }
             false
@@ -120,7 +120,7 @@ mod tests {
         stand.hear(0, &Fact::Asked { op: 1, command: &command });
         stand.hear(0, &Fact::Done { op: 1, result: &Ok(Reply::EventSent { ltime: 1 }) });
         stand.wait(1_000_000_000_000);
-        assert!(stand.fails_with("never had event \"deploy\""));
+        assert!(stand.fails_with("never received event \"deploy\""));
     }
 
     #[test]

@@ -10,6 +10,9 @@ use super::{Finding, Kind, Stage};
 use crate::fact::{Fact, Moment};
 use crate::scenario::Nanos;
 
+/// How many queued messages must drain within one bound.
+const BATCH: usize = 128;
+
 /// When the last message was put into the world.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -39,7 +42,8 @@ impl super::Checker for Checker {
 
     fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
         let Some((since, limits)) = stage.phase.calm() else { return };
-        if at < since.max(self.sent_at).saturating_add(limits.drain()) {
+        let quiet = at.saturating_sub(since.max(self.sent_at));
+        if quiet < limits.drain() {
             return;
         }
         for host in stage.phase.members().filter(|&host| stage.phase.is_live(host)) {
@@ -47,10 +51,14 @@ impl super::Checker for Checker {
             if node.alive_len() < 2 {
                 continue;
             }
-            finding.exercise();
             let info = node.info();
             let waiting =
                 node.facts_len() + info.intent_queue + info.event_queue + info.query_queue;
+            // A node that has just learnt a large cluster queues more than a few datagrams hold.
+            if quiet < limits.drain().saturating_mul(waiting.div_ceil(BATCH) as u64) {
+                continue;
+            }
+            finding.exercise();
             if waiting > 0 {
                 finding.violate(at, || {
                     format!("{} still has {waiting} messages to gossip", stage.host(host))

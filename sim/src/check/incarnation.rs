@@ -67,7 +67,7 @@ impl Checker {
         if incarnation > issued && stage.phase.is_faithful() {
             finding.violate(moment.at, || {
                 format!(
-                    "{host} has {member} at incarnation {incarnation}, which has issued no more than {issued}"
+                    "{host} has {member} at incarnation {incarnation}, but the highest that it issued is {issued}"
                 )
             });
         }
@@ -124,7 +124,7 @@ mod tests {
     fn an_incarnation_that_nobody_issued_is_found() {
         let mut stand = Stand::new("incarnation", 3);
         stand.trace(0, edge(1, MemberState::Alive, Some(MemberState::Suspect), 7));
-        assert!(stand.fails_with("has issued no more than 1"));
+        assert!(stand.fails_with("the highest that it issued is 1"));
     }
 
     #[test]

@@ -39,7 +39,7 @@ use uwasa_core::trace::Trace;
 use crate::fact::{Fact, Listener, Moment, Scene, ServerFact};
 pub use crate::metrics::{Invariant, Standing, Violation};
 pub use crate::moved::check::*;
-use crate::scenario::{INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario};
+use crate::scenario::{INVARIANTS, Nanos, Scenario};
 use phase::Phase;
 
 /// Nodes above which invariants that keep something per pair of nodes are not checked.
@@ -236,7 +236,7 @@ const CHECKERS: [(Builder, bool); INVARIANTS.len()] = [
 /// The names of all invariants, in the order of verdicts.
 #[must_use]
 pub fn names() -> Vec<&'static str> {
-    INVARIANTS.into_iter().chain(SERVER_INVARIANTS).collect()
+    INVARIANTS.into_iter().chain(server::names()).collect()
 }
 
 /// The names of those that this scenario can put to the test, in the order of verdicts.
@@ -250,7 +250,7 @@ pub fn names_of(scenario: &Scenario) -> Vec<&'static str> {
 pub struct Invariants {
     checkers: Vec<(Box<dyn Checker>, Finding)>,
     /// Those of servers.
-    servers: Vec<(Box<dyn server::Checker>, Finding)>,
+    servers: Option<server::Checkers>,
     /// Who hears what.
     by_kind: [Vec<usize>; KINDS],
     phase: Phase,
@@ -280,7 +280,7 @@ impl Invariants {
                 by_kind[*kind as usize].push(index);
             }
         }
-        let servers = server::some(scenario, wanted);
+        let servers = server::Checkers::new(scenario, wanted);
         Self { checkers, servers, by_kind, phase: Phase::new(scenario) }
     }
 
@@ -288,7 +288,10 @@ impl Invariants {
     pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
         let kind = Kind::of(fact);
         self.phase.hear(kind, moment, fact, scene);
-        let Self { checkers, by_kind, phase, .. } = self;
+        let Self { checkers, servers, by_kind, phase } = self;
+        if let Some(servers) = servers {
+            servers.hear(moment, fact, Stage { scene, phase });
+        }
         for &index in &by_kind[kind as usize] {
             let (checker, finding) = &mut checkers[index];
             checker.hear(moment, fact, Stage { scene, phase }, finding);
@@ -307,9 +310,9 @@ impl Listener for Invariants {
         Self::hear(self, moment, fact, scene);
     }
 
-    fn hear_server(&mut self, moment: Moment, fact: &ServerFact, scenario: &Scenario) {
-        for (checker, finding) in &mut self.servers {
-            checker.hear(moment, fact, scenario, finding);
+    fn hear_server(&mut self, moment: Moment, fact: &ServerFact, _scenario: &Scenario) {
+        if let Some(servers) = &mut self.servers {
+            servers.hear_server(moment, fact);
         }
     }
 
@@ -320,12 +323,7 @@ impl Listener for Invariants {
             checker.finish(at, stage, &mut finding);
             finding.verdict(checker.name())
         };
-        let of_server = |(checker, finding): &mut (Box<dyn server::Checker>, Finding)| {
-            let mut finding = finding.clone();
-            checker.finish(at, scene.scenario, &mut finding);
-            finding.verdict(checker.name())
-        };
-        let of_servers = self.servers.iter_mut().map(of_server);
+        let of_servers = self.servers.iter_mut().flat_map(|servers| servers.verdicts(at));
         self.checkers.iter_mut().map(judge).chain(of_servers).collect()
     }
 }

@@ -106,17 +106,17 @@ impl Checker {
         let what = if again {
             "again"
         } else if !asked.meant.contains(from) {
-            "although the filters leave it out or it never had the query"
+            "although the filters exclude it or it never received the query"
         } else if late {
             "after the deadline"
         } else if ack && !asked.acked {
-            "although no acks were wanted"
+            "although no acks were requested"
         } else {
             return;
         };
         let kind = if ack { "ack" } else { "answer" };
         finding.violate(moment.at, || {
-            format!("{} heard the {kind} of {from} {what}", stage.host(asked.node))
+            format!("{} received the {kind} of {from} {what}", stage.host(asked.node))
         });
     }
 }
@@ -195,14 +195,14 @@ mod tests {
         stand.hear(0, &Fact::Event(&ack("host2")));
         assert!(stand.passes());
         stand.hear(0, &Fact::Event(&ack("host2")));
-        assert!(stand.fails_with("host1 heard the ack of host2 again"));
+        assert!(stand.fails_with("host1 received the ack of host2 again"));
     }
 
     #[test]
     fn an_ack_of_a_member_that_was_left_out_is_found() {
         let mut stand = asked("host2");
         stand.hear(0, &Fact::Event(&ack("host3")));
-        assert!(stand.fails_with("although the filters leave it out"));
+        assert!(stand.fails_with("although the filters exclude it"));
     }
 
     #[test]

@@ -1,60 +1,128 @@
-//! Invariants of servers that agree on one log, one per file. They hear what servers and clients did, and know nothing else.
+//! Invariants of a cluster of servers and agents, one per file. They share one model of the ground truth.
 
 mod acknowledged;
+mod applied;
+mod blocking_queries;
+mod catalog_converges;
 mod indexes;
 mod linearizable;
+mod membership;
 mod one_holder;
 mod one_leader;
+mod progress;
+mod quorum;
+mod replicas_equal;
+mod restarts;
 #[cfg(test)]
 mod testing;
+mod truth;
 
-use super::Finding;
-use crate::fact::{Moment, ServerFact};
-use crate::scenario::{FaultKind, Nanos, SERVER_INVARIANTS, Scenario};
+use uwasa_core::time::SECOND;
 
-/// One invariant of servers.
-pub(super) trait Checker: std::fmt::Debug + Send {
+use super::{Finding, Invariant, Stage};
+use crate::fact::{Fact, Moment, ServerFact};
+use crate::scenario::{CLUSTER_INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario};
+use truth::Truth;
+
+/// The time between two looks at the network and at the deadlines of liveness properties.
+const TICK: Nanos = SECOND;
+
+/// One invariant of a cluster.
+trait Checker: std::fmt::Debug + Send {
     /// Its name, as scenarios and reports call it.
     fn name(&self) -> &'static str;
 
-    /// Something happened.
-    fn hear(
-        &mut self,
-        moment: Moment,
-        fact: &ServerFact,
-        scenario: &Scenario,
-        finding: &mut Finding,
-    );
+    /// Something happened. `truth` has heard it already.
+    fn hear(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding);
+
+    /// The state store was replaced, by a restore or by another cluster: what clients knew of it is void.
+    fn reset(&mut self) {}
+
+    /// Time has passed.
+    fn tick(&mut self, _at: Nanos, _truth: &Truth, _finding: &mut Finding) {}
 
     /// The run is over, at this time.
-    fn finish(&mut self, _at: Nanos, _scenario: &Scenario, _finding: &mut Finding) {}
+    fn finish(&mut self, _at: Nanos, _truth: &Truth, _finding: &mut Finding) {}
 }
 
-type Builder = fn(&Scenario) -> Box<dyn Checker>;
-
-/// How the checker of each invariant is built, in the order of [`SERVER_INVARIANTS`].
-const CHECKERS: [Builder; SERVER_INVARIANTS.len()] = [
-    |_| Box::<one_leader::Checker>::default(),
-    |_| Box::<acknowledged::Checker>::default(),
-    |scenario| Box::new(linearizable::Checker::new(scenario)),
-    |scenario| Box::new(one_holder::Checker::new(scenario)),
-    |_| Box::<indexes::Checker>::default(),
+/// How the checker of each invariant is built, in the order of [`names`].
+const CHECKERS: [fn() -> Box<dyn Checker>; SERVER_INVARIANTS.len() + CLUSTER_INVARIANTS.len()] = [
+    || Box::<one_leader::Checker>::default(),
+    || Box::<acknowledged::Checker>::default(),
+    || Box::<linearizable::Checker>::default(),
+    || Box::<one_holder::Checker>::default(),
+    || Box::<indexes::Checker>::default(),
+    || Box::<replicas_equal::Checker>::default(),
+    || Box::<blocking_queries::Checker>::default(),
+    || Box::<catalog_converges::Checker>::default(),
+    || Box::<progress::Checker>::default(),
+    || Box::<restarts::Checker>::default(),
 ];
 
-/// The checkers whose names pass `wanted`; none if the scenario has no servers.
-pub(super) fn some(
-    scenario: &Scenario,
-    wanted: impl Fn(&str) -> bool,
-) -> Vec<(Box<dyn Checker>, Finding)> {
-    if scenario.servers().is_none() {
-        return Vec::new();
-    }
-    let all = SERVER_INVARIANTS.iter().zip(CHECKERS).filter(|(name, _)| wanted(name));
-    all.map(|(_, build)| (build(scenario), Finding::default())).collect()
+/// The invariants that need servers, in the order of verdicts.
+pub(super) fn names() -> impl Iterator<Item = &'static str> {
+    SERVER_INVARIANTS.into_iter().chain(CLUSTER_INVARIANTS.iter().copied())
 }
 
-/// Whether the clocks of all hosts show how much time passes. If not, a leader may trust its lease for too long, and followers
-/// give another one their votes too early.
-fn has_true_clocks(scenario: &Scenario) -> bool {
-    !scenario.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Clock { .. }))
+/// The cluster checkers of one run.
+#[derive(Debug)]
+pub(super) struct Checkers {
+    truth: Truth,
+    all: Vec<(Box<dyn Checker>, Finding)>,
+    next_tick: Nanos,
+}
+
+impl Checkers {
+    /// The checkers whose names pass `wanted`; `None` if the scenario has no servers.
+    pub(super) fn new(scenario: &Scenario, wanted: impl Fn(&str) -> bool) -> Option<Self> {
+        let truth = Truth::new(scenario, scenario.servers()?);
+        let all = names().zip(CHECKERS).filter(|(name, _)| wanted(name));
+        let all = all.map(|(_, build)| (build(), Finding::default())).collect();
+        Some(Self { truth, all, next_tick: 0 })
+    }
+
+    /// Hears a fact of gossip. These come at least once per probe interval, so they also drive the ticks.
+    pub(super) fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>) {
+        if let Fact::FaultBegan(fault) | Fact::FaultEnded(fault) = *fact {
+            let begins = matches!(fact, Fact::FaultBegan(_));
+            self.truth.hear_fault(fault, begins, stage.scene.scenario);
+        }
+        if moment.at >= self.next_tick && matches!(fact, Fact::Input(_)) {
+            self.next_tick = moment.at.saturating_add(TICK);
+            quorum::assess(&mut self.truth, moment.at, stage);
+            self.tick(moment.at);
+        }
+    }
+
+    fn tick(&mut self, at: Nanos) {
+        for (checker, finding) in &mut self.all {
+            checker.tick(at, &self.truth, finding);
+        }
+    }
+
+    /// Hears a fact of a server, an agent or a client.
+    pub(super) fn hear_server(&mut self, moment: Moment, fact: &ServerFact) {
+        let is_replaced = self.truth.hear(moment, fact);
+        for (checker, finding) in &mut self.all {
+            if is_replaced {
+                checker.reset();
+            }
+            checker.hear(moment, fact, &self.truth, finding);
+        }
+    }
+
+    /// The verdicts at the end of the run.
+    pub(super) fn verdicts(&mut self, at: Nanos) -> Vec<Invariant> {
+        let judge = |(checker, finding): &mut (Box<dyn Checker>, Finding)| {
+            let mut finding = finding.clone();
+            checker.finish(at, &self.truth, &mut finding);
+            finding.verdict(checker.name())
+        };
+        self.all.iter_mut().map(judge).collect()
+    }
+}
+
+/// A time in whole seconds, for messages.
+fn seconds(time: Nanos) -> String {
+    format!("{} s", time / SECOND)
 }

@@ -47,7 +47,7 @@ impl Checker {
                 let (host, member) = (stage.host(moment.node), stage.member(subject));
                 let after = (moment.at - since) / 1_000_000;
                 format!(
-                    "{host} erased {member} {after} ms after it was gone, before {} ms",
+                    "{host} reaped {member} {after} ms after it departed; the minimum is {} ms",
                     age / 1_000_000
                 )
             });
@@ -127,7 +127,9 @@ mod tests {
         stand.trace(0, edge(1, MemberState::Suspect, Some(MemberState::Dead), 1));
         stand.wait(29_000_000_000);
         stand.trace(0, edge(1, MemberState::Dead, None, 1));
-        assert!(stand.fails_with("erased host2 29000 ms after it was gone, before 30000 ms"));
+        assert!(
+            stand.fails_with("reaped host2 29000 ms after it departed; the minimum is 30000 ms")
+        );
     }
 
     #[test]

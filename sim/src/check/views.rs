@@ -32,7 +32,7 @@ pub(super) fn first_unnoticed(stage: Stage<'_>) -> Option<Wrong> {
             if let Some(state @ (MemberState::Alive | MemberState::Suspect)) =
                 node.member_state(NodeId(subject))
             {
-                let what = format!("as {state:?}, although it is away");
+                let what = format!("as {state:?}, although it is down");
                 return Some(Wrong { observer, subject, what });
             }
         }
@@ -70,17 +70,17 @@ fn about_living(observer: &Node, subject: NodeIndex, stage: Stage<'_>) -> Option
     let pool = stage.scene.pool;
     let owner = stage.scene.nodes[subject as usize].as_ref()?;
     let truth = owner.member(owner.id(), pool)?;
-    let Some(view) = observer.member(truth.id, pool) else { return Some("not at all".into()) };
+    let Some(view) = observer.member(truth.id, pool) else { return Some("as unknown".into()) };
     let leaving = view.status == MemberStatus::Leaving && view.status_ltime == truth.status_ltime;
     if (view.status != MemberStatus::Alive && !leaving) || view.state != Some(MemberState::Alive) {
-        return Some(format!("as {}, although it lives", view.status.as_str()));
+        return Some(format!("as {}, although it is alive", view.status.as_str()));
     }
     if view.incarnation != truth.incarnation {
         return Some(format!("at incarnation {}, not {}", view.incarnation, truth.incarnation));
     }
     // No gossip replaces a forged record of the member's own incarnation: only the member, once these two exchange states.
     let apart = view.profile != truth.profile && stage.phase.is_faithful();
-    apart.then(|| "with tags or an address that it has not".into())
+    apart.then(|| "with the wrong tags or address".into())
 }
 
 /// Who left is shown as failed for good if nobody who lives holds its leave: as when it left while nobody could hear it, or
@@ -95,7 +95,7 @@ fn about_gone(
     let view = observer.member(NodeId(subject), stage.scene.pool)?;
     match view.status {
         MemberStatus::Alive | MemberStatus::Leaving => {
-            Some(format!("as {}, although it is away", view.status.as_str()))
+            Some(format!("as {}, although it is down", view.status.as_str()))
         }
         MemberStatus::Failed if !process.forced => {
             let left = process.left.filter(|&ltime| view.status_ltime < ltime)?;

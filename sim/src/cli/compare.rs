@@ -6,28 +6,30 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 
+use super::config_flags::{ConfigFlags, announce};
 use super::run::{How, Seeds, Simulated, simulate};
 use super::{Console, Exit, counted, interrupt};
 use crate::compare::{Metric, PAIRS_WANTED, Samples, compare_samples, unpaired_samples};
 use crate::outcome::figure;
-use crate::scenario::{Scenario, load};
-use crate::sweep::{Aftermath, Figures};
+use crate::scenario::Scenario;
+use crate::scenario::config_files::Configured;
+use crate::sweep::{Aftermath, ClientFigures, Figures};
 
 const EXAMPLES: &str = "\
 Examples:
   sim compare scenarios/52-nodes.toml --set-b config.suspicion_mult=6 --seeds 50
       the same scenario with and without a change
   sim compare before.toml after.toml --seeds 40 --json
-      two files, for machines
+      two files, as JSON
 
-Every seed runs on both sides, and the differences are taken seed by seed: B minus A, the mean with a 95 % interval
-(bootstrap), the number of seeds in which B is lower and higher, and p of the sign test.
+Every seed runs on both sides. For the per-seed differences, B minus A, sim prints the mean with a 95 % confidence interval
+(bootstrap), the number of seeds in which B is lower and higher, and the p-value of a sign test.
 
 Exit codes:
   0  compared
-  2  the input is wrong
-  3  the machine failed
-130  interrupted by Ctrl-C: the seeds that were finished on both sides are compared";
+  2  invalid input
+  3  system error
+130  interrupted by Ctrl-C: the seeds that finished on both sides are compared";
 
 /// Arguments of `sim compare`.
 #[derive(Debug, Args)]
@@ -36,13 +38,13 @@ pub(super) struct CompareArgs {
     /// Scenario file of side A
     #[arg(value_name = "A")]
     a: PathBuf,
-    /// Scenario file of side B; A once more unless given
+    /// Scenario file of side B; defaults to A
     #[arg(value_name = "B")]
     b: Option<PathBuf>,
     /// Seeds instead of those in A: a count (seeds 1 to N) or a range a..b
     #[arg(long, value_name = "N|a..b", value_parser = Seeds::parse)]
     seeds: Option<Seeds>,
-    /// Seeds to run side by side; all cores unless given. The results do not depend on it
+    /// Seeds to run in parallel; defaults to all cores. Does not affect the results
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
     /// Change a value on both sides: network.loss=0.25
@@ -54,10 +56,18 @@ pub(super) struct CompareArgs {
     /// Change a value of B only
     #[arg(long = "set-b", value_name = "KEY=VALUE")]
     sets_b: Vec<String>,
-    /// Print the comparison as JSON and nothing else
+    #[command(flatten)]
+    config: ConfigFlags,
+    /// An agent's configuration file or directory for A only; can be repeated
+    #[arg(long, value_name = "PATH")]
+    config_a: Vec<PathBuf>,
+    /// An agent's configuration file or directory for B only; can be repeated
+    #[arg(long, value_name = "PATH")]
+    config_b: Vec<PathBuf>,
+    /// Print only the comparison, as JSON
     #[arg(long)]
     json: bool,
-    /// No progress
+    /// Do not show progress
     #[arg(long)]
     quiet: bool,
 }
@@ -82,19 +92,31 @@ struct Side<'a> {
     config_hash: String,
 }
 
+/// Loads both scenarios, each with the shared configuration files and then its own.
+fn load_sides(
+    args: &CompareArgs,
+    files: [&PathBuf; 2],
+    sets: &[Vec<String>; 2],
+    console: &mut Console,
+) -> Option<[Configured; 2]> {
+    let shared = args.config.read(console)?;
+    let [a, b] = [(0, &args.config_a), (1, &args.config_b)].map(|(side, own)| {
+        let config = shared.and(own).map_err(|error| console.error(error.to_string())).ok()?;
+        announce(config.load(files[side], &sets[side]), console)
+    });
+    Some([a?, b?])
+}
+
 pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
     let sets = |own: &[String]| [args.sets.as_slice(), own].concat();
     let sets = [sets(&args.sets_a), sets(&args.sets_b)];
     let files = [&args.a, args.b.as_ref().unwrap_or(&args.a)];
-    if args.b.is_none() && sets[0] == sets[1] {
-        console.error("both sides are the same: name a second file, or give --set-a or --set-b");
+    if args.b.is_none() && sets[0] == sets[1] && args.config_a == args.config_b {
+        console.error("both sides are the same: name a second file, or give --set-a or --set-b, or --config-a or --config-b");
         return Exit::Input;
     }
-    let loaded = [load(files[0], &sets[0]), load(files[1], &sets[1])];
-    for errors in loaded.iter().filter_map(|loaded| loaded.as_ref().err()) {
-        console.errors(&errors.to_string());
-    }
-    let [Ok(a), Ok(b)] = loaded else { return Exit::Input };
+    let Some([a, b]) = load_sides(args, files, &sets, console) else { return Exit::Input };
+    let (sets, a, b) = ([a.sets, b.sets], a.scenario, b.scenario);
     let seeds = args.seeds.as_ref().map_or_else(|| a.seeds.clone(), |seeds| seeds.0.clone());
     let (seeds, figures) = match both_sides(args, [&a, &b], seeds, console) {
         Ok(done) => done,
@@ -115,7 +137,7 @@ pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
         };
         match serde_json::to_string(&document) {
             Ok(text) => console.json(text),
-            Err(error) => console.error(format!("the comparison has no JSON form: {error}")),
+            Err(error) => console.error(format!("cannot encode the comparison as JSON: {error}")),
         }
         return Exit::Met;
     }
@@ -133,7 +155,7 @@ pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
     }
     if seeds.len() < PAIRS_WANTED {
         console.line(format!(
-            "fewer than {PAIRS_WANTED} seeds: the intervals are narrower than they should be"
+            "fewer than {PAIRS_WANTED} seeds: the confidence intervals are too narrow"
         ));
     }
     Exit::Met
@@ -146,7 +168,7 @@ fn both_sides(
     seeds: Vec<u64>,
     console: &mut Console,
 ) -> Result<(Vec<u64>, Vec<Vec<Samples>>), Exit> {
-    let stop = interrupt::listen("the seeds that are finished on both sides are compared");
+    let stop = interrupt::listen("comparing the seeds that finished on both sides");
     let how = How { jobs: args.jobs, history: None, quiet: args.json || args.quiet, stop: &stop };
     let mut sides = Vec::new();
     for scenario in scenarios {
@@ -162,14 +184,20 @@ fn both_sides(
     let both = &finished(&sides[0]) & &finished(&sides[1]);
     let seeds: Vec<u64> = seeds.into_iter().filter(|seed| both.contains(seed)).collect();
     if seeds.is_empty() {
-        console.error("no seed is finished on both sides: there is nothing to compare");
+        console.error("no seed finished on both sides: there is nothing to compare");
         return Err(Exit::Failed);
     }
     let paired_seeds = |(scenario, side): (&Scenario, &Simulated)| -> Vec<Samples> {
-        let all = side.results.iter().zip(&side.aftermath.seeds);
-        let paired = all.filter(|(result, _)| both.contains(&result.seed));
-        let samples = |(result, seed)| {
-            [Figures::of(scenario, result).samples(), Aftermath::of(scenario, seed).samples()]
+        let all = side.results.iter().zip(&side.aftermath.seeds).enumerate();
+        let paired = all.filter(|(_, (result, _))| both.contains(&result.seed));
+        let samples = |(index, (result, seed)): (usize, _)| {
+            let writes = side.writes.as_ref().and_then(|it| it.seeds.get(index));
+            let clients = writes.map(|it| ClientFigures::of(it).samples()).unwrap_or_default();
+            [
+                clients,
+                Figures::of(scenario, result).samples(),
+                Aftermath::of(scenario, seed).samples(),
+            ]
         };
         paired.map(|it| samples(it).concat()).collect()
     };
@@ -184,14 +212,14 @@ fn table(metrics: &[Metric]) -> Vec<String> {
         format!("{name:width$}  {a:>9} -> {b:>9}  {words}")
     };
     let mut lines =
-        vec![format!("{:width$}  {:>9} -> {:>9}  B against A", "", "median A", "median B")];
+        vec![format!("{:width$}  {:>9} -> {:>9}  B compared with A", "", "median A", "median B")];
     for metric in metrics {
         let decimals = if metric.unit == "B/s" { 0 } else { 3 };
         let (a, b) = (&metric.a, &metric.b);
         lines.push(line(&metric.name, [a.median, b.median], decimals, &metric.words));
         // Of this one the tail is asked for as often as the middle.
         if metric.name == "whole_again" {
-            lines.push(line("", [a.p99, b.p99], decimals, "99th percentile of the same"));
+            lines.push(line("", [a.p99, b.p99], decimals, "99th percentile"));
             lines.push(line("", [a.max, b.max], decimals, "worst seed"));
         }
     }

@@ -48,8 +48,10 @@ mod signals {
                 }
                 stop.store(true, Ordering::Relaxed);
                 // Nobody may be left to hear it.
-                let _closed =
-                    writeln!(io::stderr().lock(), "\ninterrupted: {then}; once more ends at once");
+                let _closed = writeln!(
+                    io::stderr().lock(),
+                    "\ninterrupted: {then}; press Ctrl-C again to exit at once"
+                );
             }
         };
         std::thread::Builder::new().name("signals".into()).spawn(hear)?;

@@ -12,14 +12,13 @@ use crate::scenario::{FOLDER, format_duration, library, load};
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct ListArgs {
-    /// Directory to look in; unless given, `scenarios` and what is built into the program
+    /// Directory to list; defaults to `scenarios` and the built-in scenarios
     #[arg(value_name = "DIR")]
     dir: Option<PathBuf>,
 }
 
-const AFTER_HELP: &str = "\
-The scenarios of the library are built into the program: sim run 52-nodes works in any directory. A file 52-nodes.toml
-there, or in the directory scenarios, goes before the one that is built in.";
+const AFTER_HELP: &str = "The library's scenarios are built into the program, so sim run 52-nodes works in any directory. A file 52-nodes.toml
+in the current directory or in ./scenarios overrides the built-in one.";
 
 pub(super) fn list(args: &ListArgs, console: &mut Console) -> Exit {
     let files = match &args.dir {

@@ -10,24 +10,24 @@ use crate::sweep::merge as join;
 const EXAMPLES: &str = "\
 Example:
   sim merge sweeps/part* --out sweeps/whole
-      writes exactly the bytes that one sweep without --shard writes
+      writes the same bytes as one sweep without --shard
 
 Exit codes:
   0  done
-  2  parts are missing, not finished, or not of one sweep; the output names them all
+  2  shards are missing, unfinished or from different sweeps; the output lists them
   3  a file could not be read or written";
 
 /// Arguments of `sim merge`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct MergeArgs {
-    /// Folders that `sim sweep --shard` wrote, all parts of one sweep
+    /// Directories that `sim sweep --shard` wrote: all shards of one sweep
     #[arg(required = true, value_name = "DIR")]
     dirs: Vec<PathBuf>,
-    /// Folder of the whole; made if it is missing
+    /// Output directory; created if missing
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
-    /// No table
+    /// Do not print the table
     #[arg(long)]
     quiet: bool,
 }

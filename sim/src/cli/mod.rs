@@ -1,6 +1,7 @@
 //! The `sim` command: verbs and exit codes.
 
 mod compare;
+mod config_flags;
 mod console;
 mod interrupt;
 mod list;
@@ -18,13 +19,14 @@ mod tune;
 mod validate;
 mod why;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
 
+use self::config_flags::ConfigFlags;
 use self::console::Console;
-use crate::scenario::{Scenario, ScenarioErrors, load};
+use crate::scenario::config_files::Configured;
 
 /// How a verb ended. Ordered from best to worst; several files give the worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,11 +51,11 @@ struct Cli {
 
 const EXIT_CODES: &str = "\
 Exit codes:
-  0  everything as expected
+  0  success
   1  an expectation was missed
-  2  the input is wrong
-  3  the machine failed: disk full, threads missing
-130  interrupted by Ctrl-C; what was finished is kept";
+  2  invalid input
+  3  system error, such as a full disk or too few threads
+130  interrupted by Ctrl-C; finished results are kept";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
@@ -61,36 +63,44 @@ enum Verb {
     Run(run::RunArgs),
     /// Check scenario files without running them
     Validate(validate::ValidateArgs),
-    /// List the scenarios that are built in and beside you, or those of a directory
+    /// List the built-in and local scenarios, or those in a directory
     List(list::ListArgs),
-    /// Run one seed or one capsule again and look at it closely
+    /// Rerun one seed or one capsule, and print details
     Replay(replay::ReplayArgs),
-    /// Tell why a node thought of another what it thought
+    /// Explain one node's view of another, or a change of the Raft leader
     Why(why::WhyArgs),
-    /// Run random scenarios until one breaks an invariant
+    /// Run random scenarios until one violates an invariant
     Swarm(swarm::SwarmArgs),
-    /// Make a capsule smaller
+    /// Shrink a capsule to a smaller scenario that violates the same invariant
     Shrink(shrink::ShrinkArgs),
-    /// Draw what real agents measured over what the simulator says
+    /// Plot measurements of real agents over simulated results
     Overlay(overlay::OverlayArgs),
-    /// Run a scenario at every point of a grid; resumable, divisible among machines
+    /// Run a scenario at every point of a grid; can be resumed and sharded
     Sweep(sweep::SweepArgs),
-    /// Join the parts of a sweep
+    /// Merge the shards of a sweep
     Merge(merge::MergeArgs),
-    /// Run two scenarios over the same seeds and say how they differ
+    /// Run two scenarios over the same seeds and report the differences
     Compare(compare::CompareArgs),
-    /// Find settings that meet wishes: detection, false failures, bytes
+    /// Find settings that meet targets for detection time, false positives and traffic
     Tune(tune::TuneArgs),
-    /// Run published experiments again and hold them against what was published
+    /// Reproduce published experiments and compare the results
     Papers(papers::PapersArgs),
 }
 
-/// `--set`, shared by the verbs that read scenarios.
+/// `--set` and the configuration files, shared by the verbs that read scenarios.
 #[derive(Clone, Debug, Args)]
 struct Sets {
     /// Change a value of the scenario: network.loss=0.25, nodes=100, fault[0].at=20s
     #[arg(long = "set", value_name = "KEY=VALUE")]
     sets: Vec<String>,
+    #[command(flatten)]
+    config: ConfigFlags,
+}
+
+impl Sets {
+    fn is_empty(&self) -> bool {
+        self.sets.is_empty() && self.config.is_empty()
+    }
 }
 
 /// Runs the command line of this process.
@@ -132,13 +142,19 @@ fn start_threads(jobs: Option<u16>) -> Result<(), rayon::ThreadPoolBuildError> {
 }
 
 /// Loads every file and reports all problems of all of them; `None` if there are any.
-fn load_all(files: &[PathBuf], sets: &[String], console: &mut Console) -> Option<Vec<Scenario>> {
-    let loaded: Vec<Result<Scenario, ScenarioErrors>> =
-        files.iter().map(|file| load(file, sets)).collect();
+fn load_all(files: &[PathBuf], sets: &Sets, console: &mut Console) -> Option<Vec<Configured>> {
+    let config = sets.config.read(console)?;
+    let loaded: Vec<_> = files.iter().map(|file| config.load(file, &sets.sets)).collect();
     for errors in loaded.iter().filter_map(|result| result.as_ref().err()) {
         console.errors(&errors.to_string());
     }
     loaded.into_iter().collect::<Result<Vec<_>, _>>().ok()
+}
+
+/// Loads one file. Its problems, or what became of the keys of the configuration files, go to standard error.
+fn load_one(file: &Path, sets: &Sets, console: &mut Console) -> Option<Configured> {
+    let loaded = sets.config.read(console)?.load(file, &sets.sets);
+    config_flags::announce(loaded, console)
 }
 
 /// `1 seed`, `3 seeds`.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::run::{How, Seeds, simulate};
-use super::{Console, Exit, Sets, interrupt, load_all};
+use super::{Console, Exit, Sets, interrupt, load_one};
 use crate::base::folder;
 use crate::report::overlay::{self, Measured, OverlayError};
 
@@ -15,13 +15,13 @@ pub(super) struct OverlayArgs {
     /// Scenario file
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Measurements: lines of the reports that `agent swarm -report` writes, of any number of runs
+    /// Measurements: the output of `agent swarm -report`, from any number of runs
     #[arg(long, value_name = "FILE")]
     measured: PathBuf,
     /// Seeds instead of those in the file: a count (seeds 1 to N) or a range a..b
     #[arg(long, value_name = "N|a..b", value_parser = Seeds::parse)]
     seeds: Option<Seeds>,
-    /// Where the pictures go
+    /// Output directory for the charts
     #[arg(long, value_name = "DIR", default_value = "reports/validation")]
     out: PathBuf,
     #[command(flatten)]
@@ -29,8 +29,7 @@ pub(super) struct OverlayArgs {
 }
 
 pub(super) fn overlay(args: &OverlayArgs, console: &mut Console) -> Exit {
-    let files = std::slice::from_ref(&args.file);
-    let Some(scenarios) = load_all(files, &args.sets.sets, console) else { return Exit::Input };
+    let Some(configured) = load_one(&args.file, &args.sets, console) else { return Exit::Input };
     // What would be noticed after the last seed is noticed before the first.
     let measured = match Measured::read(&args.measured) {
         Ok(measured) => measured,
@@ -43,32 +42,30 @@ pub(super) fn overlay(args: &OverlayArgs, console: &mut Console) -> Exit {
         console.error(error.to_string());
         return Exit::Failed;
     }
-    let stop = interrupt::listen("the finished seeds are drawn");
+    let stop = interrupt::listen("plotting the finished seeds");
     let how = How { jobs: None, history: None, quiet: false, stop: &stop };
-    let mut exit = Exit::Met;
-    for scenario in &scenarios {
-        let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
-        let results = match simulate(scenario, seeds, &how, console) {
-            Ok(done) if done.results.is_empty() => return exit,
-            Ok(done) => done.results,
-            Err(error) => {
-                console.error(format!("{}: {error}", scenario.file.display()));
-                return Exit::Failed;
-            }
-        };
-        match overlay::draw(scenario, &results, &measured, &args.out) {
-            Ok(overlay) => {
-                console.lines(&overlay.table);
-                overlay.files.iter().for_each(|file| console.line(file.display().to_string()));
-            }
-            Err(error) => {
-                console.error(error.to_string());
-                exit = exit.max(match error {
-                    OverlayError::Measured(_) => Exit::Input,
-                    OverlayError::Report(_) => Exit::Failed,
-                });
+    let scenario = &configured.scenario;
+    let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
+    let results = match simulate(scenario, seeds, &how, console) {
+        Ok(done) if done.results.is_empty() => return Exit::Met,
+        Ok(done) => done.results,
+        Err(error) => {
+            console.error(format!("{}: {error}", scenario.file.display()));
+            return Exit::Failed;
+        }
+    };
+    match overlay::draw(scenario, &results, &measured, &args.out) {
+        Ok(overlay) => {
+            console.lines(&overlay.table);
+            overlay.files.iter().for_each(|file| console.line(file.display().to_string()));
+            Exit::Met
+        }
+        Err(error) => {
+            console.error(error.to_string());
+            match error {
+                OverlayError::Measured(_) => Exit::Input,
+                OverlayError::Report(_) => Exit::Failed,
             }
         }
     }
-    exit
 }

@@ -15,29 +15,29 @@ Examples:
   sim papers lifeguard --jobs 8
       one of them
   sim papers --quick --out target/papers
-      small clusters and few seeds, for machines that test every change
+      small clusters and few seeds, for CI
 
 Exit codes:
   0  every gate was met
-  1  one was missed
-  2  the input is wrong
-  3  the machine failed: a report could not be written, threads are missing
-130  interrupted by Ctrl-C: papers that were finished have their report";
+  1  a gate was missed
+  2  invalid input
+  3  system error: a report could not be written, or threads could not be started
+130  interrupted by Ctrl-C: finished papers keep their reports";
 
 /// Arguments of `sim papers`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct PapersArgs {
-    /// Which; all of them unless given
+    /// Papers to reproduce; defaults to all
     #[arg(value_name = "PAPER")]
     papers: Vec<Name>,
     /// Fewer seeds and smaller clusters: minutes instead of hours
     #[arg(long)]
     quick: bool,
-    /// Worlds to run side by side; all cores unless given. The results do not depend on it
+    /// Simulations to run in parallel; defaults to all cores. Does not affect the results
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
-    /// Where the reports go: DIR/<paper>/
+    /// Output directory; reports go to DIR/<paper>/
     #[arg(long, value_name = "DIR", default_value = "reports/papers")]
     out: PathBuf,
 }
@@ -93,7 +93,7 @@ pub(super) fn papers(args: &PapersArgs, console: &mut Console) -> Exit {
             Ok(Some(done)) => done,
             Ok(None) => {
                 console.error(format!(
-                    "{}: interrupted: nothing of it is written, {finished} of {all} papers are finished",
+                    "{}: interrupted, so its report is not written; {finished} of {all} papers are finished",
                     paper.name()
                 ));
                 return exit;

@@ -111,7 +111,7 @@ impl View<'_> {
             .checked_div(self.todo.total.into())
             .map_or_else(String::new, |percent| format!(", {percent} %"));
         format!(
-            "{done} of {} {}{percent}, {} virtual s per s",
+            "{done} of {} {}{percent}, {}x real time",
             self.todo.runs,
             self.todo.noun,
             grouped(u64::try_from(per_second).unwrap_or(u64::MAX))

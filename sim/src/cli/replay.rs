@@ -6,10 +6,16 @@ use std::sync::Arc;
 use clap::Args;
 
 use super::run::{self, How, Simulated};
-use super::{Console, Exit, Sets, summary};
+use super::{Console, Exit, Sets, config_flags, summary};
 use crate::capsule::{COMMIT, Capsule};
 use crate::scenario::{Nanos, Scenario, format_duration, parse, read};
 use crate::swarm::trial::{Trial, run_text};
+
+/// What it means that a capsule with servers passes with another trace hash.
+const OTHER_RUN: [&str; 2] = [
+    "any change to the agent or its driver changes a run with servers, so this alone does not show a fix:",
+    "copy the scenario to a file, and try many seeds with sim run FILE --seeds 200",
+];
 
 /// Arguments of `sim replay`.
 #[derive(Debug, Args)]
@@ -42,19 +48,17 @@ pub(super) fn replay(args: &ReplayArgs, console: &mut Console) -> Exit {
             }
         };
     }
-    match parse(&text, &args.file, &args.sets.sets) {
-        Ok(scenario) => replay_seed(args, &scenario, console),
-        Err(errors) => {
-            console.errors(&errors.to_string());
-            Exit::Input
-        }
+    let Some(config) = args.sets.config.read(console) else { return Exit::Input };
+    match config_flags::announce(config.parse(&text, &args.file, &args.sets.sets), console) {
+        Some(configured) => replay_seed(args, &configured.scenario, console),
+        None => Exit::Input,
     }
 }
 
 fn replay_seed(args: &ReplayArgs, scenario: &Scenario, console: &mut Console) -> Exit {
     let Some(seed) = args.seed else {
         console.error(format!(
-            "{}: is a scenario and no capsule, so it needs the seed to run: add --seed {}",
+            "{}: is a scenario, not a capsule, so it needs a seed: add --seed {}",
             args.file.display(),
             scenario.seeds.first().unwrap_or(&1)
         ));
@@ -82,9 +86,9 @@ fn replay_seed(args: &ReplayArgs, scenario: &Scenario, console: &mut Console) ->
 
 /// Runs a capsule and compares. A broken invariant is what it is for, and yet exits with 1, as every failure does.
 fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -> Exit {
-    if args.seed.is_some_and(|seed| seed != capsule.seed) || !args.sets.sets.is_empty() {
+    if args.seed.is_some_and(|seed| seed != capsule.seed) || !args.sets.is_empty() {
         console.error(format!(
-            "{}: a capsule has its own seed and settings: leave out --seed and --set, or copy its scenario to a file",
+            "{}: a capsule has its own seed and settings: leave out --seed, --set and --config-file, or copy its scenario to a file",
             args.file.display()
         ));
         return Exit::Input;
@@ -94,7 +98,7 @@ fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -
         (&parsed, run_text(&capsule.scenario, capsule.seed, &capsule.invariant))
     else {
         if let Err(errors) = &parsed {
-            console.error("the scenario in the capsule is refused:");
+            console.error("the scenario in the capsule is invalid:");
             console.errors(&errors.to_string());
         }
         return Exit::Input;
@@ -108,17 +112,27 @@ fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -
         capsule.seed
     );
     console.line(row("scenario", &size));
-    let commit = if capsule.commit == COMMIT && capsule.version == env!("CARGO_PKG_VERSION") {
-        format!("{COMMIT}, the same")
-    } else {
-        format!("{COMMIT} here, and {} {} wrote the capsule", capsule.version, capsule.commit)
-    };
-    console.line(row("commit", &commit));
+    console.line(row("commit", &commits(capsule, COMMIT)));
     console.line(row("trace hash", &hashes(capsule.hash, trial.hash())));
     for (label, text) in verdicts(capsule, &trial) {
         console.line(row(label, &text));
     }
+    let is_other_run = capsule.hash.is_some() && capsule.hash != trial.hash();
+    if is_other_run && scenario.servers().is_some() && trial.failure(&capsule.invariant).is_none() {
+        console.line(row("note", OTHER_RUN[0]));
+        console.line(row("", OTHER_RUN[1]));
+    }
     if trial.failures.is_empty() { Exit::Met } else { Exit::Missed }
+}
+
+/// Compares this build's commit with the capsule's. Two unknown commits need not be the same.
+fn commits(capsule: &Capsule, here: &str) -> String {
+    let Capsule { version, commit, .. } = capsule;
+    if here != "unknown" && commit == here && version == env!("CARGO_PKG_VERSION") {
+        format!("{here}, the same")
+    } else {
+        format!("{here} here; the capsule is from version {version}, commit {commit}")
+    }
 }
 
 fn hashes(expected: Option<u64>, found: Option<u64>) -> String {
@@ -127,7 +141,7 @@ fn hashes(expected: Option<u64>, found: Option<u64>) -> String {
     if expected == found {
         format!("{}, the same", word(found))
     } else {
-        format!("{} here, and {} in the capsule: the run is another", word(found), word(expected))
+        format!("{} here, but {} in the capsule: the runs differ", word(found), word(expected))
     }
 }
 
@@ -137,22 +151,62 @@ fn verdicts(capsule: &Capsule, trial: &Trial) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     match trial.failure(&capsule.invariant) {
         Some(now) => {
-            let same = now.text == capsule.text && format_duration(now.at) == capsule.at;
-            let how = if same { ", as in the capsule" } else { ", in another way" };
-            rows.push(("broken again", format!("{}{how}", capsule.invariant)));
+            // The wording of a violation differs between versions; an equal trace hash proves an equal run.
+            let same_run = capsule.hash.is_some() && capsule.hash == trial.hash();
+            let same =
+                (same_run || now.text == capsule.text) && format_duration(now.at) == capsule.at;
+            let how = if same { ", as in the capsule" } else { ", but differently" };
+            rows.push(("violated again", format!("{}{how}", capsule.invariant)));
             rows.push(("", told(now.at, &now.text)));
             if !same {
                 rows.push(("in the capsule", format!("at {}: {}", capsule.at, capsule.text)));
             }
         }
         None => {
-            rows.push(("not broken", format!("{} holds here", capsule.invariant)));
+            rows.push(("not violated", format!("{} holds here", capsule.invariant)));
             rows.push(("in the capsule", format!("at {}: {}", capsule.at, capsule.text)));
         }
     }
     let others = trial.failures.iter().filter(|failure| failure.invariant != capsule.invariant);
     rows.extend(
-        others.map(|it| ("also broken", format!("{}, {}", it.invariant, told(it.at, &it.text)))),
+        others.map(|it| ("also violated", format!("{}, {}", it.invariant, told(it.at, &it.text)))),
     );
     rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::swarm::trial::Failure;
+
+    const SCENARIO: &str = "title = \"Two\"\nnodes = 2\nduration = \"1s\"\n";
+
+    fn failure(text: &str) -> Failure {
+        Failure { invariant: "calm".into(), at: 500_000_000, text: text.into() }
+    }
+
+    #[test]
+    fn unknown_commits_are_not_reported_as_the_same() {
+        let from = |commit: &str| Capsule {
+            commit: commit.into(),
+            ..Capsule::new(SCENARIO, 1, None, &failure(""))
+        };
+        assert_eq!(commits(&from("abc"), "abc"), "abc, the same");
+        for (there, here) in [("unknown", "unknown"), ("abc", "unknown"), ("abc", "def")] {
+            let text = commits(&from(there), here);
+            assert!(text.starts_with(&format!("{here} here; ")) && text.ends_with(there), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_reworded_violation_of_the_same_run_matches_its_capsule() {
+        let mut trial = run_text(SCENARIO, 1, "calm").expect("a valid scenario");
+        trial.failures.push(failure("new wording"));
+        let verdict = |hash| {
+            let capsule = Capsule::new(SCENARIO, 1, hash, &failure("old wording"));
+            verdicts(&capsule, &trial).remove(0).1
+        };
+        assert_eq!(verdict(trial.hash()), "calm, as in the capsule");
+        assert_eq!(verdict(trial.hash().map(|hash| !hash)), "calm, but differently");
+    }
 }

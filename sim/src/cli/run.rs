@@ -8,36 +8,38 @@ use std::time::Instant;
 use clap::Args;
 use serde::Serialize;
 
-use super::{Console, Exit, Sets, counted, interrupt, load_all, progress, summary};
+use super::{Console, Exit, Sets, config_flags, counted, interrupt, load_all, progress, summary};
 use crate::base::folder;
-use crate::check::Standing;
 use crate::history::{self, Document, History};
 use crate::metrics::SeedResult;
-use crate::outcome::{Aftermath, Note, Outcome, Timing, WriteFigures};
+use crate::outcome::{Aftermath, Note, Outcome, Shown, Timing, WriteFigures};
+use crate::scenario::config_files::{Account, Configured};
 use crate::scenario::{Scenario, parse_seeds};
 use crate::{report, runner, world};
 
 const EXAMPLES: &str = "\
 Examples:
   sim run 52-nodes
-      a scenario of the library, which is built in: works in any directory
+      a built-in scenario; works in any directory
   sim run scenarios/52-nodes.toml
       the seeds named in the file; report in reports/52-nodes/report.html
   sim run scenarios/52-nodes.toml --seeds 100
       seeds 1 to 100
   sim run scenarios/52-nodes.toml --seeds 40..59 --set network.loss=0.25
       twenty other seeds, with a quarter of all datagrams lost
+  sim run three-servers --config-dir /etc/consul.d
+      with the settings of your own agents; lists the keys that are not simulated
   sim run scenarios/*.toml --no-report
       every scenario of the library, verdicts only
   sim run scenarios/1000-nodes.toml --json | jq '.runs[].expects'
-      for machines
+      JSON for scripts
 
 Exit codes:
   0  every expectation was met
-  1  one was missed; the output names the command that replays it
-  2  the input is wrong
-  3  the machine failed: a report could not be written, threads are missing
-130  interrupted by Ctrl-C: the report is that of the seeds that were finished";
+  1  an expectation was missed; the output names the command that replays it
+  2  invalid input
+  3  system error: a report could not be written, or threads could not be started
+130  interrupted by Ctrl-C: the report covers the finished seeds";
 
 /// Arguments of `sim run`.
 #[derive(Debug, Args)]
@@ -49,22 +51,22 @@ pub(super) struct RunArgs {
     /// Seeds instead of those in the file: a count (seeds 1 to N) or a range a..b
     #[arg(long, value_name = "N|a..b", value_parser = Seeds::parse)]
     seeds: Option<Seeds>,
-    /// Seeds to run side by side; all cores unless given. The results do not depend on it
+    /// Seeds to run in parallel; defaults to all cores. Does not affect the results
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
-    /// Where reports go: DIR/<scenario>/
+    /// Output directory; reports go to DIR/<scenario>/
     #[arg(long, value_name = "DIR", default_value = "reports")]
     out: PathBuf,
     #[command(flatten)]
     sets: Sets,
-    /// Print the outcome as JSON and nothing else
+    /// Print only the results, as JSON
     #[arg(long)]
     json: bool,
-    /// No progress, and no summary unless something was missed
+    /// Do not show progress, and print the summary only on failure
     #[arg(long)]
     quiet: bool,
-    /// Most records in the history of one seed that the report shows and `sim why` reads: the first seed, or the first
-    /// that missed something. 0: none
+    /// Maximum records in the history for the report and `sim why`; 0 disables it. The history covers the seed
+    /// that the verdict is about
     #[arg(long, value_name = "N", default_value_t = history::LIMIT)]
     history: usize,
     /// Write no report
@@ -100,10 +102,13 @@ struct JsonRun<'a> {
     /// Seeds that were asked for and not finished, if somebody interrupted the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     unfinished: Option<usize>,
+    /// What became of the keys of the configuration files, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    configuration: Option<&'a Account>,
 }
 
 pub(super) fn run(args: &RunArgs, console: &mut Console) -> Exit {
-    let Some(scenarios) = load_all(&args.files, &args.sets.sets, console) else {
+    let Some(scenarios) = load_all(&args.files, &args.sets, console) else {
         return Exit::Input;
     };
     if let Some(name) = same_name(&scenarios).filter(|_| !args.no_report) {
@@ -116,18 +121,18 @@ pub(super) fn run(args: &RunArgs, console: &mut Console) -> Exit {
     if !args.no_report && !can_write(&scenarios, args, console) {
         return Exit::Failed;
     }
-    let stop = interrupt::listen("the finished seeds are reported");
+    let stop = interrupt::listen("reporting the finished seeds");
     let mut exit = Exit::Met;
     let mut documents = Vec::new();
-    for (index, scenario) in scenarios.iter().enumerate() {
+    for (index, configured) in scenarios.iter().enumerate() {
         if stop.load(Ordering::Relaxed) {
-            console.error(format!("{}: not run", scenario.file.display()));
+            console.error(format!("{}: not run", configured.scenario.file.display()));
             continue;
         }
         if index > 0 && !args.json && !args.quiet {
             console.line("");
         }
-        let (one, document) = run_one(scenario, args, &stop, console);
+        let (one, document) = run_one(configured, args, &stop, console);
         exit = exit.max(one);
         documents.extend(document);
     }
@@ -138,9 +143,9 @@ pub(super) fn run(args: &RunArgs, console: &mut Console) -> Exit {
 }
 
 /// Whether every report can be written, tried before the first seed runs.
-fn can_write(scenarios: &[Scenario], args: &RunArgs, console: &mut Console) -> bool {
+fn can_write(scenarios: &[Configured], args: &RunArgs, console: &mut Console) -> bool {
     let mut all = true;
-    for scenario in scenarios {
+    for Configured { scenario, .. } in scenarios {
         let out = args.out.join(&scenario.name);
         if let Err(error) = folder::check(&out) {
             all = false;
@@ -155,11 +160,12 @@ fn can_write(scenarios: &[Scenario], args: &RunArgs, console: &mut Console) -> b
 }
 
 fn run_one(
-    scenario: &Scenario,
+    configured: &Configured,
     args: &RunArgs,
     stop: &Arc<AtomicBool>,
     console: &mut Console,
 ) -> (Exit, Option<serde_json::Value>) {
+    let Configured { scenario, sets, account } = configured;
     let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
     let quiet = args.quiet || args.json;
     let limit = Some(args.history).filter(|limit| *limit > 0 && !args.no_report);
@@ -181,9 +187,18 @@ fn run_one(
         let out = args.out.join(&scenario.name);
         // Whoever interrupts a run does not wait for one more.
         let again = limit.filter(|_| results.len() == seeds.len());
-        let history = worth_telling(scenario, &results, (history, writes.as_mut()), again);
-        let judged = (&outcome, Some(&aftermath), writes.as_ref());
-        match report::write_with_servers(scenario, &results, judged, history.as_ref(), &out) {
+        let history =
+            worth_telling(scenario, (&outcome, &results), (history, writes.as_mut()), again);
+        let run = report::Run {
+            scenario,
+            results: &results,
+            outcome: &outcome,
+            aftermath: Some(&aftermath),
+            writes: writes.as_ref(),
+            recorded: history.as_ref(),
+            configuration: &account.as_ref().map(Account::rows).unwrap_or_default(),
+        };
+        match report::write_run(run, &out) {
             Ok(written) => files = written,
             Err(error) => {
                 console.error(format!(
@@ -198,14 +213,14 @@ fn run_one(
     if args.json {
         let unfinished = Some(seeds.len() - results.len()).filter(|count| *count > 0);
         let judged = (&outcome, &aftermath, writes.as_ref());
-        return (exit, json(judged, &results, (files, unfinished), &args.sets.sets, console));
+        return (exit, json(judged, &results, (files, unfinished), configured, console));
     }
     if !args.quiet || !outcome.met {
-        for line in
-            summary::of_run(scenario, (&outcome, &aftermath, writes.as_ref()), &args.sets.sets)
-        {
+        let judged = (&outcome, &aftermath, writes.as_ref());
+        for line in summary::of_run(scenario, judged, &results, sets) {
             console.line(line);
         }
+        config_flags::lines(account.as_ref()).for_each(|line| console.line(line));
         if let Some(page) = page(&files) {
             console.line(format!("  report           {}", page.display()));
         }
@@ -277,20 +292,16 @@ pub(super) fn simulate(
     Ok(Simulated { results, outcome, aftermath, writes, history })
 }
 
-/// The history of the first seed that missed something, which is run again for it; if none did, that of the first.
+/// The history of the seed that the verdict is about, which is run again unless it is the first.
 /// `limit`: most records of the one that is run again, `None`: none is.
 fn worth_telling(
     scenario: &Scenario,
-    results: &[SeedResult],
+    (outcome, results): (&Outcome, &[SeedResult]),
     (first, writes): (Option<Document>, Option<&mut WriteFigures>),
     limit: Option<usize>,
 ) -> Option<Document> {
     let Some(limit) = limit else { return first };
-    let missed = |it: &&SeedResult| {
-        it.verdicts.iter().any(|verdict| !verdict.held)
-            || it.invariants.iter().any(|invariant| invariant.standing == Standing::Fail)
-    };
-    match results.iter().find(missed).map(|it| it.seed) {
+    match Shown::of(outcome, results, writes.as_deref()).map(|it| it.seed) {
         Some(seed) if first.as_ref().is_none_or(|it| it.seed != seed) => {
             let history = History::new(scenario, limit);
             let (again, written) = world::play(scenario, seed, Some(history), &mut |_| {});
@@ -307,7 +318,7 @@ fn json(
     (outcome, aftermath, writes): (&Outcome, &Aftermath, Option<&WriteFigures>),
     results: &[SeedResult],
     (report, unfinished): (Vec<PathBuf>, Option<usize>),
-    sets: &[String],
+    Configured { sets, account, .. }: &Configured,
     console: &mut Console,
 ) -> Option<serde_json::Value> {
     let missed = outcome.expects.iter().filter(|expect| !expect.met);
@@ -320,9 +331,10 @@ fn json(
         replay: first.map(|miss| outcome.replay_command(miss.seed, sets)),
         report,
         unfinished,
+        configuration: account.as_ref(),
     };
     serde_json::to_value(&run)
-        .map_err(|error| console.error(format!("the outcome has no JSON form: {error}")))
+        .map_err(|error| console.error(format!("cannot encode the results as JSON: {error}")))
         .ok()
 }
 
@@ -332,8 +344,8 @@ fn page(files: &[PathBuf]) -> Option<&Path> {
     html.or_else(|| files.first()).map(PathBuf::as_path)
 }
 
-fn same_name(scenarios: &[Scenario]) -> Option<&str> {
-    let mut names: Vec<&str> = scenarios.iter().map(|scenario| scenario.name.as_str()).collect();
+fn same_name(scenarios: &[Configured]) -> Option<&str> {
+    let mut names: Vec<&str> = scenarios.iter().map(|it| it.scenario.name.as_str()).collect();
     names.sort_unstable();
     names.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
 }

@@ -9,7 +9,7 @@ use clap::Args;
 use super::{Console, Exit, counted, grouped, interrupt};
 use crate::base::folder;
 use crate::capsule::{Capsule, size};
-use crate::scenario::{format_duration, read};
+use crate::scenario::{format_duration, parse, read};
 use crate::shrink::{Limits, Step, shrink_until as make_smaller};
 
 const LINE_PERIOD: Duration = Duration::from_secs(5);
@@ -19,29 +19,29 @@ Examples:
   sim shrink reports/swarm/incarnation-17.capsule.toml
       writes reports/swarm/incarnation-17.small.toml
   sim shrink old.toml --out new.toml --runs 200
-      spends at most about 200 runs
+      stops after about 200 runs
 
 Exit codes:
   0  a capsule was written
-  1  the capsule's run does not break its invariant with this program
-  2  the input is wrong
-  3  the machine failed: the capsule could not be written, threads are missing
+  1  the capsule's run does not violate its invariant in this build
+  2  invalid input
+  3  system error: the capsule could not be written, or threads could not be started
 130  interrupted by Ctrl-C: the smallest capsule so far is written";
 
 /// Arguments of `sim shrink`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ShrinkArgs {
-    /// The capsule
+    /// Capsule file
     #[arg(value_name = "CAPSULE")]
     file: PathBuf,
-    /// Where the smaller one goes; beside the capsule unless given
+    /// Output file; by default next to the capsule
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Most runs to spend
+    /// Maximum number of runs
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     runs: Option<u32>,
-    /// Runs side by side; all cores unless given. The result does not depend on it
+    /// Parallel runs; defaults to all cores. Does not affect the result
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
 }
@@ -51,7 +51,9 @@ pub(super) fn shrink(args: &ShrinkArgs, console: &mut Console) -> Exit {
         Ok(text) if Capsule::is_one(&text) => {
             Capsule::parse(&text).map_err(|error| format!("{}: {error}", args.file.display()))
         }
-        Ok(_) => Err(format!("{}: is no capsule: write one with sim swarm", args.file.display())),
+        Ok(_) => {
+            Err(format!("{}: is not a capsule: create one with sim swarm", args.file.display()))
+        }
         Err(error) => Err(error),
     };
     let capsule = match capsule {
@@ -71,7 +73,7 @@ pub(super) fn shrink(args: &ShrinkArgs, console: &mut Console) -> Exit {
         console.error(format!("the worker threads could not be started: {error}"));
         return Exit::Failed;
     }
-    let stop = interrupt::listen("the smallest so far is written");
+    let stop = interrupt::listen("writing the smallest capsule so far");
     let smaller = match smaller(&capsule, args.runs, false, &stop, console) {
         Ok(smaller) => smaller,
         Err(error) => {
@@ -121,7 +123,12 @@ pub(super) fn smaller(
             let runs = latest.map_or(1, |step| step.runs);
             words(Step { runs, nodes, faults, duration })
         });
-        console.line(format!("      smallest: {end}"));
+        let servers = parse(&smaller.scenario, Path::new("capsule.toml"), &[])
+            .ok()
+            .and_then(|it| it.servers());
+        let servers = servers
+            .map_or_else(String::new, |it| format!("; {}", counted(it.count as usize, "server")));
+        console.line(format!("      smallest: {end}{servers}"));
         console.line(format!("      {}", smaller.text));
     }
     Ok(smaller)

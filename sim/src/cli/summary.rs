@@ -1,10 +1,12 @@
 //! The outcome in words: what was expected, what was measured, how to look closer.
 
+mod clients;
+
 use super::{counted, grouped};
 use crate::metrics::SeedResult;
 use crate::outcome::{
-    Aftermath, CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, InvariantOutcome,
-    Outcome, Quantiles, WriteFigures, figure, size_in_words,
+    Aftermath, CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, FalsePositives,
+    InvariantOutcome, Outcome, Quantiles, WriteFigures, figure, size_in_words,
 };
 use crate::scenario::{Nanos, Scenario, format_duration};
 
@@ -17,18 +19,23 @@ const ROWS_SHOWN: usize = 12;
 pub(super) type Judged<'a> = (&'a Outcome, &'a Aftermath, Option<&'a WriteFigures>);
 
 /// Summary of a run over seeds.
-pub(super) fn of_run(scenario: &Scenario, judged: Judged<'_>, sets: &[String]) -> Vec<String> {
+pub(super) fn of_run(
+    scenario: &Scenario,
+    judged: Judged<'_>,
+    results: &[SeedResult],
+    sets: &[String],
+) -> Vec<String> {
     let outcome = judged.0;
     let mut lines = head(scenario, outcome);
     for expect in &outcome.expects {
         lines.extend(expectation(expect, outcome, sets));
     }
     if outcome.expects.is_empty() {
-        lines.push("  (the scenario expects nothing)".into());
+        lines.push("  (the scenario has no expectations)".into());
     }
     lines.extend(invariants(outcome, sets));
     lines.push(String::new());
-    lines.extend(key_figures(judged));
+    lines.extend(key_figures(scenario, judged, results));
     lines
 }
 
@@ -44,13 +51,10 @@ fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
     let held = names(|it| it.fail == 0 && it.pass > 0).len();
     let mut text = format!("{held} of {} held", counted(all.len(), "invariant"));
     for (what, which) in [
-        ("broken", names(|it| it.fail > 0)),
-        (
-            "not put to the test",
-            names(|it| it.pass + it.fail == 0 && !it.unchecked && !it.too_large),
-        ),
+        ("violated", names(|it| it.fail > 0)),
+        ("not exercised", names(|it| it.pass + it.fail == 0 && !it.unchecked && !it.too_large)),
         ("unchecked by the scenario", names(|it| it.unchecked)),
-        ("not checked in so large a world", names(|it| it.too_large)),
+        ("not checked at this cluster size", names(|it| it.too_large)),
     ] {
         if !which.is_empty() {
             text.push_str(&format!("; {what}: {}", which.join(", ")));
@@ -67,7 +71,7 @@ fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
         let at = milliseconds(first.at);
         lines.push(format!("  MISS  invariant {}", broken.name));
         lines.push(format!(
-            "        broken in {} of {}",
+            "        violated in {} of {}",
             broken.fail,
             counted(outcome.seeds.len(), "seed")
         ));
@@ -86,13 +90,13 @@ pub(super) fn of_seed(scenario: &Scenario, judged: Judged<'_>, result: &SeedResu
         lines.push(format!("  {word}  {}", expect.expected));
         lines.push(format!("        {} ({})", verdict.measured, expect.place));
         if !verdict.held && !expect.reason.is_empty() {
-            lines.push(format!("        reason given: {}", one_line(&expect.reason)));
+            lines.push(format!("        reason: {}", one_line(&expect.reason)));
         }
     }
     lines.extend(invariants(outcome, &[]));
     lines.push(String::new());
     lines.push(row("trace hash", format!("{:016x}", result.trace_hash)));
-    lines.extend(key_figures(judged));
+    lines.extend(key_figures(scenario, judged, std::slice::from_ref(result)));
     lines.push(String::new());
     lines.extend(totals(result));
     lines.extend(wrongly_failed(result, aftermath));
@@ -121,8 +125,8 @@ fn expectation(expect: &ExpectOutcome, outcome: &Outcome, sets: &[String]) -> Ve
     let mut lines = vec![format!("  {word}  {}", expect.expected)];
     let allowed = match (expect.misses_allowed, expect.seeds_ppm) {
         (_, 1_000_000) => String::new(),
-        (0, ppm) => format!(" ({} wanted: all of so few)", share(ppm)),
-        (allowed, ppm) => format!(" ({} wanted: {allowed} may miss)", share(ppm)),
+        (0, ppm) => format!(" ({} required: with so few seeds, all)", share(ppm)),
+        (allowed, ppm) => format!(" ({} required: {allowed} may miss)", share(ppm)),
     };
     let held = if expect.seeds == 1 {
         String::new()
@@ -139,15 +143,23 @@ fn expectation(expect: &ExpectOutcome, outcome: &Outcome, sets: &[String]) -> Ve
     lines.push(format!("        seeds:  {}{more}", seeds.join(", ")));
     lines.push(format!("        seed {}: {}", first.seed, first.measured));
     if !expect.reason.is_empty() {
-        lines.push(format!("        reason given: {}", one_line(&expect.reason)));
+        lines.push(format!("        reason: {}", one_line(&expect.reason)));
     }
     lines.push(format!("        replay: {}", outcome.replay_command(first.seed, sets)));
     lines
 }
 
-fn key_figures((outcome, aftermath, writes): Judged<'_>) -> Vec<String> {
+fn key_figures(
+    scenario: &Scenario,
+    (outcome, aftermath, writes): Judged<'_>,
+    results: &[SeedResult],
+) -> Vec<String> {
     let over = median(outcome);
-    let mut lines = writes.map(servers).unwrap_or_default();
+    let mut lines = Vec::new();
+    if let Some(writes) = writes {
+        lines.extend(clients::by_zone(scenario, (outcome, results), writes));
+        lines.extend(clients::cluster(writes));
+    }
     lines.extend(outcome.events.iter().take(ROWS_SHOWN).map(|it| event(it) + over));
     lines.extend(outcome.departures.iter().take(ROWS_SHOWN).map(|it| departure(it) + over));
     let more = outcome.events.len().saturating_sub(ROWS_SHOWN)
@@ -158,7 +170,9 @@ fn key_figures((outcome, aftermath, writes): Judged<'_>) -> Vec<String> {
     lines.extend(whole_again(aftermath));
     lines.extend(size_in_words(&aftermath.cluster_size).map(|words| row("members seen", words)));
     lines.extend(outcome.coordinates.as_ref().map(coordinates));
-    lines.push(row("false failures", false_failures(&outcome.false_failures, aftermath)));
+    let found = FalsePositives::of(results, Some(aftermath));
+    let text = format!("{} {}", grouped(found.verdicts as u64), found.details());
+    lines.push(row("false positives", text.trim_end().to_owned()));
     let bytes = figure(outcome.bytes_per_node_second.median, 0, " B/s");
     lines.push(row("bytes per node", format!("{bytes} sent{}", median(outcome))));
     let timing = &outcome.timing;
@@ -166,7 +180,7 @@ fn key_figures((outcome, aftermath, writes): Judged<'_>) -> Vec<String> {
     lines.push(row(
         "speed",
         format!(
-            "{:.2} s wall, {} virtual s per s, {} at a time",
+            "{:.2} s wall time, {}x real time, {} at a time",
             timing.wall_s,
             grouped(whole(timing.virtual_per_wall)),
             counted(timing.jobs, "seed")
@@ -188,37 +202,6 @@ fn key_figures((outcome, aftermath, writes): Judged<'_>) -> Vec<String> {
     lines
 }
 
-/// What people ask first of servers.
-fn servers(writes: &WriteFigures) -> Vec<String> {
-    let again = &writes.writes_again_s;
-    let time = |value: Option<f64>| figure(value, 2, " s");
-    let text = match again.seeds {
-        0 if writes.writes_acknowledged.max == Some(0.0) => "nobody wrote".to_owned(),
-        0 => "no leader was lost".to_owned(),
-        1 => format!("{} after the leader was lost", time(again.median)),
-        losses => format!(
-            "median {}, p99 {}, worst {} after the leader was lost ({losses} times)",
-            time(again.median),
-            time(again.p99),
-            time(again.max)
-        ),
-    };
-    let count = |it: &Quantiles| grouped(whole(it.median.unwrap_or_default()));
-    let over = if writes.seeds.len() == 1 { "" } else { " (median)" };
-    vec![
-        row("writes again", text),
-        row(
-            "writes",
-            format!(
-                "{} acknowledged, {} requests without an answer{over}",
-                count(&writes.writes_acknowledged),
-                count(&writes.requests_unanswered)
-            ),
-        ),
-        row("leaders", format!("in {} terms{over}", count(&writes.leaders))),
-    ]
-}
-
 /// What a figure over several seeds is.
 fn median(outcome: &Outcome) -> &'static str {
     if outcome.seeds.len() == 1 { "" } else { " (median)" }
@@ -227,7 +210,7 @@ fn median(outcome: &Outcome) -> &'static str {
 /// How long the cluster took to be whole again; nothing if there is no time after the last fault.
 fn whole_again(aftermath: &Aftermath) -> Option<String> {
     let (it, fault) = (aftermath.whole_again_s.as_ref()?, aftermath.last_fault_s?);
-    let after = format!("after the last fault, which was at {fault:.1} s");
+    let after = format!("after the last fault (at {fault:.1} s)");
     let time = |value: Option<f64>| figure(value, 2, " s");
     let text = match (it.median, it.seeds) {
         (Some(only), 1) => format!("{only:.2} s {after}"),
@@ -239,26 +222,11 @@ fn whole_again(aftermath: &Aftermath) -> Option<String> {
             time(it.max),
             match it.never {
                 0 => String::new(),
-                never => format!("; in {never} of {} seeds never", it.seeds),
+                never => format!("; never in {never} of {} seeds", it.seeds),
             }
         ),
     };
-    Some(row("whole again", text))
-}
-
-/// How often a living, reachable member was declared failed, and by whom.
-fn false_failures(all: &Quantiles, aftermath: &Aftermath) -> String {
-    if all.max == Some(0.0) {
-        return "0".into();
-    }
-    let (at_most, in_one) = if all.seeds == 1 { ("", "") } else { ("at most ", " in one seed") };
-    let most = |it: &Quantiles| format!("{at_most}{}", figure(it.max, 0, ""));
-    format!(
-        "{}{in_one}; told by healthy members: {}, by sick ones: {}",
-        most(all),
-        most(&aftermath.false_failures_by_healthy),
-        most(&aftermath.false_failures_by_sick)
-    )
+    Some(row("converged", text))
 }
 
 fn event(event: &EventFigures) -> String {
@@ -287,7 +255,7 @@ fn departure(departure: &DepartureFigures) -> String {
     row(
         &format!("{} {}", departure.kind, departure.node),
         format!(
-            "{suspicion}first marked {}, by half {}, by all {}",
+            "{suspicion}first detected {}, by half {}, by all {}",
             at(&departure.first),
             at(&departure.t50),
             at(&departure.t100)
@@ -300,7 +268,7 @@ fn coordinates(figures: &CoordinateFigures) -> String {
     row(
         "coordinates",
         format!(
-            "estimated round-trip times are off by {} (median pair), {} (95th percentile) in the last sample",
+            "RTT estimation error in the last sample: {} (median pair), {} (95th percentile)",
             off(&figures.error_p50),
             off(&figures.error_p95)
         ),
@@ -325,7 +293,7 @@ fn totals(result: &SeedResult) -> Vec<String> {
         row(
             "bytes",
             format!(
-                "{} in datagrams, {} on {} streams",
+                "{} in datagrams, {} on {} TCP streams",
                 grouped(totals.datagram_bytes),
                 grouped(totals.stream_bytes),
                 grouped(totals.streams)
@@ -334,7 +302,7 @@ fn totals(result: &SeedResult) -> Vec<String> {
         row(
             "probes",
             format!(
-                "{} rounds, {} needed relays, {} failed",
+                "{} rounds, {} needed indirect probes, {} failed",
                 grouped(totals.probes),
                 grouped(totals.probes_indirect),
                 grouped(totals.probes_failed)
@@ -343,7 +311,7 @@ fn totals(result: &SeedResult) -> Vec<String> {
         row(
             "suspicions",
             format!(
-                "{} started, {} refuted; {} push/pulls; {} inputs refused",
+                "{} started, {} refuted; {} push/pulls; {} inputs rejected",
                 grouped(totals.suspicions),
                 grouped(totals.refutations),
                 grouped(totals.push_pulls),
@@ -361,12 +329,12 @@ fn totals(result: &SeedResult) -> Vec<String> {
             .map(|((what, count), label)| row(label, format!("{what}: {}", grouped(count)))),
     );
     lines.push(row(
-        "first agreement",
+        "first converged",
         match result.converged_at {
             Some(at) => {
-                format!("of all at {}; it lasted until the next fault or the end", milliseconds(at))
+                format!("at {}, and stayed so until the next fault or the end", milliseconds(at))
             }
-            None => "of all: never".into(),
+            None => "never".into(),
         },
     ));
     lines
@@ -381,8 +349,11 @@ fn wrongly_failed(result: &SeedResult, aftermath: &Aftermath) -> Vec<String> {
         .take(ROWS_SHOWN)
         .map(|(it, sick)| {
             let at = milliseconds(it.at);
-            let who = if *sick { ", which was sick," } else { "" };
-            row("wrongly failed", format!("{} by {}{who} at {at}", it.subject, it.observer))
+            let who = if *sick { " (degraded)" } else { "" };
+            row(
+                "false positive",
+                format!("{} declared failed by {}{who} at {at}", it.subject, it.observer),
+            )
         })
         .collect();
     if all.len() > ROWS_SHOWN {

@@ -15,7 +15,7 @@ use crate::capsule::Capsule;
 use crate::scenario::{Nanos, parse_duration};
 use crate::swarm::campaign::{Broken, Campaign, Limit, Outcome};
 use crate::swarm::trial::Failure;
-use crate::swarm::{Bounds, Tally};
+use crate::swarm::{Bounds, Tally, generate, generate_cluster};
 
 const COUNT: u64 = 200;
 const LINE_PERIOD: Duration = Duration::from_secs(5);
@@ -30,25 +30,27 @@ Examples:
   sim swarm --count 2000 --seed 10001
       seeds 10001 to 12000
   sim swarm --for 10m --keep-going
-      ten minutes, with a capsule for everything that broke
+      ten minutes, with a capsule for every violation
   sim swarm --nodes 3..5
       small clusters only
+  sim swarm --servers --count 50000
+      short scenarios that all have servers, with disk faults, membership changes and restores
 
 Exit codes:
   0  every invariant held
-  1  one was broken; the output names the capsule and the command that replays it
-  2  the input is wrong
-  3  the machine failed: a capsule could not be written, threads are missing
-130  interrupted by Ctrl-C: capsules of what had broken are written";
+  1  an invariant was violated; the output names the capsule and the command that replays it
+  2  invalid input
+  3  system error: a capsule could not be written, or threads could not be started
+130  interrupted by Ctrl-C: capsules are written for the violations so far";
 
 /// Arguments of `sim swarm`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct SwarmArgs {
-    /// How many scenarios; 200 unless --for is given
+    /// Number of scenarios; 200 unless --for is given
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
-    /// How long to go on, in real time: 10m
+    /// How long to run, in wall time, such as 10m
     #[arg(long = "for", value_name = "TIME", value_parser = parse_duration, conflicts_with = "count")]
     time: Option<Nanos>,
     /// The first seed
@@ -57,23 +59,26 @@ pub(super) struct SwarmArgs {
     /// Smallest and largest cluster, 3 to 64
     #[arg(long, value_name = "A..B", value_parser = nodes, default_value = "3..16")]
     nodes: RangeInclusive<u32>,
-    /// Scenarios to run side by side; all cores unless given. The results do not depend on it
+    /// Generate only scenarios about servers: small clusters, short runs, and the faults and operations of consul
+    #[arg(long)]
+    servers: bool,
+    /// Scenarios to run in parallel; defaults to all cores. Does not affect the results
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
-    /// Where capsules go
+    /// Output directory for capsules
     #[arg(long, value_name = "DIR", default_value = "reports/swarm")]
     out: PathBuf,
-    /// Print the outcome as JSON and nothing else
+    /// Print only the results, as JSON
     #[arg(long)]
     json: bool,
-    /// Plant this bug into the protocol
+    /// Enable this mutant (a planted bug)
     #[cfg(feature = "mutants")]
     #[arg(long, value_name = "NAME")]
     mutant: Option<String>,
-    /// Leave capsules as large as they are
+    /// Do not shrink capsules
     #[arg(long)]
     no_shrink: bool,
-    /// Go on after a failure
+    /// Continue after a failure
     #[arg(long)]
     keep_going: bool,
 }
@@ -82,7 +87,7 @@ pub(super) struct SwarmArgs {
 fn nodes(text: &str) -> Result<RangeInclusive<u32>, String> {
     let rule = || {
         format!(
-            "\"{text}\" is no range of sizes from {NODES_MIN} to {NODES_MAX}: write one such as 3..16"
+            "\"{text}\" is not a range of sizes from {NODES_MIN} to {NODES_MAX}: use a range such as 3..16"
         )
     };
     let (low, high) = text.split_once("..").ok_or_else(rule)?;
@@ -114,7 +119,7 @@ pub(super) fn swarm(args: &SwarmArgs, console: &mut Console) -> Exit {
         console.error(error.to_string());
         return Exit::Failed;
     }
-    let stop = interrupt::listen("what has broken so far is kept");
+    let stop = interrupt::listen("keeping the violations found so far");
     let started = Instant::now();
     let limit = match args.time {
         Some(nanos) => Limit::Until(started + Duration::from_nanos(nanos)),
@@ -123,12 +128,13 @@ pub(super) fn swarm(args: &SwarmArgs, console: &mut Console) -> Exit {
     let campaign =
         Campaign { seed: args.seed, limit, keep_going: args.keep_going, bounds: bounds(args) };
     let mut told = Told { quiet: args.json, started, last: started };
-    let done = campaign.run_until(&stop, &mut |outcome| told.hear(outcome, limit));
+    let generator = if args.servers { generate_cluster } else { generate };
+    let done = campaign.run_with(generator, &stop, &mut |outcome| told.hear(outcome, limit));
     let outcome = match done {
         Ok(outcome) => outcome,
         Err(errors) => {
             console.errors(&errors.to_string());
-            console.error("the generator made a scenario that the parser refuses");
+            console.error("the generator produced an invalid scenario");
             return Exit::Input;
         }
     };
@@ -195,7 +201,8 @@ fn keep(
     let known = before.iter().any(|it| it.failure.invariant == failure.invariant);
     if !args.json {
         console.line("");
-        console.line(format!("FAIL  seed {seed} breaks `{}` at {}", failure.invariant, capsule.at));
+        console
+            .line(format!("FAIL  seed {seed} violates `{}` at {}", failure.invariant, capsule.at));
         console.line(format!("      {}", failure.text));
         console.line(format!("      capsule: {}", file.display()));
         console.flush();
@@ -246,7 +253,7 @@ impl Told {
             Limit::Until(_) => String::new(),
         };
         let text = format!(
-            "{}{of} scenarios, {} per minute, {} broken",
+            "{}{of} scenarios, {} per minute, {} failed",
             grouped(outcome.tally.scenarios),
             grouped(per_minute(&outcome.tally, now.duration_since(self.started))),
             outcome.broken.len()
@@ -264,6 +271,27 @@ impl Told {
     }
 }
 
+/// The printed form of a tally key. The keys themselves are part of the `--json` output and cannot change.
+fn label(key: &str) -> &str {
+    match key {
+        "clients that swap" => "clients that compare-and-set",
+        "clients that read at any server" => "clients with consistent reads",
+        "clients that read old tables" => "clients with stale reads",
+        "fault crash at last" => "fault final crash",
+        "work leave at last" => "work final leave",
+        "work event in agreement" => "work event after convergence",
+        "a live member was declared dead" => "a false positive occurred",
+        "all agreed at the end" => "the cluster converged at the end",
+        "a failed member came back soon" => "a member flapped",
+        "a record was erased" => "a member was reaped",
+        "a name was voted about" => "a name conflict was put to a vote",
+        "an answer came again" => "a response was duplicated",
+        "an answer was relayed" => "a response was relayed",
+        "a datagram came twice" => "a datagram was duplicated",
+        other => other,
+    }
+}
+
 /// The tables of a swarm.
 fn words(tally: &Tally, elapsed: Duration) -> Vec<String> {
     let scenarios = usize::try_from(tally.scenarios).unwrap_or(usize::MAX);
@@ -277,7 +305,7 @@ fn words(tally: &Tally, elapsed: Duration) -> Vec<String> {
         String::new(),
         format!(
             "  {:<28} {:>8} {:>8} {:>8} {:>12}",
-            "invariant", "pass", "fail", "unknown", "put to test"
+            "invariant", "pass", "fail", "unknown", "exercised"
         ),
     ];
     for (name, verdicts) in &tally.invariants {
@@ -289,13 +317,14 @@ fn words(tally: &Tally, elapsed: Duration) -> Vec<String> {
             grouped(verdicts.exercised)
         ));
     }
-    for (title, rows) in [("what was in them", &tally.labels), ("what happened", &tally.sometimes)]
+    for (title, rows) in
+        [("features generated", &tally.labels), ("events observed", &tally.sometimes)]
     {
         lines.push(String::new());
         lines.push(format!("  {title:<36} scenarios"));
         for (what, count) in rows {
             let never = if *count == 0 { "  never" } else { "" };
-            lines.push(format!("  {what:<36} {:>9}{never}", grouped(*count)));
+            lines.push(format!("  {:<36} {:>9}{never}", label(what), grouped(*count)));
         }
     }
     lines

@@ -5,28 +5,28 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::run::Seeds;
-use super::{Console, Exit, Sets, counted, interrupt, progress};
+use super::{Console, Exit, Sets, counted, interrupt, load_one, progress};
 use crate::runner::{self, Progress};
 use crate::sweep::{Axis, Grid, Order, Plan, Shard, Sweep, SweepError};
 
 const EXAMPLES: &str = "\
 Examples:
   sim sweep scenarios/52-nodes.toml --grid nodes=16,64,256 --grid network.loss=0,0.1,0.25 --out sweeps/loss
-      nine points with the seeds of the file; start it again after a kill and it goes on where it stopped
+      nine points with the seeds of the file; rerun the command to resume after an interruption
   sim sweep scenarios/52-nodes.toml --grid config.gossip_nodes=2,3,4 --seeds 100 --shard 3/8 --out sweeps/part3
-      the third of eight parts; `sim merge` joins them
+      the third of eight shards; `sim merge` merges them
 
-A unit is one point with one seed; unit u belongs to shard i/n if u % n = i - 1. DIR holds afterwards:
-  sweep.json     what was asked for; another sweep refuses the folder
+A unit is one point with one seed; unit u belongs to shard i/n if u % n = i - 1. Files in DIR:
+  sweep.json     the manifest; a different sweep cannot use the directory
   results.jsonl  one line of JSON per unit, in order
   table.csv      quantiles of every figure at every point
-  table.md       the figures people look at first
+  table.md       the main figures
 
 Exit codes:
   0  done; expectations may have been missed: the table counts them
-  2  the input is wrong, or DIR holds another sweep
-  3  the machine failed: a file could not be written, threads are missing
-130  interrupted by Ctrl-C: the same command goes on where it stopped";
+  2  invalid input, or DIR holds another sweep
+  3  system error: a file could not be written, or threads could not be started
+130  interrupted by Ctrl-C: the same command resumes the sweep";
 
 /// Arguments of `sim sweep`.
 #[derive(Debug, Args)]
@@ -41,26 +41,34 @@ pub(super) struct SweepArgs {
     /// Seeds instead of those in the file: a count (seeds 1 to N) or a range a..b
     #[arg(long, value_name = "N|a..b", value_parser = Seeds::parse)]
     seeds: Option<Seeds>,
-    /// Units to run side by side; all cores unless given. The results do not depend on it
+    /// Units to run in parallel; defaults to all cores. Does not affect the results
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
-    /// Only the i-th of n parts
+    /// Run only shard i of n
     #[arg(long, value_name = "I/N", default_value = "1/1")]
     shard: Shard,
-    /// Folder of results; made if it is missing
+    /// Output directory; created if missing
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
     #[command(flatten)]
     sets: Sets,
-    /// No progress and no table
+    /// Do not show progress or the table
     #[arg(long)]
     quiet: bool,
 }
 
 pub(super) fn sweep(args: &SweepArgs, console: &mut Console) -> Exit {
+    let sets = if args.sets.config.is_empty() {
+        args.sets.sets.clone()
+    } else {
+        let Some(configured) = load_one(&args.file, &args.sets, console) else {
+            return Exit::Input;
+        };
+        configured.sets
+    };
     let order = Order {
         file: args.file.clone(),
-        sets: args.sets.sets.clone(),
+        sets,
         grid: Grid(args.grid.clone()),
         seeds: args.seeds.clone().map(|seeds| seeds.0),
         shard: args.shard,
@@ -71,7 +79,7 @@ pub(super) fn sweep(args: &SweepArgs, console: &mut Console) -> Exit {
     };
     if args.grid.is_empty() && !args.quiet {
         console.error(
-            "no --grid: the scenario is run as it is, at one point; give an axis such as --grid network.loss=0,0.1,0.25",
+            "no --grid: the scenario runs unchanged, as one point; add an axis such as --grid network.loss=0,0.1,0.25",
         );
     }
     match run(&plan, args, console) {
@@ -103,7 +111,7 @@ fn run(plan: &Plan, args: &SweepArgs, console: &mut Console) -> Result<(), Sweep
     }
     let again = match done.resumed {
         0 => String::new(),
-        resumed => format!(", {} of them from an earlier start", counted(resumed, "unit")),
+        resumed => format!(", {} of them from an earlier run", counted(resumed, "unit")),
     };
     let whole = if args.shard == Shard::WHOLE {
         String::new()
@@ -121,7 +129,7 @@ fn run(plan: &Plan, args: &SweepArgs, console: &mut Console) -> Result<(), Sweep
     console.line("");
     console.line(format!("results in {}", args.out.display()));
     if done.broken > 0 {
-        console.line(format!("invariants were broken in {}", counted(done.broken, "unit")));
+        console.line(format!("invariants were violated in {}", counted(done.broken, "unit")));
     }
     Ok(())
 }

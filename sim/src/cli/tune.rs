@@ -23,58 +23,58 @@ Examples:
       settings that meet all three, and a scenario that confirms them:
   sim run reports/tune/tuned.toml
   sim tune --nodes 100 --loss 0.03 --want detect=2x --want false-failures=1/node-day
-      can crashes be known twice as fast at 3 % loss, without false alarms?
+      can crashes be detected twice as fast at 3 % loss, without false positives?
   sim tune --nodes 200 --pauses share=0.02,on=300ms,p99=2s,off=10s --want detect=10s --want t95=1s
-      with 2 % of the nodes stopping for a moment, again and again
+      with 2 % of the nodes pausing repeatedly
 
-Wishes:
-  detect=5s                     95 of 100 crashes are known to every node so soon
-  detect=2x                     the same, so many times as fast as with the profile `lan`, which is measured first
-  false-failures=1/node-week    living nodes declared failed; per node-second, -minute, -hour, -day, -week or -year
+Targets:
+  detect=5s                     every node detects 95 % of crashes within this time
+  detect=2x                     the same, this many times as fast as with the profile `lan`, which is measured first
+  false-failures=1/node-week    false positives per node-second, -minute, -hour, -day, -week or -year
   bytes=20kB/s                  mean bytes sent per node
-  t50= t95= t99= t100=1s        an event reaches this share of the nodes so soon
+  t50= t95= t99= t100=1s        an event reaches this share of the nodes within this time
 
-A wish is met if the runs show it with 95 % confidence, unproven if they do not contradict it and are too few.
+A target is met if the runs confirm it with 95 % confidence. It is unproven if they do not contradict it but are too few.
 
 Exit codes:
-  0  every wish is met
-  1  some wish is missed or unproven by the best settings found
-  2  the input is wrong
-  3  the machine failed
-130  interrupted by Ctrl-C: the best settings so far are told and written";
+  0  every target is met
+  1  a target is missed or unproven with the best settings found
+  2  invalid input
+  3  system error
+130  interrupted by Ctrl-C: the best settings so far are printed and written";
 
 /// Arguments of `sim tune`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct TuneArgs {
-    /// Members
+    /// Number of nodes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(3..=100_000))]
     nodes: u32,
-    /// Share of lost datagrams, 0 to below 1; segments of streams are lost as often, and sent again
+    /// Share of lost datagrams, 0 to below 1; TCP segments are lost at the same rate, and retransmitted
     #[arg(long, value_name = "SHARE", default_value = "0", value_parser = loss)]
     loss: f64,
     /// One-way delay: median and 99th percentile
     #[arg(long, value_name = "MEDIAN,P99", default_value = "500us,3ms", value_parser = latency)]
     latency: (Nanos, Nanos),
-    /// Nodes that stop for moments: share of the nodes, median and 99th percentile of a pause, time between two
+    /// Process pauses: share of the nodes, median and 99th percentile of a pause, and time between pauses
     #[arg(long, value_name = "share=,on=,p99=,off=")]
     pauses: Option<Pauses>,
-    /// A wish; see below
-    #[arg(long = "want", value_name = "WISH", required = true)]
+    /// A target; see below
+    #[arg(long = "want", value_name = "TARGET", required = true)]
     wants: Vec<Wish>,
-    /// Most runs
+    /// Maximum number of runs
     #[arg(long, value_name = "N", default_value_t = 240, value_parser = clap::value_parser!(u32).range(1..))]
     budget: u32,
-    /// Seeds to search with; the scenario that confirms uses others
+    /// Seeds for the search; the confirming scenario uses others
     #[arg(long, value_name = "N|a..b", default_value = "10001..10200", value_parser = Seeds::parse)]
     seeds: Seeds,
-    /// Runs side by side; all cores unless given. The results do not depend on it
+    /// Parallel runs; defaults to all cores. Does not affect the results
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
-    /// Where page, scenario, agent configuration, curve and numbers go
+    /// Output directory for the report, scenario, agent configuration, chart and JSON
     #[arg(long, value_name = "DIR", default_value = "reports/tune")]
     out: PathBuf,
-    /// No progress
+    /// Do not show progress
     #[arg(long)]
     quiet: bool,
 }
@@ -111,7 +111,7 @@ pub(super) fn tune(args: &TuneArgs, console: &mut Console) -> Exit {
     let nodes = usize::try_from(args.nodes).unwrap_or(usize::MAX);
     let world = (nodes, runner::bytes_of(nodes, false, PEERS.min(nodes)));
     let jobs = runner::jobs_here(world, ask.budget, args.jobs);
-    let stop = interrupt::listen("the best settings so far are told");
+    let stop = interrupt::listen("reporting the best settings so far");
     if let Some(limited) = jobs.limited.filter(|_| !args.quiet) {
         console.error(limited);
     }
@@ -125,7 +125,7 @@ pub(super) fn tune(args: &TuneArgs, console: &mut Console) -> Exit {
             return Exit::Missed;
         }
         Ok(Found { tuned: Some(tuned), .. }) if tuned.runs == 0 => {
-            console.error("interrupted: no run is finished, so there is nothing to tell");
+            console.error("interrupted: no run finished, so there are no results");
             return Exit::Failed;
         }
         Ok(Found { ask, lines, tuned: Some(tuned) }) => (ask, lines, tuned),
@@ -140,7 +140,8 @@ pub(super) fn tune(args: &TuneArgs, console: &mut Console) -> Exit {
     let mut remarks = lines.clone();
     if stop.load(Ordering::Relaxed) {
         let runs = counted(tuned.runs, "run");
-        console.error(format!("interrupted: the search is not finished, this is what {runs} tell"));
+        console
+            .error(format!("interrupted: the search is incomplete; these results are from {runs}"));
         remarks.push("The search was interrupted.".into());
     }
     lines.iter().for_each(|line| console.line(line));
@@ -189,8 +190,8 @@ fn find(
         }
         let Some(default) = default else {
             lines.push(
-                "with the profile `lan` fewer than 95 of 100 crashes become known to every node in time: write a time \
-                 instead, detect=10s"
+                "with the profile `lan`, every node detects fewer than 95 % of crashes in time: specify a time instead, \
+                 such as detect=10s"
                     .into(),
             );
             return Ok(Found { ask, lines, tuned: None });
@@ -200,8 +201,8 @@ fn find(
         ask.wants.insert(0, Want::Detect(Nanos::try_from(wanted).unwrap_or(Nanos::MAX)));
         ask.budget = ask.budget.saturating_sub(runs).max(1);
         lines.push(format!(
-            "With the profile `lan` 95 of 100 crashes are known to every node within {default:.2} s ({}); {times} times as fast \
-             is {:.2} s.",
+            "With the profile `lan`, every node detects 95 % of crashes within {default:.2} s ({}); {times} times as \
+             fast is {:.2} s.",
             counted(runs, "run"),
             default / times
         ));
@@ -213,7 +214,7 @@ fn find(
 fn tell(ask: &Ask, tuned: &Searched, console: &mut Console) -> Exit {
     let Some(best) = tuned.tried.first() else { return Exit::Missed };
     console.line(format!(
-        "{} nodes, {} % loss: {:.0} settings by formula, {} simulated in {}",
+        "{} nodes, {} % loss: {:.0} settings screened by formula, {} simulated in {}",
         grouped(ask.nodes.into()),
         ask.loss_percent(),
         tuned.looked_at,
@@ -232,17 +233,17 @@ fn tell(ask: &Ask, tuned: &Searched, console: &mut Console) -> Exit {
     if let Some(whole) = tuned.whole_again_s.first().filter(|it| it.seeds > 0) {
         let time = |value: Option<f64>| figure(value, 2, " s");
         console.line(format!(
-            "  whole again after the last crash: median {}, p99 {}, worst {}",
+            "  converged after the last crash: median {}, p99 {}, worst {}",
             time(whole.median),
             time(whole.p99),
             time(whole.max)
         ));
     }
     if worst == Standing::Unproven && tuned.runs >= ask.budget {
-        console.line("  The runs are used up: a larger --budget proves more.");
+        console.line("  The run budget is spent: raise --budget for more confidence.");
     }
     if ask.pauses.is_some() {
-        console.line("  A node that is declared failed while it is stopped counts as failed, not as falsely failed.");
+        console.line("  Declaring a paused node failed does not count as a false positive.");
     }
     console.line("");
     agent_words(tuned).iter().for_each(|line| console.line(line));
@@ -255,11 +256,11 @@ fn tell(ask: &Ask, tuned: &Searched, console: &mut Console) -> Exit {
 fn front(tuned: &Tuned, console: &mut Console) {
     let rows = tuned.front();
     if rows.is_empty() {
-        console.line("No settings tried made 95 of 100 crashes known to every node: there is no Pareto front.");
+        console.line("No tested settings let every node detect 95 % of crashes, so there is no Pareto front.");
         console.line("");
         return;
     }
-    console.line("Pareto front (nothing tried is better in all three):");
+    console.line("Pareto front (no tested settings are better in detection, bytes and false positives at once):");
     console
         .line("  detect p95       B/s  false/node-week  runs  probe  susp  gossip  relays  retr  timeout  health  push/pull");
     for it in rows.iter().take(ROWS) {

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::{Console, Exit, Sets, counted};
-use crate::scenario::{format_duration, load};
+use super::{Console, Exit, Sets, config_flags, counted};
+use crate::scenario::config_files::Configured;
+use crate::scenario::format_duration;
 
 /// Arguments of `sim validate`.
 #[derive(Debug, Args)]
@@ -19,17 +20,21 @@ pub(super) struct ValidateArgs {
 
 pub(super) fn validate(args: &ValidateArgs, console: &mut Console) -> Exit {
     let mut exit = Exit::Met;
+    let Some(config) = args.sets.config.read(console) else { return Exit::Input };
     for file in &args.files {
-        match load(file, &args.sets.sets) {
-            Ok(scenario) => console.line(format!(
-                "{}: fine ({}, {}, {}, {}, config {:016x})",
-                file.display(),
-                counted(scenario.members().len(), "node"),
-                format_duration(scenario.duration),
-                counted(scenario.seeds.len(), "seed"),
-                counted(scenario.expects.len(), "expectation"),
-                scenario.config_hash
-            )),
+        match config.load(file, &args.sets.sets) {
+            Ok(Configured { scenario, account, .. }) => {
+                console.line(format!(
+                    "{}: fine ({}, {}, {}, {}, config {:016x})",
+                    file.display(),
+                    counted(scenario.members().len(), "node"),
+                    format_duration(scenario.duration),
+                    counted(scenario.seeds.len(), "seed"),
+                    counted(scenario.expectations(), "expectation"),
+                    scenario.config_hash
+                ));
+                config_flags::lines(account.as_ref()).for_each(|line| console.line(line));
+            }
             Err(errors) => {
                 console.errors(&errors.to_string());
                 exit = Exit::Input;

@@ -1,18 +1,21 @@
-//! `sim why`: the causes behind what one node thought of another, and behind the loss of a leader.
+//! `sim why`: the causes behind one node's view of another, a lost leader or lock, and wrong answers about a service.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 
-use super::{Console, Exit, Sets, load_all};
+use super::{Console, Exit, Sets, load_one};
 use crate::base::input::{self, InputError};
 use crate::history::document::{Document, FILE};
+use crate::history::locks::tenures;
 use crate::history::{self, History};
 use crate::metrics::servers::ServerHistory;
+use crate::outcome::in_zone;
 use crate::scenario::parse_duration;
-use crate::why::Why;
+use crate::why::chain::{Choice, Run};
 use crate::why::leaders::WhyLeader;
+use crate::why::{Why, locks, services};
 use crate::world;
 
 const EXAMPLES: &str = "\
@@ -20,44 +23,68 @@ Examples:
   sim why reports/52-nodes host7 host3
       the latest verdict of host7 against host3 in the recorded seed of a report
   sim why reports/52-nodes host7 host3 --at 100s
-      what host7 thought of host3 a hundred seconds into the run, and why
+      host7's view of host3 at 100 s, and its cause
   sim why scenarios/lossy-25.toml --seed 3 host1 host2
-      the same for any seed: it is run again and recorded
+      the same for any seed: it is rerun and recorded
   sim why reports/three-servers --leader
-      which server led when, and why the last leader was lost
+      the Raft leaders, and why the last leader was lost
   sim why reports/three-servers --leader --at 21s
-      why nobody led 21 seconds into the run, or how the one came to lead who did
+      how the leader at 21 s was elected, or why there was none
   sim why reports/three-servers host2 --leader
-      why host2 lost the lead the last time
+      why host2 last lost leadership
+  sim why reports/lock-holder-dies --lock leader
+      who held the lock, why it was last lost, and what the next holder waited for
+  sim why reports/zone-outage --service web --zone a
+      when lookups in zone a were wrong or failed, and the causes of the longest period
 
 Exit codes:
-  0  told
-  2  the input is wrong: no such file, no history in it, no such node, no servers
-  3  the machine failed";
+  0  success
+  2  invalid input: a missing file, history, node, lock, service or zone, or a scenario without servers
+  3  system error";
 
 /// Arguments of `sim why`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
+#[command(group(ArgGroup::new("question").args(["leader", "lock", "service"])))]
+#[command(group(ArgGroup::new("clients").args(["lock", "service"])))]
 pub(super) struct WhyArgs {
-    /// Folder of a report, or a scenario file, which is run again
+    /// Report directory, or a scenario file to rerun
     #[arg(value_name = "REPORT|FILE")]
     source: PathBuf,
-    /// Who thinks; with --leader, the server whose lead is asked about
-    #[arg(value_name = "OBSERVER", required_unless_present = "leader")]
+    /// The node whose view to explain; with --leader, the server whose leadership to explain
+    #[arg(
+        value_name = "OBSERVER",
+        required_unless_present = "question",
+        conflicts_with = "clients"
+    )]
     observer: Option<String>,
-    /// Of whom
-    #[arg(value_name = "SUBJECT", required_unless_present = "leader", conflicts_with = "leader")]
+    /// The node that it observes
+    #[arg(
+        value_name = "SUBJECT",
+        required_unless_present = "question",
+        conflicts_with = "question"
+    )]
     subject: Option<String>,
-    /// Tell which server led when, and why that changed; for scenarios with servers
+    /// List the Raft leaders and explain a change; needs a scenario with servers
     #[arg(long)]
     leader: bool,
-    /// When; unless given, the latest verdict against the subject, or the latest loss of a leader
+    /// List the holders of this lock and explain a loss
+    #[arg(long, value_name = "KEY")]
+    lock: Option<String>,
+    /// List the wrong and failed lookups of this service and explain one period of them
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
+    /// With --lock or --service: only the clients in this region
+    #[arg(long, value_name = "NAME", requires = "clients")]
+    zone: Option<String>,
+    /// The time to explain; defaults to the latest verdict against the subject, the latest loss of a leader or lock, or
+    /// the longest period of wrong lookups
     #[arg(long, value_name = "T", value_parser = parse_duration)]
     at: Option<u64>,
     /// The seed to run; only with a scenario file
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
-    /// Most records to keep while it runs; only with a scenario file
+    /// Maximum history records; only with a scenario file
     #[arg(long, value_name = "N", default_value_t = history::LIMIT)]
     history: usize,
     #[command(flatten)]
@@ -67,9 +94,9 @@ pub(super) struct WhyArgs {
 pub(super) fn why(args: &WhyArgs, console: &mut Console) -> Exit {
     let report = args.source.is_dir() || args.source.ends_with(FILE);
     let document = if report {
-        if args.seed.is_some() || !args.sets.sets.is_empty() {
+        if args.seed.is_some() || !args.sets.is_empty() {
             console.error(
-                "--seed and --set are for scenario files: a report holds one seed, recorded when it was written",
+                "--seed, --set and --config-file are for scenario files: a report holds one seed, recorded when it was written",
             );
             return Exit::Input;
         }
@@ -89,7 +116,19 @@ pub(super) fn why(args: &WhyArgs, console: &mut Console) -> Exit {
     }
     let text = match (&args.observer, &args.subject) {
         (Some(observer), Some(subject)) => view(&document, (observer, subject), at, console),
-        (server, _) => lead(&document, (servers.as_ref(), server.as_deref()), at, console),
+        (server, _) => {
+            let Some(servers) = &servers else {
+                console.error(
+                    "the history has no servers; use a scenario with servers (servers = 3), or rerun it if an older \
+                     version recorded it",
+                );
+                return Exit::Input;
+            };
+            let run = Run { document: &document, servers };
+            let text =
+                if args.leader { lead(run, server.as_deref(), at) } else { clients(run, args, at) };
+            text.map_err(|error| console.error(error)).ok()
+        }
     };
     let Some(text) = text else { return Exit::Input };
     console.line(format!("{}, seed {}", document.scenario, document.seed));
@@ -121,29 +160,60 @@ fn view(
 
 /// Why a leader was lost.
 fn lead(
-    document: &Document,
-    (servers, name): (Option<&ServerHistory>, Option<&str>),
+    Run { document, servers }: Run<'_>,
+    name: Option<&str>,
     at: Option<u64>,
-    console: &mut Console,
-) -> Option<String> {
-    let Some(servers) = servers else {
-        console.error(
-            "--leader: the history tells of no servers; name a scenario that has some (servers = 3), or run it again if an \
-             older version has recorded it",
-        );
-        return None;
+) -> Result<String, String> {
+    let started = servers.started();
+    let server = |name: &str| {
+        number(name, document).filter(|it| started.contains(it)).ok_or_else(|| {
+            let names: Vec<&str> =
+                started.iter().map(|it| document.names[*it as usize].as_str()).collect();
+            format!("`{name}`: no such server; the run had {}", names.join(", "))
+        })
     };
-    let mut only = None;
-    if let Some(name) = name {
-        only = number(name, document).filter(|it| *it < servers.count);
-        if only.is_none() {
-            let count = document.names.len().min(servers.count as usize);
-            let names = document.names[..count].join(", ");
-            console.error(format!("`{name}`: no such server; the run had {names}"));
-            return None;
-        }
+    Ok(WhyLeader::new(document, servers).text(name.map(server).transpose()?, at))
+}
+
+/// Why a lock was lost, or why lookups of a service were wrong.
+fn clients(run: Run<'_>, args: &WhyArgs, at: Option<u64>) -> Result<String, String> {
+    let Run { document, servers } = run;
+    let zones = &servers.impact.zones;
+    if zones.is_empty() {
+        return Err("an older version recorded this history, without locks and services: rerun the scenario".into());
     }
-    Some(WhyLeader::new(document, servers).text(only, at))
+    let zone = |name: &String| {
+        let known: Vec<_> = (0..).zip(zones).map(|(index, zone)| (index, &zone.name)).collect();
+        find(name, "zone", &known)
+    };
+    let choice = Choice { zone: args.zone.as_ref().map(zone).transpose()?, at };
+    if let Some(name) = &args.lock {
+        let is_lock = |(key, _): &(u32, _)| !tenures(servers, *key, document.duration).is_empty();
+        let known: Vec<_> = (0..).zip(&servers.keys).filter(is_lock).collect();
+        if servers.keys.contains(name) && known.iter().all(|(_, key)| *key != name) {
+            return Err(format!("--lock `{name}`: no client acquired a lock on this key"));
+        }
+        return Ok(locks::text(run, find(name, "lock", &known)?, choice));
+    }
+    let known: Vec<_> = (0..).zip(&servers.services).collect();
+    let name = args.service.as_deref().unwrap_or_default();
+    let service = find(name, "service", &known)?;
+    if !servers.was_looked_up(service, choice.zone) {
+        let zone = args.zone.as_deref().map(in_zone).unwrap_or_default();
+        return Err(format!(
+            "--service `{name}`: no client{zone} looks it up; add a [[work]] block with dns = \"{name}\""
+        ));
+    }
+    Ok(services::text(run, service, choice))
+}
+
+/// The position of the zone, lock or service that the flag `--{kind}` names.
+fn find<T: Copy>(name: &str, kind: &str, known: &[(T, &String)]) -> Result<T, String> {
+    let found = known.iter().find(|(_, it)| *it == name).map(|(index, _)| *index);
+    found.ok_or_else(|| {
+        let names: Vec<&String> = known.iter().map(|(_, it)| *it).collect();
+        format!("--{kind} `{name}`: no such {kind}; {}", hint(name, &names))
+    })
 }
 
 fn number(name: &str, document: &Document) -> Option<u32> {
@@ -160,8 +230,8 @@ fn read(folder: &Path, console: &mut Console) -> Option<Recorded> {
         Ok(bytes) => bytes,
         Err(InputError::System(error)) if error.kind() == ErrorKind::NotFound => {
             console.error(format!(
-                "{} has no {FILE}: `sim run` writes it with the report, unless --history 0 is given; or name the \
-                 scenario file and --seed instead of the folder",
+                "{} has no {FILE}: `sim run` writes it with the report, unless --history 0 is given; or pass the \
+                 scenario file and --seed instead of the directory",
                 folder.display()
             ));
             return None;
@@ -172,14 +242,15 @@ fn read(folder: &Path, console: &mut Console) -> Option<Recorded> {
         }
     };
     Document::read_with_servers(&bytes)
-        .map_err(|error| console.error(format!("{} is no history: {error}", path.display())))
+        .map_err(|error| {
+            console.error(format!("{} is not a history file: {error}", path.display()))
+        })
         .ok()
 }
 
 /// Runs one seed of a scenario and records it.
 fn record(args: &WhyArgs, console: &mut Console) -> Option<Recorded> {
-    let files = std::slice::from_ref(&args.source);
-    let scenario = load_all(files, &args.sets.sets, console)?.pop()?;
+    let scenario = load_one(&args.source, &args.sets, console)?.scenario;
     let seed = args.seed.or_else(|| scenario.seeds.first().copied()).unwrap_or(1);
     let history = History::new(&scenario, args.history);
     let (recorded, writes) = world::play(&scenario, seed, Some(history), &mut |_| {});
@@ -187,21 +258,21 @@ fn record(args: &WhyArgs, console: &mut Console) -> Option<Recorded> {
 }
 
 fn unknown(name: &str, role: &str, document: &Document) -> String {
+    let names: Vec<&String> = document.names.iter().collect();
+    format!("{role} `{name}`: no such node; {}", hint(name, &names))
+}
+
+/// A known name that is close to `name`, or else the first few.
+fn hint(name: &str, known: &[&String]) -> String {
     const SHOWN: usize = 6;
-    let near = document
-        .names
-        .iter()
-        .map(|it| (strsim::damerau_levenshtein(it, name), it))
-        .filter(|(distance, _)| *distance <= 2)
-        .min();
-    let hint = near.map_or_else(
-        || {
-            let some: Vec<&str> = document.names.iter().take(SHOWN).map(String::as_str).collect();
-            let more = document.names.len().saturating_sub(SHOWN);
-            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-            format!("the run had {}{more}", some.join(", "))
-        },
-        |(_, it)| format!("did you mean {it}?"),
-    );
-    format!("{role} `{name}`: no such node; {hint}")
+    let distances = known.iter().map(|it| (strsim::damerau_levenshtein(it, name), it));
+    if let Some((_, near)) = distances.filter(|(distance, _)| *distance <= 2).min() {
+        return format!("did you mean {near}?");
+    }
+    let some: Vec<&str> = known.iter().take(SHOWN).map(|it| it.as_str()).collect();
+    match known.len() {
+        0 => "the run had none".into(),
+        1..=SHOWN => format!("the run had {}", some.join(", ")),
+        all => format!("the run had {} and {} more", some.join(", "), all - SHOWN),
+    }
 }

@@ -34,9 +34,9 @@ pub(super) fn judge_query(
     let mut measured =
         format!("of {matching} matching nodes {} after {after}", parts.join(" and "));
     if asked.refused {
-        measured = "the asking node refused to send it".into();
+        measured = "the originating node refused to send it".into();
     } else if asked.duplicates > 0 {
-        measured += &format!("; {} replies came again", asked.duplicates);
+        measured += &format!("; {} duplicate replies", asked.duplicates);
     }
     Verdict { held: slowest.is_some(), measured, at: slowest }
 }
@@ -67,10 +67,12 @@ pub(super) fn judge_coordinates(
     };
     let (share, pairs) = (percent(share_ppm), within.pairs);
     let error = |error: f64| format!("{:.1} %", 100.0 * error);
-    let end =
-        format!("at the end {share} of {pairs} pairs are off by at most {}", error(within.last));
+    let end = format!(
+        "at the end {share} of {pairs} pairs have an error of at most {}",
+        error(within.last)
+    );
     let measured = match (within.since, within.missed) {
-        (Some(since), _) => format!("good since {}; {end}", seconds(since)),
+        (Some(since), _) => format!("met since {}; {end}", seconds(since)),
         (None, Some((at, missed))) => format!("at {} still {}; {end}", seconds(at), error(missed)),
         (None, None) => end,
     };
@@ -92,7 +94,7 @@ pub(super) fn judge_keys(
         let ring = scene.nodes[node as usize].as_ref().map(Node::keyring)?;
         (!agrees(ring)).then(|| {
             let wrong_count = count.is_some_and(|count| ring.keys().len() != count as usize);
-            let other = if wrong_count { "" } else { ", another one primary" };
+            let other = if wrong_count { "" } else { ", with another primary key" };
             format!("{} keys{other}", ring.keys().len())
         })
     })
@@ -168,9 +170,9 @@ pub(super) fn judge_told_once(event: &str, nodes: &[NodeIndex], scene: Evidence<
             }
         }
     }
-    let mut measured = format!("{once} of {pairs} times a node delivered it exactly once");
+    let mut measured = format!("{once} of {pairs} node-event pairs were delivered exactly once");
     if let Some((node, times)) = odd {
-        measured += &format!("; {} did {times} times", scene.name(node));
+        measured += &format!("; {} delivered it {times} times", scene.name(node));
     }
     Verdict { held: pairs > 0 && once == pairs, measured, at: None }
 }
@@ -201,9 +203,9 @@ pub(super) fn judge_shut_down(node: NodeIndex, by: Nanos, scene: Evidence<'_>) -
 pub(super) fn judge_up(nodes: &[NodeIndex], scene: Evidence<'_>) -> Verdict {
     let runs = |node: &&NodeIndex| scene.nodes[**node as usize].is_some();
     let up = nodes.iter().filter(runs).count();
-    let mut measured = format!("{up} of {} processes run at the end", nodes.len());
+    let mut measured = format!("{up} of {} processes are running at the end", nodes.len());
     if let Some(&down) = nodes.iter().find(|node| !runs(node)) {
-        measured += &format!("; {} does not", scene.name(down));
+        measured += &format!("; {} is not", scene.name(down));
     }
     Verdict { held: up == nodes.len(), measured, at: None }
 }

@@ -2,10 +2,16 @@
 
 use uwasa_catalog::consensus::Vote;
 
+use super::cluster::{
+    Call, CallResult, DiskDamage, Health, HostState, LockStep, Lookup, Registered, SessionEnd,
+    Version, Watch,
+};
 use crate::base::{Nanos, NodeIndex};
 use crate::metrics::servers::Operation;
+use crate::scenario::Watched;
 
-/// Something that happened at a server, or to a client on a host.
+/// Something that happened at a server, at an agent, or to a client. The node of its moment is the host where it
+/// happened, unless the variant says otherwise. Keys, services and clients are positions in the lists of `Servers`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ServerFact {
@@ -73,6 +79,149 @@ pub enum ServerFact {
     SyncsSlowly {
         /// How long.
         takes: Nanos,
+    },
+    /// The state of a member host changes. Every host is [`HostState::Off`] until its first such fact.
+    Host(HostState),
+    /// Whether the host reaches a quorum changes; at first it does not. It does if its agent is up and has a working TCP
+    /// path to a running server that has such paths to a quorum of running voters. Servers with a full or hung disk do not
+    /// count as voters that run. Packet loss, slow CPUs and clocks are not considered.
+    ReachesQuorum(bool),
+    /// A `put`, `swap` or `read` is over.
+    Call(Call),
+    /// A DNS or HTTP lookup is over.
+    Lookup(Lookup),
+    /// A blocking query begins.
+    WatchBegan(Watch),
+    /// A blocking query is over.
+    WatchEnded {
+        /// The query.
+        watch: Watch,
+        /// How it ended.
+        result: CallResult,
+        /// What it returned, if the result is `Ok`.
+        version: Option<Version>,
+    },
+    /// A watched key or service has a new version, at the first server that applies it. Changes that a server applies in
+    /// one batch appear as one.
+    Changed {
+        /// What changed.
+        target: Watched,
+        /// The new version.
+        version: Version,
+    },
+    /// A lock client takes a step.
+    Lock {
+        /// The client.
+        client: u32,
+        /// The key.
+        key: u32,
+        /// The step.
+        step: LockStep,
+    },
+    /// The holder of a lock changes in the state store, at the first server that applies it.
+    LockHolder {
+        /// The key.
+        key: u32,
+        /// The client whose session holds it now.
+        client: Option<u32>,
+    },
+    /// The leader ends the session of a lock client. This precedes the `LockHolder` fact that it causes.
+    SessionEnded {
+        /// The client.
+        client: u32,
+        /// The key of its lock.
+        key: u32,
+        /// Whether the session held the lock.
+        held: bool,
+        /// Why.
+        cause: SessionEnd,
+    },
+    /// The true health of the service's instance on this host changes; at first it is critical. It is critical while its
+    /// process is dead or hangs, and while the host is off or paused.
+    Instance {
+        /// The service.
+        service: u32,
+        /// Its true health.
+        health: Health,
+    },
+    /// The worst status of the instance's checks changes in the local state of its agent.
+    Checked {
+        /// The service.
+        service: u32,
+        /// The status.
+        health: Health,
+    },
+    /// The catalog's view of an instance changes, at the first server that applies it.
+    Listed {
+        /// The service.
+        service: u32,
+        /// The host of the instance.
+        host: NodeIndex,
+        /// The worst status of its checks and those of its node; `None`: it is not registered.
+        health: Option<Health>,
+    },
+    /// The `serfHealth` check of a node changes in the catalog, at the first server that applies it.
+    SerfHealth {
+        /// The node.
+        host: NodeIndex,
+        /// The status; `None`: the node is not registered.
+        health: Option<Health>,
+    },
+    /// A sample of a server's state store. All servers sample at the same indexes, when they start, and at the end.
+    StateHash {
+        /// The last applied entry.
+        index: u64,
+        /// A hash of the replicated state.
+        hash: u64,
+    },
+    /// The following facts of this server belong to this Raft cluster. It precedes `Began`. Log indexes and terms of
+    /// different clusters are unrelated; a second cluster exists only after `replace_server`.
+    InCluster(u64),
+    /// The Raft membership changes, at the first server that applies it. A replaced server can appear twice.
+    Membership {
+        /// The hosts of the voters.
+        voters: Vec<NodeIndex>,
+        /// The hosts of the servers that do not vote yet.
+        learners: Vec<NodeIndex>,
+    },
+    /// A server refuses to start, or stops, with this error. Its host stays [`HostState::Down`] until the next restart.
+    Refused(String),
+    /// The files of this server were damaged.
+    DiskDamaged(DiskDamage),
+    /// The disk of this server stalls or recovers.
+    DiskHangs(bool),
+    /// The disk of this server fills up or gets space again.
+    DiskFull(bool),
+    /// A backup was taken on this server.
+    BackedUp {
+        /// Its position in `Servers::backups`.
+        backup: u32,
+        /// The last entry in it.
+        index: u64,
+    },
+    /// An attempt to restore a backup begins. From now until `Restored`, the state may be replaced.
+    RestoreBegan {
+        /// Its position in `Servers::backups`.
+        backup: u32,
+    },
+    /// The first server has applied a restore. It precedes the `Changed`, `Listed` and `LockHolder` facts that it causes.
+    Restored {
+        /// The index of the state store afterwards.
+        index: u64,
+    },
+    /// A fault or operation that names a role, such as `leader`, begins. The node of the moment is 0.
+    Resolved {
+        /// What it is, as the timeline of the report calls it: "leader down".
+        label: String,
+        /// The hosts that its roles stand for; empty: nobody has the role.
+        hosts: Vec<NodeIndex>,
+    },
+    /// At the end of the run, for each host whose agent runs.
+    Final {
+        /// What the agent holds.
+        local: Registered,
+        /// What the most advanced running server has for its node; `None`: the node is not registered, or no server runs.
+        catalog: Option<Registered>,
     },
 }
 

@@ -133,15 +133,15 @@ pub struct Message {
 #[derive(Debug, Error)]
 pub enum HistoryError {
     /// It cannot be unpacked.
-    #[error("it cannot be unpacked: {0}")]
+    #[error("it cannot be decompressed: {0}")]
     Unpack(#[from] std::io::Error),
     /// It is no JSON of this form.
-    #[error("it is not what `sim run` writes: {0}")]
+    #[error("it was not written by `sim run`: {0}")]
     Json(#[from] serde_json::Error),
     /// It was written by another version, or by another program.
     #[error(
         "it {}, or run the scenario again",
-        if format == FORMAT { other_version(*version, VERSION) } else { format!("has the format `{format}`: name another") }
+        if format == FORMAT { other_version(*version, VERSION) } else { format!("has the format `{format}`: specify another file") }
     )]
     Version {
         /// Found format.
@@ -150,7 +150,7 @@ pub enum HistoryError {
         version: u32,
     },
     /// Its numbers contradict each other.
-    #[error("it is damaged: {0}")]
+    #[error("it is corrupt: {0}")]
     Damaged(&'static str),
 }
 
@@ -210,7 +210,7 @@ impl Document {
         let mut json = Vec::new();
         GzDecoder::new(bytes).take(BYTES_MAX).read_to_end(&mut json)?;
         if json.len() as u64 == BYTES_MAX {
-            return Err(HistoryError::Damaged("it is longer than any history"));
+            return Err(HistoryError::Damaged("it exceeds the maximum size of a history"));
         }
         #[derive(Deserialize)]
         struct Beside {
@@ -229,7 +229,7 @@ impl Document {
         document.check().map_err(HistoryError::Damaged)?;
         let Beside { servers } = serde_json::from_slice(&json)?;
         if servers.as_ref().is_some_and(|it| !it.is_sound(document.hosts)) {
-            return Err(HistoryError::Damaged("it speaks of servers that it does not have"));
+            return Err(HistoryError::Damaged("it refers to unknown servers"));
         }
         Ok((document, servers))
     }
@@ -269,15 +269,15 @@ impl Document {
             || !rows.node.iter().all(named)
             || !rows.subject.iter().chain(&rows.teller).all(maybe_named)
         {
-            return Err("it speaks of nodes that have no name");
+            return Err("it refers to unknown nodes");
         }
         if !rows.form.iter().all(|it| usize::from(*it) < self.forms.len())
             || !rows.text.iter().all(|it| (*it as usize) < self.texts.len())
         {
-            return Err("it has no words for some of its rows");
+            return Err("some of its rows have no text");
         }
         if rows.cause.iter().enumerate().any(|(index, back)| *back as usize > index) {
-            return Err("something comes before its cause");
+            return Err("a row precedes its cause");
         }
         let known = |it: u32| (it as usize) < len;
         let notes =
@@ -285,6 +285,6 @@ impl Document {
         let details = self.details.iter().all(|(row, lines)| {
             known(*row) && lines.iter().all(|(_, text)| (*text as usize) < self.texts.len())
         });
-        if notes && details { Ok(()) } else { Err("it explains rows that it does not have") }
+        if notes && details { Ok(()) } else { Err("it refers to unknown rows") }
     }
 }

@@ -28,15 +28,15 @@ const HOLDS: usize = 10;
 
 /// Patterns of sentences. `{node}` and `{subject}` are names, `{via}` says who told and how.
 const FORMS: [&str; 11] = [
-    "{node} hears from {teller} that {subject} {text} (datagram {serial}, {delay} on its way)",
+    "{node} hears from {teller} that {subject} {text} (datagram {serial}, {delay} in transit)",
     "{node} learns from {teller} by push/pull that {subject} {text}",
     "{node} suspects {subject}{text}",
     "{node} declares {subject} dead{text}",
-    "{node} hears from {teller} that {text} (datagram {serial}, {delay} on its way)",
+    "{node} hears from {teller} that {text} (datagram {serial}, {delay} in transit)",
     "{node} learns from {teller} by push/pull that {text}",
     "{node}’s probe of {subject} fails{text}",
-    "{node} hears {text} from {teller} (datagram {serial}, {delay} on its way)",
-    "{node} learns of {text} from {teller} by push/pull",
+    "{node} receives {text} from {teller} (datagram {serial}, {delay} in transit)",
+    "{node} receives {text} from {teller} by push/pull",
     "{node} {text}",
     "{node} {text} {subject}",
 ];
@@ -140,15 +140,15 @@ impl Cut {
         if self.contacts > 0 {
             let _ = write!(
                 text,
-                "The limit of {limit} records left out {} first contacts: who met whom first is not told, and such \
-                 pairs count as acquainted. ",
+                "The limit of {limit} records omitted {} first contacts; those pairs are shown as already knowing each \
+                 other. ",
                 self.contacts
             );
         }
         if self.others > 0 {
             let _ = write!(
                 text,
-                "The limit of {limit} records was reached at {}: {} later changes are left out.",
+                "The limit of {limit} records was reached at {}: {} later changes are omitted.",
                 seconds(self.at),
                 self.others
             );
@@ -159,10 +159,10 @@ impl Cut {
 
 const fn ended_words(end: End) -> &'static str {
     match end {
-        End::Crashed => "was switched off",
+        End::Crashed => "was powered off",
         End::Killed => "was killed",
-        End::Quit => "ended its process",
-        End::ShutDown => "shut itself down over a contested name",
+        End::Quit => "exited",
+        End::ShutDown => "shut itself down after a name conflict",
     }
 }
 
@@ -266,11 +266,11 @@ impl Writer<'_> {
             }
             What::Confirmed { count, deadline } => {
                 let subject = self.name(record.subject);
-                let who = accuser.unwrap_or("somebody else");
+                let who = accuser.unwrap_or("another node");
                 let end = if deadline <= record.at {
-                    "the suspicion is over at once".to_owned()
+                    "the suspicion expires at once".to_owned()
                 } else {
-                    format!("the suspicion now ends at {}", seconds(deadline))
+                    format!("the suspicion now expires at {}", seconds(deadline))
                 };
                 let count = format!("confirmation {} of {}: {end}", count.0, count.1);
                 match record.source {
@@ -289,20 +289,19 @@ impl Writer<'_> {
                 let claim = match accusation {
                     Accusation::Suspect => "is suspected",
                     Accusation::Dead => "was declared dead",
-                    Accusation::Alive => "is said to be what it was before",
+                    Accusation::Alive => "is reported alive with outdated data",
                 };
                 let by = accuser.map_or_else(String::new, |it| format!(" by {it}"));
-                told(record, format!("it {claim}{by}, and answers with incarnation {incarnation}"))
+                told(record, format!("it {claim}{by}, and refutes with incarnation {incarnation}"))
             }
             What::LeaveIntent => self.intent_words(record),
             What::Status => self.status_words(record),
             What::ProbeFailed { nacks: (expected, received), .. } => (
                 PROBE,
                 match expected {
-                    0 => ": no ack until the end of its window".to_owned(),
+                    0 => ": no ack before the timeout".to_owned(),
                     _ => format!(
-                        ": no ack until the end of its window; by then {received} of {} had come back from \
-                         the relays",
+                        ": no ack before the timeout; {received} of {} had arrived from the relays",
                         counted(expected as usize, "nack")
                     ),
                 },
@@ -317,7 +316,7 @@ impl Writer<'_> {
                 }
             }
             What::Started { life: 1 } => (OWN, "starts".to_owned()),
-            What::Started { life } => (OWN, format!("starts again, its life number {life}")),
+            What::Started { life } => (OWN, format!("restarts (start number {life})")),
             What::Ended(end) => (OWN, ended_words(end).to_owned()),
         }
     }
@@ -336,7 +335,7 @@ impl Writer<'_> {
                 1 => "; one confirmation shortens it".to_owned(),
                 several => format!("; up to {several} confirmations shorten it"),
             };
-            format!("; the suspicion ends at {}{shorter}", seconds(deadline))
+            format!("; the suspicion expires at {}{shorter}", seconds(deadline))
         });
         let by = accuser.filter(|it| *it != self.name(record.node));
         let by = by.map_or_else(String::new, |it| format!(" by {it}"));
@@ -352,8 +351,8 @@ impl Writer<'_> {
         match cause {
             Cause::Gossip { .. } | Cause::PushPull => about(record, what),
             Cause::Probe { .. } => (SUSPECTS, format!(", incarnation {incarnation}{timer}")),
-            Cause::SuspicionTimer => (DECLARES, ": its suspicion ran out".to_owned()),
-            Cause::Local if to == Some(MemberState::Left) => (OWN, "says goodbye".to_owned()),
+            Cause::SuspicionTimer => (DECLARES, ": its suspicion expired".to_owned()),
+            Cause::Local if to == Some(MemberState::Left) => (OWN, "leaves gracefully".to_owned()),
             Cause::Local => (OWN, what),
             Cause::Reap => (HOLDS, "drops its probe record of".to_owned()),
         }
@@ -374,11 +373,11 @@ impl Writer<'_> {
 
     fn status_words(&self, record: &Record) -> (usize, String) {
         let what = match record.status.flatten() {
-            Some(MemberStatus::Alive) => "is a member again",
-            Some(MemberStatus::Leaving) => "is about to leave",
+            Some(MemberStatus::Alive) => "has rejoined",
+            Some(MemberStatus::Leaving) => "is leaving",
             Some(MemberStatus::Left) => "has left",
             Some(MemberStatus::Failed) => "has failed",
-            None => return (HOLDS, "erases its record of".to_owned()),
+            None => return (HOLDS, "reaps".to_owned()),
         };
         match record.source {
             Source::Datagram { .. } | Source::Stream { .. } => about(record, what.to_owned()),
@@ -398,12 +397,14 @@ impl Writer<'_> {
             Truth::Paused(at) => lines.push((at, format!("{target}’s process is paused"))),
             Truth::Blocked(at) => lines.push((
                 at,
-                format!("{target}’s process is blocked: what it sends and what reaches it waits"),
+                format!(
+                    "{target}’s process is blocked: its incoming and outgoing messages are queued"
+                ),
             )),
             Truth::Slow => {
                 lines.push((
                     round.started,
-                    format!("{target}’s processor takes its time for every input"),
+                    format!("{target} is short of CPU time and handles every input slowly"),
                 ));
             }
             Truth::Never => lines.push((0, format!("{target} has never been started"))),
@@ -415,7 +416,7 @@ impl Writer<'_> {
                 format!("{prober} pings {target}: datagram {} {}", ping.serial, ping.words(end)),
             )),
             None => lines
-                .push((round.started, format!("{prober} probes {target}; its ping did not leave"))),
+                .push((round.started, format!("{prober} probes {target}; its ping was not sent"))),
         }
         if let Some(ack) = leg(Step::Ack) {
             let line =
@@ -426,10 +427,10 @@ impl Writer<'_> {
         let relays: Vec<&Leg> =
             round.legs.iter().filter(|it| matches!(it.step, Step::Ask(_))).collect();
         let asked = match relays.len() {
-            0 => "has nobody to ask for help".to_owned(),
+            0 => "has no relay for an indirect probe".to_owned(),
             count => format!("asks {} to ping it", counted(count, "relay")),
         };
-        let dials = if stream { ", and tries a stream" } else { "" };
+        let dials = if stream { ", and tries TCP" } else { "" };
         lines.push((at, format!("no ack yet: {prober} {asked}{dials}")));
         for ask in relays {
             lines.push((at, self.relay_words(round, ask, end)));
@@ -450,13 +451,13 @@ impl Writer<'_> {
             .find_map(leg);
         let Some(last) = last else {
             return format!(
-                "over {relay}: the request, datagram {}, {}",
+                "via {relay}: the request, datagram {}, {}",
                 ask.serial,
                 ask.words(end)
             );
         };
         let what = match last.step {
-            Step::Forward(_) => format!("the ack that {relay} passed on"),
+            Step::Forward(_) => format!("the ack that {relay} forwarded"),
             Step::RelayAck(_) => format!("the ack of {target}"),
             Step::RelayPing(_) | Step::Ping | Step::Ack | Step::Ask(_) => {
                 format!("its ping of {target}")
@@ -464,7 +465,7 @@ impl Writer<'_> {
         };
         let after = milliseconds(last.sent_at - ask.sent_at);
         format!(
-            "over {relay}: {what}, datagram {}, sent {after} later, {}",
+            "via {relay}: {what}, datagram {}, sent {after} later, {}",
             last.serial,
             last.words(end)
         )
@@ -473,17 +474,17 @@ impl Writer<'_> {
     fn stream_words(&self, round: &Round) -> String {
         let target = self.name(round.target);
         if round.blocked {
-            return "over a stream: a partition or a cut stops it".into();
+            return "via TCP: blocked by a partition or a cut".into();
         }
         match round.power {
-            Power::Off => format!("over a stream: {target} is off, nobody answers"),
+            Power::Off => format!("via TCP: {target} is powered off and does not respond"),
             Power::Down => {
-                format!("over a stream: {target} runs no process, the stream is refused")
+                format!("via TCP: {target} has no running process, so the connection is refused")
             }
             Power::Paused => format!(
-                "over a stream: {target}’s kernel accepts, its paused process does not answer"
+                "via TCP: {target}’s kernel accepts, but its paused process does not respond"
             ),
-            Power::Up => "over a stream: no answer in time".into(),
+            Power::Up => "via TCP: timeout".into(),
         }
     }
 }
@@ -494,7 +495,7 @@ fn about(record: &Record, what: String) -> (usize, String) {
         Source::Datagram { .. } => (GOSSIP, what),
         Source::Stream { peer } if peer != NOBODY => (PUSH_PULL, what),
         Source::Stream { .. } | Source::Timer | Source::Command | Source::World => {
-            (HOLDS, format!("notes ({what}) of"))
+            (HOLDS, format!("updates its view ({what}) of"))
         }
     }
 }

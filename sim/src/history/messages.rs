@@ -114,8 +114,8 @@ fn title((kind, about, incarnation): Key, topics: &[Topic], names: &[String]) ->
         Kind::Query => topic.map_or_else(String::new, Topic::words),
         Kind::Leave => format!("{name} leaves"),
         Kind::Death => format!("{name} is dead (incarnation {incarnation})"),
-        Kind::Refutation => format!("{name} is alive after all (incarnation {incarnation})"),
+        Kind::Refutation => format!("{name} refutes (incarnation {incarnation})"),
         Kind::Suspicion => format!("{name} is suspected (incarnation {incarnation})"),
-        Kind::Join => format!("{name} is here (incarnation {incarnation})"),
+        Kind::Join => format!("{name} joins (incarnation {incarnation})"),
     }
 }

@@ -8,6 +8,7 @@ mod causes;
 pub mod document;
 mod forms;
 pub mod leaders;
+pub(crate) mod locks;
 mod messages;
 mod probes;
 mod record;

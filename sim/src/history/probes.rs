@@ -264,21 +264,21 @@ impl Leg {
     /// What became of it, as the end of a sentence. The window of its round was over at `end`.
     pub(crate) fn words(&self, end: Nanos) -> String {
         match (self.refused, self.taken_at) {
-            (Some(Refusal::Cut), _) => "never left: its sender was switched off".into(),
-            (Some(Refusal::Down), _) => "found no process".into(),
+            (Some(Refusal::Cut), _) => "was not sent: its sender was powered off".into(),
+            (Some(Refusal::Down), _) => "found no running process".into(),
             (Some(Refusal::Full), _) => "found the receive buffer full".into(),
             (None, Some(at)) => {
-                let damaged = if self.damaged { " damaged" } else { "" };
+                let damaged = if self.damaged { " corrupted" } else { "" };
                 let late = if at > end { ", too late" } else { "" };
                 format!("arrived{damaged} after {}{late}", milliseconds(at - self.sent_at))
             }
             (None, None) => match self.fate {
-                Fate::Nowhere => "went to an address that nobody has".into(),
-                Fate::Blocked => "was stopped by a partition or a cut".into(),
+                Fate::Nowhere => "went to an unused address".into(),
+                Fate::Blocked => "was dropped by a partition or a cut".into(),
                 Fate::Lost => "was lost".into(),
                 Fate::Burst => "was lost in a burst".into(),
-                Fate::TooLong => "was too long for the way".into(),
-                Fate::Once(_) | Fate::Twice(..) => "was never taken".into(),
+                Fate::TooLong => "exceeded the MTU".into(),
+                Fate::Once(_) | Fate::Twice(..) => "was never read".into(),
             },
         }
     }

@@ -1,16 +1,19 @@
 //! What servers did, as it is told: who led when, how far logs reached, what clients asked for.
 
 mod elections;
+mod events;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use self::elections::Elections;
-use crate::fact::{Claim, Moment, ServerFact, Sight};
+use crate::fact::{Claim, HostState, Moment, ServerFact, Sight};
 use crate::metrics::servers::{Act, Cut, End, Operation, Role, ServerHistory, State};
-use crate::scenario::{Nanos, Scenario};
+use crate::scenario::{LookupKind, Nanos, Scenario, Servers, Watched};
 
 /// Most operations for each record that the history of gossip may have.
 const OPERATIONS_PER_RECORD: usize = 6;
+/// The same for events.
+const EVENTS_PER_RECORD: usize = 3;
 /// How often the place of a log is kept, unless the run is so long that there would be too many.
 const LOOK_EVERY: u64 = 100_000;
 const LOOKS_MAX: u64 = 2_000;
@@ -20,6 +23,8 @@ const CHANGES_MAX: usize = 20_000;
 /// What is known of a server while the run goes on.
 #[derive(Debug, Default)]
 struct Server {
+    /// Its agent is a server. A spare host runs a client until it is added.
+    is_server: bool,
     is_up: bool,
     is_paused: bool,
     leads_in: Option<u64>,
@@ -65,6 +70,11 @@ pub(super) struct Recorder {
     /// Operations that were left out, and when the first of them ended.
     left_out: (u64, u64),
     roles_left_out: u64,
+    /// The names of the hosts.
+    names: Vec<String>,
+    events_max: usize,
+    /// Events that were left out, and the time of the first.
+    events_left_out: Option<(u64, u64)>,
 }
 
 impl Recorder {
@@ -72,24 +82,42 @@ impl Recorder {
     pub(super) fn new(scenario: &Scenario, limit: usize) -> Option<Self> {
         let plan = scenario.servers()?;
         let clients = plan.clients.iter().flat_map(|group| &group.on).copied().collect();
-        let kept =
-            ServerHistory { count: plan.count, keys: plan.keys, clients, ..Default::default() };
+        let kept = ServerHistory {
+            count: plan.hosts(),
+            keys: plan.keys.clone(),
+            clients,
+            services: plan.services.iter().map(|it| it.name.clone()).collect(),
+            looked_up: looked_up(scenario, &plan),
+            ..Default::default()
+        };
         Some(Self {
             kept,
-            servers: (0..plan.count).map(|_| Server::default()).collect(),
-            elections: Elections::new(plan.election / 1_000, plan.count),
+            servers: (0..plan.hosts())
+                .map(|host| Server { is_server: host < plan.count, ..Server::default() })
+                .collect(),
+            elections: Elections::new(plan.election / 1_000, plan.hosts()),
             operations_max: limit / OPERATIONS_PER_RECORD,
             look_every: LOOK_EVERY.max(scenario.duration / 1_000 / LOOKS_MAX),
             places: BTreeMap::new(),
             locks: BTreeMap::new(),
             left_out: (0, 0),
             roles_left_out: 0,
+            names: scenario.nodes.iter().map(|node| node.name.clone()).collect(),
+            events_max: limit / EVENTS_PER_RECORD,
+            events_left_out: None,
         })
     }
 
     /// Something happened at a server, or to one of its clients.
-    pub(super) fn hear(&mut self, Moment { at, node }: Moment, fact: &ServerFact) {
-        let at = at / 1_000;
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "all other facts are events, or are not kept"
+    )]
+    pub(super) fn hear(&mut self, moment: Moment, fact: &ServerFact) {
+        let (at, node) = (moment.at / 1_000, moment.node);
+        if let ServerFact::Host(_) = fact {
+            self.change(at, node, fact);
+        }
         match fact {
             ServerFact::Over(operation) => self.keep(*operation),
             ServerFact::Holds(claim) => self.hold(at, *claim),
@@ -98,7 +126,6 @@ impl Recorder {
                     self.kept.operations[index].ended = at;
                 }
             }
-            ServerFact::Answered(_) | ServerFact::Silent { .. } => {}
             ServerFact::Votes { to, vote, arrives } => {
                 self.elections.hear(at, (node, *to), (*vote, *arrives), &self.servers);
             }
@@ -123,6 +150,13 @@ impl Recorder {
             | ServerFact::Reached { .. }
             | ServerFact::Written { .. }
             | ServerFact::CutOff(_) => self.change(at, node, fact),
+            _ => match events::event(moment, fact, &self.names) {
+                Some(event) if self.kept.events.len() < self.events_max => {
+                    self.kept.events.push(event)
+                }
+                Some(_) => self.events_left_out.get_or_insert((0, at)).0 += 1,
+                None => {}
+            },
         }
     }
 
@@ -137,6 +171,7 @@ impl Recorder {
         match fact {
             ServerFact::Began { index, .. } => {
                 *it = Server {
+                    is_server: true,
                     is_up: true,
                     begun: at,
                     agreed: *index,
@@ -148,7 +183,13 @@ impl Recorder {
                 };
                 self.look(at, node);
             }
-            ServerFact::Ended => (it.is_up, it.is_paused, it.leads_in) = (false, false, None),
+            // A server that waits for its bootstrap runs, although it has no log yet.
+            ServerFact::Host(HostState::Up) if it.is_server && !it.is_up => {
+                (it.is_up, it.sight) = (true, Sight::default());
+            }
+            ServerFact::Ended | ServerFact::Host(HostState::Off | HostState::Down) => {
+                (it.is_up, it.is_paused, it.leads_in) = (false, false, None)
+            }
             ServerFact::Paused => it.is_paused = true,
             ServerFact::GoesOn => it.is_paused = false,
             ServerFact::Leads { term } => it.leads_in = Some(*term),
@@ -264,16 +305,37 @@ impl Recorder {
         let mut text = String::new();
         if let (count @ 1.., since) = self.left_out {
             text = format!(
-                "Left out: {count} operations of clients that ended after {}. ",
+                "Omitted: {count} client operations that ended after {}. ",
                 super::forms::seconds(since * 1_000)
             );
         }
+        if let Some((count, since)) = self.events_left_out {
+            let since = super::forms::seconds(since * 1_000);
+            text.push_str(&format!(
+                "Omitted: {count} changes of hosts, services and locks from {since} on. "
+            ));
+        }
         let changes = self.roles_left_out + self.elections.left_out;
         if changes > 0 {
-            text.push_str(&format!("Left out: {changes} later changes of who leads. "));
+            text.push_str(&format!("Omitted: {changes} later role changes. "));
         }
         text.trim_end().to_owned()
     }
+}
+
+/// Each pair of a service and a zone whose clients look it up.
+fn looked_up(scenario: &Scenario, plan: &Servers) -> Vec<(u32, u16)> {
+    let mut pairs = BTreeSet::new();
+    for group in plan.lookups.iter().filter(|it| !matches!(it.kind, LookupKind::Watch { .. })) {
+        let zones: BTreeSet<u16> =
+            group.on.iter().map(|it| scenario.nodes[*it as usize].region).collect();
+        for target in &group.targets {
+            if let Watched::Service(service) = target {
+                pairs.extend(zones.iter().map(|zone| (*service, *zone)));
+            }
+        }
+    }
+    pairs.into_iter().collect()
 }
 
 /// Gives writes that nobody answered their places in the log, if they took place: those of a swap only if the write that had to be

@@ -2,12 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::impact::Impact;
+
 /// The recorded story of servers and their clients. Servers are the first hosts of the run, each under its number there.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct ServerHistory {
-    /// How many servers there are.
+    /// How many hosts can run a server. [`ServerHistory::voters`] says which of them vote.
     pub count: u32,
     /// Every key that clients name.
     pub keys: Vec<String>,
@@ -25,8 +27,83 @@ pub struct ServerHistory {
     pub slow_syncs: Vec<(u32, u64, u64)>,
     /// What clients did with keys, by the time of the end.
     pub operations: Vec<Operation>,
+    /// The name of every service.
+    pub services: Vec<String>,
+    /// Each pair of a service and a zone whose clients look it up, by their positions.
+    pub looked_up: Vec<(u32, u16)>,
+    /// Changes of hosts, services, locks and membership, in order of time.
+    pub events: Vec<Event>,
+    /// What the clients in each zone experienced.
+    pub impact: Impact,
     /// What the limit left out, as sentences; empty: nothing.
     pub omitted: String,
+}
+
+/// A change at a host, or in what the catalog says about it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Event {
+    /// When.
+    pub at: u64,
+    /// Which host.
+    pub host: u32,
+    /// What.
+    pub change: Change,
+}
+
+/// What an [`Event`] changes. Services are positions in [`ServerHistory::services`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Change {
+    /// The power or the agent of the host, in words that follow its name.
+    Host(String),
+    /// Whether the host has a path to a quorum of servers.
+    ReachesQuorum(bool),
+    /// The true health of its instance of a service.
+    Instance(u32, Status),
+    /// The status of that instance at its agent.
+    Checked(u32, Status),
+    /// The status of that instance in the catalog; `None`: it is not registered.
+    Listed(u32, Option<Status>),
+    /// Its `serfHealth` check in the catalog; `None`: the node is not registered.
+    SerfHealth(Option<Status>),
+    /// A client starts or stops working under a lock.
+    Lock {
+        /// Its position in [`ServerHistory::keys`].
+        key: u32,
+        /// The client.
+        client: u32,
+        /// Whether it starts.
+        holds: bool,
+    },
+    /// The hosts of the Raft voters from now on.
+    Voters(Vec<u32>),
+    /// Something else that concerns the whole cluster, in words.
+    Cluster(String),
+}
+
+/// The status of a health check.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Status {
+    /// Passing.
+    Passing,
+    /// Warning.
+    Warning,
+    /// Critical.
+    Critical,
+}
+
+impl Status {
+    pub(crate) const fn word(self) -> &'static str {
+        match self {
+            Self::Passing => "passing",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+        }
+    }
 }
 
 /// What a server is.
@@ -202,6 +279,32 @@ impl Operation {
 }
 
 impl ServerHistory {
+    /// Each Raft membership: since when, and the hosts of its voters.
+    pub fn voters(&self) -> impl Iterator<Item = (u64, &[u32])> {
+        self.events.iter().filter_map(|event| {
+            let Change::Voters(voters) = &event.change else { return None };
+            Some((event.at, &voters[..]))
+        })
+    }
+
+    /// The hosts of the voters at a moment. Before the first membership, and in older histories, those are all servers.
+    pub(crate) fn voters_at(&self, at: u64) -> Vec<u32> {
+        let latest = self.voters().take_while(|(since, _)| *since <= at).last();
+        latest.map_or_else(|| (0..self.count).collect(), |(_, voters)| voters.to_vec())
+    }
+
+    /// Whether a client in `zone` looks up `service`; `None`: in any zone.
+    pub(crate) fn was_looked_up(&self, service: u32, zone: Option<u16>) -> bool {
+        self.looked_up.iter().any(|it| it.0 == service && zone.is_none_or(|zone| zone == it.1))
+    }
+
+    /// The hosts that ran a server at some time.
+    pub(crate) fn started(&self) -> Vec<u32> {
+        let ran =
+            |host: &u32| self.roles.iter().any(|it| it.server == *host && it.state != State::Down);
+        (0..self.count).filter(ran).collect()
+    }
+
     /// Whether all that it names is there: the servers among so many hosts, and every key and client.
     #[must_use]
     pub fn is_sound(&self, hosts: u32) -> bool {
@@ -215,6 +318,8 @@ impl ServerHistory {
             && self.elections.iter().all(|it| server(&it.server) && voters(it))
             && self.cuts.iter().all(|it| server(&it.server) && it.to.iter().all(server))
             && self.slow_syncs.iter().all(|(it, ..)| server(it))
+            && self.events.is_sorted_by_key(|it| it.at)
+            && self.impact.outages.iter().all(|it| it.from <= it.until)
             && self.operations.iter().all(|it| {
                 (it.client as usize) < clients && (it.key as usize) < keys && it.began <= it.ended
             })

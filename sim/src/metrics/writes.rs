@@ -1,5 +1,6 @@
 //! How the writes of clients fared, where a scenario has servers.
 
+use super::impact::Impact;
 use super::servers::ServerHistory;
 use crate::scenario::Nanos;
 
@@ -18,6 +19,8 @@ pub struct Writes {
     /// After each loss of a leader, how long it took until a write was acknowledged again. `None`: until the end of the run
     /// none was.
     pub again: Vec<Option<Nanos>>,
+    /// What the clients in each zone experienced.
+    pub impact: Impact,
     /// All that its servers did, if somebody kept a history of the run.
     pub history: Option<ServerHistory>,
 }

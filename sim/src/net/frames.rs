@@ -1,5 +1,4 @@
-//! Connections that are always there, as servers and their clients keep them: what is sent arrives late when segments are
-//! lost, and never when the way is cut.
+//! The delay of one message on a connection between `consul` agents: it arrives late when segments are lost.
 
 use uwasa_core::rng::Rng;
 

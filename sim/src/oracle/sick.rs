@@ -3,37 +3,64 @@
 use std::collections::BTreeMap;
 
 use super::whole::longest_suspicion;
-use crate::scenario::{Nanos, NodeIndex, Scenario};
+use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, Scenario};
 
 /// Who is sick when: from the beginning of the fault until the last suspicion from its time has run out.
 #[derive(Debug)]
-pub(super) struct Sick(BTreeMap<NodeIndex, Vec<(Nanos, Nanos)>>);
+pub(super) struct Sick {
+    /// For each node, disjoint spans in order of time.
+    spans: BTreeMap<NodeIndex, Vec<(Nanos, Nanos)>>,
+    suspicion_max: Nanos,
+    members: usize,
+}
 
 impl Sick {
     /// As the faults of the scenario have it.
     pub(super) fn new(scenario: &Scenario) -> Self {
-        let patience = longest_suspicion(scenario);
-        let mut spans: BTreeMap<NodeIndex, Vec<(Nanos, Nanos)>> = BTreeMap::new();
-        for fault in &scenario.faults {
-            let end = fault.until.map_or(Nanos::MAX, |until| until.saturating_add(patience));
-            for node in fault.kind.sick() {
-                let spans = spans.entry(*node).or_default();
-                // Faults come in order of time: what touches the span before makes it longer.
-                match spans.last_mut().filter(|(_, last)| *last >= fault.at) {
-                    Some((_, last)) => *last = end.max(*last),
-                    None => spans.push((fault.at, end)),
-                }
-            }
+        let (suspicion_max, members) = (longest_suspicion(scenario), scenario.members().len());
+        let mut sick = Self { spans: BTreeMap::new(), suspicion_max, members };
+        scenario.faults.iter().for_each(|fault| sick.add(fault));
+        sick
+    }
+
+    /// Marks the nodes that `fault` degrades. Faults may come in any order.
+    pub(super) fn add(&mut self, fault: &Fault) {
+        let end = fault.until.map_or(Nanos::MAX, |until| until.saturating_add(self.suspicion_max));
+        for node in fault.kind.sick().iter().chain(isolated(&fault.kind, self.members)) {
+            let spans = self.spans.entry(*node).or_default();
+            let first = spans.partition_point(|(_, until)| *until < fault.at);
+            let after = spans.partition_point(|(from, _)| *from <= end);
+            let touched = spans.drain(first..after);
+            let merged =
+                touched.fold((fault.at, end), |all, it| (all.0.min(it.0), all.1.max(it.1)));
+            spans.insert(first, merged);
         }
-        Self(spans)
     }
 
     /// Whether `node` is sick at this moment.
     pub(super) fn at(&self, node: NodeIndex, now: Nanos) -> bool {
-        let Some(spans) = self.0.get(&node) else { return false };
+        let Some(spans) = self.spans.get(&node) else { return false };
         let after = spans.partition_point(|(from, _)| *from <= now);
         after.checked_sub(1).is_some_and(|index| now <= spans[index].1)
     }
+}
+
+/// The nodes that a fault cuts off from a majority of the `members`. They suspect whomever they probe.
+fn isolated(fault: &FaultKind, members: usize) -> impl Iterator<Item = &NodeIndex> {
+    // Each side, with the number of nodes that it loses.
+    let mut sides: Vec<(&[NodeIndex], usize)> = Vec::new();
+    if let FaultKind::Partition { groups, one_way } = fault {
+        let all: usize = groups.iter().map(Vec::len).sum();
+        for (index, group) in groups.iter().enumerate() {
+            // A one-way partition separates only the first group from the others.
+            let lost = if *one_way && index > 0 { groups[0].len() } else { all - group.len() };
+            sides.push((group, lost));
+        }
+    }
+    if let FaultKind::Cut { from: Some(from), to: Some(to), .. } = fault {
+        sides.extend([(&from[..], to.len()), (&to[..], from.len())]);
+    }
+    sides.into_iter().filter(move |(_, lost)| 2 * lost >= members).flat_map(|(side, _)| side)
 }
 
 #[cfg(test)]
@@ -68,5 +95,21 @@ mod tests {
         ] {
             assert_eq!(sick.at(node, at), wanted, "host{} at {at}", node + 1);
         }
+    }
+
+    #[test]
+    fn a_host_that_is_cut_off_from_the_majority_is_no_healthy_observer() {
+        let degraded = |fault: &str| -> Vec<NodeIndex> {
+            let text = format!(
+                "title = \"t\"\nnodes = 5\nduration = \"99s\"\n[[fault]]\nat = \"10s\"\nfor = \"5s\"\n{fault}\n"
+            );
+            let sick =
+                Sick::new(&parse(&text, Path::new("t.toml"), &[]).expect("a valid scenario"));
+            (0..5).filter(|node| sick.at(*node, 16 * SECOND)).collect()
+        };
+        assert_eq!(degraded("partition = \"host2\""), [1]);
+        assert_eq!(degraded("partition = \"host1..host3\""), [3, 4]);
+        assert_eq!(degraded("cut = { from = [\"host2\"], to = [\"*\"] }"), [1]);
+        assert_eq!(degraded("partition = { bridge = [\"host3\"] }"), [0; 0]);
     }
 }

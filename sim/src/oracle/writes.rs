@@ -1,6 +1,6 @@
 //! How writes fare when servers lose their leader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::fact::{Deed, Moment, ServerFact};
 use crate::metrics::Writes;
@@ -13,7 +13,10 @@ use crate::scenario::{Nanos, NodeIndex};
 #[derive(Debug, Default)]
 pub struct Outages {
     writes: Writes,
-    terms: BTreeSet<u64>,
+    /// The terms that had a leader, each with its Raft cluster.
+    terms: BTreeSet<(Option<u64>, u64)>,
+    /// The Raft cluster of each server.
+    clusters: BTreeMap<NodeIndex, u64>,
     leader: Option<NodeIndex>,
     last_write: Nanos,
     /// Since when there has been no leader whom clients can write to, and who it was.
@@ -22,11 +25,12 @@ pub struct Outages {
 
 impl Outages {
     /// Something happened at a server.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only leaders and answers count")]
     pub fn hear(&mut self, moment: Moment, fact: &ServerFact) {
         let Moment { at, node } = moment;
         match fact {
             ServerFact::Leads { term } => {
-                self.terms.insert(*term);
+                self.terms.insert((self.clusters.get(&node).copied(), *term));
                 if let Some(before) = self.leader.replace(node).filter(|before| *before != node) {
                     self.lose(self.last_write, before);
                 }
@@ -50,21 +54,10 @@ impl Outages {
                 }
             },
             ServerFact::Silent { .. } => self.writes.unanswered += 1,
-            ServerFact::Began { .. }
-            | ServerFact::Ended
-            | ServerFact::Paused
-            | ServerFact::Follows
-            | ServerFact::Agreed(_)
-            | ServerFact::Reached { .. }
-            | ServerFact::Holds(_)
-            | ServerFact::Lets(_)
-            | ServerFact::GoesOn
-            | ServerFact::Over(_)
-            | ServerFact::Sees(_)
-            | ServerFact::Votes { .. }
-            | ServerFact::Written { .. }
-            | ServerFact::CutOff(_)
-            | ServerFact::SyncsSlowly { .. } => {}
+            ServerFact::InCluster(cluster) => {
+                self.clusters.insert(node, *cluster);
+            }
+            _ => {}
         }
     }
 

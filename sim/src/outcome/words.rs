@@ -6,8 +6,8 @@ use super::{PPM, seconds};
 use crate::scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
 
 /// What it means that a cluster is whole again. `oracle::Whole` looks for the moment.
-pub const WHOLE_AGAIN: &str = "Whole again: every living member sees exactly the living members as alive, and it stays so. \
-                               Counted from the last fault: from its end, if it lasts.";
+pub const WHOLE_AGAIN: &str = "Converged: every live member sees exactly the live members as alive, and that view is stable. The time counts from the \
+    end of the last fault.";
 
 /// Most nodes that are named one by one.
 const NAMES_SHOWN: usize = 3;
@@ -19,7 +19,7 @@ pub fn expectation_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
         ExpectKind::EventCoverage { event, coverage_ppm, events_ppm, within } => {
             let share = match *events_ppm {
                 PPM => String::new(),
-                ppm => format!("{} of all times ", percent(ppm)),
+                ppm => format!("{} of the time, ", percent(ppm)),
             };
             format!(
                 "{share}event \"{event}\" reaches {} of the nodes within {} s",
@@ -75,7 +75,7 @@ fn serf_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
             let part = |ppm: &Option<u32>, verb: &str| {
                 ppm.map(|ppm| format!("{} of the matching nodes {verb}", percent(ppm)))
             };
-            let parts: Vec<String> = [part(acks_ppm, "ack"), part(responses_ppm, "answer")]
+            let parts: Vec<String> = [part(acks_ppm, "ack"), part(responses_ppm, "respond")]
                 .into_iter()
                 .flatten()
                 .collect();
@@ -127,7 +127,9 @@ fn serf_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
             "at {} s no queue of a live node holds more than {most} messages",
             short_seconds(*by)
         ),
-        ExpectKind::Up { nodes } => format!("at the end {} still run", who(scenario, nodes)),
+        ExpectKind::Up { nodes } => {
+            format!("at the end {} are still running", who(scenario, nodes))
+        }
         ExpectKind::EventCoverage { .. }
         | ExpectKind::Detected { .. }
         | ExpectKind::NoFalseFailures

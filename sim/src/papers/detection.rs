@@ -140,19 +140,20 @@ pub(super) fn reproduce(lab: &Lab<'_>) -> Result<Sheet, PapersError> {
         let by_rules = lab.inside(|| spread_by_rules(it.nodes, plays));
         measured.push(measure(it.nodes, &results, by_rules));
     }
-    let mut sheet = Sheet::new("detection", "Detection of a crash, against memberlist's floor");
+    let mut sheet =
+        Sheet::new("detection", "Crash detection, compared with memberlist's lower bound");
     sheet.say(
-        "One member of a quiet LAN-preset cluster is killed. A survivor probes it after a wait of about one probe \
-         interval, finds out one interval later, and declares it after the shortest suspicion: no detector with these \
-         rules is faster in the median than `0.69 T + T + B`.",
+        "One member of an idle cluster with the LAN preset is killed. A survivor probes it after about one probe \
+         interval, the probe fails one interval later, and the survivor declares it failed after the minimum suspicion \
+         timeout. With these rules, the median cannot be below the floor `0.69 T + T + B`.",
     );
     first(&mut sheet, &measured);
     everybody(&mut sheet, &measured);
     gates(&mut sheet, &measured);
     sheet.plot(chart(&measured));
     sheet.say(
-        "Dashed: the floor. Nothing is declared before `T + B`, and half after `0.69 T` more. Both are the same within the error \
-         of the sample.",
+        "The dashed curve is the floor: no failure is declared before `T + B`, and half are declared within a further \
+         `0.69 T`. The simulation matches it within the sampling error.",
     );
     sheet.commands(&[
         "cargo sim run scenarios/papers/detection.toml --seeds 1000 --set nodes=50",
@@ -163,7 +164,7 @@ pub(super) fn reproduce(lab: &Lab<'_>) -> Result<Sheet, PapersError> {
 }
 
 fn first(sheet: &mut Sheet, measured: &[Measured]) {
-    sheet.heading("First to declare it");
+    sheet.heading("First detection");
     let rows: Vec<Vec<String>> = measured
         .iter()
         .zip(&SIZES)
@@ -186,7 +187,7 @@ fn first(sheet: &mut Sheet, measured: &[Measured]) {
 }
 
 fn everybody(sheet: &mut Sheet, measured: &[Measured]) {
-    sheet.heading("Everybody");
+    sheet.heading("Detection by all survivors");
     let rows: Vec<Vec<String>> = measured
         .iter()
         .map(|it| {
@@ -219,29 +220,30 @@ fn everybody(sheet: &mut Sheet, measured: &[Measured]) {
         "max",
         "latest",
         "hard bound",
-        "never",
-        "false",
+        "undetected",
+        "false positives",
     ];
     sheet.table(&head, &rows);
     sheet.say(
-        "Seconds after the kill. Real memberlist at N = 100, 30 kills with 2 ms of delay and 1 % loss (bytevader/kinship): \
-         p50 9.857, p99 11.980, every survivor p50 10.020, first to last 0.38 in the median and 0.52 at most. It is 1.02 \
-         times the floor because probes there wait for a network; here they do not. Debian's serf as whole processes: \
-         `reports/validation/first-to-last.md`.",
+        "Times are seconds after the kill. For comparison, bytevader/kinship measured real memberlist at N = 100, over \
+         30 kills with 2 ms of delay and 1 % loss: p50 9.857, p99 11.980, all survivors p50 10.020, first to last 0.38 \
+         in the median and 0.52 at most. That is 1.02 times the floor, because its probes have network delay and these \
+         do not. `reports/validation/first-to-last.md` has measurements of Debian's serf processes.",
     );
     sheet.say(
-        "First to last: the word of the death and the survivors' own timers race. Their timers started when gossip told \
-         them of the suspicion, so the last is not later than the suspicion took to spread. The rules alone \
-         (`verdicts` in `sim/src/papers/rules.rs`: gossip, probes, timers, and a single accuser) take a little longer; in the \
-         simulator more than one member may have accused by then, and each one's word spreads.",
+        "First to last is the time between the first and the last survivor's verdict. The dead message races with the \
+         survivors' own timers. Those started when the suspicion reached them, so this time is at most that of spreading \
+         the suspicion. \"Rules alone\" is a minimal model with gossip, probes, timers and a single accuser (`verdicts` \
+         in `sim/src/papers/rules.rs`). It takes a little longer, because in the simulator several members can accuse at \
+         once.",
     );
     sheet.say(
-        "Which spread is to stay below half a second? The figure comes from kinship's 100 members, first to last, and is a gate \
-         up to 200. The time of the very last member grows with the logarithm of the size: at 1,000 members the rules alone need \
-         more than half a second from first to last, so that no implementation of them keeps to it there, and this one does not. \
-         Real serf agents take as long as the rules say at 100 and at 200, so that there is no reason to expect less of them at \
-         1,000. The span from the 5th to the 95th of a hundred survivors hardly grows; that it stays below half a second is a \
-         gate at every size, and so is first to last against the rules alone.",
+        "The half-second gate on first to last comes from kinship's 100 members, and applies up to 200. This time grows \
+         with the logarithm of the cluster size. At 1,000 members the rules alone need more than half a second, so no \
+         implementation of them meets that limit, including this one. Real serf agents match the model at 100 and 200 \
+         members, so they are unlikely to be faster at 1,000. Two gates apply at every size: the span from the 5th to \
+         the 95th percentile of survivors, which hardly grows, stays below half a second; and first to last matches the \
+         rules alone.",
     );
 }
 
@@ -290,9 +292,9 @@ fn chart(measured: &[Measured]) -> Plot {
     Plot {
         stem: "detection".into(),
         title: "A killed member is declared failed".into(),
-        subtitle: "LAN preset, quiet network; dashed: the fastest that the rules allow".into(),
+        subtitle: "LAN preset, idle network; dashed: the protocol's lower bound".into(),
         x: Scale::Linear { label: "seconds after the kill".into(), end },
-        y: Scale::Percent { label: "kills that somebody has declared".into() },
+        y: Scale::Percent { label: "kills detected by at least one member".into() },
         lines,
         band: None,
         marks: Vec::new(),

@@ -39,10 +39,10 @@ pub(super) fn answer(scenario: &Scenario, document: &Document) -> Answer {
     let found = accusers(document);
     let others = document.members.saturating_sub(1) as usize;
     let run = format!("Seed {}, the recorded run", document.seed);
-    let whole = if document.omitted.is_empty() { "" } else { "; part of it was left out" };
+    let whole = if document.omitted.is_empty() { "" } else { "; its history is incomplete" };
     if found.is_empty() {
         let note = format!("{run}{whole}.");
-        return Answer::new("nobody", "was called failed although it was alive", note);
+        return Answer::new("0 nodes", "declared failed while alive", note);
     }
     let (most, some): (Vec<_>, Vec<_>) =
         found.iter().partition(|(_, observers)| 2 * observers.len() > others);
@@ -58,14 +58,14 @@ pub(super) fn answer(scenario: &Scenario, document: &Document) -> Answer {
     if most.is_empty() {
         let names = names(scenario, &some);
         let note = format!("{names}; each by at most {} others. {run}{whole}.", by(&some));
-        return Answer::new(&count(&some), "called failed by some others, though alive", note);
+        return Answer::new(&count(&some), "declared failed by some nodes while alive", note);
     }
     let mut note = format!("{}. ", names(scenario, &most));
     if !some.is_empty() {
         note.push_str(&format!("{} more by at most {} others. ", some.len(), by(&some)));
     }
     note.push_str(&format!("{run}{whole}."));
-    Answer::new(&count(&most), "called failed by most others, though alive", note)
+    Answer::new(&count(&most), "declared failed by most nodes while alive", note)
 }
 
 /// `all of region c, host3 to host5`: whole regions first, then neighbours in the order of the scenario, most first.

@@ -8,7 +8,7 @@ use super::stats::{number, reached, seconds};
 use super::{accused, axis::thousands, writes};
 use crate::history::Document;
 use crate::metrics::{Departure, SeedResult};
-use crate::outcome::{Aftermath, Outcome, Quantiles, WriteFigures};
+use crate::outcome::{Aftermath, FalsePositives, Outcome, Quantiles, WriteFigures};
 use crate::scenario::{ExpectKind, FaultKind, Nanos, Scenario, Start, named};
 
 /// Most answers on the first screen.
@@ -107,22 +107,24 @@ fn measures_distances(scenario: &Scenario) -> bool {
 
 /// What a report is made of.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Run<'a> {
-    pub(super) scenario: &'a Scenario,
-    pub(super) results: &'a [SeedResult],
-    pub(super) outcome: &'a Outcome,
+pub(crate) struct Run<'a> {
+    pub(crate) scenario: &'a Scenario,
+    pub(crate) results: &'a [SeedResult],
+    pub(crate) outcome: &'a Outcome,
     /// What stands beside the outcome.
-    pub(super) aftermath: Option<&'a Aftermath>,
+    pub(crate) aftermath: Option<&'a Aftermath>,
     /// How writes fared, if there are servers.
-    pub(super) writes: Option<&'a WriteFigures>,
+    pub(crate) writes: Option<&'a WriteFigures>,
     /// The run that was recorded.
-    pub(super) recorded: Option<&'a Document>,
+    pub(crate) recorded: Option<&'a Document>,
+    /// The agent configuration that was applied, as rows of label and text. The first row names the files.
+    pub(crate) configuration: &'a [(&'static str, String)],
 }
 
 /// The answers for the first screen, the most important first.
 pub(super) fn all(run: Run<'_>) -> Vec<Answer> {
     if run.results.is_empty() {
-        return vec![Answer::new("nothing", "was measured: no run was finished", String::new())];
+        return vec![Answer::new("no results", "because no run finished", String::new())];
     }
     let topics = Topic::all(run.scenario, run.results);
     let mut each: Vec<std::vec::IntoIter<Answer>> =
@@ -175,7 +177,7 @@ fn spread(it: &Quantiles, decimals: usize, unit: &str, things: &str) -> (String,
         all if it.never > 0 => {
             format!("Median of {} {things}; never in {}.", counts(all), counts(it.never))
         }
-        all => format!("Median of {} {things}; at most {}.", counts(all), words(it.max)),
+        all => format!("Median of {} {things}; worst: {}.", counts(all), words(it.max)),
     };
     (words(it.median), note)
 }
@@ -189,15 +191,15 @@ fn events(run: Run<'_>) -> Vec<Answer> {
     let sent = || run.results.iter().flat_map(|result| &result.events);
     let names: BTreeSet<&str> = sent().map(|event| event.name.as_str()).collect();
     let (event, things) = match names.first() {
-        Some(only) if names.len() == 1 => (format!("the event “{}”", named(only)), "sendings"),
+        Some(only) if names.len() == 1 => (format!("the event “{}”", named(only)), "events"),
         _ => ("an event".to_owned(), "events"),
     };
     let after = |permille| {
         Quantiles::of(sent().map(|it| reached(&it.delays, it.audience, permille).map(seconds)))
     };
     vec![
-        timed(&after(1_000), format!("until every node had {event}"), things),
-        timed(&after(950), format!("until 95 % of the nodes had {event}"), things),
+        timed(&after(1_000), format!("until every node received {event}"), things),
+        timed(&after(950), format!("until 95 % of the nodes received {event}"), things),
     ]
 }
 
@@ -219,9 +221,9 @@ fn departures(run: Run<'_>) -> Vec<Answer> {
     let all = over(|it| reached(&it.delays, it.observers, 1_000));
     let first = over(|it| it.delays.first().copied());
     vec![
-        timed(&all, format!("until every running node showed {who} as {state}"), things),
+        timed(&all, format!("until every live node saw {who} as {state}"), things),
         false_alarms(run),
-        timed(&first, format!("until the first node showed {who} as {state}"), things),
+        timed(&first, format!("until the first node saw {who} as {state}"), things),
     ]
 }
 
@@ -233,14 +235,18 @@ fn queries(run: Run<'_>) -> Vec<Answer> {
     };
     let mut answers = Vec::new();
     for (it, what) in [
-        (share(|it| it.responses.as_ref()), "answer to a query came back"),
-        (share(|it| it.acks.as_ref()), "ack of a query came back"),
+        (share(|it| it.responses.as_ref()), "response to a query arrived"),
+        (share(|it| it.acks.as_ref()), "ack of a query arrived"),
     ] {
         if it.seeds > 0 {
             let (value, _) = spread(&it, 0, " %", "queries");
             let least = it.min.map_or_else(String::new, |least| trimmed(least, 1));
             let note = format!("Median of {} queries; at least {least} %.", it.seeds);
-            answers.push(Answer { value, label: format!("of the nodes asked whose {what}"), note });
+            answers.push(Answer {
+                value,
+                label: format!("of the queried nodes whose {what}"),
+                note,
+            });
         }
     }
     answers
@@ -249,36 +255,30 @@ fn queries(run: Run<'_>) -> Vec<Answer> {
 fn quiet(run: Run<'_>) -> Vec<Answer> {
     let mut answers = Vec::new();
     if matches!(run.scenario.start, Start::Cold { .. }) {
-        let label = "until every node had found every other".to_owned();
+        let label = "until the cluster first converged".to_owned();
         answers.push(timed(&run.outcome.converged_at_s, label, "runs"));
     }
     let (value, note) = spread(&run.outcome.bytes_per_node_second, 0, " B/s", "runs");
     answers.push(Answer { value, label: "sent by the average node".into(), note });
     if let Some(it) = &run.outcome.coordinates {
         let (value, note) = spread(&it.error_p50.scaled(100.0), 1, " %", "runs");
-        let label = "error of estimated round-trip times (median pair, end of the run)".into();
+        let label = "RTT estimation error (median pair, end of the run)".into();
         answers.push(Answer { value, label, note });
     }
     answers.push(false_alarms(run));
     answers
 }
 
-/// Nodes that were called failed although they ran and could be reached.
+/// Verdicts against nodes that ran and could be reached.
 fn false_alarms(run: Run<'_>) -> Answer {
-    let wronged = run.results.iter().map(|result| {
-        result.false_failures.iter().map(|it| it.subject.as_str()).collect::<BTreeSet<_>>().len()
-    });
-    let counts: Vec<usize> = wronged.collect();
-    let (worst, runs) = (counts.iter().max().copied().unwrap_or(0), counts.len());
-    let label = "called failed while running and in reach".to_owned();
-    let some = counts.iter().filter(|count| **count > 0).count();
-    let note = match (runs, some) {
-        (1, _) => String::new(),
-        (_, 0) => format!("In none of {runs} runs."),
-        _ => format!("In the worst run; anybody at all in {some} of {runs}."),
+    let found = FalsePositives::of(run.results, run.aftermath);
+    let note = match (found.verdicts, run.results.len()) {
+        (0, 1) => String::new(),
+        (0, runs) => format!("No false positive in {runs} runs."),
+        _ => format!("Verdicts {}.", found.details()),
     };
-    let value = if worst == 0 { "nobody".to_owned() } else { counted(worst, "node") };
-    Answer { value, label, note }
+    let label = "false positives: verdicts that a live, reachable node had failed";
+    Answer::new(&thousands(number(found.verdicts), 0), label, note)
 }
 
 impl<'a> Run<'a> {
@@ -290,7 +290,7 @@ impl<'a> Run<'a> {
 
 /// How long the trouble lasted after its cause; `None` if there was none.
 fn whole(run: Run<'_>) -> Option<Answer> {
-    let label = "until whole again after the last fault".to_owned();
+    let label = "until the cluster converged after the last fault".to_owned();
     run.whole_again().map(|it| timed(it, label, "runs"))
 }
 
@@ -301,11 +301,11 @@ fn away(run: Run<'_>) -> Answer {
     let worst = run.results.iter().filter_map(most).max().unwrap_or(0);
     let nodes = counted(run.scenario.members().len(), "node");
     let (value, note) = if worst == 0 {
-        ("nobody".to_owned(), "Each process was replaced in the same instant.".to_owned())
+        ("0 nodes".to_owned(), "Each process was restarted instantly.".to_owned())
     } else {
-        (format!("{worst} of {nodes}"), "Stopped or leaving, and not started again yet.".to_owned())
+        (format!("{worst} of {nodes}"), "Stopped or leaving, and not yet restarted.".to_owned())
     };
-    Answer { value, label: "away at the same time, at most".into(), note }
+    Answer { value, label: "down at the same time, at most".into(), note }
 }
 
 /// How many running members the average list lacked in the worst moment from the first fault on.
@@ -315,7 +315,7 @@ fn unseen(run: Run<'_>) -> Answer {
         let after = result.convergence.iter().filter(|point| point.at >= first);
         Some(after.map(unlisted).fold(0.0, f64::max))
     });
-    let label = "running members missing from the average list, at worst".to_owned();
+    let label = "live members missing from the average member list, at worst".to_owned();
     let (value, note) = spread(&Quantiles::of(worst), 1, "", "runs");
     Answer { value: value.trim_end_matches(".0").to_owned(), label, note }
 }

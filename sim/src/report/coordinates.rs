@@ -22,9 +22,9 @@ pub(super) fn figure(facts: &Facts, scenario: &Scenario, results: &[SeedResult])
     let &(end_at, end) = middle.last()?;
     let (mut curves, mut bands) = (Vec::new(), Vec::new());
     for (fans, label, color, stroke) in [
-        (&middle, "median pair, from the coordinates of both", BLUE, Stroke::Solid),
+        (&middle, "median pair, from both current coordinates", BLUE, Stroke::Solid),
         (&worst, "95th percentile of pairs", ORANGE, Stroke::Solid),
-        (&cached, "median pair, as one of the two knows the other", GREEN, Stroke::Dashed),
+        (&cached, "median pair, from the cached peer coordinate", GREEN, Stroke::Dashed),
     ] {
         // One pair only is both.
         if color == ORANGE && worst == middle {
@@ -52,9 +52,9 @@ pub(super) fn figure(facts: &Facts, scenario: &Scenario, results: &[SeedResult])
     let start = libm::pow(10.0, libm::floor(libm::log10(lowest)));
     let below = middle.iter().chain(&cached).any(|(_, fan)| fan.low < start);
     let chart = Chart {
-        title: "How far estimated round-trip times are off".into(),
+        title: "Error of estimated round-trip times".into(),
         subtitle: facts.setting(results.len()),
-        x: Axis::to("seconds of the run", seconds(scenario.duration)),
+        x: Axis::to("time in seconds", seconds(scenario.duration)),
         y: Axis::logarithmic(
             "relative error of the estimate, % (logarithmic axis)",
             start,
@@ -67,12 +67,12 @@ pub(super) fn figure(facts: &Facts, scenario: &Scenario, results: &[SeedResult])
         ..Chart::default()
     };
     let interrupted = pieces(&middle).count() > 1;
-    let gap = " Where a line is interrupted, no two of the nodes could reach each other.";
+    let gap = " A gap in a line means that no two nodes could reach each other.";
     let gap = if interrupted { gap } else { "" };
     let caption = caption(facts, runs, end_at, end, results) + gap + &marked(scenario);
     Some(Figure {
         stem: "coordinates".into(),
-        title: "How well coordinates foretell round-trip times".into(),
+        title: "Accuracy of network coordinates".into(),
         caption,
         chart: Some(chart),
     })
@@ -111,31 +111,29 @@ fn caption(facts: &Facts, runs: usize, end_at: f64, end: Fan, results: &[SeedRes
     let pairs = results.iter().flat_map(|it| &it.coordinates).map(|sample| sample.own.pairs);
     let pairs = usize::try_from(pairs.max().unwrap_or(0)).unwrap_or(0);
     let mut text = format!(
-        "Each node estimates round-trip times to others from network coordinates; the blue line \
-         is how far the estimate of the median pair (of up to {} that were looked at) is off, as \
-         a share of the true time: at {} s {} %.",
+        "Nodes estimate round-trip times from network coordinates. The blue line is the relative error for the median \
+         pair (of up to {} sampled): at {} s it is {} %.",
         counted(pairs, "pair"),
         trimmed(end_at, 1),
         trimmed(end.mid, 1),
     );
     if runs > 1 {
         text.push_str(&format!(
-            " Every line is a median of {}, and {} within the band.",
+            " Every line is the median of {}, and {} within the band.",
             counted(runs, "run"),
             within_band(runs)
         ));
     }
     text.push_str(
-        " 100 % is what a node is off that knows nothing; between near nodes it may be more. True \
-         is the mean there and back, jitter and reordering included, without loss; where delays \
-         are skewed the estimates settle below it, since the protocol takes medians.",
+        " A node without any measurement has an error of 100 %; nearby pairs can have more. The reference is the mean \
+         round-trip time, with jitter and reordering but without loss. The protocol uses medians, so its estimates \
+         settle below the mean if delays are skewed.",
     );
     let round = number(facts.nodes.saturating_sub(1)) * facts.probe;
     if end_at > 1.2 * round && facts.nodes > 3 {
         text.push_str(&format!(
-            " Every peer is probed once in {} s; of its last three round trips the median counts, \
-             but of the first two the larger: where delays vary, estimates run high from then \
-             until {} s.",
+            " Each peer is probed every {} s. The protocol uses the median of the last three samples, but the larger of \
+             the first two. With variable delays, estimates are therefore too high from then until {} s.",
             trimmed(round, 0),
             trimmed(2.0 * round, 0)
         ));

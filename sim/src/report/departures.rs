@@ -27,13 +27,13 @@ struct Group {
 
 /// How fast crashes and leaves are noticed.
 pub(super) fn detection(facts: &Facts, results: &[SeedResult]) -> Figure {
-    let title = "How fast a departure is noticed";
+    let title = "Detection of crashes and leaves";
     let groups = departure_groups(results);
     if groups.iter().all(|group| group.delays.is_empty()) {
         let why = if groups.is_empty() {
-            "Nobody crashed or left in this run."
+            "No node crashed or left in this run."
         } else {
-            "Nobody who crashed or left was noticed by anybody before the run ended."
+            "No crash or leave was detected before the run ended."
         };
         return Figure::missing("detection", title, why);
     }
@@ -51,20 +51,19 @@ pub(super) fn detection(facts: &Facts, results: &[SeedResult]) -> Figure {
         })
         .collect();
     let mut caption = String::from(
-        "Each curve counts observers, over all runs: so many of those that were up and knew the \
-         node when it crashed or left had marked it failed (after a crash) or left (after a \
-         leave) that many seconds later.",
+        "Each curve shows the share of observers, over all runs, that had marked the node as failed (after a crash) or \
+         left (after a leave). Observers are the nodes that were up and knew it when it departed.",
     );
     if groups.iter().any(|group| group.delays.len() < group.observers) {
         caption.push_str(
-            " A curve that ends below 100 % has observers that never did: they went down or were \
-             cut off themselves before they noticed, or the node came back or the run ended first.",
+            " A curve ends below 100 % if some observers never detected it: they went down or were cut off first, the \
+             node came back, or the run ended.",
         );
     }
     if let Some(floor) = floor(facts, &groups) {
         let median = floor.time_of(0.5);
         curves.push(Curve {
-            label: format!("floor of the median after a crash: {median:.2} s"),
+            label: format!("lower bound of the median after a crash: {median:.2} s"),
             points: vec![(median, 0.0), (median, 100.0)],
             color: SOFT,
             stroke: Stroke::Dashed,
@@ -73,10 +72,10 @@ pub(super) fn detection(facts: &Facts, results: &[SeedResult]) -> Figure {
         caption.push_str(&floor_in_words(&floor));
     }
     let chart = Chart {
-        title: "Time until a departure is noticed".into(),
+        title: "Time to detect a crash or leave".into(),
         subtitle: facts.setting(results.len()),
         x: Axis::to("seconds since the crash or leave", end),
-        y: Axis::percent("observers that have marked it"),
+        y: Axis::percent("observers that have detected it"),
         curves,
         ..Chart::default()
     };
@@ -94,12 +93,11 @@ fn floor(facts: &Facts, groups: &[Group]) -> Option<DetectionFloor> {
 fn floor_in_words(floor: &DetectionFloor) -> String {
     let (interval, first) = (floor.probe_interval, floor.first_probe(0.5));
     format!(
-        " Dashed: the floor of the median after a crash, {:.2} T + T + shortest suspicion = {:.2} \
-         s + {:.2} s + {:.2} s = {:.2} s, with the probe interval T\u{a0}=\u{a0}{}\u{a0}s. Half of all victims \
-         are first probed within {:.2} T, the probe takes T to fail, and a suspicion lasts at \
-         least {} × max(1, log10\u{a0}N)\u{a0}×\u{a0}T with N\u{a0}=\u{a0}{} nodes. Over many crashes the \
-         median cannot be lower; a single one may be noticed sooner, if a probe comes at the \
-         right moment.",
+        " Dashed: the lower bound of the median after a crash, {:.2} T + T + minimum suspicion timeout = {:.2} s + {:.2} \
+         s + {:.2} s = {:.2} s, with the probe interval T\u{a0}=\u{a0}{}\u{a0}s. Half of all crashed nodes are first \
+         probed within {:.2} T, the probe takes T to fail, and a suspicion lasts at least {} × max(1, \
+         log10\u{a0}N)\u{a0}×\u{a0}T with N\u{a0}=\u{a0}{} nodes. The bound applies to the median of many crashes; a \
+         single crash can be detected sooner.",
         first / interval,
         first,
         interval,

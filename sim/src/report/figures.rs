@@ -64,7 +64,7 @@ fn convergence(facts: &Facts, results: &[SeedResult]) -> Vec<Figure> {
             names.push(&event.name);
         }
     }
-    let title = "How an event reaches the nodes";
+    let title = "Event dissemination";
     if names.is_empty() {
         return vec![Figure::missing("convergence", title, "No user event was sent in this run.")];
     }
@@ -117,9 +117,15 @@ fn one_event(
             stroke,
             width,
         };
-        let serf =
-            model("Serf's own simulator", &|t| serf.share_at(t), VERMILLION, Stroke::Dashed, 2.6);
-        let push = model("law of random phases", &|t| push.share_at(t), GREEN, Stroke::Dotted, 3.6);
+        let serf = model(
+            "Serf's convergence calculator",
+            &|t| serf.share_at(t),
+            VERMILLION,
+            Stroke::Dashed,
+            2.6,
+        );
+        let push =
+            model("model with random phases", &|t| push.share_at(t), GREEN, Stroke::Dotted, 3.6);
         curves.extend([serf, push]);
     }
     let chart = Chart {
@@ -137,7 +143,7 @@ fn one_event(
     };
     Figure {
         stem,
-        title: format!("How the event “{}” reaches the nodes", named(name)),
+        title: format!("Dissemination of the event “{}”", named(name)),
         caption: convergence_caption(facts, spreads, several),
         chart: Some(chart),
     }
@@ -145,35 +151,32 @@ fn one_event(
 
 fn convergence_caption(facts: &Facts, spreads: &[&EventSpread], several: bool) -> String {
     let mut text = String::from(
-        "Read it from left to right: the line is the share of nodes that have the event that many \
-         seconds after it was sent",
+        "The line is the share of nodes that have received the event, by the time since it was sent",
     );
     if several {
         text.push_str(&format!(
             "; it is the median of {}, and {} within the band",
-            counted(spreads.len(), "sending"),
+            counted(spreads.len(), "event"),
             within_band(spreads.len())
         ));
     }
     text.push_str(
-        ". Dashed: the curve of Serf's own convergence simulator for the same number of nodes and \
-         the same loss; it assumes half the contacts that the protocol really makes. Dotted: the \
-         law of a push epidemic whose nodes gossip at random moments. Neither knows the delay on \
-         the wire. The diamonds are the claim \
-         “95 % of the nodes in one second, all in two”.",
+        ". Dashed: Serf's convergence calculator for the same cluster size and loss; it assumes half the protocol's real \
+         contact rate. Dotted: the analytic model of a push epidemic with random timer phases. Neither includes network \
+         delay. The diamonds mark the claim “95 % of the nodes in one second, all in two”.",
     );
     if facts.aligned {
         text.push_str(
-            " The timers of this run are aligned, so nodes that were started together gossip in \
-             the same instant and the line climbs in steps.",
+            " The timers in this run are in lockstep: nodes that started together gossip at the same instant, so the \
+             line rises in steps.",
         );
     }
     let never =
         spreads.iter().filter(|it| reached(&it.delays, it.audience, 1_000).is_none()).count();
     if never > 0 {
         text.push_str(&format!(
-            " In {never} of {} the event did not reach every node that was up when it was sent.",
-            counted(spreads.len(), "sending")
+            " In {never} of {}, some node that was up at the time of sending was never reached.",
+            counted(spreads.len(), "event")
         ));
     }
     text
@@ -201,7 +204,7 @@ const BAND_CUTS: usize = 20;
 
 /// What lies within a band.
 pub(super) fn within_band(samples: usize) -> &'static str {
-    if samples < BAND_CUTS { "all of them lie" } else { "nine out of ten lie" }
+    if samples < BAND_CUTS { "all of them lie" } else { "90 % lie" }
 }
 
 /// Median and band of fans over `samples` runs.
@@ -230,7 +233,7 @@ pub(super) fn fan_curves(
 }
 
 fn dissemination(facts: &Facts, results: &[SeedResult]) -> Figure {
-    let title = "How the speed of events differs from run to run";
+    let title = "Dissemination time across runs";
     let spreads: Vec<&EventSpread> = results.iter().flat_map(|result| &result.events).collect();
     if spreads.is_empty() {
         return Figure::missing("dissemination", title, "No user event was sent in this run.");
@@ -286,22 +289,22 @@ fn dissemination(facts: &Facts, results: &[SeedResult]) -> Figure {
 fn dissemination_caption(all: &[f64], sendings: usize, end: f64) -> String {
     let beyond = all.iter().filter(|&&time| time > end).count();
     let mut caption = format!(
-        "Each curve counts runs: it shows in what share of all {} the event had reached half, \
-         95 %, 99 % or all of the nodes by the time on the horizontal axis. A steep curve means \
-         that all runs were alike.",
-        counted(sendings, "sending")
+        "Each curve shows the share of all {} that had reached half, 95 %, 99 % or all of the nodes by the given time. A \
+         steep curve means little variation between runs.",
+        counted(sendings, "event")
     );
     let never = sendings - all.len();
     if beyond > 0 {
-        caption.push_str(&format!(" In {beyond} the last node had it only after the right edge."));
+        caption.push_str(&format!(
+            " In {beyond}, the last node was reached after the end of the axis."
+        ));
     }
     if never > 0 {
-        caption.push_str(&format!(" In {never} some node never had it."));
+        caption.push_str(&format!(" In {never}, some node was never reached."));
     }
     if beyond + never > 0 {
         caption.push_str(
-            " Gossip ends when its transmit budget is used up; a node that it missed gets the \
-             event by a later push/pull exchange.",
+            " Gossip stops at the retransmit limit; a node that it missed gets the event by a later push/pull.",
         );
     }
     caption

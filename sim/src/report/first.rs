@@ -9,13 +9,16 @@ use super::facts::{Facts, counted, trimmed};
 use super::figures::Figure;
 use super::markup::Page;
 use super::stats::seconds;
-use super::{keys, servers};
+use super::{keys, servers, zones};
+use crate::outcome::Shown;
 use crate::scenario::short;
 
 /// The style of several pictures in one place.
 pub(super) const TABS: &str = include_str!("../../assets/tabs.css");
 /// The picture on a screen.
 const WIDE: Size = (1_200, 500);
+/// The same with servers, where the table of zones needs room.
+const BELOW_TABLE: Size = (1_400, 480);
 /// The picture on a phone.
 const NARROW: Size = (560, 520);
 /// Figures that every run has, for scenarios whose own has nothing to show.
@@ -36,19 +39,22 @@ impl Picture {
     /// Those that show what the scenario is about, in their order; none if nothing was measured.
     pub(super) fn all(run: Run<'_>, figures: &[Figure]) -> Result<Vec<Self>, ReportError> {
         let drawn = |stem: &str| figures.iter().find(|it| it.stem == stem && it.chart.is_some());
-        let of_servers = [servers::LEADERS, servers::LOGS, keys::STEM];
+        let of_servers = [zones::STEM, servers::LEADERS, servers::LOGS, keys::STEM];
         let told = figures.iter().filter(|it| of_servers.contains(&it.stem.as_str()));
         let told: Vec<&Figure> = told.filter(|it| it.chart.is_some()).collect();
         if !told.is_empty() {
-            return told.into_iter().filter_map(|it| Self::of(it).transpose()).collect();
+            return told
+                .into_iter()
+                .filter_map(|it| Self::of(it, BELOW_TABLE).transpose())
+                .collect();
         }
         let topics = Topic::all(run.scenario, run.results);
         let mut wanted = topics.iter().map(|topic| topic.picture(run.scenario)).chain(ALWAYS);
         let Some(figure) = wanted.find_map(drawn) else { return Ok(Vec::new()) };
-        Ok(Self::of(figure)?.into_iter().collect())
+        Ok(Self::of(figure, WIDE)?.into_iter().collect())
     }
 
-    fn of(figure: &Figure) -> Result<Option<Self>, ReportError> {
+    fn of(figure: &Figure, wide: Size) -> Result<Option<Self>, ReportError> {
         let Some(chart) = &figure.chart else { return Ok(None) };
         // The page says what it is, and of what.
         let bare = Chart { title: String::new(), subtitle: String::new(), ..chart.clone() };
@@ -56,7 +62,7 @@ impl Picture {
             stem: figure.stem.clone(),
             title: figure.title.clone(),
             caption: figure.caption.clone(),
-            wide: canvas::svg(&bare, &figure.title, bare.size(WIDE))?,
+            wide: canvas::svg(&bare, &figure.title, bare.size(wide))?,
             narrow: canvas::svg(&bare, &figure.title, bare.size(NARROW))?,
         }))
     }
@@ -69,17 +75,10 @@ pub(super) fn screen(page: &mut Page, run: Run<'_>, pictures: &[Picture], facts:
     page.raw("<header>\n");
     page.element("h1", heading);
     verdict(page, run);
-    page.raw("<ul class=\"answers\">\n");
-    for answer in answers::all(run) {
-        page.raw("<li>");
-        page.element("b", &answer.value);
-        page.element("span", &answer.label);
-        if !answer.note.is_empty() {
-            page.element("small", &answer.note);
-        }
-        page.raw("</li>\n");
+    match zones::measured(run) {
+        Some(writes) => zones::screen(page, run, writes),
+        None => tiles(page, run),
     }
-    page.raw("</ul>\n");
     if pictures.len() > 1 {
         page.raw("<div class=\"tabs\">\n");
         for (index, picture) in pictures.iter().enumerate() {
@@ -95,6 +94,9 @@ pub(super) fn screen(page: &mut Page, run: Run<'_>, pictures: &[Picture], facts:
         page.raw("</div>\n");
     }
     page.raw("</header>\n");
+    if zones::measured(run).is_some() {
+        tiles(page, run);
+    }
     page.element("p class=\"lead\"", &unwrapped(&scenario.description));
     let setting = format!(
         "Scenario {}: {}, {} s of virtual time each. Configuration {:016x}.",
@@ -104,6 +106,20 @@ pub(super) fn screen(page: &mut Page, run: Run<'_>, pictures: &[Picture], facts:
         scenario.config_hash
     );
     page.element("p class=\"none\"", &setting);
+}
+
+fn tiles(page: &mut Page, run: Run<'_>) {
+    page.raw("<ul class=\"answers\">\n");
+    for answer in answers::all(run) {
+        page.raw("<li>");
+        page.element("b", &answer.value);
+        page.element("span", &answer.label);
+        if !answer.note.is_empty() {
+            page.element("small", &answer.note);
+        }
+        page.raw("</li>\n");
+    }
+    page.raw("</ul>\n");
 }
 
 fn figure(page: &mut Page, Picture { title, caption, wide, narrow, .. }: &Picture) {
@@ -123,9 +139,11 @@ fn verdict(page: &mut Page, run: Run<'_>) {
     let (class, verdict) = match (outcome.expects.len(), outcome.met) {
         (_, false) if !broken.is_empty() => (
             "verdict miss",
-            format!("MISS: {} of the protocol broken", counted(broken.len(), "invariant")),
+            format!("MISS: {} of the protocol violated", counted(broken.len(), "invariant")),
         ),
-        (0, _) => ("verdict none", "This scenario expects nothing; it only measures.".to_owned()),
+        (0, _) => {
+            ("verdict none", "This scenario has no expectations; it only measures.".to_owned())
+        }
         (count, true) => ("verdict pass", format!("PASS: {} met", counted(count, "expectation"))),
         (count, false) => (
             "verdict miss",
@@ -134,7 +152,7 @@ fn verdict(page: &mut Page, run: Run<'_>) {
     };
     page.raw("<p class=\"status\">");
     page.element(&format!("span class=\"{class}\""), &verdict);
-    let first = broken.first().map(|it| format!("Broken: {}", it.name));
+    let first = broken.first().map(|it| format!("Violated: {}", it.name));
     let first = first.or_else(|| Some(format!("Expected: {}", missed.first()?.expected)));
     match first {
         Some(first) if broken.len() + missed.len() > 1 => {
@@ -143,7 +161,23 @@ fn verdict(page: &mut Page, run: Run<'_>) {
         Some(first) => page.element("span", &short(&first, 140)),
         None => {}
     }
+    if let Some(text) = recorded_seed(run) {
+        page.element("span class=\"none\"", &text);
+    }
+    if let Some((label, files)) = run.configuration.first() {
+        page.element("span class=\"none\"", &format!("With {label}: {}.", short(files, 80)));
+    }
     page.raw("</p>\n");
+}
+
+/// Which seed is shown in detail, where it matters: after a miss, and for the charts of servers.
+fn recorded_seed(run: Run<'_>) -> Option<String> {
+    let matters = run.results.len() > 1 && (!run.outcome.met || run.writes.is_some());
+    let seed = run.recorded.filter(|_| matters)?.seed;
+    Some(match Shown::of(run.outcome, run.results, run.writes) {
+        Some(shown) if shown.seed == seed => format!("Shown: seed {seed}, {}.", shown.why),
+        Some(_) | None => format!("Shown: seed {seed}."),
+    })
 }
 
 /// Text without the line breaks of the file it was written in; empty lines still divide paragraphs.

@@ -23,7 +23,8 @@ fn answers(
     let outcome = Outcome::judge(scenario, results, Timing::default());
     let seeds = vec![metrics::Aftermath::default(); results.len()];
     let aftermath = Some(&Aftermath::of(scenario, seeds));
-    answers::all(Run { scenario, results, outcome: &outcome, aftermath, writes: None, recorded })
+    let (outcome, writes, configuration) = (&outcome, None, &[][..]);
+    answers::all(Run { scenario, results, outcome, aftermath, writes, recorded, configuration })
 }
 
 /// Values and labels, to compare.
@@ -43,7 +44,7 @@ fn gone(node: &str, at: Nanos, kind: &'static str) -> Departure {
 #[test]
 fn a_summary_of_nothing_says_so() {
     let said = said(&answers(&scenario("nodes = 3"), &[], None));
-    assert_eq!(said, ["nothing was measured: no run was finished"]);
+    assert_eq!(said, ["no results because no run finished"]);
 }
 
 #[test]
@@ -51,7 +52,7 @@ fn a_quiet_run_tells_of_bytes_and_never_that_who_starts_warm_agrees() {
     let quiet = scenario("nodes = 3");
     let said = said(&answers(&quiet, &[one_run(&quiet)], None));
     assert!(said[0].ends_with("B/s sent by the average node"), "{said:?}");
-    assert!(said.iter().all(|it| !it.contains("found every other")), "{said:?}");
+    assert!(said.iter().all(|it| !it.contains("first converged")), "{said:?}");
 }
 
 #[test]
@@ -66,9 +67,9 @@ fn an_event_and_a_crash_share_the_screen() {
     assert_eq!(
         said[..3],
         [
-            "0.50 s until every node had the event “deploy”",
-            "0.50 s until 95 % of the nodes had the event “deploy”",
-            "2.00 s until every running node showed host2 as failed"
+            "0.50 s until every node received the event “deploy”",
+            "0.50 s until 95 % of the nodes received the event “deploy”",
+            "2.00 s until every live node saw host2 as failed"
         ]
     );
     assert_eq!(said.len(), 4);
@@ -86,8 +87,8 @@ fn an_update_tells_how_many_are_away_at_a_time() {
         .collect();
     result.false_failures.clear();
     let said = said(&answers(&update, &[result], None));
-    assert_eq!(said[0], "3 of 9 nodes away at the same time, at most");
-    assert_eq!(said[1], "nobody called failed while running and in reach");
+    assert_eq!(said[0], "3 of 9 nodes down at the same time, at most");
+    assert_eq!(said[1], "0 false positives: verdicts that a live, reachable node had failed");
 }
 
 /// Observer, subject and second of each time that one called the other failed.
@@ -129,18 +130,18 @@ fn a_cut_tells_who_was_called_failed() {
     }
     let answers = answers(&cut, &[result], Some(&recorded(5, &failed)));
     assert_eq!(answers[0].value, "2 nodes");
-    assert_eq!(answers[0].label, "called failed by most others, though alive");
+    assert_eq!(answers[0].label, "declared failed by most nodes while alive");
     assert_eq!(
         answers[0].note,
         "host4 to host5. 3 more by at most 2 others. Seed 7, the recorded run."
     );
-    assert_eq!(answers[1].label, "until whole again after the last fault");
+    assert_eq!(answers[1].label, "until the cluster converged after the last fault");
     let nobody = super::accused::answer(&cut, &recorded(5, &[]));
-    assert_eq!(nobody.value, "nobody");
+    assert_eq!(nobody.value, "0 nodes");
     // Who is off is rightly called failed.
     let mut off = recorded(5, &[(0, 1, 30)]);
     off.lives[1].2 = 20_000_000;
-    assert_eq!(super::accused::answer(&cut, &off).value, "nobody");
+    assert_eq!(super::accused::answer(&cut, &off).value, "0 nodes");
 }
 
 #[test]
@@ -153,7 +154,7 @@ fn repeated_faults_are_one_span_with_their_count() {
     let few = "nodes = 3\n[[fault]]\nat = \"10s\"\ncrash = [\"host1\"]\n[[fault]]\nat = \"20s\"\nrestart = [\"host1\"]";
     assert_eq!(
         flags(few),
-        [("host1 off".to_owned(), 10.0, None), ("host1 back".to_owned(), 20.0, None)]
+        [("host1 down".to_owned(), 10.0, None), ("host1 back".to_owned(), 20.0, None)]
     );
     let cycle = "nodes = 3\n[[fault]]\nat = \"10s\"\nfor = \"40s\"\npause = [\"host1\"]\ncycle = { on = \"1s\", off = \"1s\" }";
     assert_eq!(flags(cycle), [("host1 paused, 20 times".to_owned(), 10.0, Some(50.0))]);

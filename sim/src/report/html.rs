@@ -4,7 +4,7 @@ use super::answers::Run;
 use super::facts::{Facts, counted, portable, portable_place, trimmed};
 use super::figures::Figure;
 use super::markup::{Page, escape};
-use super::{first, invariants, see, tables};
+use super::{first, invariants, see, tables, zones};
 use crate::outcome::{ExpectOutcome, Outcome};
 use crate::scenario::Scenario;
 
@@ -17,12 +17,16 @@ pub(super) fn page(
 ) -> String {
     let Run { scenario, results, outcome, .. } = run;
     let facts = Facts::new(scenario);
-    let styles =
-        [if first.len() > 1 { first::TABS } else { "" }, recorded.map_or("", |_| see::STYLE)];
+    let styles = [
+        if first.len() > 1 { first::TABS } else { "" },
+        zones::measured(run).map_or("", |_| zones::STYLE),
+        recorded.map_or("", |_| see::STYLE),
+    ];
     let mut page = Page::new(&format!("{} – simulation report", scenario.name), &styles.concat());
     first::screen(&mut page, run, first, &facts);
     verdicts(&mut page, scenario, outcome);
     invariants::section(&mut page, outcome);
+    zones::lock_section(&mut page, run);
     if let Some(recorded) = recorded {
         page.raw(see::section(recorded));
     }
@@ -34,10 +38,10 @@ pub(super) fn page(
     page.fold("Totals", "datagrams, bytes, probes of all seeds", false, |page| {
         tables::totals(page, results);
     });
-    page.fold("Seed by seed", &counted(results.len(), "seed"), false, |page| {
+    page.fold("Results by seed", &counted(results.len(), "seed"), false, |page| {
         tables::seeds(page, run);
     });
-    source(&mut page, scenario, outcome);
+    source(&mut page, run);
     page.finish()
 }
 
@@ -47,7 +51,7 @@ fn verdicts(page: &mut Page, scenario: &Scenario, outcome: &Outcome) {
     let met = outcome.expects.iter().filter(|it| it.met).count();
     let gist =
         if all == 0 { "nothing".to_owned() } else { format!("{met} of {all} expectations met") };
-    page.fold("What was expected", &gist, met < all, |page| {
+    page.fold("Expectations", &gist, met < all, |page| {
         if all == 0 {
             page.element("p class=\"none\"", "The scenario file has no expectations.");
         } else {
@@ -75,7 +79,7 @@ fn expectations(page: &mut Page, scenario: &Scenario, outcome: &Outcome) {
         page.raw(format_args!("</td><td class=\"n\">{} of {}", expect.held, expect.seeds));
         if expect.seeds_ppm < 1_000_000 {
             let share = trimmed(f64::from(expect.seeds_ppm) / 1e4, 4);
-            page.element("small", &format!("{share} % needed"));
+            page.element("small", &format!("{share} % required"));
         }
         page.raw("</td></tr>\n");
     }
@@ -98,7 +102,7 @@ fn pictures(page: &mut Page, figures: &[(Figure, Option<String>)], first: &[firs
     let others =
         || figures.iter().filter(|(it, _)| first.iter().all(|first| it.stem != first.stem));
     let drawn = others().filter(|(_, drawing)| drawing.is_some()).count();
-    page.fold("More pictures", &counted(drawn, "chart"), false, |page| {
+    page.fold("More charts", &counted(drawn, "chart"), false, |page| {
         for (figure, drawing) in others() {
             page.raw("<figure>\n");
             page.element("h3", &figure.title);
@@ -118,7 +122,7 @@ fn notes(page: &mut Page, outcome: &Outcome) {
     if outcome.notes.is_empty() {
         return;
     }
-    page.fold("Observations", &counted(outcome.notes.len(), "note"), false, |page| {
+    page.fold("Notes", &counted(outcome.notes.len(), "note"), false, |page| {
         page.raw("<ul>\n");
         for note in &outcome.notes {
             let seeds = match note.seeds {
@@ -131,16 +135,21 @@ fn notes(page: &mut Page, outcome: &Outcome) {
     });
 }
 
-fn source(page: &mut Page, scenario: &Scenario, outcome: &Outcome) {
+fn source(page: &mut Page, Run { scenario, outcome, configuration, .. }: Run<'_>) {
     let command = command(scenario, &outcome.seeds);
-    page.fold("The scenario", "the file, and how to run it again", false, |page| {
-        page.element("p", "As it was run, changes from the command line included:");
+    page.fold("The scenario", "the file, and the command that reruns it", false, |page| {
+        if !configuration.is_empty() {
+            let row = |(label, text): &(&str, String)| vec![(*label).to_owned(), text.clone()];
+            let rows: Vec<Vec<String>> = configuration.iter().map(row).collect();
+            page.table(&["Agent configuration", ""], &rows);
+        }
+        page.element("p", "The scenario as it ran, including command-line overrides:");
         page.raw("<pre>");
         page.raw(escape(&scenario.text));
         page.raw("</pre>\n");
         page.element(
             "p",
-            "The same command gives the same trace hashes on any machine, whatever the number of jobs:",
+            "This command gives the same trace hashes on any machine, with any number of jobs:",
         );
         page.raw("<pre>");
         page.raw(escape(&command));

@@ -7,33 +7,38 @@ use super::stats::seconds;
 use crate::outcome::{InvariantOutcome, Outcome};
 
 /// What each invariant says.
-const SAYS: [(&str, &str); 23] = [
-    ("incarnation", "What a node knows of another never grows older."),
-    ("edges", "Members change their state only as the protocols allow."),
-    ("resurrection", "Nobody who was declared dead is alive again by old news."),
-    ("self_view", "A running node never takes itself for failed, and contradicts who does."),
-    ("profile", "Address and tags that others hold of a node are those it announced."),
-    ("lamport", "Logical clocks only run forward, past everything that was heard."),
+const SAYS: [(&str, &str); 28] = [
+    ("incarnation", "A node's incarnation number for a member never decreases."),
+    ("edges", "Member states make only the transitions that the protocols allow."),
+    ("resurrection", "A stale message never revives a member that was declared dead."),
+    ("self_view", "A running node never sees itself as failed, and refutes accusations."),
+    ("profile", "Nodes hold only addresses and tags that the member announced."),
+    ("lamport", "Lamport clocks only advance, and exceed every accepted time."),
     ("delivery", "An event is delivered once to each process, unchanged, and only if it was sent."),
-    ("query", "A query gets one ack and one answer of each node that it is for, in time."),
-    ("bounds", "Datagrams and queues keep to their limits, and nothing malformed arrives."),
-    ("causes", "Every suspicion follows from a failed probe, every death from a timer or a leave."),
-    ("leave", "Who said goodbye is not shown as failed."),
-    ("tombstone", "Those who are gone are remembered as long as the settings say."),
-    ("ack_identity", "Only the node that was probed answers the probe."),
-    ("convergence", "Once the world is calm, every view comes to equal the truth."),
-    ("detection", "Once the world is calm, nobody takes an absent member for alive."),
-    ("dissemination", "An event that is sent in a calm world reaches everybody."),
-    ("calm", "In a calm world no probe of a running member fails."),
-    ("drained", "In a calm world the queues of news run empty."),
-    ("one_leader", "In each term at most one server leads."),
-    ("acknowledged", "What servers agreed on stays, and every acknowledged write is among it."),
     (
-        "linearizable",
-        "Each key behaves as if there were one copy of it, whichever server is asked.",
+        "query",
+        "A query gets at most one ack and one response per matching node, before its deadline.",
     ),
-    ("one_holder", "Two clients never work under the same lock at once."),
-    ("indexes", "The tables of a server never go back, unless its power was cut."),
+    ("bounds", "Datagrams and queues stay within their limits, and no malformed message arrives."),
+    ("causes", "Every suspicion follows from a failed probe, every death from a timer or a leave."),
+    ("leave", "A member that left gracefully is not shown as failed."),
+    ("tombstone", "Records of departed members are kept for the configured time."),
+    ("ack_identity", "Only the node that was probed answers the probe."),
+    ("convergence", "After the last disturbance, every view converges to the true state."),
+    ("detection", "After the last disturbance, every node detects the members that are down."),
+    ("dissemination", "Without disturbances, an event reaches every member."),
+    ("calm", "Without disturbances, no probe of a live member fails."),
+    ("drained", "Without disturbances, the broadcast queues drain."),
+    ("one_leader", "Each term has at most one leader."),
+    ("acknowledged", "Committed entries are never lost, and include every acknowledged write."),
+    ("linearizable", "The history of each key is linearizable."),
+    ("one_holder", "Two clients never hold the same lock at once."),
+    ("indexes", "Applied indexes and modify indexes never fall, across restores too."),
+    ("replicas_equal", "Servers have the same state at the same log index."),
+    ("blocking_queries", "No blocking query sleeps through a change."),
+    ("catalog_converges", "The catalog converges to the services and checks that agents hold."),
+    ("progress", "A healthy client that reaches a stable quorum gets answers."),
+    ("restarts", "A server whose disk has lost nothing that was synced starts again."),
 ];
 
 /// The section of the page; none if nobody checked. It is open if something was broken.
@@ -46,16 +51,16 @@ pub(super) fn section(page: &mut Page, outcome: &Outcome) {
     let held = all.iter().filter(|it| it.fail == 0 && it.pass > 0).count();
     let untested = all.len() - held - broken;
     let mut gist = format!("{held} held");
-    for (count, what) in [(broken, "broken"), (untested, "not put to the test")] {
+    for (count, what) in [(broken, "violated"), (untested, "not exercised")] {
         if count > 0 {
             let _ = write!(gist, ", {count} {what}");
         }
     }
-    page.fold("What must always hold", &gist, broken > 0, |page| {
+    page.fold("Invariants", &gist, broken > 0, |page| {
         let mut html = String::new();
         html.push_str("<div class=\"wide\"><table>\n<tr><th>Invariant</th><th>Verdict</th>");
-        html.push_str("<th class=\"n\">Held in</th><th class=\"n\">Broken in</th>");
-        html.push_str("<th class=\"n\">Not put to the test in</th></tr>\n");
+        html.push_str("<th class=\"n\">Held in</th><th class=\"n\">Violated in</th>");
+        html.push_str("<th class=\"n\">Not exercised in</th></tr>\n");
         for invariant in all {
             row(invariant, &mut html);
         }
@@ -74,9 +79,9 @@ fn row(invariant: &InvariantOutcome, html: &mut String) {
     let says = SAYS.iter().find(|(known, _)| known == name).map_or("", |(_, says)| says);
     let mut about = format!("{says}<small>{name}</small>");
     if *unchecked {
-        about.push_str("<small>the scenario breaks it on purpose</small>");
+        about.push_str("<small>the scenario violates it on purpose</small>");
     } else if *too_large {
-        about.push_str("<small>not checked in so large a world</small>");
+        about.push_str("<small>not checked at this cluster size</small>");
     }
     if let Some(first) = first {
         let at = seconds(first.at);

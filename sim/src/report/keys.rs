@@ -13,7 +13,7 @@ use super::stats::number;
 use super::{flags, timeline};
 use crate::history::leaders;
 use crate::metrics::servers::{Act, End, Operation};
-use crate::scenario::{FaultKind, Verb, named, short};
+use crate::scenario::{FaultKind, ReadMode, Verb, named, short};
 
 /// The name of the first picture; those of further keys have a number behind it.
 pub(super) const STEM: &str = "servers-key";
@@ -44,14 +44,16 @@ impl Key {
     }
 }
 
-/// Pictures of the keys with the most to tell, and whether they tell more than who led.
+/// Pictures of the keys with the most to tell, and whether one of them is not linearizable.
 pub(super) fn figures(told: Told<'_>) -> (Vec<Figure>, bool) {
     let plan = told.scenario.servers();
     let verbs = || plan.iter().flat_map(|plan| &plan.clients).map(|clients| clients.verb);
     let strict = verbs().any(|verb| matches!(verb, Verb::Read { strict: true, .. }));
-    // Nothing is promised to those whose clocks are wrong.
+    // A default read trusts the lease of the leader, and so the clocks.
     let is_wrong = |kind: &FaultKind| matches!(kind, FaultKind::Clock { .. });
-    let promised = !told.scenario.faults.iter().any(|fault| is_wrong(&fault.kind));
+    let uses_lease = |verb| matches!(verb, Verb::Read { mode: ReadMode::Default, .. });
+    let promised = !(verbs().any(uses_lease)
+        && told.scenario.faults.iter().any(|fault| is_wrong(&fault.kind)));
     let mut keys: Vec<Key> = Vec::new();
     for (key, name) in (0..).zip(&told.servers.keys) {
         let all = told.servers.operations.iter().filter(|it| it.key == key);
@@ -66,8 +68,7 @@ pub(super) fn figures(told: Told<'_>) -> (Vec<Figure>, bool) {
         }
     }
     keys.sort_by_key(|key| (key.conflict.is_none(), std::cmp::Reverse(key.operations.len())));
-    let tells_most = keys.iter().any(|key| key.conflict.is_some())
-        || (!keys.is_empty() && keys.iter().all(Key::is_lock));
+    let has_conflict = keys.iter().any(|key| key.conflict.is_some());
     let draw = |(index, key): (usize, &Key)| {
         let (title, chart, caption) = match key.conflict {
             Some(conflict) => without_order(told, key, conflict),
@@ -78,7 +79,7 @@ pub(super) fn figures(told: Told<'_>) -> (Vec<Figure>, bool) {
         let chart = Chart { title: title.clone(), subtitle: told.subtitle(), ..chart };
         Figure { stem, title, caption, chart: Some(chart) }
     };
-    (keys.iter().take(KEYS_MAX).enumerate().map(draw).collect(), tells_most)
+    (keys.iter().take(KEYS_MAX).enumerate().map(draw).collect(), has_conflict)
 }
 
 /// `client 3 on host4`.
@@ -114,7 +115,7 @@ impl Steps {
     }
 
     fn axis(&self) -> Axis {
-        let label = "seconds of the run; each beginning and end takes the same room";
+        let label = "time in seconds (not linear: events are evenly spaced)";
         Axis::to(label, number(self.0.len().max(2) - 1))
     }
 
@@ -132,12 +133,12 @@ impl Steps {
 
 /// What the colours mean, in the order of the legend.
 const LEGEND: [(Color, f64, &str); 6] = [
-    (BLUE, 1.0, "writes"),
-    (PURPLE, 1.0, "swaps"),
-    (GREEN, 1.0, "reads"),
-    (GREEN, 0.3, "reads what may be old"),
-    (SKY, 0.4, "condition not met"),
-    (SOFT, 0.35, "no answer"),
+    (BLUE, 1.0, "write"),
+    (PURPLE, 1.0, "compare-and-set"),
+    (GREEN, 1.0, "read"),
+    (GREEN, 0.3, "stale read"),
+    (SKY, 0.4, "compare failed"),
+    (SOFT, 0.35, "no response"),
 ];
 
 const fn kind(it: &Operation) -> usize {
@@ -187,13 +188,13 @@ fn in_order(told: Told<'_>, key: &Key, strict: bool) -> (String, Chart, String) 
     let lanes = Lanes { rows, ticks: steps.ticks(), legend, narrow_end, ..Lanes::default() };
     let title = format!("Key “{}”", key.name);
     let all = group_digits(&key.operations.len().to_string());
-    let what = format!("{} of {all} operations, in an order that explains them", shown.len());
+    let what = format!("{} of {all} operations, numbered in linearization order", shown.len());
     let chart = Chart { x: steps.axis(), y: Axis::to(&what, 1.0), lanes, ..Chart::default() };
     let caption = format!(
-        "One run, seed {}. Each bar is an operation on the key, from the request to the answer. The numbers are an order in \
-         which all of them can have taken place one after the other, each at one moment within its bar, so that every answer \
-         is right. Without a number: it changed nothing, or may tell what is old. Writes without an answer have a number if \
-         they took place all the same. If a leader was lost, the operations around that are shown.{}",
+        "One run, seed {}. Each bar is an operation on the key, from request to response. The numbers give a valid \
+         linearization. The axis spaces events evenly; it is not linear in time. Failed operations and \
+         stale reads have no number. A write without a response has a number if it took effect. If a leader was lost, \
+         the chart shows the operations around that moment.{}",
         told.document.seed,
         omitted(told.servers)
     );
@@ -219,36 +220,36 @@ fn without_order(told: Told<'_>, key: &Key, conflict: Conflict) -> (String, Char
         (it.client, Bar { from, until, fill, texts, spills: true })
     };
     let legend = vec![
-        (Fill(VERMILLION, 1.0), "have no order"),
-        (Fill(SKY, 0.4), "the writes that they speak of"),
+        (Fill(VERMILLION, 1.0), "not linearizable"),
+        (Fill(SKY, 0.4), "the writes that they refer to"),
     ];
     let rows = rows(told, shown.iter().map(bar).collect());
     let lanes = Lanes { rows, ticks: steps.ticks(), legend, ..Lanes::default() };
-    let title = format!("Key “{}” has no order", key.name);
-    let what = "the smallest part of its history that no order explains";
+    let title = format!("Key “{}” is not linearizable", key.name);
+    let what = "the smallest part of its history that is not linearizable";
     let chart = Chart { x: steps.axis(), y: Axis::to(what, 1.0), lanes, ..Chart::default() };
     let [one, other] = both.map(|index| &all[index]);
     let (first, second) = (client_name(told, one.client), client_name(told, other.client));
     let why = match conflict {
         Conflict::Backwards(..) => format!(
-            "{first} {} and had its answer; {second} began after that, and {}, which is not later in the log",
+            "{first} {} and gets its response; {second} starts after that and {}, which is not later in the log",
             words(one),
             words(other)
         ),
         Conflict::Between(..) => format!(
-            "{second} was to write only if write {} was still the last, and did; but {first} {} in between",
+            "the compare-and-set of {second} expects write {} and succeeds, but {first} {} in between",
             other.after,
             words(one)
         ),
         Conflict::Twice(..) => format!(
-            "{first} {}, and {second} {}: two different values at one place",
+            "{first} {}, and {second} {}: two different values at one log index",
             words(one),
             words(other)
         ),
     };
     let caption = format!(
-        "One run, seed {}: {why}. Writes are called by their place in the log. Each bar is an operation, from the request to \
-         the answer; {} of this key are left out, because these two contradict each other whatever the others did.",
+        "One run, seed {}: {why}. Writes are named by their log index. Each bar is an operation, from request to \
+         response. The chart omits {} on this key, because these two conflict regardless of the others.",
         told.document.seed,
         counted(all.len() - shown.len(), "operation")
     );
@@ -258,7 +259,7 @@ fn without_order(told: Told<'_>, key: &Key, conflict: Conflict) -> (String, Char
 /// `reads write 412`.
 fn words(it: &Operation) -> String {
     match (it.writes(), it.place) {
-        (true, place) => format!("makes write {place}"),
+        (true, place) => format!("commits write {place}"),
         (false, 0) => "reads nothing".into(),
         (false, place) => format!("reads write {place}"),
     }
@@ -274,15 +275,15 @@ fn lock(told: Told<'_>, key: &Key) -> (String, Chart, String) {
     let legend = vec![(Fill(BLUE, 1.0), "holds the lock")];
     let rows = rows(told, held.map(bar).collect());
     let chart = Chart {
-        x: Axis::to("seconds of the run", time(told.document.duration)),
-        y: Axis::to(&format!("who held it in seed {}", told.document.seed), 1.0),
+        x: Axis::to("time in seconds", time(told.document.duration)),
+        y: Axis::to(&format!("lock holders in seed {}", told.document.seed), 1.0),
         flags: flags::of(told.scenario),
         lanes: Lanes { rows, legend, ..Lanes::default() },
         ..Chart::default()
     };
     let caption = format!(
-        "One run, seed {}. A bar is the time in which a client could count on the lock: until it gave it back, or, if it died \
-         or was cut off, until its session can have ended. Two bars never stand above each other.{}{}",
+        "One run, seed {}. A bar is the time in which a client could rely on the lock: until it released it or, if it \
+         died or was cut off, until its session could have expired. Bars must never overlap in time.{}{}",
         told.document.seed,
         omitted(told.servers),
         timeline::marked(told.scenario)

@@ -17,10 +17,9 @@ pub(super) const STEM: &str = "missing";
 const COLUMNS: u32 = 120;
 /// Most steps in which the news of one departure is drawn.
 const STEPS_MAX: usize = 20;
-const STILL: &str = "Red: as many of them does the average running member still have on its list, because the \
-                     news has not reached it.";
-const UNSEEN: &str = "Red: members that run, but that the average running member does not have on its list as alive. \
-                      When both are at zero, everybody is there and seen.";
+const STILL: &str = "Red: how many of them the average live member still lists, because the update has not reached it.";
+const UNSEEN: &str = "Red: live members that the average live member does not list as alive. When both lines are at zero, all members are up \
+    and see each other.";
 
 /// When processes are started again, by the name of their node; times ascend.
 pub(super) struct Returns<'a>(BTreeMap<&'a str, Vec<Nanos>>);
@@ -131,23 +130,23 @@ pub(super) fn figure(
     let top = second.iter().chain(&gone).map(|(_, fan)| fan.high).fold(0.0, f64::max);
     let (mut curves, bands) = fan_curves(&second, known.len(), VERMILLION);
     let (label, meaning) = if update {
-        ("away, still on the average list", STILL)
+        ("down, but listed as alive", STILL)
     } else {
-        ("running, not on the average list", UNSEEN)
+        ("live, but not listed as alive", UNSEEN)
     };
     curves.iter_mut().for_each(|it| it.label = label.into());
     curves.push(Curve {
-        label: "away: stopped or leaving".into(),
+        label: "down: stopped or leaving".into(),
         points: gone.iter().map(|&(x, fan)| (x, fan.mid)).collect(),
         color: BLUE,
         stroke: Stroke::Solid,
         width: 3.0,
     });
-    let title = "How many members are missing";
+    let title = "Missing members";
     let chart = Chart {
         title: title.into(),
         subtitle: facts.setting(results.len()),
-        x: Axis::to("seconds of the run", end),
+        x: Axis::to("time in seconds", end),
         y: Axis::to("members", round_up((1.12 * top).max(2.0))),
         curves,
         bands,
@@ -160,8 +159,8 @@ pub(super) fn figure(
         String::new()
     };
     let caption = format!(
-        "Blue: members that are away, because they were stopped or have begun to leave, and were not started again yet. \
-         {meaning} Of each {} s the highest value is drawn.{runs}{}",
+        "Blue: members that are stopped or leaving, and not yet restarted. {meaning} The chart shows the maximum of each \
+         {} s.{runs}{}",
         trimmed(width, 3),
         timeline::marked(scenario)
     );

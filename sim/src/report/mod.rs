@@ -36,11 +36,13 @@ mod tables;
 mod tests;
 mod timeline;
 mod writes;
+mod zones;
 
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+pub(crate) use self::answers::Run;
 pub(crate) use self::axis::thousands;
 pub(crate) use self::facts::{counted, trimmed};
 pub(crate) use self::markup::Page;
@@ -64,13 +66,13 @@ pub enum ReportError {
         source: std::io::Error,
     },
     /// A picture could not be drawn.
-    #[error("cannot draw a picture: {0}")]
+    #[error("cannot draw a chart: {0}")]
     Draw(String),
     /// The summary could not be put into JSON.
     #[error("cannot write the summary as JSON: {0}")]
     Json(#[from] serde_json::Error),
     /// The history could not be packed.
-    #[error("cannot pack the history: {0}")]
+    #[error("cannot compress the history: {0}")]
     History(#[from] HistoryError),
 }
 
@@ -139,7 +141,13 @@ pub fn write_with_servers(
     history: Option<&Document>,
     out: &Path,
 ) -> Result<Vec<PathBuf>, ReportError> {
-    let run = answers::Run { scenario, results, outcome, aftermath, writes, recorded: history };
+    let (recorded, configuration) = (history, &[][..]);
+    write_run(Run { scenario, results, outcome, aftermath, writes, recorded, configuration }, out)
+}
+
+/// Writes the report of `run`, as [`write()`] describes.
+pub(crate) fn write_run(run: Run<'_>, out: &Path) -> Result<Vec<PathBuf>, ReportError> {
+    let Run { scenario, results, writes, recorded: history, .. } = run;
     let mut files: Vec<(String, Vec<u8>)> = Vec::new();
     let mut page = Vec::new();
     let mut figures = figures::all(scenario, results);
@@ -176,7 +184,7 @@ pub fn write_with_servers(
 
 /// Whether a report has files of this name.
 fn is_ours(name: &str) -> bool {
-    const STEMS: [&str; 13] = [
+    const STEMS: [&str; 14] = [
         "convergence",
         "formation",
         "dissemination",
@@ -190,6 +198,7 @@ fn is_ours(name: &str) -> bool {
         servers::LEADERS,
         servers::LOGS,
         keys::STEM,
+        zones::STEM,
     ];
     let is_key = |stem: &str| {
         let number = stem.strip_prefix("servers-key-");

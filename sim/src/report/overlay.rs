@@ -41,7 +41,7 @@ pub enum MeasuredError {
         source: serde_json::Error,
     },
     /// There is nothing to compare.
-    #[error("{}: no event or departure that the scenario has too", path.display())]
+    #[error("{}: none of its events or departures is in the scenario", path.display())]
     Nothing {
         /// Which file.
         path: PathBuf,
@@ -241,7 +241,7 @@ fn pairs(results: &[SeedResult], lines: &[Line]) -> Vec<Pair> {
     vec![
         Pair {
             stem: "event",
-            title: "An event reaches the cluster: simulated and measured",
+            title: "Event dissemination: simulated and measured",
             across: "seconds since the event was sent",
             up: "nodes that have the event",
             simulated: events.map(|it| simulated(&it.delays, it.audience)).collect(),
@@ -249,7 +249,7 @@ fn pairs(results: &[SeedResult], lines: &[Line]) -> Vec<Pair> {
         },
         Pair {
             stem: "crash",
-            title: "A crash is noticed: simulated and measured",
+            title: "Crash detection: simulated and measured",
             across: "seconds since the crash",
             up: "observers that have marked it failed",
             simulated: crash.0,
@@ -257,7 +257,7 @@ fn pairs(results: &[SeedResult], lines: &[Line]) -> Vec<Pair> {
         },
         Pair {
             stem: "leave",
-            title: "A goodbye is heard: simulated and measured",
+            title: "Leave detection: simulated and measured",
             across: "seconds since the leave began",
             up: "observers that have marked it left",
             simulated: leave.0,
@@ -320,7 +320,7 @@ fn measured_curves(fans: &[(f64, Fan)], runs: usize) -> [Curve; 3] {
 /// Median times with 5th and 95th percentile over the runs.
 fn table(pairs: &[Pair]) -> String {
     let mut text = String::from(
-        "| seconds until | of the audience | simulator | real agents | difference of medians |\n|---|--:|--:|--:|--:|\n",
+        "| seconds until | nodes reached | simulator | real agents | difference of medians |\n|---|--:|--:|--:|--:|\n",
     );
     for pair in pairs {
         for (permille, share) in SHARES {

@@ -55,22 +55,22 @@ pub(super) fn figure(facts: &Facts, results: &[SeedResult]) -> Option<Figure> {
         bands.extend(area);
     }
     let chart = Chart {
-        title: "Queries are acked and answered".into(),
+        title: "Query acks and responses".into(),
         subtitle: facts.setting(results.len()),
         x: span.axis(),
-        y: Axis::percent("matching live nodes that have acked or answered"),
+        y: Axis::percent("matching live nodes that have acked or responded"),
         curves,
         bands,
         flags: deadlines(&groups),
         ..Chart::default()
     };
     let caption = caption(&all, &groups, results, &span);
-    let title = "How queries are acked and answered".into();
+    let title = "Query acks and responses".into();
     Some(Figure { stem: "queries".into(), title, caption, chart: Some(chart) })
 }
 
 const ACKS: &str = "acks";
-const ANSWERS: &str = "answers";
+const ANSWERS: &str = "responses";
 
 impl Group<'_> {
     /// Acks and answers over the runs, each if the query is about them.
@@ -190,8 +190,8 @@ fn deadlines(groups: &[&Group<'_>]) -> Vec<Flag> {
 
 fn caption(all: &[Group<'_>], shown: &[&Group<'_>], results: &[SeedResult], span: &Span) -> String {
     let mut text = String::from(
-        "Each line is the share of the live nodes with the right names and tags whose ack \
-         (dotted) or answer (solid) the asking node has so many seconds after it sent the query",
+        "Each line is the share of matching live nodes whose ack (dotted) or response (solid) has reached the \
+         originating node",
     );
     if results.len() > 1 {
         text.push_str(&format!(
@@ -201,20 +201,19 @@ fn caption(all: &[Group<'_>], shown: &[&Group<'_>], results: &[SeedResult], span
         ));
     }
     text.push_str(
-        ". A line ends at the deadline of its query, which is marked: what comes later is not \
-         heard, and below 100 % the query or the reply of some node was lost.",
+        ". A line ends at its query's deadline, which is marked; later replies are ignored. It ends below 100 % if a \
+         query or a reply was lost.",
     );
     if span.start > 0.0 {
         text.push_str(&format!(
-            " The time axis is logarithmic: each step from 0.1 to 1 to 10 is as wide as the last, \
-             and what came within {} s is drawn at its left edge.",
+            " The time axis is logarithmic, and replies within {} s are drawn at its left edge.",
             trimmed(span.start, 3)
         ));
     }
     let refused = all.iter().flat_map(|group| &group.sent).filter(|it| it.refused).count();
     if refused > 0 {
         text.push_str(&format!(
-            " The asking node refused to send {}.",
+            " The originating node refused to send {}.",
             if refused == 1 { "1 query".into() } else { format!("{refused} queries") }
         ));
     }

@@ -36,12 +36,12 @@ pub(super) struct Recorded<'a> {
 /// The section of the page.
 pub(super) fn section(recorded: &Recorded<'_>) -> String {
     let Recorded { document, packed } = recorded;
-    let mut html = String::from("<details id=\"see\">\n<summary><h2>One run, looked into</h2>\n");
-    html.push_str("<span>who saw whom, how news spread, and why</span></summary>\n");
+    let mut html = String::from("<details id=\"see\">\n<summary><h2>One run in detail</h2>\n");
+    html.push_str("<span>member views, message paths and causes</span></summary>\n");
     let _ = writeln!(
         html,
-        "<p>Seed {}, trace hash {}: what every node thought of every other, how news spread, and why. <code>sim why \
-         &lt;this folder&gt; OBSERVER SUBJECT</code> tells the same causes in a terminal.</p>",
+        "<p>Seed {}, trace hash {}: each node's view of the others, how messages spread, and the cause of each change. \
+         <code>sim why &lt;this directory&gt; OBSERVER SUBJECT</code> prints the same causes in a terminal.</p>",
         document.seed,
         escape(&document.trace_hash)
     );
@@ -51,8 +51,8 @@ pub(super) fn section(recorded: &Recorded<'_>) -> String {
     if packed.len() > PACKED_MAX {
         let _ = writeln!(
             html,
-            "<p class=\"none\">The recorded run takes {} bytes, too many for a page. It is in {}; --history with a \
-             smaller number makes it fit.</p>\n</details>",
+            "<p class=\"none\">The recorded run has {} bytes, too many for this page. It is in {}; use a smaller \
+             --history to include it.</p>\n</details>",
             packed.len(),
             crate::history::document::FILE
         );

@@ -9,7 +9,7 @@ use super::chart::{
 use super::facts::trimmed;
 use super::figures::{Figure, POINTS_MAX};
 use super::stats::{number, seconds};
-use super::{flags, keys, timeline};
+use super::{flags, keys, timeline, zones};
 use crate::history::{Document, leaders};
 use crate::metrics::servers::{Role, ServerHistory, State};
 use crate::scenario::{Scenario, named};
@@ -51,9 +51,10 @@ pub(super) fn time(micros: u64) -> f64 {
 
 /// All pictures of the servers of a run, the most telling first.
 pub(super) fn figures(told: Told<'_>) -> Vec<Figure> {
-    let mut figures = vec![who_led(told), logs(told)];
-    let (keys, tells_most) = keys::figures(told);
-    let at = if tells_most { 0 } else { figures.len() };
+    let mut figures: Vec<Figure> = zones::figure(told).into_iter().collect();
+    figures.extend([who_led(told), logs(told)]);
+    let (keys, has_conflict) = keys::figures(told);
+    let at = if has_conflict { 0 } else { figures.len() };
     figures.splice(at..at, keys);
     figures
 }
@@ -68,25 +69,26 @@ const fn fill(state: State) -> Fill {
     }
 }
 
+const NO_VOTE: Fill = Fill(SOFT, 0.1);
+
 /// The states in the order of the legend.
 const LEGEND: [(State, &str); 5] = [
-    (State::Leader, "leads"),
-    (State::Candidate, "wants to lead"),
-    (State::Follower, "follows"),
-    (State::Paused, "stands still"),
-    (State::Down, "is off"),
+    (State::Leader, "leader"),
+    (State::Candidate, "candidate"),
+    (State::Follower, "follower"),
+    (State::Paused, "paused"),
+    (State::Down, "down"),
 ];
 
 /// A band for each server, and the times in which nobody led.
 fn who_led(told: Told<'_>) -> Figure {
     let Told { scenario, document, servers } = told;
     let end = document.duration;
-    let mut rows: Vec<Lane> = (0..servers.count)
-        .map(|server| Lane {
-            label: named(scenario.node_name(server)),
-            bars: bars(servers, server, end),
-        })
-        .collect();
+    let lane = |server: u32| Lane {
+        label: named(scenario.node_name(server)),
+        bars: [bars(servers, server, end), without_vote(servers, server, end)].concat(),
+    };
+    let mut rows: Vec<Lane> = servers.started().into_iter().map(lane).collect();
     let leads = leaders::of(servers, end, None);
     let ends = leads.iter().skip(1).map(|next| next.at).chain([end]);
     let gaps: Vec<(f64, f64)> = leads
@@ -100,24 +102,27 @@ fn who_led(told: Told<'_>) -> Figure {
         let texts = vec![format!("{length} s")];
         Bar { from, until, fill: Fill(VERMILLION, 1.0), texts, spills: true }
     };
-    rows.push(Lane { label: "nobody leads".into(), bars: gaps.iter().map(gap).collect() });
+    rows.push(Lane { label: "no leader".into(), bars: gaps.iter().map(gap).collect() });
     let occurs = |state: State| servers.roles.iter().any(|role| role.state == state);
     let legend = LEGEND.into_iter().filter(|(state, _)| occurs(*state));
-    let legend = legend.map(|(state, words)| (fill(state), words)).collect();
-    let title = "Who led";
+    let mut legend: Vec<_> = legend.map(|(state, words)| (fill(state), words)).collect();
+    if rows.iter().flat_map(|row| &row.bars).any(|bar| bar.fill == NO_VOTE) {
+        legend.push((NO_VOTE, "not a voter"));
+    }
+    let title = "Raft roles";
     let chart = Chart {
         title: title.into(),
         subtitle: told.subtitle(),
-        x: Axis::to("seconds of the run", time(end)),
-        y: Axis::to(&format!("what each server was in seed {}", document.seed), 1.0),
+        x: Axis::to("time in seconds", time(end)),
+        y: Axis::to(&format!("role of each server in seed {}", document.seed), 1.0),
         flags: flags::of(scenario),
         lanes: Lanes { rows, shades: gaps, legend, ..Lanes::default() },
         ..Chart::default()
     };
     let caption = format!(
-        "One run, seed {}. A band for each server says what it was; the numbers are the terms in which it led. Red: no \
-         server led, for so many seconds. A leader that is cut off leads until it notices, so clients may wait for \
-         longer. `sim why` with --leader tells why a leader was lost.{}{}",
+        "One run, seed {}. Each band shows a server's role; the numbers are its terms as leader. Red marks periods \
+         without a leader, with their length. A partitioned leader keeps its role until it notices, so clients may wait \
+         longer. `sim why` with --leader explains why a leader was lost.{}{}",
         document.seed,
         omitted(servers),
         timeline::marked(scenario)
@@ -150,17 +155,40 @@ fn bars(servers: &ServerHistory, server: u32, end: u64) -> Vec<Bar> {
     roles.into_iter().map(bar).collect()
 }
 
+/// The periods in which a host was no voter: before it was added, as a learner, or after it was removed.
+fn without_vote(servers: &ServerHistory, server: u32, end: u64) -> Vec<Bar> {
+    let memberships: Vec<_> = servers.voters().collect();
+    let mut spans: Vec<(u64, u64)> = Vec::new();
+    for (index, (at, voters)) in memberships.iter().enumerate() {
+        // The first membership is that of the bootstrap.
+        let from = if index == 0 { 0 } else { *at };
+        let until = memberships.get(index + 1).map_or(end, |(next, _)| *next);
+        match spans.last_mut() {
+            _ if voters.contains(&server) => {}
+            Some(last) if last.1 == from => last.1 = until,
+            _ => spans.push((from, until)),
+        }
+    }
+    let bar = |(from, until)| Bar {
+        from: time(from),
+        until: time(until),
+        fill: NO_VOTE,
+        texts: Vec::new(),
+        spills: false,
+    };
+    spans.into_iter().map(bar).collect()
+}
+
 /// How far the log of each server reached.
 fn logs(told: Told<'_>) -> Figure {
     let Told { scenario, document, servers } = told;
-    let title = "Log positions";
+    let title = "Commit indexes";
     let longest = servers.logs.iter().map(|(_, _, last, _)| *last).max().unwrap_or(0);
     if longest == 0 {
-        return Figure::missing(LOGS, title, "Nothing was written into the logs of the servers.");
+        return Figure::missing(LOGS, title, "The servers' logs are empty.");
     }
     let (mut curves, mut ahead) = (Vec::new(), Vec::new());
-    for server in 0..servers.count {
-        let index = server as usize;
+    for (index, server) in servers.started().into_iter().enumerate() {
         let color = COLORS[index % COLORS.len()];
         // Logs that are equal lie on each other: a narrow line on wider ones.
         let width = 2.4 + 2.4 * number(index.min(6));
@@ -178,26 +206,22 @@ fn logs(told: Told<'_>) -> Figure {
         }
     }
     if let Some(first) = ahead.first_mut() {
-        first.label = "written, not agreed on".into();
+        first.label = "appended, not committed".into();
     }
     curves.extend(ahead);
     let chart = Chart {
         title: title.into(),
         subtitle: told.subtitle(),
-        x: Axis::to("seconds of the run", time(document.duration)),
-        y: Axis::to(
-            "entries of the log that a server knows for agreed on",
-            round_up(entries(longest)),
-        ),
+        x: Axis::to("time in seconds", time(document.duration)),
+        y: Axis::to("commit index", round_up(entries(longest))),
         curves,
         flags: flags::of(scenario),
         ..Chart::default()
     };
     let caption = format!(
-        "One run, seed {}. Each line is a server: so many entries of the common log it knew for agreed on. Where all have the \
-         same, the lines lie on each other. A line that is interrupted is a server that was off; one that stays level while \
-         others climb is cut off or stands still, and catches up later. Dotted: entries that were written there and that no \
-         majority had yet.{}",
+        "One run, seed {}. Each line is a server's commit index; the lines overlap where they are equal. A gap means \
+         that the server was down. A line that stays flat while others rise is a partitioned or paused server, which \
+         catches up later. Dotted: entries that the server had appended but that had not reached a quorum.{}",
         document.seed,
         timeline::marked(scenario)
     );

@@ -35,18 +35,19 @@ fn svg(figure: &Figure) -> String {
 }
 
 #[test]
-fn who_led_comes_first_and_times_without_a_leader_have_their_length() {
+fn clients_come_first_and_times_without_a_leader_have_their_length() {
     let crash = "duration = \"20s\"\n[[work]]\nat = \"0s\"\nput = \"a\"\nclients = 3\n\
                  [[fault]]\nat = \"8s\"\ncrash = [\"host1..host2\"]\n";
     let (_, all) = drawn(&scenario(crash), 1);
     let stems: Vec<&str> = all.iter().map(|it| it.stem.as_str()).collect();
-    assert_eq!(stems, ["servers-leaders", "servers-logs", "servers-key"]);
-    let leaders = svg(&all[0]);
-    for text in ["host1", "nobody leads", "12 s", "is off", "term "] {
+    assert_eq!(stems, ["servers-clients", "servers-leaders", "servers-logs", "servers-key"]);
+    assert!(svg(&all[0]).contains("no write"));
+    let leaders = svg(&all[1]);
+    for text in ["host1", "no leader", "12 s", "down", "term "] {
         assert!(leaders.contains(text), "{text} is missing");
     }
-    let key = svg(&all[2]);
-    assert!(key.contains("no answer") && key.contains("client 1 on host4"), "{key}");
+    let key = svg(&all[3]);
+    assert!(key.contains("no response") && key.contains("client 1 on host4"), "{key}");
 }
 
 #[test]
@@ -66,11 +67,12 @@ fn names_of_keys_and_hosts_stay_text() {
 }
 
 #[test]
-fn a_lock_alone_is_drawn_first() {
+fn the_holders_of_a_lock_are_drawn_first() {
     let text = "duration = \"20s\"\n[[work]]\nat = \"0s\"\nlock = \"leader\"\nclients = 3\n";
     let (_, all) = drawn(&scenario(text), 1);
-    assert_eq!((all[0].stem.as_str(), all[0].title.as_str()), ("servers-key", "Lock “leader”"));
-    assert!(svg(&all[0]).contains("holds the lock"));
+    assert!(svg(&all[0]).contains("lock leader"));
+    assert_eq!((all[3].stem.as_str(), all[3].title.as_str()), ("servers-key", "Lock “leader”"));
+    assert!(svg(&all[3]).contains("holds the lock"));
 }
 
 /// The picture without an order is there exactly where the checker says that the invariant is broken.
@@ -85,12 +87,12 @@ fn a_key_has_no_order_where_the_checker_says_so() {
         let (result, all) = drawn(&scenario, seed);
         let held = result.invariants.iter().find(|it| it.name == "linearizable");
         let fails = held.is_some_and(|it| it.standing == Standing::Fail);
-        let has_none = all[0].title == "Key “a” has no order";
+        let has_none = all[0].title == "Key “a” is not linearizable";
         assert_eq!(has_none, fails, "seed {seed}");
         if fails {
             broken += 1;
-            assert!(svg(&all[0]).contains("have no order"));
-            assert!(all[0].caption.contains("contradict each other"), "{}", all[0].caption);
+            assert!(svg(&all[0]).contains("not linearizable"));
+            assert!(all[0].caption.contains("these two conflict"), "{}", all[0].caption);
         }
     }
     assert!(broken > 0, "the bug shows in no seed");

@@ -1,5 +1,7 @@
 //! `summary.json`: every figure of a run for machines, and a promise that the same run gives the same bytes.
 
+mod clients;
+
 use serde::Serialize;
 
 use super::facts::{Facts, portable, portable_place};
@@ -26,6 +28,8 @@ const LISTED: usize = 20;
 struct Summary<'a> {
     schema: u32,
     scenario: About<'a>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    configuration: &'a [(&'static str, String)],
     met: bool,
     seeds: &'a [u64],
     expectations: Vec<Expectation<'a>>,
@@ -135,6 +139,8 @@ struct Written {
     reads_answered: u64,
     requests_unanswered: u64,
     leaders: u64,
+    zones: Vec<clients::Zone>,
+    locks_lost: Vec<clients::Lock>,
 }
 
 #[derive(Serialize)]
@@ -217,6 +223,7 @@ pub(super) fn text(run: answers::Run<'_>) -> Result<String, ReportError> {
     let summary = Summary {
         schema: SCHEMA,
         scenario: about(scenario, &facts),
+        configuration: run.configuration,
         met: outcome.met,
         seeds: &outcome.seeds,
         expectations: expectations(scenario, outcome),
@@ -234,7 +241,7 @@ pub(super) fn text(run: answers::Run<'_>) -> Result<String, ReportError> {
         model: model(&facts),
         totals: total(results),
         notes: &outcome.notes,
-        runs: results.iter().zip(seeds.zip(written)).map(one).collect(),
+        runs: results.iter().zip(seeds.zip(written)).map(|it| one(scenario, it)).collect(),
     };
     let mut text = serde_json::to_string_pretty(&summary)?;
     text.push('\n');
@@ -300,7 +307,7 @@ fn model(facts: &Facts) -> Option<Model> {
 /// A run, and what stands beside it.
 type Told<'a> = (&'a SeedResult, (Option<&'a metrics::Aftermath>, Option<&'a metrics::Writes>));
 
-fn one((result, (aftermath, writes)): Told<'_>) -> Run<'_> {
+fn one<'a>(scenario: &Scenario, (result, (aftermath, writes)): Told<'a>) -> Run<'a> {
     Run {
         seed: result.seed,
         trace_hash: format!("{:016x}", result.trace_hash),
@@ -318,6 +325,8 @@ fn one((result, (aftermath, writes)): Told<'_>) -> Run<'_> {
             reads_answered: it.reads,
             requests_unanswered: it.unanswered,
             leaders: it.leaders,
+            zones: clients::zones(scenario, &it.impact),
+            locks_lost: clients::locks(scenario, &it.impact),
         }),
         false_failures_listed: result.false_failures.iter().take(LISTED).map(wrong).collect(),
         events: result.events.iter().map(spread).collect(),

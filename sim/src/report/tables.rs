@@ -31,25 +31,19 @@ pub(super) fn key_numbers(page: &mut Page, run: Run<'_>, facts: &Facts) {
     };
     // Who starts warm knows everybody from the first moment.
     let found = is_cold(run.scenario).then_some((
-        "All had found each other after",
+        "Time to first convergence",
         &outcome.converged_at_s,
         2,
         " s",
     ));
-    let whole = run.whole_again().map(|it| ("Whole again after the last fault", it, 2, " s"));
+    let whole = run.whole_again().map(|it| ("Time to converge after the last fault", it, 2, " s"));
     let rows = [
         ("Bytes sent per live node and second", &outcome.bytes_per_node_second, 0, " B/s"),
-        (
-            "Times that a node declared another dead that ran and was in reach",
-            &outcome.false_failures,
-            0,
-            "",
-        ),
+        ("False positives (live, reachable nodes declared dead)", &outcome.false_failures, 0, ""),
     ];
     let estimates = outcome.coordinates.as_ref().map(|it| {
         let it = it.error_p50.scaled(100.0);
-        let mut row =
-            vec!["Estimated round-trip times are off by (median pair, last sample)".to_owned()];
+        let mut row = vec!["RTT estimation error (median pair, last sample)".to_owned()];
         row.extend(quantiles(&it, 1, " %"));
         row
     });
@@ -92,14 +86,14 @@ fn event_numbers(page: &mut Page, outcome: &Outcome, facts: &Facts) {
     if facts.gossips() && facts.nodes > 1 {
         let serf = facts.serf(nodes);
         let push = facts.push(nodes);
-        rows.push(times("law of random phases".into(), push.milestones().map(Some)));
+        rows.push(times("model with random phases".into(), push.milestones().map(Some)));
         if facts.probe > 0.0 {
             let probes = push.with_probes(facts.probe).milestones().map(Some);
-            rows.push(times("the same, riding on probes too".into(), probes));
+            rows.push(times("the same, with piggybacking on probes".into(), probes));
         }
         let points = [0.5, 0.95, 0.99].map(|p| Some(serf.time_of(p)));
         let row = [points[0], points[1], points[2], Some(serf.time_of_all())];
-        rows.push(times("Serf’s own simulator".into(), row));
+        rows.push(times("Serf’s convergence calculator".into(), row));
     }
     page.table(&["Event", "#half", "#95 %", "#99 %", "#all nodes"], &rows);
     if outcome.events.len() > ROWS_SHOWN {
@@ -118,9 +112,8 @@ fn budget(page: &mut Page, facts: &Facts) {
     let limit = analytic::transmit_limit(facts.retransmit_mult, nodes);
     let misses = analytic::expected_misses(f64::from(nodes), limit, facts.loss);
     let text = format!(
-        "Each node sends an event {limit} times and then stops. By the formula for such a budget \
-         {} nodes per event are left without it on average; they get it later, by the push/pull \
-         exchange that every node makes every {} s.",
+        "Each node transmits an event {limit} times. By the formula for this limit, gossip misses {} nodes per event on \
+         average. They get it later by push/pull, which every node runs every {} s.",
         if misses < 0.001 { "fewer than 0.001".to_owned() } else { format!("{misses:.3}") },
         trimmed(analytic::push_pull_period(facts.push_pull, f64::from(nodes)), 1)
     );
@@ -147,12 +140,18 @@ fn departure_numbers(page: &mut Page, outcome: &Outcome, facts: &Facts) {
     {
         let floor = facts.floor(number(facts.nodes)).time_of(0.5);
         let floor = figure(Some(floor), 2, " s");
-        let name = format!("floor of the median with {} up", counted(facts.nodes, "node"));
+        let name = format!("lower bound of the median with {} up", counted(facts.nodes, "node"));
         let row = [name.as_str(), "crash", "–", "–", &floor, "–"];
         rows.push(row.map(str::to_owned).to_vec());
     }
-    let head =
-        ["Departure", "kind", "#first suspicion", "#first mark", "#half of the observers", "#all"];
+    let head = [
+        "Departure",
+        "kind",
+        "#first suspicion",
+        "#first detection",
+        "#half of the observers",
+        "#all",
+    ];
     page.table(&head, &rows);
     if outcome.departures.len() > ROWS_SHOWN {
         let more = outcome.departures.len() - ROWS_SHOWN;
@@ -168,19 +167,19 @@ pub(super) fn totals(page: &mut Page, results: &[SeedResult]) {
         ("Datagrams sent", sum.datagrams_sent),
         ("Datagrams delivered", sum.datagrams_delivered),
         ("Datagrams lost by the loss model", sum.datagrams_lost),
-        ("Datagrams to hosts that were off, cut off or unknown", sum.datagrams_unreachable),
+        ("Datagrams to hosts that were down, partitioned or unknown", sum.datagrams_unreachable),
         ("Datagrams lost to full receive buffers", sum.datagrams_overflowed),
         ("Datagrams delivered twice", sum.datagrams_duplicated),
         ("Bytes in datagrams", sum.datagram_bytes),
-        ("Bytes on streams", sum.stream_bytes),
-        ("Streams dialed", sum.streams),
+        ("Bytes over TCP", sum.stream_bytes),
+        ("TCP connections opened", sum.streams),
         ("Probe rounds", sum.probes),
-        ("Probe rounds that needed relays", sum.probes_indirect),
+        ("Probe rounds that needed indirect probes", sum.probes_indirect),
         ("Probe rounds that failed", sum.probes_failed),
         ("Suspicions started", sum.suspicions),
         ("Refutations", sum.refutations),
         ("Push/pull exchanges", sum.push_pulls),
-        ("Malformed or refused input", sum.dropped_input),
+        ("Malformed or rejected input", sum.dropped_input),
         ("User events delivered", sum.events_delivered),
     ];
     let seen = sum.hazards().into_iter().chain(sum.serf()).filter(|(_, count)| *count > 0);
@@ -227,9 +226,9 @@ pub(super) fn seeds(page: &mut Page, run: Run<'_>) {
         head.extend(["#First event: half", "#95 %", "#all"]);
     }
     if cold {
-        head.push("#All had found each other after");
+        head.push("#First converged after");
     }
-    head.push("#Wrong declarations of death");
+    head.push("#False positives");
     page.table(&head, &rows);
     if results.len() > SEEDS_SHOWN {
         let more = counted(results.len() - SEEDS_SHOWN, "more seed");

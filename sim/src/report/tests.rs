@@ -260,13 +260,14 @@ fn summary_of(
     aftermath: Option<&Aftermath>,
 ) -> String {
     let outcome = &judge(scenario, results);
-    summary::text(answers::Run {
+    summary::text(Run {
         scenario,
         results,
         outcome,
         aftermath,
         writes: None,
         recorded: None,
+        configuration: &[],
     })
     .unwrap()
 }
@@ -431,8 +432,8 @@ fn edge_cases_do_not_panic() {
     let none = render(&scenario("none", 0, 0), &[]);
     assert!(none.contains("No user event was sent in this run."));
     let empty = render(&scenario("empty", 1, 0), &[seed_result(1)]);
-    assert!(empty.contains("Nobody crashed or left in this run."));
-    assert!(empty.contains("it takes at least two nodes"));
+    assert!(empty.contains("No node crashed or left in this run."));
+    assert!(empty.contains("needs at least two nodes"));
 
     for (name, delays, audience) in [
         ("alone", vec![0], 1),
@@ -516,7 +517,7 @@ fn formation_is_drawn_for_cold_starts_only() {
     assert!(page.contains("Every node boots at 0 s and joins others 0.2 s after its boot."));
     assert!(
         page.contains(
-            "every pair at 2.50 s (medians of 5 runs; 95th percentile of every pair 2.50 s)"
+            "100 % at 2.50 s (medians of 5 runs; the 95th percentile for 100 % is 2.50 s)"
         ),
         "{page}"
     );
@@ -531,14 +532,14 @@ fn formation_is_drawn_for_cold_starts_only() {
     for part in ["first boot", "last boot", "nodes that have booted", "the last at 1.8 s"] {
         assert!(page.contains(part), "the page lacks {part}");
     }
-    assert!(page.contains("Where the line is interrupted, fewer than two nodes are up."));
+    assert!(page.contains("A gap in the line means that fewer than two nodes are up."));
 
     for point in &mut results[0].convergence {
         point.share = point.share.min(0.9);
     }
-    assert!(render(&scenario, &results).contains("In no run did every node see every other."));
+    assert!(render(&scenario, &results).contains("The cluster did not converge in any run."));
     scenario.start = Start::Warm;
-    assert!(!render(&scenario, &results).contains("How the cluster forms"));
+    assert!(!render(&scenario, &results).contains("Cluster formation"));
 }
 
 fn sample(at: Nanos, own: f64) -> CoordinateSample {
@@ -550,7 +551,7 @@ fn sample(at: Nanos, own: f64) -> CoordinateSample {
 #[test]
 fn coordinates_are_drawn_where_they_were_measured() {
     let (scenario, mut results) = demo("coordinates", 10, 3, 0.0);
-    let figure = "How well coordinates foretell round-trip times";
+    let figure = "Accuracy of network coordinates";
     assert!(!render(&scenario, &results).contains(figure));
     for (shift, result) in (0_u32..).zip(&mut results) {
         // Between 20 s and 40 s there was no pair.
@@ -565,7 +566,7 @@ fn coordinates_are_drawn_where_they_were_measured() {
     let svg = fs::read_to_string(folder.0.join("coordinates.svg")).unwrap();
     well_formed(&svg);
     for part in
-        ["relative error", "median pair", "95th percentile", "lowest to highest", "host3 off"]
+        ["relative error", "median pair", "95th percentile", "lowest to highest", "host3 down"]
     {
         assert!(svg.contains(part), "the figure lacks {part}");
     }
@@ -573,9 +574,9 @@ fn coordinates_are_drawn_where_they_were_measured() {
     for part in [
         figure,
         "of up to 45 pairs",
-        "at 60 s 4.7 %",
+        "at 60 s it is 4.7 %",
         "until 18 s",
-        "is interrupted, no two",
+        "A gap in a line means that no two",
         "4.7 %</td>",
     ] {
         assert!(page.contains(part), "the page lacks {part}");
@@ -617,7 +618,7 @@ fn query(name: &str, nodes: u32, slow: u64, ended_after: Option<Nanos>) -> Query
 #[test]
 fn queries_are_drawn_up_to_their_deadlines() {
     let (scenario, mut results) = demo("queries", 10, 3, 0.0);
-    let figure = "How queries are acked and answered";
+    let figure = "Query acks and responses";
     assert!(!render(&scenario, &results).contains(figure));
     let evil = "<b>&\u{1}";
     for result in &mut results {
@@ -633,7 +634,7 @@ fn queries_are_drawn_up_to_their_deadlines() {
         "deadlines: 1 s",
         ">\n6 s",
         "seconds since the query was sent (logarithmic axis)",
-        "The asking node refused to send 3 queries.",
+        "The originating node refused to send 3 queries.",
     ] {
         assert!(page.contains(part), "the page lacks {part}");
     }
@@ -643,7 +644,7 @@ fn queries_are_drawn_up_to_their_deadlines() {
     assert!(json["over_seeds"].get("cluster_size").is_none(), "nobody has measured it");
     let first = &json["runs"][0]["queries"][0];
     assert_eq!((&first["acks"]["came"], &first["acks"]["t100_s"]), (&10.into(), &0.09.into()));
-    assert!(first["answers"].is_null());
+    assert!(first["responses"].is_null());
 
     results.truncate(1);
     results[0].queries = (0..8).map(|_| query("late", 5, 90, Some(4 * SECOND))).collect();
@@ -666,17 +667,17 @@ fn bytes_are_logarithmic_when_a_rush_dwarfs_the_rest() {
     let page = render(&scenario, &results);
     assert!(page.contains(logarithmic));
     assert!(page.contains("The highest median is 100,000 bytes per second, at 0.25 s."));
-    assert!(page.contains("silence too, is drawn at that number."));
+    assert!(page.contains("including zero, are drawn at its minimum."));
 }
 
 #[test]
 fn the_floor_is_explained_where_it_holds() {
     let (scenario, mut results) = demo("floor", 52, 3, 0.0);
-    let formula = "0.69 T + T + shortest suspicion = 0.69 s + 1.00 s + 6.86 s = 8.55 s";
+    let formula = "0.69 T + T + minimum suspicion timeout = 0.69 s + 1.00 s + 6.86 s = 8.55 s";
     assert!(render(&scenario, &results).contains(formula));
     // Crashes in a shrinking cluster have no floor in common.
     for result in &mut results {
         result.departures.push(crash("host9", 30.0, 20, &mut Noise(1)));
     }
-    assert!(!render(&scenario, &results).contains("floor of the median after"));
+    assert!(!render(&scenario, &results).contains("lower bound of the median after"));
 }

@@ -24,10 +24,10 @@ pub(super) fn formation(
 ) -> Option<Figure> {
     let Start::Cold { boot, join_after, .. } = &scenario.start else { return None };
     let (first, last) = (*boot.iter().min()?, *boot.iter().max()?);
-    let title = "How the cluster forms";
+    let title = "Cluster formation";
     let known = results.iter().filter(|result| result.convergence.len() > 1).count();
     if known == 0 || scenario.duration == 0 {
-        let why = "This run has no series of who sees whom: it takes at least two nodes.";
+        let why = "This chart needs at least two nodes.";
         return Some(Figure::missing("formation", title, why));
     }
     let times = Times::of(results, boot.len(), last);
@@ -53,9 +53,9 @@ pub(super) fn formation(
     marks.extend(flags::of(scenario));
     marks.sort_by(|one, two| one.x.total_cmp(&two.x));
     let chart = Chart {
-        title: "The cluster forms".into(),
+        title: "Cluster formation".into(),
         subtitle: facts.setting(results.len()),
-        x: Axis::to("seconds of the run", end),
+        x: Axis::to("time in seconds", end),
         y: Axis::percent("pairs of live nodes that see each other alive"),
         curves,
         bands,
@@ -74,8 +74,8 @@ fn formation_caption(
 ) -> String {
     let short = |at: Nanos| trimmed(seconds(at), 3);
     let mut text = String::from(
-        "Read it from left to right: of all pairs (observer, other node) of nodes that are up at \
-         that moment, so many observers have the other in their list of members",
+        "The chart shows the share of pairs (observer, subject) of live nodes in which the observer lists the subject as \
+         a member",
     );
     if runs > 1 {
         let within = within_band(runs);
@@ -97,8 +97,7 @@ fn formation_caption(
     text.push_str(&format!(" {} s after its boot.", short(join_after)));
     if first < last {
         text.push_str(
-            " Each boot makes the line fall, because nobody knows the newcomer yet; it starts \
-             when the second node is up.",
+            " Each boot lowers the line, because no node knows the new one yet. The line starts when the second node is up.",
         );
     }
     text.push_str(&times.in_words(runs, end));
@@ -149,14 +148,13 @@ impl Times {
     fn in_words(&self, runs: usize, end: f64) -> String {
         let mut text = match (quantile(&self.most, 500), quantile(&self.all, 500)) {
             (Some(most), Some(all)) => format!(
-                " With the last node up, 95 % of all pairs are reached at {most:.2} s and every \
-                 pair at {all:.2} s"
+                " After the last boot, the share reaches 95 % at {most:.2} s and 100 % at {all:.2} s"
             ),
-            _ => " In no run did every node see every other".into(),
+            _ => " The cluster did not converge in any run".into(),
         };
         if let (Some(late), true) = (quantile(&self.all, 950), runs > 1) {
             text.push_str(&format!(
-                " (medians of {}; 95th percentile of every pair {late:.2} s)",
+                " (medians of {}; the 95th percentile for 100 % is {late:.2} s)",
                 counted(self.all.len(), "run")
             ));
         }
@@ -164,7 +162,7 @@ impl Times {
         let beyond = self.all.iter().filter(|&&time| time > end).count();
         if beyond > 0 {
             text.push_str(&format!(
-                " In {} the last pair came only after the right edge, usually by a push/pull exchange.",
+                " In {}, the last pair was reached after the end of the axis, usually by push/pull.",
                 counted(beyond, "run")
             ));
         }
@@ -224,11 +222,11 @@ fn pieces(columns: &[(f64, Option<Fan>)], samples: usize) -> (Vec<Curve>, Vec<Ba
 
 /// Who sees whom over the whole run.
 pub(super) fn view(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -> Figure {
-    let title = "How far the nodes agree on who is there";
+    let title = "Membership convergence";
     let end = seconds(scenario.duration);
     let known = results.iter().filter(|result| !result.convergence.is_empty()).count();
     if known == 0 || end <= 0.0 {
-        let why = "This run has no series of who sees whom: it takes at least two nodes.";
+        let why = "This chart needs at least two nodes.";
         return Figure::missing("view", title, why);
     }
     let width = end / f64::from(POINTS);
@@ -239,7 +237,7 @@ pub(super) fn view(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -
     let chart = Chart {
         title: "Nodes that see each other".into(),
         subtitle: facts.setting(results.len()),
-        x: Axis::to("seconds of the run", end),
+        x: Axis::to("time in seconds", end),
         y: Axis::percent("pairs of live nodes that see each other alive"),
         curves,
         bands,
@@ -247,15 +245,15 @@ pub(super) fn view(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -
         ..Chart::default()
     };
     let mut caption = format!(
-        "At 100 % every node that is up sees every other node that is up as a member; nodes that \
-         are off do not count, and of each {} s the lowest value is drawn.",
+        "At 100 %, every live node sees every other live node as a member. Nodes that are down do not count. The chart \
+         shows the minimum of each {} s.",
         trimmed(width, 3)
     );
     if columns.iter().any(|(_, fan)| fan.is_none()) {
-        caption.push_str(" Where the line is interrupted, fewer than two nodes are up.");
+        caption.push_str(" A gap in the line means that fewer than two nodes are up.");
     }
     if matches!(scenario.start, Start::Cold { .. }) {
-        caption.push_str(" The first moments are drawn larger in “How the cluster forms”.");
+        caption.push_str(" “Cluster formation” shows the start in more detail.");
     }
     caption.push_str(&marked(scenario));
     Figure { stem: "view".into(), title: title.into(), caption, chart: Some(chart) }
@@ -267,16 +265,16 @@ pub(super) fn marked(scenario: &Scenario) -> String {
     if words.is_empty() {
         return words;
     }
-    format!(" Vertical lines and grey areas mark what the scenario did.{words}")
+    format!(" Vertical lines and grey areas mark the scenario's actions and faults.{words}")
 }
 
 /// Bytes sent over the whole run.
 pub(super) fn bytes(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -> Figure {
-    let title = "What the network carries";
+    let title = "Network traffic";
     let bucket = seconds(scenario.series_bucket);
     let longest = results.iter().map(|result| result.bytes_per_node.len()).max().unwrap_or(0);
     if longest == 0 || bucket <= 0.0 {
-        let why = "This run has no series of bytes.";
+        let why = "This run has no traffic data.";
         return Figure::missing("bytes", title, why);
     }
     let (step, mut fans) = byte_fans(results, bucket, longest);
@@ -289,7 +287,7 @@ pub(super) fn bytes(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) 
     let chart = Chart {
         title: "Bytes sent per node".into(),
         subtitle: facts.setting(results.len()),
-        x: Axis::to("seconds of the run", seconds(scenario.duration).max(step)),
+        x: Axis::to("time in seconds", seconds(scenario.duration).max(step)),
         y,
         curves,
         bands,
@@ -297,8 +295,8 @@ pub(super) fn bytes(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) 
         ..Chart::default()
     };
     let caption = format!(
-        "Bytes that an average live node sends per second, datagrams and streams together, \
-         without the headers of IP, UDP and TCP, averaged over {} s.{}{}",
+        "Bytes that the average live node sends per second over UDP and TCP, without IP, UDP and TCP headers, averaged \
+         over {} s.{}{}",
         trimmed(step, 3),
         range.in_words(results.len()),
         marked(scenario)
@@ -392,14 +390,9 @@ impl Range {
             trimmed(self.peak_at, 2),
         );
         if self.is_wide() {
-            text.push_str(
-                " The axis is logarithmic: each step from 10 to 100 to 1,000 is as high as the \
-                 last, so that rest and rush both can be read.",
-            );
+            text.push_str(" The axis is logarithmic, to show both idle and peak traffic.");
             if self.lowest < self.start() {
-                text.push_str(
-                    " Less than its lowest number, silence too, is drawn at that number.",
-                );
+                text.push_str(" Values below the axis, including zero, are drawn at its minimum.");
             }
         }
         text

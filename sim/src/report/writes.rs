@@ -10,6 +10,7 @@ use crate::outcome::{Quantiles, WriteFigures};
 
 /// The name of the picture.
 pub(super) const STEM: &str = "writes";
+const FAILOVER: &str = "from the loss of the leader to the next write of any client";
 
 /// What people ask first of servers.
 pub(super) fn answers(writes: &WriteFigures) -> Vec<Answer> {
@@ -18,25 +19,21 @@ pub(super) fn answers(writes: &WriteFigures) -> Vec<Answer> {
         value.map_or("never".into(), |value| format!("{} s", thousands(value, 2)))
     };
     let first = match again.seeds {
-        0 => Answer::new("never", "was a leader lost", String::new()),
-        1 => Answer::new(
-            &time(again.median),
-            "until writes went on after the leader was lost",
-            String::new(),
-        ),
+        0 => Answer::new("0", "leaders lost", String::new()),
+        1 => Answer::new(&time(again.median), FAILOVER, String::new()),
         losses => {
             let note = format!(
-                "Median of {losses} losses; 99 %: {}; worst: {}.",
+                "Median of {losses} losses; p99: {}; worst: {}.",
                 time(again.p99),
                 time(again.max)
             );
-            Answer::new(&time(again.median), "until writes went on after the leader was lost", note)
+            Answer::new(&time(again.median), FAILOVER, note)
         }
     };
     let whole = |value: Option<f64>| thousands(value.unwrap_or_default(), 0);
     let runs = |it: &Quantiles| match it.seeds {
         1 => String::new(),
-        runs => format!("Median of {runs} runs; {} at least.", whole(it.min)),
+        runs => format!("Median of {runs} runs; minimum: {}.", whole(it.min)),
     };
     let acknowledged = &writes.writes_acknowledged;
     let leaders = &writes.leaders;
@@ -51,7 +48,7 @@ pub(super) fn answers(writes: &WriteFigures) -> Vec<Answer> {
 
 /// How many losses of a leader were over after how long.
 pub(super) fn figure(facts: &Facts, writes: &WriteFigures) -> Figure {
-    let title = "How soon writes go on after the leader was lost";
+    let title = "Write recovery after a leader is lost";
     let all = writes.seeds.iter().flat_map(|seed| &seed.again);
     let losses = all.clone().count();
     let mut times: Vec<f64> = all.flatten().map(|time| super::stats::seconds(*time)).collect();
@@ -60,7 +57,7 @@ pub(super) fn figure(facts: &Facts, writes: &WriteFigures) -> Figure {
         return Figure::missing(
             STEM,
             title,
-            "No leader was lost in this run, or nobody wrote after it.",
+            "No leader was lost in this run, or no client wrote afterwards.",
         );
     };
     let end = round_up(last * 1.08);
@@ -72,16 +69,15 @@ pub(super) fn figure(facts: &Facts, writes: &WriteFigures) -> Figure {
         width: 3.0,
     };
     let chart = Chart {
-        title: "Time until a write is acknowledged again".into(),
+        title: "Time until any client's write is acknowledged again".into(),
         subtitle: facts.setting(writes.seeds.len()),
         x: Axis::to("seconds since the leader was lost", end),
-        y: Axis::percent("losses after which somebody could write again"),
+        y: Axis::percent("losses after which writes had resumed"),
         curves: vec![curve],
         ..Chart::default()
     };
-    let caption = "The curve counts losses of a leader, over all runs: after so many of them a client had a write \
-                   acknowledged that many seconds later. A leader is lost when its process ends or stands still; one that \
-                   is cut off is lost with the last write that it acknowledged. A curve that ends below 100 % has losses \
-                   after which nobody could write until the run ended.";
+    let caption = "The curve shows the share of leader losses, over all runs, after which a write of any client had been acknowledged by the given \
+        time. A leader counts as lost when its process exits or stalls; a partitioned leader counts as lost from its last \
+        acknowledged write. The curve ends below 100 % if writes did not resume before a run ended.";
     Figure { stem: STEM.into(), title: title.into(), caption: caption.into(), chart: Some(chart) }
 }

@@ -38,7 +38,7 @@ impl Value {
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::String(_) => "a string",
-            Self::Integer(_) => "a whole number",
+            Self::Integer(_) => "an integer",
             Self::Float(_) => "a number",
             Self::Bool(_) => "true or false",
             Self::Other(kind) => kind,
@@ -72,7 +72,7 @@ pub(super) fn read(text: &str, problems: &mut Problems<'_>) -> Option<Item> {
         problems.add(
             place(next),
             "",
-            format!("and {more} more like these: is this a scenario file?"),
+            format!("and {more} more errors like these: is this a scenario file?"),
         );
     }
     if !errors.is_empty() {
@@ -97,7 +97,7 @@ pub(super) fn set(root: &mut Item, index: usize, text: &str, problems: &mut Prob
         problems.add(
             place,
             "",
-            format!("\"{path}\" is no key: write one such as network.loss or fault[0].at"),
+            format!("\"{path}\" is not a key: write one such as network.loss or fault[0].at"),
         );
         return;
     };
@@ -106,7 +106,7 @@ pub(super) fn set(root: &mut Item, index: usize, text: &str, problems: &mut Prob
             place,
             "",
             format!(
-                "the key has {} steps, and no scenario has more than {STEPS_MAX}: write one such as network.loss",
+                "the key has {} segments, and the maximum is {STEPS_MAX}: write one such as network.loss",
                 steps.len()
             ),
         );
@@ -173,6 +173,12 @@ fn put(target: &mut Item, steps: &[Step<'_>], new: Item, place: Place) -> Result
             });
             let short = SHORT_FORMS.iter().find(|(long, _)| rest.is_empty() && long == key);
             let item = &mut entries[index].item;
+            if *key == "servers" && !rest.is_empty() && matches!(item.value, Value::Integer(_)) {
+                // `--set servers.election=2s` on `servers = 3`.
+                let count =
+                    Entry { key: "count".into(), key_place: item.place, item: item.clone() };
+                item.value = Value::Table(vec![count]);
+            }
             match (short, &item.value, &new.value) {
                 (_, _, Value::Table(_) | Value::Array(_)) | (None, ..) => {
                     put(item, rest, new, place)
@@ -192,7 +198,7 @@ fn put(target: &mut Item, steps: &[Step<'_>], new: Item, place: Place) -> Result
         }
         (Step::Index(index), _) => Err(format!("[{index}] needs a list, and this is {kind}")),
         (Step::Key(key), _) => {
-            Err(format!("\"{key}\" needs a table to be in, and the file has {kind} there"))
+            Err(format!("\"{key}\" must be inside a table, but the file has {kind} there"))
         }
     }
 }
@@ -223,7 +229,7 @@ fn item(source: Spanned<DeValue<'_>>, place_of: &dyn Fn(usize) -> Place) -> Item
         DeValue::Integer(digits) => i64::from_str_radix(digits.as_str(), digits.radix())
             .map_or(Value::Other("a number too large"), Value::Integer),
         DeValue::Float(digits) => {
-            digits.as_str().parse().map_or(Value::Other("no number"), Value::Float)
+            digits.as_str().parse().map_or(Value::Other("not a number"), Value::Float)
         }
         DeValue::Boolean(value) => Value::Bool(value),
         DeValue::Datetime(_) => Value::Other("a date or time"),
@@ -286,7 +292,7 @@ mod tests {
         let (_, errors) = apply("nodes = 3\n", &flag);
         assert_eq!(errors.len(), 1);
         assert!(errors[0].ends_with(
-            "…: the key has 50001 steps, and no scenario has more than 16: write one such as network.loss"
+            "…: the key has 50001 segments, and the maximum is 16: write one such as network.loss"
         ));
         assert!(errors[0].len() < 300, "{}", errors[0]);
         let (_, errors) = apply("nodes = 3\n", "a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a=1");

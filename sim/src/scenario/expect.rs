@@ -9,12 +9,12 @@ use super::fault::{Placed, refuse_after_end};
 use super::field::{Field, Table};
 use super::problem::{Problems, closest};
 use super::select::Names;
-use super::servers;
 use super::units::{PPM, format_duration};
+use super::{objective, servers};
 use crate::scenario::fault::last_fault;
 use crate::scenario::{Expect, ExpectKind, Fault, FaultKind, Nanos, NodeIndex, Work, WorkKind};
 
-const KINDS: [&str; 17] = [
+const KINDS: [&str; 16] = [
     "event_coverage",
     "told_once",
     "queues",
@@ -31,7 +31,6 @@ const KINDS: [&str; 17] = [
     "shut_down",
     "up",
     "joined_then_failed",
-    servers::EXPECTATION,
 ];
 
 const STATES: [(&str, Option<MemberState>); 5] = [
@@ -73,8 +72,8 @@ pub(super) fn read(
 
 /// Whether a block expects something of servers, and nothing else: it is read with them.
 pub(super) fn is_of_servers(field: &Field<'_>) -> bool {
-    let others = &KINDS[..KINDS.len() - 1];
-    field.has_one_of(&[servers::EXPECTATION]) && !field.has_one_of(others)
+    (field.has_one_of(&[servers::EXPECTATION]) || field.has_one_of(&objective::KEYS))
+        && !field.has_one_of(&KINDS)
 }
 
 fn read_one(
@@ -88,7 +87,8 @@ fn read_one(
         Some(field) => field.expected_share(problems),
         None => Some(PPM),
     };
-    let kind = match table.exactly_one(&KINDS, problems) {
+    let kinds = [&KINDS[..], &[servers::EXPECTATION], &objective::KEYS].concat();
+    let kind = match table.exactly_one(&kinds, problems) {
         Some(("event_coverage", field)) => event_coverage(&field, around, problems),
         Some(("told_once", field)) => serf::told_once(&field, around, problems),
         Some(("queues", field)) => serf::queues(&field, around, problems),
@@ -155,8 +155,8 @@ fn whole_again(
             check_room(within_field.as_ref(), "the last fault", at, within, around, problems);
         }
         Some(None) if around.complete => field.refuse(
-            "there is no time after the last fault: add a [[fault]] block that ends or strikes before the end of the run, \
-             and give one with `cycle` an end",
+            "there is no time after the last fault: add a [[fault]] block that ends or occurs before the end of the run, \
+             and give any fault with `cycle` an end",
             problems,
         ),
         Some(None) | None => {}
@@ -241,7 +241,7 @@ fn check_room(
     if at <= duration && at.saturating_add(within) > duration {
         field.refuse(
             format!(
-                "{what} is at {} and {} later the run has ended (at {}): shorten this, or make `duration` longer",
+                "{what} is at {}, and {} later is after the end of the run ({}): shorten this, or make `duration` longer",
                 format_duration(at),
                 format_duration(within),
                 format_duration(duration)
@@ -287,8 +287,8 @@ fn detected(
             if what == "crash" && crashes(around.faults, node).next().is_some() {
                 node_field.refuse(
                     format!(
-                        "{name} leaves before its crash, and who left is not detected as failed: restart it between \
-                         the two, or expect state = \"left\""
+                        "{name} leaves before its crash, and a node that left is not detected as failed: restart it \
+                         between the two, or expect state = \"left\""
                     ),
                     problems,
                 );
@@ -378,7 +378,7 @@ fn joined_then_failed(
     if let Some(node) = observer.filter(|node| subject == Some(*node)) {
         let name = around.names.name(node);
         field.refuse(
-            format!("{name} is observer and subject: nobody sees itself fail, name two nodes"),
+            format!("{name} is both observer and subject, but a node never sees itself fail: name two nodes"),
             problems,
         );
     }

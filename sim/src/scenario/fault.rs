@@ -5,6 +5,7 @@ mod kind;
 mod network;
 mod phases;
 mod process;
+mod roles;
 
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
@@ -18,17 +19,7 @@ pub use degrade::{Burst, Degradation};
 pub(super) use kind::last_fault;
 pub use kind::{Cycle, Effect, Fault, FaultKind, Nature, OnDisk};
 pub use network::Transport;
-
-/// All kinds, and the one of servers, which is read elsewhere.
-const ALL_KEYS: [&str; 12] = {
-    let mut all = [servers::FAULT; 12];
-    let mut at = 0;
-    while at < KEYS.len() {
-        all[at] = KEYS[at].0;
-        at += 1;
-    }
-    all
-};
+pub(super) use roles::without_roles;
 
 /// A fault or a piece of work and where it was written.
 pub(super) struct Placed<T> {
@@ -37,7 +28,7 @@ pub(super) struct Placed<T> {
     pub(super) value: T,
 }
 
-/// Reads all `[[fault]]` blocks, in order of time.
+/// Reads all `[[fault]]` blocks, in order of time. Their lists of nodes may hold placeholders for roles.
 pub(super) fn read(
     root: &mut Table<'_>,
     duration: Option<Nanos>,
@@ -45,6 +36,8 @@ pub(super) fn read(
     problems: &mut Problems<'_>,
 ) -> Vec<Placed<Fault>> {
     let Some(field) = root.field("fault") else { return Vec::new() };
+    let with_roles = root.field("servers").map(|_| names.with_roles());
+    let names = with_roles.as_ref().unwrap_or(names);
     let mut faults = Vec::new();
     for (block, field) in (0..).zip(field.list("[[fault]] blocks", problems).unwrap_or_default()) {
         if is_of_servers(&field) {
@@ -52,6 +45,8 @@ pub(super) fn read(
         }
         let table = field.table("a [[fault]] block", problems);
         let read = table.and_then(|table| read_one(table, (block, duration), names, problems));
+        let read =
+            read.filter(|all| all.first().is_none_or(|it| roles::check(it, &field, problems)));
         for value in read.into_iter().flatten() {
             faults.push(Placed { place: field.place(), path: field.path.clone(), value });
         }
@@ -62,7 +57,7 @@ pub(super) fn read(
 
 /// Whether a block is about servers alone: it is read with them.
 pub(super) fn is_of_servers(field: &Field<'_>) -> bool {
-    field.has_one_of(&[servers::FAULT]) && !field.has_one_of(&KEYS.map(|(key, _)| key))
+    field.has_one_of(&servers::FAULTS) && !field.has_one_of(&KEYS.map(|(key, _)| key))
 }
 
 /// Reads `at` and refuses a time after the end of the run.
@@ -104,13 +99,14 @@ fn read_one(
 ) -> Option<Vec<Fault>> {
     let at = read_at(&mut table, duration, problems);
     let ends = [table.field("for"), table.field("until")];
-    let kind = table.exactly_one(&ALL_KEYS, problems);
+    let keys = [&KEYS.map(|(key, _)| key)[..], &servers::RESTARTS, &servers::FAULTS].concat();
+    let kind = table.exactly_one(&keys, problems);
     let lasting = kind.as_ref().is_none_or(|(key, _)| KEYS.contains(&(*key, true)));
     let cycle = if lasting { table.field("cycle") } else { None };
     let until = match ends {
         [Some(end), None] | [None, Some(end)] if !lasting => {
             end.refuse(
-                "is not for this fault: it happens at one instant; to bring nodes back, add a [[fault]] with `restart`",
+                "does not apply to an instantaneous fault; to bring nodes back, add a [[fault]] with `restart`",
                 problems,
             );
             None
@@ -123,6 +119,11 @@ fn read_one(
             let restarts = process::restarts(&field, &mut table, times, names, problems);
             table.finish(&HINTS, problems);
             return restarts;
+        }
+        Some((key, field)) if servers::RESTARTS.contains(&key) => {
+            let restart =
+                |nodes| FaultKind::Restart { nodes, snapshot: OnDisk::None, running: true };
+            names.select(&field, problems).map(restart)
         }
         Some((key @ ("partition" | "cut" | "degrade"), field)) => {
             network::read(key, &field, &mut table, names, problems)
@@ -143,7 +144,7 @@ fn read_one(
 }
 
 const HINTS: [(&str, &str); 10] = [
-    ("cycle", "this fault happens at one instant"),
+    ("cycle", "this fault is instantaneous"),
     ("stuck", "it is for `block`"),
     ("keep_state", "it is for `restart`, `move` and `rekey`"),
     ("snapshot", "it is for `restart`, `move` and `rekey`"),
@@ -164,7 +165,7 @@ pub(super) fn read_end(
 ) -> Option<Nanos> {
     match ends {
         [Some(span), Some(_)] => {
-            span.refuse("stands beside `until`: give only one of the two", problems);
+            span.refuse("conflicts with `until`: give only one of the two", problems);
             None
         }
         [Some(span), None] => read_for(&span, at, duration, problems),
@@ -183,7 +184,7 @@ fn read_for(
     if let Some(duration) = duration.filter(|duration| end > *duration) {
         field.refuse(
             format!(
-                "ends at {}, after the end of the run at {}: shorten it, or leave it out for a fault that stays",
+                "ends at {}, after the end of the run at {}: shorten it, or leave it out for a permanent fault",
                 format_duration(end),
                 format_duration(duration)
             ),

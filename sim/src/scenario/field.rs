@@ -23,7 +23,7 @@ impl<'a> Field<'a> {
     }
 
     fn wrong_kind(&self, wanted: &str, problems: &mut Problems<'_>) {
-        self.refuse(format!("is {}, and must be {wanted}", self.item.value.kind()), problems);
+        self.refuse(format!("is {}, but must be {wanted}", self.item.value.kind()), problems);
     }
 
     pub(super) fn string(&self, wanted: &str, problems: &mut Problems<'_>) -> Option<&'a str> {
@@ -45,7 +45,7 @@ impl<'a> Field<'a> {
     /// A whole number in `low..=high`.
     pub(super) fn integer(&self, low: u64, high: u64, problems: &mut Problems<'_>) -> Option<u64> {
         let Value::Integer(number) = self.item.value else {
-            self.wrong_kind(&format!("a whole number from {low} to {high}"), problems);
+            self.wrong_kind(&format!("an integer from {low} to {high}"), problems);
             return None;
         };
         match u64::try_from(number) {
@@ -175,7 +175,7 @@ impl<'a> Field<'a> {
         if let Some(control) = text.chars().find(|c| c.is_control()) {
             self.refuse(
                 format!(
-                    "has the control character U+{:04X} in it: names are printable, leave it out",
+                    "contains the control character U+{:04X}: names must be printable, so remove it",
                     u32::from(control)
                 ),
                 problems,
@@ -193,7 +193,7 @@ impl<'a> Field<'a> {
         let text = self.string(&one_of(&names), problems)?;
         let found = choices.iter().find(|(name, _)| *name == text);
         if found.is_none() {
-            self.refuse(format!("\"{text}\" is not known: write {}", one_of(&names)), problems);
+            self.refuse(format!("\"{text}\" is unknown: write {}", one_of(&names)), problems);
         }
         found.map(|(_, value)| *value)
     }

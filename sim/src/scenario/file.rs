@@ -72,7 +72,7 @@ fn instead(file: &Path) -> String {
         .and_then(|(_, path)| path.parent())
         .filter(|folder| *folder != Path::new(""))
     {
-        Some(folder) => format!("; sim list {} shows those that there are", folder.display()),
-        None => "; sim list shows those that are built in".into(),
+        Some(folder) => format!("; sim list {} shows the available scenarios", folder.display()),
+        None => "; sim list shows the built-in scenarios".into(),
     }
 }

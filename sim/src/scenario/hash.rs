@@ -43,7 +43,9 @@ fn canonical(scenario: &Scenario, out: &mut Hasher) -> fmt::Result {
     let options: &Options = &scenario.config;
     writeln!(out, "config Config({})", format!("{options:?}").replace(", mutant: None", ""))?;
     if *scenario.config.rules() != StateRules::default() {
-        writeln!(out, "{:?}", scenario.config.rules())?;
+        // This rule counts only when it is off, so that scenarios which do not name it keep their hash.
+        let rules = format!("{:?}", scenario.config.rules());
+        writeln!(out, "{}", rules.replace(", ordered_events: true", ""))?;
     }
     for key in scenario.config.keyring.keys() {
         // The text form of a key hides it, and two keys must not hash alike.
@@ -62,11 +64,16 @@ fn canonical(scenario: &Scenario, out: &mut Hasher) -> fmt::Result {
         writeln!(out, "work {} {:?}", work.at, work.kind)?;
     }
     if let Some(servers) = scenario.servers() {
-        let Servers { count, election, sync, mutant, keys, clients, hangs, expects: _ } = servers;
-        writeln!(out, "servers {count} {election} {sync:?} {mutant:?} {keys:?} {clients:?}")?;
-        if !hangs.is_empty() {
-            writeln!(out, "hangs {hangs:?}")?;
-        }
+        let Servers { count, spare, bootstrap_expect, election, sync, snapshot_every, .. } =
+            &servers;
+        writeln!(
+            out,
+            "servers {count} {spare} {bootstrap_expect} {election} {sync:?} {snapshot_every}"
+        )?;
+        let Servers { planted, agent, services, keys, clients, lookups, .. } = &servers;
+        writeln!(out, "{planted:?} {agent:?} {services:?} {keys:?} {clients:?} {lookups:?}")?;
+        let Servers { actions, role_faults, new_servers, .. } = &servers;
+        writeln!(out, "{actions:?} {role_faults:?} {new_servers:?}")?;
     }
     Ok(())
 }

@@ -25,3 +25,7 @@ pub const INVARIANTS: [&str; 18] = [
 /// Those of servers, which stand behind the others where a scenario has some.
 pub const SERVER_INVARIANTS: [&str; 5] =
     ["one_leader", "acknowledged", "linearizable", "one_holder", "indexes"];
+
+/// Those of whole clusters, which follow [`SERVER_INVARIANTS`].
+pub const CLUSTER_INVARIANTS: &[&str] =
+    &["replicas_equal", "blocking_queries", "catalog_converges", "progress", "restarts"];

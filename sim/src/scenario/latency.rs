@@ -1,6 +1,6 @@
 //! One-way delays, and the quantile table of a log-normal one.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use uwasa_core::rng::Rng;
 
@@ -125,14 +125,13 @@ fn log_normal(
 /// Midpoint quantiles of the log-normal distribution through both values. Built with `libm` only, so every machine
 /// gets the same table.
 fn quantile_table(median: Nanos, p99: Nanos) -> Arc<[Nanos]> {
+    // The bisections take longer than a short run.
+    static NORMAL: LazyLock<Vec<f64>> = LazyLock::new(|| {
+        let probability = |index| (f64::from(index) + 0.5) / f64::from(TABLE_LEN);
+        (0..TABLE_LEN).map(probability).map(normal_quantile).collect()
+    });
     let sigma = libm::log(float(p99) / float(median)) / Z99;
-    (0..TABLE_LEN)
-        .map(|index| {
-            let probability = (f64::from(index) + 0.5) / f64::from(TABLE_LEN);
-            let value = float(median) * libm::exp(sigma * normal_quantile(probability));
-            nanos(libm::round(value))
-        })
-        .collect()
+    NORMAL.iter().map(|z| nanos(libm::round(float(median) * libm::exp(sigma * z)))).collect()
 }
 
 /// Inverse of the standard normal distribution, by bisection: slow, exact to the last bits, and needs no table of

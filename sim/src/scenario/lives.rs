@@ -10,7 +10,7 @@ use super::problem::Problems;
 use super::select::Names;
 use super::units::format_duration;
 use crate::scenario::{
-    Effect, Fault, Nanos, Nature, NodeIndex, NodeSpec, Query, Start, Work, WorkKind,
+    Effect, Fault, Nanos, Nature, NodeIndex, NodeSpec, Query, Role, Start, Work, WorkKind,
 };
 
 #[derive(Clone, Copy)]
@@ -23,9 +23,9 @@ enum Life {
     Leaving(Nanos),
 }
 
-/// Checks `faults` and `workload`, both in order of time.
+/// Checks `faults` and `workload`, both in order of time. From `unsure` on, only the run shows which agents are down.
 pub(super) fn check(
-    start: &Start,
+    (start, unsure): (&Start, Nanos),
     specs: &[NodeSpec],
     takers: &[Taker],
     faults: &[Placed<Fault>],
@@ -51,6 +51,7 @@ pub(super) fn check(
         lives,
         boot: boot.collect(),
         names,
+        unsure,
         told: BTreeSet::new(),
         addrs: holders.map(|(node, spec)| (spec.addr, node)).collect(),
         taken: BTreeMap::new(),
@@ -85,6 +86,7 @@ struct Walk<'a> {
     lives: Vec<Life>,
     boot: Vec<Nanos>,
     names: &'a Names,
+    unsure: Nanos,
     /// Repeated work that has been refused: once is enough.
     told: BTreeSet<String>,
     /// Who has each address.
@@ -111,13 +113,13 @@ impl Walk<'_> {
     ) {
         let wrong = match (self.taken.get(&owner), self.life(owner, at)) {
             (Some((other, _)), _) => {
-                Some(format!("has lost its address to {} before", self.names.name(*other)))
+                Some(format!("has already lost its address to {}", self.names.name(*other)))
             }
             (None, Life::Off(_)) => None,
             (None, Life::Leaving(gone)) if gone < at => None,
             (None, Life::NotBooted) => Some(self.not_booted(owner)),
             (None, Life::Up | Life::Leaving(_)) => {
-                Some("still uses its address then: crash it before, or choose a later `at`".into())
+                Some("still uses its address: crash it earlier, or choose a later `at`".into())
             }
         };
         if let Some(wrong) = wrong {
@@ -136,6 +138,10 @@ impl Walk<'_> {
             return;
         };
         for &node in nodes {
+            if let Some((role, _)) = Role::of(node) {
+                self.role_fault(role, effect, at);
+                continue;
+            }
             if let Some(wrong) = self.wrong(effect, node, at) {
                 let path = format!("{}.{key}", fault.path);
                 self.refuse(fault.place, &path, node, at, &wrong, problems);
@@ -152,6 +158,21 @@ impl Walk<'_> {
         }
     }
 
+    fn role_fault(&mut self, role: Role, effect: Effect, at: Nanos) {
+        if effect == Effect::Ends {
+            self.unsure = self.unsure.min(at);
+        }
+        if role == Role::Down {
+            for (node, life) in (0..).zip(&mut self.lives) {
+                if matches!(life, Life::Off(_) | Life::Leaving(_))
+                    && !self.taken.contains_key(&node)
+                {
+                    *life = Life::Up;
+                }
+            }
+        }
+    }
+
     /// Why this cannot happen to `node` then.
     fn wrong(&self, effect: Effect, node: NodeIndex, at: Nanos) -> Option<String> {
         let life = self.life(node, at);
@@ -159,26 +180,26 @@ impl Walk<'_> {
             (Effect::Starts { .. }, _) if self.taken.contains_key(&node) => {
                 let (taker, since) = self.taken[&node];
                 Some(format!(
-                    "has lost its address to {} at {}: leave it off",
+                    "lost its address to {} at {}: do not restart it",
                     self.names.name(taker),
                     format_duration(since)
                 ))
             }
-            (Effect::Starts { running: false, .. }, Life::Up) => {
-                Some("is up then: crash it, or let it leave, before".to_owned())
+            (Effect::Starts { running: false, .. }, Life::Up) if at < self.unsure => {
+                Some("is still running: crash it or let it leave first".to_owned())
             }
             (Effect::Ends, Life::Leaving(gone)) if gone <= at => Some(format!(
-                "has left and is gone since {}: restart it before, or crash it earlier",
+                "left at {}: restart it first, or crash it earlier",
                 format_duration(gone)
             )),
             (Effect::Moves { to, .. }, Life::Up) => self.addrs.get(&to).map(|holder| {
                 format!(
-                    "cannot move to {to}, the address of {}: choose one that nobody has",
+                    "cannot move to {to}, the address of {}: choose an unused address",
                     self.names.name(*holder)
                 )
             }),
             (Effect::Moves { .. }, Life::Leaving(_)) => {
-                Some("has left before: move it earlier, or restart it first".to_owned())
+                Some("has already left: move it earlier, or restart it first".to_owned())
             }
             (Effect::Starts { .. }, Life::Up | Life::Off(_) | Life::Leaving(_))
             | (Effect::Ends | Effect::Suffers, Life::Up | Life::Leaving(_)) => None,
@@ -229,7 +250,7 @@ impl Walk<'_> {
     fn absent(&self, node: NodeIndex, life: Life) -> String {
         match life {
             Life::Off(since) => {
-                format!("is switched off since {}: restart it before", format_duration(since))
+                format!("has been down since {}: restart it first", format_duration(since))
             }
             Life::NotBooted | Life::Up | Life::Leaving(_) => self.not_booted(node),
         }
@@ -237,7 +258,7 @@ impl Walk<'_> {
 
     fn not_booted(&self, node: NodeIndex) -> String {
         let boot = self.boot[node as usize];
-        format!("boots only at {}: choose a later time", format_duration(boot))
+        format!("does not boot until {}: choose a later time", format_duration(boot))
     }
 
     fn refuse(

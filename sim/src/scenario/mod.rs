@@ -3,6 +3,7 @@
 //! `parse` turns a TOML file into this value; everything in here is resolved, checked and in base units
 //! (nanoseconds, bytes, node indexes), so the world never has to refuse anything.
 
+pub(crate) mod config_files;
 mod document;
 mod expect;
 mod fault;
@@ -15,6 +16,7 @@ pub(crate) mod library;
 mod lives;
 mod network;
 mod nodes;
+mod objective;
 mod parse;
 mod problem;
 mod select;
@@ -37,13 +39,18 @@ use uwasa_core::trace::{MemberState, MemberStatus};
 pub use crate::base::{Nanos, NodeIndex};
 pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
 pub(crate) use file::{FOLDER, read};
-pub use invariants::{INVARIANTS, SERVER_INVARIANTS};
+pub use invariants::{CLUSTER_INVARIANTS, INVARIANTS, SERVER_INVARIANTS};
 pub use latency::draw_latency;
 pub(crate) use latency::normal_quantile;
+pub use objective::{Measure, Objective};
 pub use parse::{load, parse, parse_seeds};
 pub use problem::ScenarioErrors;
-pub use servers::{Clients, Hang, ReadMode, ServerMutant, Servers, Verb, WritesAgain};
-pub(crate) use story::{Act, acts, happenings, named, short};
+pub use servers::{
+    Action, ActionKind, AgentSettings, Check, Clients, Failure, Hang, LookupKind, Lookups,
+    NewServer, ReadMode, Role, RoleFault, ServerMutant, Servers, Service, SessionSettings, Verb,
+    Watched, WritesAgain,
+};
+pub(crate) use story::{Act, action_label, acts, fault_label, happenings, named, short};
 pub(crate) use units::parse_size;
 pub use units::{format_duration, parse_duration};
 

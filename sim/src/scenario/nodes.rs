@@ -10,7 +10,7 @@ use super::fault::refuse_after_end;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
 use super::select::Names;
-use super::tags;
+use super::{servers, tags};
 use crate::scenario::{Claim, Claimed, Nanos, NodeIndex, NodeSpec};
 
 /// Most nodes of one scenario.
@@ -58,7 +58,7 @@ pub(super) fn read(
     let assigned = regions_field.iter().any(|field| has_key(field, "nodes"))
         || blocks.iter().flatten().any(|field| has_key(field, "region"));
     if !assigned {
-        spread(&mut specs, regions.len());
+        spread(&mut specs, regions.len(), servers::server_hosts(root));
     }
     let around = Around { names: &names, regions: &regions, duration };
     let mut seen = BTreeSet::new();
@@ -104,11 +104,17 @@ fn has_key(field: &Field<'_>, key: &str) -> bool {
     has(value) || matches!(value, Value::Array(items) if items.iter().any(|item| has(&item.value)))
 }
 
-/// Divides the nodes among the regions, in their order and as evenly as can be: nobody has said who lives where.
-fn spread(specs: &mut [NodeSpec], regions: usize) {
-    let count = specs.len().max(1);
+/// Divides the nodes among the regions, in their order and as evenly as can be: nobody has said who lives where. The
+/// first `servers` nodes go to the regions in turn.
+fn spread(specs: &mut [NodeSpec], regions: usize, servers: usize) {
+    let mut free = vec![0_usize; regions];
+    (0..specs.len()).for_each(|index| free[index * regions / specs.len()] += 1);
     for (index, spec) in specs.iter_mut().enumerate() {
-        spec.region = u16::try_from(index * regions / count).unwrap_or(u16::MAX);
+        let first = if index < servers { index } else { 0 };
+        let mut turn = (first..first + regions).map(|region| region % regions);
+        let region = turn.find(|region| free[*region] > 0).unwrap_or(0);
+        free[region] -= 1;
+        spec.region = u16::try_from(region).unwrap_or(u16::MAX);
     }
 }
 
@@ -276,7 +282,7 @@ fn build(
     if specs.is_none() {
         field.refuse(
             format!(
-                "{count} addresses counted upwards from {} run past the last one: start lower",
+                "{count} consecutive addresses from {} exceed the address space: start lower",
                 first.ip()
             ),
             problems,
@@ -302,7 +308,7 @@ fn ip(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<IpAddr> {
         Ok(addr) if !addr.is_unspecified() => Some(addr),
         _ => {
             field.refuse(
-                format!("\"{text}\" is no usable address: write one such as \"192.168.33.10\""),
+                format!("\"{text}\" is not a usable address: write one such as \"192.168.33.10\""),
                 problems,
             );
             None
@@ -343,7 +349,7 @@ fn block(
     let claims = table.field("claims").map(|field| (field, Claimed::Name));
     let takes = table.field("takes").map(|field| (field, Claimed::Address));
     if let (Some(_), Some((takes, _))) = (&claims, &takes) {
-        takes.refuse("stands beside `claims`: give only one of the two", problems);
+        takes.refuse("conflicts with `claims`: give only one of the two", problems);
         return None;
     }
     if let Some((owner, what)) = claims.or(takes) {
@@ -418,13 +424,13 @@ fn claim(
         refuse_after_end(&field, at, around.duration, problems);
         Some(at)
     });
-    let example = "name = \"rogue\", what the scenario calls it";
+    let example = "name = \"rogue\", its name in the scenario";
     let name = table.required("name", example, problems).and_then(|field| {
         let name = node_name(&field, problems)?;
         if around.names.is_known(&name) {
             field.refuse(
                 format!(
-                    "\"{name}\" is the name of a node already: call the host that claims {} something else",
+                    "\"{name}\" is already the name of a node: choose another for the host that claims {}",
                     if what == Claimed::Name { "a name" } else { "an address" }
                 ),
                 problems,
@@ -482,7 +488,7 @@ fn regions(
         let Some(name) = name else { continue };
         one.refuse_controls(&name, problems);
         if regions.contains(&name) {
-            one.refuse(format!("region \"{name}\" is there already"), problems);
+            one.refuse(format!("region \"{name}\" is defined twice"), problems);
         } else {
             regions.push(name);
         }
@@ -537,7 +543,8 @@ fn check_unique(field: &Field<'_>, specs: &[NodeSpec], problems: &mut Problems<'
     let mut by_name: Vec<&str> = specs.iter().map(|spec| spec.name.as_str()).collect();
     by_name.sort_unstable();
     if let Some(pair) = by_name.windows(2).find(|pair| pair[0] == pair[1]) {
-        field.refuse(format!("two nodes are named \"{}\": names are unique", pair[0]), problems);
+        field
+            .refuse(format!("two nodes are named \"{}\": names must be unique", pair[0]), problems);
     }
     let takes = |spec: &&NodeSpec| spec.claim.is_some_and(|it| it.what == Claimed::Address);
     let holders = specs.iter().filter(|spec| !takes(spec));

@@ -9,7 +9,9 @@ use super::field::{Field, Table};
 use super::file::read;
 use super::problem::{Problems, ScenarioErrors};
 use super::{expect, hash, lives, network, nodes, servers, settings, start, text, work};
-use crate::scenario::{INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario, Start};
+use crate::scenario::{
+    CLUSTER_INVARIANTS, INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario, Servers, Start,
+};
 
 /// Most seeds of one run.
 const SEEDS_MAX: u64 = 1_000_000;
@@ -48,7 +50,9 @@ pub fn parse(text: &str, file: &Path, sets: &[String]) -> Result<Scenario, Scena
 pub fn parse_seeds(text: &str) -> Result<Vec<u64>, String> {
     let number = |text: &str| {
         text.trim().parse::<u64>().map_err(|_| {
-            format!("\"{text}\" is no number: write a count such as 20 or a range such as 1..100")
+            format!(
+                "\"{text}\" is not a number: write a count such as 20 or a range such as 1..100"
+            )
         })
     };
     let (low, high) = match text.split_once("..") {
@@ -56,7 +60,9 @@ pub fn parse_seeds(text: &str) -> Result<Vec<u64>, String> {
         None => (1, number(text)?),
     };
     if low > high {
-        return Err(format!("\"{text}\" names no seed: the first must not be above the last"));
+        return Err(format!(
+            "\"{text}\" is an empty range: the first seed must not be above the last"
+        ));
     }
     if high - low >= SEEDS_MAX {
         return Err(format!("\"{text}\" names more than {SEEDS_MAX} seeds"));
@@ -83,6 +89,7 @@ fn build(root: &Item, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
     let network = network::read(&mut table, &regions, problems);
     let start = start::read(&mut table, duration, &names, problems);
     let faults = fault::read(&mut table, duration, &names, problems);
+    let servers = servers::read(&mut table, duration, (&names, &specs), &faults, problems);
     settings.keep_snapshots(&faults, problems);
     settings.check_rekeys(&faults, problems);
     settings.check_names(&specs, problems);
@@ -92,12 +99,10 @@ fn build(root: &Item, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
         let members = specs.partition_point(|spec| spec.claim.is_none());
         settings.check_warm(&specs[..members], problems);
     }
-    lives::check(&start, &specs, &takers, &faults, &workload, &names, problems);
-    // One block may stand for many faults or pieces of work.
-    let faults_read: BTreeSet<&str> = faults.iter().map(|fault| fault.path.as_str()).collect();
-    let works_read: BTreeSet<&str> = workload.iter().map(|work| work.path.as_str()).collect();
-    let complete =
-        faults_read.len() == blocks(root, "fault") && works_read.len() == blocks(root, "work");
+    let unsure = servers.as_ref().map_or(Nanos::MAX, Servers::first_exit);
+    lives::check((&start, unsure), &specs, &takers, &faults, &workload, &names, problems);
+    let faults = fault::without_roles(faults);
+    let complete = all_read(root, "fault", &faults) && all_read(root, "work", &workload);
     let around = expect::Around {
         duration,
         names: &names,
@@ -107,7 +112,6 @@ fn build(root: &Item, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
         complete,
     };
     let expects = expect::read(&mut table, &around, problems);
-    servers::read(&mut table, duration, &names, problems);
     let unchecked = unchecked(&mut table, problems);
     table.finish(&TOP_HINTS, problems);
     settings.let_keep_serf_rules(&like_serf);
@@ -135,10 +139,11 @@ fn build(root: &Item, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
 }
 
 /// Keys that people look for at the top and that live elsewhere.
-const TOP_HINTS: [(&str, &str); 8] = [
-    ("latency", "it belongs into `network`, as in network = { latency = \"1ms\" }"),
-    ("loss", "it belongs into `network`, as in network = { loss = 0.01 }"),
-    ("preset", "it belongs into `config`, as in config = { preset = \"lan\" }"),
+const TOP_HINTS: [(&str, &str); 9] = [
+    ("services", "write one [[service]] block for each"),
+    ("latency", "it belongs in `network`, as in network = { latency = \"1ms\" }"),
+    ("loss", "it belongs in `network`, as in network = { loss = 0.01 }"),
+    ("preset", "it belongs in `config`, as in config = { preset = \"lan\" }"),
     ("faults", "write one [[fault]] block for each"),
     ("workload", "write one [[work]] block for each"),
     ("expects", "write one [[expect]] block for each"),
@@ -163,7 +168,7 @@ fn seeds(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Vec<u64>>
             let mut sorted = seeds.clone();
             sorted.sort_unstable();
             if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
-                field.refuse(format!("seed {} is there twice", pair[0]), problems);
+                field.refuse(format!("seed {} is listed twice", pair[0]), problems);
             }
             if seeds.is_empty() {
                 field.refuse("is empty: name at least one seed", problems);
@@ -177,8 +182,12 @@ fn seeds(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Vec<u64>>
 fn unchecked(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Vec<String> {
     let Some(field) = table.field("unchecked") else { return Vec::new() };
     let wanted = "a list of invariants such as [\"convergence\"]";
-    let choices: Vec<(&str, &str)> =
-        INVARIANTS.iter().chain(&SERVER_INVARIANTS).map(|name| (*name, *name)).collect();
+    let choices: Vec<(&str, &str)> = INVARIANTS
+        .iter()
+        .chain(&SERVER_INVARIANTS)
+        .chain(CLUSTER_INVARIANTS)
+        .map(|name| (*name, *name))
+        .collect();
     let fields = field.list(wanted, problems).unwrap_or_default();
     fields.iter().filter_map(|one| one.word(&choices, problems)).map(String::from).collect()
 }
@@ -204,13 +213,19 @@ fn series_bucket(
     Some(bucket)
 }
 
-/// How many blocks there are under `key`; those of clients are read apart.
+/// Whether every block under `key` could be read. One block may stand for many faults or pieces of work.
+fn all_read<T>(root: &Item, key: &str, read: &[Placed<T>]) -> bool {
+    let paths: BTreeSet<&str> = read.iter().map(|one| one.path.as_str()).collect();
+    paths.len() == blocks(root, key)
+}
+
+/// How many blocks there are under `key`; those about servers are read apart.
 fn blocks(root: &Item, key: &str) -> usize {
     let Value::Table(entries) = &root.value else { return 0 };
     match entries.iter().find(|entry| entry.key == key).map(|entry| &entry.item.value) {
         Some(Value::Array(items)) => {
-            let own = |item: &&Item| !work::is_of_clients(&Field { item, path: String::new() });
-            items.iter().filter(own).count()
+            let fields = items.iter().map(|item| Field { item, path: String::new() });
+            fields.filter(|it| !work::is_of_clients(it) && !fault::is_of_servers(it)).count()
         }
         _ => 0,
     }

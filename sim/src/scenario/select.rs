@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use super::document::Value;
 use super::field::Field;
 use super::problem::{Problems, closest};
-use crate::scenario::{Claimed, NodeIndex, NodeSpec};
+use crate::scenario::{Claimed, NodeIndex, NodeSpec, Role};
 
 /// Names of all nodes, for looking them up.
+#[derive(Clone)]
 pub(super) struct Names {
     names: Vec<String>,
     index: BTreeMap<String, NodeIndex>,
@@ -19,6 +20,8 @@ pub(super) struct Names {
     regions: Vec<(String, Vec<NodeIndex>)>,
     /// Whether the node list itself could be read. If not, unknown names are not reported: they would only repeat it.
     complete: bool,
+    /// Whether selectors may name roles, which become placeholders.
+    roles: bool,
 }
 
 impl Names {
@@ -38,7 +41,13 @@ impl Names {
             regions: Vec::new(),
             members: u32::try_from(members).unwrap_or(u32::MAX),
             complete,
+            roles: false,
         }
+    }
+
+    /// The same names, and also the roles. A node or region of the same name takes precedence.
+    pub(super) fn with_roles(&self) -> Self {
+        Self { roles: true, ..self.clone() }
     }
 
     /// Regions can be named in place of the members that live there.
@@ -54,6 +63,11 @@ impl Names {
         self.regions = regions.collect();
     }
 
+    /// Each region with its members.
+    pub(super) fn regions(&self) -> &[(String, Vec<NodeIndex>)] {
+        &self.regions
+    }
+
     /// The nodes that have a name of their own.
     pub(super) fn members(&self) -> impl Iterator<Item = NodeIndex> + use<> {
         0..self.members
@@ -61,7 +75,8 @@ impl Names {
 
     pub(super) fn name(&self, node: NodeIndex) -> &str {
         let index = usize::try_from(node).unwrap_or(usize::MAX);
-        self.names.get(index).map_or("", String::as_str)
+        let role = Role::of(node).map_or("", |(_, name)| name);
+        self.names.get(index).map_or(role, String::as_str)
     }
 
     /// Whether a node is called so.
@@ -112,15 +127,21 @@ impl Names {
         if node < self.members {
             return Some(node);
         }
+        if let Some((_, role)) = Role::of(node) {
+            field.refuse(format!("takes no role such as \"{role}\": name the hosts"), problems);
+            return None;
+        }
         if self.strangers.contains(&node) {
             let name = self.name(node);
-            field.refuse(format!("{name} is of another cluster: write another node"), problems);
+            field.refuse(
+                format!("{name} belongs to another cluster: choose another node"),
+                problems,
+            );
             return None;
         }
         field.refuse(
             format!(
-                "{} carries the name of another node, and the others know it by that name only: write that name, or \
-                 another node",
+                "{} claims another node's name, and the cluster knows it only by that name: use that name, or another node",
                 self.name(node)
             ),
             problems,
@@ -148,7 +169,11 @@ impl Names {
             match text.map(|text| self.selector(text)) {
                 Some(Ok(nodes)) => {
                     for node in nodes {
-                        if !std::mem::replace(&mut taken[node as usize], true) {
+                        let is_new = match taken.get_mut(node as usize) {
+                            Some(taken) => !std::mem::replace(taken, true),
+                            None => !chosen.contains(&node),
+                        };
+                        if is_new {
                             chosen.push(node);
                         }
                     }
@@ -180,6 +205,11 @@ impl Names {
         if let Some((_, nodes)) = self.regions.iter().find(|(name, _)| name == text) {
             return Ok(nodes.clone());
         }
+        if let Some((role, _)) = Role::ALL.iter().find(|(_, name)| *name == text) {
+            return self.roles.then(|| vec![role.placeholder()]).ok_or_else(|| {
+                format!("\"{text}\" is a role, which only faults and operations on servers can name: name the hosts")
+            });
+        }
         let Some((first, last)) = text.split_once("..") else {
             return Err(self.unknown(text));
         };
@@ -187,7 +217,7 @@ impl Names {
         let (low, high) = (find(first)?, find(last)?);
         if let Some(odd) = [low, high].into_iter().find(|node| *node >= self.members) {
             return Err(format!(
-                "\"{text}\" counts up to {}, which claims the name of another node: name it by itself",
+                "\"{text}\" includes {}, which claims another node's name: list it separately",
                 self.name(odd)
             ));
         }

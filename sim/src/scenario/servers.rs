@@ -1,17 +1,33 @@
-//! Servers that agree on one log, and clients that ask them.
+//! The cluster of a scenario: servers, client agents, services, and the applications that use them.
 //!
 //! Programs build a [`Scenario`] field by field, so it has no place for them: they are read from its text.
 
+mod actions;
+mod agent;
+mod clients;
+mod expect;
+mod plan;
 mod read;
+
+use std::collections::BTreeMap;
+
+use uwasa_catalog::mutant::Mutant;
 
 use super::document;
 use super::field::Field;
 use super::problem::Problems;
 use super::select::Names;
-use super::text;
-use crate::scenario::{Latency, Nanos, NodeIndex, Scenario};
+use super::{fault, text};
+use crate::scenario::{FaultKind, Latency, Nanos, NodeIndex, NodeSpec, Scenario};
 
-pub(super) use read::{EXPECTATION, FAULT, VERBS, read};
+pub(super) use actions::{FAULTS, OPERATIONS, RESTARTS};
+pub(super) use clients::VERBS;
+pub(super) use expect::EXPECTATION;
+pub use plan::{
+    Action, ActionKind, AgentSettings, Check, Failure, LookupKind, Lookups, NewServer, Role,
+    RoleFault, Service, SessionSettings, Watched,
+};
+pub(super) use read::{read, server_hosts};
 
 /// The servers of a scenario, and who asks them for what.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -33,6 +49,30 @@ pub struct Servers {
     pub hangs: Vec<Hang>,
     /// What is expected of the servers, in the order of the file.
     pub expects: Vec<WritesAgain>,
+    /// Bounds on what clients experience, in the order of the file.
+    pub objectives: Vec<super::Objective>,
+    /// How many hosts after the servers can become servers by `add_server`.
+    pub spare: u32,
+    /// How many servers must meet before they bootstrap.
+    pub bootstrap_expect: u32,
+    /// WAL writes between two snapshots.
+    pub snapshot_every: u64,
+    /// The planted bug, also if [`ServerMutant`] has no name for it.
+    pub planted: Option<Mutant>,
+    /// The settings of all agents.
+    pub agent: AgentSettings,
+    /// The services, in the order of the file.
+    pub services: Vec<Service>,
+    /// Groups of clients that look up or watch, in the order of the file.
+    pub lookups: Vec<Lookups>,
+    /// Faults of disks and services, including `hangs`, and operations, in order of time.
+    pub actions: Vec<Action>,
+    /// The names of backups.
+    pub backups: Vec<String>,
+    /// The faults of the scenario that name roles.
+    pub role_faults: Vec<RoleFault>,
+    /// The faults of the scenario that add or replace servers.
+    pub new_servers: Vec<NewServer>,
 }
 
 /// Disks of servers stand still: whatever is to be synced waits.
@@ -65,6 +105,8 @@ pub struct Clients {
     pub keys: Vec<u32>,
     /// What they do.
     pub verb: Verb,
+    /// The session of each, if they lock.
+    pub session: SessionSettings,
 }
 
 /// What a client does with a key.
@@ -95,7 +137,7 @@ pub enum Verb {
 pub enum ReadMode {
     /// The leader answers, and asks a majority only if it has not lately.
     Default,
-    /// Any server answers, when it knows all that a majority has confirmed.
+    /// The leader answers after a ReadIndex round.
     Consistent,
     /// Any server answers with what it has.
     Stale,
@@ -115,7 +157,7 @@ pub struct WritesAgain {
     pub within: Nanos,
 }
 
-/// Planted bugs. They are in the host of a simulated server, around the code that is tried.
+/// The first five planted bugs; [`Servers::planted`] can name all.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ServerMutant {
     /// A write is acknowledged when the leader alone has it.
@@ -142,6 +184,34 @@ impl ServerMutant {
 }
 
 impl Servers {
+    /// How many hosts can run a server: the first members.
+    #[must_use]
+    pub const fn hosts(&self) -> u32 {
+        self.count + self.spare
+    }
+
+    /// The fault with this index as it was written, if it names roles.
+    #[must_use]
+    pub fn role_fault(&self, index: u32) -> Option<&FaultKind> {
+        let place = self.role_faults.binary_search_by_key(&index, |it| it.fault).ok()?;
+        Some(&self.role_faults[place].kind)
+    }
+
+    /// How the fault with this index changes servers, if it does.
+    #[must_use]
+    pub fn new_server(&self, index: u32) -> Option<NewServer> {
+        self.new_servers.iter().find(|it| it.fault == index).copied()
+    }
+
+    /// When the first action begins that may leave an agent down.
+    pub(super) fn first_exit(&self) -> Nanos {
+        use ActionKind::{FillDisk, RemoveServer, Terminate, TruncateDisk, ZeroDisk};
+        let exits = |it: &&Action| {
+            matches!(it.kind, FillDisk | ZeroDisk | TruncateDisk | RemoveServer | Terminate)
+        };
+        self.actions.iter().find(exits).map_or(Nanos::MAX, |action| action.at)
+    }
+
     /// Until when the disk of a server stands still at `now`; `None`: it works.
     #[must_use]
     pub fn hangs_until(&self, node: NodeIndex, now: Nanos) -> Option<Nanos> {
@@ -153,6 +223,45 @@ impl Servers {
     #[must_use]
     pub fn has_writers(&self) -> bool {
         self.clients.iter().any(|clients| matches!(clients.verb, Verb::Put | Verb::Swap))
+    }
+}
+
+/// What the blocks of a cluster are checked against.
+struct Around<'a> {
+    /// The hosts that start as servers.
+    count: u32,
+    /// These and the spare ones.
+    hosts: u32,
+    duration: Option<Nanos>,
+    names: &'a Names,
+    specs: &'a [NodeSpec],
+}
+
+impl<'a> Around<'a> {
+    fn new(of: &Servers, duration: Option<Nanos>, names: &'a Names, specs: &'a [NodeSpec]) -> Self {
+        Self { count: of.count, hosts: of.hosts(), duration, names, specs }
+    }
+
+    /// Where applications run unless the file says so: on the members without a server, if there are any.
+    fn homes(&self) -> Vec<NodeIndex> {
+        let others: Vec<_> = self.names.members().filter(|node| *node >= self.hosts).collect();
+        self.across_regions(if others.is_empty() { self.names.members().collect() } else { others })
+    }
+
+    /// The first host of each region, then the second of each, and so on.
+    fn across_regions(&self, hosts: Vec<NodeIndex>) -> Vec<NodeIndex> {
+        let mut seen = BTreeMap::new();
+        let mut rank = |node: NodeIndex| {
+            let region = self.region(node);
+            (*seen.entry(region).and_modify(|rank| *rank += 1).or_insert(0_u32), region, node)
+        };
+        let mut ranked: Vec<_> = hosts.into_iter().map(&mut rank).collect();
+        ranked.sort_unstable();
+        ranked.into_iter().map(|(.., node)| node).collect()
+    }
+
+    fn region(&self, node: NodeIndex) -> u16 {
+        self.specs.get(node as usize).map_or(0, |spec| spec.region)
     }
 }
 
@@ -174,7 +283,15 @@ impl Scenario {
         names.add_regions(&self.network.regions, &self.nodes);
         let field = Field { item: &root, path: String::new() };
         let mut table = field.table("a table", &mut problems)?;
-        let servers = read(&mut table, Some(self.duration), &names, &mut problems);
+        let duration = Some(self.duration);
+        // Faults can have many phases, and matter here only if they name roles or change servers.
+        let mut words = Role::ALL.iter().map(|(_, name)| name).chain(&RESTARTS);
+        let faults = if words.any(|word| self.text.contains(word)) {
+            fault::read(&mut table, duration, &names, &mut problems)
+        } else {
+            Vec::new()
+        };
+        let servers = read(&mut table, duration, (&names, &self.nodes), &faults, &mut problems);
         servers.filter(|_| problems.is_empty())
     }
 }

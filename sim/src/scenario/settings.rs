@@ -44,7 +44,7 @@ impl Settings {
                 *place,
                 "config.snapshot",
                 format!(
-                    "is false, and {} keeps state, which is in the snapshot: leave one out",
+                    "is false, but {} keeps state, which needs the snapshot: remove one of the two",
                     fault.path
                 ),
             );
@@ -86,7 +86,7 @@ impl Settings {
                 place.map_or(self.place, |(_, at)| *at),
                 "config.validate_node_names",
                 format!(
-                    "refuses the name {:?}: use only A-Z, a-z, 0-9, - and ., at most 128 bytes, or leave the rule out",
+                    "rejects the name {:?}: use only A-Z, a-z, 0-9, - and ., at most 128 bytes, or leave the rule out",
                     first.name
                 ),
             );
@@ -102,8 +102,8 @@ impl Settings {
                 place("members_max").unwrap_or(self.place),
                 "config.members_max",
                 format!(
-                    "{limit} is less than the {} nodes, who all know each other in a warm start: write {} or more, \
-                     or start = \"cold\"",
+                    "{limit} is less than the {} nodes, which all know each other in a warm start: write {} or more, or \
+                     start = \"cold\"",
                     nodes.len(),
                     nodes.len()
                 ),
@@ -122,7 +122,7 @@ impl Settings {
                 place("cidrs_allowed").unwrap_or(self.place),
                 "config.cidrs_allowed",
                 format!(
-                    "{} does not contain {}, which {} announces{others}, and all know each other in a warm start: \
+                    "{} does not contain {}, which {} advertises{others}, but in a warm start all nodes know each other: \
                      add a network that contains it, or write start = \"cold\"",
                     allowed.join(", "),
                     first.advertise.ip(),
@@ -230,7 +230,7 @@ impl<'t> Reader<'_, 't, '_> {
             match text.parse() {
                 Ok(network) => options.cidrs_allowed.push(network),
                 Err(_) => one.refuse(
-                    format!("\"{text}\" is no network: write one such as \"10.0.0.0/8\""),
+                    format!("\"{text}\" is not a network: write one such as \"10.0.0.0/8\""),
                     self.problems,
                 ),
             }

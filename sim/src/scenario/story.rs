@@ -1,6 +1,9 @@
 //! What a scenario does to its world, in order of time and in few words.
 
-use super::{Claimed, Fault, FaultKind, KeyVerb, Nanos, Nature, NodeIndex, Scenario, WorkKind};
+use super::{
+    Action, ActionKind, Claimed, Fault, FaultKind, KeyVerb, Nanos, Nature, NodeIndex, Role,
+    Scenario, Servers, WorkKind,
+};
 
 /// One thing that a scenario does.
 pub(crate) struct Act {
@@ -48,22 +51,21 @@ pub(crate) fn happenings(scenario: &Scenario) -> Vec<(Nanos, String)> {
 
 /// Everything that the scenario does: faults, claims, work.
 pub(crate) fn acts(scenario: &Scenario) -> Vec<Act> {
-    let faults = scenario.faults.iter().map(|fault| {
-        let Nature { nodes, begins, ends, several, .. } = fault.kind.nature();
-        let label = begins.replacen("{}", &who(scenario, nodes.unwrap_or_default()), 1);
+    let servers = scenario.servers();
+    let faults = (0..).zip(&scenario.faults).map(|(index, fault)| {
+        let Nature { ends, several, .. } = fault.kind.nature();
+        let label = fault_label(scenario, servers.as_ref(), index);
         let until = if ends.is_empty() { None } else { fault.until };
         let times = times(fault, scenario.duration);
-        let count = touched(fault);
+        let count = touched(fault).max(1);
         Act { at: fault.at, until, label, end: ends, kind: several, count, times }
     });
-    let hangs = scenario.servers().into_iter().flat_map(|servers| servers.hangs).map(|hang| {
-        let who = who(scenario, &hang.nodes);
-        let (label, end) = match hang.nodes.len() {
-            1 => (format!("disk of {who} hangs"), "disk works again"),
-            _ => (format!("disks of {who} hang"), "disks work again"),
-        };
-        let (at, until, kind) = (hang.at, hang.until, "hanging disks");
-        Act { at, until, label, end, kind, count: 1, times: None }
+    let actions = servers.iter().flat_map(|servers| {
+        servers.actions.iter().map(move |action| {
+            let (label, end, kind) = action_words(scenario, servers, action);
+            let until = action.until.filter(|_| !end.is_empty());
+            Act { at: action.at, until, label, end, kind, count: 1, times: None }
+        })
     });
     let claims = scenario.nodes.iter().filter_map(|spec| {
         let claim = spec.claim?;
@@ -79,7 +81,59 @@ pub(crate) fn acts(scenario: &Scenario) -> Vec<Act> {
         let (label, kind, count) = work_words(scenario, &work.kind);
         Act { at: work.at, until: None, label, end: "", kind, count, times: None }
     });
-    faults.chain(hangs).chain(claims).chain(work).collect()
+    faults.chain(actions).chain(claims).chain(work).collect()
+}
+
+/// What the fault with this index is called when it begins.
+pub(crate) fn fault_label(scenario: &Scenario, servers: Option<&Servers>, index: u32) -> String {
+    let with_roles = servers.and_then(|servers| servers.role_fault(index));
+    let kind = with_roles.unwrap_or(&scenario.faults[index as usize].kind);
+    let Nature { nodes, begins, .. } = kind.nature();
+    let who = who(scenario, nodes.unwrap_or_default());
+    match servers.and_then(|servers| servers.new_server(index)) {
+        Some(new) if new.replaces => format!("{who} replaced"),
+        Some(_) => format!("{who} added as server"),
+        None if nodes.is_none() && with_roles.is_some() => {
+            let roles: Vec<_> = kind.roles().into_iter().map(|(_, name)| name).collect();
+            format!("{begins}: {}", roles.join(", "))
+        }
+        None => begins.replacen("{}", &who, 1),
+    }
+}
+
+/// What an action is called when it begins.
+pub(crate) fn action_label(scenario: &Scenario, servers: &Servers, action: &Action) -> String {
+    action_words(scenario, servers, action).0
+}
+
+/// What an action, its end, and several of its kind are called.
+fn action_words(
+    scenario: &Scenario,
+    servers: &Servers,
+    action: &Action,
+) -> (String, &'static str, &'static str) {
+    let who = who(scenario, &action.hosts);
+    let backup = |index: u32| named(&servers.backups[index as usize]);
+    match action.kind {
+        ActionKind::HangDisk if action.hosts.len() == 1 => {
+            (format!("disk of {who} hangs"), "disk recovers", "hanging disks")
+        }
+        ActionKind::HangDisk => (format!("disks of {who} hang"), "disks recover", "hanging disks"),
+        ActionKind::FillDisk => (format!("disk of {who} full"), "disk has space", "full disks"),
+        ActionKind::ZeroDisk => (format!("block zeroed on {who}"), "", "zeroed blocks"),
+        ActionKind::TruncateDisk => (format!("WAL truncated on {who}"), "", "truncated WALs"),
+        ActionKind::TearDisk | ActionKind::TearReplacement => {
+            (format!("torn write on {who}"), "", "torn writes")
+        }
+        ActionKind::FailService { service, .. } => {
+            let name = named(&servers.services[service as usize].name);
+            (format!("{name} fails on {who}"), "service recovers", "service failures")
+        }
+        ActionKind::RemoveServer => (format!("{who} removed"), "", "removed servers"),
+        ActionKind::Terminate => (format!("{who} terminated"), "", "terminations"),
+        ActionKind::Backup(index) => (format!("backup {}", backup(index)), "", "backups"),
+        ActionKind::Restore(index) => (format!("restore {}", backup(index)), "", "restores"),
+    }
 }
 
 /// How often a fault comes; `None`: it stays.
@@ -112,7 +166,7 @@ fn work_words(scenario: &Scenario, kind: &WorkKind) -> (String, &'static str, u6
             (format!("{} join{}", who(scenario, nodes), ends(nodes)), "joins", count(nodes))
         }
         WorkKind::SetTags { nodes, .. } => {
-            (format!("new tags of {}", who(scenario, nodes)), "changes of tags", 1)
+            (format!("new tags of {}", who(scenario, nodes)), "tag changes", 1)
         }
         WorkKind::Keys { verb, .. } => {
             let what = match verb {
@@ -131,7 +185,12 @@ fn work_words(scenario: &Scenario, kind: &WorkKind) -> (String, &'static str, u6
 
 fn who(scenario: &Scenario, nodes: &[NodeIndex]) -> String {
     match nodes {
-        [only] => named(scenario.node_name(*only)),
+        [only] => match Role::of(*only) {
+            Some((Role::Down, _)) => "stopped hosts".into(),
+            Some((_, role)) => role.into(),
+            None => named(scenario.node_name(*only)),
+        },
+        several if several.iter().any(|node| Role::of(*node).is_some()) => "several nodes".into(),
         several => format!("{} nodes", several.len()),
     }
 }

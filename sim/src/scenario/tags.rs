@@ -11,12 +11,12 @@ use crate::scenario::TagMatch;
 
 /// Tags of a node, which fit into what it announces about itself.
 pub(super) fn read(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Tags> {
-    let pairs = texts(field, "a table of texts such as { role = \"web\" }", problems)?;
+    let pairs = texts(field, "a table of strings such as { role = \"web\" }", problems)?;
     let tags: Tags = pairs.iter().map(|(name, value)| (*name, value.1)).collect();
     if let Err(error) = wire::tags::encode(&tags, SERF_PROTOCOL) {
         field.refuse(
             format!(
-                "is {} bytes when encoded, and a node announces at most {}: shorten or remove some",
+                "is {} bytes when encoded, and the limit is {}: shorten or remove some tags",
                 error.len, error.limit
             ),
             problems,
@@ -38,7 +38,7 @@ pub(super) fn filter(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<V
             Ok(regex) => matches.push(TagMatch { tag: tag.into(), regex }),
             Err(_) => {
                 value.refuse(
-                    format!("\"{expr}\" is no regular expression: write one such as \"^web\""),
+                    format!("\"{expr}\" is not a regular expression: write one such as \"^web\""),
                     problems,
                 );
                 return None;

@@ -45,7 +45,7 @@ pub fn parse_duration(text: &str) -> Result<Nanos, String> {
         let (unit, next) = split_at(after, |c| c.is_ascii_digit() || c == '.');
         let unit = unit.trim();
         if number.is_empty() {
-            return Err(format!("\"{text}\" is no duration: write one such as \"1.5s\""));
+            return Err(format!("\"{text}\" is not a duration: write one such as \"1.5s\""));
         }
         if unit.is_empty() {
             return Err(format!(
@@ -61,7 +61,7 @@ pub fn parse_duration(text: &str) -> Result<Nanos, String> {
             return Err(too_long(text));
         }
         let part = scaled(number, *size)
-            .ok_or_else(|| format!("\"{text}\" is no duration: write one such as \"1.5s\""))?;
+            .ok_or_else(|| format!("\"{text}\" is not a duration: write one such as \"1.5s\""))?;
         total = total.saturating_add(part);
         rest = next;
     }
@@ -78,7 +78,7 @@ fn too_long(text: &str) -> String {
 /// Reads `64KiB`, `1.5MB`, `100kB/s`. The error is the rule and the fix in words.
 pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
     let plain = text.trim().trim_end_matches("/s");
-    let wrong = || format!("\"{text}\" is no size: write bytes as in \"64KiB\" or \"1500B\"");
+    let wrong = || format!("\"{text}\" is not a size: write bytes as in \"64KiB\" or \"1500B\"");
     let (number, unit) = split_at(plain, |c| !c.is_ascii_digit() && c != '.');
     let unit = unit.trim();
     if plain.starts_with('-') {
@@ -92,7 +92,9 @@ pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
 /// A share from 0 to 1 in millionths. The error is the rule and the fix in words.
 pub(super) fn parse_share(value: f64) -> Result<u32, String> {
     if value.is_nan() || value < 0.0 {
-        return Err(format!("{value} is no share: write a number from 0 to 1, for example 0.25"));
+        return Err(format!(
+            "{value} is not a share: write a number from 0 to 1, for example 0.25"
+        ));
     }
     if value > 1.0 {
         let hint = if value <= 100.0 {

@@ -21,10 +21,7 @@ use crate::scenario::{Nanos, NodeIndex, NodeSpec, Work, WorkKind};
 
 const KINDS: [&str; 7] = ["event", "query", "leave", "join", "set_tags", "keys", "force_leave"];
 /// All of them, and what clients of servers do, which is read elsewhere.
-const ALL_KINDS: [&str; 11] = {
-    let ([a, b, c, d, e, f, g], [h, i, j, k]) = (KINDS, servers::VERBS);
-    [a, b, c, d, e, f, g, h, i, j, k]
-};
+const ALL_KINDS: [&[&str]; 3] = [&KINDS, &servers::VERBS, &servers::OPERATIONS];
 /// How long a process stays up after its leave is done, unless the file says otherwise.
 const EXIT_AFTER: Nanos = 1_000_000_000;
 /// Largest Lamport time assumed for the size of an event; a larger number takes more bytes.
@@ -61,9 +58,9 @@ pub(super) fn read(
     workload
 }
 
-/// Whether a block says what clients of servers do, and nothing else.
+/// Whether a block is for clients or operators of servers, and nothing else.
 pub(super) fn is_of_clients(field: &Field<'_>) -> bool {
-    field.has_one_of(&servers::VERBS) && !field.has_one_of(&KINDS)
+    ALL_KINDS[1..].iter().any(|keys| field.has_one_of(keys)) && !field.has_one_of(&KINDS)
 }
 
 /// Two events of one instant with one name and payload: the protocol takes the second for a copy of the first.
@@ -79,8 +76,8 @@ fn refuse_twins(workload: &[Placed<Work>], problems: &mut Problems<'_>) {
                 work.place,
                 &format!("{}.event", work.path),
                 format!(
-                    "\"{name}\" at {} with this payload is in {} already, and is the same event for the protocol: \
-                     give them different names or payloads",
+                    "\"{name}\" at {} with this payload duplicates {}, and the protocol treats both as one event: give \
+                     them different names or payloads",
                     format_duration(work.value.at),
                     first.get()
                 ),
@@ -98,7 +95,7 @@ fn read_one(
     let every = table.field("every");
     let count = table.field("count");
     let times = count.as_ref().map_or(Some(1), |field| repeat::times(field, problems));
-    let kind = match table.exactly_one(&ALL_KINDS, problems) {
+    let kind = match table.exactly_one(&ALL_KINDS.concat(), problems) {
         Some(("event", field)) => event(&field, &mut table, times?, around, problems),
         Some(("query", field)) => {
             query::read(&field, &mut table, times?, around, problems).map(WorkKind::Query)
@@ -130,13 +127,13 @@ fn read_one(
 
 const HINTS: [(&str, &str); 16] = [
     ("payload", "it is for `event` and `query`"),
-    ("from", "it is for `event`, `query`, `keys` and `force_leave`; a join says `to`"),
+    ("from", "it is for `event`, `query`, `keys` and `force_leave`; a join uses `to`"),
     (
         "to",
-        "it is for `join`; an event reaches everybody, and a query is narrowed by `nodes` and `tags`",
+        "it is for `join`; an event goes to all nodes, and a query is filtered by `nodes` and `tags`",
     ),
     ("exit_after", "it is for `leave`"),
-    ("seeds", "a join says `to`, the nodes to join"),
+    ("seeds", "a join uses `to`, the nodes to join"),
     ("nodes", "it is for `query` and `set_tags`; `leave` and `join` name their nodes themselves"),
     ("tags", "it is for `query`; new tags are written set_tags = { role = \"db\" }"),
     ("ack", "it is for `query`"),
@@ -145,8 +142,8 @@ const HINTS: [(&str, &str); 16] = [
     ("relay_factor", "it is for `query` and `keys`"),
     ("key", "it is for `keys`"),
     ("prune", "it is for `force_leave`"),
-    ("for", "a repetition says how often: write `count` beside `every`"),
-    ("name", "the verb itself says it, as in event = \"deploy\" or query = \"uptime\""),
+    ("for", "to repeat an action, write `count` with `every`"),
+    ("name", "the action's key takes the name, as in event = \"deploy\" or query = \"uptime\""),
     (
         "role",
         "it is a tag: write set_tags = { role = \"db\" }, or tags = { role = \"^db\" } beside `query`",

@@ -6,8 +6,13 @@ use super::Search;
 use crate::swarm::document::Document;
 
 /// Blocks that are actions, with what makes a block one; the others describe what is there.
-const ACTIONS: [(&str, &[&str]); 4] =
-    [("fault", &[]), ("work", &[]), ("node", &["claims", "takes"]), ("expect", &[])];
+const ACTIONS: [(&str, &[&str]); 5] = [
+    ("fault", &[]),
+    ("work", &[]),
+    ("service", &[]),
+    ("node", &["claims", "takes"]),
+    ("expect", &[]),
+];
 
 /// An action: under which key, and its position there.
 type Action = (&'static str, usize);

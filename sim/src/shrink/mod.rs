@@ -46,8 +46,7 @@ impl Default for Limits {
 pub enum ShrinkError {
     /// The capsule's run does not break its invariant here.
     #[error(
-        "seed {seed} does not break `{invariant}` with this program: use the commit that the capsule names, or write a \
-         new capsule"
+        "seed {seed} does not violate `{invariant}` in this build: use the capsule's commit, or create a new capsule"
     )]
     Holds {
         /// Seed of the capsule.

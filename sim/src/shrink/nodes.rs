@@ -9,7 +9,7 @@ use crate::scenario::{Scenario, parse};
 use crate::swarm::document::{Document, texts};
 
 /// Keys whose texts are no names of nodes, whatever they say.
-const NOT_NODES: [&str; 16] = [
+const NOT_NODES: [&str; 27] = [
     "event",
     "query",
     "payload",
@@ -26,6 +26,17 @@ const NOT_NODES: [&str; 16] = [
     "read",
     "lock",
     "mode",
+    "dns",
+    "health",
+    "watch",
+    "watch_prefix",
+    "watch_service",
+    "fail_service",
+    "how",
+    "check",
+    "backup",
+    "restore",
+    "agent",
 ];
 
 /// Removes nodes until every single one is needed.
@@ -53,7 +64,7 @@ pub(super) fn remove(search: &mut Search<'_>) {
 }
 
 /// The same scenario with its nodes as a list of names, and every group of nodes written out.
-fn listed(document: &Document) -> Option<Document> {
+pub(super) fn listed(document: &Document) -> Option<Document> {
     let scenario = parse(&document.render(), std::path::Path::new("capsule.toml"), &[]).ok()?;
     let mut listed = document.clone();
     let nodes = listed.0.get("nodes")?;
@@ -111,19 +122,28 @@ fn group(text: &str, scenario: &Scenario) -> Option<Vec<String>> {
     names.get(first..=last).map(|some| some.iter().map(|name| (*name).clone()).collect())
 }
 
-fn names(document: &Document) -> Vec<String> {
+pub(super) fn names(document: &Document) -> Vec<String> {
     let all = document.0.get("nodes").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     all.iter().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
 /// The scenario without these nodes. Blocks that are left with nobody go too.
-fn without(document: &Document, gone: &[String]) -> Document {
+pub(super) fn without(document: &Document, gone: &[String]) -> Document {
     let gone: BTreeSet<&str> = gone.iter().map(String::as_str).collect();
     let mut smaller = document.clone();
     for key in ["node", "fault", "work", "expect"] {
         let kept = document.blocks(key).filter_map(|block| strip_table(block, &gone));
         smaller.set_blocks(key, kept.collect());
     }
+    // The `name` of a service is no node, unlike that of a `[[node]]` block.
+    let placed = |service: &Table| {
+        let mut service = service.clone();
+        if let Some(on) = service.get_mut("on") {
+            *on = strip(on, &gone)?;
+        }
+        Some(service)
+    };
+    smaller.set_blocks("service", document.blocks("service").filter_map(placed).collect());
     for key in ["nodes", "start"] {
         let stripped = document.0.get(key).and_then(|value| strip(value, &gone));
         match stripped {

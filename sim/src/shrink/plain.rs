@@ -8,23 +8,48 @@ use crate::swarm::document::Document;
 /// Keys that stay: without them it is another question, or none.
 const KEPT: [&str; 8] = ["title", "duration", "nodes", "mutant", "at", "for", "until", "unchecked"];
 /// Blocks whose optional keys are tried.
-const BLOCKS: [&str; 4] = ["link", "node", "fault", "work"];
+const BLOCKS: [&str; 5] = ["link", "node", "service", "fault", "work"];
 
-/// Removes keys of the file, of `network` and `config`, of the actions and of what is inside them, one by one.
+/// Verbs of clients, which take a list of keys or services.
+const VERBS: [&str; 9] =
+    ["put", "swap", "read", "lock", "dns", "health", "watch", "watch_prefix", "watch_service"];
+
+/// Removes keys of the file, of tables such as `network` and `servers`, of the actions and of what is inside them, one by one.
 pub(super) fn remove(search: &mut Search<'_>) {
     loop {
         let paths = paths(&search.best.document);
         // All settings at once first: mostly none of them matters.
         let best = &search.best.document;
-        let whole = paths.iter().filter(|path| path.len() < 3);
+        let is_count = |path: &Path| *path == ["servers"] || *path == ["servers", "count"];
+        let whole = paths.iter().filter(|path| path.len() < 3 && !is_count(path));
         let bare = whole.fold(best.clone(), |document, path| without(&document, path));
         let each = paths.iter().map(|path| without(best, path));
-        let candidates: Vec<Document> =
-            std::iter::once(bare).chain(each).filter(|it| it != best).collect();
+        let candidates: Vec<Document> = std::iter::once(bare)
+            .chain(each)
+            .chain(single_names(best))
+            .filter(|it| it != best)
+            .collect();
         if candidates.is_empty() || search.take_first(candidates).is_none() {
             return;
         }
     }
+}
+
+/// For each name in a client's list, the scenario in which that client has only this one.
+fn single_names(document: &Document) -> Vec<Document> {
+    let works: Vec<Table> = document.blocks("work").cloned().collect();
+    let mut candidates = Vec::new();
+    for (index, work) in works.iter().enumerate() {
+        for (verb, names) in work.iter().filter(|(key, _)| VERBS.contains(&key.as_str())) {
+            for name in names.as_array().filter(|names| names.len() > 1).into_iter().flatten() {
+                let (mut smaller, mut works) = (document.clone(), works.clone());
+                works[index].insert(verb.clone(), name.clone());
+                smaller.set_blocks("work", works);
+                candidates.push(smaller);
+            }
+        }
+    }
+    candidates
 }
 
 /// A place in a document: `["network"]`, `["config", "label"]`, `["fault", "2", "one_way"]`,

@@ -15,6 +15,9 @@ const BATCH: u64 = 32;
 /// Every so many seeds a scenario is run twice.
 const TWICE_EVERY: u64 = 50;
 
+/// What makes the scenario of a seed.
+pub type Generator = fn(u64, &Bounds) -> Generated;
+
 /// When a swarm ends.
 #[derive(Clone, Copy, Debug)]
 pub enum Limit {
@@ -73,6 +76,19 @@ impl Campaign {
         stop: &AtomicBool,
         heard: &mut dyn FnMut(&Outcome),
     ) -> Result<Outcome, ScenarioErrors> {
+        self.run_with(generate, stop, heard)
+    }
+
+    /// The same with the scenarios of this generator, such as [`generate_cluster`](super::generate_cluster).
+    ///
+    /// # Errors
+    /// As [`Campaign::run`].
+    pub fn run_with(
+        &self,
+        generator: Generator,
+        stop: &AtomicBool,
+        heard: &mut dyn FnMut(&Outcome),
+    ) -> Result<Outcome, ScenarioErrors> {
         let mut outcome = Outcome::default();
         let mut next = self.seed;
         loop {
@@ -83,8 +99,11 @@ impl Campaign {
             };
             let Some(last) = next.checked_add(batch).filter(|_| batch > 0) else { break };
             let seeds: Vec<u64> = (next..last).collect();
-            let done: Vec<_> =
-                seeds.par_iter().with_max_len(1).map(|seed| one(*seed, &self.bounds)).collect();
+            let done: Vec<_> = seeds
+                .par_iter()
+                .with_max_len(1)
+                .map(|seed| one(generator(*seed, &self.bounds)))
+                .collect();
             for result in done {
                 let (generated, trial) = result?;
                 outcome.tally.add(&generated, &trial, is_twice(generated.seed));
@@ -110,8 +129,8 @@ fn is_twice(seed: u64) -> bool {
     seed.is_multiple_of(TWICE_EVERY)
 }
 
-fn one(seed: u64, bounds: &Bounds) -> Result<(Generated, Trial), ScenarioErrors> {
-    let generated = generate(seed, bounds);
+fn one(generated: Generated) -> Result<(Generated, Trial), ScenarioErrors> {
+    let seed = generated.seed;
     let name = format!("swarm-{seed}.toml");
     let scenario = parse(&generated.document.render(), Path::new(&name), &[])?;
     let trial = if is_twice(seed) { run_twice(&scenario, seed) } else { run(&scenario, seed) };

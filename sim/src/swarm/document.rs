@@ -5,7 +5,7 @@ use toml::{Table, Value};
 use crate::scenario::{Nanos, format_duration};
 
 /// Keys whose values are blocks of their own, in the order in which they are written.
-const BLOCKS: [&str; 5] = ["link", "node", "fault", "work", "expect"];
+const BLOCKS: [&str; 6] = ["link", "node", "service", "fault", "work", "expect"];
 /// Keys that come first in the file and in each block, where they are there.
 const FIRST: [&str; 9] =
     ["title", "description", "duration", "nodes", "start", "phase", "at", "for", "until"];
@@ -77,6 +77,11 @@ pub(crate) fn table<const N: usize>(pairs: [(&str, Value); N]) -> Table {
 /// A duration as scenarios write it.
 pub(crate) fn span(nanos: Nanos) -> Value {
     Value::String(format_duration(nanos))
+}
+
+/// A whole number.
+pub(crate) fn whole(number: u64) -> Value {
+    Value::Integer(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
 /// A share of so many millionths.

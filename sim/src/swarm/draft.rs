@@ -29,6 +29,8 @@ pub(super) struct Draft {
     pub(super) begin: Nanos,
     /// When the last fault ends.
     pub(super) calm: Nanos,
+    /// The latest time in any fault. It may lie after `calm` if a fault is longer than the time before it.
+    pub(super) last: Nanos,
     boots: Vec<Nanos>,
     /// Times in which a node is not up, or will not do what is asked of it.
     away: Vec<Vec<(Nanos, Nanos)>>,
@@ -43,6 +45,7 @@ impl Draft {
             labels,
             begin: shape.begin,
             calm: shape.begin + shape.rough,
+            last: 0,
             boots: shape.boots.clone(),
             away: vec![Vec::new(); shape.boots.len()],
         }
@@ -112,6 +115,7 @@ impl Draft {
 
     /// Adds a fault of one instant.
     pub(super) fn fault<const N: usize>(&mut self, at: Nanos, what: [(&str, Value); N]) {
+        self.last = self.last.max(at);
         self.faults.push((at, block(at, what)));
     }
 
@@ -122,6 +126,7 @@ impl Draft {
         until: Nanos,
         what: [(&str, Value); N],
     ) {
+        self.last = self.last.max(until);
         let mut block = block(at, what);
         block.insert("until".into(), span(until));
         self.faults.push((at, block));

@@ -5,6 +5,7 @@ use uwasa_core::rng::Rng;
 use crate::scenario::Nanos;
 
 pub(super) const SECOND: Nanos = 1_000_000_000;
+pub(super) const MILLISECOND: Nanos = 1_000_000;
 /// Times are whole multiples of this, so that people can read them.
 const GRAIN: Nanos = 10_000_000;
 
@@ -48,6 +49,11 @@ impl Dice {
     /// A time in `low..=high`, on the grain.
     pub(super) fn time(&mut self, low: Nanos, high: Nanos) -> Nanos {
         self.number(low.div_ceil(GRAIN), (high / GRAIN).max(low.div_ceil(GRAIN))) * GRAIN
+    }
+
+    /// An index below `len`.
+    pub(super) fn index(&mut self, len: usize) -> usize {
+        self.0.index(len)
     }
 
     /// One of these.

@@ -4,7 +4,7 @@ use toml::Value;
 
 use super::document::{share, span, table, texts};
 use super::draft::{Draft, name, nodes};
-use super::draw::{Dice, Draws, SECOND};
+use super::draw::{Dice, Draws, MILLISECOND, SECOND};
 use super::shape::Shape;
 use crate::scenario::Nanos;
 
@@ -12,7 +12,6 @@ use crate::scenario::Nanos;
 const SUBSET: u64 = 100;
 /// Stream of the first kind.
 const FIRST_KIND: u64 = 101;
-const MILLISECOND: Nanos = 1_000_000;
 const FOREVER: Nanos = Nanos::MAX;
 
 /// A kind of fault: its label, and what adds one of it to a draft, if there is room.
@@ -52,11 +51,28 @@ const KINDS: [(u64, Kind); 28] = [
 ];
 
 pub(super) fn draw(draws: &Draws, shape: &Shape, draft: &mut Draft) {
-    let mut subset = draws.of(SUBSET);
-    let quiet = subset.percent(5);
-    for (stream, (label, add)) in KINDS {
+    if !draws.of(SUBSET).percent(5) {
+        draw_kinds(draws, KINDS, 18, shape, draft);
+    }
+}
+
+/// The kinds that matter to the agents of a short scenario about servers, each with this chance in percent.
+pub(super) fn draw_for_agents(draws: &Draws, chance: u32, shape: &Shape, draft: &mut Draft) {
+    let kinds =
+        KINDS.into_iter().filter(|(stream, _)| matches!(stream, 0..=2 | 5 | 20..=28 | 36..=39));
+    draw_kinds(draws, kinds, chance, shape, draft);
+}
+
+fn draw_kinds(
+    draws: &Draws,
+    kinds: impl IntoIterator<Item = (u64, Kind)>,
+    chance: u32,
+    shape: &Shape,
+    draft: &mut Draft,
+) {
+    for (stream, (label, add)) in kinds {
         let mut dice = draws.of(FIRST_KIND + stream);
-        let there = dice.percent(18) && !quiet;
+        let there = dice.percent(chance);
         let times = dice.small(1, 4);
         for _ in 0..times {
             if there && add(&mut dice, shape, draft) {

@@ -4,6 +4,8 @@
 //! then draws what happens as a plain list of actions with times. The result is a scenario text like any other.
 
 pub mod campaign;
+mod clients;
+mod cluster;
 pub mod document;
 mod draft;
 mod draw;
@@ -21,6 +23,7 @@ use std::path::Path;
 
 use toml::Value;
 
+pub use cluster::generate_cluster;
 pub use tally::{Tally, Verdicts};
 
 use crate::check::limits::Limits;
@@ -39,7 +42,7 @@ const CALM_MARGIN: Nanos = 5 * SECOND;
 pub struct Bounds {
     /// How many nodes; 3 to 64. Small clusters are drawn more often.
     pub nodes: RangeInclusive<u32>,
-    /// A planted protocol bug, by name.
+    /// A planted bug, by name.
     pub mutant: Option<String>,
 }
 
@@ -60,9 +63,13 @@ pub struct Generated {
     pub labels: BTreeSet<&'static str>,
 }
 
-/// Makes the scenario of a seed. It depends on nothing else but `bounds`, and the parser accepts it.
+/// Makes the scenario of a seed. It depends on nothing else but `bounds`, and the parser accepts it. With a planted
+/// bug of servers, it is that of [`generate_cluster`].
 #[must_use]
 pub fn generate(seed: u64, bounds: &Bounds) -> Generated {
+    if bounds.mutant.as_deref().is_some_and(cluster::has_mutant) {
+        return generate_cluster(seed, bounds);
+    }
     let draws = Draws::new(seed);
     let mut labels = BTreeSet::new();
     let mut shape = shape::draw(&draws, bounds, &mut labels);
@@ -70,7 +77,7 @@ pub fn generate(seed: u64, bounds: &Bounds) -> Generated {
     faults::draw(&draws, &shape, &mut draft);
     work::draw(&draws, &shape, &mut draft);
     last::draw(&draws, &shape, &mut draft);
-    servers::draw(&draws, bounds, &mut shape, &mut draft);
+    let services = servers::draw(&draws, &mut shape, &mut draft);
     let mut document = Document::default();
     let head = [
         ("title", Value::String(format!("Swarm, seed {seed}"))),
@@ -85,6 +92,7 @@ pub fn generate(seed: u64, bounds: &Bounds) -> Generated {
     let Draft { faults, works, hosts, mut labels, calm, .. } = draft;
     document.set_blocks("link", shape.links);
     document.set_blocks("node", shape.blocks.into_iter().chain(hosts).collect());
+    document.set_blocks("service", services);
     document.set_blocks("fault", in_time(faults));
     let mut works = in_time(works);
     document.set_blocks("work", works.clone());

@@ -7,10 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use toml::{Table, Value};
 
 use super::Bounds;
-use super::document::{share, span, table, texts};
+use super::document::{share, span, table, texts, whole};
 use super::draft::name;
-use super::draw::{Dice, Draws, SECOND};
-use super::servers::is_of_servers;
+use super::draw::{Dice, Draws, MILLISECOND, SECOND};
 use crate::scenario::Nanos;
 
 const SIZE: u64 = 1;
@@ -20,7 +19,6 @@ const START: u64 = 4;
 const TAGS: u64 = 5;
 const TIMES: u64 = 6;
 const KEYS: u64 = 7;
-const MILLISECOND: Nanos = 1_000_000;
 
 /// What is drawn before any action.
 #[derive(Debug)]
@@ -49,26 +47,33 @@ pub(super) struct Shape {
     pub(super) pace: u64,
 }
 
+impl Shape {
+    /// So many nodes that start warm, with default settings.
+    pub(super) fn plain(nodes: u32) -> Self {
+        Self {
+            nodes,
+            top: Table::new(),
+            links: Vec::new(),
+            blocks: Vec::new(),
+            boots: vec![0; nodes as usize],
+            begin: 2 * SECOND,
+            rough: 0,
+            seeded: false,
+            keys: Vec::new(),
+            queries: true,
+            pace: 10,
+        }
+    }
+}
+
 pub(super) fn draw(draws: &Draws, bounds: &Bounds, labels: &mut BTreeSet<&'static str>) -> Shape {
     let (low, high) = (u64::from(*bounds.nodes.start()), u64::from(*bounds.nodes.end()));
     let nodes = u32::try_from(draws.of(SIZE).small(low, high)).unwrap_or(u32::MAX);
     let mut times = draws.of(TIMES);
-    let mut shape = Shape {
-        nodes,
-        top: Table::new(),
-        links: Vec::new(),
-        blocks: Vec::new(),
-        boots: vec![0; nodes as usize],
-        begin: 2 * SECOND,
-        rough: 0,
-        seeded: false,
-        keys: Vec::new(),
-        queries: true,
-        pace: 10,
-    };
+    let mut shape = Shape::plain(nodes);
     let mut config = config(draws, &mut shape, labels);
     shape.rough = times.time(60 * SECOND, 120 * SECOND) * shape.pace / 10;
-    if let Some(mutant) = bounds.mutant.as_ref().filter(|name| !is_of_servers(name)) {
+    if let Some(mutant) = &bounds.mutant {
         config.insert("mutant".into(), Value::String(mutant.clone()));
     }
     if !config.is_empty() {
@@ -114,7 +119,6 @@ type Choice = (&'static str, u32, &'static str, Value);
 
 /// Settings that are each there or not: label, chance in percent, key, value.
 fn choices(dice: &mut Dice) -> Vec<Choice> {
-    let whole = |value: u64| Value::Integer(i64::try_from(value).unwrap_or(i64::MAX));
     let off = || Value::Boolean(false);
     let mut lifeguard = Table::new();
     let part = dice.pick(&["local_health", "suspicion_shrink", "buddy"]);
@@ -156,7 +160,7 @@ fn keys(dice: &mut Dice) -> Vec<String> {
     (0..count).map(|_| key(dice)).collect()
 }
 
-fn network(dice: &mut Dice, shape: &mut Shape, labels: &mut BTreeSet<&'static str>) {
+pub(super) fn network(dice: &mut Dice, shape: &mut Shape, labels: &mut BTreeSet<&'static str>) {
     let mut network = Table::new();
     network.insert("latency".into(), latency(dice));
     if dice.percent(30) {
@@ -207,7 +211,7 @@ fn latency(dice: &mut Dice) -> Value {
     }
 }
 
-fn start(dice: &mut Dice, shape: &mut Shape, labels: &mut BTreeSet<&'static str>) {
+pub(super) fn start(dice: &mut Dice, shape: &mut Shape, labels: &mut BTreeSet<&'static str>) {
     if dice.percent(12) {
         labels.insert("start lockstep");
         shape.top.insert("phase".into(), "lockstep".into());

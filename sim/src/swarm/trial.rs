@@ -74,7 +74,7 @@ pub fn run_twice(scenario: &Scenario, seed: u64) -> Trial {
         Ok(Err((one, other))) => {
             format!("the first run has the trace hash {one:016x} and the second {other:016x}")
         }
-        Err(panic) => format!("only the second run, with nobody listening, stops: {panic}"),
+        Err(panic) => format!("only the second run, without checkers, panics: {panic}"),
     };
     let at = scenario.duration;
     trial.failures.push(Failure { invariant: REPLAY.into(), at, text });

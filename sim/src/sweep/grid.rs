@@ -29,7 +29,7 @@ impl FromStr for Axis {
             return Err("has no key: write key=value,value as in network.loss=0,0.1".into());
         }
         if key == "seeds" {
-            return Err("seeds are no axis: every point runs with all of --seeds".into());
+            return Err("seeds cannot be an axis: every point runs with all of --seeds".into());
         }
         if values.iter().any(String::is_empty) {
             return Err("has an empty value: write values with one comma between them".into());
@@ -89,7 +89,7 @@ impl Point {
 impl fmt::Display for Point {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.is_empty() {
-            return f.write_str("the scenario as it is");
+            return f.write_str("the unchanged scenario");
         }
         f.write_str(&self.sets().join(" "))
     }
@@ -161,7 +161,8 @@ impl FromStr for Shard {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("\"{text}\" is no shard: write i/n with i from 1 to n, as in 3/8");
+        let wrong =
+            || format!("\"{text}\" is not a shard: write i/n with i from 1 to n, as in 3/8");
         let (part, of) = text.split_once('/').ok_or_else(wrong)?;
         let number = |text: &str| text.trim().parse::<usize>().map_err(|_| wrong());
         let (part, of) = (number(part)?, number(of)?);

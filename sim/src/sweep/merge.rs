@@ -39,7 +39,7 @@ pub fn merge(dirs: &[PathBuf], out: &Path) -> Result<String, SweepError> {
     for (dir, manifest, _) in parts.get(1..).unwrap_or_default() {
         for difference in first.differences(manifest) {
             problems.push(format!(
-                "{} and {} are not of one sweep: {difference}",
+                "{} and {} belong to different sweeps: {difference}",
                 first_dir.display(),
                 dir.display()
             ));
@@ -85,7 +85,7 @@ fn gaps(parts: &[(&PathBuf, Manifest, Places)], of: usize) -> Vec<String> {
                 missing.iter().take(NAMED).map(|unit| manifest.unit_in_words(*unit)).collect();
             let more = if missing.len() > NAMED { "; …" } else { "" };
             problems.push(format!(
-                "{}: {} of its {} units are missing ({}{more}): start its sweep again, it goes on where it stopped",
+                "{}: {} of its {} units are missing ({}{more}): rerun its sweep to resume it",
                 dir.display(),
                 missing.len(),
                 manifest.own_units().count(),

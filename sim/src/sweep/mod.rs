@@ -9,6 +9,7 @@ mod run;
 mod store;
 mod table;
 mod whole;
+mod zones;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,6 +27,7 @@ pub use row::{Aftermath, Event, Figures, Gone, Invariant, Row, Sizes, Verdict};
 pub use run::{Done, Sweep};
 pub use store::{CSV, MARKDOWN, RESULTS, Store};
 pub use whole::{Finished, Lines, read};
+pub(crate) use zones::ClientFigures;
 
 /// Why a sweep could not be done.
 #[derive(Debug, Error)]

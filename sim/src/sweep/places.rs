@@ -95,7 +95,7 @@ impl Places {
             }
             let row = match piece.strip_suffix(b"\n") {
                 Some(text) => checked(text, manifest).map(|unit| (unit, text)),
-                None => Err("the line has no end".into()),
+                None => Err("the line is truncated".into()),
             };
             let (unit, text) = match row {
                 Ok(row) => row,
@@ -106,7 +106,7 @@ impl Places {
             let place = Place::new(number, kept, text);
             if self.of.entry(unit).or_insert(place).hash != place.hash {
                 let unit = manifest.unit_in_words(unit);
-                return Err(wrong(line, format!("{unit} is there twice with different figures")));
+                return Err(wrong(line, format!("{unit} occurs twice with different figures")));
             }
             kept += len as u64;
         }
@@ -143,7 +143,7 @@ struct Reader<'a> {
 impl Reader<'_> {
     /// The row of a unit, as it was written.
     fn line(&mut self, unit: usize) -> Result<String, SweepError> {
-        let gone = || SweepError::Input(vec![format!("unit {unit}: its row is gone")]);
+        let gone = || SweepError::Input(vec![format!("unit {unit}: its row is missing")]);
         let place = self.all.of.get(&unit).ok_or_else(gone)?;
         let file = self.files.get_mut(place.file).and_then(Option::as_mut).ok_or_else(gone)?;
         let mut bytes = vec![0; place.len];
@@ -157,13 +157,14 @@ impl Reader<'_> {
 /// The unit of a line, if it is a row of this sweep.
 fn checked(line: &[u8], manifest: &Manifest) -> Result<usize, String> {
     let text = str::from_utf8(line).map_err(|_| "is not UTF-8".to_owned())?;
-    let row: Row = serde_json::from_str(text).map_err(|error| format!("is no row: {error}"))?;
+    let row: Row =
+        serde_json::from_str(text).map_err(|error| format!("is not a valid row: {error}"))?;
     let (point, seed) = manifest
         .unit(row.unit)
         .filter(|_| manifest.shard.holds(row.unit))
-        .ok_or_else(|| format!("unit {} is not of shard {}", row.unit, manifest.shard))?;
+        .ok_or_else(|| format!("unit {} does not belong to shard {}", row.unit, manifest.shard))?;
     if row.seed != seed || row.point != point.values() {
-        return Err(format!("unit {} is another run than in this sweep", row.unit));
+        return Err(format!("unit {} does not match this sweep", row.unit));
     }
     Ok(row.unit)
 }

@@ -112,7 +112,7 @@ impl Manifest {
                 found.push(format!("{what}: {here} there, {there} here"));
             }
         };
-        compare("format of the files", self.schema.to_string(), other.schema.to_string());
+        compare("file format", self.schema.to_string(), other.schema.to_string());
         compare("version of sim", self.version.clone(), other.version.clone());
         compare("behaviour of sim (trace hash)", self.behaviour.clone(), other.behaviour.clone());
         compare("scenario", self.scenario.clone(), other.scenario.clone());
@@ -133,7 +133,7 @@ impl Plan {
     pub fn new(order: Order) -> Result<Self, Vec<String>> {
         let mut problems = Vec::new();
         if let Some(key) = order.grid.key_twice() {
-            problems.push(format!("--grid {key}: there twice: give all values to one --grid"));
+            problems.push(format!("--grid {key}: given twice: give all values to one --grid"));
         }
         let points = order.grid.len();
         let mut units = limited(points, order.seeds.as_ref().map_or(1, Vec::len), &mut problems);
@@ -156,7 +156,7 @@ impl Plan {
             if checked.refused.len() >= REFUSED_MAX && index + 1 < points {
                 problems.extend(checked.problems(&order.grid));
                 problems.push(format!(
-                    "and perhaps more: {} points were not looked at",
+                    "there may be more errors: {} points were not checked",
                     points - index - 1
                 ));
             }
@@ -205,8 +205,8 @@ fn limited(points: usize, seeds: usize, problems: &mut Vec<String>) -> usize {
             format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
         };
         problems.push(format!(
-            "--grid and --seeds: {} with {} are {units} runs, and a sweep has at most {UNITS_MAX}: leave out values or \
-             seeds, or make several sweeps of it",
+            "--grid and --seeds: {} with {} are {units} runs, and the limit is {UNITS_MAX}: use fewer values or seeds, \
+             or split the sweep",
             many(points, "point"),
             many(seeds, "seed")
         ));
@@ -237,6 +237,15 @@ impl Checked {
         self.hasher.update(&scenario.config_hash.to_le_bytes());
         for expect in &scenario.expects {
             self.hasher.update(format!("{:?} {}\n", expect.kind, expect.seeds_ppm).as_bytes());
+        }
+        if let Some(servers) = scenario.servers() {
+            for it in &servers.expects {
+                self.hasher.update(format!("again {} {}\n", it.within, it.seeds_ppm).as_bytes());
+            }
+            for it in &servers.objectives {
+                let bounds = (&it.zone, &it.subject, it.at_least, it.at_most, it.seeds_ppm);
+                self.hasher.update(format!("{} {bounds:?}\n", it.measure.key()).as_bytes());
+            }
         }
         let largest = (world_bytes(&scenario), scenario.nodes.len());
         self.largest = self.largest.max(largest);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::ClientFigures;
 use crate::check::Standing;
 use crate::metrics::{self, ClusterSize, Departure, EventSpread, SeedResult};
 use crate::outcome::{PPM, bytes_per_second, count, seconds, share_reached};
@@ -86,6 +87,8 @@ pub(super) struct Line {
     pub(super) row: Row,
     #[serde(flatten)]
     pub(super) aftermath: Option<Aftermath>,
+    #[serde(flatten)]
+    pub(super) clients: Option<ClientFigures>,
 }
 
 /// Samples of the size of the cluster, a list for each figure.

@@ -6,11 +6,11 @@ use std::sync::{Mutex, PoisonError};
 
 use rayon::prelude::*;
 
-use super::SweepError;
 use super::places::Places;
 use super::plan::Plan;
 use super::row::{Aftermath, Figures, Line, Row};
 use super::store::Store;
+use super::{ClientFigures, SweepError};
 use crate::runner::{self, Progress, RunError};
 
 /// What came of a sweep.
@@ -87,7 +87,7 @@ impl<'a> Sweep<'a> {
         let (finished, units) = (sink.places.len(), resumed + pending.len());
         if finished < units {
             return Err(SweepError::Input(vec![format!(
-                "interrupted: {finished} of {units} units are finished; start the same command again and it goes on"
+                "interrupted: {finished} of {units} units are finished; rerun the same command to resume"
             )]));
         }
         let (mut missed, mut broken) = (0, 0);
@@ -108,13 +108,14 @@ fn run_unit(plan: &Plan, unit: usize, progress: &Progress) -> Result<Option<Stri
     let scenario = plan.scenario(&point).map_err(|errors| SweepError::Input(errors.messages))?;
     let failed = |error| SweepError::Runs(vec![(plan.manifest.unit_in_words(unit), error)]);
     let done = runner::run_one(&scenario, seed, None, progress).map_err(failed)?;
-    let Some((done, _)) = done else { return Ok(None) };
+    let Some((done, writes)) = done else { return Ok(None) };
     let figures = Figures::of(&scenario, &done.result);
     let row = Row { unit, point: point.values(), seed, figures };
-    let line = Line { row, aftermath: Some(Aftermath::of(&scenario, &done.aftermath)) };
-    serde_json::to_string(&line)
-        .map(Some)
-        .map_err(|error| SweepError::Input(vec![format!("unit {unit} has no JSON form: {error}")]))
+    let aftermath = Some(Aftermath::of(&scenario, &done.aftermath));
+    let line = Line { row, aftermath, clients: writes.as_ref().map(ClientFigures::of) };
+    serde_json::to_string(&line).map(Some).map_err(|error| {
+        SweepError::Input(vec![format!("cannot encode unit {unit} as JSON: {error}")])
+    })
 }
 
 /// Puts a row away. A full disk stops the sweep; a unit that failed does not stop the others.

@@ -53,7 +53,7 @@ impl Store {
             }
             if !differences.is_empty() {
                 let mut problems = vec![format!(
-                    "{}: holds another sweep; use another --out, or delete the folder:",
+                    "{}: holds another sweep; use another --out, or delete the directory:",
                     dir.display()
                 )];
                 problems.extend(differences.iter().map(|difference| format!("  {difference}")));
@@ -63,7 +63,7 @@ impl Store {
             for name in [JOURNAL, RESULTS] {
                 if dir.join(name).exists() {
                     return Err(SweepError::Input(vec![format!(
-                        "{}: has {name} but no {MANIFEST}, so nobody knows what it holds: use another --out",
+                        "{}: has {name} but no {MANIFEST}, so its content is unknown: use another --out",
                         dir.display()
                     )]));
                 }
@@ -130,7 +130,7 @@ impl Store {
         for line in lines {
             let (unit, line) = line?;
             let parsed: Line = serde_json::from_str(&line).map_err(|error| {
-                SweepError::Input(vec![format!("unit {unit} is no row: {error}")])
+                SweepError::Input(vec![format!("unit {unit} is not a valid row: {error}")])
             })?;
             results.write(&line)?;
             results.write("\n")?;
@@ -176,7 +176,7 @@ fn read_manifest(dir: &Path) -> Result<Option<Manifest>, SweepError> {
     }
     let refused = |why: String| SweepError::Input(vec![format!("{}: {why}", path.display())]);
     let text = input::text(&path).map_err(|error| refused(format!("cannot be read: {error}")))?;
-    let wrong = |error| refused(format!("is no manifest of a sweep: {error}"));
+    let wrong = |error| refused(format!("is not a sweep manifest: {error}"));
     // A later version may have changed everything else.
     #[derive(Deserialize)]
     struct Head {

@@ -2,7 +2,9 @@
 
 use super::plan::Manifest;
 use super::row::{self, Sizes};
-use crate::outcome::{Quantiles, WHOLE_AGAIN, figure};
+use super::zones::{ClientFigures, UNRESOLVED};
+use crate::outcome::{LONGEST, Quantiles, WHOLE_AGAIN, figure};
+use crate::scenario::Measure;
 
 /// Samples of one figure at one point.
 type Samples = Vec<Option<f64>>;
@@ -15,16 +17,42 @@ struct PointFigures {
 }
 
 impl PointFigures {
-    fn add(&mut self, row::Line { row, aftermath }: &row::Line) {
+    fn add(&mut self, row::Line { row, aftermath, clients }: &row::Line) {
         self.runs += 1;
         let beside =
             aftermath.iter().flat_map(|it| it.samples().into_iter().chain(sizes(&it.cluster_size)));
-        for (name, values) in row.figures.samples().into_iter().chain(beside) {
+        for (name, values) in row
+            .figures
+            .samples()
+            .into_iter()
+            .chain(beside)
+            .chain(clients.iter().flat_map(ClientFigures::all_samples))
+        {
             match self.figures.iter_mut().find(|(known, _)| *known == name) {
                 Some((_, samples)) => samples.extend(values),
                 None => self.figures.push((name, values)),
             }
         }
+    }
+
+    /// Each zone with its cells, by the key of their column.
+    fn zones(&self) -> Vec<ZoneCells> {
+        let mut zones: Vec<ZoneCells> = Vec::new();
+        for (name, samples) in &self.figures {
+            let Some((zone, key)) = name.strip_prefix("zone.").and_then(|it| it.rsplit_once('.'))
+            else {
+                continue;
+            };
+            let it = Quantiles::of(samples.iter().copied());
+            let decimals = if key == Measure::LocksLost.key() { 0 } else { 2 };
+            let [median, worst] = [it.median, it.max].map(|it| figure(it, decimals, ""));
+            let cell = if key == UNRESOLVED { sum(samples) } else { format!("{median} ({worst})") };
+            match zones.iter_mut().find(|(known, _)| known == zone) {
+                Some((_, cells)) => cells.push((key.to_owned(), cell)),
+                None => zones.push((zone.to_owned(), vec![(key.to_owned(), cell)])),
+            }
+        }
+        zones
     }
 
     /// Samples of all figures whose name starts and ends so.
@@ -49,7 +77,11 @@ struct Line {
     runs: usize,
     held: String,
     cells: Vec<Option<String>>,
+    zones: Vec<ZoneCells>,
 }
+
+/// The name of a zone, and pairs of a column's key and its cell.
+type ZoneCells = (String, Vec<(String, String)>);
 
 /// Both tables, made from rows in order: figures are kept only of the point that the rows are at.
 pub(super) struct Tables<'a> {
@@ -96,6 +128,7 @@ impl<'a> Tables<'a> {
             runs: it.runs,
             held: sum(&it.like("held", "")),
             cells: COLUMNS.iter().map(cell).collect(),
+            zones: it.zones(),
         });
         let point = self.manifest.grid.point(self.point);
         let values: String =
@@ -131,14 +164,41 @@ impl<'a> Tables<'a> {
             }));
             table.push(cells);
         }
-        let note = "Times in seconds: median (90th percentile) over all events, crashes or leaves of all seeds; `never` where \
-                    that share did not get there. `held`: runs that met every expectation. `false failed`: living members \
-                    declared failed, all runs together.\n";
-        let beside = "`told by healthy`, `by sick`: how often one was, by who said so. `broken`: invariants, all runs together.";
+        let note = "Times are in seconds: the median (90th percentile) over all events, crashes, leaves or lost leaders of all seeds; `never` if \
+            that share was not reached. `held`: runs that met every expectation. `false positives`: verdicts that a live, \
+            reachable node had failed, summed over all runs.\n";
+        let beside = "`by healthy`, `by degraded`: false positive verdicts, by the state of the observer. `broken`: invariant \
+            violations, summed over all runs.";
         // The tables of older rows stay as they were.
-        let told = present.iter().any(|column| COLUMNS[*column].head == "told by healthy");
+        let told = present.iter().any(|column| COLUMNS[*column].head == "by healthy");
         let beside = if told { format!("{beside}\n{WHOLE_AGAIN}\n") } else { String::new() };
-        format!("{}\n{note}{beside}", aligned(&table))
+        format!("{}\n{note}{beside}{}", aligned(&table), self.zones())
+    }
+
+    /// The table with a line for each point and zone; empty if no run had clients.
+    fn zones(&self) -> String {
+        let all =
+            || self.lines.iter().flat_map(|line| line.zones.iter().map(move |it| (line.point, it)));
+        let is_present = |key: &&str| all().flat_map(|(_, zone)| &zone.1).any(|(it, _)| it == key);
+        let keys = Measure::ALL.iter().map(|it| it.key()).chain([UNRESOLVED]);
+        let keys: Vec<&str> = keys.filter(is_present).collect();
+        if keys.is_empty() {
+            return String::new();
+        }
+        let axes = self.manifest.grid.0.iter().map(|axis| axis.key.as_str());
+        let mut table = vec![axes.chain(["zone"]).chain(keys.clone()).map(str::to_owned).collect()];
+        for (point, (zone, cells)) in all() {
+            let point = self.manifest.grid.point(point).0.into_iter().map(|(_, value)| value);
+            let cell = |key: &&str| {
+                cells.iter().find(|(it, _)| it == key).map_or("-", |it| &it.1).to_owned()
+            };
+            table.push(point.chain([zone.clone()]).chain(keys.iter().map(cell)).collect());
+        }
+        format!(
+            "\n{}\n{LONGEST}, in seconds: median (worst) over the seeds. `{UNRESOLVED}`: figures that are lower bounds \
+             because the outage did not end, summed over all runs.\n",
+            aligned(&table)
+        )
     }
 }
 
@@ -159,7 +219,8 @@ struct Column {
     cell: fn(&Samples) -> String,
 }
 
-const COLUMNS: [Column; 13] = [
+const COLUMNS: [Column; 14] = [
+    Column { head: "leader failover", start: "writes_again", end: "", cell: times },
     Column { head: "event t50", start: "event.", end: ".t50", cell: times },
     Column { head: "event t95", start: "event.", end: ".t95", cell: times },
     Column { head: "event t99", start: "event.", end: ".t99", cell: times },
@@ -167,10 +228,10 @@ const COLUMNS: [Column; 13] = [
     Column { head: "crash first", start: "crash.first", end: "first", cell: times },
     Column { head: "crash t100", start: "crash.", end: ".t100", cell: times },
     Column { head: "leave t100", start: "leave.", end: ".t100", cell: times },
-    Column { head: "whole again (p99, worst)", start: "whole_again", end: "", cell: tail },
-    Column { head: "false failed", start: "false_failed", end: "", cell: sum },
-    Column { head: "told by healthy", start: "false_failures_by_healthy", end: "", cell: sum },
-    Column { head: "by sick", start: "false_failures_by_sick", end: "", cell: sum },
+    Column { head: "converged (p99, worst)", start: "whole_again", end: "", cell: tail },
+    Column { head: "false positives", start: "false_failures", end: "failures", cell: sum },
+    Column { head: "by healthy", start: "false_failures_by_healthy", end: "", cell: sum },
+    Column { head: "by degraded", start: "false_failures_by_sick", end: "", cell: sum },
     Column { head: "B/s per node", start: "bytes_per_node_second", end: "", cell: whole },
     Column { head: "broken", start: "invariants_broken", end: "", cell: sum },
 ];

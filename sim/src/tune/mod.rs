@@ -116,7 +116,7 @@ impl Deref for Searched {
 #[derive(Debug, Error)]
 pub enum TuneError {
     /// The conditions make no scenario.
-    #[error("the conditions make no valid scenario: {0}")]
+    #[error("the options do not give a valid scenario: {0}")]
     Scenario(#[from] ScenarioErrors),
     /// A run failed.
     #[error(transparent)]

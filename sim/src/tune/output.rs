@@ -26,7 +26,7 @@ pub fn fresh_seeds(ask: &Ask) -> String {
 #[must_use]
 pub fn agent_words(tuned: &Tuned) -> Vec<String> {
     let Some(best) = tuned.tried.first() else { return Vec::new() };
-    let mut lines = vec!["An agent is given these settings by this configuration file:".to_owned()];
+    let mut lines = vec!["Agent configuration file with these settings:".to_owned()];
     lines.extend(best.setting.agent().lines().map(str::to_owned));
     if best.setting.profile().is_some() {
         return lines;
@@ -36,9 +36,9 @@ pub fn agent_words(tuned: &Tuned) -> Vec<String> {
         let trial = &it.trial;
         let detected = trial.detect_p95();
         lines.push(format!(
-            "For comparison, profile {name}: 95 of 100 crashes were known to every node {}, {:.0} B/s per node, {:.2} living \
-             nodes declared failed per node-week ({} {})",
-            detected.map_or_else(|| "too late for the run".into(), |time| format!("within {time:.1} s")),
+            "For comparison, profile {name}: every node detected 95 % of crashes {}, {:.0} B/s per node, {:.2} false \
+             positives per node-week ({} {})",
+            detected.map_or_else(|| "only after the end of the run".into(), |time| format!("within {time:.1} s")),
             trial.bytes_mean(),
             trial.false_failures_per_node_week(),
             trial.runs,

@@ -19,7 +19,7 @@ pub(super) fn page(
     let mut page = Page::new(&title, STYLE);
     page.element("h1", &title);
     let Some(best) = tuned.tried.first().filter(|it| it.trial.runs > 0) else {
-        page.element("p class=\"none\"", "No run is finished, so there is nothing to tell.");
+        page.element("p class=\"none\"", "No run finished, so there are no results.");
         return page.finish();
     };
     page.raw("<header>\n");
@@ -32,12 +32,12 @@ pub(super) fn page(
     page.element("p class=\"lead\"", &cost(best, whole_again_s));
     page.element(
         "p class=\"none\"",
-        "A wish is met if the runs show it with 95 % confidence. It is unproven if they do not contradict it and are too \
-         few: a larger --budget proves more.",
+        "A target is met if the runs confirm it with 95 % confidence. It is unproven if they do not contradict it but \
+         are too few; raise --budget for more runs.",
     );
     settings(&mut page, "Pareto front", &tuned.front());
     let simulated: Vec<_> = tuned.tried.iter().filter(|it| it.trial.runs > 0).collect();
-    settings(&mut page, "All that was simulated, best first", &simulated);
+    settings(&mut page, "All simulated settings, best first", &simulated);
     page.fold("The scenario", "sim run tuned.toml confirms it on fresh seeds", false, |page| {
         page.element("pre", &scenario(ask, &best.setting, &fresh_seeds(ask)));
     });
@@ -76,7 +76,7 @@ fn cost(best: &Tried, whole_again_s: Option<&Quantiles>) -> String {
         let [median, p99, worst] =
             [whole.median, whole.p99, whole.max].map(|it| figure(it, 2, " s"));
         text += &format!(
-            " Whole again after the last crash: median {median}, p99 {p99}, worst {worst}."
+            " Time to converge after the last crash: median {median}, p99 {p99}, worst {worst}."
         );
     }
     text
@@ -84,7 +84,7 @@ fn cost(best: &Tried, whole_again_s: Option<&Quantiles>) -> String {
 
 fn settings(page: &mut Page, title: &str, all: &[&Tried]) {
     let head =
-        ["#Detection, p95", "#B/s per node", "#False failures per node-week", "#Runs", "Settings"];
+        ["#Detection, p95", "#B/s per node", "#False positives per node-week", "#Runs", "Settings"];
     let row = |it: &&Tried| {
         vec![
             figure(it.trial.detect_p95(), 2, " s"),

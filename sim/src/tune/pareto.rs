@@ -17,9 +17,10 @@ pub(super) fn picture(ask: &Ask, tuned: &Tuned) -> String {
     let y = |bytes: f64| HEIGHT - EDGE - bytes / top * (HEIGHT - 2.0 * EDGE);
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" font-family=\"sans-serif\" \
-         font-size=\"14\" fill=\"currentColor\">\n<rect width=\"100%\" height=\"100%\" fill=\"#FFFFFF\"/>\n<text x=\"{EDGE}\" y=\"28\" \
-         font-size=\"18\">Settings for {} nodes at {} % loss: detection against bytes</text>\n<text x=\"{EDGE}\" y=\"50\" \
-         fill=\"#5A5A5A\">filled: on the Pareto front; orange: living nodes were declared failed; ring: chosen</text>\n",
+         font-size=\"14\" fill=\"currentColor\">\n<rect width=\"100%\" height=\"100%\" fill=\"#FFFFFF\"/>\n<text \
+         x=\"{EDGE}\" y=\"28\" font-size=\"18\">Settings for {} nodes at {} % loss: detection against \
+         bytes</text>\n<text x=\"{EDGE}\" y=\"50\" fill=\"#5A5A5A\">filled: on the Pareto front; orange: had false \
+         positives; ring: chosen</text>\n",
         ask.nodes,
         ask.loss_percent()
     );
@@ -60,7 +61,7 @@ pub(super) fn picture(ask: &Ask, tuned: &Tuned) -> String {
         ));
     }
     svg.push_str(&format!(
-        "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">95 of 100 crashes known to every node after</text>\n</svg>\n",
+        "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">time until every node detects a crash (p95)</text>\n</svg>\n",
         WIDTH / 2.0,
         HEIGHT - 18.0
     ));

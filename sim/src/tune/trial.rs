@@ -71,9 +71,9 @@ impl Standing {
     /// What is said of the best settings if their worst wish fared so.
     pub(crate) const fn verdict(self) -> &'static str {
         match self {
-            Self::Met => "These settings meet every wish",
-            Self::Unproven => "These settings meet every wish as far as the runs tell",
-            Self::Missed => "No settings tried meet every wish. These come nearest",
+            Self::Met => "These settings meet every target",
+            Self::Unproven => "These settings miss no target, but some are unproven",
+            Self::Missed => "No tested settings meet every target. These come closest",
         }
     }
 }
@@ -269,10 +269,10 @@ pub fn scenario(ask: &Ask, setting: &Setting, seeds: &str) -> String {
     let end = (crash_at(victims.len() - 1) + wait).div_ceil(5 * SECOND) * 5 * SECOND;
     let (median, p99) = (format_duration(ask.latency.0), format_duration(ask.latency.1));
     let mut text = format!(
-        "title = \"Tuned: {} nodes, {} % loss\"\ndescription = \"\"\"\nWritten by sim tune. The wishes are the \
-         expectations below; one on bytes is in the summary of sim run.\n\"\"\"\n\nnodes = {}\nseeds = \"{seeds}\"\n\
-         duration = \"{}\"\nstart = \"warm\"\nnetwork = {{ latency = {{ median = \"{median}\", p99 = \"{p99}\" }}, loss = \
-         {} }}\n{}\n",
+        "title = \"Tuned: {} nodes, {} % loss\"\ndescription = \"\"\"\nWritten by sim tune. The expectations below are \
+         the targets; check a bytes target in the summary of sim run.\n\"\"\"\n\nnodes = {}\nseeds = \
+         \"{seeds}\"\nduration = \"{}\"\nstart = \"warm\"\nnetwork = {{ latency = {{ median = \"{median}\", p99 = \
+         \"{p99}\" }}, loss = {} }}\n{}\n",
         ask.nodes,
         ask.loss_percent(),
         ask.nodes,
@@ -334,7 +334,7 @@ fn pauses(ask: &Ask, victims: &[u32]) -> String {
 
 fn expectations(ask: &Ask, victims: &[u32], duration_s: f64) -> String {
     let mut text = String::new();
-    let few = "seeds_share = 0.9\nreason = \"95 of 100 by the wish; so few seeds cannot tell 95 from 90.\"\n";
+    let few = "seeds_share = 0.9\nreason = \"The target is 95 %, but so few seeds cannot distinguish 95 % from 90 %.\"\n";
     for want in &ask.wants {
         match want {
             Want::Detect(within) => {
@@ -354,8 +354,8 @@ fn expectations(ask: &Ask, victims: &[u32], duration_s: f64) -> String {
                 let share = libm::exp(-rate * f64::from(ask.nodes) * duration_s);
                 let share = libm::floor(share * 100.0) / 100.0;
                 text.push_str(&format!(
-                    "\n[[expect]]\nno_false_failures = true\nseeds_share = {share}\nreason = \"At {written} one in this \
-                     many runs may see one.\"\n"
+                    "\n[[expect]]\nno_false_failures = true\nseeds_share = {share}\nreason = \"A rate of {written} \
+                     allows a false positive in the remaining share of runs.\"\n"
                 ));
             }
             Want::Bytes { .. } => {}

@@ -56,7 +56,7 @@ impl FromStr for Wish {
         match times.parse::<f64>() {
             Ok(times) if (0.1..=100.0).contains(&times) => Ok(Self::Faster(times)),
             _ => Err(format!(
-                "\"{times}x\" is no factor from 0.1x to 100x: write detect=2x for twice as fast as `lan`"
+                "\"{times}x\" is not a factor from 0.1x to 100x: write detect=2x for twice as fast as `lan`"
             )),
         }
     }
@@ -75,7 +75,7 @@ impl FromStr for Want {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let known = "known wishes are detect=5s, detect=2x, false-failures=1/node-week, bytes=20kB/s, t50=, t95=, t99=, t100=1s";
+        let known = "known targets are detect=5s, detect=2x, false-failures=1/node-week, bytes=20kB/s, t50=, t95=, t99=, t100=1s";
         let (key, value) = text.split_once('=').ok_or_else(|| format!("has no value: {known}"))?;
         let value = value.trim();
         let time = || match parse_duration(value) {
@@ -91,7 +91,8 @@ impl FromStr for Want {
                 let bytes = parse_size(value)?;
                 if bytes == 0 {
                     return Err(
-                        "must be more than 0B/s: a node that sends nothing notices nothing".into(),
+                        "must be more than 0B/s: a node that sends nothing cannot detect failures"
+                            .into(),
                     );
                 }
                 #[expect(clippy::cast_precision_loss, reason = "a rate needs no 53 bits")]
@@ -102,7 +103,7 @@ impl FromStr for Want {
             "t95" => time().map(|within| Self::Event { share_ppm: 950_000, within }),
             "t99" => time().map(|within| Self::Event { share_ppm: 990_000, within }),
             "t100" => time().map(|within| Self::Event { share_ppm: 1_000_000, within }),
-            other => Err(format!("\"{other}\" is no wish: {known}")),
+            other => Err(format!("\"{other}\" is not a target: {known}")),
         }
     }
 }
@@ -114,17 +115,18 @@ pub(super) fn span_of(rate: &str) -> Option<(&'static str, f64)> {
 
 /// `1/node-week` as a rate per node and second.
 fn failure_rate(text: &str) -> Result<f64, String> {
-    let wrong = || format!("\"{text}\" is no rate: write one such as 1/node-week or 0.1/node-day");
+    let wrong =
+        || format!("\"{text}\" is not a rate: write one such as 1/node-week or 0.1/node-day");
     let (number, span) = text.split_once("/node-").ok_or_else(wrong)?;
     let number: f64 = number.trim().parse().map_err(|_| wrong())?;
     let span = span.trim();
     let (_, seconds) = SPANS.iter().find(|(name, _)| *name == span).ok_or_else(|| {
         let names = SPANS.map(|(name, _)| name).join(", ");
-        format!("\"{text}\" has the unknown span \"{span}\": write one of {names}")
+        format!("\"{text}\" has the unknown period \"{span}\": write one of {names}")
     })?;
     if !number.is_finite() || number <= 0.0 {
         return Err(format!(
-            "\"{text}\" cannot be shown by any number of runs: write a rate above 0"
+            "\"{text}\" cannot be proven by any number of runs: write a rate above 0"
         ));
     }
     Ok(number / seconds)
@@ -136,13 +138,10 @@ impl Want {
     pub fn words(&self) -> String {
         match self {
             Self::Detect(within) => {
-                format!(
-                    "95 of 100 crashes are known to every node within {}",
-                    format_duration(*within)
-                )
+                format!("every node detects 95 % of crashes within {}", format_duration(*within))
             }
             Self::FalseFailures { text, .. } => {
-                format!("at most {text} living nodes declared failed")
+                format!("at most {text} false positives")
             }
             Self::Bytes { text, .. } => format!("at most {text} sent per node"),
             Self::Event { share_ppm, within } => format!(
@@ -207,7 +206,7 @@ impl FromStr for Pauses {
 pub fn loss(text: &str) -> Result<f64, String> {
     match text.trim().parse::<f64>() {
         Ok(share) if (0.0..1.0).contains(&share) => Ok(share),
-        _ => Err(format!("\"{text}\" is no share below 1: write one such as 0.1 for 10 %")),
+        _ => Err(format!("\"{text}\" is not a share below 1: write one such as 0.1 for 10 %")),
     }
 }
 
@@ -262,11 +261,11 @@ mod tests {
             ("detect", "has no value"),
             ("detect=5", "no unit"),
             ("detect=0s", "longer than 0s"),
-            ("speed=5s", "known wishes"),
+            ("speed=5s", "known targets"),
             ("false-failures=1/week", "1/node-week"),
             ("false-failures=0/node-week", "above 0"),
-            ("false-failures=1/node-fortnight", "unknown span"),
-            ("bytes=20", "no size"),
+            ("false-failures=1/node-fortnight", "unknown period"),
+            ("bytes=20", "not a size"),
         ] {
             let error = text.parse::<Want>().expect_err(text);
             assert!(error.contains(part), "{text}: {error}");

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 
 use uwasa_core::text::shown;
 
+use super::chain::{self, Run};
 use super::{Line, seconds};
 use crate::history::document::Document;
 use crate::history::leaders::{self, Lead};
-use crate::metrics::servers::{Ballot, Election, Role, ServerHistory, State};
+use crate::metrics::servers::{Ballot, Change, Election, Event, Role, ServerHistory, State};
 
 /// Most elections and slow disks that are told one by one.
 const TOLD_MAX: usize = 24;
 /// How long before the loss of a leader something counts that may have caused it.
 const CAUSES_WITHIN: u64 = 10_000_000;
-/// The same for a slow disk, which does no harm for long.
+/// The same for a slow disk or a change of the membership, which do no harm for long.
 const DISKS_WITHIN: u64 = 2_000_000;
 
 /// Reads what servers did for questions.
@@ -55,20 +56,20 @@ impl<'a> WhyLeader<'a> {
         };
         let explained = explained.unwrap_or(leads.len() - 1);
         let mut text = match only {
-            None => "Who led:\n".to_owned(),
-            Some(server) => format!("When {} led:\n", self.name(server)),
+            None => "Leaders:\n".to_owned(),
+            Some(server) => format!("Leadership of {}:\n", self.name(server)),
         };
         for (index, lead) in leads.iter().enumerate() {
             let mark = if index == explained { "   <- why?" } else { "" };
             let until = leads.get(index + 1).map_or(duration, |next| next.at);
             let time = seconds(until - lead.at);
             let words = match (lead.leader, only) {
-                (Some((_, term)), Some(_)) => format!("it led for {time} in term {term}"),
+                (Some((_, term)), Some(_)) => format!("leader for {time} in term {term}"),
                 (Some((server, term)), None) => {
                     format!("{} for {time} in term {term}", self.name(server))
                 }
-                (None, Some(_)) => format!("it did not for {time}"),
-                (None, None) => format!("nobody for {time}"),
+                (None, Some(_)) => format!("not leader for {time}"),
+                (None, None) => format!("no leader for {time}"),
             };
             text.push_str(&format!("  {:>10}  {words}{mark}\n", seconds(lead.at)));
         }
@@ -99,15 +100,15 @@ impl<'a> WhyLeader<'a> {
         let term = lost.map_or(0, |(_, term)| term);
         let mut lines = lost.map_or_else(Vec::new, |lost| self.causes(lost, at));
         let next = all.iter().find_map(|it| {
-            // Who stood still for a moment may go on.
-            let goes_on = it.at > at && it.leader == lost;
-            let (server, later) = it.leader.filter(|(_, later)| *later > term || goes_on)?;
-            Some((it.at, format!("{} leads in term {later}", self.name(server))))
+            // A paused leader may go on in its term, and a new cluster starts with a low one.
+            let (server, later) = it.leader.filter(|(_, later)| *later > term || it.at > at)?;
+            Some((it.at, later, format!("{} is leader in term {later}", self.name(server))))
         });
         let end = self.document.duration;
-        let (until, text) =
-            next.unwrap_or_else(|| (end, "the run ends, and nobody else has led".to_owned()));
-        self.add_elections((at, until), term, &mut lines);
+        let (until, later, text) =
+            next.unwrap_or_else(|| (end, term, "the run ends without a new leader".to_owned()));
+        self.add_elections((at, until), if later < term { 0 } else { term }, &mut lines);
+        self.add_cluster_events((at, until), &mut lines);
         lines.push(Line { at: until, text });
         lines.sort_by_key(|line| line.at);
         lines
@@ -125,16 +126,16 @@ impl<'a> WhyLeader<'a> {
         let ends =
             |it: &&(u32, u64, u64, String)| (it.0, it.2) == (server, loss) && !it.3.is_empty();
         if let Some((.., how)) = self.document.lives.iter().find(ends) {
-            return vec![line(loss, format!("{name}, which leads, {}", shown(how, "")))];
+            return vec![line(loss, format!("the leader {name} {}", shown(how, "")))];
         }
         let state = self.role(server, loss).map(|it| it.state);
         if state == Some(State::Paused) {
-            return vec![line(loss, format!("the process of {name}, which leads, stands still"))];
+            return vec![line(loss, format!("the process of the leader {name} is paused"))];
         }
         let mut lines = self.missing(server, loss);
         let missing: usize = lines.iter().map(|(_, others, _)| others.len()).sum();
-        let has_majority =
-            2 * (self.servers.count as usize - missing) > self.servers.count as usize;
+        let voters = self.servers.voters_at(loss);
+        let has_majority = 2 * (voters.len() - missing) > voters.len();
         if has_majority {
             lines.clear();
         }
@@ -147,24 +148,26 @@ impl<'a> WhyLeader<'a> {
         let hangs = |(whose, at, takes): &(u32, u64, u64)| {
             *whose == server && (*at..at.saturating_add(*takes)).contains(&loss)
         };
-        let gives_up = if !has_majority {
-            format!("{name} hears no majority any more, and gives up the lead")
+        let gives_up = if !voters.contains(&server) {
+            format!("{name} steps down because it is no voter any more")
+        } else if !has_majority {
+            format!("{name} loses its quorum and steps down")
         } else if let Some(later) = later {
-            format!("{name} hears of term {}, and gives up the lead", later.term)
+            format!("{name} sees term {} and steps down", later.term)
         } else if self.servers.slow_syncs.iter().any(hangs) {
-            format!("{name} still waits for its disk, and gives up the lead")
+            format!("{name} steps down because its fsync has stalled")
         } else {
             let recent = loss.saturating_sub(CAUSES_WITHIN);
             let of_late = self.document.happenings.iter();
             let of_late = of_late.filter(|(at, _)| (recent..=loss).contains(at));
             causes.extend(of_late.map(|(at, what)| line(*at, shown(what, "").into_owned())));
-            format!("{name} gives up the lead: too few answers came in time")
+            format!("{name} steps down: too few followers responded in time")
         };
         let still = self.role(server, loss).filter(|it| it.state == State::Leader);
         causes.push(match still {
             Some(role) => line(
                 loss,
-                format!("{name} takes itself for the leader until {}", seconds(role.until)),
+                format!("{name} still considers itself leader until {}", seconds(role.until)),
             ),
             None => line(loss, gives_up),
         });
@@ -174,7 +177,7 @@ impl<'a> WhyLeader<'a> {
     /// Which others a server could not talk with: since when, who, and that in words.
     fn missing(&self, server: u32, at: u64) -> Vec<(u64, Vec<u32>, String)> {
         let mut groups: BTreeMap<(u64, u8), Vec<u32>> = BTreeMap::new();
-        for other in (0..self.servers.count).filter(|other| *other != server) {
+        for other in self.servers.voters_at(at).into_iter().filter(|other| *other != server) {
             let cut = self.servers.cuts.iter().find(|cut| {
                 let between = |one, two: &u32| cut.server == one && cut.to.contains(two);
                 cut.from <= at
@@ -193,13 +196,30 @@ impl<'a> WhyLeader<'a> {
         let words = |((since, kind), others): ((u64, u8), Vec<u32>)| {
             let (who, several) = (self.names(&others), others.len() > 1);
             let text = match kind {
-                0 => format!("{who} {} off", if several { "are" } else { "is" }),
-                1 => format!("{who} {} still", if several { "stand" } else { "stands" }),
+                0 => format!("{who} {} down", if several { "are" } else { "is" }),
+                1 => format!("{who} {} paused", if several { "are" } else { "is" }),
                 _ => format!("{} is cut off from {who}", self.name(server)),
             };
             (since, others, text)
         };
         groups.into_iter().map(words).collect()
+    }
+
+    /// Changes of the membership, faults that hit a role and servers that exit, from shortly before a loss on.
+    fn add_cluster_events(&self, (loss, until): (u64, u64), lines: &mut Vec<Line>) {
+        let run = Run { document: self.document, servers: self.servers };
+        let line = |event: &Event| {
+            let text = if let Change::Voters(voters) = &event.change {
+                format!("the voters are {}", self.names(voters))
+            } else if let Change::Cluster(text) = &event.change {
+                shown(text, "").into_owned()
+            } else {
+                return None;
+            };
+            Some(Line { at: event.at, text })
+        };
+        let events = run.events(&(loss.saturating_sub(DISKS_WITHIN)..=until));
+        lines.splice(0..0, chain::first(events.iter().filter_map(line)));
     }
 
     /// Who asked for votes from about the loss of a leader on, with what came of it, and whose disk was slow.
@@ -218,7 +238,7 @@ impl<'a> WhyLeader<'a> {
         told.extend(slow.map(|(server, at, takes)| {
             let whose = self.name(*server);
             let text = if at.saturating_add(*takes) < self.document.duration {
-                format!("the disk of {whose} takes {} for a sync", seconds(*takes))
+                format!("an fsync on {whose} takes {}", seconds(*takes))
             } else {
                 format!("the disk of {whose} hangs until the run ends")
             };
@@ -231,7 +251,7 @@ impl<'a> WhyLeader<'a> {
             told.drain(..more);
             lines.push(Line {
                 at,
-                text: format!("({more} elections and slow disks before are not told)"),
+                text: format!("({more} earlier elections and slow fsyncs are omitted)"),
             });
         }
         lines.extend(told);
@@ -241,34 +261,34 @@ impl<'a> WhyLeader<'a> {
         let (who, term) = (self.name(it.server), it.term);
         let often = match it.times {
             1 => String::new(),
-            times => format!(" {times} times until {}", seconds(it.until)),
+            times => format!(", {times} times until {}", seconds(it.until)),
         };
-        let what = if it.trial { "who would vote for it" } else { "for votes" };
+        let what = if it.trial { "pre-votes" } else { "votes" };
         let ballots: Vec<String> = it
             .ballots
             .iter()
             .map(|(voter, ballot)| self.ballot(*voter, *ballot, it.trial))
             .collect();
-        format!("{who} asks{often} {what} in term {term}: {}", ballots.join("; "))
+        format!("candidate {who} requests {what} for term {term}{often}: {}", ballots.join("; "))
     }
 
     fn ballot(&self, voter: u32, ballot: Ballot, trial: bool) -> String {
         let who = self.name(voter);
         match ballot {
-            Ballot::Granted if trial => format!("{who} would"),
-            Ballot::Granted => format!("{who} votes for it"),
-            Ballot::NewerLog => format!("{who} refuses, because its own log reaches further"),
-            Ballot::GivenAway => format!("{who} has voted for another one"),
-            Ballot::LaterTerm => format!("{who} refuses, because it knows a later term"),
+            Ballot::Granted if trial => format!("{who} grants it"),
+            Ballot::Granted => format!("{who} grants it"),
+            Ballot::NewerLog => format!("{who} rejects it (its log is more up to date)"),
+            Ballot::GivenAway => format!("{who} has voted for another candidate"),
+            Ballot::LaterTerm => format!("{who} rejects it (it has a higher term)"),
             Ballot::HearsLeader(leader) => {
                 format!("{who} still follows {}", self.name(leader))
             }
-            Ballot::JustBegun => format!("{who} has just begun, and gives no votes yet"),
-            Ballot::Unreachable => format!("{who} cannot be reached"),
-            Ballot::AnswerLost => format!("the answer of {who} does not get through"),
-            Ballot::Down => format!("{who} is off"),
-            Ballot::Paused => format!("{who} stands still"),
-            Ballot::Silent => format!("{who} does not answer in time"),
+            Ballot::JustBegun => format!("{who} has just started and does not vote yet"),
+            Ballot::Unreachable => format!("{who} is unreachable"),
+            Ballot::AnswerLost => format!("the response of {who} is lost"),
+            Ballot::Down => format!("{who} is down"),
+            Ballot::Paused => format!("{who} is paused"),
+            Ballot::Silent => format!("{who} does not respond in time"),
         }
     }
 }

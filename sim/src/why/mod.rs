@@ -1,7 +1,10 @@
-//! Why an observer thinks of a subject what it thinks: the chain of causes behind one row of a history, as text. Why a leader
-//! was lost is told beside it.
+//! Why an observer thinks of a subject what it thinks: the chain of causes behind one row of a history, as text. The submodules
+//! explain lost leaders, lost locks and wrong answers about services.
 
+pub(crate) mod chain;
 pub mod leaders;
+pub(crate) mod locks;
+pub(crate) mod services;
 #[cfg(test)]
 mod tests;
 
@@ -158,7 +161,7 @@ impl<'a> Why<'a> {
             shown(self.document.names.get(number as usize).map_or("", String::as_str), "")
         };
         let (observer, subject) = (name(observer), name(subject));
-        let mut text = format!("What {observer} thought of {subject}:\n");
+        let mut text = format!("{observer}’s view of {subject}:\n");
         for (index, change) in answer.changes.iter().enumerate() {
             let mark = if index == answer.explained { "   <- why?" } else { "" };
             let word = word(change.view);
@@ -183,9 +186,9 @@ impl<'a> Why<'a> {
     /// What to say where no row explains the view.
     fn nothing(answer: &Answer) -> &'static str {
         if answer.changes[answer.explained].view == view::NONE {
-            "Nothing to tell: it had not heard of it.\n"
+            "No changes: the observer had not heard of the subject.\n"
         } else {
-            "Nothing to tell: in this scenario everybody knew everybody from the start.\n"
+            "No changes: in this scenario all nodes know each other from the start.\n"
         }
     }
 }

@@ -76,7 +76,7 @@ fn a_partition_is_named() {
 fn nothing_to_tell_is_said() {
     let document = recorded("", LIMIT);
     let text = Why::new(&document).text(0, 1, None);
-    assert!(text.contains("everybody knew everybody from the start"), "{text}");
+    assert!(text.contains("all nodes know each other from the start"), "{text}");
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_damaged_document_is_refused() {
     document.rows.cause[0] = 1;
     let bytes = document.to_bytes().expect("bytes");
     let error = Document::from_bytes(&bytes).expect_err("a cause before the first row");
-    assert!(error.to_string().contains("before its cause"), "{error}");
+    assert!(error.to_string().contains("precedes its cause"), "{error}");
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn the_limit_is_kept_and_said() {
     let (small, whole) = (of(1_000), of(LIMIT));
     assert!(whole.len() > 1_560, "every pair meets: {}", whole.len());
     assert!(small.len() <= 1_000, "{}", small.len());
-    assert!(small.assumed && small.omitted.contains("left out"), "{}", small.omitted);
+    assert!(small.assumed && small.omitted.contains("omitted"), "{}", small.omitted);
     assert!(small.messages.iter().any(|it| it.kind == "event"), "contacts leave room for the rest");
     assert_eq!(whole.omitted, "");
 }

@@ -63,7 +63,7 @@ impl Processor {
 impl World<'_> {
     /// A phase of fault number `index` begins: one of trouble, or one of quiet between two of them.
     pub(crate) fn begin_phase(&mut self, index: u32, on: bool) {
-        let fault = &self.scenario.faults[index as usize];
+        let fault = self.fault(index);
         let (FaultKind::Pause { nodes, cycle } | FaultKind::Block { nodes, cycle, .. }) =
             &fault.kind
         else {

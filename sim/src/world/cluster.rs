@@ -1,198 +1,245 @@
-//! Servers that agree on one log, on the hosts of the first members, and clients that ask them.
+//! The `consul` agents of a scenario, one on each member host, and the applications that use them.
 //!
-//! They have a queue, a chance and alarms of their own, so that a run without them is what it was. What happens to a host
-//! happens to both processes on it: the world looks after each fault, and servers follow.
+//! [`Agent`](uwasa_catalog::agent::Agent) makes every decision. This module only moves its messages, disk jobs and time.
+//! It has its own event queue and random streams, so a run without servers is unaffected by it. Faults strike hosts in the
+//! world, and [`Cluster::follow_hosts`] then brings agents, links and applications in line.
 
-mod client;
+mod actions;
+mod app;
 mod disk;
 mod host;
-mod request;
+mod ledger;
+mod lifecycle;
+mod link;
+mod observe;
+mod operator;
+mod orders;
+mod reach;
+mod service;
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::sync::Arc;
 
-use bytes::Bytes;
-use uwasa_catalog::entry::{Peer, ServerId, Servers as Voters};
+use uwasa_core::node::Node;
+use uwasa_core::pool::Pool;
 use uwasa_core::rng::Rng;
+use uwasa_core::time::Instant;
 
-use super::World;
 use super::clock::Clock;
-use super::host::Host;
 use crate::digest::Digest;
 use crate::fact::{Moment, ServerFact};
 use crate::net::Fabric;
-use crate::oracle::Outages;
-use crate::scenario::{Nanos, NodeIndex, Scenario, Servers};
+use crate::oracle::Availability;
+use crate::scenario::{Nanos, NodeIndex, RoleFault, Scenario, Servers};
 
-use client::Client;
-use host::{Arrival, Server};
-use request::Reply;
+use actions::Roles;
+use app::{Client, Timer};
+use host::Host;
+use ledger::Ledger;
+use link::Link;
+use operator::Operator;
+use orders::Order;
 
-/// Streams of the world generator: seeds of servers, what is drawn for their disks and messages, clients. One each follows.
+/// The first of the world's random streams for each purpose; one per host or client follows.
 const SEED_STREAMS: u64 = 32 << 32;
-const SERVER_STREAMS: u64 = 33 << 32;
+const HOST_STREAMS: u64 = 33 << 32;
 const CLIENT_STREAMS: u64 = 34 << 32;
+const ROLE_STREAM: u64 = 35 << 32;
 
-/// What is due, and at whom. Servers and clients are numbered in their lists.
+const MILLISECOND: Nanos = 1_000_000;
+const SECOND: Nanos = 1_000 * MILLISECOND;
+
+/// Something that is due. Payloads wait with their host or link, which keeps the queue cheap.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
-    /// Something reaches a server that was in this life when it was sent.
-    Arrives { server: usize, life: u32, arrival: Arrival },
-    /// The deadline of a server may have come.
-    Wake(usize),
-    /// A sync is done.
-    Synced { server: usize, life: u32 },
-    /// A slow processor has done the work that one input makes.
-    Ready { server: usize, life: u32 },
-    /// An answer reaches a client.
-    Reply { client: usize, number: u64, reply: Reply },
-    /// A client goes on, if it has not begun anything else meanwhile.
-    Next { client: usize, deed: u64 },
-    /// A client asks again, if it still waits for an answer to this.
-    Again { client: usize, number: u64 },
-    /// A client gives up, if it is still at it.
-    Late { client: usize, deed: u64 },
+    /// The deadline of an agent may have come.
+    Wake(NodeIndex),
+    /// A slow CPU has done the work of one input.
+    Ready { host: NodeIndex, life: u32 },
+    /// The oldest disk job of this lane is due.
+    Disk { host: NodeIndex, life: u32, lane: u8 },
+    /// A host boots after a torn write.
+    Boot { host: NodeIndex, life: u32 },
+    /// The run of a check on an instance that hangs times out.
+    CheckTimeout { host: NodeIndex, run: u32 },
+    /// An instance updates its TTL check.
+    Heartbeat { host: NodeIndex, instance: u32, check: u16 },
+    /// A dial sends its SYN.
+    Syn { link: u32, attempt: u8 },
+    /// A dial has had its time.
+    DialTimeout(u32),
+    /// The oldest segment that this end has sent arrives.
+    Arrival { link: u32, side: u8 },
+    /// This end may have gone unacknowledged for too long.
+    LinkTimeout { link: u32, side: u8 },
+    /// A timer of an application may have come.
+    Client(u32, Timer),
+    /// An action of the plan begins or ends.
+    Action { index: u32, begins: bool },
+    /// A backup or restore makes its next attempt.
+    Operator { index: u32, attempt: u32 },
 }
 
-/// The part of the world that servers and clients see and change.
+/// Events in order of time, and then of creation.
+#[derive(Default)]
+struct Queue {
+    heap: BinaryHeap<Reverse<(Nanos, u64, Event)>>,
+    pushed: u64,
+}
+
+impl Queue {
+    fn push(&mut self, at: Nanos, event: Event) {
+        self.pushed += 1;
+        self.heap.push(Reverse((at, self.pushed, event)));
+    }
+}
+
+/// The part of the world that the cluster sees and changes.
 pub(super) struct Around<'a> {
+    scenario: &'a Scenario,
     fabric: &'a mut Fabric,
     clocks: &'a [Clock],
-    hosts: &'a [Host],
+    hosts: &'a [super::host::Host],
+    nodes: &'a [Option<Node>],
+    pool: &'a Pool,
     digest: &'a mut Digest,
     notes: &'a mut Vec<String>,
 }
 
-/// All servers and clients.
+impl Around<'_> {
+    /// What the clock of a host shows.
+    fn local(&self, node: NodeIndex) -> Instant {
+        let now = self.fabric.now;
+        let clock = self.clocks.get(node as usize);
+        Instant::from_nanos(clock.map_or(now, |clock| clock.local(now)))
+    }
+
+    /// When it shows that.
+    fn when(&self, node: NodeIndex, local: Instant) -> Nanos {
+        let local = local.as_nanos();
+        self.clocks.get(node as usize).map_or(local, |clock| clock.virtual_time(local))
+    }
+}
+
+/// Facts that the listeners have not heard yet.
+#[derive(Default)]
+struct Facts {
+    now: Nanos,
+    list: Vec<(Moment, ServerFact)>,
+}
+
+impl Facts {
+    fn tell(&mut self, node: NodeIndex, fact: ServerFact) {
+        self.list.push((Moment { at: self.now, node }, fact));
+    }
+}
+
+/// All agents and applications.
 pub(crate) struct Cluster {
-    plan: Servers,
-    queue: BTreeMap<(Nanos, u64), Event>,
-    /// Numbers for events, requests and values.
-    count: u64,
+    plan: Arc<Servers>,
     key: [u8; 32],
-    servers: Vec<Server>,
+    queue: Queue,
+    hosts: Vec<Host>,
+    /// Hosts that have new tasks.
+    runnable: Vec<NodeIndex>,
+    links: BTreeMap<u32, Link>,
+    links_dialled: u32,
     clients: Vec<Client>,
-    /// What is to be told to those who listen.
-    told: Vec<(Moment, ServerFact)>,
-    outages: Outages,
+    operators: Vec<Operator>,
+    /// The encoded backups, by their position in the plan.
+    backups: BTreeMap<u32, Vec<u8>>,
+    ledger: Ledger,
+    roles: Roles,
+    /// The hosts of each action that has begun.
+    struck: BTreeMap<u32, Vec<NodeIndex>>,
+    /// What the world must do for the cluster.
+    orders: Vec<Order>,
+    /// A process has started or ended since [`Self::follow_hosts`].
+    hosts_changed: bool,
+    facts: Facts,
+    availability: Availability,
 }
 
 impl std::fmt::Debug for Cluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Cluster({} servers, {} clients)", self.servers.len(), self.clients.len())
+        write!(f, "Cluster({} servers, {} clients)", self.plan.count, self.clients.len())
     }
 }
 
-fn id(server: usize) -> ServerId {
-    server as u64 + 1
-}
-
 impl Cluster {
-    /// The servers of a scenario, which have founded a cluster and not begun yet; `None`: it has none.
-    pub(super) fn new(scenario: &Scenario, key: [u8; 32]) -> Option<Self> {
-        let plan = scenario.servers()?;
-        let peers = (0..plan.count as usize).map(|server| (id(server), Peer::default()));
-        let voters = Voters::voting(peers);
-        let stream = |first, number| Rng::from_seed_stream(key, first + number);
-        let servers = (0..plan.count)
-            .map(|node| Server::new(node, voters.clone(), stream(SERVER_STREAMS, node.into())));
-        let mut clients = Vec::new();
-        for (group, clients_of) in plan.clients.iter().enumerate() {
-            for on in &clients_of.on {
-                let rng = stream(CLIENT_STREAMS, clients.len() as u64);
-                clients.push(Client::new(group, *on, clients.len() % plan.count as usize, rng));
+    /// The cluster of a scenario, before any host has booted; `None`: it has no servers.
+    pub(super) fn new(scenario: &Scenario, key: [u8; 32]) -> Option<Box<Self>> {
+        let plan = Arc::new(scenario.servers()?);
+        let new_host = |node: NodeIndex| {
+            let rng = Rng::from_seed_stream(key, HOST_STREAMS + u64::from(node));
+            Host::new(scenario.node_name(node), node < plan.count, &plan, rng)
+        };
+        let mut hosts: Vec<Host> = (0..scenario.members_len()).map(new_host).collect();
+        service::place(&plan, &mut hosts);
+        let clients = app::clients(&plan, key);
+        for (number, client) in (0..).zip(&clients) {
+            hosts[client.on as usize].clients.push(number);
+        }
+        let mut queue = Queue::default();
+        for (index, action) in (0..).zip(&plan.actions) {
+            queue.push(action.at, Event::Action { index, begins: true });
+            if let Some(until) = action.until {
+                queue.push(until, Event::Action { index, begins: false });
             }
         }
-        let mut cluster = Self {
-            queue: BTreeMap::new(),
-            count: 0,
+        Some(Box::new(Self {
             key,
-            servers: servers.collect(),
+            queue,
+            hosts,
+            runnable: Vec::new(),
+            links: BTreeMap::new(),
+            links_dialled: 0,
             clients,
-            told: Vec::new(),
-            outages: Outages::default(),
+            operators: Vec::new(),
+            backups: BTreeMap::new(),
+            ledger: Ledger::new(scenario, &plan),
+            roles: Roles::new(Rng::from_seed_stream(key, ROLE_STREAM)),
+            struck: BTreeMap::new(),
+            orders: Vec::new(),
+            hosts_changed: false,
+            facts: Facts::default(),
+            availability: Availability::new(scenario, &plan),
             plan,
-        };
-        for client in 0..cluster.clients.len() {
-            let at = cluster.plan.clients[cluster.clients[client].group].at;
-            cluster.push(at, Event::Next { client, deed: 0 });
-        }
-        Some(cluster)
+        }))
+    }
+
+    pub(super) fn role_faults(&self) -> &[RoleFault] {
+        &self.plan.role_faults
     }
 
     /// When something is due next.
     pub(super) fn next(&self) -> Nanos {
-        self.queue.first_key_value().map_or(Nanos::MAX, |((at, _), _)| *at)
-    }
-
-    fn number(&mut self) -> u64 {
-        self.count += 1;
-        self.count
-    }
-
-    fn push(&mut self, at: Nanos, event: Event) {
-        let number = self.number();
-        self.queue.insert((at, number), event);
-    }
-
-    fn tell(&mut self, at: Nanos, node: NodeIndex, fact: ServerFact) {
-        self.told.push((Moment { at, node }, fact));
+        self.queue.heap.peek().map_or(Nanos::MAX, |Reverse((at, ..))| *at)
     }
 
     /// Does what is due next.
     fn step(&mut self, around: &mut Around<'_>) {
-        let Some((_, event)) = self.queue.pop_first() else { return };
+        let Some(Reverse((_, _, event))) = self.queue.heap.pop() else { return };
         match event {
-            Event::Arrives { server, life, arrival } => self.arrive(server, life, arrival, around),
-            Event::Wake(server) => self.wake(server, around),
-            Event::Synced { server, life } => self.synced(server, life, around),
-            Event::Ready { server, life } => self.ready(server, life, around),
-            Event::Reply { client, number, reply } => self.hear(client, number, reply, around),
-            Event::Next { client, deed } => self.go_on(client, deed, around),
-            Event::Again { client, number } => self.ask_again(client, number, around),
-            Event::Late { client, deed } => self.give_up(client, deed, around),
+            Event::Wake(host) => self.wake(host, around),
+            Event::Ready { host, life } => self.ready(host, life),
+            Event::Disk { host, life, lane } => self.finish_job(host, life, lane),
+            Event::Boot { host, life } => self.orders.push(Order::Boot { host, life }),
+            Event::CheckTimeout { host, run } => self.time_out_check(host, run),
+            Event::Heartbeat { host, instance, check } => self.heartbeat(host, instance, check),
+            Event::Syn { link, attempt } => self.send_syn(link, attempt, around),
+            Event::DialTimeout(link) => self.time_out_dial(link, around),
+            Event::Arrival { link, side } => self.arrive(link, side),
+            Event::LinkTimeout { link, side } => self.time_out_link(link, side, around),
+            Event::Client(client, timer) => self.ring(client, timer),
+            Event::Action { index, begins } => self.act(index, begins, around),
+            Event::Operator { index, attempt } => self.attempt(index, attempt),
         }
     }
-}
 
-impl World<'_> {
-    /// Servers and clients do what is due at `at`.
-    pub(super) fn step_cluster(&mut self, at: Nanos) {
-        self.fabric.now = at;
-        self.fabric.totals.engine_events += 1;
-        self.with_cluster(Cluster::step);
-    }
-
-    /// Something has happened to hosts: their servers follow.
-    pub(super) fn look_after_servers(&mut self) {
-        self.with_cluster(Cluster::look);
-    }
-
-    fn with_cluster(&mut self, act: impl FnOnce(&mut Cluster, &mut Around<'_>)) {
-        let Some(cluster) = &mut self.cluster else { return };
-        let mut around = Around {
-            fabric: &mut self.fabric,
-            clocks: &self.clocks,
-            hosts: &self.hosts,
-            digest: &mut self.digest,
-            notes: &mut self.notes,
-        };
-        act(cluster, &mut around);
-        for (moment, fact) in cluster.told.drain(..) {
-            cluster.outages.hear(moment, &fact);
-            if let Some(listener) = &mut self.listener {
-                listener.hear_server(moment, &fact, self.scenario);
-            }
-        }
-    }
-}
-
-impl Cluster {
     /// How writes fared.
-    pub(super) fn finish(self) -> crate::metrics::Writes {
-        self.outages.finish()
+    pub(super) fn finish(self, now: Nanos) -> crate::metrics::Writes {
+        self.availability.finish(now)
     }
-}
-
-/// A value of a client, as it lies in the log.
-fn written(value: u64) -> Bytes {
-    Bytes::copy_from_slice(&value.to_le_bytes())
 }

@@ -1,17 +1,28 @@
 //! Faults: what breaks, and how it comes back.
 
+use std::borrow::Cow;
+
 use uwasa_core::trace::MemberState;
 
 use super::World;
 use crate::fact::{End, Fact};
 use crate::net::Power;
-use crate::scenario::{FaultKind, Nanos, NodeIndex, OnDisk};
+use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk};
 
-impl World<'_> {
+impl<'a> World<'a> {
+    /// Fault number `index`, with its roles resolved if it has begun.
+    pub(crate) fn fault(&self, index: u32) -> Cow<'a, Fault> {
+        match &self.resolved {
+            Some(resolved) => Cow::Owned(resolved.faults[index as usize].clone()),
+            None => Cow::Borrowed(&self.scenario.faults[index as usize]),
+        }
+    }
+
     /// Fault number `index` begins.
     pub(crate) fn begin_fault(&mut self, index: u32) {
+        self.resolve_fault(index);
         self.tell(0, &Fact::FaultBegan(index));
-        let fault = &self.scenario.faults[index as usize];
+        let fault = self.fault(index);
         self.oracle.disturbed(self.fabric.now);
         match &fault.kind {
             FaultKind::Crash { nodes } => nodes.iter().for_each(|&node| self.crash(node)),
@@ -59,7 +70,7 @@ impl World<'_> {
     pub(crate) fn end_fault(&mut self, index: u32) {
         self.tell(0, &Fact::FaultEnded(index));
         self.oracle.disturbed(self.fabric.now);
-        match &self.scenario.faults[index as usize].kind {
+        match &self.fault(index).kind {
             FaultKind::Partition { .. } | FaultKind::Ring { .. } | FaultKind::Cut { .. } => {
                 self.fabric.topology.heal(index);
             }
@@ -87,7 +98,7 @@ impl World<'_> {
     }
 
     /// The machine is switched off. What has left it already still arrives; what waits for its line does not.
-    fn crash(&mut self, node: NodeIndex) {
+    pub(crate) fn crash(&mut self, node: NodeIndex) {
         if self.fabric.presence(node).is_up() {
             self.depart(node, MemberState::Dead);
             self.streams.crash(node);
@@ -125,7 +136,7 @@ impl World<'_> {
     }
 
     /// The process starts again; if it still runs, it is killed first.
-    fn restart(&mut self, node: NodeIndex, snapshot: OnDisk) {
+    pub(crate) fn restart(&mut self, node: NodeIndex, snapshot: OnDisk) {
         self.kill(node);
         let mut rng = self.disk_rng(node, self.fabric.presence(node).life);
         if let Some(disk) = &mut self.hosts[node as usize].disk {

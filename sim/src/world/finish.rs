@@ -1,7 +1,6 @@
 //! The end of a run: all that it measured.
 
 use super::World;
-use super::cluster::Cluster;
 use super::process::add_stats;
 use crate::expect::{Evidence, judge_writes};
 use crate::fact::Scene;
@@ -25,6 +24,7 @@ impl World<'_> {
     /// The same, and how writes fared if there are servers.
     #[must_use]
     pub fn finish_with_writes(mut self) -> (SeedResult, Aftermath, Option<Writes>) {
+        self.end_cluster();
         for node in self.nodes.iter().flatten() {
             add_stats(&mut self.fabric.totals, node);
         }
@@ -36,14 +36,15 @@ impl World<'_> {
         let scenario = self.scenario;
         let (now, listener) = (self.fabric.now, self.listener.as_mut());
         let (nodes, pool, fabric) = (&self.nodes, &self.pool, &self.fabric);
-        let scene = Scene { scenario, nodes, pool, fabric };
+        let scene =
+            Scene { scenario: self.resolved.as_deref().unwrap_or(scenario), nodes, pool, fabric };
         let invariants = listener.map_or_else(Vec::new, |it| it.verdicts(now, scene));
         let name_of = |node: NodeIndex| scenario.nodes[node as usize].name.clone();
         self.oracle.end(self.fabric.now);
         let scene =
             Evidence { scenario, oracle: &self.oracle, nodes: &self.nodes, pool: &self.pool };
         let mut verdicts = self.checks.finish(scene);
-        let writes = self.cluster.map(Cluster::finish);
+        let writes = self.cluster.map(|cluster| cluster.finish(now));
         verdicts.extend(judge_writes(scenario, writes.as_ref()));
         let aftermath = self.oracle.aftermath();
         let result = SeedResult {

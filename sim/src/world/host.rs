@@ -7,7 +7,7 @@ use super::anomaly::{Held, Processor};
 use super::clock::Clock;
 use super::disk::Disk;
 use crate::net::Backlog;
-use crate::scenario::{Fault, FaultKind, Nanos, NodeSpec, Scenario};
+use crate::scenario::{Fault, FaultKind, Nanos, NodeSpec, RoleFault, Scenario};
 
 /// What the world keeps about a host besides its node.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ pub(crate) struct Host {
 
 impl Host {
     /// Every host of `scenario`, before anything runs.
-    pub(crate) fn all(scenario: &Scenario) -> Vec<Self> {
+    pub(crate) fn all(scenario: &Scenario, with_roles: &[RoleFault]) -> Vec<Self> {
         let of = |spec: &NodeSpec| Self {
             tags: spec.tags.clone(),
             keyring: scenario.config.keyring.clone(),
@@ -50,6 +50,10 @@ impl Host {
             for &node in fault.kind.snapshots_of() {
                 hosts[node as usize].disk = Some(Disk::default());
             }
+        }
+        if with_roles.iter().any(|fault| !fault.kind.snapshots_of().is_empty()) {
+            // Any host may have the role.
+            hosts.iter_mut().for_each(|host| host.disk = Some(Disk::default()));
         }
         hosts
     }

@@ -56,7 +56,7 @@ const CACHED_BYTES_MIN: usize = 4 * 1_024 * 1_024;
 macro_rules! scene {
     ($world:expr) => {
         Scene {
-            scenario: $world.scenario,
+            scenario: $world.resolved.as_deref().unwrap_or($world.scenario),
             nodes: &$world.nodes,
             pool: &$world.pool,
             fabric: &$world.fabric,
@@ -96,8 +96,10 @@ pub struct World<'a> {
     pub(crate) refused_answers: u32,
     pub(crate) notes: Vec<String>,
     digest: Digest,
-    /// Servers beside the nodes, and their clients.
-    cluster: Option<Cluster>,
+    /// The `consul` agents beside the nodes, and their applications.
+    cluster: Option<Box<Cluster>>,
+    /// The scenario with the roles of its faults resolved so far; `None`: no such fault has begun.
+    resolved: Option<Box<Scenario>>,
     listener: Option<Box<dyn Listener + 'a>>,
 }
 
@@ -128,6 +130,7 @@ impl<'a> World<'a> {
         };
         let mut outbox = Outbox::new();
         outbox.cache_compressed((count * CACHED_BYTES_PER_NODE).max(CACHED_BYTES_MIN));
+        let cluster = Cluster::new(scenario, key);
         let mut world = Self {
             scenario,
             seed,
@@ -135,7 +138,7 @@ impl<'a> World<'a> {
             pool,
             outbox,
             nodes: std::iter::repeat_with(|| None).take(count).collect(),
-            hosts: Host::all(scenario),
+            hosts: Host::all(scenario, cluster.as_ref().map_or(&[], |it| it.role_faults())),
             alarms: vec![Alarm::OFF; count],
             clocks: clocks(scenario),
             fabric: Fabric::new(scenario, key),
@@ -152,11 +155,12 @@ impl<'a> World<'a> {
             refused_answers: 0,
             notes: Vec::new(),
             digest: Digest::new(),
-            cluster: Cluster::new(scenario, key),
+            cluster,
+            resolved: None,
             listener,
         };
         world.plan_scenario();
-        world.look_after_servers();
+        world.settle_cluster(true);
         world
     }
 
@@ -225,21 +229,14 @@ impl<'a> World<'a> {
 
     /// Processes the next event, if it is due by `limit`; false: none is.
     pub fn step(&mut self, limit: Nanos) -> bool {
-        let due = self.cluster.as_ref().map_or(Nanos::MAX, Cluster::next);
+        let due = self.cluster.as_ref().map_or(Nanos::MAX, |cluster| cluster.next());
         let Some((at, happening)) = self.fabric.queue.pop_until(limit.min(due)) else {
             if due <= limit {
                 self.step_cluster(due);
             }
             return due <= limit;
         };
-        if at > self.oracle.coordinates.next() {
-            self.oracle.sample_coordinates(at - 1, &self.nodes, &self.fabric);
-        }
-        if at > self.checks.next() {
-            self.judge_before(at);
-        }
-        self.fabric.now = at;
-        self.fabric.totals.engine_events += 1;
+        self.advance(at);
         match happening {
             Happening::Wake(node) => self.on_wake(node),
             Happening::Packet(packet) => self.on_packet(packet),
@@ -254,17 +251,23 @@ impl<'a> World<'a> {
             Happening::Ready { node, life } => self.on_ready(node, life),
             Happening::Work(index) => self.on_work(index),
         }
-        if matches!(
-            happening,
-            Happening::Boot(_)
-                | Happening::Exit { .. }
-                | Happening::Fault(_)
-                | Happening::FaultEnd(_)
-                | Happening::Phase { .. }
-        ) {
-            self.look_after_servers();
+        if self.cluster.is_some() {
+            use Happening::{Fault, FaultEnd, Phase};
+            self.settle_cluster(matches!(happening, Fault(_) | FaultEnd(_) | Phase { .. }));
         }
         true
+    }
+
+    /// Moves time to the next event, after the measurements that are due before it.
+    fn advance(&mut self, at: Nanos) {
+        if at > self.oracle.coordinates.next() {
+            self.oracle.sample_coordinates(at - 1, &self.nodes, &self.fabric);
+        }
+        if at > self.checks.next() {
+            self.judge_before(at);
+        }
+        self.fabric.now = at;
+        self.fabric.totals.engine_events += 1;
     }
 
     fn judge_before(&mut self, at: Nanos) {
@@ -488,7 +491,7 @@ impl<'a> World<'a> {
                         self.oracle.events.delivered(now, node, &event, packets);
                     }
                 }
-                Output::Event(Event::Members(_)) => {}
+                Output::Event(Event::Members(_)) if self.cluster.is_none() => {}
                 Output::Event(event) => events.push(event),
                 Output::Done { op, result } => self.answers.push((op, result)),
                 Output::Trace(trace) => {
@@ -531,7 +534,16 @@ impl<'a> World<'a> {
                 }
             }
             Event::ShutDown(reason) => self.shut_down = Some(reason),
-            Event::Members(_) | Event::User(_) => {}
+            Event::Members(event) => {
+                if let Some(cluster) = &mut self.cluster {
+                    cluster.hear_gossip(
+                        (node, self.fabric.presence(node).life),
+                        &event,
+                        &self.pool,
+                    );
+                }
+            }
+            Event::User(_) => {}
         }
     }
 

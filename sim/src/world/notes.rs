@@ -16,8 +16,8 @@ impl World<'_> {
         let name = |node: NodeIndex| &self.scenario.nodes[node as usize].name;
         for (first, second) in self.oracle.events.twins() {
             self.notes.push(format!(
-                "event `{}` sent at {} by {} is the same event for the protocol as that sent at {} by {}: same Lamport \
-                 time, name and payload. Who has the one has the other.",
+                "event `{}` sent at {} by {} has the same Lamport time, name and payload as that sent at {} by {}, so \
+                 the protocol treats both as one event.",
                 second.name,
                 seconds(second.sent_at),
                 name(second.from),
@@ -52,7 +52,7 @@ impl World<'_> {
             }
             if let Some(more) = accidents.len().checked_sub(ACCIDENTS_TOLD).filter(|more| *more > 0)
             {
-                note += &format!("; and {more} more of the same");
+                note += &format!("; and {more} similar cases");
             }
             note += ". Give each host an address its peers can reach.";
             self.notes.push(note);
@@ -96,12 +96,12 @@ impl World<'_> {
             let name = &asked.name;
             let sent = seconds(asked.sent_at);
             for (count, what) in [
-                (asked.late, "reported after its end"),
-                (asked.strangers, "came from nodes that it was not for"),
+                (asked.late, "arrived after its deadline"),
+                (asked.strangers, "came from nodes that it did not target"),
             ] {
                 if count > 0 {
                     self.notes.push(format!(
-                        "query `{name}` sent at {sent}: {count} acks and answers {what}."
+                        "query `{name}` sent at {sent}: {count} acks and responses {what}."
                     ));
                 }
             }

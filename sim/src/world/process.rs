@@ -9,6 +9,7 @@ use uwasa_core::node::{Node, WarmView};
 use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
 use uwasa_core::snapshot::Restored;
+use uwasa_core::tags::Tags;
 use uwasa_core::time::Instant;
 use uwasa_core::trace::MemberState;
 use uwasa_core::wire;
@@ -63,8 +64,10 @@ impl World<'_> {
         let life = presence.life;
         self.oracle.started(self.fabric.now, node, life);
         let rejoin_after_leave = self.scenario.config.rejoin_after_leave;
+        self.note_process();
+        let tags = self.first_tags(node);
         let host = &mut self.hosts[node as usize];
-        host.tags = self.scenario.nodes[node as usize].tags.clone();
+        host.tags = tags;
         let restored = host.disk.as_mut().map(|disk| disk.open(rejoin_after_leave));
         let restored = restored.filter(|it| *it != Restored::default());
         self.fabric.totals.snapshot_restarts += u64::from(restored.is_some());
@@ -107,8 +110,8 @@ impl World<'_> {
         let handle = self.scenario.node_name(node);
         let name = self.scenario.protocol_name(node);
         self.notes.push(format!(
-            "at {} {handle} shut itself down: another host carries the name {name}, and {matching} of {responses} \
-             members that voted know {handle} under it.",
+            "at {} {handle} shut itself down: another host has the name {name}, and {matching} of {responses} members \
+             voted for {handle}.",
             seconds(now)
         ));
         self.oracle.shut_down(now, node);
@@ -137,6 +140,7 @@ impl World<'_> {
             add_stats(&mut self.fabric.totals, &old);
             self.tell(node, &Fact::Ended(how));
         }
+        self.note_process();
         let presence = &mut self.fabric.presence[node as usize];
         (presence.power, presence.blocked) = (power, false);
         let host = &mut self.hosts[node as usize];
@@ -161,10 +165,29 @@ impl World<'_> {
         }
     }
 
+    fn note_process(&mut self) {
+        if let Some(cluster) = &mut self.cluster {
+            cluster.note_process();
+        }
+    }
+
+    /// The tags of a process that starts. A `consul` agent announces its role and node id in its tags, so these differ when
+    /// it has become another server.
+    fn first_tags(&self, node: NodeIndex) -> Tags {
+        let own = &self.scenario.nodes[node as usize].tags;
+        let mut tags = own.clone();
+        if let Some(id) = self.cluster.as_ref().and_then(|cluster| cluster.renewal_tag(node)) {
+            tags.insert("id", &id);
+            if wire::tags::encode(&tags, self.scenario.config.serf_protocol_version).is_err() {
+                return own.clone();
+            }
+        }
+        tags
+    }
+
     fn identity(&self, node: NodeIndex) -> Identity {
-        let spec = &self.scenario.nodes[node as usize];
         let version = self.scenario.config.serf_protocol_version;
-        let meta = wire::tags::encode(&spec.tags, version)
+        let meta = wire::tags::encode(&self.first_tags(node), version)
             .expect("the scenario was validated: tags fit, in the older form too");
         Identity::new(self.scenario.protocol_name(node), self.fabric.topology.advertise(node))
             .and_then(|identity| identity.with_meta(meta))

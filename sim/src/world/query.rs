@@ -82,7 +82,7 @@ impl World<'_> {
     pub(crate) fn acting_node(&mut self, from: Option<NodeIndex>, what: &str) -> Option<NodeIndex> {
         let now = seconds(self.fabric.now);
         let Some(from) = from.or_else(|| self.draw_live_node()) else {
-            self.notes.push(format!("{what} at {now} was not sent: no node lives."));
+            self.notes.push(format!("{what} at {now} was not sent: no node is running."));
             return None;
         };
         if !self.fabric.presence(from).is_up() {

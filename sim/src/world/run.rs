@@ -69,6 +69,7 @@ pub fn play(
     let (result, aftermath, mut writes) = world.finish_with_writes();
     if let (Some(writes), Some(history)) = (&mut writes, &mut watchers.history) {
         writes.history = history.take_servers(scenario.duration);
+        writes.history.iter_mut().for_each(|history| history.impact = writes.impact.clone());
     }
     let history = watchers.history.map(|it| it.document(scenario, seed, result.trace_hash));
     (Recorded { result, aftermath, history }, writes)

@@ -39,6 +39,8 @@ pub(crate) enum OperationKind {
     Leave {
         exit_after: Nanos,
     },
+    /// The leave of a `consul` agent, which decides itself when it exits.
+    AgentLeave,
     Event {
         event: u32,
     },
@@ -221,6 +223,12 @@ impl World<'_> {
             | OperationKind::Event { .. }
             | OperationKind::Stored
             | OperationKind::Other => self.note_refusal(node, result),
+            OperationKind::AgentLeave => {
+                self.note_refusal(node, result);
+                if let Some(cluster) = &mut self.cluster {
+                    cluster.left_gossip(node);
+                }
+            }
             OperationKind::Leave { exit_after } => {
                 self.note_refusal(node, result);
                 let at = self.fabric.now.saturating_add(exit_after);
@@ -234,7 +242,7 @@ impl World<'_> {
         match result {
             Ok(_) => {}
             Err(error @ OpError::BroadcastTimeout) => {
-                self.notes.push(format!("at {at} {name} gave up waiting: {error}."));
+                self.notes.push(format!("at {at} {name} timed out: {error}."));
             }
             Err(error) => self.notes.push(format!("at {at} {name} refused: {error}.")),
         }
@@ -366,10 +374,16 @@ impl World<'_> {
     }
 
     fn leave(&mut self, node: NodeIndex, exit_after: Nanos) {
+        if !self.cluster.as_mut().is_some_and(|cluster| cluster.leave(node, exit_after)) {
+            self.leave_gossip(node, OperationKind::Leave { exit_after });
+        }
+    }
+
+    pub(crate) fn leave_gossip(&mut self, node: NodeIndex, kind: OperationKind) {
         if self.fabric.presence(node).is_up() {
             self.depart(node, MemberState::Left);
             self.tell(node, &Fact::LeaveAsked);
-            self.issue(node, OperationKind::Leave { exit_after }, Command::Leave);
+            self.issue(node, kind, Command::Leave);
         }
     }
 

@@ -137,7 +137,7 @@ fn recorded_drain_order() {
         let overhead = number::<usize>(&case["overhead"]) - 1;
         let take = Take { overhead, room: number(&case["limit"]), parts_max: 100, limit: 4 };
         let mut got = Vec::new();
-        alone.node.serf.outgoing.take(take, |message| {
+        alone.node.serf.outgoing.take(take, None, |message| {
             got.push(String::from_utf8_lossy(&message[..2]).into_owned());
         });
         assert_eq!(Value::from(got), case["got"], "{case}");

@@ -130,7 +130,7 @@ fn all_of(recorded: &[Value]) -> Vec<Event> {
     recorded.iter().map(|event| Event::User(user_of(event))).collect()
 }
 
-/// Replays the recorded batches; the order of names is unspecified in the library, here it is that of the names.
+/// Replays the recorded batches; the order of names is unspecified in the library, here it is that of the times.
 #[test]
 fn recorded_user_events() {
     let vectors = serf_vectors();
@@ -143,7 +143,7 @@ fn recorded_user_events() {
             }
             assert_eq!(passed, all_of(list(batch, "passed_through_at_once")), "{}", case["name"]);
             let mut expected: Vec<Value> = list(batch, "flushed").to_vec();
-            expected.sort_by_key(|event| event["name"].as_str().expect("a name").to_owned());
+            expected.sort_by_key(|event| (user_of(event).ltime, user_of(event).name));
             assert_eq!(coalescer.flush(), all_of(&expected), "{}", case["name"]);
         }
     }

@@ -194,6 +194,12 @@ impl Serf {
         self.queries.open.remove(&query);
     }
 
+    /// Until when the application may answer a query; `None` if it is over or answered.
+    pub(crate) fn answer_deadline(&self, query: QueryId) -> Option<Instant> {
+        let open = self.queries.open.get(&query)?;
+        (open.holder == Holder::Application && !open.answered).then_some(open.asked.deadline)
+    }
+
     /// Command: answer.
     pub(crate) fn respond(
         &mut self,

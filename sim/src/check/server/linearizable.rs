@@ -3,12 +3,14 @@
 //!
 //! The log gives each write its place, so there is no order to search for: whoever begins after another one has ended must not
 //! see or make an earlier write. A request without an answer may have happened; if nobody reads it, it says nothing.
+//! A restore or a new cluster begins a new history.
 
 use std::collections::BTreeMap;
 
-use super::{Finding, has_true_clocks};
+use super::Truth;
+use crate::check::{Finding, Map};
 use crate::fact::{Answered, Deed, Moment, ServerFact};
-use crate::scenario::{Nanos, Scenario, Servers, Verb};
+use crate::scenario::{Nanos, ReadMode, Verb, Watched};
 
 /// What is known of one key.
 #[derive(Debug, Default)]
@@ -21,27 +23,11 @@ struct Key {
     swaps: BTreeMap<u64, u64>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Checker {
-    keys: Vec<Key>,
-    /// Whether stale reads are held to it too.
-    strict: bool,
-    true_clocks: bool,
-}
-
-impl Checker {
-    pub(super) fn new(scenario: &Scenario) -> Self {
-        let servers = scenario.servers();
-        let keys = servers.as_ref().map_or(0, |servers| servers.keys.len());
-        let is_strict = |servers: &Servers| {
-            servers.clients.iter().any(|it| matches!(it.verb, Verb::Read { strict: true, .. }))
-        };
-        Self {
-            keys: std::iter::repeat_with(Key::default).take(keys).collect(),
-            strict: servers.as_ref().is_some_and(is_strict),
-            true_clocks: has_true_clocks(scenario),
-        }
-    }
+    keys: Map<u32, Key>,
+    /// The mode of the read whose `Call` came last. Its `Answered` follows at once.
+    mode: Option<ReadMode>,
 }
 
 impl Key {
@@ -59,16 +45,15 @@ impl Key {
         if let Some(before) = self.known(now.began)
             && (index < before.index || (writes && index == before.index))
         {
-            let verb = if writes { "was made" } else { "was read" };
+            let verb = if writes { "was applied" } else { "was read" };
             wrong = Some(format!(
-                "write {value} (place {index} of the log) {verb} after write {} (place {}) was known",
+                "write {value} (log index {index}) {verb} after write {} (log index {}) had been observed",
                 before.value, before.index
             ));
         }
         let known = *self.values.entry(index).or_insert(value);
         if known != value {
-            wrong =
-                Some(format!("place {index} of the log holds write {known}, and write {value}"));
+            wrong = Some(format!("log index {index} holds both write {known} and write {value}"));
         }
         if let Deed::Swap { after } = deed {
             self.swaps.insert(index, after);
@@ -78,12 +63,30 @@ impl Key {
             && let Some((between, _)) = self.values.range(after + 1..swap.max(after + 1)).next()
         {
             wrong = Some(format!(
-                "the write at {swap} took place because that at {after} was the last, and there is one at {between}"
+                "the compare-and-set at index {swap} expected index {after} and succeeded, but there is a write at index \
+                 {between}"
             ));
         }
         let latest = self.ended.last().map_or(now, |(_, latest)| *latest);
         self.ended.push((at, if latest.index < index { now } else { latest }));
         wrong
+    }
+}
+
+impl Checker {
+    /// Whether an answer must be current.
+    fn is_promised(&self, answered: &Answered, truth: &Truth) -> bool {
+        match answered.deed {
+            // A write without an index is one for `acknowledged` to find.
+            Deed::Put | Deed::Swap { .. } => answered.index > 0,
+            // A default read trusts the leader's lease, and so the clocks.
+            Deed::Read => truth.has_true_clocks || self.mode == Some(ReadMode::Consistent),
+            Deed::ReadStale => truth
+                .plan
+                .clients
+                .iter()
+                .any(|it| matches!(it.verb, Verb::Read { strict: true, .. })),
+        }
     }
 }
 
@@ -96,39 +99,41 @@ impl super::Checker for Checker {
         &mut self,
         Moment { at, .. }: Moment,
         fact: &ServerFact,
-        scenario: &Scenario,
+        truth: &Truth,
         finding: &mut Finding,
     ) {
+        if let ServerFact::Call(call) = fact {
+            self.mode = truth.read_mode(call.client);
+        }
         let ServerFact::Answered(answered) = fact else { return };
-        if !self.true_clocks || (answered.deed == Deed::ReadStale && !self.strict) {
+        if !truth.is_in_history(answered.began) || !self.is_promised(answered, truth) {
             return;
         }
         finding.exercise();
-        let Some(key) = self.keys.get_mut(answered.key as usize) else { return };
-        if let Some(wrong) = key.judge(at, *answered) {
-            finding.violate(at, || {
-                let servers = scenario.servers();
-                let name = servers.and_then(|it| it.keys.get(answered.key as usize).cloned());
-                format!("key {}: {wrong}", name.unwrap_or_default())
-            });
+        if let Some(wrong) = self.keys.entry(answered.key).or_default().judge(at, *answered) {
+            finding
+                .violate(at, || format!("{}: {wrong}", truth.describe(Watched::Key(answered.key))));
         }
+    }
+
+    fn reset(&mut self) {
+        self.keys.clear();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{Stand, scenario};
+    use super::super::testing::{Stand, answer};
     use super::*;
+    use crate::fact::{Call, CallKind, CallResult};
 
-    /// From when to when, the place, and what was done. The value is the place.
+    /// From when to when, the index, and what was done. The value is the index.
     fn first(history: &[(Nanos, Nanos, u64, Deed)]) -> String {
-        let mut stand = Stand::new(Checker::new(&scenario()));
+        let mut stand = Stand::new("linearizable");
         for (began, ended, index, deed) in history {
-            let (began, index, deed) = (*began, *index, *deed);
-            let answered = Answered { began, key: 0, index, value: index, deed };
-            stand.hear(*ended, 3, &ServerFact::Answered(answered));
+            stand.hear(*ended, 3, &answer(*began, *index, *index, *deed));
         }
-        stand.first().to_owned()
+        stand.first()
     }
 
     #[test]
@@ -143,12 +148,12 @@ mod tests {
         let history = [(1, 2, 4, Deed::Put), (3, 4, 5, Deed::Put), (5, 6, 4, Deed::Read)];
         assert_eq!(
             first(&history),
-            "key a: write 4 (place 4 of the log) was read after write 5 (place 5) was known"
+            "key a: write 4 (log index 4) was read after write 5 (log index 5) had been observed"
         );
         let stale = [(1, 2, 5, Deed::Put), (5, 6, 4, Deed::ReadStale)];
         assert_eq!(first(&stale), "", "nobody has promised more");
         let nothing = [(1, 2, 5, Deed::Put), (5, 6, 0, Deed::Read)];
-        assert!(first(&nothing).contains("place 0"));
+        assert!(first(&nothing).contains("log index 0"));
     }
 
     #[test]
@@ -156,6 +161,35 @@ mod tests {
         let swap = Deed::Swap { after: 4 };
         assert_eq!(first(&[(1, 2, 4, Deed::Put), (1, 4, 6, swap)]), "");
         let history = [(1, 2, 4, Deed::Put), (1, 3, 5, Deed::Put), (1, 4, 6, swap)];
-        assert!(first(&history).contains("there is one at 5"));
+        assert!(first(&history).contains("there is a write at index 5"));
+    }
+
+    #[test]
+    fn a_restore_begins_a_new_history() {
+        let mut stand = Stand::new("linearizable");
+        stand.hear(2, 3, &answer(1, 9, 9, Deed::Put)).hear(
+            4,
+            0,
+            &ServerFact::Restored { index: 11 },
+        );
+        stand.hear(5, 3, &answer(3, 10, 10, Deed::Put)).hear(7, 3, &answer(6, 4, 4, Deed::Read));
+        assert_eq!(stand.hear(9, 3, &answer(8, 12, 12, Deed::Put)).first(), "");
+        assert!(
+            stand.hear(11, 3, &answer(10, 4, 4, Deed::Read)).first().contains("after write 12")
+        );
+    }
+
+    #[test]
+    fn under_a_wrong_clock_only_consistent_reads_must_be_current() {
+        let outdated_read = |client| {
+            let clock = "fault = [{ at = \"1s\", clock = { nodes = \"host1\", drift = -0.5 } }]";
+            let mut stand = Stand::with("linearizable", clock);
+            let call =
+                Call { client, key: 0, kind: CallKind::Read, began: 0, result: CallResult::Ok };
+            stand.hear(2, 3, &answer(1, 9, 9, Deed::Put)).hear(4, 3, &ServerFact::Call(call));
+            stand.hear(4, 3, &answer(3, 4, 4, Deed::Read)).first()
+        };
+        assert_eq!(outdated_read(1), "");
+        assert!(outdated_read(2).contains("was read after write 9"));
     }
 }

@@ -1,54 +1,112 @@
-//! One checker that hears what a test makes up.
+//! One checker that hears the facts that a test makes up.
 
 use std::path::Path;
 
-use super::{Checker, Finding};
+use uwasa_core::time::SECOND;
+
+use super::Checkers;
+use super::truth::Truth;
 use crate::check::Standing;
-use crate::fact::{Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex, Scenario, parse};
+use crate::fact::{Answered, Deed, HostState, Moment, ServerFact};
+use crate::scenario::{Nanos, NodeIndex, parse};
 
-/// One checker, which hears what a test makes up.
-pub(super) struct Stand<C> {
-    checker: C,
-    scenario: Scenario,
-    finding: Finding,
-}
+/// Clients 0 to 2 write, read by default and read consistently, all on host4.
+const SCENARIO: &str = r#"
+title = "t"
+nodes = 5
+duration = "900s"
+servers = 3
+service = [{ name = "web" }, { name = "job", check = { deregister_critical_service_after = "1m" } }]
+work = [
+  { at = "1s", put = ["a", "b"], from = "host4" },
+  { at = "1s", read = "a", from = "host4" },
+  { at = "1s", read = "a", mode = "consistent", from = "host4" },
+]
+"#;
 
-pub(super) fn scenario() -> Scenario {
-    let text = "title = \"t\"\nnodes = 5\nduration = \"9s\"\nservers = 3\n\
-                [[work]]\nat = \"1s\"\nput = [\"a\", \"b\"]\n";
-    parse(text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
-}
+/// A cluster of three servers and two clients, whose leader is host1. Times are in seconds.
+pub(super) struct Stand(Checkers);
 
-impl<C: Checker> Stand<C> {
-    pub(super) fn new(checker: C) -> Self {
-        Self { checker, scenario: scenario(), finding: Finding::default() }
+impl Stand {
+    pub(super) fn new(name: &str) -> Self {
+        Self::with(name, "")
     }
 
-    pub(super) fn hear(&mut self, at: Nanos, node: NodeIndex, fact: &ServerFact) -> &mut Self {
-        let moment = Moment { at, node };
-        self.checker.hear(moment, fact, &self.scenario, &mut self.finding);
+    /// With more lines in the scenario.
+    pub(super) fn with(name: &str, more: &str) -> Self {
+        let scenario = parse(&format!("{SCENARIO}{more}"), Path::new("t.toml"), &[])
+            .unwrap_or_else(|errors| panic!("{errors}"));
+        let mut checkers = Checkers::new(&scenario, |it| it == name).expect("it has servers");
+        let mut tell = |node, fact| checkers.truth.hear(Moment { at: 0, node }, &fact);
+        for node in 0..5 {
+            tell(node, ServerFact::Host(HostState::Up));
+        }
+        for node in 0..3 {
+            tell(node, ServerFact::InCluster(1));
+            tell(node, ServerFact::Began { index: 0, whole: true });
+        }
+        tell(0, ServerFact::Leads { term: 1 });
+        Self(checkers)
+    }
+
+    pub(super) fn hear(&mut self, at: u64, node: NodeIndex, fact: &ServerFact) -> &mut Self {
+        self.0.hear_server(Moment { at: at * SECOND, node }, fact);
         self
     }
 
-    pub(super) fn finish(&mut self, at: Nanos) -> &mut Self {
-        self.checker.finish(at, &self.scenario, &mut self.finding);
+    /// All servers stop, and empty ones form another cluster.
+    pub(super) fn replace_cluster(&mut self, at: u64) -> &mut Self {
+        for node in 0..3 {
+            self.hear(at, node, &ServerFact::Ended);
+            self.hear(at, node, &ServerFact::DiskDamaged(crate::fact::DiskDamage::Wiped));
+        }
+        for node in 0..3 {
+            self.hear(at, node, &ServerFact::InCluster(2));
+            self.hear(at, node, &ServerFact::Began { index: 1, whole: true });
+        }
         self
     }
 
-    pub(super) fn standing(&self) -> Standing {
-        self.finding.standing()
+    /// From this time on, a stable quorum serves every host.
+    pub(super) fn serve(&mut self, at: u64) -> &mut Self {
+        self.0.truth.hosts.iter_mut().for_each(|host| host.served_since = Some(at * SECOND));
+        self
     }
 
-    /// How it was broken first; empty: it was not.
-    pub(super) fn first(&self) -> &str {
-        self.finding.first.as_ref().map_or("", |first| &first.text)
+    pub(super) fn truth(&mut self) -> &mut Truth {
+        &mut self.0.truth
     }
+
+    pub(super) fn tick(&mut self, at: u64) -> &mut Self {
+        self.0.tick(at * SECOND);
+        self
+    }
+
+    /// The verdict if the run ends at this time, and its first violation.
+    pub(super) fn verdict(&mut self, at: u64) -> (Standing, String) {
+        let verdict = self.0.verdicts(at * SECOND).remove(0);
+        (verdict.standing, verdict.first.map(|first| first.text).unwrap_or_default())
+    }
+
+    pub(super) fn standing(&mut self) -> Standing {
+        self.verdict(0).0
+    }
+
+    /// The first violation; empty if there is none.
+    pub(super) fn first(&mut self) -> String {
+        self.verdict(0).1
+    }
+}
+
+/// An answer about key `a`, to a request that began at this second.
+pub(super) fn answer(began: Nanos, index: u64, value: u64, deed: Deed) -> ServerFact {
+    ServerFact::Answered(Answered { began: began * SECOND, key: 0, index, value, deed })
 }
 
 #[test]
-fn each_checker_stands_where_its_invariant_is_named() {
-    let names = super::some(&scenario(), |_| true);
-    let names: Vec<_> = names.iter().map(|(checker, _)| checker.name()).collect();
-    assert_eq!(names, crate::scenario::SERVER_INVARIANTS);
+fn each_checker_has_its_name_and_says_when_nothing_has_tested_it() {
+    for name in super::names() {
+        let verdict = Stand::new(name).serve(0).tick(500).0.verdicts(500 * SECOND).remove(0);
+        assert_eq!((verdict.name, verdict.standing), (name, Standing::Unknown));
+    }
 }

@@ -48,13 +48,14 @@ const PUBLISHED: [[f64; 2]; 5] = [
 const GATES: [(f64, f64); 5] = [(1.0, 1.0), (0.55, 0.80), (0.0, 0.06), (0.85, 1.05), (0.0, 0.03)];
 
 /// Where false positives come from.
-const ORIGINS: &str = "Most false positives come with D of 16 s and more: the suspicion of 10.5 s runs out while the refutation waits. With I from \
-     16 to 256 ms a member has the time to hear whom the other blocked members accuse, but not the refutations, so that they grow \
-     faster than C. LHA-Probe helps at D of 2 s, which a stretched window outlasts, and of 16 s, where the window of a probe that \
-     begins in the middle of an anomaly is still open at its end. With I = 1 ms a member takes 33 inputs at a time; where more \
-     than that come during D, it never catches up. That is where LHA-Suspicion and Lifeguard leave the most: even the longest \
-     suspicion, 63 s, ends before the refutation is read. FP− are few in most runs; a single accusation that leaves its member \
-     together with the verdict makes more than a hundred of them.";
+const ORIGINS: &str = "Most false positives occur with D of 16 s or more: the suspicion timeout of 10.5 s expires while the refutation is \
+    still queued. With I from 16 to 256 ms, a member has time to read the accusations of other blocked members but not the \
+    refutations, so false positives grow faster than C. LHA-Probe helps at D = 2 s, which a stretched probe window \
+    outlasts. It also helps at D = 16 s, where a probe that starts in the middle of an anomaly is still open at its end. \
+    With I = 1 ms, a member handles 33 inputs between anomalies; if more arrive during D, it never catches up. Most false \
+    positives of LHA-Suspicion and Lifeguard occur there, because even the maximum suspicion timeout, 63 s, expires before \
+    the refutation is read. FP− is small in most runs, but a single accusation that is sent together with its verdict \
+    causes more than a hundred.";
 
 /// One cell of the grid.
 #[derive(Clone, Copy)]
@@ -211,10 +212,11 @@ pub(super) fn section(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersErro
         .collect::<Result<_, _>>()?;
     sheet.heading("Interval experiment: false positives");
     sheet.say(format!(
-        "C members are blocked for D and work for I, over and over, for 120 s. Run here: {} of the paper's 432 cells (C, D, I), \
-         with {seeds} seeds, per configuration; the paper has 10 repeats of each cell, 4,320 runs. FP: failure events about members \
-         without an anomaly, summed over every member's own events; FP−: those at members without an anomaly. Counts per run \
-         are comparable over the whole grid only: a quick run leaves out cells in which nothing happens.",
+        "C members alternate between being blocked for D and running for I, for 120 s. Each configuration ran {} of the \
+         paper's 432 cells (C, D, I), with {seeds} seeds; the paper repeats each cell 10 times, for 4,320 runs. FP \
+         counts failure events about healthy members, summed over all members. FP− counts only those raised at healthy \
+         members. Counts per run are comparable only over the whole grid, because a quick run omits cells without false \
+         positives.",
         cells.len()
     ));
     totals(lab, sheet, &outcomes);
@@ -366,7 +368,7 @@ fn by_phase(sheet: &mut Sheet, outcomes: &[Outcome]) {
     head.extend(outcomes.iter().map(|it| format!("FP, {}", it.configuration)));
     head.extend(outcomes.iter().map(|it| format!("FP−, {}", it.configuration)));
     let head: Vec<&str> = head.iter().map(String::as_str).collect();
-    sheet.say("The same by the length of the anomaly and of the time in between, summed:");
+    sheet.say("Totals by the length of the anomaly (D) and of the interval between anomalies (I):");
     sheet.table(&head, &rows);
 }
 
@@ -389,9 +391,10 @@ fn tuned(
         let part = percent(share(total.fp, swim.quick.fp), 2);
         rows.push(vec![configuration.name.into(), count(total.fp), published.into(), part]);
     }
-    sheet.heading("A shorter suspicion");
+    sheet.heading("A shorter suspicion timeout");
     sheet.say(
-        "Lifeguard with a smaller alpha against SWIM at alpha 5 (tuning chart), in the cells of a quick run:",
+        "Lifeguard with a smaller alpha, compared with SWIM at alpha 5 (the paper's tuning chart), in the cells of a \
+         quick run:",
     );
     sheet.table(&["configuration", "FP", "of SWIM, published", "here"], &rows);
     Ok(())

@@ -50,7 +50,7 @@ pub(super) fn section(sheet: &mut Sheet, outcomes: &[Outcome]) {
     ];
     sheet.table(&head, &rows);
     sheet.say(
-        "A message is a datagram, not each of the messages packed into one: only so do the paper's figures make sense, whose \
-         messages have 370 bytes on average, five times a suspicion. Bytes include those of streams.",
+        "A message here is a datagram, which can carry several protocol messages. The paper must count the same way: its \
+         messages average 370 bytes, five times the size of a suspect message. Bytes include TCP.",
     );
 }

@@ -70,27 +70,29 @@ fn slow(count: u32) -> String {
 
 /// Runs everything.
 pub(super) fn reproduce(lab: &Lab<'_>) -> Result<Sheet, PapersError> {
-    let mut sheet = Sheet::new("lifeguard", "Lifeguard (Dadgar, Phillips, Currey 2018), again");
+    let mut sheet =
+        Sheet::new("lifeguard", "Lifeguard (Dadgar, Phillips, Currey 2018), reproduced");
     sheet.say(
-        "128 members; C of them are blocked together: their sends and receives wait until the anomaly ends, their timers go on. \
-         SWIM and the parts of Lifeguard are switches of one core (`config.lifeguard`), alpha = 5, beta = 6. As in memberlist, \
-         each of the loops that probe, gossip and exchange states gets stuck in its next send (`stuck = true`), so that a \
-         blocked member accuses one member per anomaly, and not one per second.",
+        "The cluster has 128 members, of which C are blocked together: their sends and receives wait until the anomaly \
+         ends, while their timers keep running. SWIM and the parts of Lifeguard are options of the same code \
+         (`config.lifeguard`), with alpha = 5 and beta = 6. As in memberlist, the probe, gossip and push/pull loops each \
+         block in their next send (`stuck = true`). A blocked member therefore accuses one member per anomaly, not one \
+         per second.",
     );
     sheet.say(
-        "Lifeguard is as the paper describes it, in three settings that memberlist has otherwise. The health score stretches the \
-         whole period of a probe, the wait for the direct ack and the time to the next probe included \
-         (`config.lifeguard.scaled_period`; memberlist stretches only the window, in which an indirect ack may come, and its \
-         ticks go on). It does so up to nine times (`awareness_max_multiplier = 9`; memberlist's 8 stops at eight). And three \
-         confirmations make a suspicion short at every alpha (`config.lifeguard.confirmations = 3`; memberlist waits for alpha − 2). \
-         Relays answer with a nack after the whole probe timeout, as Debian's serf 0.8.2 does, \
-         although the paper is said to answer after 80 % of it.",
+        "Lifeguard follows the paper in three settings where memberlist differs. First, the health score scales the \
+         whole probe period, including the wait for the direct ack and the time to the next probe \
+         (`config.lifeguard.scaled_period`); memberlist scales only the window for indirect acks, and keeps its ticks \
+         fixed. Second, the factor goes up to nine (`awareness_max_multiplier = 9`); memberlist stops at eight. Third, \
+         three confirmations reach the minimum suspicion timeout at every alpha (`config.lifeguard.confirmations = 3`); \
+         memberlist needs alpha − 2. Relays send a nack after the full probe timeout, as Debian's serf 0.8.2 does, \
+         although the paper reportedly uses 80 % of it.",
     );
     sheet.say(
-        "The paper does not say what became of what waited for a blocked member; two settings stand for that. Its socket holds \
-         185 datagrams (`network.receive_buffer`: 416 KiB are what Linux grants by default to a program that asks for more, and it \
-         counts 2,304 bytes for a frame). And each datagram or timer takes it 30 µs (`slow`), a figure that was chosen: it gives \
-         LHA-Suspicion the published share, and the table of models below says what others give.",
+        "The paper does not say what happens to a blocked member's queued input, so two settings model it. The socket \
+         holds 185 datagrams (`network.receive_buffer`): by default Linux grants 416 KiB to a program that asks for \
+         more, and charges 2,304 bytes per frame. Each datagram or timer costs 30 µs of CPU time (`slow`). That value \
+         was fitted so that LHA-Suspicion matches the published ratio; the sensitivity table below shows other values.",
     );
     interval::section(lab, &mut sheet)?;
     threshold::section(lab, &mut sheet)?;

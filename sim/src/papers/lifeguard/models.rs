@@ -21,7 +21,7 @@ const MODELS: [(&str, &[&str]); 9] = [
     ("an input costs 10 µs", &["fault[1].slow.per_input=10us"]),
     ("an input costs 100 µs", &["fault[1].slow.per_input=100us"]),
     ("a socket holds 92 datagrams", &["network.receive_buffer=208KiB"]),
-    ("a socket holds anything", &["network.receive_buffer=0"]),
+    ("an unlimited socket buffer", &["network.receive_buffer=0"]),
     ("memberlist's fixed ticks", &["config.lifeguard.scaled_period=false"]),
     (
         "memberlist: fixed ticks, windows up to 8 times as long",
@@ -56,7 +56,7 @@ pub(super) fn section(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersErro
         rows.push(row);
         kept.push((name, totals));
     }
-    sheet.heading("What the model of an anomaly decides");
+    sheet.heading("Sensitivity to the anomaly model");
     sheet.say(format!(
         "The same experiment with one setting changed at a time, {SEEDS} seeds in each cell:"
     ));

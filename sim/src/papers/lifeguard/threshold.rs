@@ -117,9 +117,9 @@ pub(super) fn section(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersErro
     ];
     sheet.table(&head, &rows);
     sheet.say(format!(
-        "Seconds after the beginning of an anomaly of 32.768 s, C = 1, 4 and 16 together. The floor for SWIM with alpha = 5 is \
-         {} in the median and {} at the 99th percentile. The paper's table of latencies was not to be had; its tuning chart \
-         has the shares of SWIM.",
+        "Times are seconds after the start of an anomaly of 32.768 s, pooled over C = 1, 4 and 16. The lower bound for \
+         SWIM with alpha = 5 is {} in the median and {} at the 99th percentile. The paper's latency table was not \
+         available, so the published ratios to SWIM come from its tuning chart.",
         secs(floor.time_of(0.5)),
         secs(floor.time_of(0.99))
     ));
@@ -131,8 +131,9 @@ pub(super) fn section(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersErro
         sheet.gate(Gate::within(name, it.first_p50 / swim, wanted, slack));
     }
     sheet.say(
-        "With alpha = 2 the three accusers of the paper take about a second more than the shortest suspicion. memberlist waits \
-         for K = alpha − 2 of them, so for none, and declares after the shortest suspicion: the last row.",
+        "With alpha = 2, the paper's three confirmations take about a second longer than the minimum suspicion timeout. \
+         memberlist waits for K = alpha − 2 = 0 confirmations, so it declares the failure after the minimum timeout; see \
+         the last row.",
     );
     sheet.commands(&["cargo sim run scenarios/papers/lifeguard-threshold.toml"]);
     sheet.keep("threshold", &measured)?;

@@ -62,7 +62,8 @@ pub(super) fn reproduce(lab: &Lab<'_>) -> Result<Sheet, PapersError> {
             }
         }
     }
-    let mut sheet = Sheet::new("serf", "Serf's convergence calculator, played in full");
+    let mut sheet =
+        Sheet::new("serf", "Serf's convergence calculator, compared with a full simulation");
     introduction(&mut sheet);
     claim_table(&mut sheet, &cells);
     times_table(&mut sheet, &cells);
@@ -136,16 +137,17 @@ fn cell(
 
 fn introduction(sheet: &mut Sheet) {
     sheet.say(
-        "Serf's documentation had a page that plotted how fast an event spreads, from a formula: a logistic curve with half \
-         the contact rate, `1 / (1 + (N + 1) exp(-f (1 - loss) t / (2 D)))`. Here the same event is sent in a simulated \
-         cluster that speaks the whole protocol, next to the page, to the rules alone (an independent Monte Carlo in \
-         `sim/src/papers/rules.rs`, models A, B and C) and to the law of a push epidemic with random phases, \
-         `D / (f' (1 - loss)) (ln N + 0.577 + ln(p / (1 - p)))` with `f' = 3.4`: three gossip targets per 0.2 s, and one \
-         ping and one ack per second that carry the event too.",
+        "Serf's documentation had a page that plotted how fast an event spreads. It used a logistic curve with half the \
+         contact rate, `1 / (1 + (N + 1) exp(-f (1 - loss) t / (2 D)))`. This report sends the event in a simulated \
+         cluster that runs the full protocol, and compares the result with three references. *Serf's page* is that \
+         curve. The *rules* A, B and C are independent Monte Carlo models (`sim/src/papers/rules.rs`). The *law* is the \
+         formula of a push epidemic with random phases, `D / (f' (1 - loss)) (ln N + 0.577 + ln(p / (1 - p)))`. Its `f' \
+         = 3.4` counts three gossip targets per 0.2 s, plus one ping and one ack per second, which also carry the event.",
     );
     sheet.say(
-        "**Result.** A cluster whose timers are not in step is about twice as fast as the page: a real epidemic grows with \
-         rate `f`, not `f / 2`. The page's factor is right only for clusters in lockstep, and there only up to about 95 %.",
+        "**Result.** A cluster with unsynchronized timers is about twice as fast as the page predicts, because the \
+         epidemic grows at rate `f`, not `f / 2`. The page is right only for clusters in lockstep, and only up to about \
+         95 % coverage.",
     );
     sheet.commands(&[
         "cargo sim run scenarios/papers/serf.toml --seeds 100 --set nodes=1000 --set network.loss=0.25",
@@ -158,7 +160,7 @@ fn label(cell: &Cell) -> [String; 2] {
 }
 
 fn claim_table(sheet: &mut Sheet, cells: &[Cell]) {
-    sheet.heading("\"95 % in one second, everybody in two\"");
+    sheet.heading("The claim \"95 % in one second, 100 % in two\"");
     let rows: Vec<Vec<String>> = cells
         .iter()
         .map(|cell| {
@@ -180,13 +182,13 @@ fn claim_table(sheet: &mut Sheet, cells: &[Cell]) {
     let head = ["N", "loss", "page", "A", "B", "C", "simulator", "reached all by gossip"];
     sheet.table(&head, &rows);
     sheet.say(
-        "Share of runs in which both points hold. Whoever gossip misses, because everybody has used up the transmit \
-         budget, gets the event by push/pull, half a period later on average; that is not waited for here.",
+        "The table gives the share of runs in which both points hold. A member that gossip misses gets the event by \
+         push/pull, on average half a period later; these runs do not wait for that.",
     );
 }
 
 fn times_table(sheet: &mut Sheet, cells: &[Cell]) {
-    sheet.heading("Seconds until 50 / 95 / 99 % and all have it");
+    sheet.heading("Seconds to reach 50 / 95 / 99 / 100 % of the members");
     let four = |times: &[f64; 4]| times.map(secs).join(" / ");
     let rows: Vec<Vec<String>> = cells
         .iter()
@@ -223,16 +225,16 @@ fn times_table(sheet: &mut Sheet, cells: &[Cell]) {
     ];
     sheet.table(&head, &rows);
     sheet.say(
-        "The law is the limit for large N: at 10 members its terms are as large as what it leaves out, at 52 and 100 it is \
-         a few percent late, because the targets of one tick are distinct and nobody sends to itself. With loss the \
-         simulator is ahead of law and rules: a probe that is not answered asks three relays, and their packets carry the \
-         event too. With these counted, up to twelve per failed ping, `f'` is 3.8 at 10 % loss, 4.1 at 25 % and 4.2 at 50 %: \
-         the second law.",
+        "The law is the limit for large N. At 10 members its error is as large as its terms. At 52 and 100 it is a few \
+         percent too slow, because the targets of one tick are distinct and no member sends to itself. With loss, the \
+         simulator is faster than the law and the rules: an unanswered probe uses three relays, whose packets also carry \
+         the event. Counting these, up to twelve per failed ping, `f'` is 3.8 at 10 % loss, 4.1 at 25 % and 4.2 at 50 %. \
+         The column \"law and relays\" uses these values.",
     );
 }
 
 fn rules_table(sheet: &mut Sheet, cells: &[Cell]) {
-    sheet.heading("Against the rules alone");
+    sheet.heading("Comparison with the Monte Carlo models");
     let rows: Vec<Vec<String>> = cells
         .iter()
         .map(|cell| {
@@ -264,7 +266,7 @@ fn rules_table(sheet: &mut Sheet, cells: &[Cell]) {
         "99 %",
     ];
     sheet.table(&head, &rows);
-    sheet.say("Medians of the seconds until 95 % and all have it.");
+    sheet.say("Median seconds to reach 95 % and 100 % of the members.");
 }
 
 /// A size, the published seconds until 95 % and all have it, by rules A and by rules B, and seeds in full and quick.
@@ -283,7 +285,7 @@ const WITHOUT_PROBES: [WithoutProbes; 4] = [
 ];
 
 fn lockstep(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersError> {
-    sheet.heading("Timers in step and not, without probes");
+    sheet.heading("Lockstep and random timer phases, without probes");
     let mut rows = Vec::new();
     for &WithoutProbes { nodes, in_step, random, seeds } in
         WITHOUT_PROBES.iter().filter(|it| lab.fits(it.nodes, 1_000))
@@ -324,7 +326,7 @@ fn lockstep(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersError> {
     }
     let head = [
         "N",
-        "in step: published",
+        "lockstep: published",
         "rules A",
         "simulator",
         "claim holds",
@@ -336,16 +338,16 @@ fn lockstep(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersError> {
     ];
     sheet.table(&head, &rows);
     sheet.say(
-        "Medians of the seconds until 50 / 95 / 99 % and all have it (published: 95 % and all). Nodes that boot in one instant \
-         stay in step, because a ticker's phase is that of its creation. In step an event moves one generation per tick, so \
-         that these are whole ticks, and the simulator needs as many as the rules. The law is that of three targets per 0.2 s \
-         alone, `f' = 3`.",
+        "Median seconds to reach 50 / 95 / 99 / 100 % of the members (published: 95 % and 100 %). Nodes that boot at the \
+         same instant stay in lockstep, because a ticker's phase is fixed when it is created. In lockstep an event \
+         advances one generation per tick, so the times are whole ticks, and the simulator needs as many as the rules. \
+         The law here counts only the three gossip targets per 0.2 s, `f' = 3`.",
     );
     Ok(())
 }
 
 fn stream_loss(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersError> {
-    sheet.heading("When streams fail as well");
+    sheet.heading("With TCP loss as well");
     let mut rows = Vec::new();
     let cells = [(52, "0.5"), (100, "0.25"), (100, "0.5"), (1_000, "0.25")];
     for (nodes, loss) in cells.into_iter().filter(|it| lab.fits(it.0, 100)) {
@@ -366,19 +368,19 @@ fn stream_loss(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersError> {
         }
         rows.push(row);
     }
-    let head = ["N", "loss", "datagrams only", "failed probes", "streams too", "failed probes"];
+    let head = ["N", "loss", "datagrams only", "failed probes", "TCP too", "failed probes"];
     sheet.table(&head, &rows);
     sheet.say(
-        "Medians of the seconds until 95 % and all have it; failed probes per run of 9 s. A lost segment is sent again, \
-         late: then the ping over a stream does not help in time, members are suspected, and suspicions compete with the \
-         event for the room in packets.",
+        "Median seconds to reach 95 % and 100 % of the members, and failed probes per run of 9 s. A lost TCP segment is \
+         retransmitted too late for the TCP ping. Members are then suspected, and suspect messages compete with the \
+         event for space in packets.",
     );
     Ok(())
 }
 
 fn gates(sheet: &mut Sheet, cells: &[Cell]) {
     sheet.say(
-        "Bounds on times contain two standard errors of a median of so many seeds, from the width of the band.",
+        "The bounds on times include two standard errors of the median, estimated from the width of the band.",
     );
     for cell in cells.iter().filter(|cell| cell.nodes >= 52 && cell.loss <= 0.1) {
         let [nodes, loss] = label(cell);

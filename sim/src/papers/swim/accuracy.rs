@@ -106,7 +106,7 @@ pub(super) fn section(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersErro
 }
 
 fn table(rows: &[Row], sheet: &mut Sheet) {
-    sheet.heading("False suspicion, streams not used");
+    sheet.heading("False suspicions without TCP pings");
     let cells: Vec<Vec<String>> = rows
         .iter()
         .map(|it| {
@@ -132,15 +132,16 @@ fn table(rows: &[Row], sheet: &mut Sheet) {
         "formula",
         "measured",
         "ratio",
-        "called failed",
+        "false positives",
     ];
     sheet.table(&head, &cells);
     sheet.say(
-        "Failed probes of live members per run of 120 periods. The formula is the paper's, per period: `(1 − m²)(1 − m⁴)^k` per \
-         member with m the share of datagrams that arrive. The paper's factor `e/(e−1)` turns it into a chance per detection \
-         time of 1.58 periods. k = 1 without Lifeguard, k = 3 with memberlist's settings: there local health makes windows longer and probes fewer \
-         when many fail, hence the ratio below 1 at 10 % loss. The last column: failure events in spite of refutation, all \
-         observers together.",
+        "The table counts failed probes of live members per run of 120 periods. The paper's formula gives `(1 − m²)(1 − \
+         m⁴)^k` per member and period, where m is the share of datagrams that arrive. The paper's factor `e/(e−1)` \
+         converts this to a probability per detection time of 1.58 periods. The rows with k = 1 have no Lifeguard, and \
+         those with k = 3 use memberlist's settings. There, local health lengthens the probe window and lowers the probe \
+         rate when many probes fail, so the ratio is below 1 at 10 % loss. The last column counts failure events despite \
+         refutation, summed over all observers.",
     );
 }
 
@@ -220,12 +221,12 @@ fn loss_table(rows: &[Survivors], sheet: &mut Sheet) {
         ["variant", "stable size, published", "seeds", "median here", "p5–p95", "false suspicions"];
     sheet.table(&head, &cells);
     sheet.say(
-        "Seventeen members join one after the other while 10 % of all datagrams are lost; after 175 s, how many of them were \
-         never declared failed. The paper shows one run of each kind. Its members are removed for good and no longer probe, so \
-         that the pressure falls with the size; here they return and go on probing, so that more of the others are accused. \
-         And without suspicion the paper removes a member at once, while the shortest setting here still leaves one period in \
-         which it may refute. With suspicion nobody falls here; why five do in the paper's run is not known. What agrees is the \
-         order: suspicion saves most of the cluster.",
+        "Seventeen members join one after another at 10 % datagram loss. The test counts those that were never declared \
+         failed in 175 s. The paper shows one run of each variant, and differs in two ways. Its failed members are \
+         removed permanently and stop probing, so accusations become rarer as the cluster shrinks; here they return and \
+         keep probing, so more members are accused. Without suspicion, the paper removes a member at once, whereas the \
+         shortest setting here leaves it one period to refute. With suspicion no member fails here; it is not known why \
+         five do in the paper's run. The qualitative result agrees: suspicion saves most of the cluster.",
     );
 }
 
@@ -241,7 +242,7 @@ fn loss_plot(rows: &[Survivors], seeds: u64) -> Plot {
         title: "Loss test: members that were never declared failed".into(),
         subtitle: format!("17 members, 10 % loss, 175 s, {seeds} seeds; marks: the paper's runs"),
         x: Scale::Linear { label: "members never declared failed".into(), end: 18.0 },
-        y: Scale::Percent { label: "runs with at most so many".into() },
+        y: Scale::Percent { label: "cumulative share of runs".into() },
         lines: rows.iter().enumerate().map(line).collect(),
         band: None,
         marks: vec![("infection: 4".into(), (4.0, 50.0)), ("suspicion: 12".into(), (12.0, 50.0))],

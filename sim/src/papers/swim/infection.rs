@@ -69,10 +69,11 @@ pub(super) fn section(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersErro
     table(&rows, sheet);
     let slope = slope(&rows);
     sheet.say(format!(
-        "Periods, medians, against the paper's curve `n / (1 + (n−1) e^(−(2−1/n) t))`. Each doubling of the cluster costs \
-         {} of a period (curve: {}): growth with the logarithm, as in Figure 3b, but slower than the curve, which counts two \
-         contacts per period at any time. Whoever hears of the update by the ack to its own ping pings again a whole period \
-         later, not after half of one on average. With this the rate is {} per period instead of 2 and a doubling costs {}.",
+        "The table compares the median number of periods with the paper's curve `n / (1 + (n−1) e^(−(2−1/n) t))`. Each \
+         doubling of the cluster adds {} of a period (curve: {}). The time grows logarithmically, as in Figure 3b, but \
+         the update spreads more slowly than the curve, which assumes two contacts per period throughout. A member that \
+         learns the update from the ack to its own ping sends its next ping a full period later, not half a period. That \
+         makes the rate {} per period instead of 2, and a doubling adds {}.",
         figure(slope * libm::log(2.0), 2),
         figure(libm::log(2.0) / 2.0, 2),
         figure(growth(), 2),
@@ -161,8 +162,8 @@ fn chart(rows: &[Row]) -> Plot {
     let end = rows.last().map_or(1_024.0, |it| f64::from(it.nodes));
     Plot {
         stem: "infection".into(),
-        title: "An update that rides on pings and acks alone".into(),
-        subtitle: "medians; a straight line is growth with the logarithm of the size".into(),
+        title: "An update piggybacked on pings and acks only".into(),
+        subtitle: "medians; a straight line means logarithmic growth".into(),
         x: Scale::Logarithmic { label: "members".into(), start: 8.0, end },
         y: Scale::Linear { label: "protocol periods".into(), end: 7.0 },
         lines: vec![

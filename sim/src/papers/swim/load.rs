@@ -64,14 +64,15 @@ pub(super) fn section(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersErro
     ];
     sheet.table(&head, &cells);
     sheet.say(
-        "Datagrams per member and period (published up to N = 55, with fewer than 5 sends in 99 % of periods at N = 28); share \
-         of periods in which a member is the target of somebody's probe, formula `1 − (1 − 1/n)^(n−1)`, 63.2 % for large n; and \
-         the most periods of one member between two of its probes of the same target. Quiet cluster: one ping and one ack \
-         each, whatever the size.",
+        "The table has three measures. The first is datagrams per member and period; the paper reports it up to N = 55, \
+         with fewer than 5 sends in 99 % of periods at N = 28. The second is the share of periods in which a member is \
+         probed; the formula is `1 − (1 − 1/n)^(n−1)`, or 63.2 % for large n. The third is the longest gap, in periods, \
+         between one member's probes of the same target. In an idle cluster of any size, each member sends one ping and \
+         one ack per period.",
     );
     sheet.say(
-        "The formula counts members that choose afresh each period among n; here each chooses among the n − 1 others, so small \
-         clusters are a little above it.",
+        "The formula assumes that members choose independently among n targets in each period. Here each chooses among \
+         the n − 1 others, so small clusters are slightly above it.",
     );
     for it in &rows {
         let nodes = size(it.nodes);

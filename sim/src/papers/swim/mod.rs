@@ -14,13 +14,13 @@ const PERIOD: f64 = 2.0;
 
 /// Runs everything.
 pub(super) fn reproduce(lab: &Lab<'_>) -> Result<Sheet, PapersError> {
-    let mut sheet = Sheet::new("swim", "SWIM (Das, Gupta, Motivala 2002), again");
+    let mut sheet = Sheet::new("swim", "SWIM (Das, Gupta, Motivala 2002), reproduced");
     sheet.say(
-        "The paper's protocol by settings: period T' = 2 s, one relay, no Lifeguard, no gossip besides what pings and acks \
-         carry, no state exchange, no pings over streams (`scenarios/papers/swim*.toml`). What remains different: targets \
-         come round robin in an order shuffled per round, which the paper has as an extension; suspicion cannot be \
-         switched off, only made short; and a member that was declared failed refutes it and returns, while in the paper a \
-         confirmation is final.",
+        "The scenarios `scenarios/papers/swim*.toml` configure the paper's protocol: period T' = 2 s, one relay, no \
+         Lifeguard, gossip only on pings and acks, no push/pull and no TCP pings. Three differences remain. Targets are \
+         probed round-robin in an order shuffled per round, which is an extension in the paper. Suspicion can be \
+         shortened but not disabled. A member that was declared failed refutes and returns, whereas in the paper the \
+         verdict is final.",
     );
     time::section(lab, &mut sheet)?;
     load::section(lab, &mut sheet)?;

@@ -35,6 +35,15 @@ fn mean(results: &[SeedResult]) -> f64 {
     periods.iter().sum::<f64>() / number(periods.len())
 }
 
+/// The paragraph below the table.
+const EXPLANATION: &str = "\
+    The table gives the mean number of periods. In lockstep, all periods start at the same instant, as in the \
+    paper's analysis, and the crash comes just before. The first failed probe then ends after 1, 2, … periods. The \
+    exact value for independently shuffled probe orders is `Σ (1 − k/(N−1))^(N−1)`, which tends to the paper's. \
+    With random phases, the first probe starts after `(N−1)/N` of a period on average and ends one period later, \
+    without rounding to whole periods. The gates allow four standard errors of the mean, or 0.12 periods with 1,000 \
+    crashes.";
+
 /// Runs and writes this part.
 pub(super) fn section(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersError> {
     let mut rows = Vec::new();
@@ -81,13 +90,7 @@ pub(super) fn section(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersErro
         "measured",
     ];
     sheet.table(&head, &cells);
-    sheet.say(
-        "Mean number of periods. In lockstep all periods begin at one instant, as in the paper's analysis, and the crash comes \
-         just before: the first failed probe ends after 1, 2, … periods. The exact value is that of rings shuffled \
-         independently, `Σ (1 − k/(N−1))^(N−1)`; it tends to the paper's. With phases at random the first probe begins after \
-         `(N−1)/N` of a period on average and ends a period later: no rounding up to whole periods. The gates leave room for four standard errors of a mean, 0.12 periods \
-         with 1,000 crashes.",
-    );
+    sheet.say(EXPLANATION);
     // Four standard errors of the mean of a geometric count with p = 1 - 1/e: seven means are judged at once.
     let slack = |seeds: u64| 2.43 / libm::sqrt(seeds as f64);
     for it in &rows {
@@ -122,8 +125,8 @@ fn chart(rows: &[Row]) -> Plot {
     };
     Plot {
         stem: "detection".into(),
-        title: "Periods until a crash is found out".into(),
-        subtitle: "mean over crashes; the size of the cluster does not matter".into(),
+        title: "Periods until a crash is detected".into(),
+        subtitle: "mean over crashes; independent of the cluster size".into(),
         x: Scale::Logarithmic { label: "members".into(), start: 8.0, end: 256.0 },
         y: Scale::Linear { label: "protocol periods".into(), end: 2.0 },
         lines: vec![

@@ -38,7 +38,7 @@ pub(super) fn query(
     let (acks, responses) = (share("acks"), share("responses"));
     let within_field = table.field("within");
     let hints = [
-        ("by", "a query is measured from its sending: write `within`"),
+        ("by", "a query is measured from when it is sent: write `within`"),
         ("share", "write `acks`, `responses` or both"),
         ("query", "write name = \"uptime\""),
     ];
@@ -73,7 +73,7 @@ pub(super) fn query(
         {
             field.refuse(
                 format!(
-                    "nobody answers query \"{name}\": take answer = false out of its [[work]] block"
+                    "no node responds to query \"{name}\": remove answer = false from its [[work]] block"
                 ),
                 problems,
             );
@@ -123,17 +123,17 @@ pub(super) fn coordinates(
     };
     let by = by(&mut table, around, problems);
     let hints = [
-        ("within", "write `error` for how far off, and `by` for when"),
-        ("at", "write `by`: it must be so from then to the end"),
+        ("within", "write `error` for the relative error, and `by` for the time"),
+        ("at", "write `by`: the condition must hold from then to the end"),
         (
             "quantile",
-            "write `share`, the part of all pairs that must be so good; a half unless given",
+            "write `share`, the share of pairs that must meet the error; the default is 0.5",
         ),
     ];
     table.finish(&hints, problems);
     match (coordinate_run_min(around.config), around.duration) {
         (None, _) => field.refuse(
-            "nothing is estimated in this run: take config.coordinates = false and config.probe_interval = \"0s\" out",
+            "this run computes no coordinates: remove config.coordinates = false and config.probe_interval = \"0s\"",
             problems,
         ),
         (Some(shortest), Some(duration)) if duration < shortest => field.refuse(
@@ -226,8 +226,8 @@ pub(super) fn told_once(
         .required("nodes", "nodes = [\"*\"]", problems)
         .and_then(|field| around.names.select_members(&field, problems));
     let hints = [
-        ("by", "it is judged at the end of the run"),
-        ("within", "it is judged at the end of the run"),
+        ("by", "it is checked at the end of the run"),
+        ("within", "it is checked at the end of the run"),
     ];
     table.finish(&hints, problems);
     let (name, _) = sent_event(&event?, around, problems)?;
@@ -242,7 +242,7 @@ pub(super) fn queues(
     let example = "{ most = 400, by = \"60s\" }";
     let mut table = field.table(&format!("a table such as {example}"), problems)?;
     let most = table
-        .required("most", "most = 400, the messages of the deepest queue", problems)
+        .required("most", "most = 400, the maximum queue depth", problems)
         .and_then(|field| field.integer(0, u32::MAX.into(), problems))
         .and_then(|most| u32::try_from(most).ok());
     let by = by(&mut table, around, problems);

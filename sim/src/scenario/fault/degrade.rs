@@ -116,7 +116,7 @@ pub(super) fn read(
 
 const HINTS: [(&str, &str); 2] = [
     ("jitter", "give `latency` a distribution such as { low = \"1ms\", high = \"5ms\" }"),
-    ("transport", "it is for `cut`; loss spares streams with `stream_loss = false`"),
+    ("transport", "it is for `cut`; to exempt TCP from loss, write `stream_loss = false`"),
 ];
 
 /// What `read` makes of a key, if it is there.
@@ -141,8 +141,9 @@ fn burst(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Burst> {
     let wanted = "a table such as { loss = 0.9, enter = 0.01, leave = 0.2 }";
     let mut table = field.table(wanted, problems)?;
     let loss = share(&mut table, "loss", problems);
-    let enter = table.required("enter", "enter = 0.01, the chance that a burst begins", problems);
-    let leave = table.required("leave", "leave = 0.2, the chance that it ends", problems);
+    let enter =
+        table.required("enter", "enter = 0.01, the probability that a burst begins", problems);
+    let leave = table.required("leave", "leave = 0.2, the probability that it ends", problems);
     table.finish(&[], problems);
     let enter_ppm = above_zero(&enter?, "no burst would ever begin", problems);
     let leave_ppm = above_zero(&leave?, "the first burst would never end", problems);

@@ -179,7 +179,7 @@ impl FaultKind {
         let starts = |running, snapshot| Effect::Starts { running, snapshot };
         match self {
             Self::Crash { nodes } => {
-                Nature::of("crash", nodes, Effect::Ends, ("{} off", "", "crashes"))
+                Nature::of("crash", nodes, Effect::Ends, ("{} down", "", "crashes"))
             }
             Self::Restart { nodes, snapshot, running } => {
                 let words = if *running {
@@ -196,12 +196,12 @@ impl FaultKind {
                 Nature::of("block", nodes, Effect::Suffers, ("{} blocked", "unblocked", "blocks"))
             }
             Self::Slow { nodes, .. } => {
-                let words = ("{} slow", "fast again", "slow processors");
+                let words = ("{} slow", "normal speed", "slow CPUs");
                 Nature::of("slow", nodes, Effect::Suffers, words)
             }
             Self::Clock { nodes, drift_ppm, .. } => {
                 let ends = if *drift_ppm == 0 { "" } else { "clock steady" };
-                let words = ("clock of {}", ends, "wrong clocks");
+                let words = ("clock of {}", ends, "clock faults");
                 let nature = Nature::of("clock", nodes, Effect::Suffers, words);
                 Nature { faithful: false, ..nature }
             }
@@ -212,7 +212,7 @@ impl FaultKind {
                 Nature { begins: format!("{{}} moves to {to}").into(), ..nature }
             }
             Self::Rekey { nodes, snapshot, .. } => {
-                let words = ("other keys for {}", "", "other keyrings");
+                let words = ("new keyring for {}", "", "keyring changes");
                 Nature::of("rekey", nodes, starts(true, *snapshot), words)
             }
             Self::Partition { one_way, .. } => {

@@ -62,11 +62,12 @@ fn partition(
     }
     let mut table = field.table("sides, { ring = 2 } or { bridge = [\"host1\"] }", problems)?;
     let shape = table.exactly_one(&["ring", "bridge"], problems);
-    table.finish(&[("neighbours", "their number is the value of `ring`")], problems);
+    table.finish(&[("neighbours", "the number of neighbours is the value of `ring`")], problems);
     match shape? {
         ("ring", ring) => {
             if let Some(one_way) = one_way.filter(|_| one_way_on) {
-                one_way.refuse("is for sides: a ring has none, so leave it out", problems);
+                one_way
+                    .refuse("does not apply to a ring, which has no sides: leave it out", problems);
                 return None;
             }
             let nodes = names.members().count() as u64;
@@ -77,7 +78,7 @@ fn partition(
             }
             if most == 0 {
                 ring.refuse(
-                    format!("cuts nothing among {nodes} nodes: a ring takes 4 or more"),
+                    format!("has no effect with {nodes} nodes: a ring needs 4 or more"),
                     problems,
                 );
                 return None;
@@ -90,7 +91,7 @@ fn partition(
             let others: Vec<NodeIndex> =
                 names.members().filter(|node| !bridge_nodes.contains(node)).collect();
             if others.len() < 2 {
-                bridge.refuse("leaves no two halves: name fewer nodes", problems);
+                bridge.refuse("leaves too few nodes for two halves: name fewer nodes", problems);
                 return None;
             }
             let (first, second) = others.split_at(others.len().div_ceil(2));
@@ -164,7 +165,7 @@ fn groups(
     all.sort_unstable();
     if let Some(twice) = all.windows(2).find(|pair| pair[0] == pair[1]) {
         field.refuse(
-            format!("{} is on two sides: every node may be on one", names.name(twice[0])),
+            format!("{} is on two sides: a node can be on only one", names.name(twice[0])),
             problems,
         );
         return None;
@@ -181,7 +182,7 @@ fn one_side(
     let side = names.select(field, problems)?;
     let others: Vec<NodeIndex> = names.members().filter(|node| !side.contains(node)).collect();
     if others.is_empty() {
-        field.refuse("cuts nobody off: all nodes are on this side", problems);
+        field.refuse("partitions nothing: all nodes are on this side", problems);
         return None;
     }
     Some(vec![side, others])

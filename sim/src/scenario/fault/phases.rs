@@ -42,10 +42,7 @@ pub(super) fn read(
     let each_on = each.as_ref().map_or(Some(false), |field| field.boolean(problems));
     let everywhere = kind.is_some_and(|kind| kind.nature().nodes.is_none());
     if let Some(each) = each.filter(|_| each_on == Some(true) && everywhere) {
-        each.refuse(
-            "is for faults of hosts: the network is the same for all, so leave it out",
-            problems,
-        );
+        each.refuse("applies only to host faults, not to network faults: leave it out", problems);
         return None;
     }
     Some(Rhythm { on: on?, off: off?, each: each_on? })
@@ -74,7 +71,9 @@ impl Rhythm {
         field: &Field<'_>,
         problems: &mut Problems<'_>,
     ) -> Option<Vec<Fault>> {
-        if let FaultKind::Pause { cycle, .. } | FaultKind::Block { cycle, .. } = &mut fault.kind
+        // Roles are resolved for each phase, so these must be faults of their own.
+        if !fault.kind.has_roles()
+            && let FaultKind::Pause { cycle, .. } | FaultKind::Block { cycle, .. } = &mut fault.kind
             && let Self { on: Latency::Constant(on), off: Latency::Constant(off), each: false } =
                 self
         {
@@ -96,8 +95,8 @@ impl Rhythm {
         };
         if phases.len() > most {
             field.refuse(
-                "comes and goes too often: a fault has at most 100,000 phases, and fewer if it names many nodes; make \
-                 `on` and `off` longer",
+                "has too many phases: the limit is 100,000, or less if the fault names many nodes; make `on` and `off` \
+                 longer",
                 problems,
             );
             return None;
@@ -202,9 +201,7 @@ mod tests {
         let slow = "slow = { nodes = \"*\", per_input = \"1ms\" }";
         for each in ["", ", each = true"] {
             let error = read(slow, &format!("on = \"1us\", off = \"1us\"{each}"));
-            assert!(
-                error.expect_err("too many").contains("fault[0].cycle: comes and goes too often")
-            );
+            assert!(error.expect_err("too many").contains("fault[0].cycle: has too many phases"));
         }
     }
 }

@@ -7,7 +7,7 @@ use super::super::problem::Problems;
 use super::super::select::Names;
 use super::super::settings::keyring;
 use super::super::units::{format_duration, parse_share};
-use crate::scenario::{Fault, FaultKind, Nanos, OnDisk};
+use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk, Role};
 
 /// The largest drift, in millionths: a clock that runs twice as fast, or half as fast.
 const DRIFT_MAX: (u32, u32) = (500_000, 1_000_000);
@@ -54,7 +54,8 @@ fn slow(field: &Field<'_>, names: &Names, problems: &mut Problems<'_>) -> Option
     let wanted = "a table such as { nodes = [\"host3\"], per_input = \"20ms\" }";
     let mut table = field.table(wanted, problems)?;
     let nodes = table.required("nodes", "nodes = [\"host3\"]", problems);
-    let cost = table.required("per_input", "per_input = \"20ms\", what each input costs", problems);
+    let cost =
+        table.required("per_input", "per_input = \"20ms\", the CPU time per input", problems);
     table.finish(&[], problems);
     let nodes = nodes.and_then(|field| names.select(&field, problems));
     let per_input = cost.and_then(|field| field.positive(problems));
@@ -80,7 +81,7 @@ fn clock(
     }
     if drift.is_none() && lasts {
         field.refuse(
-            "only jumps, which happens at one instant: leave `for`, `until` and `cycle` out, or add `drift`",
+            "has only a jump, which is instantaneous: leave `for`, `until` and `cycle` out, or add `drift`",
             problems,
         );
     }
@@ -100,7 +101,7 @@ fn signed_share(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<i32> {
         | Value::Array(_)
         | Value::Table(_) => {
             field.refuse(
-                "is no share: write 0.01 for a clock that runs 1 % fast, -0.01 for one that runs 1 % slow",
+                "is not a share: write 0.01 for a clock that runs 1 % fast, -0.01 for one that runs 1 % slow",
                 problems,
             );
             return None;
@@ -110,7 +111,7 @@ fn signed_share(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<i32> {
     let share = parse_share(value).ok().filter(|share| (1..=most).contains(share));
     let Some(share) = share else {
         field.refuse(
-            "is out of range: a clock drifts by -0.5 (half as fast) to 1.0 (twice as fast), and not by 0",
+            "is out of range: drift must be from -0.5 (half as fast) to 1.0 (twice as fast), and not 0",
             problems,
         );
         return None;
@@ -124,8 +125,7 @@ fn on_disk(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<OnDisk>
     let (snapshot, keep_state) = (table.field("snapshot"), table.field("keep_state"));
     match (snapshot, keep_state) {
         (Some(_), Some(keep_state)) => {
-            keep_state
-                .refuse("stands beside `snapshot`, which says it already: leave it out", problems);
+            keep_state.refuse("is redundant with `snapshot`: leave it out", problems);
             None
         }
         (Some(snapshot), None) => snapshot.word(&SNAPSHOTS, problems),
@@ -157,7 +157,10 @@ pub(super) fn restarts(
     let every = table.field("every");
     let nodes = names.select(field, problems);
     let Some(every) = every else {
-        let kind = FaultKind::Restart { nodes: nodes?, snapshot: snapshot?, running: false };
+        let nodes = nodes?;
+        let runs = |node: &NodeIndex| Role::of(*node).is_some_and(|(role, _)| role != Role::Down);
+        let running = nodes.iter().any(runs);
+        let kind = FaultKind::Restart { nodes, snapshot: snapshot?, running };
         return Some(vec![Fault { at: at?, until: None, kind }]);
     };
     let step = every.positive(problems)?;
@@ -166,8 +169,7 @@ pub(super) fn restarts(
     if let Some(duration) = duration.filter(|duration| last > *duration) {
         every.refuse(
             format!(
-                "brings the last of {} nodes to {}, after the end of the run at {}: shorten it, or make `duration` \
-                 longer",
+                "puts the last of {} nodes at {}, after the end of the run at {}: shorten it, or make `duration` longer",
                 nodes.len(),
                 format_duration(last),
                 format_duration(duration)
@@ -216,7 +218,7 @@ fn rekey(
     let mut table = field.table(wanted, problems)?;
     let nodes = table.required("nodes", "nodes = [\"host3\"]", problems);
     let keys = table.required("keys", "keys = [], which switches encryption off", problems);
-    table.finish(&[("key", "write keys = [\"…\"], the first of which seals")], problems);
+    table.finish(&[("key", "write keys = [\"…\"], with the primary key first")], problems);
     let nodes = nodes.and_then(|field| names.select(&field, problems));
     let keyring = keys.and_then(|field| keyring(&field, problems));
     Some(FaultKind::Rekey { nodes: nodes?, keyring: keyring?, snapshot: snapshot? })

@@ -21,7 +21,7 @@ pub(super) fn set_tags(
 ) -> Option<WorkKind> {
     let tags = tags::read(field, problems);
     let nodes = table
-        .required("nodes", "nodes = [\"host1\"], whose tags they become", problems)
+        .required("nodes", "nodes = [\"host1\"], the nodes that get the tags", problems)
         .and_then(|field| around.names.select_members(&field, problems));
     tags.zip(nodes).map(|(tags, nodes)| WorkKind::SetTags { nodes, tags })
 }

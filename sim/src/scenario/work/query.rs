@@ -83,7 +83,7 @@ fn answer(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Answer> {
         | Value::Table(_) => {
             field.refuse(
                 format!(
-                    "is {}, and must be a text, or false if nobody answers; leave it out to answer with the own name",
+                    "is {}, but must be a string, or false for no response; leave it out to respond with the node's name",
                     field.item.value.kind()
                 ),
                 problems,
@@ -180,7 +180,7 @@ fn check_answer(query: &Query, field: &Field<'_>, config: &Config, problems: &mu
     if size > limit {
         field.refuse(
             format!(
-                "is {size} bytes on the wire and more with the name of who answers, and the limit is {limit} \
+                "is {size} bytes on the wire, plus the responder's name, and the limit is {limit} \
                  (config.query_response_bytes_max): shorten it, or raise the limit"
             ),
             problems,

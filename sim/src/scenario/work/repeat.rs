@@ -33,7 +33,7 @@ pub(super) fn expand(
             many_times(&work.kind, every, count, problems)?
         }
         WorkKind::Leave { nodes, exit_after } if every.is_some() => {
-            refuse_count(count, "gives its own nodes one after the other", problems);
+            refuse_count(count, "action runs once per listed node", problems);
             let one = |node: &u32| WorkKind::Leave { nodes: vec![*node], exit_after: *exit_after };
             nodes.iter().map(one).collect()
         }
@@ -45,7 +45,7 @@ pub(super) fn expand(
             if let Some(field) = every {
                 field.refuse("is for `event`, `query` and `leave`: leave it out", problems);
             }
-            refuse_count(count, "is done once", problems);
+            refuse_count(count, "action runs once", problems);
             return Some(vec![work]);
         }
     };
@@ -57,7 +57,7 @@ pub(super) fn expand(
     if let (Some(field), Some(duration)) = (every, duration.filter(|duration| last > *duration)) {
         field.refuse(
             format!(
-                "brings the last of {} times to {}, after the end of the run at {}: shorten it, or make `duration` \
+                "puts the last of {} repetitions at {}, after the end of the run at {}: shorten it, or make `duration` \
                  longer",
                 kinds.len(),
                 format_duration(last),
@@ -86,11 +86,11 @@ fn many_times(
         (None, None) => Some(vec![kind.clone()]),
         (Some(_), Some((_, times))) => Some((1..=times).map(|n| nth(kind, n)).collect()),
         (Some(field), None) => {
-            field.refuse("says nothing of how often: add `count`", problems);
+            field.refuse("needs a number of repetitions: add `count`", problems);
             None
         }
         (None, Some((field, _))) => {
-            field.refuse("says nothing of when: add every = \"10ms\"", problems);
+            field.refuse("needs an interval: add every = \"10ms\"", problems);
             None
         }
     }

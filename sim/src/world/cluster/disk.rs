@@ -1,176 +1,188 @@
-//! The disk of a server: files that a power cut tears where they were not synced.
+//! The disk of a server: real WAL and snapshot bytes in memory, with the time that syncs take and the faults that hit them.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
+use std::sync::Arc;
 
-use bytes::Bytes;
-use uwasa_catalog::consensus::Past;
-use uwasa_catalog::consensus::record::{self, Next};
-use uwasa_catalog::entry::{Change, Entry, KeyChange, Operation, Servers};
-use uwasa_catalog::store::Image;
+use uwasa_catalog::agent::Input;
+use uwasa_catalog::storage::{Compaction, Files, Job, Lane, MemoryFiles};
 use uwasa_core::rng::Rng;
-use xxhash_rust::xxh3::xxh3_64;
 
-use crate::fact::Agreed;
+use super::host::Task;
+use super::orders::Order;
+use super::{Around, Cluster, Event, SECOND};
+use crate::fact::{DiskDamage, HostState, ServerFact};
+use crate::scenario::{Nanos, NodeIndex, draw_latency};
 
-/// An image of the tables, and the log behind it.
+/// A sync is reported as slow if it takes this part of the election timeout.
+const SLOW: u64 = 4;
+/// How long a host stays off after a torn write.
+const REBOOT: Nanos = SECOND;
+/// About the size of a client's write in the WAL.
+const ENTRY_BYTES: u64 = 128;
+
+#[derive(Default)]
 pub(super) struct Disk {
-    image: Vec<u8>,
-    /// The segments of the log, with their first entry.
-    segments: Vec<(u64, Vec<u8>)>,
-    /// Bytes of the last segment that a power cut cannot take.
-    synced: usize,
-    /// How many segments were begun.
-    begun: usize,
-    /// No power was cut since the last start.
-    pub(super) whole: bool,
-    /// What the entries in it say, for those who judge.
-    pub(super) log: BTreeMap<u64, Agreed>,
+    files: MemoryFiles,
+    /// The jobs of the WAL's lane and of the background lane. The first of each is in progress.
+    lanes: [VecDeque<Job>; 2],
+    /// When each hang that is in force ends, by its action.
+    hangs: Vec<(u32, Nanos)>,
+    /// How many faults keep it full.
+    fills: u32,
+    /// The actions that wait for a write to tear, and whether it must replace entries.
+    tears: Vec<(u32, bool)>,
+    /// What happens to the files before the next process reads them.
+    damage: Vec<DiskDamage>,
+    /// It has lost something that was written since a server last began.
+    has_lost: bool,
 }
 
-/// How far a sync that has begun will have come: the number of the segment, and its length.
-pub(super) type Mark = (usize, usize);
+/// Snapshots after `entries`. The real thresholds are so high that no simulated run would reach them.
+pub(super) fn compaction(entries: u64) -> Compaction {
+    let mut it = Compaction::default();
+    it.snapshot_writes = entries;
+    it.segment_bytes = entries * ENTRY_BYTES / 2;
+    it.trailing_entries = usize::try_from(entries / 2).unwrap_or(usize::MAX);
+    it
+}
 
 impl Disk {
-    /// That of a server that founds a cluster with others.
-    pub(super) fn founding(servers: Servers) -> Self {
-        Self {
-            image: Image::founding(servers).encode(),
-            segments: Vec::new(),
-            synced: 0,
-            begun: 0,
-            whole: true,
-            log: BTreeMap::new(),
+    pub(super) fn files(&self) -> Arc<dyn Files> {
+        self.files.shared()
+    }
+
+    pub(super) fn works(&self) -> bool {
+        self.hangs.is_empty() && self.fills == 0
+    }
+
+    /// Whether all that was ever written is still there.
+    pub(super) fn take_whole(&mut self) -> bool {
+        !std::mem::take(&mut self.has_lost)
+    }
+
+    /// The process dies in the middle of its jobs.
+    pub(super) fn abandon_jobs(&mut self, rng: &mut Rng) {
+        for lane in &mut self.lanes {
+            if let Some(job) = std::mem::take(lane).pop_front() {
+                self.files.interrupt(job, rng);
+                self.has_lost = true;
+            }
         }
     }
 
-    /// What a server finds when it begins. It writes into a new segment, so that nothing stands behind a torn end, and trusts
-    /// nothing before it has synced it.
-    pub(super) fn open(&mut self) -> Result<Past, String> {
-        let image = Image::decode(&self.image).map_err(|error| error.to_string())?;
-        let mut past = Past::new(Some(image));
-        self.log.clear();
-        for (number, (_, bytes)) in self.segments.iter().enumerate() {
-            let end = self.segments.get(number + 1).map_or(u64::MAX, |(first, _)| *first);
-            let bytes = Bytes::copy_from_slice(bytes);
-            past.read(&bytes, end).map_err(|error| error.to_string())?;
-            note(&mut self.log, &bytes, end);
-        }
-        self.begin(past.last() + 1);
-        Ok(past)
+    pub(super) fn lose_power(&mut self, rng: &mut Rng) {
+        self.files.power_cut(rng);
+        self.has_lost = true;
     }
 
-    /// Writes; it counts when it is synced.
-    pub(super) fn write(&mut self, records: &[u8]) {
-        note(&mut self.log, records, u64::MAX);
-        if let Some((_, bytes)) = self.segments.last_mut() {
-            bytes.extend(records);
-        }
+    pub(super) fn arm_tear(&mut self, action: u32, replacing: bool, is_armed: bool) {
+        self.tears.retain(|(armed, _)| *armed != action);
+        self.tears.extend(is_armed.then_some((action, replacing)));
     }
 
-    /// The tables of a leader take the place of all that is there.
-    pub(super) fn replace(&mut self, image: &Image) {
-        self.keep(image);
-        self.log.clear();
-        self.segments.clear();
-        self.begin(image.index + 1);
-    }
-
-    fn begin(&mut self, first: u64) {
-        self.segments.push((first, Vec::new()));
-        (self.synced, self.begun) = (0, self.begun + 1);
-    }
-
-    /// An image beside the log, for a shorter start.
-    pub(super) fn keep(&mut self, image: &Image) {
-        self.image = image.encode();
-    }
-
-    /// A sync begins now.
-    pub(super) fn mark(&self) -> Mark {
-        (self.begun, self.segments.last().map_or(0, |(_, bytes)| bytes.len()))
-    }
-
-    /// It is done.
-    pub(super) fn sync(&mut self, (begun, length): Mark) {
-        if begun == self.begun {
-            self.synced = self.synced.max(length);
-        }
-    }
-
-    /// The power goes: of what was not synced any beginning may be there.
-    pub(super) fn cut(&mut self, rng: &mut Rng) {
-        self.whole = false;
-        if let Some((_, bytes)) = self.segments.last_mut()
-            && bytes.len() > self.synced
-        {
-            bytes.truncate(self.synced + rng.index(bytes.len() - self.synced + 1));
-            self.synced = bytes.len();
-        }
+    pub(super) fn wipe_before_start(&mut self) {
+        self.damage.push(DiskDamage::Wiped);
     }
 }
 
-/// Notes what records say. An entry takes the place of all that were behind it; none counts from `end` on.
-fn note(log: &mut BTreeMap<u64, Agreed>, records: &[u8], end: u64) {
-    let mut at = 0;
-    while let Next::Record(record, next) = record::next(records, at) {
-        at = next;
-        if record.index > 0 && record.index < end {
-            drop(log.split_off(&record.index));
-            let (index, term, hash) = (record.index, record.term, xxh3_64(record.content));
-            log.insert(index, Agreed { index, term, hash, value: value(record.content) });
+impl Cluster {
+    pub(super) fn queue_job(&mut self, host: NodeIndex, job: Job, around: &mut Around<'_>) {
+        around.digest.add_server(self.facts.now, host, u64::MAX, job.records());
+        let it = &mut self.hosts[host as usize];
+        let lane = u8::from(job.lane() == Lane::Background);
+        let fits =
+            |(_, replacing): &(u32, bool)| lane == 0 && (!replacing || job.replaces_entries());
+        if let Some(tear) = it.disk.tears.iter().position(fits) {
+            it.disk.tears.remove(tear);
+            self.facts.tell(host, ServerFact::DiskDamaged(DiskDamage::Torn));
+            self.orders.push(Order::Crash(host));
+            self.queue.push(self.facts.now + REBOOT, Event::Boot { host, life: it.life });
         }
-    }
-}
-
-/// The value that a client writes with this entry.
-fn value(content: &[u8]) -> Option<u64> {
-    let Change::Transaction(steps) = Entry::decode(content).ok()?.change else { return None };
-    let Some(Operation::Key { change, .. }) = steps.first() else { return None };
-    let (KeyChange::Set { value, .. } | KeyChange::SetIf { value, .. }) = change else {
-        return None;
-    };
-    value[..].try_into().ok().map(u64::from_le_bytes)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use uwasa_catalog::entry::Peer;
-
-    fn disk() -> Disk {
-        let mut disk = Disk::founding(Servers::voting([(1, Peer::default())]));
-        disk.open().expect("it opens");
-        disk
-    }
-
-    fn records(entries: &[(u64, u64)]) -> Vec<u8> {
-        let mut out = Vec::new();
-        for (index, term) in entries {
-            record::put(&mut out, *index, *term, b"");
-        }
-        out
-    }
-
-    #[test]
-    fn a_power_cut_takes_only_what_was_not_synced() {
-        for seed in 0..50 {
-            let mut disk = disk();
-            disk.write(&records(&[(2, 1), (3, 1)]));
-            let mark = disk.mark();
-            disk.write(&records(&[(4, 1), (5, 1)]));
-            disk.sync(mark);
-            disk.cut(&mut Rng::from_seed([seed; 32]));
-            let last = disk.open().expect("a torn end is no damage").last();
-            assert!((3..=5).contains(&last), "{last}");
-            assert_eq!(disk.log.last_key_value().map(|(index, _)| *index), Some(last));
+        let jobs = &mut it.disk.lanes[usize::from(lane)];
+        jobs.push_back(job);
+        if jobs.len() == 1 {
+            self.begin_job(host, lane);
         }
     }
 
-    #[test]
-    fn an_entry_takes_the_place_of_those_behind_it() {
-        let mut disk = disk();
-        disk.write(&records(&[(2, 1), (3, 1), (4, 1), (3, 2)]));
-        let places: Vec<(u64, u64)> = disk.log.values().map(|it| (it.index, it.term)).collect();
-        assert_eq!(places, [(2, 1), (3, 2)]);
+    fn begin_job(&mut self, host: NodeIndex, lane: u8) {
+        let takes = draw_latency(&self.plan.sync, &mut self.hosts[host as usize].rng);
+        self.finish_after(host, lane, takes);
+    }
+
+    fn finish_after(&mut self, host: NodeIndex, lane: u8, takes: Nanos) {
+        if lane == 0 && takes >= self.plan.election / SLOW {
+            self.facts.tell(host, ServerFact::SyncsSlowly { takes });
+        }
+        let life = self.hosts[host as usize].life;
+        self.queue.push(self.facts.now.saturating_add(takes), Event::Disk { host, life, lane });
+    }
+
+    pub(super) fn finish_job(&mut self, host: NodeIndex, life: u32, lane: u8) {
+        let it = &mut self.hosts[host as usize];
+        if it.life != life || it.process.is_none() {
+            return;
+        }
+        let hang = it.disk.hangs.iter().map(|(_, until)| *until).max();
+        if let Some(until) = hang.filter(|until| *until > self.facts.now) {
+            return self.finish_after(host, lane, until - self.facts.now);
+        }
+        let jobs = &mut it.disk.lanes[usize::from(lane)];
+        let Some(job) = jobs.pop_front() else { return };
+        if !jobs.is_empty() {
+            self.begin_job(host, lane);
+        }
+        self.give(host, Task::Input(Input::Disk(job.run())));
+    }
+
+    pub(super) fn hang_disk(&mut self, host: NodeIndex, action: u32, begins: bool) {
+        let hangs = &mut self.hosts[host as usize].disk.hangs;
+        let before = !hangs.is_empty();
+        hangs.retain(|(hung, _)| *hung != action);
+        let until = self.plan.actions[action as usize].until.unwrap_or(Nanos::MAX);
+        hangs.extend(begins.then_some((action, until)));
+        if before == hangs.is_empty() {
+            self.facts.tell(host, ServerFact::DiskHangs(!before));
+        }
+    }
+
+    pub(super) fn fill_disk(&mut self, host: NodeIndex, begins: bool) {
+        let disk = &mut self.hosts[host as usize].disk;
+        disk.fills = if begins { disk.fills + 1 } else { disk.fills - 1 };
+        if disk.fills == u32::from(begins) {
+            disk.files.set_capacity(begins.then_some(0));
+            self.facts.tell(host, ServerFact::DiskFull(begins));
+        }
+    }
+
+    /// Damages synced bytes, which needs the process out of the way: a running server is restarted.
+    pub(super) fn damage_disk(&mut self, host: NodeIndex, damage: DiskDamage) {
+        let it = &mut self.hosts[host as usize];
+        if it.is_server {
+            it.disk.damage.push(damage);
+            if it.state != HostState::Off && it.process.is_some() {
+                self.orders.push(Order::Restart(host));
+            }
+        }
+    }
+
+    /// Does the damage that waits for the next start.
+    pub(super) fn prepare_disk(&mut self, host: NodeIndex) {
+        let it = &mut self.hosts[host as usize];
+        for damage in std::mem::take(&mut it.disk.damage) {
+            let is_done = match damage {
+                DiskDamage::Zeroed => it.disk.files.zero_wal_block(&mut it.rng),
+                DiskDamage::Truncated | DiskDamage::Torn => it.disk.files.cut_wal_tail(&mut it.rng),
+                DiskDamage::Wiped => {
+                    it.disk.files.wipe();
+                    it.saved.clear();
+                    true
+                }
+            };
+            if is_done {
+                it.disk.has_lost = true;
+                self.facts.tell(host, ServerFact::DiskDamaged(damage));
+            }
+        }
     }
 }

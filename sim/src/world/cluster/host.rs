@@ -1,530 +1,367 @@
-//! A server on its host: what reaches it and waits, its disk, its alarm, and what it wants to be done.
-
-mod watch;
+//! An agent on its host: the tasks that wait for it, its alarm, and its outputs.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
+use std::net::SocketAddr;
+use std::sync::Arc;
 
-use bytes::Bytes;
-use uwasa_catalog::entry::{Change, Peer, ServerId, Servers as Voters};
-use uwasa_catalog::replica::{self, Answer, AskId, Failure, Input, Output, Replica, Settings};
+use uwasa_catalog::agent::{Agent, Input, LinkId, Member, MemberStatus, Output, RequestId};
+use uwasa_catalog::api::RequestContext;
+use uwasa_catalog::entry::Coordinate;
+use uwasa_catalog::local::{Item, Job, OUTPUT_MAX, Record};
+use uwasa_catalog::rpc::{Hello, Message, RpcRequest};
 use uwasa_core::rng::Rng;
-use uwasa_core::time::Instant;
 
-use super::disk::{Disk, Mark};
-use super::request::{Ask, Reply, Request};
-use super::{Around, Cluster, Event, SEED_STREAMS, id};
-use crate::fact::ServerFact;
-use crate::net::Power;
-use crate::scenario::{Nanos, NodeIndex, ServerMutant, draw_latency};
-use watch::Told;
+use super::app::Slot;
+use super::disk::Disk;
+use super::observe::Told;
+use super::orders::Order;
+use super::service::Instance;
+use super::{Around, Cluster, Event, MILLISECOND};
+use crate::expect::seconds;
+use crate::fact::{Health, HostState};
+use crate::scenario::{Nanos, NodeIndex, Servers};
 
-/// Entries after which a server writes an image, and what it keeps for others that lag a little.
-const IMAGE_EVERY: u64 = 1_000;
-const KEPT: usize = 500;
+pub(super) const DATACENTER: &str = "dc1";
 
-/// What reaches a server, or is due there.
-pub(super) enum Arrival {
-    Timeout,
-    Peer { from: ServerId, bytes: Bytes },
-    Stored(u64),
-    Request(Request),
+/// Who waits for the response to a request.
+#[derive(Clone, Copy)]
+pub(super) enum Caller {
+    /// An application, as long as the ticket of its slot is this one.
+    Client { client: u32, slot: Slot, ticket: u64 },
+    /// A backup or restore, as long as it is at this attempt.
+    Operator { index: u32, attempt: u32 },
 }
 
-impl Arrival {
-    /// Whether it comes over the network.
+/// Work for an agent's process.
+pub(super) enum Task {
+    Input(Input),
+    /// A peer has connected and greeted.
+    Accept(u32, Box<Hello>),
+    /// Something has arrived at this end of a link; `None`: the link has ended.
+    Receive(u32, u8, Option<Message>),
+    Submit(Caller, Box<RpcRequest>),
+    /// The result of a check's run.
+    Finish(Box<Job>, Health),
+    /// An update of a TTL check.
+    Report(String, Health),
+}
+
+impl Task {
     const fn needs_socket(&self) -> bool {
-        matches!(self, Self::Peer { .. } | Self::Request(_))
+        matches!(self, Self::Accept(..) | Self::Receive(..) | Self::Input(Input::Connected { .. }))
     }
 }
 
-/// What a process wants to send while its sockets do not work.
-enum Parcel {
-    Peer { to: ServerId, bytes: Bytes },
-    Reply { client: usize, number: u64, reply: Reply },
-}
-
-pub(super) struct Server {
-    pub(super) node: NodeIndex,
-    /// The life of its process; that of the gossip node too.
-    life: u32,
-    replica: Option<Replica>,
-    disk: Disk,
-    rng: Rng,
-    waiting: VecDeque<Arrival>,
-    held: Vec<Parcel>,
-    /// A slow processor works on what waits first, or has done so.
-    working: bool,
-    worked: bool,
-    paused: bool,
-    /// The sync that runs, and the token to be named then.
-    syncing: Option<(Mark, u64)>,
-    /// The token of what was written since it began.
-    unsynced: Option<u64>,
-    /// Requests that wait for the server's answer.
-    asks: BTreeMap<AskId, Request>,
-    /// Requests that wait until the tables reach so far.
-    later: Vec<(u64, Request)>,
+/// The process of an agent, and all that ends with it.
+pub(super) struct Process {
+    pub(super) agent: Agent,
+    tasks: VecDeque<Task>,
+    /// What blocked sockets hold back, in both directions.
+    unread: Vec<Task>,
+    unsent: Vec<Output>,
+    /// The link and the side behind each of the agent's ids.
+    pub(super) links: BTreeMap<LinkId, (u32, u8)>,
+    pub(super) callers: BTreeMap<RequestId, Caller>,
+    /// Runs of checks that wait for their timeout.
+    pub(super) hung_checks: BTreeMap<u32, Job>,
     /// The earliest wake in the queue.
     wake: Nanos,
-    imaged: u64,
-    leads: bool,
-    /// How far its tables were told to reach.
-    reached: u64,
-    told: Told,
+    /// Its deadline has stayed in the past after a timeout.
+    spins: bool,
+    /// A slow CPU works on the first task, or has done so.
+    working: bool,
+    worked: bool,
+    /// How long the process stays after a graceful leave.
+    pub(super) exit_after: Nanos,
+    /// The revision of the local state that was last reported.
+    pub(super) revision: Option<u64>,
+    pub(super) told: Told,
 }
 
-impl Server {
-    pub(super) fn new(node: NodeIndex, voters: Voters, rng: Rng) -> Self {
-        Self {
-            node,
-            life: 0,
-            replica: None,
-            disk: Disk::founding(voters),
-            rng,
-            waiting: VecDeque::new(),
-            held: Vec::new(),
+impl Process {
+    pub(super) fn new(agent: Agent) -> Box<Self> {
+        Box::new(Self {
+            agent,
+            tasks: VecDeque::new(),
+            unread: Vec::new(),
+            unsent: Vec::new(),
+            links: BTreeMap::new(),
+            callers: BTreeMap::new(),
+            hung_checks: BTreeMap::new(),
+            wake: Nanos::MAX,
+            spins: false,
             working: false,
             worked: false,
-            paused: false,
-            syncing: None,
-            unsynced: None,
-            asks: BTreeMap::new(),
-            later: Vec::new(),
-            wake: Nanos::MAX,
-            imaged: 1,
-            leads: false,
-            reached: 0,
+            exit_after: 0,
+            revision: None,
             told: Told::default(),
-        }
+        })
     }
 }
 
-impl Around<'_> {
-    /// What the clock of a host shows.
-    fn local(&self, node: NodeIndex) -> Instant {
-        let now = self.fabric.now;
-        let clock = self.clocks.get(node as usize);
-        Instant::from_nanos(clock.map_or(now, |clock| clock.local(now)))
+/// A member host.
+pub(super) struct Host {
+    pub(super) context: RequestContext,
+    pub(super) state: HostState,
+    /// The life of its latest process, which is that of the gossip node too.
+    pub(super) life: u32,
+    pub(super) process: Option<Box<Process>>,
+    /// Whether its next process is a server.
+    pub(super) is_server: bool,
+    /// How often its data directory was deleted; the node id depends on it.
+    pub(super) generation: u32,
+    /// Its agent is not the one that the cluster first knew.
+    pub(super) is_renewed: bool,
+    pub(super) disk: Disk,
+    /// The local state that the last process has saved.
+    pub(super) saved: Vec<(Item, Record)>,
+    /// The members that agents have been told of it; all agents share them.
+    pub(super) members: Vec<(MemberStatus, SocketAddr, Arc<Member>)>,
+    pub(super) instances: Vec<Instance>,
+    pub(super) clients: Vec<u32>,
+    pub(super) reaches_quorum: bool,
+    /// The other servers to which it was last reported unable to send.
+    pub(super) cut_off: Vec<NodeIndex>,
+    pub(super) rng: Rng,
+}
+
+impl Host {
+    pub(super) fn new(name: &str, is_server: bool, plan: &Servers, rng: Rng) -> Self {
+        const BODY_BYTES: usize = 512 * 1_024;
+        let context = RequestContext {
+            datacenter: DATACENTER.into(),
+            node: name.into(),
+            pretty: false,
+            value_bytes_max: BODY_BYTES,
+            txn_bytes_max: BODY_BYTES,
+            session_ttl_min: i64::try_from(plan.agent.session_ttl_min).unwrap_or(i64::MAX),
+            remote_scripts: false,
+            output_max: OUTPUT_MAX,
+        };
+        Self {
+            context,
+            state: HostState::Off,
+            life: 0,
+            process: None,
+            is_server,
+            generation: 0,
+            is_renewed: false,
+            disk: Disk::default(),
+            saved: Vec::new(),
+            members: Vec::new(),
+            instances: Vec::new(),
+            clients: Vec::new(),
+            reaches_quorum: false,
+            cut_off: Vec::new(),
+            rng,
+        }
     }
 
-    /// When it shows that, but not in the past.
-    fn when(&self, node: NodeIndex, local: Instant) -> Nanos {
-        let local = local.as_nanos();
-        let clock = self.clocks.get(node as usize);
-        clock.map_or(local, |clock| clock.virtual_time(local)).max(self.fabric.now)
+    pub(super) fn agent(&self) -> Option<&Agent> {
+        self.process.as_ref().map(|process| &process.agent)
+    }
+
+    /// Its agent, if that is a server.
+    pub(super) fn server(&self) -> Option<&Agent> {
+        self.agent().filter(|agent| agent.server().is_some())
     }
 }
 
 impl Cluster {
-    /// Servers follow what has happened to their hosts.
-    pub(super) fn look(&mut self, around: &mut Around<'_>) {
-        for server in 0..self.servers.len() {
-            let it = &mut self.servers[server];
-            let (node, presence) = (it.node, around.fabric.presence(it.node));
-            if it.replica.is_some() && (!presence.is_up() || presence.life != it.life) {
-                self.end(server, presence.power, around);
-            }
-            let it = &mut self.servers[server];
-            if presence.power == Power::Off {
-                it.disk.cut(&mut it.rng);
-            }
-            if presence.is_up() && presence.life != it.life {
-                self.begin(server, presence.life, around);
-            }
-            let it = &mut self.servers[server];
-            let pauses = presence.power == Power::Paused;
-            if std::mem::replace(&mut it.paused, pauses) != pauses {
-                let fact = if pauses { ServerFact::Paused } else { ServerFact::GoesOn };
-                self.tell(around.fabric.now, node, fact);
-            }
-            self.tell_cuts(server, around);
-            if !presence.blocked && !pauses {
-                let held = std::mem::take(&mut self.servers[server].held);
-                held.into_iter().for_each(|parcel| self.post(server, parcel, around));
-            }
-            self.work(server, around);
+    pub(super) fn process(&mut self, host: NodeIndex) -> Option<&mut Process> {
+        self.hosts[host as usize].process.as_deref_mut()
+    }
+
+    /// Queues a task for the agent of a host, if one runs.
+    pub(super) fn give(&mut self, host: NodeIndex, task: Task) {
+        let it = &mut self.hosts[host as usize];
+        let Some(process) = &mut it.process else { return };
+        if task.needs_socket() && (it.state == HostState::Blocked || !process.unread.is_empty()) {
+            process.unread.push(task);
+            return;
+        }
+        process.tasks.push_back(task);
+        if process.tasks.len() == 1 {
+            self.runnable.push(host);
         }
     }
 
-    fn begin(&mut self, server: usize, life: u32, around: &mut Around<'_>) {
-        let it = &mut self.servers[server];
-        it.life = life;
-        let mut rng = Rng::from_seed_stream(self.key, SEED_STREAMS + u64::from(it.node));
-        let mut seed = [0; 32];
-        (0..life).for_each(|_| rng.fill(&mut seed));
-        let settings = Settings {
-            me: id(server),
-            peer: Peer::default(),
-            cluster: 1,
-            election: Duration::from_nanos(self.plan.election),
-            voters_min: self.plan.count as usize,
-            kept: KEPT,
-        };
-        let now = around.local(it.node);
-        let whole = std::mem::replace(&mut it.disk.whole, true);
-        let opened = it.disk.open().and_then(|past| Replica::open(settings, past, seed, now));
-        let node = it.node;
-        match opened {
-            Ok(replica) => {
-                let index = replica.store().index();
-                (it.imaged, it.reached, it.leads) = (index, index, false);
-                it.told.begin();
-                it.replica = Some(replica);
-                self.tell(around.fabric.now, node, ServerFact::Began { index, whole });
-                self.carry_out(server, around);
-            }
-            Err(why) => around.notes.push(format!("server {} does not start: {why}.", server + 1)),
+    /// Runs all agents that have tasks.
+    pub(super) fn settle(&mut self, around: &mut Around<'_>) {
+        while let Some(host) = self.runnable.pop() {
+            self.work(host, around);
         }
     }
 
-    /// Its process is gone. Whoever waits for it hears so, unless the machine is off.
-    fn end(&mut self, server: usize, power: Power, around: &mut Around<'_>) {
-        let it = &mut self.servers[server];
-        it.replica = None;
-        (it.working, it.worked, it.paused, it.leads) = (false, false, false, false);
-        (it.syncing, it.unsynced, it.wake) = (None, None, Nanos::MAX);
-        it.waiting.clear();
-        it.held.clear();
-        let (asks, later) = (std::mem::take(&mut it.asks), std::mem::take(&mut it.later));
-        let node = it.node;
-        self.tell(around.fabric.now, node, ServerFact::Ended);
-        if power != Power::Off {
-            let waiting = asks.into_values().chain(later.into_iter().map(|(_, request)| request));
-            for Request { client, number, .. } in waiting {
-                self.post(server, Parcel::Reply { client, number, reply: Reply::Unknown }, around);
+    /// The state or the clock of a host may have changed: its agent catches up.
+    pub(super) fn resume(&mut self, host: NodeIndex, around: &mut Around<'_>) {
+        let it = &mut self.hosts[host as usize];
+        let Some(process) = &mut it.process else { return };
+        if it.state == HostState::Up {
+            process.tasks.extend(process.unread.drain(..));
+            for output in std::mem::take(&mut process.unsent) {
+                self.carry_out(host, output, around);
             }
         }
+        self.runnable.push(host);
     }
 
-    /// Something reaches a host.
-    pub(super) fn arrive(
-        &mut self,
-        server: usize,
-        life: u32,
-        arrival: Arrival,
-        around: &mut Around<'_>,
-    ) {
-        let it = &mut self.servers[server];
-        if it.replica.is_some() && it.life == life {
-            it.waiting.push_back(arrival);
-            self.work(server, around);
-        } else if let Arrival::Request(Request { client, number, .. }) = arrival
-            && around.fabric.presence(it.node).power != Power::Off
-        {
-            // Nobody listens there: the client hears so at once.
-            self.post(
-                server,
-                Parcel::Reply { client, number, reply: Reply::Elsewhere(None) },
-                around,
-            );
-        }
-    }
-
-    /// A process turns to what waits, as far as it can.
-    fn work(&mut self, server: usize, around: &mut Around<'_>) {
+    fn work(&mut self, host: NodeIndex, around: &mut Around<'_>) {
+        let is_slow = around.fabric.presence(host).slow;
         loop {
-            let it = &mut self.servers[server];
-            let presence = around.fabric.presence(it.node);
-            if it.replica.is_none() || presence.power != Power::Up || it.working {
+            let it = &mut self.hosts[host as usize];
+            let Some(process) = it.process.as_mut().filter(|_| it.state != HostState::Paused)
+            else {
                 return;
+            };
+            if process.working || process.tasks.is_empty() {
+                break;
             }
-            let can = |arrival: &Arrival| !presence.blocked || !arrival.needs_socket();
-            let Some(first) = it.waiting.iter().position(can) else { return };
-            if presence.slow && !std::mem::take(&mut it.worked) {
-                it.working = true;
-                let cost = around.hosts[it.node as usize].processor.cost();
-                let (at, life) = (around.fabric.now.saturating_add(cost), it.life);
-                self.push(at, Event::Ready { server, life });
-                return;
+            if !std::mem::take(&mut process.worked) && is_slow {
+                process.working = true;
+                let cost = around.hosts[host as usize].processor.cost();
+                let event = Event::Ready { host, life: it.life };
+                self.queue.push(around.fabric.now.saturating_add(cost), event);
+                break;
             }
-            let Some(arrival) = it.waiting.remove(first) else { return };
-            match arrival {
-                Arrival::Timeout => self.input(server, Input::Timeout, around),
-                Arrival::Peer { from, bytes } => {
-                    self.input(server, Input::Peer { from, bytes }, around);
+            let Some(task) = process.tasks.pop_front() else { break };
+            self.run(host, task, around);
+            self.drain(host, around);
+        }
+        self.plan_wake(host, around);
+    }
+
+    pub(super) fn ready(&mut self, host: NodeIndex, life: u32) {
+        let is_same = self.hosts[host as usize].life == life;
+        if let Some(process) = self.process(host).filter(|_| is_same) {
+            (process.working, process.worked) = (false, true);
+            self.runnable.push(host);
+        }
+    }
+
+    fn run(&mut self, host: NodeIndex, task: Task, around: &mut Around<'_>) {
+        let now = around.local(host);
+        let Some(process) = self.process(host) else { return };
+        match task {
+            Task::Input(Input::Timeout) => {
+                process.agent.handle(Input::Timeout, now);
+                if process.agent.deadline().is_some_and(|due| due <= now)
+                    && !std::mem::replace(&mut process.spins, true)
+                {
+                    let (at, name) = (seconds(around.fabric.now), around.scenario.node_name(host));
+                    around.notes.push(format!("at {at} the agent on {name} spun on a timer that had fired, which is a bug."));
                 }
-                Arrival::Stored(token) => self.input(server, Input::Stored(token), around),
-                Arrival::Request(request) => self.serve(server, request, around),
             }
+            Task::Input(input) => process.agent.handle(input, now),
+            Task::Accept(link, peer) => self.accept(host, link, *peer, around),
+            Task::Receive(link, side, message) => self.receive(host, (link, side), message, now),
+            Task::Submit(caller, request) => {
+                if self.is_awaited(caller)
+                    && let Some(process) = self.process(host)
+                {
+                    let id = process.agent.submit(*request, now);
+                    process.callers.insert(id, caller);
+                    self.submitted(caller, id);
+                }
+            }
+            Task::Finish(job, health) => process.agent.with_local(now, |local| {
+                local.finish(&job, super::service::status(health), String::new(), now);
+            }),
+            Task::Report(check, health) => process.agent.with_local(now, |local| {
+                // The agent may have deregistered the service, which then gets an error that it ignores.
+                let _ = local.report(&check, super::service::status(health), "", now);
+            }),
         }
     }
 
-    pub(super) fn ready(&mut self, server: usize, life: u32, around: &mut Around<'_>) {
-        let it = &mut self.servers[server];
-        if it.life == life && it.replica.is_some() {
-            (it.working, it.worked) = (false, true);
-            self.work(server, around);
+    /// Reports what an input has changed, and then carries out what the agent asks for.
+    pub(super) fn drain(&mut self, host: NodeIndex, around: &mut Around<'_>) {
+        let holders = self.observe(host);
+        while let Some(output) = self.process(host).and_then(|it| it.agent.next_output()) {
+            self.carry_out(host, output, around);
         }
+        // After the outputs, because these tell why a session has ended.
+        if holders {
+            self.observe_holders(host);
+        }
+        self.observe_checks(host);
     }
 
-    fn input(&mut self, server: usize, input: Input, around: &mut Around<'_>) {
-        let it = &mut self.servers[server];
-        let now = around.local(it.node);
-        if let Some(replica) = &mut it.replica {
-            replica.handle(input, now);
-            self.carry_out(server, around);
-        }
-    }
-
-    /// A client asks.
-    fn serve(&mut self, server: usize, request: Request, around: &mut Around<'_>) {
-        let it = &mut self.servers[server];
-        let Some(replica) = &it.replica else { return };
-        let bug = self.plan.mutant;
-        let ask = match &request.ask {
-            Ask::Change { change, .. } => replica::Ask::Change(Change::clone(change)),
-            Ask::Index => replica::Ask::Read,
-            Ask::Renew(session)
-                if replica.leads() && replica.store().sessions().get(*session).is_none() =>
+    fn carry_out(&mut self, host: NodeIndex, output: Output, around: &mut Around<'_>) {
+        let it = &mut self.hosts[host as usize];
+        let Some(process) = &mut it.process else { return };
+        match output {
+            Output::Dial(..) | Output::Close(_) | Output::Send(..) | Output::Reply(..)
+                if it.state == HostState::Blocked =>
             {
-                return self.reply(server, &request, Reply::Refused, around);
+                process.unsent.push(output);
             }
-            Ask::Renew(session) => replica::Ask::Renew(*session),
-            Ask::Current { key } => {
-                let trusts = bug == Some(ServerMutant::ReadsWithoutMajority) && replica.leads();
-                let now = around.local(it.node);
-                if trusts || replica.current_until().is_some_and(|until| now < until) {
-                    let row = row(replica, key);
-                    return self.reply(server, &request, row, around);
+            Output::Dial(id, to) => self.dial(host, id, to, around),
+            Output::Close(id) => self.close(host, id, around),
+            Output::Send(id, message) => self.send(host, id, message, around),
+            Output::Reply(id, number, response) => {
+                self.send(host, id, Message::Reply(number, response.render()), around);
+            }
+            Output::Done(id, result) => match process.callers.remove(&id) {
+                Some(Caller::Client { client, slot, .. }) => self.respond(client, slot, result),
+                Some(Caller::Operator { index, attempt }) => {
+                    self.continue_attempt(host, index, attempt, result);
                 }
-                replica::Ask::Read
+                None => {}
+            },
+            Output::Check(job) => self.run_check(host, job),
+            Output::Disk(job) => self.queue_job(host, job, around),
+            Output::ReadMembers => {
+                let members = self.known_members(host, around);
+                self.give(host, Task::Input(Input::Members(members)));
             }
-            Ask::Row { least, .. } => {
-                it.later.push((*least, request));
-                return self.answer_later(server, around);
-            }
-        };
-        let (id, changes) = (self.number(), matches!(ask, replica::Ask::Change(_)));
-        self.servers[server].asks.insert(id, request);
-        self.input(server, Input::Ask { id, ask }, around);
-        let it = &mut self.servers[server];
-        if bug == Some(ServerMutant::CommitsWithoutQuorum)
-            && changes
-            && let Some((request, replica)) = it.asks.remove(&id).zip(it.replica.as_ref())
-        {
-            let index = replica.last().index;
-            self.reply(server, &request, Reply::Done { index }, around);
-        }
-    }
-
-    /// The server has answered.
-    fn answered(
-        &mut self,
-        server: usize,
-        id: AskId,
-        result: Result<Answer, Failure>,
-        around: &mut Around<'_>,
-    ) {
-        let Some(mut request) = self.servers[server].asks.remove(&id) else { return };
-        let reply = match (result, &request.ask) {
-            (Ok(Answer::Index(least)), Ask::Current { key }) => {
-                request.ask = Ask::Row { key: key.clone(), least };
-                self.servers[server].later.push((least, request));
-                return;
-            }
-            (Ok(Answer::Index(index)), _) => Reply::Index(index),
-            (Ok(Answer::Done), _) => Reply::Done { index: 0 },
-            (Ok(Answer::Applied(applied)), ask) => {
-                let reply = Reply::of(&applied);
-                let locks = matches!(ask, Ask::Change { locks: true, .. });
-                let gives = self.plan.mutant == Some(ServerMutant::GivesLockTwice) && locks;
-                if gives && matches!(reply, Reply::Refused) {
-                    Reply::Done { index: 0 }
-                } else {
-                    reply
+            Output::ReadCoordinate => {
+                let node = around.nodes[host as usize].as_ref();
+                if let Some(own) = node.and_then(|node| node.coordinate(node.id())) {
+                    let (error, adjustment, height) = (own.error, own.adjustment, own.height);
+                    let own = Coordinate { vec: own.vec.to_vec(), error, adjustment, height };
+                    self.give(host, Task::Input(Input::Coordinate(own)));
                 }
             }
-            (Err(Failure::NotLeader(leader)), _) => {
-                let leader = leader.and_then(|id| usize::try_from(id.checked_sub(1)?).ok());
-                Reply::Elsewhere(leader.filter(|leader| *leader != server))
+            Output::SessionEnded(session, cause) => {
+                self.ledger.end_session(host, session, cause, &mut self.facts);
             }
-            (Err(Failure::Busy), _) => Reply::Busy,
-            (Err(Failure::Unknown), _) => Reply::Unknown,
-        };
-        self.reply(server, &request, reply, around);
-    }
-
-    /// Answers whoever waits for tables that are there.
-    fn answer_later(&mut self, server: usize, around: &mut Around<'_>) {
-        let it = &mut self.servers[server];
-        let Some(replica) = &it.replica else { return };
-        let index = replica.store().index();
-        let mut ready = Vec::new();
-        for (_, request) in it.later.extract_if(.., |(least, _)| *least <= index) {
-            if let Ask::Row { key, .. } = &request.ask {
-                ready.push((row(replica, key), request));
+            Output::LeaveGossip => self.orders.push(Order::LeaveGossip(host)),
+            Output::Left => {
+                let (life, after) = (it.life, process.exit_after);
+                self.orders.push(Order::Exit { host, life, after });
+            }
+            Output::Server(_) | _ => {
+                unreachable!("the agent keeps its server, and has no other output")
             }
         }
-        ready.into_iter().for_each(|(row, request)| self.reply(server, &request, row, around));
-    }
-
-    fn reply(&mut self, server: usize, request: &Request, reply: Reply, around: &mut Around<'_>) {
-        let (client, number) = (request.client, request.number);
-        self.post(server, Parcel::Reply { client, number, reply }, around);
-    }
-
-    /// Sends something, or holds it while the sockets do not work.
-    fn post(&mut self, server: usize, parcel: Parcel, around: &mut Around<'_>) {
-        let it = &mut self.servers[server];
-        let from = it.node;
-        if around.fabric.presence(from).blocked {
-            it.held.push(parcel);
-            return;
-        }
-        match parcel {
-            Parcel::Peer { to, bytes } => {
-                let Some(to) = to.checked_sub(1).and_then(|to| usize::try_from(to).ok()) else {
-                    return;
-                };
-                let rng = &mut self.servers[server].rng;
-                let node = u32::try_from(to).unwrap_or(u32::MAX);
-                let at = around.fabric.carry((from, node), bytes.len(), rng);
-                self.tell_vote((from, node), &bytes, at.is_some(), around.fabric.now);
-                let Some(at) = at else { return };
-                let life = around.fabric.presence(node).life;
-                let arrival = Arrival::Peer { from: id(server), bytes };
-                self.push(at, Event::Arrives { server: to, life, arrival });
-            }
-            Parcel::Reply { client, number, reply } => {
-                let to = self.clients[client].on;
-                let rng = &mut self.servers[server].rng;
-                if let Some(at) = around.fabric.carry((from, to), Reply::BYTES, rng) {
-                    self.push(at, Event::Reply { client, number, reply });
-                }
-            }
-        }
-    }
-
-    /// Does what a server wants to be done, and tells what is new.
-    fn carry_out(&mut self, server: usize, around: &mut Around<'_>) {
-        let it = &mut self.servers[server];
-        let Some(replica) = &mut it.replica else { return };
-        let (node, outputs) = (it.node, replica.take_outputs());
-        // What others made of an odd message is their affair; nobody waits for news.
-        drop((replica.take_refused(), replica.store_mut().take_news()));
-        for output in outputs {
-            match output {
-                Output::Send { to, bytes } => {
-                    around.digest.add_server(around.fabric.now, node, to, &bytes);
-                    self.post(server, Parcel::Peer { to, bytes }, around);
-                }
-                Output::Store { token, first, records } => {
-                    around.digest.add_server(around.fabric.now, node, 0, &records);
-                    self.store(server, token, first, &records);
-                }
-                Output::Replace(image) => self.servers[server].disk.replace(&image),
-                Output::Answer { id, result } => self.answered(server, id, result, around),
-            }
-        }
-        self.sync(server, around);
-        self.tell_news(server, around);
-        self.answer_later(server, around);
-        self.plan_wake(server, around);
-    }
-
-    /// Who leads, what was agreed on, how far the tables reach; now and then an image.
-    fn tell_news(&mut self, server: usize, around: &Around<'_>) {
-        let (now, it) = (around.fabric.now, &mut self.servers[server]);
-        let Some(replica) = &mut it.replica else { return };
-        let (node, index, leads) = (it.node, replica.store().index(), replica.leads());
-        let mut facts = Vec::new();
-        if std::mem::replace(&mut it.leads, leads) != leads {
-            let term = replica.last().term;
-            facts.push(if leads { ServerFact::Leads { term } } else { ServerFact::Follows });
-        }
-        if it.reached != index {
-            let agreed = it.disk.log.iter().filter(|(at, _)| **at <= index);
-            let new = agreed.rev().take_while(|(at, _)| **at > it.reached);
-            facts.extend(new.map(|(_, entry)| ServerFact::Agreed(*entry)));
-            facts.push(ServerFact::Reached { index });
-            it.reached = index;
-        }
-        if index >= it.imaged + IMAGE_EVERY
-            && let Some(moment) = replica.moment()
-        {
-            replica.shorten();
-            it.imaged = index;
-            it.disk.keep(&moment.image());
-        }
-        facts.into_iter().for_each(|fact| self.tell(now, node, fact));
-        self.tell_sight(server, now);
-    }
-
-    fn store(&mut self, server: usize, token: Option<u64>, first: u64, records: &[u8]) {
-        let (bug, it) = (self.plan.mutant, &mut self.servers[server]);
-        if !(bug == Some(ServerMutant::ForgetsVote) && first == 0) {
-            it.disk.write(records);
-        }
-        if bug == Some(ServerMutant::AnswersBeforeSync) {
-            it.waiting.extend(token.map(Arrival::Stored));
-        }
-        it.unsynced = it.unsynced.max(token);
-    }
-
-    /// Begins to sync all that was written, if somebody waits for it and the disk is not at it still.
-    fn sync(&mut self, server: usize, around: &Around<'_>) {
-        let it = &mut self.servers[server];
-        if it.syncing.is_some() {
-            return;
-        }
-        let Some(token) = it.unsynced.take() else { return };
-        it.syncing = Some((it.disk.mark(), token));
-        let time = draw_latency(&self.plan.sync, &mut it.rng);
-        let (at, life) = (around.fabric.now.saturating_add(time), it.life);
-        self.tell_sync(server, time, around.fabric.now);
-        self.push(at, Event::Synced { server, life });
-    }
-
-    pub(super) fn synced(&mut self, server: usize, life: u32, around: &mut Around<'_>) {
-        let it = &mut self.servers[server];
-        if it.life != life {
-            return;
-        }
-        if let Some(until) = self.plan.hangs_until(it.node, around.fabric.now) {
-            self.tell_sync(server, until - around.fabric.now, around.fabric.now);
-            return self.push(until, Event::Synced { server, life });
-        }
-        let Some((mark, token)) = it.syncing.take() else { return };
-        it.disk.sync(mark);
-        it.waiting.push_back(Arrival::Stored(token));
-        self.sync(server, around);
-        self.work(server, around);
     }
 
     /// Puts a wake into the queue unless an earlier one is there already.
-    fn plan_wake(&mut self, server: usize, around: &Around<'_>) {
-        let it = &mut self.servers[server];
-        let Some(deadline) = it.replica.as_ref().and_then(Replica::deadline) else { return };
-        // One that is over already is looked at a moment later, so that time goes on.
-        let due = around.when(it.node, deadline).max(around.fabric.now + 1);
-        if due < it.wake {
-            it.wake = due;
-            self.push(due, Event::Wake(server));
+    fn plan_wake(&mut self, host: NodeIndex, around: &Around<'_>) {
+        let has_no_timeout =
+            |it: &&mut Process| !matches!(it.tasks.front(), Some(Task::Input(Input::Timeout)));
+        let Some(process) = self.process(host).filter(has_no_timeout) else { return };
+        let Some(deadline) = process.agent.deadline() else { return };
+        // One that has passed is looked at a moment later, so that time goes on.
+        let moment = if process.spins { MILLISECOND } else { 1 };
+        let due = around.when(host, deadline).max(around.fabric.now + moment);
+        if due < process.wake {
+            process.wake = due;
+            self.queue.push(due, Event::Wake(host));
         }
     }
 
-    pub(super) fn wake(&mut self, server: usize, around: &mut Around<'_>) {
-        let it = &mut self.servers[server];
-        if it.wake != around.fabric.now {
+    pub(super) fn wake(&mut self, host: NodeIndex, around: &Around<'_>) {
+        let Some(process) = self.process(host).filter(|it| it.wake == around.fabric.now) else {
             return;
+        };
+        process.wake = Nanos::MAX;
+        let is_due = process.agent.deadline().is_some_and(|due| due <= around.local(host));
+        if is_due && !matches!(process.tasks.front(), Some(Task::Input(Input::Timeout))) {
+            // Timers overtake the input that waits for a slow CPU.
+            process.tasks.push_front(Task::Input(Input::Timeout));
         }
-        it.wake = Nanos::MAX;
-        let deadline = it.replica.as_ref().and_then(Replica::deadline);
-        if deadline.is_some_and(|due| due <= around.local(it.node)) {
-            it.waiting.push_front(Arrival::Timeout);
-            self.work(server, around);
-        } else {
-            self.plan_wake(server, around);
-        }
+        self.runnable.push(host);
     }
-}
-
-/// A row of the tables of a server.
-fn row(replica: &Replica, key: &str) -> Reply {
-    let Some(row) = replica.store().keys().get(key.as_bytes()) else {
-        return Reply::Row { index: 0, value: 0 };
-    };
-    let value = row.value[..].try_into().map_or(0, u64::from_le_bytes);
-    Reply::Row { index: row.modify_index, value }
 }

@@ -1,0 +1,159 @@
+//! Clusters that are hard to find: dead seeds, late seeds, names that move.
+
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, UdpSocket};
+use std::thread;
+
+use hickory_proto::op::{Message, MessageType};
+use hickory_proto::rr::rdata::A;
+use hickory_proto::rr::{RData, Record, RecordType};
+use nix::mount::{MsFlags, mount};
+
+use crate::accidents::hosts::{Lan, Machine, on_own_network};
+use crate::world::{Kind, Terminal, wait_for};
+
+fn agent(machine: &Machine<'_>, words: &[&str]) -> Terminal {
+    let agent = machine.agent(Kind::Ours, words);
+    agent.shows("agent running");
+    agent
+}
+
+fn sees(machine: &Machine<'_>, name: &str) {
+    wait_for(name, || {
+        let said = machine.serf(&["members", "-status=alive"]);
+        let there = said.stdout.lines().any(|line| line.split_whitespace().next() == Some(name));
+        if there { Ok(()) } else { Err(said) }
+    });
+}
+
+/// Says in the hosts file, which only this test sees, where the name `seed.example` leads.
+fn lead_to(lan: &Lan, ip: &str) {
+    let own = lan.folder().join("hosts");
+    let first = !own.exists();
+    fs::write(&own, format!("127.0.0.1 localhost\n{ip} seed.example\n")).expect("a file");
+    if first {
+        let none: Option<&str> = None;
+        mount(Some(&own), "/etc/hosts", none, MsFlags::MS_BIND, none).expect("a hosts file");
+    }
+}
+
+#[test]
+fn a_seed_that_is_a_moment_late_does_not_cost_an_interval() {
+    on_own_network("a_seed_that_is_a_moment_late_does_not_cost_an_interval", |lan| {
+        let (one, two) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
+        let early = agent(&two, &["-node=early", "-retry-join=10.0.0.1", "-retry-interval=1h"]);
+        early.shows("retrying in 1s");
+        let _late = agent(&one, &["-node=late"]);
+        sees(&two, "late");
+    });
+}
+
+#[test]
+fn silent_seeds_do_not_hold_up_the_one_that_lives() {
+    on_own_network("silent_seeds_do_not_hold_up_the_one_that_lives", |lan| {
+        let (one, two) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
+        // As behind a firewall: packets vanish.
+        two.does("ip route add 10.9.0.0/24 via 10.0.0.9; ip neigh add 10.0.0.9 lladdr 2:0:0:0:0:9 dev eth0");
+        let _living = agent(&one, &["-node=living"]);
+        let seeds: Vec<_> = (1..=20).map(|host| format!("-join=10.9.0.{host}")).collect();
+        let mut words = vec!["-node=new"];
+        words.extend(seeds.iter().map(String::as_str));
+        words.push("-join=10.0.0.1");
+        let _new = two.agent(Kind::Ours, &words);
+        sees(&two, "living");
+    });
+}
+
+#[test]
+fn a_name_is_looked_up_again_when_its_machine_was_replaced() {
+    on_own_network("a_name_is_looked_up_again_when_its_machine_was_replaced", |lan| {
+        let hosts = [1, 2, 3, 4].map(|n| lan.host(&format!("h{n}"), &format!("10.0.0.{n}/24")));
+        let [one, two, three, four] = &hosts;
+        lead_to(lan, "10.0.0.1");
+        let mut first = agent(one, &["-node=first"]);
+        let _worker =
+            agent(two, &["-node=worker", "-retry-join=seed.example", "-retry-interval=1s"]);
+        sees(two, "first");
+        first.kill();
+        lead_to(lan, "10.0.0.3");
+        let _second = agent(three, &["-node=second"]);
+        sees(two, "second");
+        // And although the worker is not alone this time.
+        lead_to(lan, "10.0.0.4");
+        let _third = agent(four, &["-node=third"]);
+        sees(two, "third");
+    });
+}
+
+#[test]
+fn an_agent_that_reached_only_itself_goes_on() {
+    on_own_network("an_agent_that_reached_only_itself_goes_on", |lan| {
+        let (one, two) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
+        let seeds = ["-node=one", "-retry-join=10.0.0.1", "-retry-join=10.0.0.2"];
+        let first = agent(&one, &seeds);
+        first.shows("Join completed");
+        let _second = agent(&two, &["-node=two"]);
+        sees(&one, "two");
+    });
+}
+
+/// Answers `count` questions that come over streams: `seeds.example` is at 10.0.0.1, no other name has an address.
+fn answer(listener: &TcpListener, count: usize) {
+    for stream in listener.incoming().take(count) {
+        let mut stream = stream.expect("a question");
+        let mut length = [0; 2];
+        stream.read_exact(&mut length).expect("its length");
+        let mut packet = vec![0; u16::from_be_bytes(length).into()];
+        stream.read_exact(&mut packet).expect("all of it");
+        let mut message = Message::from_vec(&packet).expect("a message");
+        message.metadata.message_type = MessageType::Response;
+        let query = message.queries[0].clone();
+        if query.name().to_ascii() == "seeds.example." && query.query_type() == RecordType::A {
+            let data = RData::A(A::new(10, 0, 0, 1));
+            message.add_answer(Record::from_rdata(query.name().clone(), 5, data));
+        }
+        let packet = message.to_vec().expect("a packet");
+        let length = u16::try_from(packet.len()).expect("a short one");
+        stream.write_all(&[&length.to_be_bytes(), &packet[..]].concat()).expect("a listener");
+    }
+}
+
+#[test]
+fn a_name_server_that_is_down_or_silent_is_not_an_unknown_name() {
+    on_own_network("a_name_server_that_is_down_or_silent_is_not_an_unknown_name", |lan| {
+        let (one, two) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
+        lan.does(
+            "ip addr add 10.0.0.53/24 dev switch; ip addr add 10.0.0.54/24 dev switch; mkdir etc",
+        );
+        let none: Option<&str> = None;
+        mount(Some(&lan.folder().join("etc")), "/etc", none, MsFlags::MS_BIND, none)
+            .expect("a folder of settings");
+        let ask = |server: &str| {
+            let text = format!("nameserver {server}\noptions timeout:1 attempts:1\n");
+            lan.write("etc/resolv.conf", &text);
+        };
+        lan.write("etc/hosts", "127.0.0.1 localhost\n10.0.0.1 web.1\n");
+        ask("10.0.0.53");
+        // Over streams it answers, to datagrams it says nothing.
+        let listener = TcpListener::bind("10.0.0.53:53").expect("a name server");
+        let _silent = UdpSocket::bind("10.0.0.53:53").expect("a name server");
+        // Two names, each asked for in both families.
+        let server = thread::spawn(move || answer(&listener, 4));
+
+        let _one = agent(&one, &["-node=one"]);
+        let _two = agent(&two, &["-node=two"]);
+        let joined = "Successfully joined cluster by contacting 1 nodes.\n";
+        assert_eq!(two.serf(&["join", "web.1"]).well(), joined);
+        assert_eq!(two.serf(&["join", "seeds.example"]).well(), joined);
+        let fails = |host: &str, start: &str, cause: &str| {
+            let said = two.serf(&["join", host]);
+            let text = format!("{}{}", said.stdout, said.stderr);
+            assert!(said.code == Some(1) && text.contains(start) && text.contains(cause), "{text}");
+        };
+        fails("other.example", "lookup other.example on 10.0.0.53:53: ", "i/o timeout");
+        server.join().expect("every question answered");
+        ask("10.0.0.54");
+        fails("seeds.example", "lookup seeds.example on 10.0.0.54:53: ", "connection refused");
+    });
+}

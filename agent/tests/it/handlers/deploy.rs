@@ -1,0 +1,133 @@
+//! Deployment on one member after another.
+
+use std::io::Write as _;
+use std::process::Stdio;
+
+use crate::handlers::bench::{Bench, Done};
+use crate::world::{Agent, Kind::Ours, Wire, World, wait_for};
+
+/// What the keeper answers to a query.
+fn keeper_says(bench: &Bench, query: &str) -> Done {
+    let mut command = bench.command();
+    command.arg("lock").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut keeper = command.spawn().expect("it runs");
+    writeln!(keeper.stdin.take().expect("a pipe"), "{query}").expect("room");
+    keeper.wait_with_output().expect("its end").into()
+}
+
+#[test]
+fn the_keeper_gives_the_lock_to_one_at_a_time() {
+    for bench in Bench::both("deploy", &["DEPLOY_LOCK=DIR/lock"]) {
+        for (query, answer) in [
+            ("take web1 10", "web1 10 held\n"),
+            ("take web2 10", "web1 10 held\n"),
+            ("free web2 10", "web1 10 held\n"),
+            // The answer was lost.
+            ("take web1 10", "web1 10 held\n"),
+            // Its command failed, and the event came again; then a query of the first run that was on its way for long.
+            ("take web1 20", "web1 20 held\n"),
+            ("take web1 10", "web1 20 held\n"),
+            ("free web1 10", "web1 20 held\n"),
+            ("free web1 20", "web1 20 free\n"),
+            ("take web1 20", "web1 20 free\n"),
+            // Two that began at the same time; clocks differ.
+            ("take web2 20", "web2 20 held\n"),
+            ("free web2 20", "web2 20 free\n"),
+            ("take web3 5", "web3 5 held\n"),
+            ("look web1", "web3 5 held\n"),
+            ("free web3", "web3 5 free\n"),
+        ] {
+            assert_eq!(keeper_says(&bench, query).well(), answer, "{query}");
+        }
+        for query in ["", "take", "take - 1", "take $(id) 1", "take web1 x", "take web1 1 2"] {
+            keeper_says(&bench, query).fails("that is no member with the number of a run\n");
+        }
+        assert_eq!(bench.files(), ["lock"]);
+    }
+}
+
+/// Members that deploy by adding lines to a file, and the keeper, who deploys too.
+fn cluster(world: &World, command: &str) -> Vec<Agent> {
+    let installed = std::process::Command::new(Ours.program())
+        .args(["handlers", "install", "deploy"])
+        .arg(world.folder())
+        .output();
+    Done::from(installed.expect("it runs")).well();
+    world.write("patience", "60");
+    let dir = world.folder().display();
+    let mut agents: Vec<Agent> = Vec::new();
+    for name in ["web1", "web2", "web3"] {
+        let spec = world.agent(Ours, name).with("-profile=local");
+        let rpc = spec.rpc();
+        let settings = format!(
+            "DEPLOY_KEEPER=web1 DEPLOY_PATIENCE=$(cat {dir}/patience) DEPLOY_LOCK={dir}/lock DEPLOY_COMMAND='cd {dir}; {command}' \
+             SERF={} SERF_RPC_ADDR={rpc} {dir}/deploy.sh",
+            Ours.program().display()
+        );
+        let spec = spec
+            .handler(&format!("user:deploy={settings}"))
+            .handler(&format!("query:deploy-lock={settings} lock"));
+        let agent = match agents.first() {
+            Some(first) => spec.joining(first).start(),
+            None => spec.start(),
+        };
+        agents.push(agent);
+    }
+    for agent in &agents {
+        agents.iter().for_each(|other| agent.sees(&other.name, "alive"));
+    }
+    agents
+}
+
+/// Waits until so many members say by their tag that they have a version.
+fn deployed(agent: &Agent, version: &str, count: usize) {
+    wait_for(&format!("{version} on {count} members"), || {
+        let said = agent.does(&["members", "-tag", &format!("deploy={version}")]);
+        if said.lines().count() == count { Ok(()) } else { Err(said) }
+    });
+}
+
+#[test]
+fn members_deploy_one_after_another() {
+    let world = World::new(Wire::Plain);
+    let agents = cluster(
+        &world,
+        "mkdir busy || echo two at once >> log; echo $DEPLOY_VERSION >> log; sleep 0.2; rmdir busy",
+    );
+    agents[1].does(&["event", "deploy", "v1"]);
+    deployed(&agents[0], "v1", 3);
+    assert_eq!(world.read("log"), "v1\nv1\nv1\n");
+    // Who has it does nothing when the event comes again.
+    agents[2].does(&["tags", "-delete", "deploy"]);
+    deployed(&agents[0], "v1", 2);
+    agents[0].does(&["event", "deploy", "v1"]);
+    deployed(&agents[0], "v1", 3);
+    assert_eq!(world.read("log"), "v1\nv1\nv1\nv1\n");
+    // A version that is none.
+    agents[0].does(&["event", "deploy", "v1; reboot"]);
+    agents[1]
+        .terminal
+        .shows("a version has letters, digits, dots, hyphens and underscores, unlike 'v1; reboot'");
+    assert_eq!(world.read("log").lines().count(), 4);
+}
+
+#[test]
+fn a_failure_stops_the_others_until_the_event_comes_again() {
+    let world = World::new(Wire::Plain);
+    let agents = cluster(&world, "echo $SERF_SELF_NAME >> log; [ -e mended ]");
+    world.write("patience", "1");
+    agents[0].does(&["event", "deploy", "v2"]);
+    let gave_up = "v2 is not deployed, for the lock is not free: ";
+    wait_for("two that give up", || {
+        let count = agents.iter().filter(|agent| agent.terminal.shown().contains(gave_up)).count();
+        if count == 2 { Ok(()) } else { Err(count) }
+    });
+    let first = world.read("log");
+    assert_eq!(first.lines().count(), 1, "{first}");
+    world.write("mended", "");
+    world.write("patience", "60");
+    agents[0].does(&["event", "deploy", "v2"]);
+    deployed(&agents[0], "v2", 3);
+    let log = world.read("log");
+    assert!(log.starts_with(&first.repeat(2)) && log.lines().count() == 4, "{log}");
+}

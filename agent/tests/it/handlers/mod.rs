@@ -1,0 +1,9 @@
+//! The library of event handlers: how its scripts are found and installed, what they make of recorded members, and what
+//! HAProxy, nginx and Prometheus say to that.
+
+mod bench;
+mod deploy;
+mod library;
+mod programs;
+mod scripts;
+mod webhook;

@@ -1,0 +1,272 @@
+//! Anti-entropy: makes the catalog follow the services and checks of this agent.
+//!
+//! A round fetches this node's rows, registers the node if it differs, and commits the differences in batches. Only the
+//! leader is sure to read its own writes. Any other agent may find no difference in rows that lag, so it compares what it has
+//! written once more a little later.
+
+use std::collections::VecDeque;
+use std::fmt::Display;
+use std::ops::Range;
+use std::sync::Arc;
+
+use uwasa_core::time::{Instant, MILLISECOND, SECOND};
+
+use super::task::Purpose;
+use super::timers::Timer;
+use super::{Agent, ClusterError, Response};
+use crate::entry::{Change, Deregistration, Registration};
+use crate::rpc::{RpcRequest, RpcResponse};
+use crate::store::{Snapshot, Store};
+
+/// How often the catalog's entries for this node are compared in full with the local state.
+const FULL_SYNC_INTERVAL: u64 = 60 * SECOND;
+/// How often a client fetches the other nodes that its alias checks follow.
+const ALIAS_INTERVAL: u64 = 2 * SECOND;
+/// The pause after a failed round.
+const RETRY_INTERVAL: u64 = 3 * SECOND;
+/// How long after a write, or after a change of leader, the rows are compared again.
+const VERIFY_DELAY: u64 = 3 * SECOND;
+/// Changes that are under way at once, so that they share the servers' fsyncs.
+const IN_FLIGHT: usize = 64;
+/// Each round of a client fetches all that the catalog has of its node. It then pauses this long per check or service, up to
+/// [`PAUSE_MAX`], so that a stream of changes costs a bounded share of the server's time.
+const PAUSE_PER_ROW: u64 = MILLISECOND / 20;
+const PAUSE_MAX: u64 = SECOND;
+
+pub(super) struct AntiEntropy {
+    round: Option<Round>,
+    /// No round begins before this time.
+    paused_until: Instant,
+    next_full: Instant,
+    /// Something has changed since the round began.
+    is_requested: bool,
+    /// Changes to compare again, with the time at which that is due.
+    written: VecDeque<(Instant, Vec<Change>)>,
+    /// The next round compares all local items again.
+    verifies_all: bool,
+}
+
+impl Default for AntiEntropy {
+    fn default() -> Self {
+        Self {
+            round: None,
+            paused_until: Instant::ZERO,
+            next_full: Instant::ZERO,
+            is_requested: false,
+            written: VecDeque::new(),
+            verifies_all: false,
+        }
+    }
+}
+
+#[derive(Default)]
+struct Round {
+    /// It compares everything, not only what has changed locally.
+    is_full: bool,
+    changes: Vec<Change>,
+    /// The changes that are under way, and how many of them have not returned.
+    batch: Range<usize>,
+    outstanding: usize,
+    error: Option<ClusterError>,
+    was_refused: bool,
+}
+
+impl Agent {
+    /// Schedules a round as soon as one may begin.
+    pub(super) fn request_sync(&mut self, is_full: bool) {
+        let state = &mut self.anti_entropy;
+        state.is_requested = true;
+        if is_full {
+            state.next_full = Instant::ZERO;
+        }
+        if state.round.is_none() && self.members.is_started {
+            self.timers.advance(Timer::AntiEntropy, state.paused_until.max(self.now));
+        }
+    }
+
+    pub(super) fn begin_sync(&mut self) {
+        let state = &mut self.anti_entropy;
+        let is_full = self.now >= state.next_full;
+        if is_full {
+            state.next_full = self.now.plus_nanos(FULL_SYNC_INTERVAL);
+        }
+        (state.round, state.is_requested) = (Some(Round { is_full, ..Round::default() }), false);
+        if self.is_server() {
+            self.register_self();
+        } else {
+            self.submit_own(Purpose::FetchNodes, RpcRequest::Nodes(self.local.follows()));
+        }
+    }
+
+    pub(super) fn on_nodes(&mut self, result: Result<Response, ClusterError>) {
+        let snapshot = result.and_then(|response| match response.render() {
+            RpcResponse::Nodes(bytes) => Ok(Snapshot::decode(&bytes)?),
+            _ => Err(ClusterError::UnexpectedResponse),
+        });
+        match snapshot {
+            Ok(snapshot) => {
+                let index = snapshot.index;
+                self.fetched = Arc::new(snapshot.store(index));
+                self.register_self();
+            }
+            Err(error) => self.fail_sync(&error),
+        }
+    }
+
+    fn register_self(&mut self) {
+        match self.own_registration_if_needed() {
+            Ok(Some(change)) => self.submit_own(Purpose::RegisterSelf, RpcRequest::Apply(change)),
+            Ok(None) => self.on_registered(Ok(())),
+            Err(conflict) => self.fail_sync(&conflict),
+        }
+    }
+
+    pub(super) fn on_registered(&mut self, result: Result<(), ClusterError>) {
+        if let Err(error) = result {
+            return self.fail_sync(&error);
+        }
+        let store = self.store();
+        // With local changes pending, a difference cannot be attributed to an edit of the catalog.
+        let is_calm = !self.local.has_changes();
+        self.mark_for_verification();
+        let Some(round) = &mut self.anti_entropy.round else { return };
+        if round.is_full {
+            self.local.compare_all(&store);
+        }
+        round.changes = self.local.take_changes(&store);
+        round.changes.iter().filter(|_| is_calm).for_each(|change| log_reverted(change, &store));
+        self.send_batch();
+    }
+
+    /// Services come first, and must be in the catalog before the checks that travel alone.
+    fn send_batch(&mut self) {
+        let Some(round) = &mut self.anti_entropy.round else { return };
+        let rest = &round.changes[round.batch.end..];
+        let Some(first) = rest.first() else { return self.end_sync() };
+        let is_alike = |change: &&Change| is_about_service(change) == is_about_service(first);
+        let batch: Vec<Change> =
+            rest.iter().take(IN_FLIGHT).take_while(is_alike).cloned().collect();
+        (round.batch, round.outstanding) =
+            (round.batch.end..round.batch.end + batch.len(), batch.len());
+        batch
+            .into_iter()
+            .for_each(|change| self.submit_own(Purpose::Sync, RpcRequest::Apply(change)));
+    }
+
+    pub(super) fn on_synced(&mut self, result: Result<(), ClusterError>) {
+        let Some(round) = &mut self.anti_entropy.round else { return };
+        match result {
+            Err(error) if error.is_unavailable() => round.error = Some(error),
+            Err(error) => {
+                round.was_refused = true;
+                tracing::warn!(target: "agent", "the catalog refused a service or check of this host: {error}");
+            }
+            Ok(()) => {}
+        }
+        round.outstanding -= 1;
+        if round.outstanding > 0 {
+            return;
+        }
+        let Some(error) = round.error.take() else { return self.send_batch() };
+        round.changes[round.batch.start..]
+            .iter()
+            .for_each(|change| self.local.mark_unsynced(change));
+        self.fail_sync(&error);
+    }
+
+    fn fail_sync(&mut self, error: &dyn Display) {
+        if self.knows_servers() {
+            tracing::warn!(target: "agent", "the catalog lags behind: {error}");
+        } else {
+            tracing::warn!(
+                target: "agent",
+                "no server is known, and nobody hears of the services here: name one in retry_join"
+            );
+        }
+        let state = &mut self.anti_entropy;
+        (state.round, state.paused_until) = (None, self.now.plus_nanos(RETRY_INTERVAL));
+        self.request_sync(true);
+    }
+
+    /// Marks what is due to be compared again.
+    fn mark_for_verification(&mut self) {
+        let state = &mut self.anti_entropy;
+        if std::mem::take(&mut state.verifies_all) {
+            self.local.compare_local();
+        }
+        while state.written.front().is_some_and(|(due, _)| *due <= self.now) {
+            let changes = state.written.pop_front().into_iter().flat_map(|(_, changes)| changes);
+            changes.for_each(|change| self.local.compare_again(&change));
+        }
+        if !state.written.is_empty() {
+            // At most one round per delay, however many have written.
+            self.timers.advance(Timer::VerifyWritten, self.now.plus_nanos(VERIFY_DELAY));
+        }
+    }
+
+    /// A new leader may commit writes of which this agent, or its previous process, never learned the outcome.
+    pub(super) fn verify_all_soon(&mut self) {
+        self.set_timer(Timer::VerifyAll, VERIFY_DELAY);
+    }
+
+    pub(super) fn verify_all(&mut self) {
+        self.anti_entropy.verifies_all = true;
+        self.request_sync(false);
+    }
+
+    fn end_sync(&mut self) {
+        // What the catalog refuses waits for the next full sync.
+        let round =
+            self.anti_entropy.round.take().filter(|it| !it.changes.is_empty() && !it.was_refused);
+        if let Some(round) = round.filter(|_| !self.is_leader()) {
+            let due = self.now.plus_nanos(VERIFY_DELAY);
+            self.anti_entropy.written.push_back((due, round.changes));
+            self.timers.advance(Timer::VerifyWritten, due);
+        }
+        let (mut next, mut pause) = (self.anti_entropy.next_full, 0);
+        if !self.is_server() {
+            if self.local.follows().len() > 1 {
+                next = next.min(self.now.plus_nanos(ALIAS_INTERVAL));
+            }
+            let rows = self.local.services().count() + self.local.checks().count();
+            pause = PAUSE_PER_ROW.saturating_mul(rows as u64).min(PAUSE_MAX);
+        }
+        let state = &mut self.anti_entropy;
+        state.paused_until = self.now.plus_nanos(pause);
+        if state.is_requested {
+            next = self.now;
+        }
+        self.timers.set(Timer::AntiEntropy, next.max(state.paused_until));
+    }
+}
+
+fn is_about_service(change: &Change) -> bool {
+    matches!(
+        change,
+        Change::Register(Registration { service: Some(_), .. })
+            | Change::Deregister(Deregistration { service_id: Some(_), .. })
+    )
+}
+
+/// Logs that anti-entropy reverts a direct edit of the catalog, so that its author can find out why it vanished.
+fn log_reverted(change: &Change, store: &Store) {
+    let (node, id, what) =
+        if let Change::Register(Registration { node, service, checks, .. }) = change {
+            // New output of a check is no edit.
+            let edited = checks.iter().find(|check| {
+                store
+                    .checks()
+                    .get(&node.name, &check.id)
+                    .is_none_or(|row| row.check.status != check.status)
+            });
+            let id = service.as_ref().map(|service| &service.id).or(edited.map(|check| &check.id));
+            (&node.name, id, "restores")
+        } else if let Change::Deregister(Deregistration { node, service_id, check_id }) = change {
+            (node, service_id.as_ref().or(check_id.as_ref()), "removes")
+        } else {
+            return;
+        };
+    if let Some(id) = id {
+        tracing::info!(target: "agent", "agent {node} {what} {id} in the catalog: services and checks of its node are changed at the agent");
+    }
+}

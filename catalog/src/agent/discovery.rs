@@ -1,0 +1,230 @@
+//! Connects to the servers that gossip discovers. A server connects to all others. A client connects to one, and to
+//! more while none of them responds and has a leader.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use uwasa_core::time::{Instant, MILLISECOND};
+
+use super::cluster_pin::ClusterPin;
+use super::links::{ELECTION_GRACE, Link, Open, PROBE_TIMEOUT};
+use super::timers::Timer;
+use super::{Agent, LinkId, MemberStatus, Output};
+use crate::entry::ServerId;
+use crate::mutant::Mutant;
+use crate::replica::Health;
+use crate::rpc::{Hello, Message, RpcRequest};
+use crate::server;
+
+/// The pause before a failed link is dialled again.
+const REDIAL_INTERVAL: u64 = 250 * MILLISECOND;
+
+pub(super) struct Discovery {
+    /// The servers of this datacenter, by name.
+    servers: BTreeMap<String, (SocketAddr, Health)>,
+    pin: ClusterPin,
+    /// A client dials no further server before this time: the last one may be about to respond.
+    next: Instant,
+}
+
+impl Default for Discovery {
+    fn default() -> Self {
+        Self { servers: BTreeMap::new(), pin: ClusterPin::default(), next: Instant::ZERO }
+    }
+}
+
+impl Discovery {
+    fn living(&self) -> impl Iterator<Item = (&String, SocketAddr)> {
+        let living = self.servers.iter().filter(|(_, (_, health))| *health == Health::Alive);
+        living.map(|(name, (addr, _))| (name, *addr))
+    }
+}
+
+impl Agent {
+    /// Whether this agent is a server, or gossip knows a live one.
+    pub(super) fn knows_servers(&self) -> bool {
+        self.is_server() || self.discovery.living().next().is_some()
+    }
+
+    /// Whether a server knows its leader and is connected to all voters, or a client is connected to a responsive server.
+    #[must_use]
+    pub fn is_connected(&self, now: Instant) -> bool {
+        if !self.is_server() {
+            return self.links.any(now).is_some();
+        }
+        let status = &self.view.status;
+        status.leader.is_some()
+            && status.servers.voters().all(|id| id == status.id || self.links.to(id).is_some())
+    }
+
+    /// Follows a change of the servers in gossip.
+    pub(super) fn discover(&mut self) {
+        let (own, is_server) = (&self.settings.context.node, self.is_server());
+        let servers = self.members.all().filter_map(|member| {
+            let health = match member.status {
+                // The leader removes other servers, never itself.
+                _ if member.name == *own => Health::Alive,
+                MemberStatus::Alive => Health::Alive,
+                MemberStatus::Failed => Health::Failed,
+                MemberStatus::Leaving | MemberStatus::Left => Health::Left,
+            };
+            let addr = member.server_addr()?;
+            Some((member.name.clone(), (addr, health)))
+        });
+        self.discovery.servers = servers.collect();
+        let is_wanted = |link: &Link| {
+            self.discovery.servers.get(&link.name).is_some_and(|(addr, health)| {
+                *addr == link.addr && (*health == Health::Alive || is_server)
+            })
+        };
+        let gone = self.links.dialled.iter().filter(|(_, link)| !is_wanted(link));
+        for id in gone.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.outputs.push_back(Output::Close(id));
+            self.links.dialled.remove(&id);
+            self.timers.clear(Timer::Redial(id));
+            self.after_link_loss(id);
+        }
+        if !is_server {
+            return self.choose_server();
+        }
+        let mut members = Vec::new();
+        for (name, (addr, health)) in self.discovery.servers.clone() {
+            if health != Health::Left && name != self.settings.context.node && !self.has_link(&name)
+            {
+                self.dial(name.clone(), addr);
+            }
+            members.push(server::Member::new(name, health));
+        }
+        self.tell_server(server::Input::Members(members));
+    }
+
+    fn has_link(&self, name: &str) -> bool {
+        self.links.dialled.values().any(|link| link.name == name)
+    }
+
+    /// Connects a client to one more live server, if no connected one responds and has a leader.
+    pub(super) fn choose_server(&mut self) {
+        if self.is_server() || self.links.is_settled() {
+            return;
+        }
+        let living: Vec<SocketAddr> = self.discovery.living().map(|(_, addr)| addr).collect();
+        self.discovery.pin.update(&living);
+        let may_wait = self.links.has_leader(self.now) || self.now < self.discovery.next;
+        if self.links.dialled.is_empty() || !may_wait {
+            let free: Vec<_> =
+                self.discovery.living().filter(|(name, _)| !self.has_link(name)).collect();
+            if !free.is_empty() {
+                let (name, addr) = free[self.rng.index(free.len())];
+                self.dial(name.clone(), addr);
+                self.discovery.next = self.now.plus_nanos(PROBE_TIMEOUT);
+            }
+        }
+        if !living.is_empty() {
+            self.choose_server_soon();
+        }
+    }
+
+    fn choose_server_soon(&mut self) {
+        if !self.is_server() {
+            self.timers.advance(Timer::ChooseServer, self.now.plus_nanos(PROBE_TIMEOUT));
+        }
+    }
+
+    fn dial(&mut self, name: String, addr: SocketAddr) {
+        let id = self.links.new_id();
+        self.links.dialled.insert(id, Link { name, addr, open: None });
+        self.outputs.push_back(Output::Dial(id, addr));
+    }
+
+    pub(super) fn redial(&mut self, link: LinkId) {
+        if let Some(Link { name, addr, .. }) = self.links.dialled.remove(&link) {
+            self.dial(name, addr);
+        }
+    }
+
+    pub(super) fn on_connected(&mut self, link: LinkId, sent: &Hello, peer: Hello) {
+        let Some(dialled) = self.links.dialled.get_mut(&link) else { return };
+        dialled.open =
+            Some(Open { server: peer.id, level: peer.level, probed: None, leaderless: None });
+        if *sent != self.hello {
+            self.send(link, Message::Hello(self.hello.clone()));
+        }
+        self.meet(link, peer);
+        self.announce_leaderless();
+        self.review_tasks();
+    }
+
+    /// Handles a greeting on a dialled link.
+    fn meet(&mut self, link: LinkId, hello: Hello) {
+        if self.is_server() {
+            return self.tell_server(server::Input::Hello(hello));
+        }
+        let Some(addr) = self.links.dialled.get(&link).map(|link| link.addr) else { return };
+        if self.discovery.pin.admits(addr, &hello) {
+            // The server may have lost its entries for this node.
+            self.request_sync(true);
+        } else {
+            self.outputs.push_back(Output::Close(link));
+            self.on_closed(link);
+        }
+    }
+
+    pub(super) fn on_closed(&mut self, link: LinkId) {
+        if let Some(dialled) = self.links.dialled.get_mut(&link) {
+            let was_open = dialled.open.take().is_some();
+            self.set_timer(Timer::Redial(link), REDIAL_INTERVAL);
+            self.choose_server();
+            if was_open {
+                self.after_link_loss(link);
+            }
+        } else {
+            self.on_caller_gone(link);
+        }
+    }
+
+    fn after_link_loss(&mut self, link: LinkId) {
+        self.announce_leaderless();
+        self.fail_calls_on(link);
+    }
+
+    pub(super) fn on_message(&mut self, link: LinkId, message: Message) {
+        let Some(open) = self.links.open_mut(link) else {
+            return self.on_inbound(link, message);
+        };
+        open.probed = None;
+        match message {
+            Message::Reply(number, response) => self.on_reply(link, number, response),
+            Message::Hello(hello) if hello.id == open.server => self.meet(link, hello),
+            Message::Leaderless(_) if self.settings.mutant.is(Mutant::ClientOfCutServer) => {}
+            Message::Leaderless(is_leaderless) => {
+                open.leaderless = is_leaderless.then_some(self.now);
+                if is_leaderless {
+                    self.timers.advance(Timer::CutOff, self.now.plus_nanos(ELECTION_GRACE));
+                    self.choose_server_soon();
+                } else {
+                    self.verify_all_soon();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Probes whether a server runs. Concurrent calls share one probe.
+    pub(super) fn probe(&mut self, link: LinkId) {
+        let Some(open) = self.links.open_mut(link).filter(|open| open.probed.is_none()) else {
+            return;
+        };
+        open.probed = Some(self.now);
+        // No task has the call number 0, so the response is discarded: any received byte proves liveness.
+        self.send(link, Message::Call(0, Arc::new(RpcRequest::Nodes(Vec::new())), true));
+        self.choose_server_soon();
+    }
+
+    /// Sends a message if the server is connected. Raft and bootstrap retransmit what is lost.
+    pub(super) fn send_to_server(&mut self, server: ServerId, message: Message) {
+        if let Some(link) = self.links.to(server) {
+            self.send(link, message);
+        }
+    }
+}

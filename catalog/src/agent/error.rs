@@ -1,0 +1,121 @@
+//! Why a request to the servers fails, and how such errors cross the server port.
+
+use thiserror::Error;
+
+use crate::entry::EncodingError;
+use crate::server::Failed;
+use crate::store::ApplyError;
+
+const NO_LEADER: &str = "No cluster leader";
+const NO_SERVER: &str = "No known Consul servers";
+
+/// Why a call that was sent got no response. It may have had its effect.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
+#[non_exhaustive]
+pub enum CallError {
+    /// The link has ended.
+    #[error("the connection to the server broke")]
+    Broken,
+    /// The server has not answered a probe.
+    #[error("the server does not answer")]
+    Silent,
+    /// Another server has become the leader, or none is.
+    #[error("the server leads no longer")]
+    LeadershipLost,
+    /// The server is cut off from the leader, and another one is not.
+    #[error("the server has no leader")]
+    Leaderless,
+}
+
+/// Why a request to the servers has failed.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum ClusterError {
+    /// No leader was found in time.
+    #[error("{NO_LEADER}")]
+    NoLeader,
+    /// This client knows no server.
+    #[error("{NO_SERVER}")]
+    NoServer,
+    /// The outcome is unknown.
+    #[error("rpc error making call: {0}")]
+    Call(#[from] CallError),
+    /// The response is of another kind than the request.
+    #[error("a server answered something else")]
+    UnexpectedResponse,
+    /// The response cannot be decoded.
+    #[error(transparent)]
+    Undecodable(#[from] EncodingError),
+    /// The state store refused the change.
+    #[error(transparent)]
+    Refused(#[from] ApplyError),
+    /// This server did not carry it out. [`Failed::Outdated`] may also come from another server.
+    #[error(transparent)]
+    Local(#[from] Failed),
+    /// A backup does not fit into the leader's memory.
+    #[error("the snapshot holds {} MiB, and the leader has {} MiB of memory: it needs twice the size of the state", bytes >> 20, limit >> 20)]
+    TooLarge {
+        /// The size of the state in the backup.
+        bytes: u64,
+        /// The leader's memory.
+        limit: u64,
+    },
+    /// Any other error of another server, as it was sent.
+    #[error("{0}")]
+    Remote(String),
+}
+
+impl ClusterError {
+    /// Whether no leader or server was available.
+    #[must_use]
+    pub fn is_unavailable(&self) -> bool {
+        matches!(self, Self::NoLeader | Self::NoServer)
+    }
+
+    /// Whether a server's version is too old for the request, which had no effect.
+    #[must_use]
+    pub fn is_outdated(&self) -> bool {
+        matches!(self, Self::Local(Failed::Outdated))
+    }
+
+    /// Agents of every version send an error as its text. This recognizes those on which a caller acts.
+    pub(super) fn from_wire(text: String) -> Self {
+        match text.as_str() {
+            NO_LEADER => Self::NoLeader,
+            NO_SERVER => Self::NoServer,
+            _ => Self::Remote(text),
+        }
+    }
+}
+
+/// A live node has the name or the id of one that is to be registered. Both are given as `NAME at ADDRESS`.
+#[derive(PartialEq, Eq, Debug, Error)]
+pub(super) enum NodeConflict {
+    #[error(
+        "{node} cannot be registered while {holder} has its name: if both are to run, give one of them another -node"
+    )]
+    Name { node: String, holder: String },
+    #[error(
+        "{node} cannot be registered while {holder} has its id: if both are to run, remove the file node-id from the \
+         data directory of one of them, or change its -node-id"
+    )]
+    Id { node: String, holder: String },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_keeps_its_text_and_its_meaning_across_the_server_port() {
+        for (error, text, is_unavailable) in [
+            (ClusterError::NoLeader, "No cluster leader", true),
+            (ClusterError::NoServer, "No known Consul servers", true),
+            (Failed::Unknown.into(), "leadership lost while committing log", false),
+            (CallError::Silent.into(), "rpc error making call: the server does not answer", false),
+        ] {
+            let read = ClusterError::from_wire(error.to_string());
+            assert_eq!((&*read.to_string(), read.is_unavailable()), (text, is_unavailable));
+        }
+    }
+}

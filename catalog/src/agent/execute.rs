@@ -1,0 +1,231 @@
+//! Runs a request on this server: proposals, read barriers and blocking queries.
+
+use std::sync::Arc;
+
+use uwasa_core::time::Instant;
+
+use super::response::{Content, Reading, Writing};
+use super::task::{Task, Wait};
+use super::{Agent, ClusterError, Response, VERSION};
+use crate::api::{self, Action, Consistency, Format, Mutation, Operation, Proposal, QueryMeta};
+use crate::entry::{Change, Details, KeyChange};
+use crate::mutant::Mutant;
+use crate::replica::{Answer, Ask};
+use crate::rpc::{BackupCall, RpcRequest, RpcResponse};
+use crate::server::{self, Failed, Request};
+use crate::store::restore::Step;
+use crate::store::{Applied, Topic};
+
+impl Agent {
+    /// `needs_leader`: no follower could serve it.
+    pub(super) fn execute(&mut self, task: Box<Task>, needs_leader: bool) {
+        let request = Arc::clone(&task.request);
+        match &*request {
+            RpcRequest::Api(request) => self.execute_api(task, request),
+            RpcRequest::Apply(change) => {
+                self.ask(
+                    task,
+                    Request::Propose(change.clone(), Details::default()),
+                    Wait::Proposal(None),
+                );
+            }
+            RpcRequest::Backup(BackupCall::Restore(Step::Begin(_), bytes))
+                if *bytes > self.settings.memory / 2 =>
+            {
+                self.finish(
+                    task,
+                    Err(ClusterError::TooLarge { bytes: *bytes, limit: self.settings.memory }),
+                );
+            }
+            RpcRequest::Backup(BackupCall::Restore(step, _)) => {
+                self.ask(task, Request::Restore(step.clone()), Wait::Proposal(None));
+            }
+            _ if needs_leader => self.read(task, Consistency::Leader),
+            _ => self.read(task, Consistency::Stale),
+        }
+    }
+
+    fn execute_api(&mut self, task: Box<Task>, request: &api::Request) {
+        match &request.operation {
+            Operation::Read(read) => self.read(task, read.consistency),
+            Operation::Write(write) => {
+                let store = Arc::clone(&self.view.store);
+                match write.prepare(&store, || self.new_id()) {
+                    Ok(Proposal { change, details, pending }) => {
+                        self.ask(
+                            task,
+                            Request::Propose(change, details),
+                            Wait::Proposal(Some(pending)),
+                        );
+                    }
+                    Err(error) => self.finish(task, Ok(RpcResponse::Api(error.into()).into())),
+                }
+            }
+            Operation::Renew(id) => {
+                self.ask(task, Request::Ask(Ask::Renew(*id)), Wait::Order(None))
+            }
+            Operation::Operator(operator) => {
+                let timestamp = |at| (self.settings.timestamp)(self.wall(at));
+                let format = Format::new(&self.datacenter, request.pretty);
+                let Action { ask, reply } =
+                    operator.decide(&self.cluster(self.now), VERSION, timestamp, format);
+                let response = RpcResponse::Api(reply).into();
+                match ask {
+                    Some(ask) => self.ask(task, Request::Ask(ask), Wait::Order(Some(response))),
+                    None => self.finish(task, Ok(response)),
+                }
+            }
+        }
+    }
+
+    /// Submits a request to this agent's server.
+    fn ask(&mut self, mut task: Box<Task>, request: Request, wait: Wait) {
+        self.tell_server(server::Input::Request(task.next_number(), request));
+        self.park(task, wait, self.now.plus_nanos(self.hold()));
+    }
+
+    pub(super) fn on_answer(&mut self, number: u64, result: Result<Answer, Failed>) {
+        let has_asked =
+            |task: &&Task| matches!(task.wait, Wait::Proposal(_) | Wait::Order(_) | Wait::Barrier);
+        let id = self.tasks.by_number(number).filter(has_asked).map(|task| task.id);
+        let Some((task, wait)) = id.and_then(|id| self.resume(id)) else { return };
+        match (wait, result) {
+            (_, Err(failed)) => self.on_failure(task, failed),
+            (Wait::Proposal(pending), Ok(Answer::Applied(applied))) => {
+                self.on_applied(task, pending, applied);
+            }
+            (Wait::Order(Some(response)), Ok(_)) => self.finish(task, Ok(response)),
+            (Wait::Order(None), Ok(_)) => self.answer_from_store(task),
+            (Wait::Barrier, Ok(Answer::Index(index))) if index > self.view.store.index() => {
+                self.tasks.barriers.insert((index, task.id));
+                self.park(task, Wait::Index(index), self.now.plus_nanos(self.hold()));
+            }
+            (Wait::Barrier, Ok(Answer::Index(_))) => self.after_barrier(task),
+            _ => self.on_failure(task, Failed::Unknown),
+        }
+    }
+
+    fn on_applied(&mut self, task: Box<Task>, pending: Option<api::Pending>, mut applied: Applied) {
+        if self.settings.mutant.is(Mutant::GivesLockTwice) && acquires(&task.request) {
+            applied = Applied::Change(Ok(true));
+        }
+        let result = match (&*task.request, pending, applied) {
+            (RpcRequest::Api(request), Some(pending), applied) => {
+                let (datacenter, pretty) = (Arc::clone(&self.datacenter), request.pretty);
+                Ok(Content::Written(Box::new(Writing { pending, applied, datacenter, pretty }))
+                    .into())
+            }
+            (_, _, Applied::Change(Err(refusal))) => Err(refusal.into()),
+            (request, ..) => {
+                if let RpcRequest::Apply(Change::Register(registration)) = request {
+                    self.after_registration(&registration.node.name);
+                }
+                if let RpcRequest::Backup(BackupCall::Restore(Step::Commit(..), bytes)) = request {
+                    tracing::info!(target: "agent", "a snapshot of {bytes} bytes was restored");
+                }
+                Ok(RpcResponse::Done(Ok(())).into())
+            }
+        };
+        self.finish(task, result);
+    }
+
+    /// This server has not carried a request out.
+    pub(super) fn on_failure(&mut self, task: Box<Task>, failed: Failed) {
+        match failed {
+            Failed::Unavailable | Failed::Overloaded => self.retry(task),
+            Failed::Unknown if task.is_idempotent() => self.retry(task),
+            failed => self.finish(task, Err(failed.into())),
+        }
+    }
+
+    /// Waits until the state may answer a read of this mode.
+    fn read(&mut self, task: Box<Task>, consistency: Consistency) {
+        if self.view.needs_no_barrier(consistency, self.now)
+            || self.settings.mutant.is(Mutant::ReadsWithoutMajority)
+        {
+            return self.after_barrier(task);
+        }
+        let request = match consistency {
+            Consistency::Consistent => Request::ReadIndex,
+            _ => Request::Ask(Ask::Read),
+        };
+        self.ask(task, request, Wait::Barrier);
+    }
+
+    fn after_barrier(&mut self, task: Box<Task>) {
+        let Some(read) = task.read().filter(|read| read.index > 0 && !task.has_blocked) else {
+            return self.answer_from_store(task);
+        };
+        let topic = read.topic();
+        if self.view.store.has_changed(&topic, read.index) {
+            return self.answer_from_store(task);
+        }
+        // Jitter keeps blocking queries with equal timeouts from returning together.
+        let wait = read.wait.unsigned_abs();
+        let timeout = task.began.plus_nanos(wait + self.rng.below(wait / 16 + 1));
+        self.block(task, topic, timeout);
+    }
+
+    fn block(&mut self, mut task: Box<Task>, topic: Topic, timeout: Instant) {
+        let (watcher, restored) =
+            (self.tasks.watchers.add(&topic, task.id), self.view.store.restored_at());
+        // The search for a leader starts anew when the query wakes.
+        task.until = timeout;
+        self.park(task, Wait::Change { topic, watcher, restored }, timeout);
+    }
+
+    /// A blocking query has seen a change or its timeout. The server must still be current to answer it.
+    pub(super) fn end_blocking(&mut self, mut task: Box<Task>) {
+        let consistency = task.read().map_or(Consistency::Leader, |read| read.consistency);
+        (task.has_blocked, task.until) = (true, self.now.plus_nanos(task.hold));
+        self.read(task, consistency);
+    }
+
+    /// Continues the reads that wait for the state that was just published.
+    pub(super) fn wake_readers(&mut self, changes: &[Topic]) {
+        let store = Arc::clone(&self.view.store);
+        while let Some(&(_, id)) =
+            self.tasks.barriers.first().filter(|(index, _)| *index <= store.index())
+        {
+            let Some((task, _)) = self.resume(id) else { break };
+            self.after_barrier(task);
+        }
+        for id in self.tasks.watchers.wake(changes) {
+            let Some((task, Wait::Change { topic, restored, .. })) = self.resume(id) else {
+                continue;
+            };
+            let known = task.read().map_or(0, |read| read.index);
+            if store.has_changed(&topic, known) || store.restored_at() != restored {
+                self.end_blocking(task);
+            } else {
+                let timeout = task.until;
+                self.block(task, topic, timeout);
+            }
+        }
+    }
+
+    fn answer_from_store(&mut self, task: Box<Task>) {
+        let is_stale = task.read().is_some_and(|read| read.consistency == Consistency::Stale);
+        let mut dns = (0, [0; 32]);
+        if matches!(*task.request, RpcRequest::Dns(_)) {
+            dns.0 = u32::try_from(self.wall(self.now).as_secs()).unwrap_or(u32::MAX);
+            self.rng.fill(&mut dns.1);
+        }
+        let reading = Reading {
+            request: Arc::clone(&task.request),
+            store: Arc::clone(&self.view.store),
+            meta: if is_stale { self.view.query_meta(self.now) } else { QueryMeta::LEADER },
+            datacenter: Arc::clone(&self.datacenter),
+            dns,
+        };
+        self.finish(task, Ok(Response::from(Content::Read(Box::new(reading)))));
+    }
+}
+
+/// Whether a request acquires the lock of one key.
+fn acquires(request: &RpcRequest) -> bool {
+    let RpcRequest::Api(api::Request { operation: Operation::Write(write), .. }) = request else {
+        return false;
+    };
+    matches!(*write.0, Mutation::Key { change: KeyChange::Acquire { .. }, .. })
+}

@@ -1,0 +1,245 @@
+//! Where a request runs. One that needs the leader is forwarded, and retried until `rpc_hold_timeout` expires.
+
+use std::sync::Arc;
+
+use uwasa_core::time::{Instant, MILLISECOND, SECOND};
+
+use super::links::{ELECTION_GRACE, PROBE_TIMEOUT};
+use super::response::Content;
+use super::task::{Remote, Task, Wait, Watch};
+use super::timers::Timer;
+use super::{Agent, CallError, ClusterError, LinkId, Response};
+use crate::api::Operation;
+use crate::rpc::{BackupCall, Message, RpcRequest, RpcResponse};
+use crate::server::Failed;
+
+/// The pause between attempts, unless the leader changes first.
+const RETRY_INTERVAL: u64 = 50 * MILLISECOND;
+/// How long to wait for the response of a server that has just lost leadership.
+const FORMER_LEADER_TIMEOUT: u64 = SECOND;
+/// The timeout of a request grows with its body, assuming at least this transfer rate.
+const BYTES_PER_SECOND: u64 = 1 << 20;
+
+impl Agent {
+    /// Makes the first attempt.
+    pub(super) fn begin(&mut self, task: Box<Task>) {
+        if let Some(task) = self.parse_raw(task) {
+            self.attempt(task);
+        }
+    }
+
+    /// Whether this agent may serve a request without being the leader.
+    fn serves_as_follower(&self, task: &Task) -> bool {
+        let view = &self.view;
+        match &*task.request {
+            // A server forwards an API request only if it is for the leader.
+            RpcRequest::Api(request) => {
+                self.is_server()
+                    && !task.is_pinned
+                    && request.placement().admits(view.has_state(), || view.query_meta(self.now))
+            }
+            RpcRequest::Dns(question) => view.admits(question.staleness, || self.now),
+            RpcRequest::Nodes(_) | RpcRequest::Backup(BackupCall::Open { stale: true }) => {
+                view.has_state()
+            }
+            _ => false,
+        }
+    }
+
+    pub(super) fn attempt(&mut self, task: Box<Task>) {
+        if self.serves_as_follower(&task) {
+            return self.execute(task, false);
+        }
+        if self.is_leader() {
+            return self.execute(task, true);
+        }
+        let link = match self.view.status.leader {
+            _ if task.is_pinned => None,
+            _ if !self.is_server() => self.links.any(self.now),
+            leader => leader.and_then(|leader| self.links.to(leader)),
+        };
+        match link {
+            Some(link) => self.send_call(task, link),
+            None => self.retry(task),
+        }
+    }
+
+    /// Makes another attempt after a pause, if there is time left.
+    pub(super) fn retry(&mut self, task: Box<Task>) {
+        if task.is_pinned || self.now >= task.until {
+            let error =
+                if self.knows_servers() { ClusterError::NoLeader } else { ClusterError::NoServer };
+            return self.finish(task, Err(error));
+        }
+        let at = self.now.plus_nanos(RETRY_INTERVAL).min(task.until);
+        self.park(task, Wait::Retry, at);
+    }
+
+    pub(super) fn send_call(&mut self, mut task: Box<Task>, link: LinkId) {
+        let Some(open) = self.links.open(link) else {
+            return self.finish(task, Err(CallError::Broken.into()));
+        };
+        let (server, request) =
+            (open.server, task.raw.clone().unwrap_or_else(|| self.remaining(&task)));
+        if open.level < request.level() {
+            return self.finish(task, Err(Failed::Outdated.into()));
+        }
+        let is_forwarded = self.is_server() || task.is_pinned;
+        self.send(link, Message::Call(task.next_number(), request, is_forwarded));
+        let (watch, timeout) = if task.is_pinned {
+            (Watch::Link, Instant::MAX)
+        } else {
+            (Watch::NotYet, self.now.plus_nanos(PROBE_TIMEOUT))
+        };
+        self.park(task, Wait::Remote(Remote { link, server, sent: self.now, watch }), timeout);
+    }
+
+    /// The request to forward. A blocking query that moves to another server waits only for the rest of its time.
+    fn remaining(&self, task: &Task) -> Arc<RpcRequest> {
+        let spent = i64::try_from(self.now.nanos_since(task.began)).unwrap_or(i64::MAX);
+        if let RpcRequest::Api(request) = &*task.request
+            && matches!(&request.operation, Operation::Read(read) if read.index > 0 && spent > 0)
+        {
+            let mut request = request.clone();
+            if let Operation::Read(read) = &mut request.operation {
+                read.wait = read.wait.saturating_sub(spent).max(1);
+            }
+            return Arc::new(RpcRequest::Api(request));
+        }
+        Arc::clone(&task.request)
+    }
+
+    pub(super) fn on_reply(&mut self, link: LinkId, number: u64, response: RpcResponse) {
+        let is_sent_there =
+            |task: &&Task| matches!(task.wait, Wait::Remote(call) if call.link == link);
+        let Some(id) = self.tasks.by_number(number).filter(is_sent_there).map(|task| task.id)
+        else {
+            return;
+        };
+        let Some((mut task, Wait::Remote(remote))) = self.resume(id) else { return };
+        match response {
+            RpcResponse::NotLeader => {
+                let is_late = self.now.nanos_since(remote.sent) > task.hold.max(2 * ELECTION_GRACE);
+                self.extend(&mut task, remote, is_late);
+                self.retry(task);
+            }
+            RpcResponse::Outdated => self.finish(task, Err(Failed::Outdated.into())),
+            RpcResponse::Download { .. } => {
+                self.finish(task, Ok(Content::Remote(response, link).into()));
+            }
+            response => self.finish(task, Ok(Response::from(response))),
+        }
+    }
+
+    /// Restarts the search for a leader after a call. Time spent blocking does not count as waiting for a leader, however
+    /// often a query moves. Any other request gets more time only once, and only if `may_extend`.
+    fn extend(&self, task: &mut Task, remote: Remote, may_extend: bool) {
+        let has_blocked = self.now.nanos_since(remote.sent) > 2 * ELECTION_GRACE
+            && task.read().is_some_and(|read| {
+                read.index > 0 && remote.sent < task.began.plus_nanos(read.wait.unsigned_abs())
+            });
+        if has_blocked || (may_extend && !std::mem::replace(&mut task.was_extended, true)) {
+            task.until = self.now.plus_nanos(task.hold);
+        }
+    }
+
+    /// Gives a call up. Only an idempotent request is sent again after its outcome became unknown.
+    fn abandon(&mut self, mut task: Box<Task>, remote: Remote, why: CallError) {
+        if why != CallError::Broken {
+            self.send(remote.link, Message::Cancel(task.number()));
+        }
+        if task.is_pinned || !task.is_idempotent() {
+            return self.finish(task, Err(why.into()));
+        }
+        self.extend(&mut task, remote, true);
+        self.retry(task);
+    }
+
+    /// Decides how much longer to wait for a call that has not returned.
+    pub(super) fn watch_call(&mut self, task: Box<Task>, remote: Remote) {
+        let (watch, after) = match remote.watch {
+            Watch::FormerLeader => return self.abandon(task, remote, CallError::LeadershipLost),
+            _ if self.is_server() && self.view.status.leader == Some(remote.server) => {
+                (Watch::Leader, u64::MAX)
+            }
+            _ if self.is_server() && task.is_idempotent() => {
+                return self.abandon(task, remote, CallError::LeadershipLost);
+            }
+            _ if self.is_server() => (Watch::FormerLeader, FORMER_LEADER_TIMEOUT),
+            Watch::NotYet => {
+                self.probe(remote.link);
+                let seconds = task.request.body_bytes() as u64 / BYTES_PER_SECOND;
+                let until =
+                    self.now.plus_nanos(self.hold()).plus_nanos(seconds.saturating_mul(SECOND));
+                (Watch::Probed(until), PROBE_TIMEOUT)
+            }
+            Watch::Probed(until) if self.links.is_silent(remote.link, self.now) => {
+                if (task.is_idempotent() && self.links.any(self.now).is_some()) || self.now >= until
+                {
+                    return self.abandon(task, remote, CallError::Silent);
+                }
+                (remote.watch, RETRY_INTERVAL)
+            }
+            // If the server fails later, gossip detects it and the link is closed.
+            _ if !task.is_idempotent() => (Watch::Link, u64::MAX),
+            // A stale blocking query would wait there for changes that never arrive.
+            _ if self.links.is_cut_off(remote.link, self.now) => {
+                return self.abandon(task, remote, CallError::Leaderless);
+            }
+            _ => (Watch::Leader, u64::MAX),
+        };
+        self.park(task, Wait::Remote(Remote { watch, ..remote }), self.now.plus_nanos(after));
+    }
+
+    /// Continues the tasks that a new leader or a new link concerns.
+    pub(super) fn review_tasks(&mut self) {
+        let (leads, leader, is_server) =
+            (self.is_leader(), self.view.status.leader, self.is_server());
+        let concerned = self.tasks.select(|task| match &task.wait {
+            Wait::Retry => true,
+            Wait::Remote(call) => {
+                is_server && call.watch == Watch::Leader && leader != Some(call.server)
+            }
+            // A former leader may hear of no further change.
+            Wait::Change { .. } => !leads && !self.serves_as_follower(task),
+            _ => false,
+        });
+        for id in concerned {
+            match self.resume(id) {
+                Some((task, Wait::Remote(remote))) => self.watch_call(task, remote),
+                Some((mut task, Wait::Change { .. })) => {
+                    task.until = self.now.plus_nanos(task.hold);
+                    self.attempt(task);
+                }
+                Some((task, _)) => self.attempt(task),
+                None => {}
+            }
+        }
+    }
+
+    /// Moves a client's idempotent calls away from servers that are cut off from the leader.
+    pub(super) fn leave_cut_off_servers(&mut self) {
+        let concerned = self.tasks.select(|task| {
+            matches!(task.wait, Wait::Remote(call)
+                if call.watch == Watch::Leader && self.links.is_cut_off(call.link, self.now))
+        });
+        self.abandon_all(concerned, CallError::Leaderless);
+        if self.links.all_open().any(|(_, open)| open.leaderless.is_some()) {
+            self.set_timer(Timer::CutOff, ELECTION_GRACE / 2);
+        }
+    }
+
+    pub(super) fn fail_calls_on(&mut self, link: LinkId) {
+        let concerned =
+            self.tasks.select(|task| matches!(task.wait, Wait::Remote(call) if call.link == link));
+        self.abandon_all(concerned, CallError::Broken);
+    }
+
+    fn abandon_all(&mut self, ids: Vec<u64>, why: CallError) {
+        for id in ids {
+            if let Some((task, Wait::Remote(remote))) = self.resume(id) {
+                self.abandon(task, remote, why);
+            }
+        }
+    }
+}

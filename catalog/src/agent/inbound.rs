@@ -1,0 +1,194 @@
+//! The links that other agents have dialled. Only server endpoints are served, under this server's own configuration.
+//!
+//! Any holder of a client certificate can call, so a caller's claims about limits and permissions are ignored.
+
+use std::sync::Arc;
+
+use uwasa_core::time::Instant;
+
+use super::links::{Caller, ELECTION_GRACE};
+use super::task::{Origin, Task};
+use super::{Agent, ClusterError, LinkId, Output};
+use crate::api::{self, RequestContext};
+use crate::entry::Change;
+use crate::http::{self, Parsed};
+use crate::rpc::{BackupCall, Hello, Message, RpcRequest, RpcResponse};
+use crate::server;
+
+/// Whether agents originate this kind of change. All others must arrive as API requests, which are validated.
+fn is_of_agents(change: &Change) -> bool {
+    matches!(
+        change,
+        Change::Register(_) | Change::Deregister(_) | Change::Coordinates(_) | Change::Restore(_)
+    )
+}
+
+impl Agent {
+    /// Adds a link that another agent has dialled, after the greetings. `sent` is the greeting of this agent.
+    pub fn accept(&mut self, sent: &Hello, peer: Hello, now: Instant) -> LinkId {
+        self.now = now;
+        self.announce_leaderless();
+        let (link, can_fail_over) = (self.links.new_id(), peer.can_fail_over());
+        self.links.accepted.insert(link, Caller { server: peer.id, can_fail_over });
+        if *sent != self.hello {
+            self.send(link, Message::Hello(self.hello.clone()));
+        }
+        if can_fail_over {
+            self.send(link, Message::Leaderless(self.links.is_leaderless));
+        }
+        if peer.id != 0 {
+            self.tell_server(server::Input::Hello(peer));
+        }
+        self.settle();
+        link
+    }
+
+    /// Sends a new greeting to the other servers and to the clients, which learn the cluster id from it.
+    pub(super) fn set_hello(&mut self, hello: Hello) {
+        let clients = self.links.accepted.iter().filter(|(_, caller)| caller.server == 0);
+        let links =
+            self.links.all_open().map(|(link, _)| link).chain(clients.map(|(link, _)| *link));
+        self.outputs.extend(links.map(|link| Output::Send(link, Message::Hello(hello.clone()))));
+        self.hello = hello;
+    }
+
+    /// Tells the clients whether this server reaches a leader, if that has changed.
+    pub(super) fn announce_leaderless(&mut self) {
+        let status = &self.view.status;
+        let is_leaderless =
+            !status.leader.is_some_and(|id| id == status.id || self.links.to(id).is_some());
+        if std::mem::replace(&mut self.links.is_leaderless, is_leaderless) != is_leaderless {
+            let clients = self.links.accepted.iter().filter(|(_, caller)| caller.can_fail_over);
+            self.outputs.extend(
+                clients.map(|(link, _)| Output::Send(*link, Message::Leaderless(is_leaderless))),
+            );
+        }
+    }
+
+    pub(super) fn on_caller_gone(&mut self, link: LinkId) {
+        self.links.accepted.remove(&link);
+        let calls = self.tasks.inbound.range((link, 0)..=(link, u64::MAX));
+        for id in calls.map(|(_, id)| *id).collect::<Vec<_>>() {
+            self.cancel(id);
+        }
+    }
+
+    pub(super) fn on_inbound(&mut self, link: LinkId, message: Message) {
+        let Some(&Caller { server: from, can_fail_over }) = self.links.accepted.get(&link) else {
+            return;
+        };
+        match message {
+            Message::Raft(bytes) if from != 0 => self.tell_server(server::Input::Raft(from, bytes)),
+            Message::Bootstrap(message) if from != 0 => {
+                self.tell_server(server::Input::Bootstrap(from, message));
+            }
+            Message::Hello(hello) if from != 0 && hello.id == from => {
+                self.tell_server(server::Input::Hello(hello));
+            }
+            Message::Call(number, request, is_forwarded) => {
+                let mut task = self.new_task(Origin::Link(link, number), request);
+                task.is_pinned = is_forwarded;
+                if can_fail_over
+                    && matches!(*task.request, RpcRequest::Api(_) | RpcRequest::Http(_))
+                {
+                    // The caller has other servers to ask.
+                    task.hold = task.hold.min(ELECTION_GRACE);
+                    task.until = self.now.plus_nanos(task.hold);
+                }
+                match self.refusal(&task.request) {
+                    Some(refusal) => self.finish(task, Ok(refusal.into())),
+                    None => self.begin(task),
+                }
+            }
+            Message::Cancel(number) => {
+                if let Some(&id) = self.tasks.inbound.get(&(link, number)) {
+                    self.cancel(id);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The response to a request of another agent that this server does not accept.
+    fn refusal(&self, request: &RpcRequest) -> Option<RpcResponse> {
+        let refuse = |text: &str| Some(RpcResponse::Done(Err(text.to_owned())));
+        let limit = self.settings.body_max;
+        let too_large = || {
+            api::Error::TooLarge(format!(
+                "the body is larger than the server's limit of {limit} bytes"
+            ))
+        };
+        match request {
+            RpcRequest::Api(request) => {
+                let error = request.validate(&self.settings.context).err();
+                let error = error.or_else(|| (request.body_bytes > limit).then(too_large));
+                error.map(|error| RpcResponse::Api(error.into()))
+            }
+            RpcRequest::Http(raw) if raw.body.len() > limit => {
+                Some(http::Response::from(too_large()).into())
+            }
+            RpcRequest::Apply(change) if !is_of_agents(change) => {
+                refuse("agents make no such change: use the HTTP API")
+            }
+            RpcRequest::Backup(BackupCall::Open { .. } | BackupCall::Read(_)) => {
+                refuse("this server streams no backups")
+            }
+            _ => None,
+        }
+    }
+
+    /// Parses a raw HTTP request, which comes from an older agent or goes to an older server. `None`: that has ended it.
+    pub(super) fn parse_raw(&mut self, mut task: Box<Task>) -> Option<Box<Task>> {
+        let request = Arc::clone(&task.request);
+        let RpcRequest::Http(raw) = &*request else { return Some(task) };
+        // The caller's node is the default for sessions and for `?near=_agent`.
+        let (node, pretty) = (raw.context.node.clone(), raw.context.pretty);
+        let context = RequestContext { node, pretty, ..self.settings.context.clone() };
+        let response = match http::parse(&raw.request(), &context, None, &mut || self.new_id()) {
+            Parsed::Response(response) => response,
+            Parsed::Servers(parsed) => {
+                (task.request, task.raw) = (Arc::new(RpcRequest::Api(parsed)), Some(request));
+                return Some(task);
+            }
+            // An older server makes a backup in one piece.
+            Parsed::Agent { request: http::AgentRequest::Save { stale }, .. }
+                if matches!(task.origin, Origin::Driver) =>
+            {
+                (task.request, task.raw) =
+                    (Arc::new(RpcRequest::Backup(BackupCall::Open { stale })), Some(request));
+                return Some(task);
+            }
+            _ => http::Response::text(
+                403,
+                "the server port serves no agent endpoints: use this agent's HTTP API",
+            ),
+        };
+        self.finish(task, Ok(RpcResponse::from(response).into()));
+        None
+    }
+
+    /// How an error travels back to the agent that has asked.
+    pub(super) fn error_response(
+        &self,
+        task: &Task,
+        link: LinkId,
+        error: &ClusterError,
+    ) -> RpcResponse {
+        let can_fail_over =
+            self.links.accepted.get(&link).is_some_and(|caller| caller.can_fail_over);
+        let tries_elsewhere = error.is_unavailable() && (task.is_pinned || can_fail_over);
+        match &*task.request {
+            _ if error.is_outdated() => RpcResponse::Outdated,
+            RpcRequest::Api(_) if tries_elsewhere => RpcResponse::NotLeader,
+            RpcRequest::Api(_) => RpcResponse::Api(api::Error::Failed(error.to_string()).into()),
+            RpcRequest::Apply(_) if task.is_pinned && error.is_unavailable() => {
+                RpcResponse::NotLeader
+            }
+            RpcRequest::Backup(_) if error.is_unavailable() => RpcResponse::NotLeader,
+            RpcRequest::Apply(_) | RpcRequest::Backup(_) => {
+                RpcResponse::Done(Err(error.to_string()))
+            }
+            _ => RpcResponse::NotLeader,
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! The settings, inputs and outputs of an [`Agent`](super::Agent).
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use uuid::Uuid;
+
+use super::{ClusterError, Member, Response};
+use crate::api::RequestContext;
+use crate::entry::Coordinate;
+use crate::mutant::Planted;
+use crate::rpc::{Hello, Message};
+use crate::server::{self, SessionEnd};
+use crate::{local, storage};
+
+/// The Consul version that an agent reports to clients.
+pub const VERSION: &str = "1.8.7";
+
+/// A connection on the server port. Each dial gets a new id.
+pub type LinkId = u64;
+/// A request that was submitted to this agent.
+pub type RequestId = u64;
+
+/// The settings of an agent.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Settings {
+    /// The node name, the datacenter and the limits of requests.
+    pub context: RequestContext,
+    /// The node id.
+    pub node_id: String,
+    /// The advertised address.
+    pub address: IpAddr,
+    /// The metadata of the node.
+    pub node_meta: BTreeMap<String, String>,
+    /// `rpc_hold_timeout`: how long a request waits for a leader.
+    pub hold: Duration,
+    /// `None` on a client.
+    pub server: Option<server::Settings>,
+    /// The port on which a server listens.
+    pub server_port: u16,
+    /// The memory of the process, in bytes. A leader refuses a backup that would not fit.
+    pub memory: u64,
+    /// The largest HTTP body that a forwarded request may have been parsed from.
+    pub body_max: usize,
+    /// Formats a time since 1970 for the API.
+    pub timestamp: fn(Duration) -> String,
+    /// A planted bug.
+    pub mutant: Planted,
+}
+
+impl Settings {
+    /// The defaults for a client.
+    #[must_use]
+    pub fn new(context: RequestContext, node_id: String, address: IpAddr) -> Self {
+        Self {
+            context,
+            node_id,
+            address,
+            node_meta: BTreeMap::new(),
+            hold: Duration::from_secs(7),
+            server: None,
+            server_port: 8300,
+            memory: u64::MAX,
+            body_max: usize::MAX,
+            timestamp: |time| time.as_secs().to_string(),
+            mutant: Planted::default(),
+        }
+    }
+}
+
+/// An event for an agent.
+#[non_exhaustive]
+pub enum Input {
+    /// The deadline has passed.
+    Timeout,
+    /// Gossip reports a change of this member.
+    Member(Arc<Member>),
+    /// All members that gossip knows, this agent included.
+    Members(Vec<Arc<Member>>),
+    /// Gossip has forgotten the member of this name.
+    Reaped(String),
+    /// The answer to [`Output::ReadCoordinate`].
+    Coordinate(Coordinate),
+    /// A dial has succeeded, and both ends have greeted.
+    Connected {
+        /// The link that was dialled.
+        link: LinkId,
+        /// The greeting of this agent, which may have changed since.
+        sent: Hello,
+        /// The greeting of the server.
+        peer: Hello,
+    },
+    /// A message has arrived.
+    Message(LinkId, Message),
+    /// The first bytes of a long message have arrived, which proves that the peer runs.
+    Receiving(LinkId),
+    /// A link has ended, or its dial has failed.
+    Closed(LinkId),
+    /// A disk job has ended.
+    Disk(storage::Done),
+    /// The caller has gone, so its request needs no answer.
+    Cancel(RequestId),
+    /// Begins a graceful leave.
+    Leave,
+    /// The answer to [`Output::LeaveGossip`].
+    GossipLeft,
+    /// An output of the server that [`Agent::take_server`](super::Agent::take_server) has moved out.
+    Server(server::Output),
+}
+
+/// An effect for the driver to carry out. The order of outputs matters.
+#[non_exhaustive]
+pub enum Output {
+    /// Connects to a server and exchanges greetings. It ends with [`Input::Connected`] or [`Input::Closed`].
+    Dial(LinkId, SocketAddr),
+    /// Ends a link or its dial.
+    Close(LinkId),
+    /// Sends a message.
+    Send(LinkId, Message),
+    /// Renders a response, and sends it as [`Message::Reply`] with this call number.
+    Reply(LinkId, u64, Response),
+    /// A submitted request has ended.
+    Done(RequestId, Result<Response, ClusterError>),
+    /// Runs a check. Its result goes to [`local::Local::finish`].
+    Check(local::Job),
+    /// Runs a disk job. Its result goes to [`Input::Disk`].
+    Disk(storage::Job),
+    /// Reads all members from gossip, for [`Input::Members`].
+    ReadMembers,
+    /// Reads this node's network coordinate from gossip.
+    ReadCoordinate,
+    /// On the leader: a session has ended.
+    SessionEnded(Uuid, SessionEnd),
+    /// Leaves the gossip pools.
+    LeaveGossip,
+    /// The graceful leave is complete.
+    Left,
+    /// An input for the server that [`Agent::take_server`](super::Agent::take_server) has moved out.
+    Server(server::Input),
+}

@@ -1,0 +1,118 @@
+//! What an agent registers of its own node: its addresses, its metadata and its network coordinate.
+
+use uwasa_core::time::SECOND;
+
+use super::nodes::{self, CHECK, alive};
+use crate::agent::error::NodeConflict;
+use crate::agent::task::Purpose;
+use crate::agent::timers::Timer;
+use crate::agent::{Agent, ClusterError, Output, VERSION};
+use crate::entry::{Change, Coordinate, Node, Registration, Service};
+use crate::rpc::RpcRequest;
+
+/// How often this node's network coordinate is sent to the servers.
+const COORDINATE_INTERVAL: u64 = 15 * SECOND;
+
+impl Agent {
+    /// The registration of this node and, on a server, the `consul` service. `whole` includes the tagged addresses.
+    #[must_use]
+    pub fn own_registration(&self, whole: bool) -> Change {
+        let settings = &self.settings;
+        let address = settings.address.to_string();
+        let family = if settings.address.is_ipv4() {
+            ["lan_ipv4", "wan_ipv4"]
+        } else {
+            ["lan_ipv6", "wan_ipv6"]
+        };
+        let tags = ["lan", "wan"].into_iter().chain(family);
+        let mut meta = settings.node_meta.clone();
+        meta.insert("consul-network-segment".to_owned(), String::new());
+        let tagged_addresses =
+            tags.filter(|_| whole).map(|tag| (tag.to_owned(), address.clone())).collect();
+        let node = Node {
+            name: settings.context.node.clone(),
+            id: settings.node_id.clone(),
+            tagged_addresses,
+            address,
+            meta,
+        };
+        let facts = [
+            ("non_voter", "false"),
+            ("raft_version", "3"),
+            ("serf_protocol_current", "2"),
+            ("serf_protocol_max", "5"),
+            ("serf_protocol_min", "1"),
+            ("version", VERSION),
+        ];
+        let service = self.is_server().then(|| Service {
+            id: "consul".to_owned(),
+            name: "consul".to_owned(),
+            port: i64::from(settings.server_port),
+            meta: facts
+                .into_iter()
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect(),
+            ..Service::default()
+        });
+        Change::Register(Registration {
+            node,
+            skip_node_update: false,
+            service,
+            checks: vec![alive()],
+        })
+    }
+
+    /// This node's registration, if the catalog's differs.
+    ///
+    /// # Errors
+    /// Another live agent has this name or id; the two would overwrite each other.
+    pub(in crate::agent) fn own_registration_if_needed(
+        &self,
+    ) -> Result<Option<Change>, NodeConflict> {
+        let (wanted, store) = (self.own_registration(true), self.store());
+        let Change::Register(Registration { node, service, .. }) = &wanted else { return Ok(None) };
+        let name = &node.name;
+        let is_known = store.nodes().get(name).is_some_and(|row| row.node == *node)
+            // Whether a node is alive is for the leader to say, and nobody else says it of the leader.
+&& store.checks().get(name, CHECK).is_some_and(|row| !self.is_leader() || row.check == alive())
+            && service.as_ref().is_none_or(|service| {
+                store.services().get(name, &service.id).is_some_and(|row| row.service == *service)
+            });
+        // A node that has left gossip must not undo its deregistration.
+        if is_known || self.leave.has_left_gossip() {
+            return Ok(None);
+        }
+        nodes::may_register(&store, node, &self.members, self.is_leader())?;
+        Ok(Some(wanted))
+    }
+
+    pub(in crate::agent) fn read_coordinate(&mut self) {
+        self.set_timer(Timer::Coordinate, COORDINATE_INTERVAL);
+        if !self.members.is_sending_coordinate {
+            self.outputs.push_back(Output::ReadCoordinate);
+        }
+    }
+
+    pub(in crate::agent) fn on_coordinate(&mut self, coordinate: Coordinate) {
+        if self.members.coordinate.as_ref() != Some(&coordinate) {
+            self.members.is_sending_coordinate = true;
+            let change =
+                Change::Coordinates(vec![(self.settings.context.node.clone(), coordinate.clone())]);
+            self.submit_own(Purpose::Coordinate(coordinate), RpcRequest::Apply(change));
+        }
+    }
+
+    pub(in crate::agent) fn on_coordinate_sent(
+        &mut self,
+        sent: Coordinate,
+        result: Result<(), ClusterError>,
+    ) {
+        self.members.is_sending_coordinate = false;
+        match result {
+            Ok(()) => self.members.coordinate = Some(sent),
+            Err(error) => {
+                tracing::warn!(target: "agent", "the catalog lags behind the members: {error}")
+            }
+        }
+    }
+}

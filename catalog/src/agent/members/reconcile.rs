@@ -1,0 +1,143 @@
+//! Reconciles the catalog with gossip: the leader registers members that join, marks those that fail, and deregisters
+//! those that leave. It commits one change at a time, because each may settle a conflict of names or ids.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use uwasa_core::time::SECOND;
+
+use super::nodes;
+use crate::agent::task::{Origin, Purpose};
+use crate::agent::timers::Timer;
+use crate::agent::{Agent, ClusterError, MemberStatus};
+use crate::entry::Change;
+use crate::rpc::RpcRequest;
+
+const INTERVAL: u64 = 60 * SECOND;
+/// The pause after a change has failed.
+const RETRY_INTERVAL: u64 = 3 * SECOND;
+
+#[derive(Default)]
+pub(super) struct Reconciler {
+    /// A change is under way.
+    is_waiting: bool,
+    /// The last member that this pass has looked at; `None` before the first.
+    cursor: Option<String>,
+    /// Something has changed since this pass began.
+    is_requested: bool,
+    /// Nodes to deregister, unless gossip knows them again.
+    forgotten: BTreeSet<String>,
+    /// The nodes that gossip did not know at the last periodic pass.
+    missed: Vec<String>,
+}
+
+impl Agent {
+    /// A node is deregistered only when it is missed twice in a row: a new leader may not know all members yet.
+    pub(in crate::agent) fn reconcile_periodically(&mut self) {
+        self.set_timer(Timer::Reconcile, INTERVAL);
+        let missed = if self.is_leader() {
+            nodes::unknown(&self.view.store, &self.members)
+        } else {
+            Vec::new()
+        };
+        let before = std::mem::replace(&mut self.members.reconciler.missed, missed);
+        self.forget(before);
+    }
+
+    pub(super) fn forget(&mut self, nodes: impl IntoIterator<Item = String>) {
+        if self.is_leader() {
+            self.members.reconciler.forgotten.extend(nodes);
+            self.request_reconcile();
+        }
+    }
+
+    /// An agent's registration of itself may arrive after gossip has said that it has failed or left.
+    pub(in crate::agent) fn after_registration(&mut self, node: &str) {
+        if self.members.get(node).is_some_and(|member| member.status != MemberStatus::Alive)
+            && self
+                .view
+                .store
+                .checks()
+                .get(node, nodes::CHECK)
+                .is_some_and(|row| row.check == nodes::alive())
+        {
+            self.request_reconcile();
+        }
+    }
+
+    /// Begins a pass over all members, on the leader.
+    pub(in crate::agent) fn request_reconcile(&mut self) {
+        if !self.is_leader() || !self.members.is_started {
+            return;
+        }
+        if self.members.reconciler.is_waiting {
+            self.members.reconciler.is_requested = true;
+        } else {
+            self.continue_pass();
+        }
+    }
+
+    pub(in crate::agent) fn on_reconciled(&mut self, result: Result<(), ClusterError>) {
+        self.members.reconciler.is_waiting = false;
+        if !self.is_leader() {
+            self.members.reconciler = Reconciler::default();
+            return;
+        }
+        match result {
+            Ok(()) => {}
+            // One node that the state store refuses must not hold up the others.
+            Err(error @ ClusterError::Refused(_)) => {
+                tracing::warn!(target: "agent", "the catalog lags behind the members: {error}");
+            }
+            Err(error) => {
+                tracing::warn!(target: "agent", "the catalog lags behind the members: {error}");
+                self.members.reconciler.cursor = None;
+                return self.set_timer(Timer::RetryReconcile, RETRY_INTERVAL);
+            }
+        }
+        self.continue_pass();
+    }
+
+    fn continue_pass(&mut self) {
+        loop {
+            if let Some(change) = self.next_member_change().or_else(|| self.next_removal()) {
+                self.members.reconciler.is_waiting = true;
+                let mut task = self
+                    .new_task(Origin::Own(Purpose::Reconcile), RpcRequest::Apply(change).into());
+                // What a former leader thinks of the members must not reach the new one.
+                task.is_pinned = true;
+                return self.begin(task);
+            }
+            self.members.reconciler.cursor = None;
+            if !std::mem::take(&mut self.members.reconciler.is_requested) {
+                return;
+            }
+        }
+    }
+
+    fn next_member_change(&mut self) -> Option<Change> {
+        let members = &self.members;
+        let after = members.reconciler.cursor.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        let rest = members.by_name.range::<String, _>((after, Bound::Unbounded));
+        let mut others = rest.filter(|(name, _)| **name != self.settings.context.node);
+        let found = others.find_map(|(name, member)| {
+            let wanted = nodes::wanted(&self.view.store, member, members);
+            let wanted =
+                wanted.inspect_err(|conflict| tracing::warn!(target: "agent", "{conflict}"));
+            Some((name.clone(), wanted.ok()??))
+        });
+        let (name, change) = found?;
+        self.members.reconciler.cursor = Some(name);
+        Some(change)
+    }
+
+    fn next_removal(&mut self) -> Option<Change> {
+        while let Some(node) = self.members.reconciler.forgotten.pop_first() {
+            if nodes::is_unknown(&self.view.store, &self.members, &node) {
+                tracing::info!(target: "agent", "node {node} leaves the catalog: gossip knows it no longer");
+                return Some(nodes::gone(node));
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,382 @@
+//! An agent, server or client, as a sans-IO state machine.
+//!
+//! It decides all that concerns the cluster: which servers to connect to, where a request runs and when it is retried, when
+//! a blocking query returns, when checks run, and how the catalog follows gossip and the local state. On a server it owns
+//! the [`Server`]. A driver passes it [`Input`]s and carries out its [`Output`]s; `consul` does so with sockets and files,
+//! and `sim` in virtual time.
+
+mod anti_entropy;
+mod cluster_pin;
+mod discovery;
+mod error;
+mod execute;
+mod forwarding;
+mod freshness;
+mod inbound;
+mod io;
+mod leave;
+mod links;
+mod members;
+mod operator;
+mod response;
+mod task;
+mod timers;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use uuid::{Builder, Uuid};
+use uwasa_core::rng::Rng;
+use uwasa_core::time::{Instant, duration_nanos};
+pub use uwasa_core::trace::MemberStatus;
+
+pub use error::{CallError, ClusterError};
+pub use io::{Input, LinkId, Output, RequestId, Settings, VERSION};
+pub use members::Member;
+pub use response::{Response, outcome};
+
+use crate::local::Local;
+use crate::rpc::{Hello, LEVEL, Message};
+use crate::server::{self, Server, StartError, View};
+use crate::storage::Files;
+use crate::store::{Store, Topic};
+use anti_entropy::AntiEntropy;
+use discovery::Discovery;
+use leave::Leave;
+use links::Links;
+use members::Members;
+use task::Tasks;
+use timers::{Timer, Timers};
+
+/// One agent.
+pub struct Agent {
+    settings: Settings,
+    datacenter: Arc<str>,
+    hello: Hello,
+    rng: Rng,
+    /// The time of the input that is being handled, and that of the start.
+    now: Instant,
+    started: Instant,
+    /// The time since 1970 at [`Instant::ZERO`].
+    epoch: Duration,
+    /// `None` on a client, and after [`Self::take_server`].
+    server: Option<Box<Server>>,
+    for_server: Vec<server::Input>,
+    /// What the server has published; empty on a client.
+    view: Arc<View>,
+    /// On a client: the rows of its own node, and of those that its alias checks follow.
+    fetched: Arc<Store>,
+    local: Local,
+    links: Links,
+    discovery: Discovery,
+    tasks: Tasks,
+    members: Members,
+    anti_entropy: AntiEntropy,
+    leave: Leave,
+    timers: Timers,
+    outputs: VecDeque<Output>,
+}
+
+impl Agent {
+    /// Opens an agent. A server recovers its state from `files`, or keeps it in memory without them. A single server is the
+    /// leader when this returns.
+    ///
+    /// # Errors
+    /// The server's files cannot be read or written.
+    pub fn open(
+        settings: Settings,
+        local: Local,
+        files: Option<Arc<dyn Files>>,
+        seed: [u8; 32],
+        now: Instant,
+    ) -> Result<Self, StartError> {
+        let (mut rng, mut server_seed) = (Rng::from_seed(seed), [0; 32]);
+        rng.fill(&mut server_seed);
+        let open = |server| {
+            let server = server::Settings { mutant: settings.mutant, ..server };
+            Server::open(server, files, server_seed, now).map(Box::new)
+        };
+        let server = settings.server.clone().map(open).transpose()?;
+        let (name, node_id) = (settings.context.node.clone(), settings.node_id.clone());
+        let mut agent = Self {
+            datacenter: settings.context.datacenter.as_str().into(),
+            hello: Hello { name, node_id, level: LEVEL, ..Hello::default() },
+            members: Members::new(&settings),
+            settings,
+            rng,
+            now,
+            started: now,
+            epoch: Duration::ZERO,
+            server,
+            for_server: Vec::new(),
+            view: Arc::default(),
+            fetched: Arc::default(),
+            local,
+            links: Links::default(),
+            discovery: Discovery::default(),
+            tasks: Tasks::default(),
+            anti_entropy: AntiEntropy::default(),
+            leave: Leave::default(),
+            timers: Timers::default(),
+            outputs: VecDeque::new(),
+        };
+        agent.take_server_outputs();
+        Ok(agent)
+    }
+
+    /// Starts the periodic work: checks, anti-entropy, and reconciling the members. Checks run even without a server.
+    pub fn start(&mut self, now: Instant) {
+        self.now = now;
+        for timer in [Timer::Checks, Timer::AntiEntropy, Timer::Reconcile, Timer::Coordinate] {
+            self.timers.set(timer, now);
+        }
+        self.members.is_started = true;
+    }
+
+    /// Moves the server out, for a driver that runs Raft on a thread of its own. From then on the two talk through
+    /// [`Output::Server`] and [`Input::Server`].
+    pub fn take_server(&mut self) -> Option<Server> {
+        self.server.take().map(|server| *server)
+    }
+
+    /// The server of this agent.
+    #[must_use]
+    pub fn server(&self) -> Option<&Server> {
+        self.server.as_deref()
+    }
+
+    /// The state that the server has published last; empty on a client.
+    #[must_use]
+    pub fn view(&self) -> &Arc<View> {
+        &self.view
+    }
+
+    /// The current greeting.
+    #[must_use]
+    pub fn hello(&self) -> &Hello {
+        &self.hello
+    }
+
+    /// The services and checks of this agent.
+    #[must_use]
+    pub fn local(&self) -> &Local {
+        &self.local
+    }
+
+    /// The metadata of this node.
+    #[must_use]
+    pub fn node_meta(&self) -> &BTreeMap<String, String> {
+        &self.settings.node_meta
+    }
+
+    /// Replaces the metadata of this node, here and in the catalog.
+    pub fn set_node_meta(&mut self, meta: BTreeMap<String, String>, now: Instant) {
+        self.now = now;
+        self.settings.node_meta = meta;
+        self.request_sync(false);
+        self.settle();
+    }
+
+    /// Tells the time since 1970. Only timestamps in responses depend on it.
+    pub fn set_wall_clock(&mut self, wall: Duration, now: Instant) {
+        self.epoch = wall.saturating_sub(Duration::from_nanos(now.as_nanos()));
+    }
+
+    /// Reads or changes the local state, and schedules the checks and the sync that a change needs.
+    pub fn with_local<T>(&mut self, now: Instant, call: impl FnOnce(&mut Local) -> T) -> T {
+        self.now = now;
+        let result = call(&mut self.local);
+        self.after_local_change();
+        self.settle();
+        result
+    }
+
+    /// When [`Input::Timeout`] is due next.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Instant> {
+        let server = self.server.as_ref().and_then(|server| server.deadline());
+        self.timers.next().into_iter().chain(server).min()
+    }
+
+    /// The next effect to carry out.
+    pub fn next_output(&mut self) -> Option<Output> {
+        self.outputs.pop_front()
+    }
+
+    /// Handles one input.
+    pub fn handle(&mut self, input: Input, now: Instant) {
+        self.now = now;
+        match input {
+            Input::Timeout => self.fire_timers(),
+            Input::Member(member) => self.on_member(member),
+            Input::Members(members) => self.on_members(members),
+            Input::Reaped(name) => self.on_reaped(name),
+            Input::Coordinate(coordinate) => self.on_coordinate(coordinate),
+            Input::Connected { link, sent, peer } => self.on_connected(link, &sent, peer),
+            Input::Message(link, message) => self.on_message(link, message),
+            Input::Receiving(link) => self.links.heard(link),
+            Input::Closed(link) => self.on_closed(link),
+            Input::Disk(done) => self.tell_server(server::Input::Disk(done)),
+            Input::Cancel(id) => self.cancel(id),
+            Input::Leave => self.begin_leave(),
+            Input::GossipLeft => self.on_gossip_left(),
+            Input::Server(output) => self.on_server_output(output),
+        }
+        self.settle();
+    }
+
+    fn is_server(&self) -> bool {
+        self.settings.server.is_some()
+    }
+
+    fn is_leader(&self) -> bool {
+        self.view.status.leads
+    }
+
+    /// The state that holds at least this node's rows.
+    fn store(&self) -> Arc<Store> {
+        Arc::clone(if self.is_server() { &self.view.store } else { &self.fetched })
+    }
+
+    fn hold(&self) -> u64 {
+        duration_nanos(self.settings.hold)
+    }
+
+    fn wall(&self, at: Instant) -> Duration {
+        self.epoch + Duration::from_nanos(at.as_nanos())
+    }
+
+    fn new_id(&mut self) -> Uuid {
+        let mut bytes = [0; 16];
+        self.rng.fill(&mut bytes);
+        Builder::from_random_bytes(bytes).into_uuid()
+    }
+
+    fn send(&mut self, link: LinkId, message: Message) {
+        self.outputs.push_back(Output::Send(link, message));
+    }
+
+    fn set_timer(&mut self, timer: Timer, after: u64) {
+        self.timers.set(timer, self.now.plus_nanos(after));
+    }
+
+    fn fire_timers(&mut self) {
+        let now = self.now;
+        if let Some(server) = &mut self.server
+            && server.deadline().is_some_and(|due| due <= now)
+        {
+            server.handle_all([], now);
+            self.take_server_outputs();
+        }
+        while let Some(timer) = self.timers.pop(now) {
+            match timer {
+                Timer::Task(id) => self.on_task_timeout(id),
+                Timer::Redial(link) => self.redial(link),
+                Timer::ChooseServer => self.choose_server(),
+                Timer::CutOff => self.leave_cut_off_servers(),
+                Timer::Checks => self.run_checks(),
+                Timer::AntiEntropy => self.begin_sync(),
+                Timer::VerifyWritten => self.request_sync(false),
+                Timer::VerifyAll => self.verify_all(),
+                Timer::ScanMembers => self.scan_members(),
+                Timer::Reconcile => self.reconcile_periodically(),
+                Timer::RetryReconcile => self.request_reconcile(),
+                Timer::Coordinate => self.read_coordinate(),
+                Timer::Leave | Timer::PollRemoval => self.on_leave_timeout(timer),
+            }
+        }
+    }
+
+    fn run_checks(&mut self) {
+        let jobs = self.local.take_due(&self.store(), self.now);
+        self.outputs.extend(jobs.into_iter().map(Output::Check));
+        self.after_local_change();
+    }
+
+    fn after_local_change(&mut self) {
+        if self.members.is_started {
+            // At least a nanosecond ahead, so that firing timers always ends.
+            self.timers.set(Timer::Checks, self.local.deadline().max(self.now.plus_nanos(1)));
+        }
+        for notice in self.local.take_notices() {
+            if notice.is_warning() {
+                tracing::warn!(target: "agent", "{notice}");
+            } else {
+                tracing::info!(target: "agent", "{notice}");
+            }
+        }
+        if self.local.has_changes() {
+            self.request_sync(false);
+        }
+    }
+
+    fn tell_server(&mut self, input: server::Input) {
+        if self.server.is_some() {
+            self.for_server.push(input);
+        } else if self.is_server() {
+            self.outputs.push_back(Output::Server(input));
+        }
+    }
+
+    /// Runs the server, and continues the agent's own work, until neither has anything left to do.
+    fn settle(&mut self) {
+        loop {
+            if let Some((purpose, result)) = self.tasks.finished.pop_front() {
+                self.on_own_result(purpose, result);
+            } else if let Some(server) =
+                self.server.as_mut().filter(|_| !self.for_server.is_empty())
+            {
+                server.handle_all(self.for_server.drain(..), self.now);
+                self.take_server_outputs();
+            } else {
+                return;
+            }
+        }
+    }
+
+    fn take_server_outputs(&mut self) {
+        let outputs = self.server.as_mut().map(|server| server.take_outputs());
+        outputs.into_iter().flatten().for_each(|output| self.on_server_output(output));
+    }
+
+    fn on_server_output(&mut self, output: server::Output) {
+        match output {
+            server::Output::Raft(to, bytes) => self.send_to_server(to, Message::Raft(bytes)),
+            server::Output::Bootstrap(to, message) => {
+                self.send_to_server(to, Message::Bootstrap(message));
+            }
+            server::Output::Hello(hello) => self.set_hello(hello),
+            server::Output::Publish(view, changes) => self.on_view(view, &changes),
+            server::Output::Answer(number, result) => self.on_answer(number, result),
+            server::Output::Disk(job) => self.outputs.push_back(Output::Disk(job)),
+            server::Output::SessionEnded(id, why) => {
+                self.outputs.push_back(Output::SessionEnded(id, why));
+            }
+        }
+    }
+
+    fn on_view(&mut self, view: Arc<View>, changes: &[Topic]) {
+        let before = std::mem::replace(&mut self.view, view);
+        self.wake_readers(changes);
+        if self.view.store.restored_at() != before.store.restored_at() {
+            // The local state is newer than the backup.
+            self.request_sync(true);
+            self.request_reconcile();
+        }
+        if Arc::ptr_eq(&before.status, &self.view.status) {
+            return;
+        }
+        self.announce_leaderless();
+        self.review_tasks();
+        if self.is_leader() && !before.status.leads {
+            // A new leader catches up on what the previous one left undone. It registers its own node by anti-entropy.
+            self.request_reconcile();
+            self.request_sync(false);
+        }
+        if self.members.is_started && self.view.status.leader.is_some() {
+            self.verify_all_soon();
+        }
+        self.review_leave();
+    }
+}

@@ -1,0 +1,160 @@
+//! The response to a request. It is rendered by the driver, so that a large one holds up no other work of the agent.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hickory_proto::op::Message;
+use uwasa_core::rng::Rng;
+
+use crate::api::{self, Format, Operation, Pending, QueryMeta};
+use crate::dns::{self, Outcome, QueryContext, Source};
+use crate::entry::folded;
+use crate::http;
+use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse};
+use crate::store::{Applied, Snapshot, Store};
+
+/// A response that is decided, but may not be rendered yet.
+pub struct Response {
+    pub(super) content: Content,
+    /// The request came as raw HTTP and was parsed into this one, so the response must be raw too.
+    pub(super) parsed: Option<Arc<RpcRequest>>,
+}
+
+pub(super) enum Content {
+    Rendered(RpcResponse),
+    /// A server has begun a backup, which is to be fetched over this link.
+    Remote(RpcResponse, super::LinkId),
+    Read(Box<Reading>),
+    Written(Box<Writing>),
+}
+
+/// A request that this state answers.
+pub(super) struct Reading {
+    pub(super) request: Arc<RpcRequest>,
+    pub(super) store: Arc<Store>,
+    pub(super) meta: QueryMeta,
+    pub(super) datacenter: Arc<str>,
+    /// For DNS: the Unix time in seconds, and the seed that shuffles the answers.
+    pub(super) dns: (u32, [u8; 32]),
+}
+
+/// A write that was applied.
+pub(super) struct Writing {
+    pub(super) pending: Pending,
+    pub(super) applied: Applied,
+    pub(super) datacenter: Arc<str>,
+    pub(super) pretty: bool,
+}
+
+impl From<RpcResponse> for Response {
+    fn from(response: RpcResponse) -> Self {
+        Content::Rendered(response).into()
+    }
+}
+
+impl From<Content> for Response {
+    fn from(content: Content) -> Self {
+        Self { content, parsed: None }
+    }
+}
+
+impl Response {
+    /// The state from which this agent answers a read, or of which it makes a backup.
+    #[must_use]
+    pub fn store(&self) -> Option<&Arc<Store>> {
+        match &self.content {
+            Content::Read(reading) => Some(&reading.store),
+            _ => None,
+        }
+    }
+
+    /// The link to the server that has begun a backup.
+    #[must_use]
+    pub fn link(&self) -> Option<super::LinkId> {
+        match self.content {
+            Content::Remote(_, link) => Some(link),
+            _ => None,
+        }
+    }
+
+    /// Whether rendering takes little CPU time whatever the size of the state.
+    #[must_use]
+    pub fn is_quick(&self) -> bool {
+        match &self.content {
+            Content::Read(reading) => {
+                matches!(&*reading.request, RpcRequest::Api(request) if request.is_point_read())
+            }
+            Content::Written(writing) => matches!(writing.applied, Applied::Change(_)),
+            Content::Rendered(_) | Content::Remote(..) => true,
+        }
+    }
+
+    /// The response as the server port carries it.
+    #[must_use]
+    pub fn render(self) -> RpcResponse {
+        let response = match self.content {
+            Content::Rendered(response) | Content::Remote(response, _) => response,
+            Content::Read(reading) => reading.render(),
+            Content::Written(writing) => {
+                let Writing { pending, applied, datacenter, pretty } = *writing;
+                RpcResponse::Api(pending.reply(applied, Format::new(&datacenter, pretty)))
+            }
+        };
+        match (self.parsed.as_deref(), response) {
+            (Some(RpcRequest::Api(request)), RpcResponse::Api(reply)) => {
+                http::respond(request, reply).into()
+            }
+            (_, response) => response,
+        }
+    }
+}
+
+impl Reading {
+    fn render(&self) -> RpcResponse {
+        match &*self.request {
+            RpcRequest::Api(request) => RpcResponse::Api(self.reply(request)),
+            RpcRequest::Nodes(nodes) => {
+                // A name that is repeated must not multiply the answer.
+                let mut nodes: Vec<String> = nodes.iter().map(|name| folded(name)).collect();
+                nodes.sort_unstable();
+                nodes.dedup();
+                RpcResponse::Nodes(Snapshot::of_nodes(&self.store, &nodes).encode().into())
+            }
+            RpcRequest::Dns(question) => RpcResponse::Dns(self.resolve(question)),
+            // A backup is streamed from `Response::store`.
+            _ => RpcResponse::Done(Ok(())),
+        }
+    }
+
+    fn reply(&self, request: &api::Request) -> api::Reply {
+        let format = Format::new(&self.datacenter, request.pretty);
+        match &request.operation {
+            Operation::Read(read) => read.answer(&self.store, format, self.meta),
+            Operation::Renew(id) => api::renewed(&self.store, *id, format),
+            _ => api::Body::Empty.into(),
+        }
+    }
+
+    /// `None`: the question is one for the recursors.
+    fn resolve(&self, question: &DnsQuestion) -> Option<Bytes> {
+        let DnsQuestion { question, settings, by_datagram, agent, source_ip, .. } = question;
+        let request = Message::from_vec(question).ok()?;
+        let context = QueryContext { by_datagram: *by_datagram, at: self.dns.0 };
+        let (source, mut rng) = (Source::new(agent, *source_ip), Rng::from_seed(self.dns.1));
+        match dns::answer_from(&self.store, settings, &request, context, source, &mut rng)? {
+            Outcome::Answer(reply) => Some(reply.encode(&request, settings, context).into()),
+            Outcome::Forward => None,
+        }
+    }
+}
+
+/// The outcome of a request whose response carries nothing: a change, or a step of a restore.
+///
+/// # Errors
+/// The request has failed, here or on another server.
+pub fn outcome(result: Result<Response, super::ClusterError>) -> Result<(), super::ClusterError> {
+    match result?.render() {
+        RpcResponse::Done(done) => done.map_err(super::ClusterError::from_wire),
+        _ => Err(super::ClusterError::UnexpectedResponse),
+    }
+}

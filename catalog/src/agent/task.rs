@@ -1,0 +1,284 @@
+//! A request in progress, from its start to its result.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use uwasa_core::time::Instant;
+
+use super::timers::Timer;
+use super::{Agent, ClusterError, LinkId, Output, RequestId, Response};
+use crate::api::{self, Operation, Pending, Read};
+use crate::entry::{Coordinate, ServerId};
+use crate::rpc::{Message, RpcRequest};
+use crate::store::{Topic, Watchers};
+
+/// The low bits of a call number count the attempts of its task, so that a late answer is not taken for the next one.
+const ATTEMPT_BITS: u32 = 16;
+
+/// Who waits for a result.
+pub(super) enum Origin {
+    /// The driver, through [`Agent::submit`].
+    Driver,
+    /// Another agent, with its call number.
+    Link(LinkId, u64),
+    /// This agent itself.
+    Own(Purpose),
+}
+
+/// What the agent makes a request of its own for.
+pub(super) enum Purpose {
+    FetchNodes,
+    RegisterSelf,
+    Sync,
+    Reconcile,
+    Coordinate(Coordinate),
+    Transfer,
+    Removal,
+}
+
+/// What a task waits for.
+pub(super) enum Wait {
+    /// The next attempt.
+    Retry,
+    /// The response of a server.
+    Remote(Remote),
+    /// The answer of this agent's server to a proposal.
+    Proposal(Option<Pending>),
+    /// Its answer to a request that changes no state; then this is the response.
+    Order(Option<Response>),
+    /// Its answer to a read barrier.
+    Barrier,
+    /// The state to reach this index.
+    Index(u64),
+    /// A change of this topic, or a restore.
+    Change { topic: Topic, watcher: u64, restored: Option<u64> },
+}
+
+/// A call that was sent.
+#[derive(Clone, Copy)]
+pub(super) struct Remote {
+    pub(super) link: LinkId,
+    pub(super) server: ServerId,
+    pub(super) sent: Instant,
+    pub(super) watch: Watch,
+}
+
+/// How a call is watched. A plain timeout will not do: blocking queries take long on a healthy server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Watch {
+    /// Most calls return before they are watched at all.
+    NotYet,
+    /// The server was probed; if it stays silent, the call is given up at this time.
+    Probed(Instant),
+    /// It is given up when the server loses its leadership, or a client's server its leader.
+    Leader,
+    /// The server has lost its leadership, and may still report the outcome of a write.
+    FormerLeader,
+    /// Only the end of the link ends it.
+    Link,
+}
+
+pub(super) struct Task {
+    pub(super) id: RequestId,
+    pub(super) origin: Origin,
+    pub(super) request: Arc<RpcRequest>,
+    /// The raw HTTP request that `request` was parsed from. It is forwarded in its place.
+    pub(super) raw: Option<Arc<RpcRequest>>,
+    /// It runs here or nowhere.
+    pub(super) is_pinned: bool,
+    pub(super) began: Instant,
+    /// How long it keeps trying without a leader, and until when.
+    pub(super) hold: u64,
+    pub(super) until: Instant,
+    /// Whether `until` was already extended after a failed call.
+    pub(super) was_extended: bool,
+    /// Whether a blocking query has done its waiting.
+    pub(super) has_blocked: bool,
+    attempt: u16,
+    pub(super) wait: Wait,
+}
+
+impl Task {
+    /// Starts an attempt, and returns its call number.
+    pub(super) fn next_number(&mut self) -> u64 {
+        self.attempt = self.attempt.wrapping_add(1);
+        self.number()
+    }
+
+    pub(super) fn number(&self) -> u64 {
+        self.id << ATTEMPT_BITS | u64::from(self.attempt)
+    }
+
+    /// Its read, if it is one of the API.
+    pub(super) fn read(&self) -> Option<&Read> {
+        match &*self.request {
+            RpcRequest::Api(api::Request { operation: Operation::Read(read), .. }) => Some(read),
+            _ => None,
+        }
+    }
+
+    /// Whether it may be sent again after its outcome became unknown.
+    pub(super) fn is_idempotent(&self) -> bool {
+        match &*self.request {
+            RpcRequest::Api(request) => request.is_idempotent(),
+            _ => true,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Tasks {
+    waiting: BTreeMap<RequestId, Box<Task>>,
+    /// The waiting tasks of other agents, by link and call number.
+    pub(super) inbound: BTreeMap<(LinkId, u64), RequestId>,
+    /// The tasks that wait for a change, and those that wait for an index.
+    pub(super) watchers: Watchers<RequestId>,
+    pub(super) barriers: BTreeSet<(u64, RequestId)>,
+    /// The results of the agent's own requests. They are queued, so that no step calls itself.
+    pub(super) finished: VecDeque<(Purpose, Result<Response, ClusterError>)>,
+    last: RequestId,
+}
+
+impl Tasks {
+    /// The ids of the waiting tasks that meet a condition.
+    pub(super) fn select(&self, is_wanted: impl Fn(&Task) -> bool) -> Vec<RequestId> {
+        self.waiting.values().filter(|task| is_wanted(task)).map(|task| task.id).collect()
+    }
+
+    /// The waiting task whose current attempt has this call number.
+    pub(super) fn by_number(&self, number: u64) -> Option<&Task> {
+        let task = self.waiting.get(&(number >> ATTEMPT_BITS))?;
+        (task.number() == number).then_some(task)
+    }
+}
+
+impl Agent {
+    /// Runs a request wherever it can run. It ends with [`Output::Done`], unless it is cancelled.
+    ///
+    /// If it fails as [outdated](ClusterError::is_outdated), a server knows no typed requests, and an API request may be
+    /// submitted again as [`RpcRequest::Http`].
+    pub fn submit(&mut self, request: impl Into<Arc<RpcRequest>>, now: Instant) -> RequestId {
+        self.now = now;
+        let mut task = self.new_task(Origin::Driver, request.into());
+        if !self.knows_servers() {
+            // It fails at once, unless this agent has just started and may be about to discover a server.
+            task.until = self.started.plus_nanos(task.hold);
+        }
+        let id = task.id;
+        self.begin(task);
+        self.settle();
+        id
+    }
+
+    /// Sends a request over one link, without retry or failover. It ends with [`Output::Done`].
+    pub fn call(&mut self, link: LinkId, request: RpcRequest, now: Instant) -> RequestId {
+        self.now = now;
+        let mut task = self.new_task(Origin::Driver, Arc::new(request));
+        let id = task.id;
+        task.is_pinned = true;
+        self.send_call(task, link);
+        id
+    }
+
+    /// Makes a request of the agent's own. It waits for the full timeout even if no server is known.
+    pub(super) fn submit_own(&mut self, purpose: Purpose, request: RpcRequest) {
+        let task = self.new_task(Origin::Own(purpose), Arc::new(request));
+        self.begin(task);
+    }
+
+    pub(super) fn new_task(&mut self, origin: Origin, request: Arc<RpcRequest>) -> Box<Task> {
+        self.tasks.last += 1;
+        Box::new(Task {
+            id: self.tasks.last,
+            origin,
+            request,
+            raw: None,
+            is_pinned: false,
+            began: self.now,
+            hold: self.hold(),
+            until: self.now.plus_nanos(self.hold()),
+            was_extended: false,
+            has_blocked: false,
+            attempt: 0,
+            wait: Wait::Retry,
+        })
+    }
+
+    /// Lets a task wait, at most until `timeout`.
+    pub(super) fn park(&mut self, mut task: Box<Task>, wait: Wait, timeout: Instant) {
+        task.wait = wait;
+        self.timers.set(Timer::Task(task.id), timeout);
+        if let Origin::Link(link, number) = task.origin {
+            self.tasks.inbound.insert((link, number), task.id);
+        }
+        self.tasks.waiting.insert(task.id, task);
+    }
+
+    /// Ends the wait of a task, and returns the task with what it waited for.
+    pub(super) fn resume(&mut self, id: RequestId) -> Option<(Box<Task>, Wait)> {
+        let mut task = self.tasks.waiting.remove(&id)?;
+        self.timers.clear(Timer::Task(id));
+        if let Origin::Link(link, number) = task.origin {
+            self.tasks.inbound.remove(&(link, number));
+        }
+        let wait = std::mem::replace(&mut task.wait, Wait::Retry);
+        match &wait {
+            Wait::Change { topic, watcher, .. } => self.tasks.watchers.remove(topic, *watcher),
+            Wait::Index(index) => _ = self.tasks.barriers.remove(&(*index, id)),
+            _ => {}
+        }
+        Some((task, wait))
+    }
+
+    pub(super) fn cancel(&mut self, id: RequestId) {
+        if let Some((task, Wait::Remote(remote))) = self.resume(id) {
+            self.send(remote.link, Message::Cancel(task.number()));
+        }
+    }
+
+    pub(super) fn on_task_timeout(&mut self, id: RequestId) {
+        let Some((task, wait)) = self.resume(id) else { return };
+        match wait {
+            Wait::Retry => self.attempt(task),
+            Wait::Remote(remote) => self.watch_call(task, remote),
+            Wait::Change { .. } => self.end_blocking(task),
+            Wait::Index(_) => self.on_failure(task, crate::server::Failed::Unavailable),
+            Wait::Proposal(_) | Wait::Order(_) | Wait::Barrier => {
+                self.on_failure(task, crate::server::Failed::Unknown);
+            }
+        }
+    }
+
+    /// Hands the result of a task to whoever waits for it.
+    pub(super) fn finish(&mut self, task: Box<Task>, mut result: Result<Response, ClusterError>) {
+        if let Origin::Link(link, _) = task.origin {
+            result = result.or_else(|error| Ok(self.error_response(&task, link, &error).into()));
+        }
+        if let (Ok(response), Some(_)) = (&mut result, &task.raw) {
+            response.parsed = Some(Arc::clone(&task.request));
+        }
+        match task.origin {
+            Origin::Driver => self.outputs.push_back(Output::Done(task.id, result)),
+            Origin::Own(purpose) => self.tasks.finished.push_back((purpose, result)),
+            Origin::Link(link, number) => {
+                self.outputs.extend(result.map(|response| Output::Reply(link, number, response)));
+            }
+        }
+    }
+
+    pub(super) fn on_own_result(
+        &mut self,
+        purpose: Purpose,
+        result: Result<Response, ClusterError>,
+    ) {
+        match purpose {
+            Purpose::FetchNodes => self.on_nodes(result),
+            Purpose::RegisterSelf => self.on_registered(super::outcome(result)),
+            Purpose::Sync => self.on_synced(super::outcome(result)),
+            Purpose::Reconcile => self.on_reconciled(super::outcome(result)),
+            Purpose::Coordinate(sent) => self.on_coordinate_sent(sent, super::outcome(result)),
+            Purpose::Transfer => self.on_transfer(result),
+            Purpose::Removal => self.on_configuration(result),
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The timers of an agent.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use uwasa_core::time::Instant;
+
+use super::{LinkId, RequestId};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Timer {
+    Redial(LinkId),
+    ChooseServer,
+    CutOff,
+    Checks,
+    Reconcile,
+    RetryReconcile,
+    AntiEntropy,
+    VerifyWritten,
+    VerifyAll,
+    ScanMembers,
+    Coordinate,
+    Leave,
+    PollRemoval,
+    Task(RequestId),
+}
+
+/// Each timer is set at most once.
+#[derive(Default)]
+pub(super) struct Timers {
+    queue: BTreeSet<(Instant, Timer)>,
+    due: BTreeMap<Timer, Instant>,
+}
+
+impl Timers {
+    /// Sets or moves a timer. [`Instant::MAX`] clears it.
+    pub(super) fn set(&mut self, timer: Timer, at: Instant) {
+        if at == Instant::MAX {
+            return self.clear(timer);
+        }
+        if let Some(before) = self.due.insert(timer, at) {
+            self.queue.remove(&(before, timer));
+        }
+        self.queue.insert((at, timer));
+    }
+
+    /// Sets a timer, unless it fires sooner already.
+    pub(super) fn advance(&mut self, timer: Timer, at: Instant) {
+        if self.due.get(&timer).is_none_or(|due| at < *due) {
+            self.set(timer, at);
+        }
+    }
+
+    pub(super) fn clear(&mut self, timer: Timer) {
+        if let Some(at) = self.due.remove(&timer) {
+            self.queue.remove(&(at, timer));
+        }
+    }
+
+    pub(super) fn next(&self) -> Option<Instant> {
+        self.queue.first().map(|(at, _)| *at)
+    }
+
+    /// Removes and returns a timer that is due.
+    pub(super) fn pop(&mut self, now: Instant) -> Option<Timer> {
+        self.next().filter(|at| *at <= now)?;
+        let (_, timer) = self.queue.pop_first()?;
+        self.due.remove(&timer);
+        Some(timer)
+    }
+}

@@ -1,0 +1,134 @@
+//! Reads of the catalog: nodes, services and network coordinates.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::repeats::Repeats;
+use super::shape::{CoordShape, CoordinateShape, InstanceShape, NodeShape, ServiceShape};
+use super::{Body, Error, Format, Selection};
+use crate::entry::folded;
+use crate::filter::schema;
+use crate::store::{CoordinateRow, NodeRow, ServiceRow, Store};
+
+pub(super) fn nodes(
+    store: &Store,
+    selection: &Selection,
+    format: Format<'_>,
+) -> Result<Body, Error> {
+    let mut rows: Vec<&NodeRow> =
+        store.nodes().all().filter(|row| selection.fits_node(row)).collect();
+    selection.sort(store, &mut rows, |row| &row.node.name);
+    selection.list(&schema::NODE, rows, |row| NodeShape::new(row, format.datacenter), format)
+}
+
+pub(super) fn services(
+    store: &Store,
+    selection: &Selection,
+    format: Format<'_>,
+) -> Result<Body, Error> {
+    let rows = store.services().all().filter_map(|row| Some((store.nodes().get(&row.node)?, row)));
+    let rows: Vec<_> = rows.filter(|(node, _)| selection.fits_node(node)).collect();
+    if selection.filter.is_some() {
+        let mut repeats = Repeats::new(store);
+        rows.iter().try_for_each(|(node, row)| repeats.instance(node, row))?;
+    }
+    let rows = selection.select(&schema::INSTANCE, rows, usize::MAX, |(node, row)| {
+        InstanceShape::new(node, row, format.datacenter)
+    })?;
+    let mut tags: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
+    for (_, row) in rows {
+        tags.entry(&row.service.name).or_default().extend(&row.service.tags);
+    }
+    Ok(format.json(&tags))
+}
+
+/// The instances of a service with their nodes.
+pub(super) fn find_instances<'a>(
+    store: &'a Store,
+    name: &str,
+    selection: &Selection,
+) -> Vec<(&'a NodeRow, &'a ServiceRow)> {
+    let rows = store.services().named(name).filter(|row| selection.fits_service(&row.service));
+    let rows = rows.filter_map(|row| Some((store.nodes().get(&row.node)?, row)));
+    let mut rows: Vec<_> = rows.filter(|(node, _)| selection.fits_node(node)).collect();
+    selection.sort(store, &mut rows, |(node, _)| &node.node.name);
+    rows
+}
+
+pub(super) fn instances(
+    store: &Store,
+    name: &str,
+    selection: &Selection,
+    format: Format<'_>,
+) -> Result<Body, Error> {
+    let (rows, mut repeats) = (find_instances(store, name, selection), Repeats::new(store));
+    rows.iter().try_for_each(|(node, row)| repeats.instance(node, row))?;
+    selection.list(
+        &schema::INSTANCE,
+        rows,
+        |(node, row)| InstanceShape::new(node, row, format.datacenter),
+        format,
+    )
+}
+
+/// Finds a node by name or id.
+fn find_node<'a>(store: &'a Store, name: &str) -> Option<&'a NodeRow> {
+    store.nodes().get(name).or_else(|| store.nodes().with_id(name))
+}
+
+fn services_on<'a>(
+    store: &'a Store,
+    node: &NodeRow,
+    selection: &Selection,
+) -> Result<Vec<&'a ServiceRow>, Error> {
+    let rows = store.services().of_node(&node.node.name);
+    selection.select(&schema::AGENT_SERVICE, rows, usize::MAX, |row| ServiceShape::new(row))
+}
+
+pub(super) fn node(
+    store: &Store,
+    name: &str,
+    selection: &Selection,
+    format: Format<'_>,
+) -> Result<Body, Error> {
+    let Some(node) = find_node(store, name) else { return Ok(format.json(&Value::Null)) };
+    let services = services_on(store, node, selection)?.into_iter();
+    let services: BTreeMap<_, _> =
+        services.map(|row| (&row.service.id, ServiceShape::new(row))).collect();
+    Ok(format.json(&json!({"Node": NodeShape::new(node, format.datacenter), "Services": services})))
+}
+
+pub(super) fn node_services(
+    store: &Store,
+    name: &str,
+    selection: &Selection,
+    format: Format<'_>,
+) -> Result<Body, Error> {
+    let Some(node) = find_node(store, name) else {
+        return Ok(format.json(&json!({"Node": null, "Services": null})));
+    };
+    let services: Vec<_> =
+        services_on(store, node, selection)?.into_iter().map(ServiceShape::new).collect();
+    Ok(format.json(&json!({"Node": NodeShape::new(node, format.datacenter), "Services": services})))
+}
+
+/// All nodes are in the default network segment, whose name is empty.
+pub(super) fn coordinates(
+    store: &Store,
+    node: Option<&str>,
+    segment: &str,
+    format: Format<'_>,
+) -> Body {
+    fn shape(row: &CoordinateRow) -> CoordinateShape<'_> {
+        CoordinateShape { node: &row.node, segment: "", coord: CoordShape(&row.coordinate) }
+    }
+    let Some(node) = node else {
+        let rows = store.coordinates().all().filter(|_| segment.is_empty());
+        return format.json(&rows.map(shape).collect::<Vec<_>>());
+    };
+    match store.coordinates().get(&folded(node)) {
+        Some(row) if segment.is_empty() => format.json(&[shape(row)]),
+        _ => Body::Absent,
+    }
+}

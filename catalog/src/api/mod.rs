@@ -1,0 +1,202 @@
+//! Typed requests to the servers, and their execution on the state store.
+//!
+//! The agent that receives an HTTP request parses it once into a [`Request`], which says where it runs and whether it may
+//! be retried. A server executes it and returns a [`Reply`]. Both travel on the server port, so their serde field and
+//! variant names are the wire format.
+
+mod catalog;
+mod health;
+mod kv;
+mod operator;
+mod query;
+mod read;
+mod repeats;
+mod reply;
+mod selection;
+mod session;
+pub(crate) mod shape;
+#[cfg(test)]
+mod tests;
+mod txn;
+mod write;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+pub use operator::{Action, Cluster, ClusterHealth, Operator, ServerInfo, lists_server};
+pub(crate) use query::{Execution, InvalidQuery, PREFIX_MATCH, check_query};
+pub use read::{Consistency, Read, Wait};
+pub(crate) use read::{Query, WAIT_MAX};
+pub use reply::{Body, Error, QueryMeta, Reply};
+pub(crate) use selection::{FilterText, Selection};
+pub use session::renewed;
+pub(crate) use session::{check_ttl, session_not_found};
+pub(crate) use txn::{Step, check_operations, check_txn_bytes, check_values};
+pub(crate) use write::{Definitions, Mutation, check_value};
+pub use write::{Pending, Proposal, Write};
+
+/// The settings of the agent that received a request.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RequestContext {
+    /// The local datacenter.
+    pub datacenter: String,
+    /// The agent's node name.
+    pub node: String,
+    /// Indents all JSON responses.
+    pub pretty: bool,
+    /// Largest KV value, in bytes.
+    pub value_bytes_max: usize,
+    /// Largest body of a transaction, in bytes.
+    pub txn_bytes_max: usize,
+    /// Shortest session TTL, in nanoseconds.
+    pub session_ttl_min: i64,
+    /// Script checks may be registered over HTTP.
+    pub remote_scripts: bool,
+    /// The limit of a check's output, in bytes.
+    pub output_max: usize,
+}
+
+/// A request to the servers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Request {
+    /// The datacenter whose servers must answer; empty for the local one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub datacenter: String,
+    /// Reserved for the caller's ACL token. Agents leave it empty, and servers ignore it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub token: String,
+    /// Indents the JSON of the reply.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub pretty: bool,
+    /// The size of the HTTP body that it was parsed from, for size limits and timeouts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub body_bytes: usize,
+    /// What to do.
+    pub operation: Operation,
+}
+
+/// What a [`Request`] asks for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Operation {
+    /// Reads the state store, possibly as a blocking query.
+    Read(Read),
+    /// Proposes a change through Raft.
+    Write(Write),
+    /// Renews the TTL of a session. Only the leader tracks TTLs, so this adds nothing to the log.
+    Renew(Uuid),
+    /// Reports or changes the state of Raft.
+    Operator(Operator),
+}
+
+/// Which server can answer a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Placement {
+    /// Any server.
+    Server,
+    /// A server that has replicated state, and whose last contact with the leader is at most this old.
+    Replica(Option<std::time::Duration>),
+    /// The leader.
+    Leader,
+}
+
+impl Placement {
+    /// Whether a server can answer without being the leader.
+    #[must_use]
+    pub fn admits(self, has_state: bool, meta: impl FnOnce() -> QueryMeta) -> bool {
+        match self {
+            Self::Server => true,
+            Self::Replica(max_stale) => {
+                has_state
+                    && max_stale
+                        .is_none_or(|limit| u128::from(meta().last_contact) <= limit.as_millis())
+            }
+            Self::Leader => false,
+        }
+    }
+}
+
+/// How a reply is written.
+#[derive(Clone, Copy, Debug)]
+pub struct Format<'a> {
+    datacenter: &'a str,
+    pretty: bool,
+}
+
+impl<'a> Format<'a> {
+    /// For a server of this datacenter.
+    #[must_use]
+    pub fn new(datacenter: &'a str, pretty: bool) -> Self {
+        Self { datacenter, pretty }
+    }
+
+    fn json<T: Serialize>(self, value: &T) -> Body {
+        Body::Json(crate::json::write(value, self.pretty).into())
+    }
+}
+
+impl Request {
+    /// A request for the local datacenter.
+    #[must_use]
+    pub fn new(operation: Operation) -> Self {
+        let (datacenter, token) = (String::new(), String::new());
+        Self { datacenter, token, pretty: false, body_bytes: 0, operation }
+    }
+
+    /// Which server can answer it.
+    #[must_use]
+    pub fn placement(&self) -> Placement {
+        match &self.operation {
+            Operation::Read(read) => read.placement(),
+            Operation::Write(_) | Operation::Renew(_) => Placement::Leader,
+            Operation::Operator(operator) => operator.placement(),
+        }
+    }
+
+    /// Whether it may be sent again after its outcome became unknown.
+    #[must_use]
+    pub fn is_idempotent(&self) -> bool {
+        match &self.operation {
+            Operation::Read(_) | Operation::Renew(_) => true,
+            Operation::Write(_) => false,
+            Operation::Operator(operator) => operator.is_idempotent(),
+        }
+    }
+
+    /// Whether it reads a single key, and so takes little CPU time whatever the size of the state.
+    #[must_use]
+    pub fn is_point_read(&self) -> bool {
+        matches!(
+            &self.operation,
+            Operation::Read(Read { query: Query::Key(_) | Query::Value(_), .. })
+        )
+    }
+
+    /// Checks a request of another agent against this server's settings. The sender has checked it only against its own.
+    ///
+    /// # Errors
+    /// It names another datacenter, exceeds a limit or is malformed.
+    pub fn validate(&self, context: &RequestContext) -> Result<(), Error> {
+        context.check_datacenter(&self.datacenter)?;
+        match &self.operation {
+            Operation::Read(read) => read.validate(self.body_bytes, context),
+            Operation::Write(write) => write.validate(self.body_bytes, context),
+            Operation::Renew(_) | Operation::Operator(_) => Ok(()),
+        }
+    }
+}
+
+impl RequestContext {
+    /// Rejects other datacenters. An empty `wanted` means the local one.
+    pub(crate) fn check_datacenter(&self, wanted: &str) -> Result<(), Error> {
+        let is_local = wanted.is_empty() || wanted.eq_ignore_ascii_case(&self.datacenter);
+        if is_local { Ok(()) } else { Err(Error::Failed("No path to datacenter".to_owned())) }
+    }
+}
+
+/// Fields with their default value are left out on the wire.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -1,0 +1,205 @@
+//! Prepared queries: the rules for a definition, its JSON form, and its execution.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use uuid::Uuid;
+use uwasa_core::duration;
+use uwasa_core::rng::Rng;
+
+use super::health::HealthShape;
+use super::repeats::Repeats;
+use super::shape::given;
+use super::{Body, Consistency, Error, Format, Selection};
+use crate::entry::{PreparedQuery, QueryOptions};
+use crate::filter::schema;
+use crate::query::{self, Instance, ResolveError, Resolved, Source, TemplateError};
+use crate::store::{QueryRow, Store};
+
+/// The only type of template.
+pub(crate) const PREFIX_MATCH: &str = "name_prefix_match";
+/// Longest name that is looked up, in bytes: a template copies it into every interpolation.
+const NAME_BYTES_MAX: usize = 1_024;
+
+/// Why a well-formed definition is refused.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidQuery {
+    #[error("Must provide a Service name to query")]
+    NoService,
+    #[error("ID {0:?} must be empty when creating a query, and that of the path when updating one")]
+    Id(String),
+    #[error("Bad DNS TTL '{0}': {1}")]
+    Ttl(String, String),
+    #[error("Bad Failover.NearestN {0}: it must not be negative")]
+    Nearest(i64),
+    #[error("Bad Template.Type {0:?}: the only type is {PREFIX_MATCH}")]
+    TemplateType(String),
+    #[error("Template.Regexp and Template.RemoveEmptyTags need Template.Type {PREFIX_MATCH}")]
+    NoTemplateType,
+    #[error(transparent)]
+    Template(#[from] TemplateError),
+}
+
+impl From<InvalidQuery> for Error {
+    fn from(why: InvalidQuery) -> Self {
+        Self::Invalid(format!("Invalid prepared query: {why}"))
+    }
+}
+
+/// Checks a definition before it is stored.
+pub(crate) fn check_query(
+    query: &PreparedQuery,
+    options: &QueryOptions,
+) -> Result<(), InvalidQuery> {
+    if query.service.is_empty() {
+        return Err(InvalidQuery::NoService);
+    }
+    if query.nearest < 0 {
+        return Err(InvalidQuery::Nearest(query.nearest));
+    }
+    if !query.ttl.is_empty() {
+        let bad = |why| InvalidQuery::Ttl(query.ttl.clone(), why);
+        if duration::parse(&query.ttl).map_err(bad)? < 0 {
+            return Err(bad("it must not be negative".to_owned()));
+        }
+    }
+    if options.is_template {
+        Ok(query::validate_template(query, options)?)
+    } else if options.regexp.is_empty() && !options.remove_empty_tags {
+        Ok(())
+    } else {
+        Err(InvalidQuery::NoTemplateType)
+    }
+}
+
+/// A query with the indexes of `row`.
+fn shape(row: &QueryRow, query: &PreparedQuery, options: &QueryOptions) -> Value {
+    let listed = |texts: &[String]| if texts.is_empty() { Value::Null } else { json!(texts) };
+    json!({
+        "ID": query.id.to_string(),
+        "Name": query.name,
+        "Session": query.session,
+        "Token": options.token,
+        "Template": {
+            "Type": if options.is_template { PREFIX_MATCH } else { "" },
+            "Regexp": options.regexp,
+            "RemoveEmptyTags": options.remove_empty_tags,
+        },
+        "Service": {
+            "Service": query.service,
+            "Failover": {"NearestN": query.nearest, "Datacenters": listed(&query.datacenters)},
+            "OnlyPassing": query.only_passing,
+            "IgnoreCheckIDs": listed(&options.ignore_check_ids),
+            "Near": query.near,
+            "Tags": listed(&query.tags),
+            "NodeMeta": given(&query.node_meta),
+            "ServiceMeta": given(&query.service_meta),
+            "Connect": false,
+        },
+        "DNS": {"TTL": query.ttl},
+        "CreateIndex": row.create_index,
+        "ModifyIndex": row.modify_index,
+    })
+}
+
+fn stored(store: &Store, row: &QueryRow) -> Value {
+    let none = QueryOptions::default();
+    shape(row, &row.query, store.queries().options(row.query.id).unwrap_or(&none))
+}
+
+fn unresolved(error: ResolveError) -> Error {
+    match error {
+        ResolveError::NotFound => Error::NotFound(error.to_string()),
+        ResolveError::TemplateById => Error::Invalid(error.to_string()),
+    }
+}
+
+pub(super) fn all(store: &Store, format: Format<'_>) -> Body {
+    format.json(&store.queries().all().map(|row| stored(store, row)).collect::<Vec<_>>())
+}
+
+pub(super) fn one(store: &Store, id: Uuid, format: Format<'_>) -> Result<Body, Error> {
+    let row = store.queries().get(id).ok_or_else(|| unresolved(ResolveError::NotFound))?;
+    Ok(format.json(&[stored(store, row)]))
+}
+
+fn resolve<'a>(store: &'a Store, name: &str) -> Result<Resolved<'a>, Error> {
+    if name.len() > NAME_BYTES_MAX && store.queries().named(name).is_none() {
+        let why = format!("the name of the query is longer than {NAME_BYTES_MAX} bytes");
+        return Err(Error::Invalid(why));
+    }
+    query::resolve(store, name).map_err(unresolved)
+}
+
+/// Adds the fields that Consul adds here. The headers have the real values.
+fn with_query_meta(mut answer: Value, consistency: Consistency, format: Format<'_>) -> Body {
+    answer["Index"] = json!(0);
+    answer["LastContact"] = json!(0);
+    answer["KnownLeader"] = json!(true);
+    answer["ConsistencyLevel"] = json!(consistency.as_str());
+    format.json(&answer)
+}
+
+pub(super) fn explain(
+    store: &Store,
+    name: &str,
+    consistency: Consistency,
+    format: Format<'_>,
+) -> Result<Body, Error> {
+    let Resolved { row, query, options } = resolve(store, name)?;
+    Ok(with_query_meta(json!({"Query": shape(row, &query, &options)}), consistency, format))
+}
+
+/// A request to run a prepared query.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Execution {
+    /// The name or id of the query.
+    pub(crate) name: String,
+    /// Most instances in the reply.
+    pub(crate) limit: Option<usize>,
+    /// Its `near` overrides that of the query, and may be `_agent` or `_ip`.
+    pub(crate) selection: Selection,
+    /// The node name of the agent that was asked.
+    pub(crate) agent: String,
+    /// The address of its client.
+    pub(crate) source_ip: Option<IpAddr>,
+    /// Seeds the order of the instances.
+    pub(crate) seed: Uuid,
+}
+
+impl Execution {
+    pub(super) fn run(
+        &self,
+        store: &Store,
+        consistency: Consistency,
+        format: Format<'_>,
+    ) -> Result<Body, Error> {
+        let Self { name, limit, selection, agent, source_ip, .. } = self;
+        let Resolved { query, options, .. } = resolve(store, name)?;
+        let mut found = query::execute(store, &query, &options.ignore_check_ids).instances;
+        found.retain(|one| {
+            selection.fits_node(one.node) && selection.fits_service(&one.row.service)
+        });
+        let mut seed = [0; 32];
+        seed[..16].copy_from_slice(self.seed.as_bytes());
+        Rng::from_seed(seed).shuffle(&mut found);
+        let near = selection.near.as_ref().unwrap_or(&query.near);
+        query::sort_by_distance(store, &mut found, near, Source::new(agent, *source_ip));
+        let limit = limit.unwrap_or(usize::MAX);
+        if selection.filter.is_none() {
+            found.truncate(limit);
+        }
+        let mut repeats = Repeats::new(store);
+        found.iter().try_for_each(|one| repeats.health(one.node, one.row))?;
+        let shape = |one: &Instance<'_>| {
+            json!(HealthShape::bare(store, (one.node, one.row), format.datacenter))
+        };
+        let mut answer = json!({
+            "Service": query.service, "DNS": {"TTL": query.ttl}, "Datacenter": format.datacenter, "Failovers": 0,
+        });
+        answer["Nodes"] =
+            selection.select(&schema::HEALTH, found, limit, shape)?.iter().map(shape).collect();
+        Ok(with_query_meta(answer, consistency, format))
+    }
+}

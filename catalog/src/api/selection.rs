@@ -1,0 +1,116 @@
+//! The parameters that filter and sort a list: `?tag`, `?node-meta`, `?near` and `?filter`.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::{Body, Error, Format, is_default};
+use crate::entry::Service;
+use crate::filter::schema::Kind;
+use crate::filter::{Budget, Filter};
+use crate::store::{NodeRow, Store};
+
+/// Which rows a list holds, and in which order.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Selection {
+    /// Tags that an instance must have.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) tags: BTreeSet<String>,
+    /// Metadata that its node must have.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) node_meta: BTreeSet<(String, String)>,
+    /// The node by whose round-trip time the rows are sorted.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) near: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) filter: Option<FilterText>,
+}
+
+/// A filter expression. It travels as text, and each agent compiles it at most once.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct FilterText {
+    text: String,
+    #[serde(skip)]
+    compiled: OnceLock<Result<Arc<Filter>, String>>,
+}
+
+impl FilterText {
+    /// Compiles a filter for rows of this kind; `None` if the text is blank.
+    pub(crate) fn parse(text: &str, kind: &Kind) -> Result<Option<Self>, Error> {
+        if text.trim().is_empty() {
+            return Ok(None);
+        }
+        let filter = Self { text: text.to_owned(), compiled: OnceLock::new() };
+        filter.compile(kind)?;
+        Ok(Some(filter))
+    }
+
+    fn compile(&self, kind: &Kind) -> Result<&Filter, Error> {
+        let compiled = self.compiled.get_or_init(|| Filter::parse(&self.text, kind).map(Arc::new));
+        compiled.as_deref().map_err(|why| Error::Invalid(why.clone()))
+    }
+}
+
+impl Selection {
+    pub(super) fn fits_node(&self, row: &NodeRow) -> bool {
+        self.node_meta.iter().all(|(key, value)| row.node.meta.get(key) == Some(value))
+    }
+
+    pub(super) fn fits_service(&self, service: &Service) -> bool {
+        let has = |tag: &String| {
+            service.tags.iter().any(|own| own.eq_ignore_ascii_case(tag) && !tag.is_empty())
+        };
+        self.tags.iter().all(has)
+    }
+
+    /// Sorts rows by network distance, those without a coordinate last.
+    pub(super) fn sort<T>(&self, store: &Store, rows: &mut [T], node: impl Fn(&T) -> &str) {
+        let Some(from) = self.near.as_ref().and_then(|near| store.coordinates().get(near)) else {
+            return;
+        };
+        let distance = |row: &T| {
+            let to = store.coordinates().get(node(row));
+            to.map_or(i64::MAX, |to| crate::query::distance(&from.coordinate, &to.coordinate))
+        };
+        rows.sort_by_cached_key(distance);
+    }
+
+    /// The first `limit` rows whose shapes, which are of this kind, pass the filter.
+    pub(super) fn select<T, S: Serialize>(
+        &self,
+        kind: &Kind,
+        rows: impl IntoIterator<Item = T>,
+        limit: usize,
+        shape: impl Fn(&T) -> S,
+    ) -> Result<Vec<T>, Error> {
+        let Some(filter) = &self.filter else { return Ok(rows.into_iter().take(limit).collect()) };
+        let (filter, mut budget, mut passed) =
+            (filter.compile(kind)?, Budget::default(), Vec::new());
+        for row in rows {
+            if passed.len() >= limit {
+                break;
+            }
+            let passes = filter.passes_within(&json!(shape(&row)), &mut budget);
+            if passes.map_err(|error| Error::Invalid(error.to_string()))? {
+                passed.push(row);
+            }
+        }
+        Ok(passed)
+    }
+
+    /// The list of the shapes that pass the filter.
+    pub(super) fn list<T, S: Serialize>(
+        &self,
+        kind: &Kind,
+        rows: Vec<T>,
+        shape: impl Fn(&T) -> S,
+        format: Format<'_>,
+    ) -> Result<Body, Error> {
+        let rows = self.select(kind, rows, usize::MAX, &shape)?;
+        Ok(format.json(&rows.iter().map(shape).collect::<Vec<_>>()))
+    }
+}

@@ -1,0 +1,354 @@
+//! The JSON forms of the state store's rows, as Consul's API defines them.
+
+use std::collections::BTreeMap;
+
+use serde::{Serialize, Serializer};
+
+use crate::entry::{Address, Check, CheckDefinition, Coordinate, Node, Service, Weights};
+use crate::store::{CheckRow, NodeRow, ServiceRow, SessionRow, Store};
+
+type Texts = BTreeMap<String, String>;
+
+/// A map that is `null` when it is empty.
+pub(crate) fn given(map: &Texts) -> Option<&Texts> {
+    Some(map).filter(|map| !map.is_empty())
+}
+
+/// An empty object, for the fields of the service mesh.
+#[derive(Serialize)]
+pub(crate) struct Nothing {}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Proxy {
+    mesh_gateway: Nothing,
+    expose: Nothing,
+}
+
+const PROXY: Proxy = Proxy { mesh_gateway: Nothing {}, expose: Nothing {} };
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct WeightsShape {
+    passing: i64,
+    warning: i64,
+}
+
+impl From<Weights> for WeightsShape {
+    fn from(weights: Weights) -> Self {
+        Self { passing: weights.passing, warning: weights.warning }
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct AddressShape<'a> {
+    address: &'a str,
+    port: i64,
+}
+
+/// Addresses of a service; `None` if there are none.
+pub(crate) fn addresses(
+    addresses: &BTreeMap<String, Address>,
+) -> Option<BTreeMap<&str, AddressShape<'_>>> {
+    let shapes = addresses.iter().map(|(tag, address)| {
+        (tag.as_str(), AddressShape { address: &address.address, port: address.port })
+    });
+    (!addresses.is_empty()).then(|| shapes.collect())
+}
+
+/// A node.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct NodeShape<'a> {
+    #[serde(rename = "ID")]
+    id: &'a str,
+    node: &'a str,
+    address: &'a str,
+    datacenter: &'a str,
+    tagged_addresses: Option<&'a Texts>,
+    meta: Option<&'a Texts>,
+    create_index: u64,
+    modify_index: u64,
+}
+
+impl<'a> NodeShape<'a> {
+    pub(crate) fn new(row: &'a NodeRow, datacenter: &'a str) -> Self {
+        let Node { name, id, address, tagged_addresses, meta } = &row.node;
+        Self {
+            id,
+            node: name,
+            address,
+            datacenter,
+            tagged_addresses: given(tagged_addresses),
+            meta: given(meta),
+            create_index: row.create_index,
+            modify_index: row.modify_index,
+        }
+    }
+}
+
+/// A service instance.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct ServiceShape<'a> {
+    #[serde(rename = "ID")]
+    id: &'a str,
+    service: &'a str,
+    tags: Option<&'a [String]>,
+    address: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tagged_addresses: Option<BTreeMap<&'a str, AddressShape<'a>>>,
+    meta: Option<&'a Texts>,
+    port: i64,
+    weights: WeightsShape,
+    enable_tag_override: bool,
+    proxy: Proxy,
+    connect: Nothing,
+    create_index: u64,
+    modify_index: u64,
+}
+
+impl<'a> ServiceShape<'a> {
+    pub(crate) fn new(row: &'a ServiceRow) -> Self {
+        let service = &row.service;
+        Self {
+            id: &service.id,
+            service: &service.name,
+            tags: Some(&service.tags),
+            address: &service.address,
+            tagged_addresses: addresses(&service.tagged_addresses),
+            meta: given(&service.meta),
+            port: service.port,
+            weights: service.weights.into(),
+            enable_tag_override: service.enable_tag_override,
+            proxy: PROXY,
+            connect: Nothing {},
+            create_index: row.create_index,
+            modify_index: row.modify_index,
+        }
+    }
+
+    /// The same with `null` for no tags, as transactions and prepared queries show it.
+    pub(crate) fn bare(row: &'a ServiceRow) -> Self {
+        let shape = Self::new(row);
+        Self { tags: shape.tags.filter(|tags| !tags.is_empty()), ..shape }
+    }
+}
+
+/// An instance with its node, flattened into one object.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct InstanceShape<'a> {
+    #[serde(rename = "ID")]
+    id: &'a str,
+    node: &'a str,
+    address: &'a str,
+    datacenter: &'a str,
+    tagged_addresses: Option<&'a Texts>,
+    node_meta: Option<&'a Texts>,
+    service_kind: &'a str,
+    #[serde(rename = "ServiceID")]
+    service_id: &'a str,
+    service_name: &'a str,
+    service_tags: &'a [String],
+    service_address: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    service_tagged_addresses: Option<BTreeMap<&'a str, AddressShape<'a>>>,
+    service_weights: WeightsShape,
+    service_meta: &'a Texts,
+    service_port: i64,
+    service_enable_tag_override: bool,
+    service_proxy: Proxy,
+    service_connect: Nothing,
+    create_index: u64,
+    modify_index: u64,
+}
+
+impl<'a> InstanceShape<'a> {
+    pub(crate) fn new(node: &'a NodeRow, row: &'a ServiceRow, datacenter: &'a str) -> Self {
+        let (host, service) = (&node.node, &row.service);
+        Self {
+            id: &host.id,
+            node: &host.name,
+            address: &host.address,
+            datacenter,
+            tagged_addresses: given(&host.tagged_addresses),
+            node_meta: given(&host.meta),
+            service_kind: "",
+            service_id: &service.id,
+            service_name: &service.name,
+            service_tags: &service.tags,
+            service_address: &service.address,
+            service_tagged_addresses: addresses(&service.tagged_addresses),
+            service_weights: service.weights.into(),
+            service_meta: &service.meta,
+            service_port: service.port,
+            service_enable_tag_override: service.enable_tag_override,
+            service_proxy: PROXY,
+            service_connect: Nothing {},
+            create_index: row.create_index,
+            modify_index: row.modify_index,
+        }
+    }
+}
+
+/// A check as catalogs and agents show it.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct CheckShape<'a> {
+    node: &'a str,
+    #[serde(rename = "CheckID")]
+    id: &'a str,
+    name: &'a str,
+    status: &'a str,
+    notes: &'a str,
+    output: &'a str,
+    #[serde(rename = "ServiceID")]
+    service_id: &'a str,
+    service_name: &'a str,
+    service_tags: Option<&'a [String]>,
+    #[serde(rename = "Type")]
+    kind: &'a str,
+    #[serde(serialize_with = "or_nothing")]
+    definition: Option<&'a CheckDefinition>,
+    create_index: u64,
+    modify_index: u64,
+}
+
+fn or_nothing<S: Serializer>(
+    definition: &Option<&CheckDefinition>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    match definition {
+        Some(definition) => definition.serialize(serializer),
+        None => Nothing {}.serialize(serializer),
+    }
+}
+
+impl<'a> CheckShape<'a> {
+    /// A check of `node`, with its service if it has one.
+    pub(crate) fn new(
+        node: &'a str,
+        check: &'a Check,
+        service: Option<&'a Service>,
+        indexes: (u64, u64),
+    ) -> Self {
+        Self {
+            node,
+            id: &check.id,
+            name: &check.name,
+            status: &check.status,
+            notes: &check.notes,
+            output: &check.output,
+            service_id: &check.service_id,
+            service_name: service.map_or("", |service| &service.name),
+            service_tags: Some(service.map_or(&[], |service| &service.tags)),
+            kind: &check.kind,
+            definition: None,
+            create_index: indexes.0,
+            modify_index: indexes.1,
+        }
+    }
+
+    pub(crate) fn of_row(store: &'a Store, row: &'a CheckRow) -> Self {
+        let node = store.nodes().get(&row.node).map_or(row.node.as_str(), |node| &node.node.name);
+        let service =
+            store.services().get(&row.node, &row.check.service_id).map(|row| &row.service);
+        Self::new(node, &row.check, service, (row.create_index, row.modify_index))
+            .defined(store.checks().definition(&row.node, &row.check.id))
+    }
+
+    /// The same with a definition.
+    pub(crate) fn defined(self, definition: Option<&'a CheckDefinition>) -> Self {
+        Self { definition, ..self }
+    }
+
+    /// The same with `null` for no tags.
+    pub(crate) fn bare(self) -> Self {
+        Self { service_tags: self.service_tags.filter(|tags| !tags.is_empty()), ..self }
+    }
+}
+
+/// A session.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct SessionShape<'a> {
+    #[serde(rename = "ID")]
+    id: String,
+    name: &'a str,
+    node: &'a str,
+    lock_delay: u64,
+    behavior: &'a str,
+    #[serde(rename = "TTL")]
+    ttl: &'a str,
+    node_checks: &'a [String],
+    service_checks: Option<Vec<ServiceCheckShape<'a>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    checks: Option<&'a [String]>,
+    create_index: u64,
+    modify_index: u64,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ServiceCheckShape<'a> {
+    #[serde(rename = "ID")]
+    id: &'a str,
+    namespace: &'a str,
+}
+
+impl<'a> SessionShape<'a> {
+    pub(crate) fn new(row: &'a SessionRow) -> Self {
+        let session = &row.session;
+        let check = |id: &'a String| ServiceCheckShape { id, namespace: "" };
+        let is_told = |checks: &&Vec<String>| !checks.is_empty() && **checks != session.node_checks;
+        Self {
+            id: session.id.to_string(),
+            name: &session.name,
+            node: &session.node,
+            lock_delay: session.lock_delay,
+            behavior: match session.behavior {
+                crate::entry::Behavior::Release => "release",
+                crate::entry::Behavior::Delete => "delete",
+            },
+            ttl: &session.ttl,
+            node_checks: &session.node_checks,
+            service_checks: (!session.service_checks.is_empty())
+                .then(|| session.service_checks.iter().map(check).collect()),
+            checks: Some(&session.old_checks).filter(is_told).map(Vec::as_slice),
+            create_index: row.create_index,
+            modify_index: row.create_index,
+        }
+    }
+}
+
+/// A node's network coordinate.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct CoordinateShape<'a> {
+    /// The node.
+    pub node: &'a str,
+    /// Always empty.
+    pub segment: &'a str,
+    /// The coordinate.
+    pub coord: CoordShape<'a>,
+}
+
+/// The JSON form of a coordinate.
+pub struct CoordShape<'a>(pub &'a Coordinate);
+
+impl Serialize for CoordShape<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Shape<'a> {
+            vec: &'a [f64],
+            error: f64,
+            adjustment: f64,
+            height: f64,
+        }
+        let Coordinate { vec, error, adjustment, height } = self.0;
+        Shape { vec, error: *error, adjustment: *adjustment, height: *height }.serialize(serializer)
+    }
+}

@@ -1,0 +1,135 @@
+//! Transactions: their limits, and their replies.
+
+mod response;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Body, Error, Format, RequestContext, is_default};
+use crate::entry::{CheckDefinition, KeyChange, KeyTest, Operation, RowVerb};
+use crate::store::Store;
+pub(super) use response::Context;
+
+/// Most operations of one transaction.
+const OPERATIONS_MAX: usize = 64;
+/// Most bytes of keys and values that one transaction may read.
+const RESULT_BYTES_MAX: usize = 128 << 20;
+/// What each row of a result counts beside its key and value.
+const ROW_BYTES: usize = 512;
+
+/// One operation, with what the log's [`Operation`] does not carry.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Step {
+    pub(crate) operation: Operation,
+    /// The session of an operation on a key, as the client wrote it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) session: String,
+    /// The definition of a check.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) definition: CheckDefinition,
+}
+
+impl From<Operation> for Step {
+    fn from(operation: Operation) -> Self {
+        Self { operation, session: String::new(), definition: CheckDefinition::default() }
+    }
+}
+
+pub(super) fn validate(
+    steps: &[Step],
+    body_bytes: usize,
+    context: &RequestContext,
+) -> Result<(), Error> {
+    check_txn_bytes(body_bytes, context)?;
+    check_operations(steps.len())?;
+    check_values(steps, context)
+}
+
+pub(crate) fn check_txn_bytes(bytes: usize, context: &RequestContext) -> Result<(), Error> {
+    let limit = context.txn_bytes_max;
+    if bytes <= limit {
+        return Ok(());
+    }
+    Err(Error::TooLarge(format!(
+        "Request body({bytes} bytes) too large, max size: {limit} bytes. See limits.txn_max_req_len"
+    )))
+}
+
+pub(crate) fn check_operations(count: usize) -> Result<(), Error> {
+    if count <= OPERATIONS_MAX {
+        return Ok(());
+    }
+    Err(Error::TooLarge(format!(
+        "Transaction contains too many operations ({count} > {OPERATIONS_MAX})"
+    )))
+}
+
+pub(crate) fn check_values(steps: &[Step], context: &RequestContext) -> Result<(), Error> {
+    let limit = context.value_bytes_max;
+    for step in steps {
+        if let Operation::Key { key, change } = &step.operation
+            && let Some(value) = value_of(change)
+            && value.len() > limit
+        {
+            let (key, len) = (String::from_utf8_lossy(key), value.len());
+            return Err(Error::TooLarge(format!(
+                "Value for key {key:?} is too large ({len} > {limit} bytes). See limits.kv_max_value_size"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The value that a change writes.
+pub(super) fn value_of(change: &KeyChange) -> Option<&[u8]> {
+    match change {
+        KeyChange::Set { value, .. }
+        | KeyChange::SetIf { value, .. }
+        | KeyChange::Acquire { value, .. }
+        | KeyChange::Release { value, .. } => Some(value),
+        KeyChange::Delete | KeyChange::DeleteIf { .. } | KeyChange::DeleteAll => None,
+    }
+}
+
+/// Runs a transaction that only reads.
+pub(super) fn read(store: &Store, steps: &[Step], format: Format<'_>) -> Result<Body, Error> {
+    let outcome = store.read(&admit(steps, store)?);
+    Ok(Context::new(steps).reply(store, &outcome, true, format))
+}
+
+/// The operations for the log. It names the nodes that are asked for by id, and refuses a result above the limit before
+/// any of it is built.
+pub(super) fn admit(steps: &[Step], store: &Store) -> Result<Vec<Operation>, Error> {
+    let mut operations: Vec<Operation> = steps.iter().map(|step| step.operation.clone()).collect();
+    let mut room = RESULT_BYTES_MAX;
+    for (place, step) in operations.iter_mut().enumerate() {
+        let mut take = |bytes: usize| {
+            room = room.checked_sub(bytes + ROW_BYTES).ok_or_else(|| too_large(place))?;
+            Ok::<_, Error>(())
+        };
+        match step {
+            Operation::Test { key, test: KeyTest::ReadAll } => {
+                store
+                    .keys()
+                    .all(key)
+                    .try_for_each(|(key, row)| take(key.len() + row.value.len()))?;
+            }
+            Operation::Test { key, test: KeyTest::Read } => {
+                take(key.len() + store.keys().get(key).map_or(0, |row| row.value.len()))?;
+            }
+            Operation::Node { verb: RowVerb::Get, node } if node.name.is_empty() => {
+                let found = store.nodes().with_id(&node.id);
+                node.name = found.map_or(&node.id, |row| &row.node.name).clone();
+            }
+            _ => {}
+        }
+    }
+    Ok(operations)
+}
+
+fn too_large(place: usize) -> Error {
+    let text = format!(
+        "Transaction result too large: with operation {place} it reads more than {RESULT_BYTES_MAX} bytes, counting \
+         {ROW_BYTES} for each row. Nothing was applied. Read large trees with GET /v1/kv/PREFIX?recurse"
+    );
+    Error::TooLarge(text)
+}

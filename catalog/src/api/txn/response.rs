@@ -1,0 +1,134 @@
+//! The reply to a transaction.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::Step;
+use crate::api::kv::KeyShape;
+use crate::api::shape::{CheckShape, NodeShape, ServiceShape};
+use crate::api::{Body, Definitions, Format};
+use crate::entry::{Operation, RowVerb, Service, folded};
+use crate::json;
+use crate::store::{ApplyError, CheckRow, Found, Store};
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Report<'a> {
+    results: Option<Vec<Row<'a>>>,
+    errors: Option<Vec<Failed>>,
+    #[serde(flatten)]
+    meta: Option<QueryMetaShape>,
+}
+
+#[derive(Serialize)]
+enum Row<'a> {
+    #[serde(rename = "KV")]
+    Key(KeyShape<'a>),
+    Node(NodeShape<'a>),
+    Service(ServiceShape<'a>),
+    Check(CheckShape<'a>),
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Failed {
+    op_index: usize,
+    what: String,
+}
+
+/// Fields that Consul adds to a transaction that only reads. The headers have the real values.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct QueryMetaShape {
+    index: u64,
+    last_contact: u64,
+    known_leader: bool,
+    consistency_level: &'static str,
+}
+
+/// What the reply takes from the request.
+pub(crate) struct Context {
+    /// The session of each operation as the client wrote it.
+    sessions: Vec<String>,
+    /// The spelling of each node that an operation on a check names, by its folded name.
+    nodes: BTreeMap<String, String>,
+    written: Definitions,
+}
+
+impl Context {
+    pub(crate) fn new(steps: &[Step]) -> Self {
+        let (mut nodes, mut written) = (BTreeMap::new(), Definitions::new());
+        for step in steps {
+            if let Operation::Check { verb, node, check } = &step.operation {
+                nodes.insert(folded(node), node.clone());
+                if matches!(verb, RowVerb::Set | RowVerb::SetIf(_)) {
+                    written.insert((folded(node), check.id.clone()), step.definition.clone());
+                }
+            }
+        }
+        let sessions = steps.iter().map(|step| step.session.clone()).collect();
+        Self { sessions, nodes, written }
+    }
+
+    /// The check definitions that the transaction writes.
+    pub(crate) fn definitions(&self) -> &Definitions {
+        &self.written
+    }
+
+    /// `store`: the state before the transaction. `reads`: it changed nothing.
+    pub(crate) fn reply(
+        &self,
+        store: &Store,
+        outcome: &Result<Vec<Found>, Vec<(usize, ApplyError)>>,
+        reads: bool,
+        format: Format<'_>,
+    ) -> Body {
+        let (found, failures) = (outcome.as_ref().ok(), outcome.as_ref().err());
+        let report = Report {
+            results: found.map(|rows| {
+                rows.iter().map(|row| self.row(store, row, format.datacenter)).collect()
+            }),
+            errors: failures
+                .map(|all| all.iter().map(|(place, why)| self.failed(*place, why)).collect()),
+            meta: reads.then(|| QueryMetaShape { known_leader: true, ..QueryMetaShape::default() }),
+        };
+        let report = json::write(&report, format.pretty).into();
+        if outcome.is_ok() { Body::Json(report) } else { Body::RolledBack(report) }
+    }
+
+    fn failed(&self, op_index: usize, error: &ApplyError) -> Failed {
+        let what = match (error, self.sessions.get(op_index)) {
+            (ApplyError::OtherSession(key, holder, _), Some(text)) => {
+                ApplyError::OtherSession(key.clone(), *holder, text.clone()).to_string()
+            }
+            _ => error.to_string(),
+        };
+        Failed { op_index, what }
+    }
+
+    fn row<'a>(&'a self, store: &'a Store, found: &'a Found, datacenter: &'a str) -> Row<'a> {
+        match found {
+            Found::Key(key, row, with_value) => Row::Key(KeyShape::new(key, row, *with_value)),
+            Found::Node(row) => Row::Node(NodeShape::new(row, datacenter)),
+            Found::Service(row) => Row::Service(ServiceShape::bare(row)),
+            Found::Check(row, service) => Row::Check(self.check(store, row, service.as_ref())),
+        }
+    }
+
+    fn check<'a>(
+        &'a self,
+        store: &'a Store,
+        row: &'a CheckRow,
+        service: Option<&'a Service>,
+    ) -> CheckShape<'a> {
+        let (node, id) = (&row.node, &row.check.id);
+        let is_as_before = store.checks().get(node, id) == Some(row);
+        let written = self.written.get(&(node.clone(), id.clone())).filter(|_| !is_as_before);
+        let definition = written.or_else(|| store.checks().definition(node, id));
+        let name = store.nodes().get(node).map(|row| &row.node.name);
+        let name = name.or_else(|| self.nodes.get(node)).unwrap_or(node);
+        let indexes = (row.create_index, row.modify_index);
+        CheckShape::new(name, &row.check, service, indexes).defined(definition).bare()
+    }
+}

@@ -1,0 +1,153 @@
+//! Resolves a name in the zone to a node, service, prepared query or address.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use hickory_proto::rr::RecordType;
+use uwasa_core::duration;
+
+use super::endpoint::Endpoint;
+use super::zone::Zone;
+use super::{Settings, TTL_MAX};
+use crate::query::{self, Instance, Resolved, Selection};
+use crate::store::NodeRow;
+
+/// A name that exists.
+pub(super) enum Subject<'a> {
+    Node(&'a NodeRow),
+    /// A service or prepared query: at least one instance, in the order of the answer.
+    Instances {
+        instances: Vec<Instance<'a>>,
+        ttl: u32,
+        /// It is a service, whose instances are in random order and depend on the catalog alone.
+        is_service: bool,
+    },
+    /// `HEX.addr`; `None` if the digits are malformed.
+    Address(Option<IpAddr>),
+}
+
+/// Where a name points. A CNAME never stands beside an address (RFC 1034, 3.6.2), so one instance with an IP address of
+/// either family hides all that have only a host name.
+pub(super) enum Targets<'a> {
+    /// The addresses of the family that was asked; possibly none.
+    Addresses(Vec<IpAddr>),
+    /// Host names, of which one becomes the CNAME.
+    Aliases(Vec<&'a str>),
+}
+
+impl<'a> Zone<'a> {
+    /// `labels` are in lower case and lack the domain. `None`: there is no such name.
+    pub(super) fn find(&mut self, labels: &[String]) -> Option<Subject<'a>> {
+        self.cost += 1;
+        let words = ["service", "node", "query", "addr", "connect", "ingress"];
+        let (last, before) = labels.split_last()?;
+        let labels = if words.contains(&last.as_str()) || rfc2782(labels).is_some() {
+            labels
+        } else if last.eq_ignore_ascii_case(&self.settings.datacenter) {
+            before
+        } else {
+            return None;
+        };
+        if rfc2782(labels).is_some() {
+            return self.service(labels);
+        }
+        let (word, name) = labels.split_last().filter(|(_, name)| !name.is_empty())?;
+        match word.as_str() {
+            "node" => self.store.nodes().get(&name.join(".")).map(Subject::Node),
+            "service" => self.service(name),
+            "query" => self.prepared(&name.join(".")),
+            "addr" => Some(Subject::Address(hex_address(name))),
+            _ => None,
+        }
+    }
+
+    /// `web`, `v1.web` or `_web._v1`.
+    fn service(&mut self, labels: &[String]) -> Option<Subject<'a>> {
+        let (store, settings) = (self.store, self.settings);
+        let (last, before) = labels.split_last()?;
+        let is_tagged =
+            |name, tag| store.services().named(name).any(|row| query::has_tag(row, tag));
+        let (name, tag) = match rfc2782(labels) {
+            Some((name, "tcp")) => (name, String::new()),
+            Some((name, "udp")) if !is_tagged(name, "udp") => (name, String::new()),
+            Some((name, tag)) => (name, tag.to_owned()),
+            None => (last.as_str(), before.join(".")),
+        };
+        let selection = query::select(store, name, settings.only_passing, &[], |row| {
+            tag.is_empty() || query::has_tag(row, &tag)
+        });
+        let instances = self.shuffled(selection)?;
+        Some(Subject::Instances { instances, ttl: service_ttl(settings, name), is_service: true })
+    }
+
+    fn prepared(&mut self, name: &str) -> Option<Subject<'a>> {
+        let Resolved { query, options, .. } = query::resolve(self.store, name).ok()?;
+        let selection = query::execute(self.store, &query, &options.ignore_check_ids);
+        let mut instances = self.shuffled(selection)?;
+        query::sort_by_distance(self.store, &mut instances, &query.near, self.source);
+        let seconds = duration::parse(&query.ttl).map(|nanoseconds| nanoseconds / 1_000_000_000);
+        let own = seconds.ok().and_then(|seconds| u32::try_from(seconds.min(TTL_MAX.into())).ok());
+        let ttl = own.unwrap_or_else(|| service_ttl(self.settings, &query.service));
+        Some(Subject::Instances { instances, ttl, is_service: false })
+    }
+
+    fn shuffled(&mut self, selection: Selection<'a>) -> Option<Vec<Instance<'a>>> {
+        let Selection { mut instances, examined } = selection;
+        self.cost += examined;
+        self.rng.shuffle(&mut instances);
+        (!instances.is_empty()).then_some(instances)
+    }
+
+    /// Where a name points for a question of type `kind`, with the TTL of its records.
+    pub(super) fn targets(&self, subject: &Subject<'a>, kind: RecordType) -> (u32, Targets<'a>) {
+        let node_ttl = self.settings.node_ttl;
+        let (ttl, limit, endpoints) = match subject {
+            Subject::Address(ip) => {
+                let addresses = Endpoint::of_ip(*ip, "").addresses(kind);
+                return (node_ttl, Targets::Addresses(addresses.collect()));
+            }
+            Subject::Node(row) => (node_ttl, 0, vec![Endpoint::of_node(row)]),
+            Subject::Instances { instances, ttl, .. } => {
+                let endpoints = instances.iter().map(Endpoint::of_instance);
+                (*ttl, self.settings.a_record_limit, endpoints.collect())
+            }
+        };
+        if endpoints.iter().all(|endpoint| endpoint.is_alias()) {
+            return (ttl, Targets::Aliases(endpoints.iter().map(|one| one.host).collect()));
+        }
+        let limit = if limit == 0 { self.capacity } else { limit.min(self.capacity) };
+        let mut seen = BTreeSet::new();
+        let addresses = endpoints.iter().flat_map(|endpoint| endpoint.addresses(kind));
+        (ttl, Targets::Addresses(addresses.filter(|ip| seen.insert(*ip)).take(limit).collect()))
+    }
+}
+
+/// Service and tag of `_service._tag`.
+fn rfc2782(labels: &[String]) -> Option<(&str, &str)> {
+    let [name, tag] = labels else { return None };
+    name.strip_prefix('_').zip(tag.strip_prefix('_'))
+}
+
+fn hex_address(labels: &[String]) -> Option<IpAddr> {
+    let [digits] = labels else { return None };
+    let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+    match digits.len() {
+        8 if is_hex => Some(Ipv4Addr::from(u32::from_str_radix(digits, 16).ok()?).into()),
+        32 if is_hex => Some(Ipv6Addr::from(u128::from_str_radix(digits, 16).ok()?).into()),
+        _ => None,
+    }
+}
+
+/// The TTL for the exact name, else for the longest `prefix*`; names match in any case.
+fn service_ttl(settings: &Settings, name: &str) -> u32 {
+    let matches = settings.service_ttl.iter().filter_map(|(pattern, ttl)| {
+        let precision = match pattern.strip_suffix('*') {
+            Some(prefix) => {
+                name.get(..prefix.len())?.eq_ignore_ascii_case(prefix).then_some(prefix.len())
+            }
+            None => name.eq_ignore_ascii_case(pattern).then_some(usize::MAX),
+        };
+        Some((precision?, *ttl))
+    });
+    matches.max().map_or(0, |(_, ttl)| ttl.min(TTL_MAX))
+}

@@ -1,0 +1,152 @@
+//! Single answers: their records, codes and sizes.
+
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::RecordType;
+use hickory_proto::rr::rdata::opt::{ClientSubnet, EdnsOption};
+use serde_json::json;
+
+use super::{A, AAAA, SRV, Server, TCP, UDP, data, has_soa, question, with_edns};
+
+#[test]
+fn nodata_carries_the_soa() {
+    let mut server = Server::new();
+    server.catalog.node("n", "10.0.0.1", "web");
+    for (name, kind) in [
+        ("n.node.consul", AAAA),
+        ("n.node.consul", SRV),
+        ("n.node.consul", RecordType::TXT),
+        ("web.service.consul", RecordType::MX),
+        ("zz.addr.consul", A),
+    ] {
+        let answer = server.ask(name, kind);
+        let found = (answer.response_code, answer.answers.len(), has_soa(&answer));
+        assert_eq!(found, (ResponseCode::NoError, 0, true), "{name} {kind}");
+    }
+}
+
+#[test]
+fn a_later_edns_version_gets_badvers_in_every_zone() {
+    let mut server = Server::new();
+    for name in ["n.node.consul", "www.test"] {
+        let request = with_edns(question(name, A), |edns| _ = edns.set_version(1));
+        assert!(!crate::dns::needs_store(&request, &server.settings));
+        let answer = server.send(&request, UDP);
+        assert_eq!((u16::from(answer.response_code), answer.version()), (16, 0));
+    }
+}
+
+#[test]
+fn two_questions_in_one_message_get_formerr() {
+    let mut request = question("n.node.consul", A);
+    request.add_query(request.queries[0].clone());
+    assert_eq!(Server::new().send(&request, UDP).response_code, ResponseCode::FormErr);
+}
+
+#[test]
+fn ten_thousand_instances_of_one_node_fill_the_largest_datagram_and_stream() {
+    let mut server = Server::new();
+    for at in 0..10_000 {
+        let (id, address) = (format!("web{at}"), format!("10.1.{}.{}", at / 256, at % 256));
+        server.catalog.register(&json!({
+            "Node": "n", "Address": "10.0.0.1", "Service": {"ID": id, "Service": "web", "Address": address},
+            "Check": {"Name": id, "ServiceID": id, "Status": "passing"},
+        }));
+    }
+    for kind in [A, SRV] {
+        let request = with_edns(question("web.service.consul", kind), |edns| {
+            _ = edns.set_max_payload(u16::MAX)
+        });
+        for (context, bytes_max) in [(UDP, 65_507), (TCP, 65_535)] {
+            let bytes = server.bytes(&request, context).unwrap();
+            assert!((bytes_max - 200..=bytes_max).contains(&bytes.len()), "{}", bytes.len());
+            let answer = Message::from_vec(&bytes).unwrap();
+            assert!(answer.edns.is_some() && !answer.truncation);
+            assert_eq!(
+                answer.additionals.len(),
+                if kind == SRV { answer.answers.len() } else { 0 }
+            );
+        }
+    }
+}
+
+#[test]
+fn large_metadata_is_dropped_before_addresses_and_a_cut_txt_set_says_so() {
+    let mut server = Server::new();
+    let meta = json!({"a": "x".repeat(300), "b": "y".repeat(300)});
+    server.catalog.register(
+        &json!({"Node": "n", "Address": "10.0.0.1", "NodeMeta": meta, "Service": {"Service": "web"}}),
+    );
+    assert_eq!(data(&server.ask("web.service.consul", SRV).additionals), ["10.0.0.1"]);
+    let answer = server.ask("n.node.consul", A);
+    assert_eq!((answer.answers.len(), answer.truncation), (1, false));
+    assert!(server.ask("n.node.consul", RecordType::TXT).truncation);
+}
+
+#[test]
+fn udp_stands_for_every_tag_unless_it_is_one() {
+    let mut server = Server::new();
+    server.catalog.node("a", "10.0.0.1", "web");
+    for name in ["_web._udp.service.consul", "_WEB._UDP.consul", "_web._udp.dc1.consul"] {
+        assert_eq!(server.ask(name, SRV).answers.len(), 1, "{name}");
+    }
+    let service = json!({"Service": "web", "Tags": ["udp"]});
+    server.catalog.register(&json!({"Node": "b", "Address": "10.0.0.2", "Service": service}));
+    assert_eq!(data(&server.ask("_web._udp.service.consul", A).answers), ["10.0.0.2"]);
+}
+
+#[test]
+fn names_ttl_patterns_and_templates_match_in_any_case() {
+    let mut server = Server::new();
+    server.catalog.node("n", "10.0.0.1", "Web");
+    server.settings.alt_domain = "Alt.Consul".into();
+    server.settings.service_ttl = [("WE*".into(), 7), ("*".into(), 9)].into();
+    let template = json!({"Type": "name_prefix_match", "Regexp": "^geo-([a-z]+)$"});
+    let service = json!({"Service": "${match(1)}"});
+    server.catalog.prepare(&json!({"Name": "Geo-", "Template": template, "Service": service}));
+    for name in ["wEb.SERVICE.Dc1.CONSUL", "web.service.alt.consul", "gEO-WeB.Query.consul"] {
+        let answer = server.ask(name, A);
+        let [record] = &answer.answers[..] else { panic!("{answer}") };
+        assert_eq!((record.name.to_string(), record.ttl), (format!("{name}."), 7));
+    }
+}
+
+#[test]
+fn tagged_lan_addresses_answer_for_their_family() {
+    let mut server = Server::new();
+    server.catalog.register(&json!({
+        "Node": "n", "Address": "10.0.0.1", "TaggedAddresses": {"lan_ipv6": "fd00::1"}, "Service": {"Service": "web"},
+    }));
+    let tagged = json!({"lan_ipv4": {"Address": "10.0.0.2"}});
+    let service = json!({"Service": "own", "Address": "fd00::2", "TaggedAddresses": tagged});
+    server.catalog.register(&json!({"Node": "n", "SkipNodeUpdate": true, "Service": service}));
+    for (name, v4, v6) in [
+        ("n.node.consul", "10.0.0.1", "fd00::1"),
+        ("web.service.consul", "10.0.0.1", "fd00::1"),
+        ("own.service.consul", "10.0.0.2", "fd00::2"),
+    ] {
+        assert_eq!(data(&server.ask(name, A).answers), [v4], "{name}");
+        assert_eq!(data(&server.ask(name, AAAA).answers), [v6], "{name}");
+    }
+    assert_eq!(data(&server.ask("web.service.consul", SRV).additionals), ["10.0.0.1", "fd00::1"]);
+    let answer = server.ask("2.0.0.10.in-addr.arpa", RecordType::PTR);
+    assert_eq!(data(&answer.answers), ["own.service.dc1.consul."]);
+}
+
+#[test]
+fn near_puts_the_instance_of_the_agent_the_client_or_its_subnet_first() {
+    let mut server = Server::new();
+    for (at, node) in ["a", "agent", "b", "c", "d", "e"].into_iter().enumerate() {
+        server.catalog.node(node, &format!("10.0.0.{at}"), "web");
+    }
+    for (name, near) in [("agent", "_agent"), ("ip", "_ip")] {
+        server.catalog.prepare(&json!({"Name": name, "Service": {"Service": "web", "Near": near}}));
+    }
+    let subnet = EdnsOption::Subnet(ClientSubnet::new([10, 0, 0, 3].into(), 32, 0));
+    let proxied =
+        with_edns(question("ip.query.consul", A), |edns| edns.options_mut().insert(subnet));
+    for _ in 0..8 {
+        assert_eq!(data(&server.ask("agent.query.consul", A).answers)[0], "10.0.0.1");
+        assert_eq!(data(&server.ask("ip.query.consul", A).answers)[0], "10.0.0.2");
+        assert_eq!(data(&server.send(&proxied, UDP).answers)[0], "10.0.0.3");
+    }
+}

@@ -1,0 +1,104 @@
+//! Requests that the agent which received them serves itself, with I/O or from its runtime state.
+
+use bytes::Bytes;
+
+use crate::api::Wait;
+
+/// A request to one agent. Strings are as the client sent them.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum AgentRequest {
+    /// Reads a local service, and blocks while its content has this hash.
+    Service {
+        /// The service id.
+        id: String,
+        /// The hash that the client knows; may be empty.
+        hash: String,
+        /// The longest time to block.
+        wait: Wait,
+    },
+    /// `/v1/agent/self`.
+    Describe,
+    /// Lists the members of the gossip pool.
+    Members {
+        /// Selects the WAN pool.
+        wan: bool,
+    },
+    /// Joins a gossip pool.
+    Join {
+        /// The address of a member.
+        address: String,
+        /// Selects the WAN pool.
+        wan: bool,
+    },
+    /// Leaves the cluster gracefully and shuts down.
+    Leave,
+    /// Forces a member into the left state.
+    ForceLeave {
+        /// The node name.
+        node: String,
+        /// Also removes it from the member list.
+        prune: bool,
+    },
+    /// Reloads the configuration.
+    Reload,
+    /// Streams the log.
+    Monitor {
+        /// The lowest log level.
+        level: String,
+        /// Formats lines as JSON.
+        json: bool,
+    },
+    /// Reports metrics.
+    Metrics {
+        /// Uses the Prometheus text format.
+        prometheus: bool,
+    },
+    /// `/v1/agent/host`: information about the machine.
+    Host,
+    /// Fires a user event.
+    Fire(Event),
+    /// Lists the user events that this agent has received.
+    Events {
+        /// Their name; empty: all.
+        name: String,
+        /// The index that the client knows.
+        index: u64,
+        /// The longest time to block.
+        wait: Wait,
+    },
+    /// Lists the gossip keys of all members.
+    ListKeys,
+    /// Installs a gossip key, in base64.
+    InstallKey(String),
+    /// Makes a gossip key the primary one.
+    UseKey(String),
+    /// Removes a gossip key.
+    RemoveKey(String),
+    /// Streams a snapshot from a server.
+    Save {
+        /// Any server may take it from its own state.
+        stale: bool,
+    },
+    /// Restores a snapshot from this archive.
+    Restore(Bytes),
+    /// Reports the coordinates of the servers in the WAN pool.
+    WanCoordinates,
+    /// Serves the web UI.
+    Ui,
+}
+
+/// A user event with its filters.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub struct Event {
+    /// The name.
+    pub name: String,
+    /// The payload.
+    pub payload: Bytes,
+    /// A regular expression for node names; empty: all.
+    pub node: String,
+    /// A regular expression for service names; empty: all.
+    pub service: String,
+    /// A regular expression for service tags; empty: all.
+    pub tag: String,
+}

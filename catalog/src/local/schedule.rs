@@ -1,0 +1,259 @@
+//! When checks run and expire, and what their results change.
+
+use std::fmt;
+
+use uwasa_core::time::Instant;
+
+use super::definition::LocalCheckDefinition;
+use super::spec::CheckSpec;
+use super::state::{LocalCheck, Source, nanos};
+use super::table::Timer;
+use super::{Item, Local};
+use crate::entry::{CRITICAL, PASSING};
+use crate::store::Store;
+
+/// How often aliases of other nodes are evaluated.
+const ALIAS_INTERVAL: u64 = 1_000_000_000;
+/// The output of a check whose TTL has run out.
+pub(super) const EXPIRED: &str = "TTL expired";
+/// Bytes of output in a notice.
+const NOTICE_BYTES: usize = 256;
+
+/// A check that is due to run.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Run {
+    /// Its definition.
+    pub definition: LocalCheckDefinition,
+}
+
+/// One run of a check. Its result goes to [`Local::finish`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Job {
+    /// What to run.
+    pub spec: CheckSpec,
+    /// Where the definition comes from.
+    pub source: Source,
+    number: u64,
+}
+
+/// Something that operators should find in the log.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Notice {
+    /// A check has a new status, or its first result confirms that it is critical.
+    Status {
+        /// The id of the check.
+        check: String,
+        /// The new status.
+        status: String,
+        /// The beginning of its output.
+        output: String,
+    },
+    /// A service was removed by `deregister_critical_service_after`.
+    Reaped {
+        /// The id of the service.
+        service: String,
+        /// The id of the check that was critical.
+        check: String,
+    },
+}
+
+impl Notice {
+    /// Whether it is logged as a warning.
+    #[must_use]
+    pub fn is_warning(&self) -> bool {
+        !matches!(self, Self::Status { status, .. } if status == PASSING)
+    }
+}
+
+impl fmt::Display for Notice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Status { check, status, .. } if status == PASSING => {
+                write!(f, "check {check:?} is now passing")
+            }
+            Self::Status { check, status, output } => {
+                write!(f, "check {check:?} is now {status}: {output:?}")
+            }
+            Self::Reaped { service, check } => write!(
+                f,
+                "service {service:?} is deregistered: check {check:?} was critical for longer than deregister_critical_service_after"
+            ),
+        }
+    }
+}
+
+impl Local {
+    /// When [`Self::take_due`] is due next.
+    #[must_use]
+    pub fn deadline(&self) -> Instant {
+        let timer = self.checks.next_timer().map_or(Instant::MAX, |(at, ..)| *at);
+        let has_remote_aliases = self.checks.remote_aliases().next().is_some();
+        if has_remote_aliases { timer.min(self.next_alias_round) } else { timer }
+    }
+
+    /// Fires the due timers, and returns the checks to run. `store` holds the catalog rows of other nodes.
+    pub fn take_due(&mut self, store: &Store, now: Instant) -> Vec<Job> {
+        let mut jobs = Vec::new();
+        while let Some((_, timer, id)) =
+            self.checks.next_timer().filter(|(at, ..)| *at <= now).cloned()
+        {
+            match timer {
+                Timer::Due => jobs.extend(self.begin_or_expire(&id, now)),
+                Timer::Output => {
+                    self.checks.update(&id, |own| own.output_due = None);
+                    self.unsynced.insert(Item::Check(id));
+                }
+                Timer::Reap => self.reap(id),
+            }
+        }
+        let is_alias_round = self.next_alias_round <= now;
+        if is_alias_round {
+            self.next_alias_round = now.plus_nanos(ALIAS_INTERVAL);
+        }
+        self.follow(is_alias_round.then_some(store), now);
+        jobs
+    }
+
+    /// [`Self::take_due`] for checks without [`super::CheckOptions`]; results go to [`Self::ran`].
+    pub fn timeout(&mut self, store: &Store, now: Instant) -> Vec<Run> {
+        let jobs = self.take_due(store, now).into_iter();
+        jobs.map(|job| Run { definition: job.spec.definition }).collect()
+    }
+
+    fn begin_or_expire(&mut self, id: &str, now: Instant) -> Option<Job> {
+        if self.checks.get(id)?.has_ttl() {
+            self.expire(id, now);
+            self.mark_unsaved(Item::Check(id.to_owned()));
+            return None;
+        }
+        self.jobs += 1;
+        let number = self.jobs;
+        self.checks.update(id, |own| {
+            (own.running, own.is_redefined, own.due) = (Some(number), false, now);
+            Job { spec: own.spec.clone(), source: own.source, number }
+        })
+    }
+
+    pub(super) fn expire(&mut self, id: &str, now: Instant) {
+        self.checks.update(id, |own| own.due = Instant::MAX);
+        self.set_status(id, CRITICAL, EXPIRED.to_owned(), now);
+    }
+
+    fn reap(&mut self, check: String) {
+        let Some(own) = self.checks.get(&check) else { return };
+        let service = own.check.service_id.clone();
+        self.deregister(&service);
+        self.notices.insert(Item::Service(service.clone()), Notice::Reaped { service, check });
+    }
+
+    /// Whether the result of a run is still wanted. If not, the run may be cancelled.
+    #[must_use]
+    pub fn is_awaited(&self, job: &Job) -> bool {
+        let own = self.checks.get(&job.spec.definition.id);
+        own.is_some_and(|own| own.running == Some(job.number) && !own.is_redefined)
+    }
+
+    /// Records the result of a run. It is dropped if the check was removed or redefined meanwhile.
+    pub fn finish(&mut self, job: &Job, status: &str, output: String, now: Instant) {
+        let id = &job.spec.definition.id;
+        if self.checks.get(id).is_some_and(|own| own.running == Some(job.number)) {
+            self.ran(id, status, output, now);
+        }
+    }
+
+    /// Records the result of a run.
+    pub fn ran(&mut self, id: &str, status: &str, output: String, now: Instant) {
+        let counts = self.checks.update(id, |own| {
+            own.running = None;
+            let counts = !std::mem::take(&mut own.is_redefined);
+            if counts {
+                own.due = own.due.plus_nanos(nanos(own.spec.definition.interval)).max(now);
+            }
+            counts
+        });
+        if counts == Some(true) {
+            self.take_result(id, status, output, now, |own, output| {
+                own.apply_result(status, output, now)
+            });
+            self.follow(None, now);
+        }
+    }
+
+    /// Records an update of a TTL check.
+    ///
+    /// # Errors
+    /// There is no such check.
+    pub fn report(
+        &mut self,
+        id: &str,
+        status: &str,
+        output: &str,
+        now: Instant,
+    ) -> Result<(), String> {
+        let own = self.checks.get(id).filter(|own| own.has_ttl());
+        let own = own.ok_or_else(|| format!("CheckID \"{id}\" does not have associated TTL"))?;
+        let output = cut(output, own.spec.definition.output_max);
+        self.restart_ttl(id, now);
+        self.set_status(id, status, output, now);
+        self.follow(None, now);
+        Ok(())
+    }
+
+    pub(super) fn restart_ttl(&mut self, id: &str, now: Instant) {
+        self.checks.update(id, |own| own.due = now.plus_nanos(nanos(own.spec.definition.ttl)));
+        self.mark_unsaved(Item::Check(id.to_owned()));
+    }
+
+    pub(super) fn set_status(&mut self, id: &str, status: &str, output: String, now: Instant) {
+        self.take_result(id, status, output, now, |own, output| own.set(status, output, now));
+    }
+
+    /// Applies a result. A new status is synced at once, new output alone after `output_interval`.
+    fn take_result(
+        &mut self,
+        id: &str,
+        result: &str,
+        output: String,
+        now: Instant,
+        apply: impl FnOnce(&mut LocalCheck, String) -> bool,
+    ) {
+        let output_due = now.plus_nanos(self.output_interval);
+        let outcome = self.checks.update(id, |own| {
+            let is_new_output = own.check.output != output;
+            let changed = apply(own, output);
+            if changed {
+                own.output_due = None;
+            } else if is_new_output {
+                own.output_due.get_or_insert(output_due);
+            }
+            // Checks begin critical: without this, one that never passes would never be logged.
+            let confirms = !own.is_announced && result == CRITICAL && own.check.status == CRITICAL;
+            own.is_announced |= changed || confirms;
+            let notice = (changed || confirms).then(|| Notice::Status {
+                check: id.to_owned(),
+                status: own.check.status.clone(),
+                output: uwasa_core::text::start(own.check.output.trim(), NOTICE_BYTES).to_owned(),
+            });
+            (changed, notice)
+        });
+        let Some((changed, notice)) = outcome else { return };
+        if changed {
+            self.unsynced.insert(Item::Check(id.to_owned()));
+        }
+        self.notices.extend(notice.map(|notice| (Item::Check(id.to_owned()), notice)));
+    }
+
+    /// What is to be logged since the last call: the latest notice of each service and check.
+    pub fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.notices).into_values().collect()
+    }
+}
+
+/// Truncates a string at a character boundary, and appends a note that it was cut.
+fn cut(text: &str, max: usize) -> String {
+    if text.len() <= max {
+        return text.to_owned();
+    }
+    format!("{} ... (captured {max} of {} bytes)", uwasa_core::text::start(text, max), text.len())
+}

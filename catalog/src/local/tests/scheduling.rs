@@ -1,0 +1,128 @@
+//! TTLs, runs, aliases and notices.
+
+use super::*;
+
+fn notices(local: &mut Local) -> Vec<String> {
+    local.take_notices().iter().map(Notice::to_string).collect()
+}
+
+#[test]
+fn a_registration_restarts_the_ttl_and_a_reload_does_not() {
+    let web = || json!({"Name": "web", "Check": {"TTL": "6s", "Status": "passing"}});
+    let (mut requested, mut reloaded) = (empty(), empty());
+    for second in [0, 4, 8] {
+        requested.submit(registration(web()), at(second)).unwrap();
+        reloaded.load_files(vec![spec(web())], Vec::new(), true, at(second)).unwrap();
+    }
+    assert_eq!((requested.deadline(), reloaded.deadline()), (at(14), at(6)));
+}
+
+#[test]
+fn the_result_of_an_earlier_definition_is_dropped() {
+    let web =
+        |to: &str| registration(json!({"Name": "web", "Check": {"TCP": to, "Interval": "1s"}}));
+    let (mut local, store) = (empty(), Store::default());
+    for is_deregistered in [false, true] {
+        local.deregister("web");
+        local.submit(web("old:1"), at(0)).unwrap();
+        let old = local.take_due(&store, at(1)).remove(0);
+        assert!(local.is_awaited(&old));
+        if is_deregistered {
+            local.deregister("web");
+        }
+        local.submit(web("new:1"), at(1)).unwrap();
+        assert!(!local.is_awaited(&old));
+        local.finish(&old, PASSING, String::new(), at(1));
+        assert_eq!(status(&local, "service:web"), CRITICAL);
+        let new = local.take_due(&store, at(2)).remove(0);
+        local.finish(&new, PASSING, String::new(), at(2));
+        assert_eq!(status(&local, "service:web"), PASSING);
+    }
+}
+
+#[test]
+fn a_report_cannot_end_maintenance() {
+    let mut local = empty();
+    local.maintain(None, Some(""), at(0)).unwrap();
+    assert!(local.report("_node_maintenance", PASSING, "", at(0)).is_err());
+}
+
+#[test]
+fn each_change_of_status_and_the_first_failure_are_announced_once() {
+    let (mut local, store) = (empty(), Store::default());
+    let check = json!({"CheckID": "c", "TCP": "a:1", "Interval": "1s"});
+    local.submit(registration(json!({"Name": "web", "Check": check})), at(0)).unwrap();
+    let mut told = Vec::new();
+    for (second, result) in (1..).zip([CRITICAL, CRITICAL, PASSING, PASSING, CRITICAL]) {
+        let job = local.take_due(&store, at(second)).remove(0);
+        local.finish(&job, result, format!("run\n{second}"), at(second));
+        told.extend(notices(&mut local));
+    }
+    let expected = [
+        r#"check "c" is now critical: "run\n1""#,
+        r#"check "c" is now passing"#,
+        r#"check "c" is now critical: "run\n5""#,
+    ];
+    assert_eq!(told, expected);
+}
+
+#[test]
+fn an_alias_follows_its_service_and_the_node_and_no_other_alias() {
+    let mut local = empty();
+    let alias = |id: &str, service: &str| {
+        let check = json!({"id": id, "alias_service": service});
+        CheckSpec::read_standalone(&mut Fields::new(Style::File, "", check).unwrap())
+    };
+    let db =
+        spec(json!({"Name": "db", "Check": {"CheckID": "c", "TTL": "1h", "Status": "passing"}}));
+    local.load_files(vec![db], vec![alias("x", "db"), alias("y", "late")], true, at(0)).unwrap();
+    let both = |local: &Local| [status(local, "x"), status(local, "y")].map(str::to_owned);
+    assert_eq!(both(&local), [PASSING, CRITICAL]);
+    local.submit(registration(json!({"Name": "late"})), at(0)).unwrap();
+    local.report("c", "warning", "", at(0)).unwrap();
+    assert_eq!(both(&local), ["warning", PASSING]);
+    local.maintain(None, Some(""), at(0)).unwrap();
+    assert_eq!(both(&local), [CRITICAL, CRITICAL]);
+    local.maintain(None, None, at(0)).unwrap();
+    local.submit(Operation::DeregisterService("late".to_owned()), at(0)).unwrap();
+    assert_eq!(both(&local), ["warning", CRITICAL]);
+}
+
+#[test]
+fn an_alias_of_another_node_follows_the_catalog() {
+    let mut world = World::new(json!({"name": "db", "check": {"id": "c", "ttl": "1h"}}));
+    world.sync();
+    let mut other = Local::new("b", [0; 32], SECOND);
+    let check = json!({"CheckID": "x", "AliasNode": "a", "AliasService": "db"});
+    other.submit(registration(json!({"Name": "web", "Check": check})), at(0)).unwrap();
+    assert_eq!(other.follows(), ["a", "b"]);
+    for result in [PASSING, "warning", CRITICAL] {
+        world.local.report("c", result, "", at(0)).unwrap();
+        world.sync();
+        other.take_due(&world.store, other.deadline());
+        assert_eq!(status(&other, "x"), result);
+    }
+}
+
+/// With a scan of all checks in any of these steps, this takes many minutes.
+#[test]
+fn ten_thousand_services_with_aliases_are_loaded_run_and_removed() {
+    const COUNT: usize = 10_000;
+    let service = |n: usize| {
+        let checks =
+            json!([{"TCP": "a:1", "Interval": "10s"}, {"AliasService": format!("s{}", n / 2)}]);
+        spec(json!({"Name": format!("s{n}"), "Checks": checks}))
+    };
+    let (mut local, store) = (empty(), Store::default());
+    local.load_files((0..COUNT).map(service).collect(), Vec::new(), true, at(0)).unwrap();
+    assert_eq!(local.take_changes(&store).len(), COUNT);
+    while local.deadline() <= at(10) {
+        let now = local.deadline();
+        for job in local.take_due(&store, now) {
+            local.finish(&job, PASSING, String::new(), now);
+        }
+    }
+    assert_eq!(local.checks().filter(|check| check.status == PASSING).count(), 2 * COUNT);
+    local.load_files(Vec::new(), Vec::new(), true, at(10)).unwrap();
+    assert_eq!((local.checks().count(), local.deadline()), (0, Instant::MAX));
+}

@@ -1,0 +1,60 @@
+//! Planted bugs, which prove that the simulator's checkers find what they claim to find.
+//!
+//! The bugs sit in the code that ships. Without the feature `mutants` none can be turned on, and the compiler removes them.
+
+/// A bug that can be planted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Mutant {
+    /// A write is acknowledged when only the leader has it.
+    CommitsWithoutQuorum,
+    /// A server that believes itself the leader answers reads without a lease or a ReadIndex round.
+    ReadsWithoutMajority,
+    /// A WAL write counts as durable before its fsync.
+    AnswersBeforeSync,
+    /// The term and the vote are never written.
+    ForgetsVote,
+    /// Acquiring a lock that is held reports success.
+    GivesLockTwice,
+    /// Recovery trusts a commit index from a torn WAL write.
+    TornAfterCommit,
+    /// Recovery takes a zeroed block of the WAL for its end.
+    ZeroedBlock,
+    /// After a restore, writes get indexes below those in the backup, so blocking queries miss them.
+    RestoreNewClusterWatch,
+    /// A client stays with a server that is cut off from the leader.
+    ClientOfCutServer,
+}
+
+impl Mutant {
+    /// All of them, with their names in scenarios.
+    pub const ALL: [(Self, &'static str); 9] = [
+        (Self::CommitsWithoutQuorum, "commits_without_quorum"),
+        (Self::ReadsWithoutMajority, "reads_without_majority"),
+        (Self::AnswersBeforeSync, "answers_before_sync"),
+        (Self::ForgetsVote, "forgets_vote"),
+        (Self::GivesLockTwice, "gives_lock_twice"),
+        (Self::TornAfterCommit, "torn_after_commit"),
+        (Self::ZeroedBlock, "zeroed_block"),
+        (Self::RestoreNewClusterWatch, "restore_new_cluster_watch"),
+        (Self::ClientOfCutServer, "client_of_cut_server"),
+    ];
+}
+
+/// The bug that is planted, if any.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct Planted(Option<Mutant>);
+
+impl Planted {
+    /// Plants this bug. It has no effect without the feature `mutants`.
+    #[must_use]
+    pub const fn new(mutant: Option<Mutant>) -> Self {
+        Self(mutant)
+    }
+
+    /// Whether this bug is planted.
+    #[must_use]
+    pub fn is(self, mutant: Mutant) -> bool {
+        cfg!(feature = "mutants") && self.0 == Some(mutant)
+    }
+}

@@ -1,0 +1,70 @@
+//! The healthy instances of a service, at a cost that is linear in its instances and their checks.
+
+use std::collections::BTreeSet;
+
+use crate::entry::{CRITICAL, PASSING};
+use crate::store::{NodeRow, ServiceRow, Store};
+
+/// A service instance that may get traffic.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Instance<'a> {
+    pub(crate) node: &'a NodeRow,
+    pub(crate) row: &'a ServiceRow,
+    /// One of its checks, or of its node's, is not passing.
+    pub(crate) is_warning: bool,
+}
+
+/// The result of a lookup.
+pub(crate) struct Selection<'a> {
+    pub(crate) instances: Vec<Instance<'a>>,
+    /// How many instances were looked at: the cost of the lookup.
+    pub(crate) examined: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Health {
+    Passing,
+    Warning,
+    Critical,
+}
+
+/// The healthy instances of `service` that `matches` accepts, by node and service ID.
+pub(crate) fn select<'a>(
+    store: &'a Store,
+    service: &str,
+    only_passing: bool,
+    ignored_checks: &[String],
+    matches: impl Fn(&ServiceRow) -> bool,
+) -> Selection<'a> {
+    let ignored: BTreeSet<&str> = ignored_checks.iter().map(String::as_str).collect();
+    let worst = |node: &str, service_id: &str| {
+        let checks = store.checks().of_service(node, service_id);
+        let counted = checks.filter(|row| !ignored.contains(row.check.id.as_str()));
+        let health = counted.map(|row| match row.check.status.as_str() {
+            PASSING => Health::Passing,
+            CRITICAL => Health::Critical,
+            _ => Health::Warning,
+        });
+        health.max().unwrap_or(Health::Passing)
+    };
+    let tolerated = if only_passing { Health::Passing } else { Health::Warning };
+    let mut selection = Selection { instances: Vec::new(), examined: 0 };
+    // Instances come node by node, so each node's own checks are read once.
+    let mut current: Option<(&str, &NodeRow, Health)> = None;
+    for row in store.services().named(service) {
+        selection.examined += 1;
+        if !matches(row) {
+            continue;
+        }
+        if current.is_none_or(|(name, ..)| name != row.node) {
+            let node = store.nodes().get(&row.node);
+            current = node.map(|node| (row.node.as_str(), node, worst(&row.node, "")));
+        }
+        let Some((_, node, node_health)) = current else { continue };
+        let health = node_health.max(worst(&row.node, &row.service.id));
+        if health <= tolerated {
+            selection.instances.push(Instance { node, row, is_warning: health == Health::Warning });
+        }
+    }
+    selection
+}

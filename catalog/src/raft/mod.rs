@@ -1,0 +1,542 @@
+//! Raft: leader election, log replication and the WAL format. Only this module uses the `raft` crate. It supplies the
+//! crate with time, randomness and storage from outside, and keeps peers' messages from making it panic.
+
+#![allow(
+    clippy::field_reassign_with_default,
+    reason = "messages of the library have fields that only it can set"
+)]
+
+mod guard;
+mod log;
+pub mod record;
+mod recovery;
+mod ticker;
+mod vote;
+pub mod wal;
+mod wire;
+
+use core::time::Duration;
+use std::collections::VecDeque;
+
+use ::raft::eraftpb::{Message, MessageType, Snapshot};
+use ::raft::{Config, RawNode, SnapshotStatus, StateRole};
+use bytes::Bytes;
+use uwasa_core::rng::Rng;
+use uwasa_core::time::Instant;
+
+use crate::entry::{Membership, Peer, ServerChange, ServerId};
+use crate::store::Store;
+use log::{Log, conf_state};
+pub(crate) use recovery::apply;
+pub use recovery::{LogCorruption, RecoveredState};
+use ticker::Ticker;
+pub(crate) use vote::read as vote;
+pub use vote::{Ballot, Vote};
+
+// Former names; see `crate::compat`.
+#[doc(hidden)]
+pub use self::{LogCorruption as Damage, LogId as Place, RecoveredState as Past};
+
+/// Identifies a log entry by index and term.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
+pub struct LogId {
+    /// The log index, starting at 1.
+    pub index: u64,
+    /// The term in which the entry was proposed.
+    pub term: u64,
+}
+
+impl LogId {
+    /// Whether a log that ends here is more up to date than one that ends at `other` (Raft paper, section 5.4.1).
+    pub(crate) fn is_after(self, other: Self) -> bool {
+        (self.term, self.index) > (other.term, other.index)
+    }
+}
+
+/// The payload of a log entry.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Content {
+    /// The no-op entry with which a new leader begins its term.
+    Nothing,
+    /// An encoded command for the state store.
+    Entry(Bytes),
+    /// A membership change.
+    Servers(ServerChange),
+}
+
+/// Why a peer's message was dropped.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Refused(pub &'static str);
+
+/// Largest append message, unless a single entry is larger.
+const MESSAGE_BYTES: u64 = 1 << 20;
+/// Most append messages in flight to one follower.
+const MESSAGES_MAX: usize = 64;
+/// Most bytes of uncommitted entries. Further proposals are refused.
+const PROPOSED_BYTES: u64 = 64 << 20;
+/// Most bytes of applied entries kept for lagging followers.
+const KEPT_BYTES: u64 = 64 << 20;
+/// The same limit while a follower catches up after a snapshot.
+const NEEDED_BYTES: u64 = 1 << 30;
+
+/// A write to the WAL.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Save {
+    /// To be passed to [`RaftNode::stored`] after the fsync; `None` if the write needs none.
+    pub(crate) token: Option<u64>,
+    /// The encoded records.
+    pub(crate) records: Vec<u8>,
+    /// The index of the first entry in `records`; 0 if there is none.
+    pub(crate) first: u64,
+}
+
+/// What the caller must persist, send and apply.
+#[derive(Default, Debug)]
+pub(crate) struct Ready {
+    pub(crate) save: Option<Save>,
+    /// Encoded messages with their recipients.
+    pub(crate) messages: Vec<(ServerId, Bytes)>,
+    /// Followers that need a snapshot.
+    pub(crate) need_snapshot: Vec<ServerId>,
+    /// Committed entries to apply, in order.
+    pub(crate) committed: Vec<(LogId, Content)>,
+    /// ReadIndex rounds that a quorum has confirmed: the number of the round and its read index.
+    pub(crate) read_states: Vec<(u64, u64)>,
+    /// The leader's snapshot that replaces the state store once `save` is synced.
+    pub(crate) snapshot: Option<LogId>,
+}
+
+/// Messages and committed entries that are held back until a WAL write is synced.
+struct Waiting {
+    number: u64,
+    /// The write is synced, or needs no sync.
+    done: bool,
+    /// The term and vote that are durable after the write.
+    vote: (u64, u64),
+    messages: Vec<Message>,
+    /// A committed membership change and the entries after it.
+    committed: Vec<(LogId, Content)>,
+}
+
+/// One server's Raft state machine.
+pub(crate) struct RaftNode {
+    raw: RawNode<Log>,
+    ticker: Ticker,
+    /// The durable term and vote.
+    stored: (u64, u64),
+    waiting: VecDeque<Waiting>,
+    /// No vote is granted before this time: a leader's lease may rest on a heartbeat acknowledged before the restart.
+    no_vote_until: Instant,
+    /// The last term in which this server began a leadership transfer.
+    has_transferred: u64,
+    /// The last of the acknowledged entries that the WAL has lost. A quorum may have counted on them, so in elections
+    /// this server acts as if it still had them.
+    lost: Option<LogId>,
+}
+
+impl RaftNode {
+    /// Resumes from the recovered state. Also returns the state store and membership after the committed entries.
+    pub(crate) fn open(
+        (me, peer): (ServerId, Peer),
+        mut recovered: RecoveredState,
+        election: Duration,
+        rng: Rng,
+        now: Instant,
+    ) -> Result<(Self, Store, Membership), String> {
+        recovered.finish(me, peer);
+        let RecoveredState { log, store, servers, lost, .. } = recovered;
+        let config = Config {
+            id: me,
+            election_tick: ticker::ELECTION,
+            heartbeat_tick: ticker::HEARTBEAT,
+            applied: log.applied.index,
+            max_size_per_msg: MESSAGE_BYTES,
+            max_inflight_msgs: MESSAGES_MAX,
+            check_quorum: true,
+            pre_vote: true,
+            batch_append: true,
+            max_uncommitted_size: PROPOSED_BYTES,
+            max_committed_size_per_ready: 16 * MESSAGE_BYTES,
+            ..Config::default()
+        };
+        let stored = (log.hard.term, log.hard.vote);
+        let is_new = log.hard.term <= 1;
+        let logger = slog::Logger::root(slog::Discard, slog::o!());
+        let mut raw = RawNode::new(&config, log, &logger).map_err(|error| error.to_string())?;
+        let mut ticker = Ticker::new(election, rng, now);
+        ticker.set(&mut raw, true);
+        let quiet = if is_new { 0 } else { ticker.time(ticker::ELECTION as u64) };
+        let no_vote_until = now.plus_nanos(quiet);
+        let waiting = VecDeque::new();
+        let mut raft =
+            Self { raw, ticker, stored, waiting, no_vote_until, has_transferred: 0, lost };
+        if raft.is_sole_voter() {
+            // A sole voter need not wait for an election timeout.
+            let _ = raft.raw.campaign();
+            raft.reset_timeout();
+        }
+        Ok((raft, store, servers))
+    }
+
+    fn reset_timeout(&mut self) {
+        self.ticker.set(&mut self.raw, false);
+    }
+
+    /// Whether this server is the only voter.
+    pub(crate) fn is_sole_voter(&self) -> bool {
+        self.votes_alone() && self.missing().is_none()
+    }
+
+    fn votes_alone(&self) -> bool {
+        let raft = &self.raw.raft;
+        raft.promotable() && raft.prs().is_singleton()
+    }
+
+    /// Whether the election timer is stopped, because this server would win an election without asking anybody. It must
+    /// first sync its earlier writes. If it has lost entries, the commit of a second voter may be among them.
+    fn must_not_campaign(&self) -> bool {
+        self.votes_alone()
+            && !self.is_leader()
+            && (!self.waiting.is_empty() || self.missing().is_some())
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.raw.raft.state == StateRole::Leader
+    }
+
+    /// Whether this server is not a follower: a pre-candidate, a candidate or the leader.
+    pub(crate) fn is_candidate(&self) -> bool {
+        self.raw.raft.state != StateRole::Follower
+    }
+
+    /// Whether this server is the leader and has applied an entry of its own term, and so all earlier committed
+    /// entries.
+    pub(crate) fn has_committed_own_term(&self) -> bool {
+        self.is_leader() && self.raw.raft.apply_to_current_term()
+    }
+
+    pub(crate) fn leader(&self) -> Option<ServerId> {
+        Some(self.raw.raft.leader_id).filter(|id| *id != 0)
+    }
+
+    pub(crate) fn term(&self) -> u64 {
+        self.raw.raft.term
+    }
+
+    /// The index of the last entry.
+    pub(crate) fn last(&self) -> u64 {
+        self.raw.raft.raft_log.last_index()
+    }
+
+    /// The index and term of the last entry.
+    pub(crate) fn last_log_id(&self) -> LogId {
+        LogId { index: self.last(), term: self.raw.raft.raft_log.last_term() }
+    }
+
+    /// The last of the lost entries, until the leader has replaced them.
+    fn missing(&self) -> Option<LogId> {
+        self.lost.filter(|lost| lost.is_after(self.last_log_id()))
+    }
+
+    /// The term of an entry; 0: it is not in the log.
+    pub(crate) fn term_of(&self, index: u64) -> u64 {
+        self.raw.raft.raft_log.term(index).unwrap_or(0)
+    }
+
+    /// The term and content of an entry in the log.
+    pub(crate) fn entry(&self, index: u64) -> Option<(u64, Bytes)> {
+        self.raw.store().get(index).map(|entry| (entry.term, wire::content(entry)))
+    }
+
+    /// The last entry that was applied.
+    pub(crate) fn last_applied(&self) -> LogId {
+        self.raw.store().applied
+    }
+
+    /// The commit index.
+    pub(crate) fn committed(&self) -> u64 {
+        self.raw.raft.raft_log.committed
+    }
+
+    /// The last locally synced index, if followers have committed beyond it.
+    pub(crate) fn overtaken_at(&self) -> Option<u64> {
+        let log = &self.raw.raft.raft_log;
+        (log.committed > log.persisted).then_some(log.persisted)
+    }
+
+    /// On the leader: a follower's match index, and whether it was recently active.
+    pub(crate) fn progress(&self, server: ServerId) -> Option<(u64, bool)> {
+        let progress = self.raw.raft.prs().get(server)?;
+        Some((progress.matched, progress.recent_active))
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        // A sole voter sends no heartbeats.
+        if self.must_not_campaign() || (self.is_sole_voter() && self.is_leader()) {
+            None
+        } else {
+            self.ticker.deadline(&self.raw)
+        }
+    }
+
+    /// Advances the Raft clock to `now`.
+    pub(crate) fn timeout(&mut self, now: Instant) {
+        if self.must_not_campaign() {
+            return;
+        }
+        self.ticker.catch_up(&mut self.raw, now);
+    }
+
+    /// Handles a Raft message from a peer.
+    pub(crate) fn step(
+        &mut self,
+        from: ServerId,
+        bytes: Bytes,
+        now: Instant,
+    ) -> Result<(), Refused> {
+        self.timeout(now);
+        let message = wire::decode(from, bytes).ok_or(Refused("it cannot be read"))?;
+        let raft = &self.raw.raft;
+        guard::check(&message, raft.id, (raft.term, raft.state), &raft.raft_log)?;
+        let asks_vote = matches!(
+            message.get_msg_type(),
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote
+        );
+        if asks_vote && now < self.no_vote_until && message.context.is_empty() {
+            return Ok(());
+        }
+        let candidate = LogId { index: message.index, term: message.log_term };
+        let lacks = |lost: LogId| {
+            (asks_vote && lost.is_after(candidate))
+                || message.get_msg_type() == MessageType::MsgTimeoutNow
+        };
+        if self.missing().is_some_and(lacks) {
+            return Ok(());
+        }
+        // The errors need no handling: the peer is unknown, or a proposal was dropped.
+        let _ = self.raw.step(message);
+        self.reset_timeout();
+        Ok(())
+    }
+
+    /// Proposes a command. `None` if this server is not a ready leader or Raft drops the proposal.
+    pub(crate) fn propose(&mut self, entry: Vec<u8>) -> Option<LogId> {
+        self.has_committed_own_term().then(|| self.raw.propose(Vec::new(), entry).ok())??;
+        Some(LogId { index: self.last(), term: self.term() })
+    }
+
+    /// Proposes a membership change. `None` if this server is not a ready leader or another change is pending.
+    pub(crate) fn propose_change(&mut self, wanted: &ServerChange) -> Option<LogId> {
+        if !self.has_committed_own_term() || self.raw.raft.has_pending_conf() {
+            return None;
+        }
+        let mut context = vec![wire::SERVERS];
+        wanted.encode(&mut context);
+        self.raw.propose_conf_change(context, wire::change(wanted)).ok()?;
+        Some(LogId { index: self.last(), term: self.term() })
+    }
+
+    /// Starts a ReadIndex round. Its result appears in [`Ready::read_states`] under `number`.
+    pub(crate) fn read_index(&mut self, number: u64) {
+        self.raw.read_index(number.to_le_bytes().to_vec());
+        self.reset_timeout();
+    }
+
+    /// Starts a leadership transfer.
+    pub(crate) fn transfer(&mut self, to: ServerId) {
+        self.has_transferred = self.term();
+        self.raw.transfer_leader(to);
+        self.reset_timeout();
+    }
+
+    /// Whether a transfer began in this term. Its target bypasses the followers' election timeout, so no lease is safe.
+    pub(crate) fn has_begun_transfer(&self) -> bool {
+        self.has_transferred == self.term()
+    }
+
+    /// Becomes a follower in the current term.
+    pub(crate) fn step_down(&mut self) {
+        let term = self.term();
+        self.raw.raft.become_follower(term, 0);
+        self.reset_timeout();
+    }
+
+    /// Takes the pending work, if there is any.
+    pub(crate) fn ready(&mut self) -> Option<Ready> {
+        if !self.raw.has_ready() {
+            return None;
+        }
+        let mut raw_ready = self.raw.ready();
+        let (mut ready, hard) = (Ready::default(), self.raw.raft.hard_state());
+        let entries = raw_ready.take_entries();
+        let number = raw_ready.number();
+        let about = raw_ready.snapshot().get_metadata();
+        if about.index > 0 {
+            let log_id = LogId { index: about.index, term: about.term };
+            let servers = about.get_conf_state().clone();
+            self.raw.mut_store().restart(log_id, servers);
+            self.waiting.iter_mut().for_each(|waiting| waiting.committed.clear());
+            ready.snapshot = Some(log_id);
+        }
+        self.raw.mut_store().append(&entries);
+        let mut committed: Vec<_> = raw_ready
+            .take_committed_entries()
+            .iter()
+            .map(|entry| (LogId { index: entry.index, term: entry.term }, wire::decoded(entry)))
+            .collect();
+        // A membership change is applied only after its commit index is synced. Otherwise a power failure could bring
+        // back a membership whose quorum needs a server that has since gone.
+        let changes = committed.iter().any(|(_, content)| matches!(content, Content::Servers(_)));
+        let must_sync = raw_ready.must_sync() || changes;
+        if must_sync || raw_ready.hs().is_some() {
+            let mut records = Vec::new();
+            recovery::put_state(&mut records, &hard);
+            entries.iter().for_each(|entry| recovery::put_entry(&mut records, entry));
+            let first = entries.first().map_or(0, |entry| entry.index);
+            ready.save = Some(Save { token: must_sync.then_some(number), records, first });
+        }
+        if !changes && self.waiting.iter().all(|waiting| waiting.committed.is_empty()) {
+            ready.committed = std::mem::take(&mut committed);
+        }
+        ready.read_states = raw_ready
+            .take_read_states()
+            .into_iter()
+            .filter_map(|read| {
+                Some((u64::from_le_bytes(read.request_ctx.try_into().ok()?), read.index))
+            })
+            .collect();
+        let immediate = raw_ready.take_messages();
+        let mut later = raw_ready.take_persisted_messages();
+        self.raw.advance_append_async(raw_ready);
+        // No message leaves before its term and vote are durable. Heartbeat responses promise nothing about the log, so
+        // they need not wait for entries to be synced.
+        let is_known = (hard.term, hard.vote) == self.stored;
+        let answers = |message: &mut Message| {
+            is_known && message.get_msg_type() == MessageType::MsgHeartbeatResponse
+        };
+        let mut sent: Vec<Message> = later.extract_if(.., answers).collect();
+        if is_known {
+            sent.extend(immediate)
+        } else {
+            later.extend(immediate)
+        }
+        let vote = (hard.term, hard.vote);
+        let done = !must_sync;
+        self.waiting.push_back(Waiting { number, done, vote, messages: later, committed });
+        self.address(sent, &mut ready);
+        self.release(&mut ready);
+        Some(ready)
+    }
+
+    /// Reports that the write with this token, and every earlier one, is synced.
+    pub(crate) fn stored(&mut self, token: u64) -> Ready {
+        for waiting in self.waiting.iter_mut().take_while(|waiting| waiting.number <= token) {
+            waiting.done = true;
+        }
+        let mut ready = Ready::default();
+        self.release(&mut ready);
+        self.reset_timeout();
+        ready
+    }
+
+    /// Moves the messages and entries whose writes are synced into `ready`.
+    fn release(&mut self, ready: &mut Ready) {
+        let (mut sent, mut last) = (Vec::new(), None);
+        while self.waiting.front().is_some_and(|waiting| waiting.done)
+            && let Some(waiting) = self.waiting.pop_front()
+        {
+            last = Some(waiting.number);
+            self.stored = waiting.vote;
+            sent.extend(waiting.messages);
+            ready.committed.extend(waiting.committed);
+        }
+        if let Some(number) = last {
+            self.raw.on_persist_ready(number);
+        }
+        self.address(sent, ready);
+    }
+
+    fn address(&mut self, messages: Vec<Message>, ready: &mut Ready) {
+        for message in messages {
+            if message.get_msg_type() == MessageType::MsgRequestPreVote && self.missing().is_some()
+            {
+                continue;
+            }
+            if message.get_msg_type() == MessageType::MsgSnapshot {
+                ready.need_snapshot.push(message.to);
+            } else if let Some(bytes) = wire::encode(&message) {
+                ready.messages.push((message.to, bytes));
+            }
+        }
+    }
+
+    /// Reports that a committed entry was applied. `changed` holds a membership change and the resulting membership.
+    pub(crate) fn applied(&mut self, log_id: LogId, changed: Option<(&ServerChange, &Membership)>) {
+        if let Some((change, servers)) = changed {
+            let me = self.raw.raft.id;
+            // The change was validated before it was proposed.
+            let _ = self.raw.apply_conf_change(&wire::change(change));
+            self.raw.mut_store().servers = conf_state(servers);
+            if *change == ServerChange::Remove(me) && self.is_leader() {
+                // A removed server must not stay leader.
+                self.step_down();
+            }
+        }
+        self.raw.mut_store().applied = log_id;
+        self.raw.advance_apply_to(log_id.index);
+        self.reset_timeout();
+    }
+
+    /// The applied state with the current term and vote, in the form from which a server starts.
+    pub(crate) fn applied_state(&self, store: Store, servers: Membership) -> RecoveredState {
+        let hard = self.raw.raft.hard_state();
+        RecoveredState::from_applied(store, servers, self.last_applied(), (hard.term, hard.vote))
+    }
+
+    /// Compacts the log to `kept` entries. `needed`: a follower that got a snapshot still needs the entries after this
+    /// index.
+    pub(crate) fn compact(&mut self, kept: usize, needed: Option<u64>) {
+        let (entries, bytes) = needed.map_or((kept, KEPT_BYTES), |after| {
+            let lacks = usize::try_from(self.last().saturating_sub(after)).unwrap_or(usize::MAX);
+            (kept.max(lacks), NEEDED_BYTES)
+        });
+        self.raw.mut_store().compact(entries, bytes);
+    }
+
+    /// Handles a completely received snapshot that ends at `log_id`.
+    pub(crate) fn step_snapshot(
+        &mut self,
+        from: ServerId,
+        term: u64,
+        log_id: LogId,
+        servers: &Membership,
+        now: Instant,
+    ) -> Result<(), Refused> {
+        self.timeout(now);
+        let me = self.raw.raft.id;
+        let state = conf_state(servers);
+        if log_id.index == 0 || log_id.term == 0 || term < log_id.term || state.voters.is_empty() {
+            return Err(Refused("the place of the tables makes no sense"));
+        }
+        if from == me || servers.get(me).is_none() {
+            return Err(Refused("the tables are not for this server"));
+        }
+        let mut snapshot = Snapshot::default();
+        let about = snapshot.mut_metadata();
+        (about.index, about.term) = (log_id.index, log_id.term);
+        about.set_conf_state(state);
+        let mut message = Message::default();
+        message.set_msg_type(MessageType::MsgSnapshot);
+        (message.from, message.to, message.term) = (from, me, term);
+        message.set_snapshot(snapshot);
+        let _ = self.raw.step(message);
+        self.reset_timeout();
+        Ok(())
+    }
+
+    /// Reports whether a snapshot reached its follower.
+    pub(crate) fn report_snapshot(&mut self, to: ServerId, arrived: bool) {
+        let status = if arrived { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
+        self.raw.report_snapshot(to, status);
+    }
+}

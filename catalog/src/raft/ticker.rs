@@ -1,0 +1,91 @@
+//! Drives the `raft` crate's clock. The crate counts ticks and draws timeouts from a process-wide RNG; this module
+//! derives ticks from the caller's time and timeouts from a seeded RNG, so that runs are deterministic.
+
+use core::time::Duration;
+
+use ::raft::{RawNode, StateRole};
+use uwasa_core::rng::Rng;
+use uwasa_core::time::{Instant, duration_nanos};
+
+use super::log::Log;
+
+/// The election timeout and the heartbeat interval, in ticks.
+pub(super) const ELECTION: usize = 20;
+pub(super) const HEARTBEAT: usize = 2;
+/// Added to the shortest timeout. Followers get the last heartbeat at different times, and the first candidate must not
+/// find the others still refusing to vote.
+const SLACK: usize = 2;
+/// Least ticks before a failed pre-vote is repeated. A pre-vote disturbs no leader, so this is short.
+const PRE_VOTE_RETRY: usize = 4;
+
+/// Term, role and leader. A new election timeout is drawn when one of them changes.
+type Situation = (u64, StateRole, u64);
+
+pub(super) struct Ticker {
+    /// The length of a tick, in nanoseconds.
+    tick: u64,
+    /// The time of the last counted tick.
+    counted: Instant,
+    rng: Rng,
+    /// The randomized election timeout, in ticks.
+    election_timeout: usize,
+    drawn_in: Option<Situation>,
+}
+
+impl Ticker {
+    pub(super) fn new(election: Duration, rng: Rng, now: Instant) -> Self {
+        let tick = (duration_nanos(election) / ELECTION as u64).max(1);
+        Self { tick, counted: now, rng, election_timeout: ELECTION, drawn_in: None }
+    }
+
+    /// The duration of `ticks`, in nanoseconds.
+    pub(super) fn time(&self, ticks: u64) -> u64 {
+        ticks * self.tick
+    }
+
+    /// Runs the ticks that have passed. After a long pause two election timeouts are enough to make a leader step down
+    /// before it answers.
+    pub(super) fn catch_up(&mut self, raw: &mut RawNode<Log>, now: Instant) {
+        let passed = now.nanos_since(self.counted) / self.tick;
+        self.counted = self.counted.plus_nanos(passed * self.tick);
+        for _ in 0..passed.min(2 * ELECTION as u64) {
+            let led = raw.raft.state == StateRole::Leader;
+            if self.pre_vote_retry_in(raw) == Some(1) {
+                raw.raft.election_elapsed = self.election_timeout;
+            }
+            let has_acted = raw.tick();
+            self.set(raw, has_acted && !led);
+        }
+    }
+
+    /// Overwrites the election timeout that the crate drew itself. Draws a new one if `is_new` or the [`Situation`] has
+    /// changed.
+    pub(super) fn set(&mut self, raw: &mut RawNode<Log>, is_new: bool) {
+        let situation = (raw.raft.term, raw.raft.state, raw.raft.leader_id);
+        if is_new || self.drawn_in != Some(situation) {
+            self.drawn_in = Some(situation);
+            self.election_timeout = ELECTION + SLACK + self.rng.index(ELECTION - SLACK);
+        }
+        raw.raft.set_randomized_election_timeout(self.election_timeout);
+    }
+
+    /// Ticks until a pre-candidate repeats its pre-vote; `None` in other roles.
+    fn pre_vote_retry_in(&self, raw: &RawNode<Log>) -> Option<usize> {
+        let pause = PRE_VOTE_RETRY + self.election_timeout % PRE_VOTE_RETRY;
+        (raw.raft.state == StateRole::PreCandidate)
+            .then(|| pause.saturating_sub(raw.raft.election_elapsed).max(1))
+    }
+
+    /// The next tick that has an effect: a heartbeat, an election timeout or a repeated pre-vote.
+    pub(super) fn deadline(&self, raw: &RawNode<Log>) -> Option<Instant> {
+        let raft = &raw.raft;
+        let left = match raft.state {
+            StateRole::Leader => HEARTBEAT - raft.heartbeat_elapsed().min(HEARTBEAT - 1),
+            _ if !raft.promotable() => return None,
+            _ => self.pre_vote_retry_in(raw).unwrap_or_else(|| {
+                self.election_timeout.saturating_sub(raft.election_elapsed).max(1)
+            }),
+        };
+        Some(self.counted.plus_nanos(left as u64 * self.tick))
+    }
+}

@@ -1,0 +1,129 @@
+//! What a server reports of its Raft state, for `info`, autopilot health and metrics.
+
+use std::collections::BTreeMap;
+
+use uwasa_core::time::Instant;
+
+use super::Replica;
+use super::autopilot::LAG_MAX;
+use crate::entry::ServerId;
+use crate::raft::LogId;
+
+/// The Raft role of a server.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub enum Role {
+    /// It follows a leader, or waits for one.
+    #[default]
+    Follower,
+    /// It asks for votes, or was elected and has not yet committed an entry of its term.
+    Candidate,
+    /// It leads.
+    Leader,
+}
+
+/// When messages of a peer arrived.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Contact {
+    /// Its last message.
+    pub last: Instant,
+    /// Its first message after the last gap of two election timeouts.
+    pub since: Instant,
+}
+
+/// Another server, as the leader sees it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Follower {
+    /// The last entry that it has acknowledged. The term is 0 if the leader has compacted that entry.
+    pub matched: LogId,
+    /// `None` if no message of it has arrived.
+    pub contact: Option<Contact>,
+    /// It was heard within two election timeouts, and lacks few committed entries.
+    pub keeps_up: bool,
+}
+
+/// The Raft state of one server.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct RaftStatus {
+    /// Its role.
+    pub role: Role,
+    /// Its current term.
+    pub term: u64,
+    /// The last entry of its log.
+    pub last_log: LogId,
+    /// The last entry that it knows to be committed.
+    pub commit_index: u64,
+    /// The last entry that its state store has applied.
+    pub applied_index: u64,
+    /// When it last heard a leader other than itself.
+    pub leader_contact: Option<Instant>,
+    /// On the leader, the other servers.
+    pub followers: BTreeMap<ServerId, Follower>,
+}
+
+/// When each peer was last in contact.
+#[derive(Default)]
+pub(super) struct Contacts {
+    servers: BTreeMap<ServerId, Contact>,
+    leader: Option<Instant>,
+}
+
+impl Replica {
+    /// Notes a message of another server.
+    pub(super) fn note_contact(&mut self, from: ServerId, now: Instant) {
+        if self.leader() == Some(from) {
+            self.contacts.leader = Some(now);
+        }
+        if self.servers.get(from).is_some() {
+            let unbroken =
+                self.contacts.servers.get(&from).filter(|known| self.is_recent(known, now));
+            let since = unbroken.map_or(now, |known| known.since);
+            self.contacts.servers.insert(from, Contact { last: now, since });
+        }
+    }
+
+    fn is_recent(&self, contact: &Contact, now: Instant) -> bool {
+        now.nanos_since(contact.last) < self.stall_timeout()
+    }
+
+    /// The Raft state of this server.
+    #[must_use]
+    pub fn status(&self, now: Instant) -> RaftStatus {
+        let commit_index = self.raft.committed();
+        let follower = |id: ServerId| {
+            let (index, _) = self.raft.progress(id)?;
+            let contact = self.contacts.servers.get(&id).copied();
+            let is_heard = contact.is_some_and(|contact| self.is_recent(&contact, now));
+            let matched = LogId { index, term: self.raft.term_of(index) };
+            Some((
+                id,
+                Follower {
+                    matched,
+                    contact,
+                    keeps_up: is_heard && index + LAG_MAX >= commit_index,
+                },
+            ))
+        };
+        let others = self
+            .servers
+            .all()
+            .map(|(id, _)| id)
+            .filter(|id| self.is_leader() && *id != self.settings.me);
+        RaftStatus {
+            role: match (self.is_leader(), self.is_candidate()) {
+                (true, _) => Role::Leader,
+                (false, true) => Role::Candidate,
+                (false, false) => Role::Follower,
+            },
+            term: self.raft.term(),
+            last_log: self.last_log_id(),
+            commit_index,
+            applied_index: self.store.index(),
+            leader_contact: self.contacts.leader,
+            followers: others.filter_map(follower).collect(),
+        }
+    }
+}

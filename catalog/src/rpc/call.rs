@@ -1,0 +1,215 @@
+//! RPC requests and responses.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::api::{self, Body};
+use crate::dns;
+use crate::entry::Change;
+use crate::http::{self, RequestContext, Response};
+use crate::store::restore::Step;
+
+/// A request to the servers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RpcRequest {
+    /// A request of the HTTP API; answered by [`RpcResponse::Api`]. Sent only to servers of protocol level 2.
+    Api(api::Request),
+    /// The same for older servers and from older agents; answered by [`RpcResponse::Http`].
+    Http(Tunnelled),
+    /// A change that originates in an agent, such as an anti-entropy registration.
+    #[serde(rename = "Tell")]
+    Apply(Change),
+    /// Fetches the catalog entries of these nodes.
+    Nodes(Vec<String>),
+    /// A DNS query.
+    #[serde(rename = "Name")]
+    Dns(DnsQuestion),
+    /// A step of a backup or restore. Sent only to servers that announce support in their greeting.
+    Backup(BackupCall),
+}
+
+impl RpcRequest {
+    /// The lowest protocol level of a server that understands it.
+    pub(crate) fn level(&self) -> u32 {
+        match self {
+            Self::Http(_) | Self::Apply(_) | Self::Nodes(_) | Self::Dns(_) => 0,
+            Self::Backup(_) => 1,
+            Self::Api(_) => 2,
+        }
+    }
+
+    /// The size of the HTTP body that it carries.
+    pub(crate) fn body_bytes(&self) -> usize {
+        match self {
+            Self::Api(request) => request.body_bytes,
+            Self::Http(request) => request.body.len(),
+            Self::Apply(_) | Self::Nodes(_) | Self::Dns(_) | Self::Backup(_) => 0,
+        }
+    }
+}
+
+/// A raw HTTP request, with the context of the agent that received it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Tunnelled {
+    /// The HTTP method.
+    pub method: String,
+    /// The path and query.
+    pub target: String,
+    /// The body.
+    pub body: Bytes,
+    /// The settings of the agent that received it.
+    #[serde(rename = "facts")]
+    pub context: RequestContext,
+}
+
+impl Tunnelled {
+    /// Wraps a request.
+    #[must_use]
+    pub fn new(request: &http::Request<'_>, context: &RequestContext) -> Self {
+        let (method, target) = (request.method.to_owned(), request.target.to_owned());
+        Self { method, target, body: request.body.clone(), context: context.clone() }
+    }
+
+    /// A `GET` of this target.
+    #[must_use]
+    pub fn get(target: &str, context: &RequestContext) -> Self {
+        Self::new(&http::Request { method: "GET", target, body: Bytes::new() }, context)
+    }
+
+    /// The request as it was received.
+    #[must_use]
+    pub fn request(&self) -> http::Request<'_> {
+        http::Request { method: &self.method, target: &self.target, body: self.body.clone() }
+    }
+}
+
+/// `dns_config.allow_stale` and `max_stale`: whose catalog may answer.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Staleness {
+    /// Any server may answer.
+    #[default]
+    Any,
+    /// A server whose last contact with the leader is at most this old.
+    AtMost(Duration),
+    /// Only the leader.
+    Leader,
+}
+
+/// A DNS query that an agent passes to a server.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct DnsQuestion {
+    /// The DNS message.
+    pub question: Bytes,
+    /// The settings of the agent that was asked.
+    pub settings: dns::Settings,
+    /// It came over UDP, which limits the size of the answer.
+    pub by_datagram: bool,
+    /// The node name of the agent that was asked.
+    #[serde(default)]
+    pub agent: String,
+    /// The address of its DNS client.
+    #[serde(default)]
+    pub source_ip: Option<IpAddr>,
+    /// Whose catalog may answer.
+    #[serde(default)]
+    pub staleness: Staleness,
+}
+
+impl DnsQuestion {
+    /// A query over UDP to the agent of this name, which any server may answer.
+    #[must_use]
+    pub fn new(question: Bytes, settings: dns::Settings, agent: &str) -> Self {
+        let (agent, staleness) = (agent.to_owned(), Staleness::Any);
+        Self { question, settings, by_datagram: true, agent, source_ip: None, staleness }
+    }
+}
+
+/// Backups and restores travel in chunks, one call per chunk.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum BackupCall {
+    /// Begins a backup; answered by [`RpcResponse::Download`].
+    Open {
+        /// Any server may make it.
+        stale: bool,
+    },
+    /// The next bytes of that download, on the same connection; answered by [`RpcResponse::Chunk`].
+    Read(u64),
+    /// A step of a restore, and the size of the state in the backup; answered by [`RpcResponse::Done`].
+    Restore(Step, u64),
+}
+
+/// A server's response to an [`RpcRequest`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RpcResponse {
+    /// The reply to a typed request.
+    Api(api::Reply),
+    /// The response to a raw request.
+    Http {
+        /// Its status.
+        status: u16,
+        /// Its headers.
+        headers: Vec<(String, String)>,
+        /// Its body.
+        body: Bytes,
+    },
+    /// The change was committed and applied, or the text of the error.
+    Done(Result<(), String>),
+    /// An encoded snapshot that holds only the requested nodes.
+    Nodes(Bytes),
+    /// The DNS response; `None` if the query is one for the recursors.
+    #[serde(rename = "Name")]
+    Dns(Option<Bytes>),
+    /// This server is not the leader, or knows none. The request may be retried.
+    NotLeader,
+    /// A backup has started.
+    Download {
+        /// Its id, for [`BackupCall::Read`].
+        id: u64,
+        /// The modify index of its state.
+        index: u64,
+    },
+    /// The next chunk of a backup; an empty chunk ends it.
+    Chunk(Result<Bytes, String>),
+    /// A server's version is too old for this call. The call had no effect.
+    Outdated,
+}
+
+impl From<Response> for RpcResponse {
+    fn from(response: Response) -> Self {
+        let headers =
+            response.headers.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+        Self::Http { status: response.status, headers, body: response.body }
+    }
+}
+
+impl RpcResponse {
+    /// The reply to an API request, in whichever form it came; `None` for any other response.
+    #[must_use]
+    pub fn into_reply(self) -> Option<api::Reply> {
+        match self {
+            Self::Api(reply) => Some(reply),
+            Self::Http { status, headers, body } => Some(http::reply_of(status, &headers, body)),
+            _ => None,
+        }
+    }
+
+    pub(super) fn body_bytes(&self) -> usize {
+        match self {
+            Self::Api(api::Reply { result: Ok(Body::Json(body) | Body::Value(body)), .. })
+            | Self::Http { body, .. }
+            | Self::Nodes(body)
+            | Self::Dns(Some(body))
+            | Self::Chunk(Ok(body)) => body.len(),
+            _ => 0,
+        }
+    }
+}

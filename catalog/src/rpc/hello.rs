@@ -1,0 +1,41 @@
+//! The greeting with which both ends open a connection.
+
+use serde::{Deserialize, Serialize};
+
+use crate::entry::ServerId;
+use crate::replica::ClusterId;
+
+/// What this version adds to the protocol: see [`Hello::level`].
+pub const LEVEL: u32 = 2;
+
+/// The sender's identity.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Hello {
+    /// The server id; 0 for a client agent.
+    pub id: ServerId,
+    /// The node name.
+    pub name: String,
+    /// The node id.
+    pub node_id: String,
+    /// The cluster id, once the sender belongs to a cluster.
+    pub cluster: Option<ClusterId>,
+    /// The sender's `bootstrap_expect`.
+    pub expect: usize,
+    /// The protocol extensions that the sender supports. 1: chunked backups and restores, and
+    /// [`Message::Leaderless`](super::Message::Leaderless). 2: typed API requests.
+    #[serde(default)]
+    pub level: u32,
+}
+
+impl Hello {
+    /// Whether the sender applies the log entries of a chunked restore.
+    pub(crate) fn streams_backups(&self) -> bool {
+        self.level >= 1
+    }
+
+    /// Whether the sender is a client that fails over to another server when this one has no leader.
+    pub(crate) fn can_fail_over(&self) -> bool {
+        self.id == 0 && self.level >= 1
+    }
+}

@@ -1,0 +1,164 @@
+//! The frames that follow the greetings: a 32-bit little-endian length, a kind byte and the payload.
+
+use std::sync::Arc;
+
+use bytes::{Buf as _, BufMut as _, Bytes};
+use serde::{Deserialize, Serialize};
+
+use super::{Hello, RpcRequest, RpcResponse};
+use crate::entry::{self, EncodingError};
+use crate::replica::bootstrap::BootstrapMessage;
+
+const RAFT: u8 = 1;
+const BOOTSTRAP: u8 = 2;
+const HELLO: u8 = 3;
+const CALL: u8 = 4;
+const REPLY: u8 = 5;
+const CANCEL: u8 = 6;
+const LEADERLESS: u8 = 7;
+
+/// The estimated size of an encoded value, apart from its body.
+const VALUE_BYTES: usize = 128;
+
+/// A frame.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Message {
+    /// A Raft message, a snapshot chunk or its acknowledgement.
+    Raft(Bytes),
+    /// A bootstrap message.
+    Bootstrap(BootstrapMessage),
+    /// An updated greeting.
+    Hello(Hello),
+    /// An RPC with its call number. The flag is set by a server that forwards the call to its leader; the receiver must
+    /// not forward it again.
+    Call(u64, Arc<RpcRequest>, bool),
+    /// The response to the call with this number.
+    Reply(u64, RpcResponse),
+    /// Cancels the call with this number.
+    Cancel(u64),
+    /// To a client: whether the server is cut off from any leader.
+    Leaderless(bool),
+}
+
+#[derive(Serialize, Deserialize)]
+struct Call<Request> {
+    #[serde(rename = "what")]
+    request: Request,
+    #[serde(rename = "is_last")]
+    is_forwarded: bool,
+}
+
+impl Message {
+    /// The length of a frame's header.
+    pub const HEADER_BYTES: usize = 5;
+
+    /// Appends the frame.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        let start = out.len();
+        out.put_bytes(0, Self::HEADER_BYTES);
+        let kind = self.encode_payload(out);
+        let length = u32::try_from(out.len() - start - Self::HEADER_BYTES).unwrap_or(u32::MAX);
+        out[start..start + 4].copy_from_slice(&length.to_le_bytes());
+        out[start + 4] = kind;
+    }
+
+    fn encode_payload(&self, out: &mut Vec<u8>) -> u8 {
+        match self {
+            Self::Raft(bytes) => {
+                out.put_slice(bytes);
+                RAFT
+            }
+            Self::Bootstrap(message) => {
+                entry::encode(message, out);
+                BOOTSTRAP
+            }
+            Self::Hello(hello) => {
+                entry::encode(hello, out);
+                HELLO
+            }
+            Self::Call(number, request, is_forwarded) => {
+                out.put_u64_le(*number);
+                entry::encode(&Call { request: &**request, is_forwarded: *is_forwarded }, out);
+                CALL
+            }
+            Self::Reply(number, response) => {
+                out.put_u64_le(*number);
+                entry::encode(response, out);
+                REPLY
+            }
+            Self::Cancel(number) => {
+                out.put_u64_le(*number);
+                CANCEL
+            }
+            Self::Leaderless(is_leaderless) => {
+                out.put_u8(u8::from(*is_leaderless));
+                LEADERLESS
+            }
+        }
+    }
+
+    /// Decodes a payload. `None`: the frame is to be skipped, as one of a later version is.
+    ///
+    /// # Errors
+    /// A call or a response cannot be decoded. The connection must end, or its caller would wait forever.
+    pub fn decode(kind: u8, mut payload: Bytes) -> Result<Option<Self>, EncodingError> {
+        Ok(match kind {
+            RAFT => Some(Self::Raft(payload)),
+            BOOTSTRAP => entry::decode(&payload).ok().map(Self::Bootstrap),
+            HELLO => entry::decode(&payload).ok().map(Self::Hello),
+            LEADERLESS => Some(Self::Leaderless(*payload == [1])),
+            _ => match (kind, payload.try_get_u64_le()) {
+                (CALL, Ok(number)) => {
+                    let Call { request, is_forwarded } = entry::decode(&payload)?;
+                    Some(Self::Call(number, Arc::new(request), is_forwarded))
+                }
+                (REPLY, Ok(number)) => Some(Self::Reply(number, entry::decode(&payload)?)),
+                (CANCEL, Ok(number)) => Some(Self::Cancel(number)),
+                _ => None,
+            },
+        })
+    }
+
+    /// An estimate of the frame's size that needs no encoding.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        Self::HEADER_BYTES
+            + match self {
+                Self::Raft(bytes) => bytes.len(),
+                Self::Bootstrap(_) | Self::Hello(_) => VALUE_BYTES,
+                Self::Call(_, request, _) => VALUE_BYTES + request.body_bytes(),
+                Self::Reply(_, response) => VALUE_BYTES + response.body_bytes(),
+                Self::Cancel(_) => 8,
+                Self::Leaderless(_) => 1,
+            }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_message_survives_its_encoding_and_unknown_kinds_are_skipped() {
+        for message in [
+            Message::Raft(Bytes::from_static(b"append")),
+            Message::Bootstrap(BootstrapMessage::Yes(7)),
+            Message::Hello(Hello { id: 3, ..Hello::default() }),
+            Message::Call(9, Arc::new(RpcRequest::Nodes(vec!["a".to_owned()])), true),
+            Message::Reply(9, RpcResponse::NotLeader),
+            Message::Cancel(9),
+            Message::Leaderless(true),
+        ] {
+            let mut out = vec![0xff];
+            message.encode(&mut out);
+            let mut frame = Bytes::from(out).slice(1..);
+            let (length, kind) = (frame.get_u32_le(), frame.get_u8());
+            assert_eq!(length as usize, frame.len());
+            let read = Message::decode(kind, frame).unwrap().unwrap();
+            assert_eq!(format!("{read:?}"), format!("{message:?}"));
+        }
+        assert!(Message::decode(99, Bytes::from_static(&[0; 9])).unwrap().is_none());
+        assert!(Message::decode(CALL, Bytes::from_static(&[0; 9])).is_err());
+    }
+}

@@ -1,0 +1,11 @@
+//! The messages of the server port (8300). Their serde field and variant names are the wire format.
+//!
+//! The protocol is Uwasa's own, not Consul's. One connection carries Raft messages, bootstrap messages and RPCs.
+
+mod call;
+mod hello;
+mod message;
+
+pub use call::{BackupCall, DnsQuestion, RpcRequest, RpcResponse, Staleness, Tunnelled};
+pub use hello::{Hello, LEVEL};
+pub use message::Message;

@@ -1,0 +1,111 @@
+//! A server that belongs to no cluster yet: it bootstraps one with others, or joins one that runs.
+
+use std::collections::BTreeMap;
+
+use uwasa_core::time::Instant;
+
+use super::{Output, Server, Stage, StartError};
+use crate::entry::ServerId;
+use crate::raft::RecoveredState;
+use crate::replica::ClusterId;
+use crate::replica::bootstrap::{BootstrapMessage, Plan, Step};
+use crate::store::Snapshot;
+
+fn log_failure(done: Result<(), StartError>) {
+    if let Err(error) = done {
+        tracing::error!(target: "agent", "this server cannot take part (in Raft): {error}");
+    }
+}
+
+impl Server {
+    pub(super) fn on_bootstrap(&mut self, from: ServerId, message: BootstrapMessage, now: Instant) {
+        match &mut self.stage {
+            Stage::Bootstrapping(bootstrap) => {
+                let step = bootstrap.receive(from, message);
+                self.execute_step(step, now);
+            }
+            Stage::Running(_) => {
+                // A bootstrapped server accepts only its own cluster id.
+                let BootstrapMessage::Promise(plan) = message else { return };
+                let is_own = self.cluster == Some(plan.cluster);
+                let answer = if is_own { BootstrapMessage::Yes } else { BootstrapMessage::Never };
+                self.outputs.push(Output::Bootstrap(from, answer(plan.cluster)));
+            }
+        }
+    }
+
+    /// Joins a running cluster if one is known; otherwise advances the bootstrap.
+    pub(super) fn poll_bootstrap(&mut self, now: Instant) {
+        if self.replica().is_none()
+            && let Some(cluster) = self.roster.cluster()
+        {
+            self.join(cluster, now);
+        }
+        let Stage::Bootstrapping(bootstrap) = &mut self.stage else { return };
+        let others = if self.roster.cluster().is_some() {
+            BTreeMap::new()
+        } else {
+            self.roster.seekers(self.id, self.settings.expect)
+        };
+        let step = bootstrap.timeout(&others, now);
+        if let Some(missing) = self.bootstrap_warning.check(bootstrap, now) {
+            tracing::warn!(target: "agent", "{missing}");
+        }
+        self.execute_step(step, now);
+    }
+
+    /// Enters a running cluster: as a founding member if this server promised so, otherwise as a new server.
+    pub(super) fn join(&mut self, cluster: ClusterId, now: Instant) {
+        let Stage::Bootstrapping(bootstrap) = &mut self.stage else { return };
+        if let Some(plan) = bootstrap.begun(cluster) {
+            self.begin(&plan, now);
+        } else if bootstrap.identity().promised().is_none() {
+            bootstrap.join(cluster);
+            tracing::info!(target: "agent", "a cluster of servers runs: this one waits to be taken in (as a Raft peer)");
+            let done = self
+                .save_identity()
+                .and_then(|()| self.start_replica(cluster, RecoveredState::new(None), now));
+            log_failure(done);
+        }
+    }
+
+    /// Executes a bootstrap step.
+    fn execute_step(&mut self, step: Step, now: Instant) {
+        if step.is_changed
+            && let Err(error) = self.save_identity()
+        {
+            // No promise may be sent before it is durable. The peers will ask again.
+            tracing::error!(target: "agent", "no cluster can begin (bootstrap): {error}");
+            return;
+        }
+        self.outputs
+            .extend(step.words.into_iter().map(|(to, message)| Output::Bootstrap(to, message)));
+        if let Some(plan) = step.begins {
+            self.begin(&plan, now);
+        }
+    }
+
+    /// Starts the cluster once all founding servers have promised.
+    fn begin(&mut self, plan: &Plan, now: Instant) {
+        let names: Vec<&str> = plan.servers.all().map(|(_, peer)| &*peer.name).collect();
+        tracing::info!(target: "agent", "a cluster begins with {} (bootstrap)", names.join(", "));
+        let snapshot = Snapshot::bootstrap(plan.servers.clone());
+        let kept = self.disk.writer.as_mut().map_or(Ok(()), |writer| writer.bootstrap(&snapshot));
+        if let Stage::Bootstrapping(bootstrap) = &mut self.stage {
+            bootstrap.join(plan.cluster);
+        }
+        let done = kept.map_err(StartError::from).and_then(|()| self.save_identity());
+        let done = done.and_then(|()| {
+            self.start_replica(plan.cluster, RecoveredState::new(Some(snapshot)), now)
+        });
+        log_failure(done);
+    }
+
+    pub(super) fn save_identity(&self) -> Result<(), StartError> {
+        let (Stage::Bootstrapping(bootstrap), Some(writer)) = (&self.stage, &self.disk.writer)
+        else {
+            return Ok(());
+        };
+        Ok(writer.save_identity(bootstrap.identity())?)
+    }
+}

@@ -1,0 +1,51 @@
+//! Why a server cannot start, or does not carry out a request.
+
+use std::sync::Arc;
+
+use thiserror::Error;
+
+use crate::replica::Failure;
+use crate::storage::StorageError;
+
+/// Why a server cannot take part in Raft.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// The replica refuses the recovered state, for this reason.
+    #[error("{0}")]
+    Replica(String),
+}
+
+/// Why a server did not carry out a request.
+#[derive(Clone, Debug, Error)]
+#[non_exhaustive]
+pub enum Failed {
+    /// This server is not the leader, or lags behind. The request had no effect and may be retried.
+    #[error("No cluster leader")]
+    Unavailable,
+    /// A queue is full. The request had no effect and may be retried; the text is the one on which clients retry.
+    #[error("No cluster leader")]
+    Overloaded,
+    /// Leadership was lost or the request timed out: it may or may not have been committed.
+    #[error("leadership lost while committing log")]
+    Unknown,
+    /// The WAL cannot be written. The request had no effect.
+    #[error("nothing was changed: {0}")]
+    Disk(Arc<StorageError>),
+    /// Another server's version does not support this kind of entry. The request had no effect.
+    #[error("not all servers run this version")]
+    Outdated,
+}
+
+impl From<Failure> for Failed {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::NotLeader(_) => Self::Unavailable,
+            Failure::Busy => Self::Overloaded,
+            Failure::Unknown => Self::Unknown,
+        }
+    }
+}

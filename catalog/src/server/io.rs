@@ -1,0 +1,170 @@
+//! The settings, inputs and outputs of a [`Server`](super::Server).
+
+use core::time::Duration;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use uuid::Uuid;
+use uwasa_core::time::Instant;
+
+use super::Failed;
+use crate::entry::{Change, Details, Membership, Peer, ServerId};
+use crate::mutant::Planted;
+use crate::raft::LogId;
+use crate::replica::bootstrap::BootstrapMessage;
+use crate::replica::{Answer, Ask, AskId, Health, RaftStatus};
+use crate::rpc::Hello;
+use crate::storage::{Compaction, Done, Job};
+use crate::store::restore::Step;
+use crate::store::{Store, Topic};
+
+/// The settings of a server.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Settings {
+    /// This server's node id and name.
+    pub peer: Peer,
+    /// `bootstrap_expect`; 0 means that this server only joins an existing cluster.
+    pub expect: usize,
+    /// The election timeout.
+    pub election: Duration,
+    /// When snapshots are taken and log entries dropped.
+    pub compaction: Compaction,
+    /// The planted bug.
+    pub mutant: Planted,
+}
+
+impl Settings {
+    /// Settings with the default compaction and no planted bug.
+    #[must_use]
+    pub fn new(peer: Peer, expect: usize, election: Duration) -> Self {
+        let (compaction, mutant) = (Compaction::default(), Planted::default());
+        Self { peer, expect, election, compaction, mutant }
+    }
+}
+
+/// A server as gossip knows it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Member {
+    /// The node name.
+    pub name: String,
+    /// The gossip status.
+    pub health: Health,
+}
+
+impl Member {
+    /// A member with this node name and status.
+    #[must_use]
+    pub fn new(name: String, health: Health) -> Self {
+        Self { name, health }
+    }
+}
+
+/// A request that only the leader can serve.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Request {
+    /// A request to the replica.
+    Ask(Ask),
+    /// Commits and applies a change of the state store.
+    Propose(Change, Details),
+    /// Commits and applies a step of a restore.
+    Restore(Step),
+    /// Returns a read index after a ReadIndex round that begins now.
+    ReadIndex,
+}
+
+impl Request {
+    pub(super) fn is_read(&self) -> bool {
+        matches!(self, Self::Ask(Ask::Read) | Self::ReadIndex)
+    }
+}
+
+/// An event for a server.
+#[derive(Debug)]
+#[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "it lives as long as one request")]
+pub enum Input {
+    /// A request, with an id that no other pending request has. It gets at most one [`Output::Answer`].
+    Request(AskId, Request),
+    /// A Raft frame from a peer.
+    Raft(ServerId, Bytes),
+    /// A bootstrap message from a peer.
+    Bootstrap(ServerId, BootstrapMessage),
+    /// A peer's greeting.
+    Hello(Hello),
+    /// All servers that gossip knows, this one included.
+    Members(Vec<Member>),
+    /// The result of an [`Output::Disk`].
+    Disk(Done),
+}
+
+/// An effect for the driver to carry out, in order.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Output {
+    /// Sends a Raft frame. It may be lost.
+    Raft(ServerId, Bytes),
+    /// Sends a bootstrap message. It may be lost.
+    Bootstrap(ServerId, BootstrapMessage),
+    /// This server's new greeting, for all peers. It is also the first output of a server.
+    Hello(Hello),
+    /// The new state, with the topics that have changed. It precedes the answers that depend on it, so that a client reads
+    /// its own write.
+    Publish(Arc<View>, Vec<Topic>),
+    /// Answers a request.
+    Answer(AskId, Result<Answer, Failed>),
+    /// Runs a job, whose result comes back as [`Input::Disk`].
+    Disk(Job),
+    /// On the leader: a session has ended.
+    SessionEnded(Uuid, SessionEnd),
+}
+
+/// Why a session has ended.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum SessionEnd {
+    /// It was destroyed on request.
+    Destroyed,
+    /// It was not renewed for twice its TTL.
+    Expired,
+    /// Its node has left the catalog.
+    NodeGone,
+    /// The check with this id was removed.
+    CheckRemoved(String),
+    /// The check with this id became critical.
+    CheckCritical(String),
+}
+
+/// What a server shows to its readers. It is immutable, so they never wait for Raft.
+#[derive(Clone, Default, Debug)]
+#[non_exhaustive]
+pub struct View {
+    /// The state store. It is a new `Arc` only when entries were applied.
+    pub store: Arc<Store>,
+    /// The leader and the membership. It is a new `Arc` only when they have changed.
+    pub status: Arc<Status>,
+    /// Until when `store` may answer default reads without a read barrier. [`Instant::MAX`] on a sole voter.
+    pub lease_expiry: Option<Instant>,
+    /// The Raft state.
+    pub raft: RaftStatus,
+    /// The last entry in the newest snapshot on disk.
+    pub last_snapshot: LogId,
+}
+
+/// The leader and the Raft membership, as one server knows them.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct Status {
+    /// This server's id; 0 until it belongs to a cluster.
+    pub id: ServerId,
+    /// Whether this server is the leader and serves requests.
+    pub leads: bool,
+    /// The leader, if one is known.
+    pub leader: Option<ServerId>,
+    /// The current term.
+    pub term: u64,
+    /// The applied membership.
+    pub servers: Membership,
+}

@@ -1,0 +1,354 @@
+//! A server as a sans-IO state machine. Around its [`Replica`] it decides bootstrap, group commit, what follows a disk
+//! error, and what autopilot learns from gossip.
+//!
+//! The driver passes batches of [`Input`]s with the time, and carries out the [`Output`]s.
+
+mod bootstrap;
+mod bootstrap_warning;
+mod disk;
+mod error;
+mod io;
+mod publish;
+mod roster;
+mod sessions;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use uwasa_core::rng::Rng;
+use uwasa_core::time::Instant;
+
+pub use error::{Failed, StartError};
+pub use io::{Input, Member, Output, Request, SessionEnd, Settings, Status, View};
+
+use crate::entry::{Change, Command, Details, ServerId};
+use crate::mutant::Mutant;
+use crate::raft::RecoveredState;
+use crate::replica::bootstrap::Bootstrap;
+use crate::replica::{self, Answer, AskId, ClusterId, Replica};
+use crate::rpc::{Hello, LEVEL};
+use crate::storage::{self, Files, Lane};
+use crate::store::restore::Step;
+use bootstrap_warning::BootstrapWarning;
+use disk::Disk;
+use roster::Roster;
+
+enum Stage {
+    Bootstrapping(Box<Bootstrap>),
+    Running(Box<Replica>),
+}
+
+/// One server of a cluster.
+pub struct Server {
+    settings: Settings,
+    id: ServerId,
+    /// The cluster id, once this server has bootstrapped or joined.
+    cluster: Option<ClusterId>,
+    stage: Stage,
+    disk: Disk,
+    roster: Roster,
+    bootstrap_warning: BootstrapWarning,
+    /// The requests that the replica has not answered yet.
+    asks: BTreeSet<AskId>,
+    /// What was published last.
+    view: Arc<View>,
+    rng: Rng,
+    outputs: Vec<Output>,
+}
+
+fn draw_seed(rng: &mut Rng) -> [u8; 32] {
+    let mut seed = [0; 32];
+    rng.fill(&mut seed);
+    seed
+}
+
+impl Server {
+    /// Recovers the data directory and starts the server; without `files` its state is in memory only. It runs its first
+    /// WAL writes itself, so a single server is the leader when this returns.
+    ///
+    /// The server id and the cluster id are drawn from `seed`, so every start needs another one.
+    ///
+    /// # Errors
+    /// The data directory is damaged, or cannot be read or written.
+    pub fn open(
+        settings: Settings,
+        files: Option<Arc<dyn Files>>,
+        seed: [u8; 32],
+        now: Instant,
+    ) -> Result<Self, StartError> {
+        let mut rng = Rng::from_seed(seed);
+        let Settings { peer, compaction, mutant, .. } = &settings;
+        let (writer, past, identity) = match files {
+            Some(files) => {
+                let (writer, past, identity) =
+                    storage::open(files, peer, *compaction, *mutant, &mut rng)?;
+                (Some(writer), past, identity)
+            }
+            None => (None, RecoveredState::new(None), storage::new_identity(&mut rng)),
+        };
+        let (id, cluster) = (identity.id, identity.cluster);
+        let expect = if settings.expect == 0 { usize::MAX } else { settings.expect };
+        let bootstrap = Bootstrap::new(identity, peer.clone(), expect, draw_seed(&mut rng), now);
+        let mut server = Self {
+            settings,
+            id,
+            cluster,
+            stage: Stage::Bootstrapping(Box::new(bootstrap)),
+            disk: Disk::new(writer),
+            roster: Roster::default(),
+            bootstrap_warning: BootstrapWarning::default(),
+            asks: BTreeSet::new(),
+            view: Arc::default(),
+            rng,
+            outputs: Vec::new(),
+        };
+        server.save_identity()?;
+        if let Some(cluster) = cluster {
+            server.start_replica(cluster, past, now)?;
+        }
+        server.handle_all([], now);
+        server.run_wal_writes(now);
+        server.outputs.retain(|output| !matches!(output, Output::Hello(_)));
+        server.announce();
+        server.outputs.rotate_right(1);
+        Ok(server)
+    }
+
+    /// Runs the WAL writes among the outputs, and those that follow from them. A snapshot is left to the driver, because it
+    /// would delay the start.
+    fn run_wal_writes(&mut self, now: Instant) {
+        let is_write =
+            |output: &Output| matches!(output, Output::Disk(job) if job.lane() != Lane::Background);
+        while let Some(at) = self.outputs.iter().position(is_write) {
+            if let Output::Disk(job) = self.outputs.remove(at) {
+                self.handle_all([Input::Disk(job.run())], now);
+            }
+        }
+    }
+
+    /// This server's Raft id.
+    #[must_use]
+    pub fn id(&self) -> ServerId {
+        self.id
+    }
+
+    /// The id of the cluster, once this server has bootstrapped or joined one.
+    #[must_use]
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.cluster
+    }
+
+    /// The replica, once this server has bootstrapped or joined a cluster.
+    #[must_use]
+    pub fn replica(&self) -> Option<&Replica> {
+        match &self.stage {
+            Stage::Bootstrapping(_) => None,
+            Stage::Running(replica) => Some(replica),
+        }
+    }
+
+    /// Takes the outputs produced since the last call.
+    pub fn take_outputs(&mut self) -> Vec<Output> {
+        std::mem::take(&mut self.outputs)
+    }
+
+    /// When [`Self::handle_all`] must be called, even without input.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Instant> {
+        let own = match &self.stage {
+            Stage::Bootstrapping(bootstrap) => Some(bootstrap.deadline()),
+            Stage::Running(replica) => replica.deadline(),
+        };
+        own.into_iter().chain(self.disk.deadline()).min()
+    }
+
+    /// Handles a batch of inputs and the timers that are due. The batch's proposals share one WAL write.
+    pub fn handle_all(&mut self, inputs: impl IntoIterator<Item = Input>, now: Instant) {
+        for input in inputs {
+            self.step(input, now);
+        }
+        self.advance(now);
+    }
+
+    fn step(&mut self, input: Input, now: Instant) {
+        match input {
+            Input::Request(id, request) => self.on_request(id, request, now),
+            Input::Raft(from, bytes) => self.on_raft(from, bytes, now),
+            Input::Bootstrap(from, message) => self.on_bootstrap(from, message, now),
+            Input::Hello(hello) => self.on_hello(hello),
+            Input::Members(members) => self.roster.set_members(members),
+            Input::Disk(done) => self.on_done(done, now),
+        }
+    }
+
+    fn advance(&mut self, now: Instant) {
+        self.poll_bootstrap(now);
+        let Stage::Running(replica) = &mut self.stage else { return };
+        if std::mem::take(&mut self.roster.is_changed) {
+            if let Some(known) = self.roster.news(self.cluster, replica.servers()) {
+                replica.step(replica::Input::Known(known), now);
+            }
+            replica.set_voters_min(self.roster.voters_min(replica.servers()));
+        }
+        replica.handle(replica::Input::Timeout, now);
+        loop {
+            self.pass_outputs(now);
+            if !self.write(now) {
+                return;
+            }
+        }
+    }
+
+    fn on_hello(&mut self, hello: Hello) {
+        let is_stranger = hello.cluster.zip(self.cluster).is_some_and(|(its, own)| its != own);
+        let name = hello.name.clone();
+        let has_steps = self.replica().is_some_and(|replica| replica.store().has_restore_steps());
+        let is_outdated = has_steps && !hello.streams_backups();
+        let is_new = self.roster.meet(hello);
+        if is_new && is_outdated {
+            tracing::warn!(target: "agent", "server {name} runs a version that cannot follow since a backup was restored, and gets no entries: upgrade it");
+        }
+        if is_new && is_stranger {
+            tracing::warn!(target: "agent", "server {name} belongs to another cluster, and is not heard: keep the gossip of the two apart, or start it with an empty data directory");
+        }
+    }
+
+    fn on_request(&mut self, id: AskId, request: Request, now: Instant) {
+        if let Some(failed) = self.refusal(&request) {
+            self.outputs.push(Output::Answer(id, Err(failed)));
+            return;
+        }
+        let Stage::Running(replica) = &mut self.stage else { return };
+        if !request.is_read() && self.disk.has_failed() {
+            self.disk.hold(id, request);
+            return;
+        }
+        if self.settings.mutant.is(Mutant::CommitsWithoutQuorum)
+            && replica.is_leader()
+            && let Request::Propose(change, details) = request
+        {
+            let answer = answer_early(replica, id, change, details, now);
+            self.outputs.push(Output::Answer(id, Ok(answer)));
+            return;
+        }
+        self.asks.insert(id);
+        match request {
+            Request::Ask(ask) => replica.step(replica::Input::Ask { id, ask }, now),
+            Request::Propose(change, details) => replica.propose(id, change, details, now),
+            Request::Restore(step) => replica.propose_restore(id, &step, now),
+            Request::ReadIndex => replica.read_index(id, now),
+        }
+    }
+
+    /// Why a request does not reach the replica.
+    fn refusal(&self, request: &Request) -> Option<Failed> {
+        let Some(replica) = self.replica() else { return Some(Failed::Unavailable) };
+        if request.is_read() {
+            return None;
+        }
+        let is_outdated = matches!(request, Request::Restore(Step::Begin(_)))
+            && replica.servers().all().any(|(id, _)| self.roster.lacks_restore_steps(id));
+        self.disk.refusal(replica).or(is_outdated.then_some(Failed::Outdated))
+    }
+
+    /// Handles a Raft frame. A server without a cluster joins the one that the frame names.
+    fn on_raft(&mut self, from: ServerId, bytes: Bytes, now: Instant) {
+        if self.disk.is_overloaded() {
+            return;
+        }
+        if let (Stage::Bootstrapping(_), Some(cluster)) = (&self.stage, bytes.first_chunk()) {
+            self.join(u64::from_le_bytes(*cluster), now);
+        }
+        if let Stage::Running(replica) = &mut self.stage {
+            replica.step(replica::Input::Peer { from, bytes }, now);
+        }
+    }
+
+    fn start_replica(
+        &mut self,
+        cluster: ClusterId,
+        mut past: RecoveredState,
+        now: Instant,
+    ) -> Result<(), StartError> {
+        let settings = replica::Settings {
+            me: self.id,
+            peer: self.settings.peer.clone(),
+            cluster,
+            election: self.settings.election,
+            voters_min: self.settings.expect,
+            kept: self.settings.compaction.trailing_entries,
+        };
+        past.mutant = self.settings.mutant;
+        let replica = Replica::open(settings, past, draw_seed(&mut self.rng), now)
+            .map_err(StartError::Replica)?;
+        self.stage = Stage::Running(Box::new(replica));
+        self.cluster = Some(cluster);
+        self.announce();
+        Ok(())
+    }
+
+    /// Outputs this server's greeting.
+    fn announce(&mut self) {
+        let hello = Hello {
+            id: self.id,
+            name: self.settings.peer.name.clone(),
+            node_id: self.settings.peer.node_id.clone(),
+            cluster: self.cluster,
+            expect: self.settings.expect,
+            level: LEVEL,
+        };
+        self.roster.meet(hello.clone());
+        self.outputs.push(Output::Hello(hello));
+    }
+
+    /// Turns the replica's outputs into the server's, and collects its WAL records.
+    fn pass_outputs(&mut self, now: Instant) {
+        let Stage::Running(replica) = &mut self.stage else { return };
+        for (from, refused) in replica.take_refused() {
+            tracing::debug!(target: "agent", "a message of server {from:x} was thrown away: {}", refused.0);
+        }
+        let mut answers = Vec::new();
+        for output in replica.take_outputs() {
+            match output {
+                // An older server would skip the restore steps, and its state would diverge.
+                replica::Output::Send { to, .. }
+                    if replica.store().has_restore_steps()
+                        && self.roster.lacks_restore_steps(to) => {}
+                replica::Output::Send { to, bytes } => self.outputs.push(Output::Raft(to, bytes)),
+                replica::Output::Store { token, first, mut records } => {
+                    if self.settings.mutant.is(Mutant::ForgetsVote) && first == 0 {
+                        records.clear();
+                    }
+                    self.disk.unwritten.add(token, first, records);
+                }
+                replica::Output::Replace(snapshot) => self.disk.unwritten.replace(snapshot),
+                replica::Output::Answer { id, result } => answers.push((id, result)),
+            }
+        }
+        // Publish before answering, so that a client reads its own write. Both precede the next WAL write, which they need
+        // not wait for.
+        self.publish(now);
+        for (id, result) in answers {
+            if self.asks.remove(&id) {
+                self.outputs.push(Output::Answer(id, result.map_err(Failed::from)));
+            }
+        }
+    }
+}
+
+/// [`Mutant::CommitsWithoutQuorum`]: proposes a change, and answers as if it were committed.
+fn answer_early(
+    replica: &mut Replica,
+    id: AskId,
+    change: Change,
+    details: Details,
+    now: Instant,
+) -> Answer {
+    let mut store = replica.store().clone();
+    let command = Command::new(store.at(), change.clone(), details.clone());
+    replica.propose(id, change, details, now);
+    Answer::Applied(store.execute(replica.last().index, &command))
+}

@@ -1,0 +1,60 @@
+//! What a server shows to the rest of the agent: the state store, the leader, and its Raft state.
+
+use std::sync::Arc;
+
+use uwasa_core::time::Instant;
+
+use super::{Output, Server, Stage, Status, View, sessions};
+use crate::entry::ServerId;
+use crate::replica::Replica;
+use crate::storage::Writer;
+
+/// The status of a replica, if it differs from `known`.
+fn changed_status(id: ServerId, replica: &Replica, known: &Status) -> Option<Status> {
+    let (leads, leader, term) = (replica.is_leader(), replica.leader(), replica.last().term);
+    let servers = replica.servers();
+    if (known.id, known.leads, known.leader, known.term) == (id, leads, leader, term)
+        && known.servers == *servers
+    {
+        return None;
+    }
+    if let Some(peer) = leader.and_then(|id| servers.get(id))
+        && leader != known.leader
+    {
+        tracing::info!(target: "agent", "{} leads the servers (new Raft leader)", peer.name);
+    }
+    Some(Status { id, leads, leader, term, servers: servers.clone() })
+}
+
+impl Server {
+    /// Outputs a new view, if anything in it has changed.
+    pub(super) fn publish(&mut self, now: Instant) {
+        let Stage::Running(replica) = &mut self.stage else { return };
+        let old = &self.view;
+        let has_applied = replica.store().index() != old.store.index();
+        // A sole voter with a failed disk keeps serving reads, although its replica restarts.
+        let is_frozen = self.disk.has_failed() && replica.is_sole_voter();
+        let status = if is_frozen { None } else { changed_status(self.id, replica, &old.status) };
+        let lease_expiry = if is_frozen { old.lease_expiry } else { replica.lease_expiry() };
+        let last_snapshot =
+            self.disk.writer.as_ref().map(Writer::last_snapshot).unwrap_or_default();
+        let raft = replica.status(now);
+        let is_same = (lease_expiry, last_snapshot) == (old.lease_expiry, old.last_snapshot);
+        if is_same && !has_applied && status.is_none() && raft == old.raft {
+            return;
+        }
+        // Autopilot's input depends on the membership.
+        self.roster.is_changed |= status.is_some();
+        let status = status.map_or_else(|| Arc::clone(&old.status), Arc::new);
+        let (store, changes) = if has_applied {
+            let changes = replica.store_mut().take_changes();
+            (Arc::new(replica.store().clone()), changes)
+        } else {
+            (Arc::clone(&old.store), Vec::new())
+        };
+        let ended = sessions::ended(&changes, &old.store, replica);
+        self.view = Arc::new(View { store, status, lease_expiry, raft, last_snapshot });
+        self.outputs.push(Output::Publish(Arc::clone(&self.view), changes));
+        self.outputs.extend(ended.into_iter().map(|(id, why)| Output::SessionEnded(id, why)));
+    }
+}

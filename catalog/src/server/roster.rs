@@ -1,0 +1,179 @@
+//! The known servers: gossip supplies their health, and their greetings their identity.
+
+use std::collections::BTreeMap;
+
+use super::Member;
+use crate::entry::{Membership, Peer, ServerId};
+use crate::replica::{ClusterId, GossipMember, Health};
+use crate::rpc::Hello;
+
+/// Autopilot keeps at least this many voters, even if they have failed.
+const VOTERS_MIN: usize = 3;
+
+#[derive(Default)]
+pub(super) struct Roster {
+    members: Vec<Member>,
+    /// The greetings, including this server's, by node name: a node that loses its disk returns with a new server id.
+    met: BTreeMap<String, Hello>,
+    told: Vec<GossipMember>,
+    /// Whether [`Self::news`] may have any. Most batches change nothing, and need not ask.
+    pub(super) is_changed: bool,
+}
+
+impl Roster {
+    pub(super) fn set_members(&mut self, members: Vec<Member>) {
+        (self.members, self.is_changed) = (members, true);
+    }
+
+    /// Records a greeting. Returns whether it is new or has changed.
+    pub(super) fn meet(&mut self, hello: Hello) -> bool {
+        if hello.id == 0 || self.met.get(&hello.name) == Some(&hello) {
+            return false;
+        }
+        // The server may have been renamed.
+        self.met.retain(|_, known| known.id != hello.id);
+        self.met.insert(hello.name.clone(), hello);
+        self.is_changed = true;
+        true
+    }
+
+    /// The fewest voters that autopilot keeps: the largest `bootstrap_expect` of any server, since later ones may have
+    /// none.
+    pub(super) fn voters_min(&self, servers: &Membership) -> usize {
+        let ours = self.met.values().filter(|hello| servers.get(hello.id).is_some());
+        ours.map(|hello| hello.expect).fold(VOTERS_MIN, usize::max)
+    }
+
+    /// Whether a server has announced a version without chunked restores.
+    pub(super) fn lacks_restore_steps(&self, id: ServerId) -> bool {
+        self.met.values().any(|hello| hello.id == id && !hello.streams_backups())
+    }
+
+    fn is_alive(&self, name: &str) -> bool {
+        self.members.iter().any(|member| member.name == name && member.health == Health::Alive)
+    }
+
+    /// The id of a running cluster that a live server belongs to.
+    pub(super) fn cluster(&self) -> Option<ClusterId> {
+        self.met.values().find_map(|hello| hello.cluster.filter(|_| self.is_alive(&hello.name)))
+    }
+
+    /// The other live servers with the same `bootstrap_expect`.
+    pub(super) fn seekers(&self, me: ServerId, expect: usize) -> BTreeMap<ServerId, Peer> {
+        let seeks =
+            |hello: &&Hello| hello.id != me && hello.expect == expect && self.is_alive(&hello.name);
+        let peer = |hello: &Hello| {
+            let (node_id, name) = (hello.node_id.clone(), hello.name.clone());
+            (hello.id, Peer { node_id, name, votes: false })
+        };
+        self.met.values().filter(seeks).map(peer).collect()
+    }
+
+    /// The health of the servers, if it has changed. Servers of other clusters are left out.
+    pub(super) fn news(
+        &mut self,
+        cluster: Option<ClusterId>,
+        servers: &Membership,
+    ) -> Option<Vec<GossipMember>> {
+        let known = |hello: &Hello, health| GossipMember {
+            id: hello.id,
+            node_id: hello.node_id.clone(),
+            name: hello.name.clone(),
+            health,
+        };
+        let is_ours = |hello: &&Hello| hello.cluster.is_none() || hello.cluster == cluster;
+        let listed = |(id, peer): (ServerId, &Peer), health| {
+            let Peer { node_id, name, .. } = peer.clone();
+            GossipMember { id, node_id, name, health }
+        };
+        let unheard =
+            || servers.all().filter(|(id, _)| self.met.values().all(|hello| hello.id != *id));
+        let living = self.members.iter().filter_map(|member| {
+            if let Some(hello) = self.met.get(&member.name) {
+                return Some(hello).filter(is_ours).map(|hello| known(hello, member.health));
+            }
+            // No greeting since this server started: it may have been down for a long time.
+            let server = unheard().find(|(_, peer)| peer.name == member.name)?;
+            Some(listed(server, member.health))
+        });
+        // A server counts as failed when its node has returned with another server id.
+        let replaced = unheard().filter(|(_, peer)| self.met.contains_key(&peer.name));
+        let replaced = replaced.map(|server| listed(server, Health::Failed));
+        let all: Vec<GossipMember> = living.chain(replaced).collect();
+        (all != self.told).then(|| {
+            self.told.clone_from(&all);
+            all
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hello(id: ServerId, name: &str, cluster: Option<ClusterId>) -> Hello {
+        Hello { id, name: name.to_owned(), node_id: String::new(), cluster, expect: 3, level: 0 }
+    }
+
+    fn roster(names: &[(&str, Health)]) -> Roster {
+        let member = |&(name, health): &(&str, Health)| Member { name: name.to_owned(), health };
+        Roster { members: names.iter().map(member).collect(), ..Roster::default() }
+    }
+
+    fn told(roster: &mut Roster, servers: &Membership) -> Vec<(ServerId, Health)> {
+        let known = roster.news(Some(1), servers).expect("news");
+        known.iter().map(|known| (known.id, known.health)).collect()
+    }
+
+    #[test]
+    fn an_empty_disk_makes_a_new_server_and_the_old_one_is_gone() {
+        let mut roster = roster(&[("a", Health::Alive)]);
+        roster.meet(hello(7, "a", Some(1)));
+        assert_eq!(told(&mut roster, &Membership::default()), [(7, Health::Alive)]);
+        assert_eq!(roster.news(Some(1), &Membership::default()), None, "nothing has happened");
+        roster.meet(hello(8, "a", None));
+        let expected = [(8, Health::Alive), (7, Health::Failed)];
+        assert_eq!(told(&mut roster, &only(7, "a")), expected);
+    }
+
+    fn only(id: ServerId, name: &str) -> Membership {
+        Membership::voting([(id, Peer { name: name.to_owned(), ..Peer::default() })])
+    }
+
+    #[test]
+    fn a_server_that_was_replaced_before_this_one_began_is_gone_too() {
+        let mut roster = roster(&[("a", Health::Alive)]);
+        roster.meet(hello(8, "a", None));
+        assert_eq!(told(&mut roster, &only(7, "a")), [(8, Health::Alive), (7, Health::Failed)]);
+    }
+
+    #[test]
+    fn a_renamed_server_does_not_fail_with_its_old_name() {
+        let mut roster = roster(&[("a", Health::Failed), ("b", Health::Alive)]);
+        roster.meet(hello(7, "a", Some(1)));
+        roster.meet(hello(7, "b", Some(1)));
+        assert_eq!(told(&mut roster, &only(7, "a")), [(7, Health::Alive)]);
+    }
+
+    #[test]
+    fn a_server_that_died_before_this_one_began_is_known_by_its_name() {
+        let mut roster = roster(&[("a", Health::Failed), ("other", Health::Alive)]);
+        roster.meet(hello(9, "other", Some(2)));
+        let servers = only(7, "a");
+        assert_eq!(told(&mut roster, &servers), [(7, Health::Failed)], "and no other cluster's");
+    }
+
+    #[test]
+    fn only_servers_that_seek_as_many_begin_together() {
+        let mut roster =
+            roster(&[("a", Health::Alive), ("b", Health::Alive), ("c", Health::Failed)]);
+        roster.meet(hello(1, "a", None));
+        roster.meet(hello(3, "c", None));
+        roster.meet(Hello { expect: 5, ..hello(2, "b", None) });
+        roster.meet(hello(0, "client", None));
+        assert_eq!(roster.seekers(4, 3).into_keys().collect::<Vec<_>>(), [1]);
+        assert_eq!(roster.cluster(), None);
+        roster.meet(hello(1, "a", Some(5)));
+        assert_eq!(roster.cluster(), Some(5));
+    }
+}

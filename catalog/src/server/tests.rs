@@ -1,0 +1,150 @@
+//! A single server with a disk in memory. Clusters are tested in `tests/it/cluster`.
+
+use core::time::Duration;
+
+use uwasa_core::time::SECOND;
+
+use super::*;
+use crate::entry::{KeyChange, Peer};
+use crate::storage::{Job, MemoryFiles, RECOVER, StorageError};
+
+fn settings(expect: usize) -> Settings {
+    let peer = Peer { node_id: "id".to_owned(), name: "a".to_owned(), votes: true };
+    Settings::new(peer, expect, Duration::from_secs(1))
+}
+
+fn open(files: &MemoryFiles, seed: u8) -> Result<Server, StartError> {
+    Server::open(settings(1), Some(files.shared()), [seed; 32], Instant::ZERO)
+}
+
+fn put(id: AskId) -> Input {
+    let change = KeyChange::Set { value: Bytes::from_static(b"value"), flags: 0 };
+    let change = Change::Key { key: format!("k{id}").into(), change };
+    Input::Request(id, Request::Propose(change, Details::default()))
+}
+
+fn take_jobs(server: &mut Server) -> Vec<Job> {
+    let job = |output| if let Output::Disk(job) = output { Some(job) } else { None };
+    server.take_outputs().into_iter().filter_map(job).collect()
+}
+
+/// Handles inputs and runs all jobs. Returns the answers, with errors as text.
+fn settle(server: &mut Server, mut inputs: Vec<Input>, now: Instant) -> Vec<Result<(), String>> {
+    let mut answers = Vec::new();
+    loop {
+        server.handle_all(inputs.drain(..), now);
+        for output in server.take_outputs() {
+            match output {
+                Output::Disk(job) => inputs.push(Input::Disk(job.run())),
+                Output::Answer(_, result) => {
+                    answers.push(result.map(drop).map_err(|error| error.to_string()));
+                }
+                _ => {}
+            }
+        }
+        if inputs.is_empty() {
+            return answers;
+        }
+    }
+}
+
+fn keys(server: &Server) -> usize {
+    server.view.store.keys().len()
+}
+
+#[test]
+fn a_single_server_greets_first_and_leads_when_it_is_open() {
+    let files = MemoryFiles::new();
+    for files in [None, Some(files.shared()), Some(files.shared())] {
+        let mut server = Server::open(settings(1), files, [1; 32], Instant::ZERO).unwrap();
+        let outputs = server.take_outputs();
+        assert!(matches!(&outputs[0], Output::Hello(hello) if hello.cluster.is_some()));
+        assert!(matches!(outputs.last(), Some(Output::Publish(view, _)) if view.status.leads));
+        assert_eq!(settle(&mut server, vec![put(1)], Instant::ZERO), [Ok(())]);
+    }
+}
+
+#[test]
+fn a_server_without_a_cluster_refuses_requests() {
+    let mut server = Server::open(settings(3), None, [1; 32], Instant::ZERO).unwrap();
+    let answers = settle(&mut server, vec![put(1)], Instant::ZERO);
+    assert_eq!(answers, [Err("No cluster leader".to_owned())]);
+}
+
+#[test]
+fn writes_during_an_fsync_share_the_next_and_are_published_before_they_are_answered() {
+    let mut server = open(&MemoryFiles::new(), 1).unwrap();
+    server.handle_all([put(1)], Instant::ZERO);
+    let first = take_jobs(&mut server).remove(0);
+    assert_eq!(first.lane(), Lane::Inline);
+    (2..=4).for_each(|id| server.handle_all([put(id)], Instant::ZERO));
+    assert!(take_jobs(&mut server).is_empty());
+    server.handle_all([Input::Disk(first.run())], Instant::ZERO);
+    let second = take_jobs(&mut server).remove(0);
+    assert_eq!(keys(&server), 1);
+    server.handle_all([Input::Disk(second.run())], Instant::ZERO);
+    let outputs = server.take_outputs();
+    assert!(matches!(&outputs[0], Output::Publish(view, _) if view.store.keys().len() == 4));
+    assert!(matches!(outputs[1..], [Output::Answer(2, Ok(_)), _, Output::Answer(4, Ok(_))]));
+    server.handle_all([], Instant::from_nanos(SECOND));
+    assert!(server.take_outputs().is_empty(), "nothing has changed");
+}
+
+#[test]
+fn a_full_disk_refuses_writes_keeps_reads_and_takes_the_first_write_after_it() {
+    let files = MemoryFiles::new();
+    let mut server = open(&files, 1).unwrap();
+    settle(&mut server, vec![put(1)], Instant::ZERO);
+    files.set_capacity(Some(files.used() + 10));
+    for id in 2..=3 {
+        let error = settle(&mut server, vec![put(id)], Instant::ZERO).remove(0).unwrap_err();
+        assert!(error.starts_with("nothing was changed: cannot write data/server/log-"), "{error}");
+    }
+    assert!(server.view.status.leads);
+    assert_eq!(server.view.lease_expiry, Some(Instant::MAX));
+    let retry = server.deadline().unwrap();
+    settle(&mut server, Vec::new(), retry);
+    assert!(server.deadline().unwrap() > retry);
+    files.set_capacity(None);
+    assert_eq!(settle(&mut server, vec![put(4)], retry), [Ok(())]);
+    assert_eq!(keys(&open(&files, 2).unwrap()), 2);
+}
+
+#[test]
+fn a_sole_voter_with_a_full_disk_keeps_no_session_timer_in_the_past() {
+    let files = MemoryFiles::new();
+    let mut server = open(&files, 1).unwrap();
+    files.set_capacity(Some(0));
+    settle(&mut server, vec![put(1)], Instant::ZERO);
+    for _ in 0..10 {
+        let now = server.deadline().unwrap();
+        settle(&mut server, Vec::new(), now);
+        assert!(server.deadline().unwrap() > now);
+    }
+}
+
+#[test]
+fn snapshots_bound_the_files_and_lose_nothing() {
+    let (files, mut settings) = (MemoryFiles::new(), settings(1));
+    (settings.compaction.snapshot_writes, settings.compaction.segment_bytes) = (10, 1_000);
+    let mut server = Server::open(settings, Some(files.shared()), [1; 32], Instant::ZERO).unwrap();
+    (1..=100).for_each(|id| drop(settle(&mut server, vec![put(id)], Instant::ZERO)));
+    assert!(server.view.last_snapshot.index > 85);
+    assert!(files.list("server").unwrap().len() < 9, "{:?}", files.list("server"));
+    let reopened = open(&files, 2).unwrap();
+    assert_eq!((keys(&reopened), reopened.id()), (100, server.id()));
+}
+
+#[test]
+fn the_file_recover_starts_a_new_cluster_with_the_old_data() {
+    let files = MemoryFiles::new();
+    files.replace(RECOVER, b"").unwrap();
+    assert!(matches!(open(&files, 1), Err(StartError::Storage(StorageError::NothingToRecover(_)))));
+    files.wipe();
+    let mut old = open(&files, 1).unwrap();
+    settle(&mut old, vec![put(1)], Instant::ZERO);
+    files.replace(RECOVER, b"").unwrap();
+    let new = open(&files, 2).unwrap();
+    assert!(new.id() != old.id() && new.cluster() != old.cluster());
+    assert_eq!((keys(&new), files.exists(RECOVER)), (1, false));
+}

@@ -1,0 +1,151 @@
+//! A server's part of the data directory: its identity, the end of its log, and recovery from a lost quorum.
+
+use std::sync::Arc;
+
+use uwasa_core::rng::Rng;
+
+use super::files::{DIR, Files, failed, read_optional, sync};
+use super::wal::{self, Wal};
+use super::{Compaction, StorageError, Writer};
+use crate::entry::{self, Peer};
+use crate::mutant::Planted;
+use crate::raft::{LogId, RecoveredState};
+use crate::replica::bootstrap::Identity;
+
+const IDENTITY: &str = "server/identity";
+/// An operator creates this file in the data directory to declare the other servers permanently lost.
+pub const RECOVER: &str = "server/recover";
+/// Consul's recovery file, which only causes a warning here.
+const PEERS: &str = "raft/peers.json";
+
+fn new_id(rng: &mut Rng) -> u64 {
+    rng.next_u64().max(1)
+}
+
+/// The identity of a server without data.
+pub(crate) fn new_identity(rng: &mut Rng) -> Identity {
+    Identity::new(new_id(rng))
+}
+
+/// Recovers the WAL and the identity, and opens them for writing.
+pub(crate) fn open(
+    shared: Arc<dyn Files>,
+    peer: &Peer,
+    compaction: Compaction,
+    mutant: Planted,
+    rng: &mut Rng,
+) -> Result<(Writer, RecoveredState, Identity), StorageError> {
+    let files = &*shared;
+    if files.exists(RECOVER) {
+        recover(files, peer, rng)?;
+    } else if files.exists(PEERS) {
+        tracing::warn!(target: "agent", "{PEERS} has no effect: `consul operator raft inspect {}` says how to go on without lost servers", files.path("").display());
+    }
+    let identity = read_identity(files)?;
+    let (wal, past) = Wal::open(&shared, compaction, mutant)?;
+    let mut identity = match identity {
+        Some(identity) => identity,
+        None if past.voters() == 0 => new_identity(rng),
+        None => return Err(damaged_identity(files, "is missing")),
+    };
+    if past.is_empty() {
+        // A server with an empty log is free to join any cluster.
+        identity.cluster = None;
+    } else if identity.cluster.is_none() {
+        let promised = identity.promised().map(|plan| plan.cluster);
+        identity.cluster = Some(promised.unwrap_or_else(|| new_id(rng)));
+    }
+    Ok((Writer::new(shared, wal), past, identity))
+}
+
+/// Turns this server into a single-server cluster. It gets a new server id and cluster id, so that an old server that
+/// returns is refused. The marker file is removed last, so a crash repeats the recovery.
+fn recover(files: &dyn Files, peer: &Peer, rng: &mut Rng) -> Result<(), StorageError> {
+    let mut last = 0;
+    wal::salvage(files, |past| {
+        if past.is_empty() {
+            return Err(StorageError::NothingToRecover(files.path(RECOVER)));
+        }
+        last = past.last();
+        let mut identity = new_identity(rng);
+        identity.cluster = Some(new_id(rng));
+        save_identity(files, &identity)?;
+        Ok(past.recover(identity.id, peer.clone()))
+    })?;
+    files.remove(RECOVER).map_err(failed(files, "remove", RECOVER))?;
+    sync(files, DIR)?;
+    tracing::warn!(target: "agent", "recovered up to entry {last}: this server decides alone until others join it with empty data directories");
+    Ok(())
+}
+
+/// The last log entry in a data directory. Nothing is written.
+///
+/// # Errors
+/// The directory has no log, or the log cannot be read.
+pub fn last_entry(files: &dyn Files) -> Result<LogId, StorageError> {
+    let past = wal::read(files, Planted::default())?.0.past;
+    if past.is_empty() {
+        return Err(StorageError::Empty(files.path("")));
+    }
+    Ok(past.last_log_id())
+}
+
+pub(super) fn save_identity(files: &dyn Files, identity: &Identity) -> Result<(), StorageError> {
+    files.replace(IDENTITY, &encode_identity(identity)).map_err(failed(files, "write", IDENTITY))
+}
+
+fn damaged_identity(files: &dyn Files, problem: &str) -> StorageError {
+    StorageError::Corrupt {
+        path: files.path(IDENTITY),
+        problem: problem.to_owned(),
+        is_salvageable: true,
+    }
+}
+
+fn read_identity(files: &dyn Files) -> Result<Option<Identity>, StorageError> {
+    let Some(bytes) = read_optional(files, IDENTITY)? else { return Ok(None) };
+    decode_identity(&bytes).map(Some).ok_or_else(|| damaged_identity(files, "is damaged"))
+}
+
+/// An identity, followed by its CRC-32. Readers that know no checksum ignore it.
+fn encode_identity(identity: &Identity) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    entry::encode(identity, &mut bytes);
+    bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+    bytes
+}
+
+/// Also reads a file that ends before the checksum, as the first format does.
+fn decode_identity(bytes: &[u8]) -> Option<Identity> {
+    let identity = entry::decode(bytes).ok()?;
+    let (content, sum) = bytes.split_last_chunk()?;
+    let is_sound = crc32fast::hash(content).to_le_bytes() == *sum
+        || encode_identity(&identity).starts_with(bytes);
+    is_sound.then_some(identity)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_identity_is_never_that_of_another_server() {
+        let mut identity = Identity::new(u64::MAX / 3);
+        identity.cluster = Some(u64::MAX / 5);
+        let bytes = encode_identity(&identity);
+        assert_eq!(decode_identity(&bytes[..bytes.len() - 4]).as_ref(), Some(&identity));
+        for start in 0..bytes.len() {
+            for end in start + 1..=bytes.len() {
+                let (mut zeroed, mut flipped) = (bytes.clone(), bytes.clone());
+                zeroed[start..end].fill(0);
+                flipped[start..end].iter_mut().for_each(|byte| *byte ^= 1);
+                for damaged in [&zeroed, &flipped, &bytes[..start]] {
+                    assert!(
+                        decode_identity(damaged).is_none_or(|read| read == identity),
+                        "{start}..{end}"
+                    );
+                }
+            }
+        }
+    }
+}

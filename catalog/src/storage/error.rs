@@ -1,0 +1,48 @@
+//! Storage errors.
+
+use std::path::{Path, PathBuf};
+
+use thiserror::Error;
+
+/// Why the files of a server cannot be used.
+#[derive(Clone, Debug, Error)]
+#[non_exhaustive]
+pub enum StorageError {
+    /// A file operation failed.
+    #[error("cannot {verb} {}: {reason}", path.display())]
+    Io {
+        /// The operation.
+        verb: &'static str,
+        /// The file or directory.
+        path: PathBuf,
+        /// The error of the file system.
+        reason: String,
+    },
+    /// A file is damaged or missing.
+    #[error("{} {problem}. Nothing was changed. {}", path.display(), remedy(path, *is_salvageable))]
+    Corrupt {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        problem: String,
+        /// Whether the file `recover` gets the server going again.
+        is_salvageable: bool,
+    },
+    /// The file `recover`, at this path, was created on a server without data.
+    #[error("{} asks to go on with the data of this server, which has none: remove the file, and make it on one that has", .0.display())]
+    NothingToRecover(PathBuf),
+    /// This data directory has no log.
+    #[error("{} holds nothing of a cluster", .0.display())]
+    Empty(PathBuf),
+}
+
+fn remedy(path: &Path, is_salvageable: bool) -> String {
+    let dir = path.parent().unwrap_or(path).display();
+    let usual = format!(
+        "Move {dir} away and start again: the server gets its data from the other servers, or, if there are none, from `consul snapshot restore`"
+    );
+    if !is_salvageable {
+        return usual;
+    }
+    format!("{usual}. To go on alone with what can still be read, create the file {dir}/recover")
+}

@@ -1,0 +1,26 @@
+//! What a server keeps on disk: its identity, the WAL and snapshots, and how it recovers them.
+//!
+//! Every decision about bytes and the order of syncs is made here, over the trait [`Files`]. `consul` implements it with
+//! the operating system's files; the simulator and the tests use [`MemoryFiles`]. Slow work is handed to the driver as a
+//! [`Job`].
+
+mod data_dir;
+mod error;
+mod files;
+mod job;
+mod memory;
+mod snapshots;
+#[cfg(test)]
+mod tests;
+mod wal;
+mod writer;
+
+pub use data_dir::{RECOVER, last_entry};
+pub(crate) use data_dir::{new_identity, open};
+pub use error::StorageError;
+pub use files::{Files, ReadFile, WriteFile};
+pub(crate) use job::Batch;
+pub use job::{Done, Job, Lane};
+pub use memory::MemoryFiles;
+pub use wal::Compaction;
+pub(crate) use writer::{Finished, Writer};

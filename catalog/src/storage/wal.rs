@@ -1,0 +1,259 @@
+//! The WAL on disk: append-only segments `log-INDEX`, the watermark `synced`, and compaction behind snapshots.
+//!
+//! [`crate::raft::wal`] has the format, and decides what recovery accepts.
+
+use std::sync::Arc;
+
+use super::StorageError;
+use super::files::{DIR, Files, WriteFile, failed, numbered, numbers, read_optional, sync};
+use super::snapshots::{self, Newest, Saved};
+use crate::mutant::Planted;
+use crate::raft::RecoveredState;
+use crate::raft::wal::{Corruption, Position, Recovered, Recovery, Watermark, marker};
+use crate::store::Snapshot;
+
+pub(super) const PREFIX: &str = "log-";
+pub(super) const WATERMARK: &str = "server/synced";
+
+/// When a server takes snapshots and drops log entries. The default is what `consul` uses.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Compaction {
+    /// A snapshot is taken after this many WAL writes, if they amount to a sixteenth of the last snapshot.
+    pub snapshot_writes: u64,
+    /// A snapshot is also taken after this many bytes, if they amount to the last snapshot.
+    pub snapshot_bytes: u64,
+    /// A WAL segment is closed at this size. Only closed segments are deleted.
+    pub segment_bytes: u64,
+    /// Applied entries that stay in memory, so that a slightly lagging follower needs no snapshot.
+    pub trailing_entries: usize,
+}
+
+impl Default for Compaction {
+    fn default() -> Self {
+        Self {
+            snapshot_writes: 16_384,
+            snapshot_bytes: 64 << 20,
+            segment_bytes: 64 << 20,
+            trailing_entries: 1_024,
+        }
+    }
+}
+
+/// The WAL of one server.
+pub(super) struct Wal {
+    files: Arc<dyn Files>,
+    compaction: Compaction,
+    /// The segment that grows, and where it ends.
+    file: Box<dyn WriteFile>,
+    end: Position,
+    /// The ends of the segments before it.
+    closed: Vec<Position>,
+    /// The next write begins a new segment: this one is full, or the last write failed.
+    pub(super) is_closing: bool,
+    watermark: Watermark,
+    watermark_file: Box<dyn WriteFile>,
+    /// Writes and bytes since the last snapshot began.
+    pub(super) since_snapshot: (u64, u64),
+    /// The newest snapshot that is known to be durable.
+    pub(super) snapshot: Saved,
+}
+
+/// Opens a segment for appending at its end, and drops what lies behind.
+fn open_segment(files: &dyn Files, end: Position) -> Result<Box<dyn WriteFile>, StorageError> {
+    let name = numbered(PREFIX, end.segment);
+    let file = files.open_write(&name).and_then(|mut file| file.set_len(end.offset).map(|()| file));
+    let file = file.map_err(failed(files, "create", &name))?;
+    sync(files, DIR)?;
+    Ok(file)
+}
+
+fn corrupt(files: &dyn Files, corruption: &Corruption) -> StorageError {
+    let path = files.path(&numbered(PREFIX, corruption.segment()));
+    StorageError::Corrupt { path, problem: corruption.to_string(), is_salvageable: true }
+}
+
+/// Feeds all segments to a recovery. The inner error is the first corruption.
+fn replay(
+    files: &dyn Files,
+    recovery: &mut Recovery,
+) -> Result<Result<(), Corruption>, StorageError> {
+    let segments = numbers(files, PREFIX)?;
+    for (at, number) in segments.iter().enumerate() {
+        let name = numbered(PREFIX, *number);
+        let bytes = files.read(&name).map_err(failed(files, "read", &name))?;
+        if let Err(corruption) =
+            recovery.read(*number, &bytes.into(), segments.get(at + 1).copied())
+        {
+            return Ok(Err(corruption));
+        }
+    }
+    Ok(Ok(()))
+}
+
+/// Reads snapshot and WAL, and writes nothing.
+pub(super) fn read(files: &dyn Files, mutant: Planted) -> Result<(Recovered, Saved), StorageError> {
+    let Newest { snapshot, saved, damaged } = snapshots::newest(files)?;
+    // Without a readable watermark, recovery relies on the WAL alone.
+    let synced = read_optional(files, WATERMARK)?.and_then(|bytes| Watermark::decode(&bytes));
+    let mut recovery = Recovery::with(snapshot, synced.as_ref(), mutant);
+    let recovered = replay(files, &mut recovery)?.and_then(|()| recovery.finish(synced));
+    if let Some((needed, error)) = damaged
+        && !recovered.as_ref().is_ok_and(|recovered| recovered.past.last() >= needed)
+    {
+        return Err(error);
+    }
+    Ok((recovered.map_err(|corruption| corrupt(files, &corruption))?, saved))
+}
+
+/// Replaces the WAL by the snapshot that `rebuild` makes of all that can still be read. Segments with damage are kept under
+/// other names. After a crash it can be done again.
+pub(super) fn salvage(
+    files: &dyn Files,
+    rebuild: impl FnOnce(RecoveredState) -> Result<Snapshot, StorageError>,
+) -> Result<(), StorageError> {
+    let (past, is_damaged) = match read(files, Planted::default()) {
+        Ok((recovered, _)) => (recovered.past, recovered.lost.is_some()),
+        Err(StorageError::Corrupt { is_salvageable: true, .. }) => {
+            let mut recovery = Recovery::new(snapshots::newest(files)?.snapshot);
+            // The replay stops at the corruption.
+            let _ = replay(files, &mut recovery)?;
+            (recovery.salvage(), true)
+        }
+        Err(error) => return Err(error),
+    };
+    snapshots::write(files, &rebuild(past)?)?;
+    let emptied = files.open_write(WATERMARK).and_then(|mut file| file.set_len(0));
+    emptied.map_err(failed(files, "write", WATERMARK))?;
+    for number in numbers(files, PREFIX)?.into_iter().rev() {
+        let name = numbered(PREFIX, number);
+        let gone = if is_damaged {
+            files.rename(&name, &format!("{name}.damaged"))
+        } else {
+            files.remove(&name)
+        };
+        gone.map_err(failed(files, "remove", &name))?;
+    }
+    files.remove(WATERMARK).map_err(failed(files, "remove", WATERMARK))?;
+    sync(files, DIR)
+}
+
+impl Wal {
+    /// Recovers the WAL, and opens it for writing.
+    pub(super) fn open(
+        shared: &Arc<dyn Files>,
+        compaction: Compaction,
+        mutant: Planted,
+    ) -> Result<(Self, RecoveredState), StorageError> {
+        let files = &**shared;
+        files.create_dir(DIR).map_err(failed(files, "create", DIR))?;
+        sync(files, "")?;
+        let (Recovered { past, ends: mut closed, watermark, lost }, snapshot) =
+            read(files, mutant)?;
+        if let Some(lost) = lost {
+            tracing::warn!(
+                target: "agent",
+                "the WAL in {} ends at entry {}, but entry {} was synced: this server waits for the leader to send the rest, and stands for no election until then. If no leader can be elected, see `consul operator raft inspect`",
+                files.path(DIR).display(), past.last(), lost.index
+            );
+        }
+        snapshots::remove_partial(files);
+        if let Some(last) = closed.last() {
+            // A killed process may have left its last write in the page cache, and it counts from now on.
+            sync(files, &numbered(PREFIX, last.segment))?;
+        }
+        let watermark_file = files.open_write(WATERMARK).and_then(|mut file| {
+            file.write_at(0, &watermark.encode()).and_then(|()| file.sync()).map(|()| file)
+        });
+        let watermark_file = watermark_file.map_err(failed(files, "write", WATERMARK))?;
+        // A new segment, so that nothing is written behind a torn tail; the last one again if it has no entry yet.
+        let next = past.last() + 1;
+        let end = closed.pop_if(|last| last.segment >= next).unwrap_or(Position::new(next, 0));
+        let wal = Self {
+            files: Arc::clone(shared),
+            compaction,
+            file: open_segment(files, end)?,
+            end,
+            closed,
+            is_closing: false,
+            watermark,
+            watermark_file,
+            since_snapshot: (past.last() - snapshot.last.index, 0),
+            snapshot,
+        };
+        Ok((wal, past))
+    }
+
+    /// The index of the last entry.
+    pub(super) fn last_index(&self) -> u64 {
+        self.watermark.last_index()
+    }
+
+    /// Appends and syncs records. `first` is the index of their first entry, or of the next entry if they hold none.
+    /// After an error, none of the records counts as written.
+    pub(super) fn append(&mut self, first: u64, records: &[u8]) -> Result<(), StorageError> {
+        if self.is_closing {
+            self.begin_segment(first)?;
+        }
+        let write = [&marker(self.end.offset, self.closed.last().copied()), records].concat();
+        let written = self.file.write_at(self.end.offset, &write);
+        if let Err(error) = written.and_then(|()| self.file.sync()) {
+            self.is_closing = true;
+            // If this fails too, the next segment overrides what is left.
+            let _ = self.file.set_len(self.end.offset);
+            return Err(failed(&*self.files, "write", &numbered(PREFIX, self.end.segment))(error));
+        }
+        self.end.offset += write.len() as u64;
+        self.is_closing = self.end.offset >= self.compaction.segment_bytes;
+        self.since_snapshot.0 += 1;
+        self.since_snapshot.1 += write.len() as u64;
+        self.watermark.wrote(records, self.end);
+        self.save_watermark();
+        Ok(())
+    }
+
+    fn save_watermark(&mut self) {
+        // A stale watermark detects less, but never rejects a sound WAL.
+        let _ = self.watermark_file.write_at(0, &self.watermark.encode());
+    }
+
+    /// Numbers grow with time, also when entries replace older ones: recovery reads segments in that order.
+    fn begin_segment(&mut self, first: u64) -> Result<(), StorageError> {
+        let is_same = first == self.end.segment;
+        let end =
+            if is_same { self.end } else { Position::new(first.max(self.end.segment + 1), 0) };
+        self.file = open_segment(&*self.files, end)?;
+        self.closed.extend((!is_same).then_some(self.end));
+        (self.end, self.is_closing) = (end, false);
+        Ok(())
+    }
+
+    /// A snapshot replaces all that was written before.
+    pub(super) fn replace(&mut self, snapshot: &Snapshot) -> Result<(), StorageError> {
+        self.snapshot = self.snapshot.max(snapshots::write(&*self.files, snapshot)?);
+        self.watermark.replaced(snapshot);
+        self.save_watermark();
+        self.begin_segment(snapshot.index + 1)
+    }
+
+    /// Whether a snapshot is due. The larger the state, the later: snapshots cost in proportion to what is written.
+    pub(super) fn is_snapshot_due(&self) -> bool {
+        let ((writes, bytes), state) = (self.since_snapshot, self.snapshot.bytes);
+        (writes >= self.compaction.snapshot_writes && bytes >= state / 16)
+            || bytes >= self.compaction.snapshot_bytes.max(state)
+    }
+
+    /// Removes the segments that the newest snapshot covers.
+    pub(super) fn compact(&mut self) {
+        while let Some(oldest) = self.closed.first() {
+            // All entries of a segment come before the first of the next one.
+            let next = self.closed.get(1).unwrap_or(&self.end).segment;
+            if next > self.snapshot.last.index + 1
+                || self.files.remove(&numbered(PREFIX, oldest.segment)).is_err()
+            {
+                break;
+            }
+            self.closed.remove(0);
+        }
+    }
+}

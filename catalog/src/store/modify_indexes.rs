@@ -1,0 +1,79 @@
+//! Modify indexes by key, including tombstones: a blocking query must see a delete, and its index must never decrease.
+
+use std::borrow::Borrow;
+
+use imbl::OrdMap;
+
+/// Most keys tracked individually. Beyond that the map is cleared and the floor rises, which bounds memory at the cost
+/// of a spurious wake-up.
+const KEYS_MAX: usize = 65_536;
+
+/// The index of each key's last change.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) struct ModifyIndexes<K: Ord> {
+    at: OrdMap<K, u64>,
+    /// Untracked keys last changed at or before this index.
+    floor: u64,
+}
+
+impl<K: Ord> Default for ModifyIndexes<K> {
+    fn default() -> Self {
+        Self { at: OrdMap::new(), floor: 0 }
+    }
+}
+
+impl<K: Ord + Clone> ModifyIndexes<K> {
+    /// An empty map whose floor is `index`.
+    pub(super) fn since(index: u64) -> Self {
+        Self { at: OrdMap::new(), floor: index }
+    }
+
+    /// Records a change of a key.
+    pub(super) fn note(&mut self, key: K, index: u64) {
+        if self.at.len() >= KEYS_MAX {
+            self.at.clear();
+            self.floor = index;
+        }
+        self.at.insert(key, index);
+    }
+
+    /// Drops a tombstone, because the key exists again and its row has an index.
+    pub(super) fn forget<Q: Ord + ?Sized>(&mut self, key: &Q)
+    where
+        K: Borrow<Q>,
+    {
+        self.at.remove(key);
+    }
+
+    /// The index of a key's last change, or the floor if that is higher.
+    pub(super) fn of<Q: Ord + ?Sized>(&self, key: &Q) -> u64
+    where
+        K: Borrow<Q>,
+    {
+        self.at.get(key).copied().unwrap_or(0).max(self.floor)
+    }
+
+    /// The index at or before which all untracked keys last changed.
+    pub(super) fn floor(&self) -> u64 {
+        self.floor
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_index_never_falls_although_memory_is_bounded() {
+        let mut modify_indexes = ModifyIndexes::default();
+        let mut highest = 0;
+        for key in 0..u64::try_from(KEYS_MAX).unwrap() + 10 {
+            modify_indexes.note(key, key + 1);
+            assert_eq!(modify_indexes.of(&key), key + 1);
+            assert!(modify_indexes.of(&0) >= highest, "{key}");
+            highest = modify_indexes.of(&0);
+        }
+        assert!(modify_indexes.at.len() <= KEYS_MAX);
+        assert!(highest > 1);
+    }
+}

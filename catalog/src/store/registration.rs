@@ -1,0 +1,171 @@
+//! Registers and deregisters nodes, services and checks, and raises the affected indexes.
+
+use std::collections::BTreeMap;
+
+use super::{ApplyError, CheckRow, NodeRow, ServiceRow, Store, Topic, When};
+use crate::entry::{
+    Check, CheckDefinition, Deregistration, Details, Registration, Service, folded,
+};
+
+/// The check definitions of one log entry, by folded node name and check id.
+#[derive(Default)]
+pub(super) struct Definitions<'a>(BTreeMap<(String, &'a str), &'a CheckDefinition>);
+
+impl<'a> Definitions<'a> {
+    pub(super) fn of(details: &'a Details) -> Self {
+        let all = details.check_definitions.iter();
+        Self(all.map(|(node, id, definition)| ((folded(node), id.as_str()), definition)).collect())
+    }
+}
+
+impl Store {
+    /// Raises the indexes of a node and of one service on it, given by id; `None`: of all its services.
+    fn touch(&mut self, index: u64, node: &str, service: Option<&str>) {
+        let names = self.nodes.touch(index, node);
+        self.changed.extend(names.into_iter().map(Topic::Node));
+        let name = |row: &ServiceRow| row.service.name.clone();
+        let names: Vec<String> = match service {
+            Some(id) => self.services.get(node, id).map(name).into_iter().collect(),
+            None => self.services.of_node(node).map(name).collect(),
+        };
+        names.iter().for_each(|name| self.touch_service(index, name));
+    }
+
+    fn touch_service(&mut self, index: u64, name: &str) {
+        self.services.touch(index, name);
+        self.changed.push(Topic::Service(folded(name)));
+    }
+
+    pub(super) fn register(
+        &mut self,
+        when: When,
+        wanted: &Registration,
+        definitions: &Definitions<'_>,
+    ) -> Result<(), ApplyError> {
+        let (index, node) = (when.index, &wanted.node);
+        if node.name.is_empty() {
+            return Err(ApplyError::NoNodeName);
+        }
+        let stays = wanted.skip_node_update && self.nodes.get(&node.name).is_some();
+        if !stays && node.address.is_empty() {
+            return Err(ApplyError::NoAddress);
+        }
+        if !stays {
+            let other = |row: &&NodeRow| folded(&row.node.name) != folded(&node.name);
+            let former =
+                self.nodes.with_id(&node.id).filter(other).map(|row| row.node.name.clone());
+            let made = former.and_then(|name| self.remove_node(when, &name));
+            if self.nodes.put(index, node, made) {
+                self.changed.push(Topic::Nodes);
+                self.touch(index, &node.name, None);
+            }
+        }
+        if let Some(service) = &wanted.service {
+            self.put_service(index, &node.name, service)?;
+        }
+        self.put_checks(when, &node.name, &wanted.checks, definitions)
+    }
+
+    pub(super) fn put_service(
+        &mut self,
+        index: u64,
+        node: &str,
+        service: &Service,
+    ) -> Result<(), ApplyError> {
+        if service.name.is_empty() {
+            return Err(ApplyError::NoServiceName);
+        }
+        let renamed = self.services.get(node, &service.id).map(|row| row.service.name.clone());
+        if self.services.put(index, node, service) {
+            renamed.into_iter().for_each(|name| self.touch_service(index, &name));
+            self.changed.push(Topic::Services);
+            self.touch(index, node, Some(&service.id));
+        }
+        Ok(())
+    }
+
+    /// Writes checks of one node.
+    pub(super) fn put_checks(
+        &mut self,
+        when: When,
+        node: &str,
+        checks: &[Check],
+        definitions: &Definitions<'_>,
+    ) -> Result<(), ApplyError> {
+        // A node check raises the index of every service on the node, so doing that once per batch is enough.
+        let mut is_node_touched = false;
+        for check in checks {
+            let about = Some(check.service_id.as_str()).filter(|id| !id.is_empty());
+            if about.is_some_and(|id| self.services.get(node, id).is_none()) {
+                return Err(ApplyError::NoService(node.to_owned()));
+            }
+            let definition = definitions.0.get(&(folded(node), check.id.as_str())).copied();
+            if !self.checks.put(when.index, node, check, definition) {
+                continue;
+            }
+            self.changed.push(Topic::Checks);
+            if !is_node_touched {
+                self.touch(when.index, node, about);
+                is_node_touched = about.is_none();
+            }
+            if self.checks.get(node, &check.id).is_some_and(CheckRow::is_critical) {
+                self.end_sessions(when, node, Some(&check.id));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn deregister(
+        &mut self,
+        when: When,
+        gone: &Deregistration,
+    ) -> Result<(), ApplyError> {
+        if gone.node.is_empty() {
+            return Err(ApplyError::NoNodeName);
+        }
+        if let Some(id) = &gone.check_id {
+            self.remove_check(when, &gone.node, id);
+        } else if let Some(id) = &gone.service_id {
+            self.remove_service(when, &gone.node, id);
+        } else {
+            self.remove_node(when, &gone.node);
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_service(&mut self, when: When, node: &str, id: &str) {
+        let own = self.checks.of_service(node, id);
+        let own: Vec<String> = own.map(|row| row.check.id.clone()).collect();
+        own.iter().for_each(|check| self.remove_check(when, node, check));
+        if let Some(service) = self.services.remove(when.index, node, id) {
+            self.changed.push(Topic::Services);
+            self.touch_service(when.index, &service.name);
+            self.touch(when.index, node, Some(id));
+        }
+    }
+
+    pub(super) fn remove_check(&mut self, when: When, node: &str, id: &str) {
+        if let Some(row) = self.checks.remove(when.index, node, id) {
+            let about = Some(row.check.service_id.as_str()).filter(|id| !id.is_empty());
+            self.changed.push(Topic::Checks);
+            self.touch(when.index, node, about);
+            self.end_sessions(when, node, Some(id));
+        }
+    }
+
+    /// Removes a node with its services, checks, coordinate and sessions. Returns its create index.
+    pub(super) fn remove_node(&mut self, when: When, name: &str) -> Option<u64> {
+        let row = self.nodes.remove(when.index, name)?;
+        let services: Vec<String> =
+            self.services.of_node(name).map(|row| row.service.id.clone()).collect();
+        services.iter().for_each(|id| self.remove_service(when, name, id));
+        let checks: Vec<String> =
+            self.checks.of_node(name).map(|row| row.check.id.clone()).collect();
+        checks.iter().for_each(|id| self.remove_check(when, name, id));
+        self.coordinates.remove(when.index, name);
+        self.changed.extend([Topic::Nodes, Topic::Coordinates]);
+        self.touch(when.index, name, None);
+        self.end_sessions(when, name, None);
+        Some(row.create_index)
+    }
+}

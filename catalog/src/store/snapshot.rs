@@ -1,0 +1,250 @@
+//! Snapshots of the state store, for restarts, lagging followers and backups.
+
+use std::io;
+
+use bytes::Bytes;
+use rmp_serde::decode::ReadReader;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::Store;
+use super::checks::CheckRow;
+use super::coordinates::CoordinateRow;
+use super::kv::Row;
+use super::nodes::NodeRow;
+use super::queries::QueryRow;
+use super::restore::{Committed, Staged};
+use super::services::ServiceRow;
+use super::sessions::SessionRow;
+use crate::entry::{self, CheckDefinition, EncodingError, Membership, QueryOptions};
+
+/// Deepest accepted nesting. Real rows need a tenth of it.
+const DEPTH_MAX: usize = 100;
+
+/// All tables after one log entry.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Snapshot {
+    /// The log index of that entry.
+    pub index: u64,
+    /// The cluster time at that entry.
+    pub at: u64,
+    /// The term of that entry.
+    #[serde(default = "first_term")]
+    pub term: u64,
+    /// The Raft membership at that entry.
+    #[serde(default)]
+    pub servers: Membership,
+    pub(super) keys: Vec<(Bytes, Row)>,
+    #[serde(rename = "resting")]
+    pub(super) lock_delays: Vec<(Bytes, u64)>,
+    pub(super) sessions: Vec<SessionRow>,
+    pub(super) nodes: Vec<NodeRow>,
+    pub(super) services: Vec<ServiceRow>,
+    pub(super) checks: Vec<CheckRow>,
+    pub(super) coordinates: Vec<CoordinateRow>,
+    pub(super) queries: Vec<QueryRow>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) check_definitions: Vec<((String, String), CheckDefinition)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) query_options: Vec<(Uuid, QueryOptions)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) restored: Option<Committed>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) staged: Option<Staged<Self>>,
+}
+
+/// Snapshots in the single-server format have no term.
+fn first_term() -> u64 {
+    1
+}
+
+impl Snapshot {
+    /// A snapshot with a store's metadata but no rows.
+    pub(super) fn none_of(store: &Store) -> Self {
+        Self {
+            index: store.index,
+            at: store.at,
+            restored: store.restores.last,
+            ..Self::of(&Store::default())
+        }
+    }
+
+    /// Appends the rows of another chunk.
+    pub fn join(&mut self, mut other: Self) {
+        self.keys.append(&mut other.keys);
+        self.lock_delays.append(&mut other.lock_delays);
+        self.sessions.append(&mut other.sessions);
+        self.nodes.append(&mut other.nodes);
+        self.services.append(&mut other.services);
+        self.checks.append(&mut other.checks);
+        self.coordinates.append(&mut other.coordinates);
+        self.queries.append(&mut other.queries);
+        self.check_definitions.append(&mut other.check_definitions);
+        self.query_options.append(&mut other.query_options);
+        match (&mut self.staged, other.staged) {
+            (Some(staged), Some(more)) => staged.rows.join(*more.rows),
+            (staged @ None, more) => *staged = more,
+            (Some(_), None) => {}
+        }
+    }
+
+    /// The highest of the snapshot's index and its rows' indexes.
+    pub(super) fn highest_index(&self) -> u64 {
+        let keys = self.keys.iter().map(|(_, row)| row.modify_index);
+        keys.chain(self.sessions.iter().map(|row| row.create_index))
+            .chain(self.nodes.iter().map(|row| row.modify_index))
+            .chain(self.services.iter().map(|row| row.modify_index))
+            .chain(self.checks.iter().map(|row| row.modify_index))
+            .chain(self.queries.iter().map(|row| row.modify_index))
+            .fold(self.index, u64::max)
+    }
+
+    /// The empty snapshot from which all servers of a new cluster start.
+    #[must_use]
+    pub fn bootstrap(servers: Membership) -> Self {
+        Self { index: 1, servers, ..Self::of(&Store::default()) }
+    }
+
+    /// A snapshot of a whole store, with term 1 and no membership.
+    #[must_use]
+    pub fn of(store: &Store) -> Self {
+        let key = |(key, row): (&Bytes, &Row)| (key.clone(), row.clone());
+        Self {
+            index: store.index,
+            at: store.at,
+            term: first_term(),
+            servers: Membership::default(),
+            keys: store.keys.all(b"").map(key).collect(),
+            lock_delays: store
+                .sessions
+                .lock_delays()
+                .map(|(key, until)| (key.clone(), until))
+                .collect(),
+            sessions: store.sessions.all().cloned().collect(),
+            nodes: store.nodes.all().cloned().collect(),
+            services: store.services.all().cloned().collect(),
+            checks: store.checks.all().cloned().collect(),
+            coordinates: store.coordinates.all().cloned().collect(),
+            queries: store.queries.all().cloned().collect(),
+            check_definitions: store.checks.definitions.clone().into_iter().collect(),
+            query_options: store.queries.options.clone().into_iter().collect(),
+            restored: store.restores.last,
+            staged: store
+                .restores
+                .staged
+                .as_ref()
+                .map(|staged| staged.with(Self::of(&staged.rows))),
+        }
+    }
+
+    /// A partial snapshot: these nodes with their services and checks.
+    #[must_use]
+    pub fn of_nodes(store: &Store, names: &[String]) -> Self {
+        let mut snapshot = Self::none_of(store);
+        for name in names {
+            snapshot.nodes.extend(store.nodes.get(name).cloned());
+            snapshot.services.extend(store.services.of_node(name).cloned());
+            snapshot.checks.extend(store.checks.of_node(name).cloned());
+        }
+        snapshot
+    }
+
+    /// Builds a store at log index `index`. Snapshots hold no tombstones, so earlier deletes count as made at that
+    /// index.
+    #[must_use]
+    pub fn store(self, index: u64) -> Store {
+        let mut store = Store { index, at: self.at, ..Store::default() };
+        store.restores.last = self.restored;
+        store.load(self);
+        store.loaded();
+        store
+    }
+
+    /// Encodes the snapshot.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        entry::encode(self, &mut bytes);
+        bytes
+    }
+
+    /// Decodes a snapshot.
+    ///
+    /// # Errors
+    /// [`EncodingError`].
+    pub fn decode(bytes: &[u8]) -> Result<Self, EncodingError> {
+        entry::decode(bytes)
+    }
+
+    /// [`Self::encode`] as a stream.
+    ///
+    /// # Errors
+    /// The writer's errors.
+    pub fn write(&self, mut out: impl io::Write) -> io::Result<()> {
+        out.write_all(&[entry::FORMAT])?;
+        rmp_serde::encode::write_named(&mut out, self).map_err(|error| match error {
+            rmp_serde::encode::Error::InvalidValueWrite(error) => error.into(),
+            error => io::Error::other(error),
+        })
+    }
+
+    /// [`Self::decode`] from a stream.
+    ///
+    /// # Errors
+    /// [`EncodingError`].
+    pub fn read(input: impl io::Read) -> Result<Self, EncodingError> {
+        Self::deserialize(&mut deserializer(input)?)
+            .map_err(|error| EncodingError::Damaged(error.to_string()))
+    }
+}
+
+/// Checks the format version, and returns a deserializer for the value after it.
+pub(super) fn deserializer<R: io::Read>(
+    mut input: R,
+) -> Result<rmp_serde::Deserializer<ReadReader<R>>, EncodingError> {
+    let mut found = [0];
+    input.read_exact(&mut found).map_err(|_| EncodingError::Empty)?;
+    if found != [entry::FORMAT] {
+        return Err(EncodingError::Format(found[0]));
+    }
+    let mut deserializer = rmp_serde::Deserializer::new(input);
+    deserializer.set_max_depth(DEPTH_MAX);
+    Ok(deserializer)
+}
+
+impl Store {
+    /// A checksum of all that a snapshot of this store holds. Replicas at the same index have the same one, however they
+    /// got there. It takes time in proportion to the size of the state.
+    #[must_use]
+    pub fn digest(&self) -> u64 {
+        let bytes = Snapshot::of(self).encode();
+        (bytes.len() as u64) << 32 | u64::from(crc32fast::hash(&bytes))
+    }
+
+    /// Adds the rows of a snapshot, or of a chunk of one.
+    pub(crate) fn load(&mut self, snapshot: Snapshot) {
+        self.keys.load(snapshot.keys);
+        self.sessions.load(snapshot.sessions, snapshot.lock_delays);
+        self.nodes.load(snapshot.nodes);
+        self.services.load(snapshot.services);
+        self.checks.load(snapshot.checks, snapshot.check_definitions);
+        self.coordinates.load(snapshot.coordinates);
+        self.queries.load(snapshot.queries, snapshot.query_options);
+        if let Some(more) = snapshot.staged {
+            let staged = self.restores.staged.get_or_insert_with(|| more.with(Self::default()));
+            staged.rows.load(*more.rows);
+        }
+    }
+
+    /// Finishes loading. Snapshots hold no tombstones, so everything counts as changed at the current index.
+    pub(crate) fn loaded(&mut self) {
+        let index = self.modify_index();
+        self.keys.loaded_at(index);
+        self.sessions.loaded_at(index);
+        self.nodes.loaded_at(index);
+        self.services.loaded_at(index);
+        self.checks.loaded_at(index);
+        self.coordinates.loaded_at(index);
+        self.queries.loaded_at(index);
+    }
+}

@@ -1,0 +1,211 @@
+//! What agents decide around Raft: forwarding, blocking queries, anti-entropy, `serfHealth` and leaving.
+
+use serde_json::Value;
+use uwasa_catalog::agent::{Input, MemberStatus};
+use uwasa_catalog::server::SessionEnd;
+use uwasa_core::time::SECOND;
+
+use super::network::BOTH_SIDES;
+use super::runs;
+use super::world::{Ticket, World};
+
+const CLIENT: usize = 3;
+
+/// Three servers and a client agent that is in the catalog. Also returns the leader.
+fn cluster(seed: u64) -> (World, usize) {
+    let mut world = World::new(seed, 3, 0);
+    assert_eq!(world.add_client_agent(), CLIENT);
+    world.pass(5 * SECOND);
+    let leader = world.leader().expect("a leader");
+    (world, leader)
+}
+
+/// The status and the body of a response, which must come within 20 s.
+fn text(world: &mut World, ticket: Ticket) -> (u16, String) {
+    let response = world.response(ticket, 20 * SECOND);
+    (response.status, String::from_utf8_lossy(&response.body).trim().to_owned())
+}
+
+fn ask(world: &mut World, machine: usize, method: &str, target: &str, body: &str) -> (u16, String) {
+    let ticket = world.send(machine, method, target, body);
+    text(world, ticket)
+}
+
+fn put(world: &mut World, machine: usize, target: &str, body: &str) -> String {
+    let (status, text) = ask(world, machine, "PUT", target, body);
+    assert_eq!(status, 200, "{target}: {text}");
+    text
+}
+
+fn get(world: &mut World, machine: usize, target: &str) -> Value {
+    let (_, text) = ask(world, machine, "GET", target, "");
+    serde_json::from_str(&text).unwrap_or_else(|_| panic!("{target}: {text}"))
+}
+
+/// Writes the key `k`, and starts a blocking query for its next change.
+fn watch(world: &mut World, machine: usize, options: &str) -> Ticket {
+    put(world, machine, "/v1/kv/k", "old");
+    let index = get(world, machine, "/v1/kv/k")[0]["ModifyIndex"].clone();
+    let ticket = world.send(machine, "GET", &format!("/v1/kv/k?raw&index={index}&{options}"), "");
+    world.pass(2 * SECOND);
+    assert!(!world.has_response(ticket));
+    ticket
+}
+
+#[test]
+fn every_agent_reads_what_any_other_has_written() {
+    let (mut world, _) = cluster(1);
+    for writer in 0..world.size() {
+        assert_eq!(put(&mut world, writer, "/v1/kv/k", &writer.to_string()), "true");
+        for reader in 0..world.size() {
+            assert_eq!(get(&mut world, reader, "/v1/kv/k?raw"), writer);
+        }
+    }
+}
+
+#[test]
+fn a_write_waits_for_an_election_and_fails_without_a_quorum() {
+    for seed in 0..runs(5) {
+        let (mut world, leader) = cluster(seed);
+        let (a, b) = ((leader + 1) % 3, (leader + 2) % 3);
+        let dead = world.replica(a).leader();
+        world.kill(leader);
+        world.wait_for(5 * SECOND, "a campaign", |world| world.replica(a).leader() != dead);
+        assert_eq!(put(&mut world, a, "/v1/kv/k", "1"), "true", "seed {seed}");
+        world.kill(b);
+        world.pass(5 * SECOND);
+        let began = world.now;
+        let refused = ask(&mut world, a, "PUT", "/v1/kv/k", "2");
+        assert_eq!(refused, (500, "No cluster leader".to_owned()), "seed {seed}");
+        assert_eq!(world.now.nanos_since(began) / SECOND, 7, "rpc_hold_timeout");
+        assert_eq!(get(&mut world, a, "/v1/kv/k?raw&stale"), 1, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_client_leaves_a_server_that_is_cut_off_from_the_others() {
+    for seed in 0..runs(10) {
+        let (mut world, _) = cluster(seed);
+        let query = watch(&mut world, CLIENT, "stale&wait=5m");
+        let server = world.network.peers(CLIENT)[0];
+        (world.network.sides[server], world.network.sides[CLIENT]) = (1, BOTH_SIDES);
+        world.pass(6 * SECOND);
+        assert_eq!(put(&mut world, CLIENT, "/v1/kv/k", "new"), "true", "seed {seed}");
+        assert_eq!(text(&mut world, query), (200, "new".to_owned()), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_blocking_query_survives_a_change_of_leader_and_sees_the_next_write() {
+    for seed in 0..runs(10) {
+        let (mut world, leader) = cluster(seed);
+        let follower = (leader + 1) % 3;
+        let queries = [follower, CLIENT].map(|machine| watch(&mut world, machine, "wait=5m"));
+        world.kill(leader);
+        world.pass(10 * SECOND);
+        assert!(!queries.iter().any(|query| world.has_response(*query)), "seed {seed}");
+        put(&mut world, follower, "/v1/kv/k", "new");
+        for query in queries {
+            assert_eq!(text(&mut world, query), (200, "new".to_owned()), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_blocking_query_survives_several_changes_of_leader() {
+    for seed in 0..runs(5) {
+        let (mut world, first) = cluster(seed);
+        let queries =
+            [(first + 1) % 3, CLIENT].map(|machine| watch(&mut world, machine, "wait=5m"));
+        for _ in 0..3 {
+            let leader = world.leader().expect("a leader");
+            world.pause(leader, 4 * SECOND);
+            world.pass(10 * SECOND);
+        }
+        assert!(!queries.iter().any(|query| world.has_response(*query)), "seed {seed}");
+        put(&mut world, CLIENT, "/v1/kv/k", "new");
+        for query in queries {
+            assert_eq!(text(&mut world, query), (200, "new".to_owned()), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_blocking_query_that_moves_to_a_new_leader_keeps_its_timeout() {
+    let (mut world, leader) = cluster(1);
+    let query = watch(&mut world, (leader + 1) % 3, "wait=32s");
+    world.pass(20 * SECOND);
+    world.kill(leader);
+    world.pass(9 * SECOND);
+    assert!(!world.has_response(query));
+    assert_eq!(world.response(query, 3 * SECOND).body, "old");
+}
+
+#[test]
+fn the_catalog_follows_an_agent_through_edits_and_partitions() {
+    let (mut world, leader) = cluster(1);
+    let passing = |world: &mut World| {
+        world.pass(SECOND);
+        get(world, leader, "/v1/health/service/web?passing").as_array().expect("a list").len()
+    };
+    let service = r#"{"Name":"web","Check":{"TTL":"5m","Status":"passing"}}"#;
+    put(&mut world, CLIENT, "/v1/agent/service/register", service);
+    assert_eq!(passing(&mut world), 1);
+
+    put(&mut world, leader, "/v1/catalog/deregister", r#"{"Node":"n3","ServiceID":"web"}"#);
+    assert_eq!(passing(&mut world), 0);
+    world.pass(60 * SECOND);
+    assert_eq!(passing(&mut world), 1, "a full sync reverts the edit");
+
+    world.network.sides[CLIENT] = 1;
+    put(&mut world, CLIENT, "/v1/agent/check/fail/service:web", "");
+    world.pass(30 * SECOND);
+    assert_eq!(passing(&mut world), 1);
+    world.network.sides[CLIENT] = 0;
+    world.pass(5 * SECOND);
+    assert_eq!(passing(&mut world), 0, "the failure is synced after the partition");
+}
+
+#[test]
+fn a_failed_member_loses_its_lock_long_before_its_ttl_and_one_that_left_its_node() {
+    let (mut world, leader) = cluster(1);
+    let acquire = |world: &mut World, machine| {
+        let created = put(world, machine, "/v1/session/create", r#"{"TTL":"120s"}"#);
+        let created: Value = serde_json::from_str(&created).expect("JSON");
+        let id = created["ID"].as_str().expect("an id");
+        put(world, machine, &format!("/v1/kv/lock?acquire={id}"), "") == "true"
+    };
+    assert!(acquire(&mut world, CLIENT));
+    world.lose(CLIENT);
+    world.pass(SECOND);
+    assert_eq!(world.ended_sessions, [SessionEnd::CheckCritical("serfHealth".to_owned())]);
+    assert!(!acquire(&mut world, leader), "the lock delay is 15 s");
+    world.pass(15 * SECOND);
+    assert!(acquire(&mut world, leader));
+    assert_eq!(get(&mut world, leader, "/v1/health/node/n3")[0]["Status"], "critical");
+    world.gossip(CLIENT, MemberStatus::Left);
+    world.pass(SECOND);
+    assert_eq!(get(&mut world, leader, "/v1/catalog/node/n3"), Value::Null);
+}
+
+#[test]
+fn a_new_leader_marks_a_member_that_failed_during_the_election() {
+    let (mut world, leader) = cluster(1);
+    world.kill(leader);
+    world.lose(CLIENT);
+    world.pass(5 * SECOND);
+    assert_eq!(get(&mut world, (leader + 1) % 3, "/v1/health/node/n3")[0]["Status"], "critical");
+}
+
+#[test]
+fn a_leader_that_leaves_hands_over_and_is_removed_before_it_ends() {
+    for seed in 0..runs(10) {
+        let (mut world, old) = cluster(seed);
+        world.input(old, Input::Leave);
+        world.wait_for(8 * SECOND, "the leave", |world| !world.is_up(old));
+        let others: Vec<usize> = (0..3).filter(|machine| *machine != old).collect();
+        let new = world.leader().expect("a new leader");
+        assert_eq!(world.voters(new), others, "seed {seed}");
+        assert_eq!(put(&mut world, new, "/v1/kv/k", ""), "true", "seed {seed}");
+    }
+}

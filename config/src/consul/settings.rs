@@ -1,0 +1,97 @@
+//! From the sections of the configuration to the settings of gossip, Raft and DNS.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use uwasa_catalog::dns::Settings;
+use uwasa_core::config::Options;
+
+use super::keys::{AgentConfig, DnsConfig, GossipConfig, RaftConfig};
+
+/// The shortest election timeout, in milliseconds: a slow disk must not look like a failed leader.
+const ELECTION_MIN: u64 = 500;
+
+impl GossipConfig {
+    /// The settings of the LAN pool, without its keyring and snapshot.
+    pub fn lan_options(&self) -> Options {
+        Options {
+            gossip_interval: self.lan_gossip_interval,
+            gossip_nodes: self.lan_gossip_nodes,
+            probe_interval: self.lan_probe_interval,
+            probe_timeout: self.lan_probe_timeout,
+            retransmit_mult: self.lan_retransmit_mult,
+            suspicion_mult: self.lan_suspicion_mult,
+            reconnect_timeout: self.reconnect_timeout,
+            ..self.common(Options::lan())
+        }
+    }
+
+    /// The settings of the WAN pool, without its keyring and snapshot.
+    pub fn wan_options(&self) -> Options {
+        Options {
+            gossip_interval: self.wan_gossip_interval,
+            gossip_nodes: self.wan_gossip_nodes,
+            probe_interval: self.wan_probe_interval,
+            probe_timeout: self.wan_probe_timeout,
+            retransmit_mult: self.wan_retransmit_mult,
+            suspicion_mult: self.wan_suspicion_mult,
+            reconnect_timeout: self.reconnect_timeout_wan,
+            ..self.common(Options::wan())
+        }
+    }
+
+    fn common(&self, profile: Options) -> Options {
+        Options {
+            rejoin_after_leave: self.rejoin_after_leave,
+            trace: true,
+            // The HTTP API allows 512 bytes; this is for their envelope (JSON, base64), and still fits one packet.
+            user_event_bytes_max: 1_200,
+            ..profile
+        }
+    }
+}
+
+impl RaftConfig {
+    /// The election timeout.
+    pub fn election(&self) -> Duration {
+        Duration::from_millis((200 * self.multiplier).max(ELECTION_MIN))
+    }
+}
+
+impl AgentConfig {
+    /// How many servers bootstrap the cluster together; 0: this server waits to be added to one.
+    pub fn servers_expected(&self, gossip: &GossipConfig) -> usize {
+        // Without `bootstrap_expect` and join addresses, a server bootstraps alone.
+        let has_seeds = !gossip.start_join.is_empty() || !gossip.retry_join.is_empty();
+        if self.bootstrap || self.bootstrap_expect == 0 && !has_seeds {
+            return 1;
+        }
+        self.bootstrap_expect
+    }
+}
+
+impl DnsConfig {
+    /// How queries are answered. `service_ttl` is that of `RawConfig`.
+    pub fn settings(
+        &self,
+        datacenter: &str,
+        service_ttl: &BTreeMap<String, u32>,
+        recurses: bool,
+    ) -> Settings {
+        Settings {
+            domain: self.domain.trim_matches('.').to_owned(),
+            alt_domain: self.alt_domain.trim_matches('.').to_owned(),
+            datacenter: datacenter.to_owned(),
+            node_ttl: u32::try_from(self.node_ttl.as_secs()).unwrap_or(0),
+            service_ttl: service_ttl.clone(),
+            soa: [self.soa_refresh, self.soa_retry, self.soa_expire, self.soa_min_ttl],
+            only_passing: self.only_passing,
+            enable_truncate: self.enable_truncate,
+            disable_compression: self.disable_compression,
+            udp_answer_limit: self.udp_answer_limit,
+            a_record_limit: self.a_record_limit,
+            node_meta_txt: self.node_meta_txt,
+            recurses,
+        }
+    }
+}

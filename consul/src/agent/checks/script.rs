@@ -1,0 +1,46 @@
+//! Script checks.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+use uwasa_catalog::entry::{CRITICAL, PASSING, WARNING};
+use uwasa_core::duration;
+
+use super::Outcome;
+use crate::process::{Input, Job, Output, Spec};
+
+/// How long a killed program is waited for.
+const REAP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Runs a check's program. After `limit` its process group is killed; dropping the future stops it too.
+pub(super) async fn run(args: &[String], limit: Duration, output_max: usize) -> Outcome {
+    let spec = Spec { args, environment: &[], input: Input::Null, capture: true, supervised: true };
+    let mut job = match Job::start(spec) {
+        Ok(job) => job,
+        Err(error) => return (CRITICAL, error.to_string()),
+    };
+    let mut output = Output::new(output_max);
+    let ended = timeout(limit, job.collect(&mut output)).await;
+    if ended.is_err() {
+        job.kill();
+        // A process that hangs on a dead disk outlasts SIGKILL. The check is critical all the same.
+        let _ = timeout(REAP_TIMEOUT, job.collect(&mut output)).await;
+    }
+    job.finish().await;
+    let tail = String::from_utf8_lossy(&output.tail);
+    let text = if output.written > output_max {
+        format!("Captured {output_max} of {} bytes\n...\n{tail}", output.written)
+    } else {
+        tail.into_owned()
+    };
+    match ended.map(|status| status.ok().and_then(|status| status.code())) {
+        Ok(Some(0)) => (PASSING, text),
+        Ok(Some(1)) => (WARNING, text),
+        Ok(_) => (CRITICAL, text),
+        Err(_) => {
+            let shown = duration::format(i64::try_from(limit.as_nanos()).unwrap_or(i64::MAX));
+            let rest = if text.is_empty() { String::new() } else { format!("\n\n{text}") };
+            (CRITICAL, format!("Timed out ({shown}) running check{rest}"))
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! User events: firing them, and the recent ones that this agent has received.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use uwasa_agent::event::AgentEvent;
+use uwasa_agent::go::base64;
+use uwasa_catalog::http::{Event, Response};
+use uwasa_catalog::local::Local;
+use uwasa_core::pattern::TagPattern;
+
+use crate::agent::Agent;
+
+/// The event that announces a command of `consul exec`.
+pub(crate) const EXEC_EVENT: &str = "_rexec";
+/// How many recent events are kept.
+const EVENTS_MAX: usize = 256;
+/// The prefix of a user event's name in gossip.
+const PREFIX: &str = "consul:event:";
+
+/// The payload of a user event in gossip.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Message {
+    #[serde(rename = "i")]
+    id: String,
+    #[serde(rename = "p", with = "text")]
+    payload: Vec<u8>,
+    #[serde(rename = "n", default, skip_serializing_if = "String::is_empty")]
+    node: String,
+    #[serde(rename = "s", default, skip_serializing_if = "String::is_empty")]
+    service: String,
+    #[serde(rename = "t", default, skip_serializing_if = "String::is_empty")]
+    tag: String,
+}
+
+/// Bytes as base64.
+mod text {
+    use serde::{Deserialize as _, Deserializer, Serializer};
+    use uwasa_agent::go::base64;
+
+    pub(super) fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&base64::encode(bytes))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Vec<u8>, D::Error> {
+        base64::decode(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Received {
+    name: String,
+    message: Message,
+    ltime: u64,
+    /// The index of a list that ends with this event.
+    index: u64,
+}
+
+/// The recent events that matched this agent.
+#[derive(Debug, Default)]
+pub(crate) struct Events {
+    received: watch::Sender<VecDeque<Received>>,
+}
+
+/// The index of an event: the XOR of the halves of its id. Go clients compute it themselves, to wait for what follows an
+/// event that they know.
+fn index_of(id: &str) -> Option<u64> {
+    let (high, low) = uuid::Uuid::try_parse(id).ok()?.as_u64_pair();
+    Some(high ^ low)
+}
+
+/// The events of this name, oldest first; all for an empty name.
+fn named<'a>(
+    received: &'a VecDeque<Received>,
+    name: &str,
+) -> impl DoubleEndedIterator<Item = &'a Received> {
+    received.iter().filter(move |event| name.is_empty() || event.name == name)
+}
+
+/// The index of a list: that of its last event. It changes, but does not rise.
+fn list_index(received: &VecDeque<Received>, name: &str) -> u64 {
+    named(received, name).next_back().map_or(1, |event| event.index.max(1))
+}
+
+/// Whether an unanchored expression fits one of the texts; an empty one fits all.
+fn fits<'a>(expression: &str, mut texts: impl Iterator<Item = &'a str>) -> bool {
+    expression.is_empty()
+        || TagPattern::new(expression).is_ok_and(|pattern| texts.any(|text| pattern.is_match(text)))
+}
+
+fn shape(name: &str, message: &Message, ltime: u64) -> Value {
+    let payload = (!message.payload.is_empty()).then(|| base64::encode(&message.payload));
+    json!({
+        "ID": message.id, "Name": name, "Payload": payload, "NodeFilter": message.node,
+        "ServiceFilter": message.service, "TagFilter": message.tag, "Version": 1, "LTime": ltime,
+    })
+}
+
+/// The gossip name and payload of an event, and the HTTP response for it.
+fn outgoing(event: &Event, id: String) -> (String, Bytes, Value) {
+    let message = Message {
+        id,
+        payload: event.payload.to_vec(),
+        node: event.node.clone(),
+        service: event.service.clone(),
+        tag: event.tag.clone(),
+    };
+    let bytes = serde_json::to_vec(&message).unwrap_or_default();
+    (format!("{PREFIX}{}", event.name), bytes.into(), shape(&event.name, &message, 0))
+}
+
+impl Events {
+    /// Records a gossip event if its filters match this agent. An exec event is not recorded; its payload is returned.
+    pub(crate) fn receive(&self, event: &AgentEvent, local: &Local) -> Option<Vec<u8>> {
+        let AgentEvent::User { ltime, name, payload, .. } = event else { return None };
+        let name = name.strip_prefix(PREFIX)?;
+        let message = serde_json::from_slice::<Message>(payload).ok();
+        let Some((index, message)) =
+            message.and_then(|message| Some((index_of(&message.id)?, message)))
+        else {
+            tracing::warn!(target: "agent", "the payload of event {name:?} cannot be read: it is ignored");
+            return None;
+        };
+        let here = fits(&message.node, std::iter::once(local.node()))
+            && (message.service.is_empty()
+                || local.services().any(|service| {
+                    fits(&message.service, std::iter::once(service.name.as_str()))
+                        && (message.tag.is_empty()
+                            || fits(&message.tag, service.tags.iter().map(String::as_str)))
+                }));
+        if !here {
+            return None;
+        }
+        if name == EXEC_EVENT {
+            return Some(message.payload);
+        }
+        self.received.send_modify(|received| {
+            received.push_back(Received { name: name.to_owned(), message, ltime: *ltime, index });
+            if received.len() > EVENTS_MAX {
+                received.pop_front();
+            }
+        });
+        None
+    }
+}
+
+/// Answers `PUT /v1/event/fire`.
+pub(crate) async fn fire(agent: &Agent, event: &Event, pretty: bool) -> Response {
+    let (name, payload, shown) = outgoing(event, crate::rng::id().to_string());
+    match agent.gossip.lan.user_event(&name, payload, false).await {
+        Ok(()) => Response::json(&shown, pretty),
+        Err(error) => Response::text(500, error.to_string()),
+    }
+}
+
+/// Answers `GET /v1/event/list`.
+pub(crate) async fn list(
+    agent: &Agent,
+    name: &str,
+    index: u64,
+    wait: Duration,
+    pretty: bool,
+) -> Response {
+    let mut received = agent.events.received.subscribe();
+    let changed = received.wait_for(|received| list_index(received, name) != index);
+    let _ = tokio::time::timeout(wait, changed).await;
+    let received = received.borrow();
+    let events: Vec<Value> = named(&received, name)
+        .map(|event| shape(&event.name, &event.message, event.ltime))
+        .collect();
+    Response::json(&events, pretty).with("X-Consul-Index", list_index(&received, name).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_index_of_an_event_is_the_one_that_consul_gives_it() {
+        let recorded = Some(7_645_746_573_301_955_799);
+        assert_eq!(index_of("fd3927da-9047-58e4-9722-02257015e433"), recorded);
+        assert_eq!(index_of("1"), None);
+    }
+}

@@ -1,0 +1,92 @@
+//! Passes what LAN gossip knows to the sans-IO agent: members and this node's coordinate. Also receives user events.
+
+use std::sync::Arc;
+
+use uwasa_agent::event::{self, AgentEvent, MemberEventKind};
+use uwasa_agent::filter::Filter;
+use uwasa_agent::task;
+use uwasa_catalog::agent::{Input, Member};
+use uwasa_catalog::entry::Coordinate;
+
+use super::Agent;
+
+/// Most queued gossip events of each subscription. The next scan makes up for a lost member event.
+const EVENTS: usize = 4_096;
+const MEMBER_EVENTS: &str = "member-join,member-leave,member-failed,member-update,member-reap";
+
+/// The member, if it belongs to this datacenter. A server must say so in its tags.
+fn member(found: &event::Member, datacenter: &str) -> Option<Arc<Member>> {
+    let tag = |name| found.tags.get(name);
+    tag("dc").is_none_or(|dc| dc == datacenter).then_some(())?;
+    let is_server = tag("role") == Some("consul") && tag("dc").is_some();
+    let port = tag("port").filter(|_| is_server).and_then(|port| port.parse().ok());
+    Some(Arc::new(Member::new(
+        &found.name,
+        found.addr?,
+        found.status?,
+        tag("id").unwrap_or_default(),
+        port,
+    )))
+}
+
+async fn scan(agent: &Agent) {
+    let found = agent.gossip.lan.members().await;
+    let members = found.iter().filter_map(|found| member(found, &agent.config.datacenter));
+    agent.driver.handle(Input::Members(members.collect()));
+}
+
+/// Starts the task that follows gossip. `on_exec` gets the payload of each `consul exec` event.
+pub(crate) async fn follow(agent: &Arc<Agent>, on_exec: fn(&Arc<Agent>, &[u8])) {
+    let subscribe = |kinds, label: &str| {
+        agent.gossip.lan.subscribe(
+            EVENTS,
+            Filter::parse_list(kinds).unwrap_or_default(),
+            label.to_owned(),
+        )
+    };
+    // Apart, so that a flood of user events loses no member event.
+    let (mut changes, mut events) =
+        (subscribe(MEMBER_EVENTS, "servers").await, subscribe("user", "catalog").await);
+    scan(agent).await;
+    let agent = Arc::clone(agent);
+    task::spawn(async move {
+        loop {
+            let event = tokio::select! {
+                event = changes.next() => event,
+                event = events.next() => event,
+                () = agent.scan_due.notified() => {
+                    scan(&agent).await;
+                    continue;
+                }
+            };
+            match event.as_deref() {
+                None => return,
+                Some(AgentEvent::Members { kind, members }) => pass_on(&agent, *kind, members),
+                Some(event) => {
+                    if let Some(command) =
+                        agent.with_local(|local, _| agent.events.receive(event, local))
+                    {
+                        on_exec(&agent, &command);
+                    }
+                }
+            }
+        }
+    });
+}
+
+fn pass_on(agent: &Agent, kind: MemberEventKind, members: &[event::Member]) {
+    for found in members {
+        if kind == MemberEventKind::Reap {
+            agent.driver.handle(Input::Reaped(found.name.to_string()));
+        } else if let Some(member) = member(found, &agent.config.datacenter) {
+            agent.driver.handle(Input::Member(member));
+        }
+    }
+}
+
+pub(super) async fn read_coordinate(agent: Arc<Agent>) {
+    let Some(found) = agent.gossip.lan.coordinate(&agent.config.node).await else { return };
+    let (vec, error, adjustment, height) =
+        (found.vec.to_vec(), found.error, found.adjustment, found.height);
+    agent.driver.handle(Input::Coordinate(Coordinate { vec, error, adjustment, height }));
+}

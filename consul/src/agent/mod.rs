@@ -1,0 +1,123 @@
+//! A running agent: what its tasks share, and the I/O behind the sans-IO agent's checks, local state and gossip.
+
+mod checks;
+pub(crate) mod events;
+pub(crate) mod members;
+mod persist;
+
+use std::sync::{Arc, OnceLock};
+
+use tokio::sync::{Notify, mpsc};
+use uwasa_agent::agent::AgentError;
+use uwasa_agent::log::Log;
+use uwasa_agent::metrics::Telemetry;
+use uwasa_agent::task;
+use uwasa_catalog::agent::Input;
+use uwasa_catalog::http::{LocalCall, RequestContext, Response};
+use uwasa_catalog::local::Local;
+use uwasa_core::time::Instant;
+
+use crate::config::Config;
+use crate::driver::{Driver, Effect, Leaving};
+use crate::gossip::{GossipPools, NodeIdentity};
+use crate::logging;
+use crate::tls::Tls;
+use events::Events;
+pub(crate) use persist::Persistence;
+
+/// Why a reload changed nothing. The cause may lie in any layer, also above this one.
+pub(crate) type ReloadError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The shared state of a running agent.
+pub(crate) struct Agent {
+    pub(crate) config: Config,
+    pub(crate) identity: NodeIdentity,
+    pub(crate) context: RequestContext,
+    pub(crate) driver: Driver,
+    pub(crate) tls: Tls,
+    /// The DNS server, once it runs.
+    pub(crate) dns: OnceLock<Arc<crate::dns::Dns>>,
+    pub(crate) gossip: GossipPools,
+    pub(crate) events: Events,
+    pub(crate) log: Log,
+    /// The log file, if one is configured.
+    pub(crate) log_file: Option<logging::Handle>,
+    pub(crate) telemetry: Telemetry,
+    /// `None`: there is no data directory.
+    pub(crate) persistence: Option<Persistence>,
+    /// Notified when the members are to be read from gossip.
+    pub(crate) scan_due: Notify,
+    /// Requests to reload the configuration.
+    pub(crate) reloads: mpsc::Sender<tokio::sync::oneshot::Sender<Result<(), ReloadError>>>,
+    /// Notified when a shutdown is requested.
+    pub(crate) shutdown: Notify,
+}
+
+impl Agent {
+    /// Reads or changes the local state.
+    pub(crate) fn with_local<T>(&self, call: impl FnOnce(&mut Local, Instant) -> T) -> T {
+        self.driver.with(|agent, now| agent.with_local(now, |local| call(local, now)))
+    }
+
+    /// Answers a request about the services and checks of this agent. A registration, a deregistration or a change of
+    /// maintenance takes effect once it is on disk; a TTL report takes effect at once.
+    pub(crate) async fn answer_local(&self, call: LocalCall) -> Response {
+        let Some(persistence) = &self.persistence else { return self.with_local(call) };
+        let (response, edit, has_changed) = self.with_local(|local, now| {
+            let before = local.revision();
+            let (response, edit) = local.stage(|local| call(local, now));
+            (response, edit, local.revision() != before)
+        });
+        if let Some(edit) = edit {
+            if let Err(error) = persistence.commit(edit).await {
+                return Response::text(500, error.to_string());
+            }
+        } else if has_changed {
+            persistence.flush().await;
+        }
+        response
+    }
+
+    /// Waits, for a limited time, until the local state is on disk.
+    pub(crate) async fn flush(&self) {
+        if let Some(persistence) = &self.persistence {
+            persistence.flush().await;
+        }
+    }
+
+    /// Starts the agent's periodic work, and the task that carries out its effects.
+    pub(crate) fn start(self: &Arc<Self>, mut effects: mpsc::UnboundedReceiver<Effect>) {
+        self.driver.with(|agent, now| agent.start(now));
+        let agent = Arc::clone(self);
+        task::spawn(async move {
+            while let Some(effect) = effects.recv().await {
+                match (effect, &agent.persistence) {
+                    (Effect::Check(job), _) => checks::start(Arc::clone(&agent), *job),
+                    (Effect::ReadCoordinate, _) => {
+                        task::spawn(members::read_coordinate(Arc::clone(&agent)));
+                    }
+                    (Effect::ReadMembers, _) => agent.scan_due.notify_one(),
+                    (Effect::Unsaved, Some(persistence)) => persistence.wake(),
+                    (Effect::Unsaved, None) => {
+                        drop(agent.with_local(|local, _| local.take_unsaved()))
+                    }
+                }
+            }
+        });
+    }
+
+    /// Leaves the cluster gracefully.
+    ///
+    /// # Errors
+    /// Leaving a gossip pool failed.
+    pub(crate) async fn leave(&self) -> Result<(), AgentError> {
+        self.driver.handle(Input::Leave);
+        self.driver.leaving(Leaving::Gossip).await;
+        for pool in self.gossip.wan.iter().chain([&self.gossip.lan]) {
+            pool.leave().await?;
+        }
+        self.driver.handle(Input::GossipLeft);
+        self.driver.leaving(Leaving::Done).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,231 @@
+//! The backup file: a gzipped tar of `meta.json`, `state.bin` and `SHA256SUMS`.
+
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+use thiserror::Error;
+use uwasa_catalog::entry::EncodingError;
+use uwasa_catalog::store::restore::{Backup, read_backup};
+use uwasa_catalog::store::{Snapshot, Store};
+
+const META: &str = "meta.json";
+const STATE: &str = "state.bin";
+const SUMS: &str = "SHA256SUMS";
+/// Largest file in an archive beside the state, and most bytes behind the last file.
+const SMALL_MAX: u64 = 1 << 20;
+/// Most files in an archive.
+const FILES_MAX: usize = 32;
+/// Tar pads its files to this size.
+const BLOCK: u64 = 512;
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// Why an archive is refused.
+#[derive(Debug, Error)]
+pub(crate) enum ArchiveError {
+    #[error("failed to decompress snapshot: {}", cause(.0))]
+    Unpack(#[from] io::Error),
+    #[error("the snapshot lacks {0}")]
+    Missing(&'static str),
+    #[error("the snapshot is damaged: the checksum of {0} is another one")]
+    Checksum(&'static str),
+    #[error("the snapshot cannot be used: {0}")]
+    Foreign(String),
+    #[error("{META} cannot be read: {0}")]
+    Meta(#[from] serde_json::Error),
+    #[error("the snapshot cannot be read: {0}")]
+    State(#[from] EncodingError),
+}
+
+fn cause(error: &io::Error) -> String {
+    if error.kind() == io::ErrorKind::UnexpectedEof {
+        return "unexpected EOF".to_owned();
+    }
+    error.to_string()
+}
+
+/// Hashes and counts the bytes that pass.
+struct Tally<T> {
+    inner: T,
+    /// `None`: they are only counted.
+    hash: Option<Sha256>,
+    bytes: u64,
+    /// Why reading failed. Decoders above would report it as their own error.
+    error: Option<io::Error>,
+}
+
+impl<T> Tally<T> {
+    fn new(inner: T) -> Self {
+        Self { inner, hash: Some(Sha256::new()), bytes: 0, error: None }
+    }
+
+    fn add(&mut self, bytes: &[u8]) {
+        self.hash.iter_mut().for_each(|hash| hash.update(bytes));
+        self.bytes += bytes.len() as u64;
+    }
+
+    /// The line of `SHA256SUMS` for these bytes.
+    fn line(self, name: &str) -> String {
+        let sum = self.hash.unwrap_or_default().finalize();
+        format!("{}  {name}", sum.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+    }
+}
+
+impl<W: Write> Write for Tally<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let written = self.inner.write(bytes)?;
+        self.add(&bytes[..written]);
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.inner.flush()
+    }
+}
+
+impl<R: Read> Read for Tally<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.inner.read(buffer).map_err(|error| self.error.insert(error).kind())?;
+        self.add(&buffer[..read]);
+        Ok(read)
+    }
+}
+
+/// Writes a backup of a store.
+///
+/// # Errors
+/// Those of the writer.
+pub(crate) fn write(store: &Store, out: impl Write) -> io::Result<()> {
+    let (state, index) = (Backup::of(store), store.modify_index());
+    // Tar names the size of a file before its content.
+    let mut counted = Tally { hash: None, ..Tally::new(io::sink()) };
+    state.write(&mut counted)?;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let id = format!("1-{index}-{}", now.as_millis());
+    let meta = json!({"Version": 1, "ID": id, "Index": index, "Term": 1, "Size": counted.bytes});
+    let mut gzip = flate2::write::GzEncoder::new(out, flate2::Compression::fast());
+    let mut add = |name: &str, size: u64, content: &dyn Fn(&mut dyn Write) -> io::Result<()>| {
+        let mut header = tar::Header::new_gnu();
+        header.set_path(name)?;
+        header.set_size(size);
+        header.set_mode(0o600);
+        header.set_mtime(now.as_secs());
+        header.set_cksum();
+        gzip.write_all(header.as_bytes())?;
+        let mut file = BufWriter::with_capacity(BUFFER_BYTES, Tally::new(&mut gzip));
+        content(&mut file)?;
+        let line = file.into_inner()?.line(name);
+        io::copy(&mut io::repeat(0).take(size.next_multiple_of(BLOCK) - size), &mut gzip)?;
+        Ok::<_, io::Error>(line + "\n")
+    };
+    let meta = format!("{meta}\n");
+    let sums = add(META, meta.len() as u64, &|file| file.write_all(meta.as_bytes()))?
+        + &add(STATE, counted.bytes, &|file| state.write(file))?;
+    add(SUMS, sums.len() as u64, &|file| file.write_all(sums.as_bytes()))?;
+    io::copy(&mut io::repeat(0).take(2 * BLOCK), &mut gzip)?;
+    gzip.finish()?.flush()
+}
+
+/// Reads a backup to its end, and returns its `meta.json`. `sink` gets the size of the state and its rows, chunk by chunk,
+/// while it returns `true`.
+///
+/// # Errors
+/// [`ArchiveError`]. Checksums come last, so chunks may have been given by then.
+pub(crate) fn read(
+    input: impl Read,
+    mut sink: impl FnMut(u64, Snapshot) -> bool,
+) -> Result<Value, ArchiveError> {
+    let mut tar = tar::Archive::new(flate2::read::GzDecoder::new(input));
+    let (mut meta, mut state, mut sums) = (None, None, None);
+    // Raw: the library would read long names and sparse maps of any size into memory.
+    for (count, entry) in tar.entries()?.raw(true).enumerate() {
+        let entry = entry?;
+        let (name, size) =
+            (String::from_utf8_lossy(&entry.path_bytes()).into_owned(), entry.size());
+        let is_ours = [META, STATE, SUMS].contains(&name.as_str());
+        if count >= FILES_MAX {
+            return Err(ArchiveError::Foreign(format!("it has more than {FILES_MAX} files")));
+        } else if is_ours && !entry.header().entry_type().is_file() {
+            return Err(ArchiveError::Foreign(format!("{name} is sparse, or no regular file")));
+        } else if size > SMALL_MAX && (name != STATE || state.is_some()) {
+            return Err(ArchiveError::Foreign(format!("it has a file {name:?} of {size} bytes")));
+        }
+        let mut file = Tally::new(entry);
+        if name == STATE && state.is_none() {
+            let mut buffered = BufReader::with_capacity(BUFFER_BYTES, &mut file);
+            let decoded = read_backup(&mut buffered, &mut |chunk| sink(size, chunk));
+            file.error.take().map_or(Ok(()), Err)?;
+            // Consul's state begins with a MessagePack map, where ours has the number of its format.
+            if matches!(decoded, Err(EncodingError::Format(0x80..))) {
+                return Err(ArchiveError::Foreign("it was made by HashiCorp's Consul: move KV data with `consul kv export` and `import`".to_owned()));
+            }
+            decoded?;
+            if file.bytes < size {
+                return Err(ArchiveError::Checksum(STATE));
+            }
+            state = Some(file.line(STATE));
+            continue;
+        }
+        let mut content = Vec::new();
+        file.read_to_end(&mut content).map_err(|error| file.error.take().unwrap_or(error))?;
+        match name.as_str() {
+            META => meta = Some((file.line(META), content)),
+            SUMS => sums = Some(String::from_utf8_lossy(&content).into_owned()),
+            _ => {}
+        }
+    }
+    // The checksum of gzip stands at the very end.
+    io::copy(&mut tar.into_inner().take(SMALL_MAX), &mut io::sink())?;
+    let sums = sums.ok_or(ArchiveError::Missing(SUMS))?;
+    let (meta_line, meta) = meta.ok_or(ArchiveError::Missing(META))?;
+    for (name, line) in [(META, meta_line), (STATE, state.ok_or(ArchiveError::Missing(STATE))?)] {
+        if !sums.lines().any(|known| known == line) {
+            return Err(ArchiveError::Checksum(name));
+        }
+    }
+    Ok(serde_json::from_slice(&meta)?)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
+mod tests {
+    use super::*;
+
+    /// The beginning of an archive whose first file announces a terabyte.
+    fn announcing(name: &str, kind: tar::EntryType) -> Vec<u8> {
+        let mut header = tar::Header::new_gnu();
+        header.set_path(name).unwrap();
+        header.set_entry_type(kind);
+        header.set_size(1 << 40);
+        header.set_cksum();
+        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        gzip.write_all(header.as_bytes()).and_then(|()| gzip.write_all(&[0; 1 << 20])).unwrap();
+        gzip.finish().unwrap()
+    }
+
+    #[test]
+    fn an_archive_that_unpacks_without_end_is_refused_at_its_first_file() {
+        use tar::EntryType::{GNULongName, GNUSparse, Regular, XHeader};
+        for (name, kind, why) in [
+            (STATE, GNUSparse, "is sparse"),
+            (STATE, Regular, "cannot be read"),
+            (META, Regular, "it has a file"),
+            ("long", GNULongName, "it has a file"),
+            ("pax", XHeader, "it has a file"),
+        ] {
+            let error = read(&announcing(name, kind)[..], |_, _| true).unwrap_err().to_string();
+            assert!(error.contains(why), "{name}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_backup_that_is_cut_off_anywhere_is_refused() {
+        let mut archive = Vec::new();
+        write(&Store::default(), &mut archive).unwrap();
+        assert_eq!(read(&archive[..], |_, _| true).unwrap()["Version"], 1);
+        for end in 0..archive.len() {
+            assert!(read(&archive[..end], |_, _| true).is_err(), "{end}");
+        }
+    }
+}

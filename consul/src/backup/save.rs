@@ -1,0 +1,187 @@
+//! A backup on its way from the server that makes it, over any agents between, to the HTTP client.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufWriter};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::timeout;
+use uwasa_agent::task;
+use uwasa_catalog::agent::{ClusterError, LinkId};
+use uwasa_catalog::api::{Body, Error, QueryMeta};
+use uwasa_catalog::http::Response;
+use uwasa_catalog::rpc::{BackupCall, RpcRequest, RpcResponse, Tunnelled};
+use uwasa_catalog::store::Store;
+
+use super::{AT_ONCE, STALL_TIMEOUT, archive};
+use crate::agent::Agent;
+use crate::driver::Driver;
+use crate::rng;
+
+/// Bytes in a chunk, and chunks that are made ahead.
+const CHUNK_BYTES: usize = 512 << 10;
+const AHEAD: usize = 4;
+
+static SAVING: Semaphore = Semaphore::const_new(AT_ONCE);
+
+/// Why the next chunk of a backup cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DownloadError {
+    #[error("the backup broke off")]
+    Interrupted,
+    #[error("no such backup is being made")]
+    Unknown,
+}
+
+/// An archive, chunk by chunk. An empty chunk ends it; without one it is incomplete.
+pub(crate) struct Download {
+    /// The modify index of its state.
+    pub(crate) index: u64,
+    pub(crate) chunks: mpsc::Receiver<Bytes>,
+}
+
+impl Download {
+    /// The headers of the answer.
+    pub(crate) fn head(&self) -> Response {
+        Response::empty(200)
+            .with("Content-Type", "application/x-gzip")
+            .with_index(self.index, QueryMeta::LEADER)
+    }
+
+    /// The next chunk.
+    ///
+    /// # Errors
+    /// The backup broke off.
+    pub(crate) async fn next(&mut self) -> Result<Bytes, DownloadError> {
+        self.chunks.recv().await.ok_or(DownloadError::Interrupted)
+    }
+}
+
+async fn pass(chunks: &mpsc::Sender<Bytes>, chunk: Bytes) -> io::Result<()> {
+    chunks.send_timeout(chunk, STALL_TIMEOUT).await.map_err(|_| io::ErrorKind::BrokenPipe.into())
+}
+
+/// Where a blocking thread writes an archive.
+struct Sink(Handle, mpsc::Sender<Bytes>);
+
+impl io::Write for Sink {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if !bytes.is_empty() {
+            self.0.block_on(pass(&self.1, Bytes::copy_from_slice(bytes)))?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Makes a backup of the own state.
+fn make(store: Arc<Store>) -> Result<Download, Error> {
+    let busy = |_| Error::Busy(format!("{AT_ONCE} backups are being made: try again later"));
+    let permit = SAVING.try_acquire().map_err(busy)?;
+    let (sender, chunks) = mpsc::channel(AHEAD);
+    let (index, runtime) = (store.modify_index(), Handle::current());
+    tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        let out = BufWriter::with_capacity(CHUNK_BYTES, Sink(runtime.clone(), sender.clone()));
+        archive::write(&store, out).and_then(|()| runtime.block_on(pass(&sender, Bytes::new())))
+    });
+    Ok(Download { index, chunks })
+}
+
+/// Fetches the download that a server has opened.
+fn relay(driver: Driver, from: LinkId, id: u64, index: u64) -> Download {
+    let (sender, chunks) = mpsc::channel(AHEAD);
+    task::spawn(async move {
+        let read =
+            || timeout(STALL_TIMEOUT, driver.call(from, RpcRequest::Backup(BackupCall::Read(id))));
+        while let Ok(Ok(response)) = read().await
+            && let RpcResponse::Chunk(Ok(chunk)) = response.render()
+        {
+            let is_last = chunk.is_empty();
+            if pass(&sender, chunk).await.is_err() || is_last {
+                return;
+            }
+        }
+    });
+    Download { index, chunks }
+}
+
+/// The archive that an older server has sent in one piece.
+fn from_whole(response: RpcResponse) -> Result<Download, Error> {
+    let unexpected = || Error::Failed(ClusterError::UnexpectedResponse.to_string());
+    let reply = response.into_reply().ok_or_else(unexpected)?;
+    let (Body::Value(archive), Some((index, _))) = (reply.result?, reply.read) else {
+        return Err(unexpected());
+    };
+    let (sender, chunks) = mpsc::channel(2);
+    // The channel has room for both.
+    let _ = [archive, Bytes::new()].map(|chunk| sender.try_send(chunk));
+    Ok(Download { index, chunks })
+}
+
+/// Starts a backup of the leader's state, or of any server's if `stale`.
+///
+/// # Errors
+/// No server can make one now.
+pub(crate) async fn save(agent: &Agent, stale: bool) -> Result<Download, Error> {
+    let mut result = agent.driver.submit(RpcRequest::Backup(BackupCall::Open { stale })).await;
+    if result.as_ref().is_err_and(ClusterError::is_outdated) {
+        let target = if stale { "/v1/snapshot?stale" } else { "/v1/snapshot" };
+        result =
+            agent.driver.submit(RpcRequest::Http(Tunnelled::get(target, &agent.context))).await;
+    }
+    let response = result.map_err(|error| Error::Failed(error.to_string()))?;
+    if let Some(store) = response.store() {
+        return make(Arc::clone(store));
+    }
+    match (response.link(), response.render()) {
+        (Some(from), RpcResponse::Download { id, index }) => {
+            Ok(relay(agent.driver.clone(), from, id, index))
+        }
+        (_, response) => from_whole(response),
+    }
+}
+
+/// The downloads of one connection to the server port.
+#[derive(Default)]
+pub(crate) struct Downloads(Mutex<BTreeMap<u64, Download>>);
+
+impl Downloads {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Download>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Answers [`BackupCall::Open`].
+    pub(crate) async fn open(&self, agent: &Agent, stale: bool) -> RpcResponse {
+        let download = match save(agent, stale).await {
+            Ok(download) => download,
+            Err(error) => return Response::from(error).into(),
+        };
+        let (id, index) = (u64::from_le_bytes(rng::bytes()), download.index);
+        let mut open = self.lock();
+        if open.len() >= AT_ONCE {
+            // Callers do not say when they give up.
+            open.retain(|_, download| !download.chunks.is_closed());
+        }
+        open.insert(id, download);
+        RpcResponse::Download { id, index }
+    }
+
+    /// Answers [`BackupCall::Read`].
+    ///
+    /// # Errors
+    /// The backup broke off.
+    pub(crate) async fn read(&self, id: u64) -> Result<Bytes, DownloadError> {
+        let mut download = self.lock().remove(&id).ok_or(DownloadError::Unknown)?;
+        let chunk = download.next().await?;
+        if !chunk.is_empty() {
+            self.lock().insert(id, download);
+        }
+        Ok(chunk)
+    }
+}

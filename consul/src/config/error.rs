@@ -1,0 +1,104 @@
+//! Why a configuration is rejected. Where Consul has the same error, `Display` gives its text.
+
+use std::io;
+use std::path::PathBuf;
+
+use thiserror::Error;
+use uwasa_agent::go::errors::os_text;
+use uwasa_agent::go::flags::FlagError;
+use uwasa_config::consul::error::{ParseError, listed};
+pub(super) use uwasa_config::consul::error::{SHOWN_MAX, Summary, ValueError};
+
+use crate::watch::WatchError;
+
+/// Why `consul agent` cannot load its configuration.
+#[derive(Debug, Error)]
+pub(crate) enum LoadError {
+    /// The command's help follows this one.
+    #[error(transparent)]
+    Flags(#[from] FlagError),
+    #[error(transparent)]
+    Problem(#[from] ConfigError),
+}
+
+/// Why a set of files and flags is invalid.
+#[derive(Debug, Error)]
+pub(crate) enum ConfigError {
+    // Consul's message lacks the closing quote too.
+    #[error("-config-format must be either 'hcl' or 'json")]
+    Format,
+    #[error("config: Open failed on {0}. open {0}: {1}", path.display(), os_text(error))]
+    Open { path: PathBuf, error: io::Error },
+    #[error("failed to parse {}: {}", path.display(), os_text(error))]
+    Read { path: PathBuf, error: io::Error },
+    #[error("failed to parse {}: {error}", path.display())]
+    Parse { path: PathBuf, error: ParseError },
+    #[error("invalid service in {}: {errors}", path.display())]
+    Services { path: PathBuf, errors: Summary<DefinitionError> },
+    #[error(transparent)]
+    Value(#[from] ValueError),
+    #[error("{}", listed(.0))]
+    Unenforced(Vec<ProtectionError>),
+    #[error("{0}")]
+    Tls(Summary<TlsConflict>),
+}
+
+/// A protective setting that the agent would not enforce.
+#[derive(Debug, Error)]
+pub(crate) enum ProtectionError {
+    #[error("{key} cannot be enforced: {reason}")]
+    Unsupported { key: &'static str, reason: &'static str },
+    #[error(
+        "{key} = {value:?} cannot be enforced: there are no ACLs, so every request would be allowed; \
+         set acl.enabled = false, and protect the agent with http_config.write_token and verify_incoming"
+    )]
+    AclPolicy { key: &'static str, value: String },
+    #[error(
+        "http_config.allow_write_http_from: \"{0}\" is not in CIDR notation: write a network as 10.0.0.0/8, and one address as 10.0.0.1/32"
+    )]
+    Network(String),
+    #[error(
+        "http_config.block_endpoints: {0:?} would block nothing: use a path prefix without wildcards, such as /v1/kv"
+    )]
+    Endpoint(String),
+    #[error("http_config.response_headers: {name:?} = {value:?} is not a valid HTTP header")]
+    Header { name: String, value: String },
+}
+
+/// TLS settings that are incomplete or contradictory, whatever their files hold.
+#[derive(PartialEq, Eq, Debug, Error)]
+pub(crate) enum TlsConflict {
+    #[error(
+        "{key} needs ca_file or ca_path: set one to the CA that signs the certificates of peers"
+    )]
+    NoCa { key: &'static str },
+    #[error("{key} needs {missing}: set both the certificate and its private key")]
+    HalfPair { key: &'static str, missing: &'static str },
+    #[error("{key} cannot be \"{value}\": use tls12 or tls13")]
+    Version { key: &'static str, value: String },
+    #[error(
+        "{key} needs cert_file and key_file: a server needs its own certificate to accept TLS connections"
+    )]
+    NoServerCertificate { key: &'static str },
+    #[error("ports.https needs cert_file and key_file: {key} is enforced only over HTTPS")]
+    NoHttpsToVerify { key: &'static str },
+    #[error(
+        "ports.https needs cert_file and key_file: HTTP is off, so the agent would have no API"
+    )]
+    NoApi,
+}
+
+/// Why an agent would reject a service, check or watch of its configuration.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+pub(crate) enum DefinitionError {
+    #[error("Service name missing")]
+    NoServiceName,
+    #[error("service {name:?}: {reason}")]
+    Service { name: String, reason: String },
+    #[error("CheckID missing: a check needs a name or an id")]
+    NoCheckId,
+    #[error("check {id:?}: {reason}")]
+    Check { id: String, reason: String },
+    #[error(transparent)]
+    Watch(WatchError),
+}

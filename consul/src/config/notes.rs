@@ -1,0 +1,112 @@
+//! Warnings about settings that are accepted, so that files written for Consul start the agent, but have no effect.
+
+use super::declare::{Effect, key};
+use super::keys::KEYS;
+use super::{Config, ListenAddress, Warning};
+
+/// One warning for each such setting.
+pub(super) fn notes(config: &Config) -> Vec<Warning> {
+    let raw = &config.raw;
+    let mut ignored = Vec::new();
+    for &(name, kind, effect) in KEYS {
+        if let Effect::Ignored(why) = effect
+            && raw.asks_for(name, kind)
+        {
+            ignored.push((name, why));
+        }
+    }
+    ignored.extend(situational(config));
+    let mut notes: Vec<_> =
+        ignored.into_iter().map(|(setting, reason)| Warning::Ignored { setting, reason }).collect();
+    notes.extend(of_services(raw));
+    notes
+}
+
+/// The warnings about keys in service definitions.
+pub(super) fn of_services(raw: &super::RawConfig) -> impl Iterator<Item = Warning> {
+    raw.ignored.iter().map(|&key| {
+        let reason = if key == "token" { "there are no ACLs" } else { "there is no service mesh" };
+        Warning::IgnoredInService { key, reason }
+    })
+}
+
+/// Settings that another setting, or the lack of one, makes void, and flags without a key.
+fn situational(config: &Config) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let raw = &config.raw;
+    let has = |name: &str| !raw.text(name).is_empty();
+    let any = |prefix: &str| {
+        KEYS.iter().any(|&(name, kind, _)| name.starts_with(prefix) && raw.asks_for(name, kind))
+    };
+    let wants_https = raw.number(key!("ports.https")) > 0;
+    let has_socket = config
+        .http_addresses
+        .iter()
+        .chain(&config.https_addresses)
+        .any(|address| matches!(address, ListenAddress::Path(_)));
+    let seeds = [key!("retry_join"), key!("retry_join_wan")];
+    let (https_off, dev) = ("ports.https is off", "-dev runs one server, in memory");
+    [
+        (
+            wants_https && config.ports.https == 0,
+            key!("ports.https"),
+            "HTTPS is not served without cert_file and key_file",
+        ),
+        (!wants_https && has(key!("addresses.https")), key!("addresses.https"), https_off),
+        (
+            !wants_https && raw.is(key!("verify_incoming_https")),
+            key!("verify_incoming_https"),
+            https_off,
+        ),
+        (!wants_https && any("tls.https."), "tls.https", https_off),
+        (
+            has(key!("ca_file")) && has(key!("ca_path")),
+            key!("ca_path"),
+            "ca_file is set and takes precedence",
+        ),
+        (!has_socket && any("unix_sockets."), "unix_sockets", "no address begins with unix://"),
+        (config.dev && has(key!("data_dir")), key!("data_dir"), dev),
+        (config.dev && raw.switches.get(key!("server")) == Some(&false), "server = false", dev),
+        (!has(key!("log_file")) && any("log_rotate_"), "log_rotate_*", "log_file is not set"),
+        (
+            !raw.is(key!("enable_syslog")) && has(key!("syslog_facility")),
+            key!("syslog_facility"),
+            "enable_syslog is off",
+        ),
+        (
+            has(key!("telemetry.statsd_address")) && has(key!("telemetry.dogstatsd_addr")),
+            key!("telemetry.dogstatsd_addr"),
+            "telemetry.statsd_address is set and takes precedence",
+        ),
+        (
+            seeds.iter().any(|name| raw.list(name).iter().any(|it| it.contains("provider="))),
+            "provider= in retry_join",
+            "there is no cloud auto-join; list addresses or DNS names",
+        ),
+        (has(key!("primary_gateway")), "-primary-gateway", "there is no service mesh"),
+        (
+            raw.is(key!("allow_write_http_from_anywhere")),
+            "-allow-write-http-from-anywhere",
+            "http_config.allow_write_http_from alone decides who may write",
+        ),
+    ]
+    .into_iter()
+    .filter_map(|(applies, name, why)| applies.then_some((name, why)))
+}
+
+impl Config {
+    /// Warnings for an agent that runs with this configuration and reloads `new`: what has changed but needs a restart,
+    /// and what is new and has no effect.
+    pub(crate) fn reload_notes(&self, new: &Self) -> Vec<Warning> {
+        let has_changed = |name: &str| match name {
+            // A certificate that was added switches the port on.
+            "ports.https" => self.ports.https != new.ports.https,
+            _ => !self.raw.agrees_with(&new.raw, name),
+        };
+        let stale =
+            KEYS.iter().filter(|(name, _, effect)| *effect == Effect::Start && has_changed(name));
+        stale
+            .map(|&(key, ..)| Warning::NeedsRestart { key })
+            .chain(new.notes.iter().filter(|note| !self.notes.contains(note)).cloned())
+            .collect()
+    }
+}

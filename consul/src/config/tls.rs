@@ -1,0 +1,124 @@
+//! The TLS settings of each port, from the `tls` block and the flat keys.
+
+use super::declare::key;
+use super::{Config, RawConfig, TlsConflict};
+
+/// A key as the user wrote it, and its value.
+type Setting = (&'static str, String);
+
+/// The TLS settings of one port.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct PortTls {
+    pub(crate) ca_file: Setting,
+    pub(crate) ca_path: Setting,
+    pub(crate) cert_file: Setting,
+    pub(crate) key_file: Setting,
+    min_version: Setting,
+    /// Each holds the key that switches it on.
+    pub(crate) verify_incoming: Option<&'static str>,
+    pub(crate) verify_outgoing: Option<&'static str>,
+    pub(crate) verify_server_hostname: Option<&'static str>,
+}
+
+const TLS13: [&str; 2] = ["tls13", "TLSv1_3"];
+/// Nothing older than TLS 1.2 is spoken, whichever of these is set.
+const TLS12: [&str; 8] =
+    ["", "tls10", "tls11", "tls12", "TLS_AUTO", "TLSv1_0", "TLSv1_1", "TLSv1_2"];
+
+impl PortTls {
+    /// For port 8300, in both directions, and for checks with `enable_agent_tls_for_checks`.
+    pub(super) fn rpc(raw: &RawConfig) -> Self {
+        Self::read(raw, "internal_rpc", key!("verify_incoming_rpc"))
+    }
+
+    pub(super) fn https(raw: &RawConfig) -> Self {
+        let https = Self::read(raw, "https", key!("verify_incoming_https"));
+        Self { verify_outgoing: None, verify_server_hostname: None, ..https }
+    }
+
+    /// The port's own block wins over `tls.defaults`. A flat key supplies a file or version that both leave unset, and
+    /// a flat switch that is on stays on.
+    fn read(raw: &RawConfig, port: &str, own_switch: &'static str) -> Self {
+        let names = |key: &str| [format!("tls.{port}.{key}"), format!("tls.defaults.{key}")];
+        let text = |key: &'static str| {
+            let found = names(key).into_iter().filter_map(|name| raw.texts.get_key_value(&*name));
+            let found =
+                found.map(|(name, value)| (*name, value.clone())).find(|it| !it.1.is_empty());
+            found.unwrap_or_else(|| (key, raw.text(key).to_owned()))
+        };
+        let flat = |key: &'static str| raw.is(key).then_some(key);
+        let switch = |key: &'static str| {
+            let found = names(key).into_iter().find_map(|name| raw.switches.get_key_value(&*name));
+            found.and_then(|(name, is_on)| is_on.then_some(*name)).or_else(|| flat(key))
+        };
+        let (mut ca_file, ca_path) = (text(key!("ca_file")), text(key!("ca_path")));
+        // A directory for this port replaces a file that was named for all ports.
+        let rank = |name: &str| u8::from(name.starts_with("tls.")) + u8::from(name.contains(port));
+        if rank(ca_path.0) > rank(ca_file.0) {
+            ca_file.1.clear();
+        }
+        Self {
+            ca_file,
+            ca_path,
+            cert_file: text(key!("cert_file")),
+            key_file: text(key!("key_file")),
+            min_version: text(key!("tls_min_version")),
+            verify_incoming: switch(key!("verify_incoming")).or_else(|| flat(own_switch)),
+            verify_outgoing: switch(key!("verify_outgoing")),
+            verify_server_hostname: switch(key!("verify_server_hostname")),
+        }
+    }
+
+    pub(crate) fn tls13_only(&self) -> bool {
+        TLS13.contains(&self.min_version.1.as_str())
+    }
+
+    pub(super) fn has_certificate(&self) -> bool {
+        !self.cert_file.1.is_empty() || !self.key_file.1.is_empty()
+    }
+
+    fn conflicts(&self) -> Vec<TlsConflict> {
+        let mut found = Vec::new();
+        if self.ca_file.1.is_empty() && self.ca_path.1.is_empty() {
+            let asking = [self.verify_incoming, self.verify_outgoing, self.verify_server_hostname];
+            found.extend(asking.into_iter().flatten().map(|key| TlsConflict::NoCa { key }));
+        }
+        found.extend(TlsConflict::of_pair(&self.cert_file, &self.key_file));
+        let (key, version) = &self.min_version;
+        if !self.tls13_only() && !TLS12.contains(&version.as_str()) {
+            found.push(TlsConflict::Version { key, value: version.clone() });
+        }
+        found
+    }
+}
+
+impl TlsConflict {
+    /// The conflict if only one of a certificate and its private key is set.
+    pub(crate) fn of_pair(certificate: &Setting, key: &Setting) -> Option<Self> {
+        match (certificate.1.is_empty(), key.1.is_empty()) {
+            (false, true) => Some(Self::HalfPair { key: certificate.0, missing: key.0 }),
+            (true, false) => Some(Self::HalfPair { key: key.0, missing: certificate.0 }),
+            _ => None,
+        }
+    }
+}
+
+/// TLS settings that do not go together, whatever their files hold.
+pub(crate) fn tls_conflicts(config: &Config) -> Vec<TlsConflict> {
+    let (rpc, https) = (&config.rpc_tls, &config.https_tls);
+    let (mut found, mut of_https) = (rpc.conflicts(), https.conflicts());
+    of_https.retain(|problem| !found.contains(problem));
+    found.extend(of_https);
+    if let Some(key) = rpc.verify_incoming.filter(|_| config.server && !rpc.has_certificate()) {
+        found.push(TlsConflict::NoServerCertificate { key });
+    }
+    // Where nothing depends on it, `rules` has switched the port off.
+    if config.ports.https > 0 && !https.has_certificate() {
+        found.push(
+            https
+                .verify_incoming
+                .map_or(TlsConflict::NoApi, |key| TlsConflict::NoHttpsToVerify { key }),
+        );
+    }
+    found
+}

@@ -1,0 +1,46 @@
+//! Warnings about a configuration that is accepted.
+
+use std::path::PathBuf;
+
+use super::error::DefinitionError;
+use super::syntax::Position;
+
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub(crate) enum Warning {
+    #[error(
+        "skipping file {}, extension must be .hcl or .json, or config format must be set", .0.display()
+    )]
+    SkippedFile(PathBuf),
+    #[error("{} is empty", .0.display())]
+    EmptyFile(PathBuf),
+    #[error("{}: {key} is set again ({position}): the last value is used", path.display())]
+    RepeatedKey { path: PathBuf, key: String, position: Position },
+    #[error("{}: {key} is skipped: only services are read", path.display())]
+    NotAService { path: PathBuf, key: String },
+    #[error("an agent will not start with this: {0}")]
+    Definition(DefinitionError),
+    #[error(
+        "Node name \"{0}\" will not be discoverable via DNS due to invalid characters. Valid characters include all alpha-numerics and dashes."
+    )]
+    NodeName(String),
+    #[error("bootstrap = true: do not enable unless necessary")]
+    Bootstrap,
+    #[error(
+        "bootstrap_expect = 2: the cluster loses its quorum if either server fails; use 3 to tolerate one failure"
+    )]
+    TwoServers,
+    #[error(
+        "bootstrap_expect = {count}: an even number of servers tolerates no more failures than {}", count - 1
+    )]
+    EvenServers { count: i64 },
+    #[error(
+        "The 'acl_datacenter' field is deprecated. Use the 'primary_datacenter' field instead."
+    )]
+    AclDatacenter,
+    #[error("{setting} has no effect: {reason}")]
+    Ignored { setting: &'static str, reason: &'static str },
+    #[error("{key} in a service definition has no effect: {reason}")]
+    IgnoredInService { key: &'static str, reason: &'static str },
+    #[error("{key} has changed, but takes effect only after a restart")]
+    NeedsRestart { key: &'static str },
+}

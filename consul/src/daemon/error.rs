@@ -1,0 +1,73 @@
+//! Why an agent cannot start, reload or go on.
+
+use std::io;
+use std::path::PathBuf;
+
+use thiserror::Error;
+use tokio::task::JoinError;
+use uwasa_agent::agent::AgentError;
+use uwasa_agent::go::errors::os_text;
+use uwasa_agent::metrics::TelemetryError;
+use uwasa_catalog::agent::ClusterError;
+
+use crate::config::{LoadError, NoPrivateAddress};
+use crate::connections::ListenError;
+use crate::dns::DnsError;
+use crate::driver::StartError;
+use crate::gossip::GossipError;
+use crate::storage::local_state;
+use crate::tls::TlsError;
+use crate::watch::WatchError;
+
+#[derive(Debug, Error)]
+pub(super) enum DaemonError {
+    #[error(transparent)]
+    Config(#[from] LoadError),
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    #[error(transparent)]
+    Watch(#[from] WatchError),
+    #[error("Failed to register service \"{name}\": {why}")]
+    Service { name: String, why: String },
+    #[error("Failed to register check '{id}': {why}")]
+    Check { id: String, why: String },
+    #[error(transparent)]
+    Telemetry(#[from] TelemetryError),
+    #[error("cannot handle signals: {0}")]
+    Signals(io::Error),
+    #[error("cannot write the pid_file {}: {}", path.display(), os_text(error))]
+    PidFile { path: PathBuf, error: io::Error },
+    #[error(transparent)]
+    Advertise(#[from] NoPrivateAddress),
+    #[error("failed to setup node ID: \"{0}\" is no UUID of 36 characters")]
+    InvalidNodeId(String),
+    #[error("cannot read {}: {why}: restore the file, or delete it to get a new node ID", path.display())]
+    ReadNodeId { path: PathBuf, why: String },
+    #[error("cannot write {}: {}", path.display(), os_text(error))]
+    WriteNodeId { path: PathBuf, error: io::Error },
+    #[error(transparent)]
+    LocalState(#[from] local_state::Error),
+    #[error(transparent)]
+    Server(#[from] StartError),
+    #[error(transparent)]
+    Gossip(#[from] GossipError),
+    #[error(transparent)]
+    Listen(#[from] ListenError),
+    #[error(transparent)]
+    Dns(#[from] DnsError),
+    /// The agent's own node cannot be registered.
+    #[error(transparent)]
+    Register(#[from] ClusterError),
+    #[error(
+        "start_join_wan and retry_join_wan are for servers: start with -server, or leave them out"
+    )]
+    WanOnClient,
+    #[error(transparent)]
+    Join(AgentError),
+    #[error("nobody answered {attempts} attempts to join {}", seeds.join(", "))]
+    RetryJoin { attempts: u64, seeds: Vec<String> },
+    #[error("another living agent is called {0} too: give one of them another -node")]
+    NameConflict(String),
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}

@@ -1,0 +1,296 @@
+//! The lifecycle of an agent: startup, signals, reload and shutdown. This is the only module that knows all its parts.
+
+mod banner;
+mod definitions;
+mod error;
+mod join;
+mod pid_file;
+mod rpc_handler;
+mod signals;
+mod watches;
+
+use std::path::Path;
+use std::process::ExitCode;
+use std::sync::{Arc, OnceLock};
+use std::time::UNIX_EPOCH;
+
+use tokio::signal::unix::Signal;
+use tokio::sync::{Notify, mpsc, oneshot};
+use tracing::dispatcher;
+use uwasa_agent::config::interface::Interfaces;
+use uwasa_agent::descriptors;
+use uwasa_agent::file::{ReadError, read_text, write_atomically};
+use uwasa_agent::go::errors::os_text;
+use uwasa_agent::life::service;
+use uwasa_agent::metrics::{self, Sinks};
+use uwasa_catalog::agent::{Settings, outcome};
+use uwasa_catalog::entry::Peer;
+use uwasa_catalog::http::RequestContext;
+use uwasa_catalog::rpc::RpcRequest;
+use uwasa_catalog::server;
+use uwasa_catalog::storage::Files;
+
+use crate::agent::events::Events;
+use crate::agent::{Agent, Persistence, ReloadError, members};
+use crate::config::{Config, LoadError, Loaded, load};
+use crate::driver::Driver;
+use crate::gossip::{self, NodeIdentity};
+use crate::logging::{self, LogQueue, Output};
+use crate::storage::{DataDirLock, Directory};
+use crate::tls::{self, Tls};
+use crate::watch::definition::{self, WatchDefinition};
+use crate::{backup, clock, console, dns, exec, http, rng, rpc};
+use error::DaemonError;
+use pid_file::PidFile;
+use rpc_handler::RpcHandler;
+use signals::Signals;
+use watches::Watches;
+
+/// Only the owner can read the node id file.
+const MODE: u32 = 0o600;
+
+/// Runs `consul agent` with these arguments until it shuts down. `usage_error` reports an invalid flag.
+pub(crate) fn run(words: &[String], usage_error: impl FnOnce(&str) -> ExitCode) -> ExitCode {
+    let Loaded { config, warnings } = match load(words) {
+        Ok(loaded) => loaded,
+        Err(LoadError::Flags(error)) => return usage_error(&error.to_string()),
+        Err(LoadError::Problem(problem)) => return console::fail(&format!("==> {problem}")),
+    };
+    warnings.iter().for_each(console::warn);
+    let lock =
+        (!config.data_dir.is_empty()).then(|| DataDirLock::acquire(Path::new(&config.data_dir)));
+    // Held until the process ends: threads that write may outlive this function.
+    match lock.transpose() {
+        Ok(lock) => std::mem::forget(lock),
+        Err(error) => return console::fail(&format!("==> {error}")),
+    }
+    let output = match logging::start(&config) {
+        Ok(output) => output,
+        Err(error) => return console::fail(&format!("==> {error}")),
+    };
+    descriptors::raise_limit();
+    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+        Ok(runtime) => runtime,
+        Err(error) => return console::fail(&format!("==> the runtime cannot start: {error}")),
+    };
+    let (dispatch, log, queues) =
+        (output.dispatch.clone(), output.log.clone(), output.queues.clone());
+    let code =
+        dispatcher::with_default(&dispatch, || runtime.block_on(run_agent(words, config, output)));
+    // Running checks must not delay the exit.
+    runtime.shutdown_background();
+    // A start that fails has logged things too, such as files that it has set aside.
+    log.release();
+    queues.iter().for_each(LogQueue::drain);
+    code.unwrap_or_else(|error| console::fail(&format!("==> {error}")))
+}
+
+async fn run_agent(
+    words: &[String],
+    config: Config,
+    output: Output,
+) -> Result<ExitCode, DaemonError> {
+    console::say("==> Starting Consul agent...");
+    let telemetry = metrics::start_for("consul", &sinks(&config))?;
+    uwasa_agent::life::watch_early(telemetry.clone()).map_err(DaemonError::Signals)?;
+    let followed = definition::read(config.watch_definitions())?;
+    let _pid_file = PidFile::write(&config.agent.pid_file)?;
+    let identity = identity(&config)?;
+    let tls = Tls::new(tls::Settings::read(&config)?);
+    let (local, kept) = definitions::restore(&config)?;
+    let files = (!config.data_dir.is_empty())
+        .then(|| Arc::new(Directory::new(Path::new(&config.data_dir))) as Arc<dyn Files>);
+    let (driver, effects) = Driver::open(settings(&config, &identity), local, files, tls.clone())?;
+    let (persistence, writer) = kept.map(Persistence::new).unzip();
+    let mut signals = Signals::install().map_err(DaemonError::Signals)?;
+    let gossip = gossip::start(&config, &identity)?;
+    let listeners = http::listen(&config)?;
+    let port = rpc::listener::listen(&config)?;
+    let (reloads, asked) = mpsc::channel(1);
+    let agent = Arc::new(Agent {
+        context: context(&config),
+        driver,
+        tls,
+        dns: OnceLock::new(),
+        gossip,
+        events: Events::default(),
+        log: output.log.clone(),
+        log_file: output.file,
+        telemetry,
+        persistence,
+        scan_due: Notify::new(),
+        reloads,
+        shutdown: Notify::new(),
+        identity,
+        config,
+    });
+    if let Some(writer) = writer {
+        writer.start(Arc::clone(&agent));
+    }
+    rpc::listener::serve(RpcHandler(Arc::clone(&agent)), port);
+    members::follow(&agent, exec::start).await;
+    if agent.driver.view().status.leads {
+        // The `consul` service is registered first, so it exists by the time the tagged addresses appear.
+        for whole in [false, true] {
+            let own = agent.driver.with(|agent, _| agent.own_registration(whole));
+            outcome(agent.driver.submit(RpcRequest::Apply(own)).await)?;
+        }
+    }
+    agent.start(effects);
+    let _ = agent.dns.set(dns::serve(&agent.config, &agent.driver)?);
+    http::serve(&agent, listeners);
+    banner::show(&agent);
+    output.log.release();
+    agent.config.notes.iter().for_each(|note| tracing::warn!(target: "agent", "{note}"));
+    let Signals { interrupt, terminate, hangup } = &mut signals;
+    let (settings, is_server) = (&agent.config.agent, agent.config.server);
+    let graceful = tokio::select! {
+        _ = interrupt.recv() => !settings.skip_leave_on_interrupt.unwrap_or(is_server),
+        _ = terminate.recv() => settings.leave_on_terminate.unwrap_or(!is_server),
+        () = agent.shutdown.notified() => true,
+        error = join_and_serve(&agent, words, followed, hangup, asked) => return Err(error),
+    };
+    shut_down(&agent, graceful).await
+}
+
+/// Feeds the service manager's watchdog while gossip responds and the local state can be locked.
+fn keep_alive(agent: &Arc<Agent>) {
+    let agent = Arc::clone(agent);
+    service::keep_alive(move || {
+        let agent = Arc::clone(&agent);
+        async move { agent.gossip.lan.answers().await && agent.with_local(|_, _| true) }
+    });
+}
+
+/// Joins the cluster, starts the watches, and handles reload requests. Returns only why the agent cannot go on.
+async fn join_and_serve(
+    agent: &Arc<Agent>,
+    words: &[String],
+    followed: Vec<WatchDefinition>,
+    hangup: &mut Signal,
+    mut asked: mpsc::Receiver<oneshot::Sender<Result<(), ReloadError>>>,
+) -> DaemonError {
+    let (fails, mut failed) = mpsc::channel(1);
+    if let Err(error) = join::all(agent, &fails).await {
+        return error;
+    }
+    let mut watches = Watches::default();
+    watches.follow(agent, followed);
+    keep_alive(agent);
+    service::ready();
+    loop {
+        tokio::select! {
+            Some(error) = failed.recv() => return error,
+            () = agent.gossip.lan.gossip_stopped() => {
+                return DaemonError::NameConflict(agent.config.node.clone());
+            }
+            _ = hangup.recv() => {
+                if let Err(error) = reload(agent, words, &mut watches).await {
+                    tracing::error!(target: "agent", "nothing was reloaded: {error}");
+                }
+            }
+            Some(reply) = asked.recv() => {
+                // The caller may have gone.
+                let _ = reply.send(reload(agent, words, &mut watches).await.map_err(Into::into));
+            }
+        }
+    }
+}
+
+/// Reloads the configuration, and notifies the service manager.
+async fn reload(
+    agent: &Arc<Agent>,
+    words: &[String],
+    watches: &mut Watches,
+) -> Result<(), DaemonError> {
+    service::reloading();
+    let done = definitions::reload(agent, words, watches).await;
+    service::ready();
+    done
+}
+
+/// Shuts the agent down; if `graceful`, it leaves the cluster first.
+async fn shut_down(agent: &Agent, graceful: bool) -> Result<ExitCode, DaemonError> {
+    service::stopping();
+    if graceful && let Err(error) = agent.leave().await {
+        tracing::debug!(target: "agent", "leaving: {error}");
+    }
+    for pool in agent.gossip.wan.iter().chain([&agent.gossip.lan]) {
+        pool.shut_down().await;
+    }
+    agent.flush().await;
+    Ok(if graceful { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// The external sinks for metrics.
+fn sinks(config: &Config) -> Sinks {
+    let telemetry = &config.telemetry;
+    Sinks {
+        statsd: telemetry.statsd.as_ref().or(telemetry.dogstatsd.as_ref()).cloned(),
+        statsite: telemetry.statsite.clone(),
+        prometheus: None,
+        hostname: !telemetry.disable_hostname,
+    }
+}
+
+/// The node id and advertised address. A generated id is stored in the data directory.
+fn identity(config: &Config) -> Result<NodeIdentity, DaemonError> {
+    let address = config.advertised(&Interfaces::read())?;
+    let given = &config.agent.node_id;
+    if !given.is_empty() {
+        let known = uuid::Uuid::try_parse(given).ok().filter(|_| given.len() == 36);
+        let id = known.ok_or_else(|| DaemonError::InvalidNodeId(given.clone()))?;
+        return Ok(NodeIdentity { id: id.to_string(), address });
+    }
+    let id = rng::id().to_string();
+    if config.data_dir.is_empty() {
+        return Ok(NodeIdentity { id, address });
+    }
+    let path = Path::new(&config.data_dir).join("node-id");
+    // A new id would make this another node: that is for the operator to decide.
+    let refused = |why: &str| DaemonError::ReadNodeId { path: path.clone(), why: why.to_owned() };
+    match read_text(&path) {
+        Ok(text) => {
+            let kept =
+                uuid::Uuid::try_parse(text.trim()).map_err(|_| refused("it holds no UUID"))?;
+            return Ok(NodeIdentity { id: kept.to_string(), address });
+        }
+        Err(ReadError::Open(error)) if error.kind() == std::io::ErrorKind::NotFound => {}
+        Err(ReadError::Open(error) | ReadError::Read(error)) => {
+            return Err(refused(&os_text(&error)));
+        }
+    }
+    write_atomically(&path, id.as_bytes(), MODE)
+        .map_err(|error| DaemonError::WriteNodeId { path, error })?;
+    Ok(NodeIdentity { id, address })
+}
+
+/// The settings of the sans-IO agent.
+fn settings(config: &Config, identity: &NodeIdentity) -> Settings {
+    let mut settings = Settings::new(context(config), identity.id.clone(), identity.address);
+    let peer = Peer { node_id: identity.id.clone(), name: config.node.clone(), votes: true };
+    settings.server = config
+        .server
+        .then(|| server::Settings::new(peer, config.servers_expected(), config.raft.election()));
+    settings.node_meta = config.agent.node_meta.clone();
+    settings.hold = config.raft.rpc_hold_timeout;
+    settings.server_port = config.ports.server;
+    settings.memory = backup::memory::limit();
+    settings.body_max = http::body_limit(&settings.context);
+    settings.timestamp = |time| clock::rfc3339(UNIX_EPOCH + time);
+    settings
+}
+
+fn context(config: &Config) -> RequestContext {
+    let limits = &config.limits;
+    RequestContext {
+        datacenter: config.datacenter.clone(),
+        node: config.node.clone(),
+        pretty: config.dev,
+        value_bytes_max: limits.kv_max_value_size,
+        txn_bytes_max: limits.txn_max_req_len,
+        session_ttl_min: i64::try_from(limits.session_ttl_min.as_nanos()).unwrap_or(i64::MAX),
+        remote_scripts: config.checks.enable_scripts,
+        output_max: config.checks.output_max,
+    }
+}

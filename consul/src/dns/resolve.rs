@@ -1,0 +1,191 @@
+//! Resolves a DNS message: immediately from local state, or asynchronously through servers and recursors.
+
+use std::net::IpAddr;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use hickory_proto::op::Message;
+use uwasa_agent::task;
+use uwasa_catalog::dns::{self, AnswerCache, Completion, Lookup, Outcome, Source};
+use uwasa_catalog::rpc::{DnsQuestion, RpcRequest, RpcResponse};
+
+use super::catalog::{self, Unavailable, query_context};
+use super::{Dns, Options};
+
+/// Longest message that is read as a question. Real ones stay below 512 bytes.
+pub(super) const QUESTION_BYTES_MAX: usize = 4_096;
+
+/// What is done with a message.
+pub(super) enum Handling {
+    Answer(Vec<u8>),
+    /// The answer needs the network.
+    Later(Box<Deferred>),
+    Ignore,
+}
+
+/// A question whose answer needs the network.
+pub(super) struct Deferred {
+    context: Context,
+    request: Message,
+    bytes: Bytes,
+    by_datagram: bool,
+    next: Next,
+}
+
+/// What all lookups for one question share.
+#[derive(Clone)]
+struct Context {
+    dns: Arc<Dns>,
+    options: Arc<Options>,
+    peer: IpAddr,
+}
+
+enum Next {
+    AskServer,
+    Forward,
+    /// The catalog's answer, which leads out of the zone.
+    Complete(Bytes),
+}
+
+/// The cached answers of one UDP thread, with the options by which they were made.
+#[derive(Default)]
+pub(super) struct Cache {
+    answers: AnswerCache,
+    options: Weak<Options>,
+}
+
+impl Cache {
+    fn answers(&mut self, options: &Arc<Options>) -> &mut AnswerCache {
+        if self.options.as_ptr() != Arc::as_ptr(options) {
+            *self = Self { answers: AnswerCache::default(), options: Arc::downgrade(options) };
+        }
+        &mut self.answers
+    }
+}
+
+impl Dns {
+    /// Handles a message from `peer` without blocking. Only UDP has a cache.
+    pub(super) fn handle(
+        self: &Arc<Self>,
+        bytes: &[u8],
+        peer: IpAddr,
+        cache: Option<&mut Cache>,
+    ) -> Handling {
+        let refuse = || dns::refuse(bytes).map_or(Handling::Ignore, Handling::Answer);
+        if bytes.len() > QUESTION_BYTES_MAX {
+            return refuse();
+        }
+        let (options, view, by_datagram) = (self.options(), self.driver.view(), cache.is_some());
+        let (store, is_fresh) =
+            (&*view.store, view.admits(options.staleness, || self.driver.now()));
+        let mut cache = cache.filter(|_| is_fresh).map(|cache| cache.answers(&options));
+        if let Some(cache) = &mut cache
+            && let Some(answer) = catalog::with_rng(|rng| cache.get(store, bytes, rng))
+        {
+            return Handling::Answer(answer);
+        }
+        let Ok(request) = Message::from_vec(bytes) else { return refuse() };
+        let settings = &options.settings;
+        let next = if !is_fresh && dns::needs_store(&request, settings) {
+            Next::AskServer
+        } else {
+            let (context, source) =
+                (query_context(by_datagram), Source::new(&self.node, Some(peer)));
+            match catalog::look_up(store, settings, &request, context, source) {
+                None => return refuse(),
+                Some(Outcome::Forward) => Next::Forward,
+                Some(Outcome::Answer(reply)) if reply.outside.is_none() => {
+                    return Handling::Answer(match cache {
+                        Some(cache) => {
+                            cache.encode(store, (bytes, &request), reply, settings, context)
+                        }
+                        None => reply.encode(&request, settings, context),
+                    });
+                }
+                Some(Outcome::Answer(reply)) => {
+                    Next::Complete(reply.encode(&request, settings, context).into())
+                }
+            }
+        };
+        let context = Context { dns: Arc::clone(self), options, peer };
+        let bytes = Bytes::copy_from_slice(bytes);
+        Handling::Later(Box::new(Deferred { context, request, bytes, by_datagram, next }))
+    }
+}
+
+impl Deferred {
+    /// The answer, or SERVFAIL.
+    pub(super) async fn answer(&self) -> Option<Vec<u8>> {
+        let Self { context, request, bytes, by_datagram, next } = self;
+        let Options { settings, recursors, .. } = &*context.options;
+        let from_catalog = match next {
+            Next::AskServer => context.ask_catalog(bytes.clone(), *by_datagram).await,
+            Next::Forward => Ok(None),
+            Next::Complete(answer) => Ok(Some(answer.clone())),
+        };
+        let answer = match from_catalog {
+            Ok(Some(answer)) => Some(answer.into()),
+            Ok(None) => recursors.forward(bytes, *by_datagram).await,
+            Err(Unavailable) => None,
+        };
+        let Some(answer) = answer else { return self.failure() };
+        let Some(mut completion) = Completion::new(&answer, settings) else { return Some(answer) };
+        context.complete(&mut completion).await;
+        Some(completion.encode(request, settings, query_context(*by_datagram)))
+    }
+
+    /// SERVFAIL.
+    pub(super) fn failure(&self) -> Option<Vec<u8>> {
+        dns::server_failure(
+            &self.request,
+            &self.context.options.settings,
+            query_context(self.by_datagram),
+        )
+    }
+}
+
+impl Context {
+    async fn ask_catalog(
+        &self,
+        question: Bytes,
+        by_datagram: bool,
+    ) -> Result<Option<Bytes>, Unavailable> {
+        let _slot = self.dns.server_questions.try_acquire().map_err(|_| Unavailable)?;
+        let mut question =
+            DnsQuestion::new(question, self.options.settings.clone(), &self.dns.node);
+        (question.by_datagram, question.source_ip) = (by_datagram, Some(self.peer));
+        question.staleness = self.options.staleness;
+        let response = self.dns.driver.submit(RpcRequest::Dns(question)).await;
+        match response.map(|response| response.render()) {
+            Ok(RpcResponse::Dns(answer)) => Ok(answer),
+            _ => Err(Unavailable),
+        }
+    }
+
+    /// Makes the lookups that an answer needs; those of one round run side by side.
+    async fn complete(&self, completion: &mut Completion) {
+        let settings = &self.options.settings;
+        loop {
+            let start =
+                |lookup: Lookup| (task::spawn(self.clone().look_up(lookup.clone())), lookup);
+            let running: Vec<_> = completion.lookups(settings).into_iter().map(start).collect();
+            if running.is_empty() {
+                return;
+            }
+            for (task, lookup) in running {
+                completion.add(&lookup, task.await.ok().flatten().as_deref(), settings);
+            }
+        }
+    }
+
+    async fn look_up(self, lookup: Lookup) -> Option<Vec<u8>> {
+        let mut message = Message::query();
+        message.metadata.recursion_desired = true;
+        message.add_query(lookup.query);
+        let question = message.to_vec().ok()?;
+        if lookup.is_in_zone {
+            return self.ask_catalog(question.into(), false).await.ok()?.map(Vec::from);
+        }
+        self.options.recursors.resolve(&question).await
+    }
+}

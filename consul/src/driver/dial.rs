@@ -1,0 +1,55 @@
+//! Dials the links that the agent asks for.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tokio::sync::mpsc;
+use uwasa_agent::go::errors::os_text;
+use uwasa_agent::task;
+use uwasa_catalog::agent::{Input, LinkId};
+
+use super::link::{Outgoing, Registration};
+use super::{Dial, Driver};
+use crate::rpc::{self, frame};
+use crate::tls;
+
+pub(super) async fn all(driver: Driver, mut dials: mpsc::UnboundedReceiver<Dial>) {
+    // Each reason is logged once: a server may be down for days.
+    let logged = Arc::new(Mutex::new(BTreeMap::new()));
+    while let Some(Dial(link, addr, outgoing)) = dials.recv().await {
+        let (driver, logged) = (driver.clone(), Arc::clone(&logged));
+        task::spawn(async move {
+            let _registration = Registration(&driver, link);
+            let Err(error) = run(&driver, link, addr, outgoing).await else { return };
+            if let Some(why) = tls::refusal(&error) {
+                let what = format!("there is no way to the server at {addr}");
+                return driver.0.tls.log_refusal(addr.ip(), &what, &why);
+            }
+            let (error, mut logged) =
+                (os_text(&error), logged.lock().unwrap_or_else(PoisonError::into_inner));
+            if logged.insert(addr, error.clone()).as_ref() != Some(&error) {
+                tracing::debug!(target: "agent", "server {addr}: {error}");
+            }
+        });
+    }
+}
+
+async fn run(
+    driver: &Driver,
+    link: LinkId,
+    addr: SocketAddr,
+    outgoing: mpsc::Receiver<Outgoing>,
+) -> io::Result<()> {
+    let settings = driver.0.tls.settings();
+    let (mut stream, certificate) = rpc::connect(&settings, addr).await?;
+    let sent = driver.with(|agent, _| agent.hello().clone());
+    let peer = frame::greet(&mut stream, &sent).await?;
+    driver.handle(Input::Connected { link, sent, peer });
+    tokio::select! {
+        biased;
+        () = driver.0.tls.rejects(&settings, &certificate) => Ok(()),
+        done = driver.run_link(link, stream, outgoing, frame::FRAME_MAX, &|_, _| None) => done,
+    }
+}

@@ -1,0 +1,198 @@
+//! Moves the messages of one link between its connection and the agent.
+
+use std::io;
+use std::pin::Pin;
+
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tracing::instrument::WithSubscriber as _;
+use uwasa_agent::task;
+use uwasa_catalog::agent::{Input, LinkId, Response};
+use uwasa_catalog::rpc::{Hello, Message, RpcRequest, RpcResponse};
+
+use super::Driver;
+use crate::rpc::{Stream, frame};
+
+/// Raft messages are dropped while so many messages wait; Raft retransmits them. Calls and responses are never dropped.
+const QUEUED_MAX: usize = 16_384;
+/// Queued messages are coalesced into writes of about this size.
+const BATCH_BYTES: usize = 1 << 20;
+/// The capacity that a connection's write buffer keeps between writes.
+const IDLE_BYTES: usize = 16 << 10;
+
+/// Serves the calls that are streams of bytes and not the agent's business. The flag marks a forwarded call.
+pub(crate) type Intercept<'a> = &'a (
+        dyn Fn(&RpcRequest, bool) -> Option<Pin<Box<dyn Future<Output = RpcResponse> + Send>>>
+            + Sync
+    );
+
+pub(super) enum Outgoing {
+    Message(Message),
+    Reply(u64, Response),
+}
+
+/// What waits to be written to a link.
+pub(super) struct Queue(mpsc::Sender<Outgoing>);
+
+impl Queue {
+    pub(super) fn new() -> (Self, mpsc::Receiver<Outgoing>) {
+        // In effect unbounded; only a bounded channel tells its length.
+        let (sender, receiver) = mpsc::channel(tokio::sync::Semaphore::MAX_PERMITS);
+        (Self(sender), receiver)
+    }
+
+    pub(super) fn push(&self, outgoing: Outgoing) {
+        let is_raft = matches!(outgoing, Outgoing::Message(Message::Raft(_)));
+        if !is_raft || self.0.max_capacity() - self.0.capacity() < QUEUED_MAX {
+            // The link may have ended.
+            let _ = self.0.try_send(outgoing);
+        }
+    }
+}
+
+/// Tells the agent that a link has ended, however its task ends.
+pub(super) struct Registration<'a>(pub(super) &'a Driver, pub(super) LinkId);
+
+impl Drop for Registration<'_> {
+    fn drop(&mut self) {
+        self.0.step(|state, now| {
+            // Unless the agent has closed it.
+            if state.links.remove(&self.1).is_some() {
+                state.agent.handle(Input::Closed(self.1), now);
+            }
+        });
+    }
+}
+
+impl Driver {
+    /// Runs a link that another agent has dialled, until it ends. `limit` is the size of its longest frame.
+    pub(crate) async fn accept(
+        &self,
+        stream: Box<dyn Stream>,
+        (sent, peer): (Hello, Hello),
+        limit: usize,
+        intercept: Intercept<'_>,
+    ) -> io::Result<()> {
+        let (queue, outgoing) = Queue::new();
+        let link = self.step(|state, now| {
+            let link = state.agent.accept(&sent, peer, now);
+            state.links.insert(link, queue);
+            link
+        });
+        let _registration = Registration(self, link);
+        self.run_link(link, stream, outgoing, limit, intercept).await
+    }
+
+    pub(super) async fn run_link(
+        &self,
+        link: LinkId,
+        stream: Box<dyn Stream>,
+        outgoing: mpsc::Receiver<Outgoing>,
+        limit: usize,
+        intercept: Intercept<'_>,
+    ) -> io::Result<()> {
+        let (reader, writer) = tokio::io::split(stream);
+        tokio::select! {
+            biased;
+            done = self.read(link, reader, limit, intercept) => done,
+            done = self.write(link, writer, outgoing) => done,
+        }
+    }
+
+    async fn read(
+        &self,
+        link: LinkId,
+        reader: impl AsyncRead + Unpin,
+        limit: usize,
+        intercept: Intercept<'_>,
+    ) -> io::Result<()> {
+        let (mut reader, mut messages, mut streams) =
+            (BufReader::new(reader), Vec::new(), JoinSet::new());
+        loop {
+            if !frame::is_whole(reader.fill_buf().await?) {
+                self.handle(Input::Receiving(link));
+            }
+            // The frames that have arrived together share one turn of the agent.
+            loop {
+                match frame::next(&mut reader, limit).await? {
+                    Some(Message::Call(number, request, is_forwarded)) => {
+                        if let Some(response) = intercept(&request, is_forwarded) {
+                            while streams.try_join_next().is_some() {}
+                            let driver = self.clone();
+                            let reply = async move { driver.reply(link, number, response.await) };
+                            streams.spawn(reply.with_current_subscriber());
+                        } else {
+                            messages.push(Message::Call(number, request, is_forwarded));
+                        }
+                    }
+                    message => messages.extend(message),
+                }
+                if !frame::is_whole(reader.buffer()) {
+                    break;
+                }
+            }
+            self.with(|agent, now| {
+                messages
+                    .drain(..)
+                    .for_each(|message| agent.handle(Input::Message(link, message), now));
+            });
+        }
+    }
+
+    fn reply(&self, link: LinkId, number: u64, response: RpcResponse) {
+        if let Some(queue) = self.lock().links.get(&link) {
+            queue.push(Outgoing::Message(Message::Reply(number, response)));
+        }
+    }
+
+    /// Writes what is queued, coalescing it, until the queue closes.
+    async fn write(
+        &self,
+        link: LinkId,
+        mut writer: impl AsyncWrite + Unpin,
+        mut outgoing: mpsc::Receiver<Outgoing>,
+    ) -> io::Result<()> {
+        let mut out = Vec::new();
+        while let Some(first) = outgoing.recv().await {
+            self.encode(link, first, &mut out);
+            while out.len() < BATCH_BYTES
+                && let Ok(next) = outgoing.try_recv()
+            {
+                self.encode(link, next, &mut out);
+            }
+            tokio::select! {
+                biased;
+                written = async { writer.write_all(&out).await?; writer.flush().await } => written?,
+                () = closed(&outgoing) => break,
+            }
+            out.clear();
+            out.shrink_to(IDLE_BYTES);
+        }
+        Ok(())
+    }
+
+    fn encode(&self, link: LinkId, outgoing: Outgoing, out: &mut Vec<u8>) {
+        match outgoing {
+            Outgoing::Message(message) => message.encode(out),
+            Outgoing::Reply(number, response) if response.is_quick() => {
+                Message::Reply(number, response.render()).encode(out);
+            }
+            // A large response must not hold up the link.
+            Outgoing::Reply(number, response) => {
+                let driver = self.clone();
+                task::spawn(async move { driver.reply(link, number, response.render()) });
+            }
+        }
+    }
+}
+
+/// Returns some time after the agent has closed a link whose peer takes no more data.
+async fn closed(outgoing: &mpsc::Receiver<Outgoing>) {
+    loop {
+        tokio::time::sleep(frame::HANDSHAKE_TIMEOUT).await;
+        if outgoing.is_closed() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,317 @@
+//! Drives the sans-IO [`Agent`]: it passes on time, messages and requests, and carries out the agent's outputs.
+//!
+//! The agent lies behind one lock, and runs on whichever thread has an input for it. Under the lock, outputs are only
+//! queued: encoding, rendering and all I/O happen outside. Raft has a thread of its own.
+
+mod dial;
+mod link;
+mod raft;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::{Duration, Instant as Clock};
+
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use uwasa_agent::task;
+use uwasa_catalog::agent::{
+    Agent, ClusterError, Input, LinkId, Output, RequestId, Response, Settings,
+};
+use uwasa_catalog::local::{Job, Local, Revision};
+use uwasa_catalog::rpc::RpcRequest;
+use uwasa_catalog::server::{self, Failed, View};
+use uwasa_catalog::storage::Files;
+use uwasa_core::time::Instant;
+
+use crate::tls::Tls;
+use crate::{clock, rng};
+use link::{Outgoing, Queue};
+use raft::RaftQueue;
+
+/// The longest sleep of the timer task, which also follows the wall clock.
+const IDLE_MAX: Duration = Duration::from_secs(1);
+
+/// Why the agent cannot start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StartError {
+    #[error(transparent)]
+    Server(#[from] server::StartError),
+    #[error("the thread of the server cannot start: {0}")]
+    Thread(std::io::Error),
+}
+
+/// An output that needs more than the server port.
+pub(crate) enum Effect {
+    Check(Box<Job>),
+    ReadCoordinate,
+    ReadMembers,
+    /// The local state has something to save.
+    Unsaved,
+}
+
+/// How far a graceful leave has come.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Leaving {
+    NotYet,
+    Gossip,
+    Done,
+}
+
+/// A handle to the agent. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Driver(Arc<Shared>);
+
+struct Shared {
+    state: Mutex<State>,
+    /// The agent's view, for readers that do not need its lock.
+    view: RwLock<Arc<View>>,
+    origin: Clock,
+    /// Notified when the agent's deadline comes before the time for which the timer task sleeps.
+    rearm: Notify,
+    /// `None` on a client.
+    raft: Option<RaftQueue>,
+    dials: mpsc::UnboundedSender<Dial>,
+    effects: mpsc::UnboundedSender<Effect>,
+    /// Changes whenever a local service changes.
+    services: watch::Sender<u64>,
+    leaving: watch::Sender<Leaving>,
+    tls: Tls,
+}
+
+struct State {
+    agent: Agent,
+    requests: BTreeMap<RequestId, oneshot::Sender<Result<Response, ClusterError>>>,
+    /// Dropping a queue ends its link.
+    links: BTreeMap<LinkId, Queue>,
+    /// What was passed on last: the view, the revision of the local state, and the time at which the timer task wakes.
+    view: Arc<View>,
+    revision: Revision,
+    armed: Instant,
+}
+
+/// A link to dial, with the receiving end of its queue.
+struct Dial(LinkId, SocketAddr, mpsc::Receiver<Outgoing>);
+
+/// Cancels a request when its caller has gone.
+struct Pending<'a>(&'a Driver, RequestId);
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        self.0.step(|state, now| {
+            state.requests.remove(&self.1);
+            state.agent.handle(Input::Cancel(self.1), now);
+        });
+    }
+}
+
+impl Driver {
+    /// Opens the agent and starts its threads. A single server is the leader when this returns.
+    ///
+    /// # Errors
+    /// The server's files cannot be read or written.
+    pub(crate) fn open(
+        settings: Settings,
+        local: Local,
+        files: Option<Arc<dyn Files>>,
+        tls: Tls,
+    ) -> Result<(Self, mpsc::UnboundedReceiver<Effect>), StartError> {
+        let (origin, revision) = (Clock::now(), local.revision());
+        let mut agent = Agent::open(settings, local, files, rng::bytes(), Instant::ZERO)?;
+        let (server, view) = (agent.take_server(), Arc::clone(agent.view()));
+        // Opening a server may begin a snapshot.
+        let is_job = |output| if let Output::Disk(job) = output { Some(job) } else { None };
+        let jobs = std::iter::from_fn(|| agent.next_output()).filter_map(is_job).collect();
+        let (raft, inbox) = server.as_ref().map(|_| raft::queue()).unzip();
+        let ((dials, to_dial), (effects, to_run)) =
+            (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let (requests, links) = (BTreeMap::new(), BTreeMap::new());
+        let driver = Self(Arc::new(Shared {
+            view: RwLock::new(Arc::clone(&view)),
+            state: Mutex::new(State {
+                agent,
+                requests,
+                links,
+                view,
+                revision,
+                armed: Instant::MAX,
+            }),
+            origin,
+            rearm: Notify::new(),
+            raft,
+            dials,
+            effects,
+            services: watch::Sender::new(0),
+            leaving: watch::Sender::new(Leaving::NotYet),
+            tls,
+        }));
+        if let Some((server, inbox)) = server.zip(inbox) {
+            raft::spawn(driver.clone(), server, inbox, jobs).map_err(StartError::Thread)?;
+        }
+        task::spawn(driver.clone().keep_time());
+        task::spawn(dial::all(driver.clone(), to_dial));
+        Ok((driver, to_run))
+    }
+
+    /// The monotonic time, as the agent counts it.
+    pub(crate) fn now(&self) -> Instant {
+        Instant::ZERO + self.0.origin.elapsed()
+    }
+
+    /// The state that the server has published last; empty on a client.
+    pub(crate) fn view(&self) -> Arc<View> {
+        Arc::clone(&self.0.view.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Subscribes to changes of the local services.
+    pub(crate) fn watch_services(&self) -> watch::Receiver<u64> {
+        self.0.services.subscribe()
+    }
+
+    /// Waits until a graceful leave has come so far.
+    pub(crate) async fn leaving(&self, stage: Leaving) {
+        // The sender lives as long as `self`.
+        let _ = self.0.leaving.subscribe().wait_for(|reached| *reached >= stage).await;
+    }
+
+    /// Reads or changes the agent, and carries out its outputs.
+    pub(crate) fn with<T>(&self, call: impl FnOnce(&mut Agent, Instant) -> T) -> T {
+        self.step(|state, now| call(&mut state.agent, now))
+    }
+
+    pub(crate) fn handle(&self, input: Input) {
+        self.with(|agent, now| agent.handle(input, now));
+    }
+
+    /// Runs a request wherever it can run.
+    ///
+    /// # Errors
+    /// [`ClusterError`].
+    pub(crate) async fn submit(
+        &self,
+        request: impl Into<Arc<RpcRequest>>,
+    ) -> Result<Response, ClusterError> {
+        let request = request.into();
+        self.wait_for(|agent, now| agent.submit(request, now)).await
+    }
+
+    /// Sends a request over one link, without retry or failover.
+    ///
+    /// # Errors
+    /// The link has ended.
+    pub(crate) async fn call(
+        &self,
+        link: LinkId,
+        request: RpcRequest,
+    ) -> Result<Response, ClusterError> {
+        self.wait_for(|agent, now| agent.call(link, request, now)).await
+    }
+
+    async fn wait_for(
+        &self,
+        begin: impl FnOnce(&mut Agent, Instant) -> RequestId,
+    ) -> Result<Response, ClusterError> {
+        let (sender, result) = oneshot::channel();
+        let id = self.step(|state, now| {
+            let id = begin(&mut state.agent, now);
+            state.requests.insert(id, sender);
+            id
+        });
+        let pending = Pending(self, id);
+        let result = result.await;
+        std::mem::forget(pending);
+        result.unwrap_or(Err(Failed::Unknown.into()))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn step<T>(&self, call: impl FnOnce(&mut State, Instant) -> T) -> T {
+        let mut state = self.lock();
+        // Read under the lock, so that the agent's time never runs backwards.
+        let now = self.now();
+        let result = call(&mut state, now);
+        if !Arc::ptr_eq(&state.view, state.agent.view()) {
+            // Before any response leaves, so that a client reads its own write.
+            state.view = Arc::clone(state.agent.view());
+            *self.0.view.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&state.view);
+        }
+        while let Some(output) = state.agent.next_output() {
+            self.carry_out(&mut state, output, now);
+        }
+        let after = state.agent.local().revision();
+        let before = std::mem::replace(&mut state.revision, after);
+        if after.services != before.services {
+            self.0.services.send_replace(after.services);
+        }
+        if after.unsaved != before.unsaved {
+            self.pass_on(Effect::Unsaved);
+        }
+        if let Some(due) = state.agent.deadline().filter(|due| *due < state.armed) {
+            state.armed = due;
+            self.0.rearm.notify_one();
+        }
+        result
+    }
+
+    /// A failed send means that the receiver has gone, and with it all need for the output.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the Raft thread runs disk jobs, and logs why sessions end"
+    )]
+    fn carry_out(&self, state: &mut State, output: Output, now: Instant) {
+        match output {
+            Output::Dial(link, addr) => {
+                let (queue, outgoing) = Queue::new();
+                state.links.insert(link, queue);
+                let _ = self.0.dials.send(Dial(link, addr, outgoing));
+            }
+            Output::Close(link) => drop(state.links.remove(&link)),
+            Output::Send(link, message) => {
+                state.links.get(&link).inspect(|queue| queue.push(Outgoing::Message(message)));
+            }
+            Output::Reply(link, number, response) => {
+                state
+                    .links
+                    .get(&link)
+                    .inspect(|queue| queue.push(Outgoing::Reply(number, response)));
+            }
+            Output::Done(id, result) => {
+                state.requests.remove(&id).map(|sender| sender.send(result));
+            }
+            Output::Server(input) => {
+                if let Some(refusal) = self.0.raft.as_ref().and_then(|raft| raft.push(input)) {
+                    state.agent.handle(Input::Server(refusal), now);
+                }
+            }
+            Output::Check(job) => self.pass_on(Effect::Check(Box::new(job))),
+            Output::ReadCoordinate => self.pass_on(Effect::ReadCoordinate),
+            Output::ReadMembers => self.pass_on(Effect::ReadMembers),
+            Output::LeaveGossip => _ = self.0.leaving.send_replace(Leaving::Gossip),
+            Output::Left => _ = self.0.leaving.send_replace(Leaving::Done),
+            _ => {}
+        }
+    }
+
+    fn pass_on(&self, effect: Effect) {
+        // The agent may be shutting down.
+        let _ = self.0.effects.send(effect);
+    }
+
+    /// Fires the agent's timers.
+    async fn keep_time(self) {
+        loop {
+            let due = self.step(|state, now| {
+                state.agent.set_wall_clock(clock::wall(), now);
+                state.agent.handle(Input::Timeout, now);
+                state.armed = state.agent.deadline().unwrap_or(Instant::MAX).min(now + IDLE_MAX);
+                state.armed
+            });
+            let left = Duration::from_nanos(due.nanos_since(self.now()));
+            // A notification and the timeout both start the next round.
+            let _ = tokio::time::timeout(left, self.0.rearm.notified()).await;
+        }
+    }
+}

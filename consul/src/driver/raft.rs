@@ -1,0 +1,192 @@
+//! The Raft thread, which runs the sans-IO [`Server`] on batches of inputs, and the threads that write its files.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant as Clock};
+use std::{io, thread};
+
+use uwasa_catalog::agent;
+use uwasa_catalog::replica::{AskId, Role};
+use uwasa_catalog::server::{Failed, Input, Output, Request, Server, View};
+use uwasa_catalog::storage::{Job, Lane};
+use uwasa_catalog::store::Topic;
+
+use super::Driver;
+
+/// Most inputs queued for the Raft thread; further requests are refused and Raft messages dropped.
+const QUEUED_MAX: usize = 16_384;
+/// Most inputs in one batch.
+const BATCH_MAX: usize = 1_024;
+
+/// An input, or the panic of a thread that has run a disk job.
+type Event = Result<Input, Box<dyn Any + Send>>;
+
+/// The sending end of the Raft thread's queue.
+#[derive(Clone)]
+pub(super) struct RaftQueue {
+    events: mpsc::Sender<Event>,
+    length: Arc<AtomicUsize>,
+}
+
+/// Its receiving end.
+pub(super) struct Inbox {
+    events: mpsc::Receiver<Event>,
+    queue: RaftQueue,
+}
+
+pub(super) fn queue() -> (RaftQueue, Inbox) {
+    let (sender, events) = mpsc::channel();
+    let queue = RaftQueue { events: sender, length: Arc::default() };
+    (queue.clone(), Inbox { events, queue })
+}
+
+impl RaftQueue {
+    /// Queues an input. Returns the answer to a request that cannot be queued.
+    pub(super) fn push(&self, input: Input) -> Option<Output> {
+        let id = if let Input::Request(id, _) = &input { Some(*id) } else { None };
+        let may_be_lost = id.is_some() || matches!(input, Input::Raft(..));
+        let failed = if may_be_lost && self.length.load(Ordering::Relaxed) >= QUEUED_MAX {
+            Failed::Overloaded
+        } else if self.send(Ok(input)) {
+            return None;
+        } else {
+            Failed::Unavailable
+        };
+        id.map(|id| Output::Answer(id, Err(failed)))
+    }
+
+    /// Returns whether the Raft thread still runs.
+    pub(super) fn send(&self, event: Event) -> bool {
+        self.length.fetch_add(1, Ordering::Relaxed);
+        self.events.send(event).is_ok()
+    }
+
+    fn run(&self, job: Job) {
+        self.send(catch_unwind(AssertUnwindSafe(|| Input::Disk(job.run()))));
+    }
+}
+
+/// Starts a thread that logs where the caller does.
+fn start(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    let log = tracing::dispatcher::get_default(Clone::clone);
+    let run = move || tracing::dispatcher::with_default(&log, run);
+    thread::Builder::new().name(name.to_owned()).spawn(run).map(drop)
+}
+
+/// Starts the Raft thread, and those for the WAL and for snapshots, so that heartbeats never wait for the disk.
+pub(super) fn spawn(
+    driver: Driver,
+    server: Server,
+    inbox: Inbox,
+    jobs: Vec<Job>,
+) -> io::Result<()> {
+    let lane = |name| {
+        let ((jobs, waiting), queue) = (mpsc::channel(), inbox.queue.clone());
+        start(name, move || waiting.into_iter().for_each(|job| queue.run(job))).map(|()| jobs)
+    };
+    let (wal, background) = (lane("disk")?, lane("snapshot")?);
+    jobs.into_iter().for_each(|job| drop(background.send(job)));
+    let (view, proposals) = (driver.view(), BTreeMap::new());
+    let thread = RaftThread { driver: driver.clone(), server, wal, background, view, proposals };
+    start("server", move || {
+        // A panic ends only the server role: the agent and its local services keep running.
+        if catch_unwind(AssertUnwindSafe(move || thread.run(&inbox))).is_err() {
+            tracing::error!(target: "agent", "the server has failed and takes part no longer: restart this agent");
+        }
+        // No read may be served from state that is no longer replicated.
+        driver.handle(agent::Input::Server(Output::Publish(Arc::default(), vec![Topic::All])));
+    })
+}
+
+struct RaftThread {
+    driver: Driver,
+    server: Server,
+    wal: mpsc::Sender<Job>,
+    background: mpsc::Sender<Job>,
+    /// The view that was published last. It is kept, so that a large state is freed here and not under the agent's lock.
+    view: Arc<View>,
+    /// When the pending proposals arrived.
+    proposals: BTreeMap<AskId, Clock>,
+}
+
+impl RaftThread {
+    fn run(mut self, inbox: &Inbox) {
+        count_role(self.view.raft.role);
+        loop {
+            let due = self.server.deadline();
+            let first =
+                match due.map(|due| Duration::from_nanos(due.nanos_since(self.driver.now()))) {
+                    Some(left) => inbox.events.recv_timeout(left).ok(),
+                    None => inbox.events.recv().ok(),
+                };
+            let events = first.into_iter().chain(inbox.events.try_iter()).take(BATCH_MAX);
+            let inputs: Vec<Input> =
+                events.map(|event| event.unwrap_or_else(|panic| resume_unwind(panic))).collect();
+            inbox.queue.length.fetch_sub(inputs.len(), Ordering::Relaxed);
+            let arrived = Clock::now();
+            for input in &inputs {
+                if let Input::Request(id, Request::Propose(..)) = input {
+                    self.proposals.insert(*id, arrived);
+                }
+            }
+            self.handle(inputs);
+        }
+    }
+
+    fn handle(&mut self, mut inputs: Vec<Input>) {
+        loop {
+            self.server.handle_all(inputs, self.driver.now());
+            let (mut inline, mut outputs, mut former) = (Vec::new(), Vec::new(), Vec::new());
+            for output in self.server.take_outputs() {
+                if let Output::Disk(job) = output {
+                    // The other threads run as long as this one.
+                    match job.lane() {
+                        Lane::Inline => inline.push(job),
+                        Lane::Wal => drop(self.wal.send(job)),
+                        Lane::Background => drop(self.background.send(job)),
+                    }
+                } else {
+                    former.extend(self.observe(&output));
+                    outputs.push(agent::Input::Server(output));
+                }
+            }
+            if !outputs.is_empty() {
+                self.driver.with(|agent, now| {
+                    outputs.into_iter().for_each(|input| agent.handle(input, now))
+                });
+            }
+            if inline.is_empty() {
+                return;
+            }
+            inputs = inline.into_iter().map(|job| Input::Disk(job.run())).collect();
+        }
+    }
+
+    /// Records the metrics of an output. Returns the view that it replaces.
+    fn observe(&mut self, output: &Output) -> Option<Arc<View>> {
+        if let Output::Answer(id, result) = output
+            && let Some(arrived) = self.proposals.remove(id).filter(|_| result.is_ok())
+        {
+            metrics::counter!("raft.apply").increment(1);
+            metrics::histogram!("raft.commitTime")
+                .record(arrived.elapsed().as_secs_f64() * 1_000.0);
+        }
+        let Output::Publish(view, _) = output else { return None };
+        if view.raft.role != self.view.raft.role {
+            count_role(view.raft.role);
+        }
+        Some(std::mem::replace(&mut self.view, Arc::clone(view)))
+    }
+}
+
+fn count_role(role: Role) {
+    let name = match role {
+        Role::Leader => "raft.state.leader",
+        Role::Candidate => "raft.state.candidate",
+        Role::Follower | _ => "raft.state.follower",
+    };
+    metrics::counter!(name).increment(1);
+}

@@ -1,0 +1,75 @@
+//! Dispatches a parsed request to where it is answered: this agent, or the servers.
+
+use std::sync::Arc;
+
+use uwasa_catalog::agent::ClusterError;
+use uwasa_catalog::api::{self, Error, Format, Operation};
+use uwasa_catalog::http::{self, AgentRequest, Parsed, Request, RequestContext, Response};
+use uwasa_catalog::rpc::{RpcRequest, RpcResponse, Tunnelled};
+
+use super::{Reply, endpoints};
+use crate::agent::Agent;
+use crate::rng;
+
+/// Answers a request of an HTTP client. `raw` is what it was parsed from.
+pub(super) async fn answer(
+    agent: &Agent,
+    parsed: Parsed,
+    raw: &Request<'_>,
+    context: &RequestContext,
+) -> Reply {
+    match parsed {
+        Parsed::Response(response) => response.into(),
+        Parsed::Servers(request) => match read_at_once(agent, &request) {
+            Some(reply) => http::respond(&request, reply).into(),
+            None => Box::pin(submit(agent, request, raw, context)).await.into(),
+        },
+        // Boxed to keep this future small: thousands of blocking queries may hold one.
+        Parsed::Local(call) => Box::pin(agent.answer_local(call)).await.into(),
+        Parsed::Agent { request, pretty } => Box::pin(endpoints::run(agent, request, pretty)).await,
+        _ => Response::empty(404).into(),
+    }
+}
+
+/// Answers the usual read on a server from its published state, without the lock of the agent.
+fn read_at_once(agent: &Agent, request: &api::Request) -> Option<api::Reply> {
+    let Operation::Read(read) = &request.operation else { return None };
+    let view = agent.driver.view();
+    let meta = view.answers_at_once(read, agent.driver.now())?;
+    Some(read.answer(&view.store, Format::new(&agent.context.datacenter, request.pretty), meta))
+}
+
+async fn submit(
+    agent: &Agent,
+    request: api::Request,
+    raw: &Request<'_>,
+    context: &RequestContext,
+) -> Response {
+    let typed = Arc::new(RpcRequest::Api(request));
+    let mut result = agent.driver.submit(Arc::clone(&typed)).await;
+    if result.as_ref().is_err_and(ClusterError::is_outdated) {
+        result = agent.driver.submit(RpcRequest::Http(Tunnelled::new(raw, context))).await;
+    }
+    let reply = result.and_then(|response| {
+        response.render().into_reply().ok_or(ClusterError::UnexpectedResponse)
+    });
+    let RpcRequest::Api(request) = &*typed else { unreachable!("it was built above") };
+    http::respond(request, reply.unwrap_or_else(|error| Error::Failed(error.to_string()).into()))
+}
+
+/// Makes or restores a backup in one piece, for an older agent. `None`: the request asks for something else.
+pub(crate) fn tunnelled_backup(
+    agent: &Arc<Agent>,
+    raw: &Tunnelled,
+) -> Option<impl Future<Output = RpcResponse> + Send + use<>> {
+    raw.target.starts_with("/v1/snapshot").then_some(())?;
+    let Parsed::Agent {
+        request: request @ (AgentRequest::Save { .. } | AgentRequest::Restore(_)),
+        pretty,
+    } = http::parse(&raw.request(), &agent.context, None, &mut rng::id)
+    else {
+        return None;
+    };
+    let agent = Arc::clone(agent);
+    Some(async move { endpoints::run(&agent, request, pretty).await.whole().await.into() })
+}

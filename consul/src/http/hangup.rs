@@ -1,0 +1,139 @@
+//! A request that has begun to act finishes, also when its caller hangs up or half-closes.
+//!
+//! hyper drops a request when it reads the end of the connection. That is right for a blocking query, and wrong for a
+//! write. So the end is withheld from hyper while a request holds the connection.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// The longest response that is written from one buffer.
+const JOINED_BYTES_MAX: usize = 1_024;
+
+#[derive(Default)]
+struct State {
+    holds: usize,
+    reader: Option<Waker>,
+}
+
+/// Counts the holds on one connection.
+#[derive(Clone, Default)]
+pub(super) struct Holds(Arc<Mutex<State>>);
+
+/// Keeps the request going until it is dropped.
+pub(crate) struct Hold(Holds);
+
+impl Holds {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn hold(&self) -> Hold {
+        self.lock().holds += 1;
+        Hold(self.clone())
+    }
+
+    /// Ready when the connection has no hold.
+    pub(super) fn poll_released(&self, cx: &Context<'_>) -> Poll<()> {
+        let mut state = self.lock();
+        if state.holds == 0 {
+            return Poll::Ready(());
+        }
+        state.reader = Some(cx.waker().clone());
+        Poll::Pending
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        let mut state = self.0.lock();
+        state.holds -= 1;
+        state.reader.take().into_iter().for_each(Waker::wake);
+    }
+}
+
+/// A connection whose end is withheld while it is held, or while an answer is still being written.
+pub(super) struct Held<S> {
+    pub(super) stream: S,
+    holds: Holds,
+    has_ended: bool,
+    unflushed: Option<Hold>,
+}
+
+impl<S> Held<S> {
+    pub(super) fn new(stream: S, holds: Holds) -> Self {
+        Self { stream, holds, has_ended: false, unflushed: None }
+    }
+
+    fn note<T>(&mut self, written: Poll<T>) -> Poll<T> {
+        self.unflushed = written.is_pending().then(|| self.holds.hold());
+        written
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Held<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.has_ended {
+            return self.holds.poll_released(cx).map(Ok);
+        }
+        let before = buffer.filled().len();
+        if ready!(Pin::new(&mut self.stream).poll_read(cx, buffer)).is_ok()
+            && buffer.filled().len() > before
+        {
+            return Poll::Ready(Ok(()));
+        }
+        // The request that came just before the end gets one turn to take its hold.
+        self.has_ended = true;
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Held<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.note(written)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = match slices {
+            // A head and a short body: copying them costs less than `writev` does.
+            [head, body] if head.len() + body.len() <= JOINED_BYTES_MAX => {
+                let (mut joined, length) = ([0; JOINED_BYTES_MAX], head.len() + body.len());
+                joined[..head.len()].copy_from_slice(head);
+                joined[head.len()..length].copy_from_slice(body);
+                Pin::new(&mut self.stream).poll_write(cx, &joined[..length])
+            }
+            _ => Pin::new(&mut self.stream).poll_write_vectored(cx, slices),
+        };
+        self.note(written)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
+        self.note(flushed)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}

@@ -1,0 +1,270 @@
+//! The sockets of the HTTP server, and their connections.
+
+use std::convert::Infallible;
+use std::future;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::os::unix::fs::FileTypeExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, UnixListener};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use uwasa_agent::go::errors::os_text;
+use uwasa_agent::{sockets::listen_tcp, task};
+use uwasa_catalog::http::Response;
+
+use super::access::Caller;
+use super::hangup::{Held, Holds};
+use super::{finish, respond};
+use crate::agent::Agent;
+use crate::config::{Config, ListenAddress};
+use crate::connections::{self, Full, Limits, ListenError};
+use crate::tls::{self, Peer, Settings, refused};
+
+/// The timeout for request headers, and for an idle connection. It is long because not all clients check that a pooled
+/// connection is still open before they write.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(600);
+/// The pause after a failed accept. The likely cause is a lack of file descriptors, which passes.
+const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Most over-limit connections that are being answered with 429 at once.
+const REFUSING_MAX: usize = 32;
+/// How long such a connection may take to send its request, and any to stop sending after its last answer.
+const LINGER: Duration = Duration::from_millis(500);
+/// How long a request may continue after a reload has invalidated its client's certificate.
+const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+enum Socket {
+    Tcp(TcpListener),
+    Unix(UnixListener),
+}
+
+/// A listening socket.
+pub(crate) struct Listener {
+    socket: Socket,
+    /// Whether it serves HTTPS.
+    by_tls: bool,
+}
+
+/// Binds the configured HTTP and HTTPS addresses and Unix sockets.
+///
+/// # Errors
+/// An address cannot be used.
+pub(crate) fn listen(config: &Config) -> Result<Vec<Listener>, ListenError> {
+    let mut listeners = open(config, &config.http_addresses, config.ports.http, false)?;
+    listeners.extend(open(config, &config.https_addresses, config.ports.https, true)?);
+    Ok(listeners)
+}
+
+fn open(
+    config: &Config,
+    places: &[ListenAddress],
+    port: u16,
+    by_tls: bool,
+) -> Result<Vec<Listener>, ListenError> {
+    let what = if by_tls { "HTTPS" } else { "HTTP" };
+    let mut open = Vec::new();
+    for place in places {
+        match place {
+            ListenAddress::Ip(_) if port == 0 => {}
+            ListenAddress::Ip(ip) => {
+                let addr = SocketAddr::new(*ip, port);
+                let listener = listen_tcp(addr).and_then(TcpListener::from_std);
+                open.push(Socket::Tcp(
+                    listener.map_err(|error| ListenError::new(addr, what, error))?,
+                ));
+            }
+            ListenAddress::Path(path) => {
+                remove_dead(path);
+                let listener = config.unix_sockets.bind(path);
+                let failed =
+                    |error| ListenError::new(format!("unix://{}", path.display()), what, error);
+                open.push(Socket::Unix(listener.map_err(failed)?));
+            }
+        }
+    }
+    Ok(open.into_iter().map(|socket| Listener { socket, by_tls }).collect())
+}
+
+/// Removes a stale Unix socket that a killed agent left behind.
+fn remove_dead(path: &Path) {
+    let is_socket =
+        std::fs::symlink_metadata(path).is_ok_and(|found| found.file_type().is_socket());
+    if is_socket && std::os::unix::net::UnixStream::connect(path).is_err() {
+        // If this fails, binding fails too and reports the cause.
+        let _ = std::fs::remove_file(path);
+    }
+}
+
+/// Starts serving requests.
+pub(crate) fn serve(agent: &Arc<Agent>, listeners: Vec<Listener>) {
+    let per_client = agent.config.limits.http_max_conns_per_client;
+    // The rest is for gossip, Raft, DNS, checks and files.
+    let limits = Limits::new(per_client, connections::descriptors() / 4 * 3);
+    for Listener { socket, by_tls } in listeners {
+        let (agent, limits) = (Arc::clone(agent), limits.clone());
+        task::spawn(async move {
+            loop {
+                let accepted = match &socket {
+                    Socket::Tcp(socket) => socket.accept().await.map(|(stream, peer)| {
+                        // Nagle's algorithm would delay small responses.
+                        let _ = stream.set_nodelay(true);
+                        admit(
+                            &agent,
+                            &limits,
+                            stream,
+                            Caller { ip: peer.ip().to_canonical(), by_tls },
+                        );
+                    }),
+                    Socket::Unix(socket) => socket.accept().await.map(|(stream, _)| {
+                        admit(
+                            &agent,
+                            &limits,
+                            stream,
+                            Caller { ip: Ipv4Addr::LOCALHOST.into(), by_tls },
+                        );
+                    }),
+                };
+                if let Err(error) = accepted {
+                    tracing::warn!(target: "agent", "HTTP: cannot accept a connection: {}", os_text(&error));
+                    tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
+                }
+            }
+        });
+    }
+}
+
+/// Serves a connection, or refuses it.
+fn admit<S>(agent: &Arc<Agent>, limits: &Limits, stream: S, caller: Caller)
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    static REFUSING: Semaphore = Semaphore::const_new(REFUSING_MAX);
+    let agent = Arc::clone(agent);
+    let text = match limits.admit(caller.ip) {
+        Ok(slot) => {
+            task::spawn(async move {
+                let _slot = slot;
+                if caller.by_tls {
+                    // Boxed: thousands of connections may wait in blocking queries, most of them without TLS.
+                    Box::pin(serve_tls(&agent, stream, caller)).await;
+                } else {
+                    answer(&agent, stream, caller, &Holds::default()).await;
+                }
+            });
+            return;
+        }
+        Err(Full::Client(limit)) => {
+            format!(
+                "more than {limit} connections from {}: see limits.http_max_conns_per_client",
+                caller.ip
+            )
+        }
+        Err(Full::All(limit)) => {
+            format!("more than {limit} connections: raise the agent's limit of open files")
+        }
+    };
+    // A TLS handshake is too expensive for a refusal, and silent callers must not pile up: both are closed without a
+    // response.
+    let Some(permit) = REFUSING.try_acquire().ok().filter(|_| !caller.by_tls) else {
+        return tracing::debug!(target: "agent", "HTTP: {text}");
+    };
+    task::spawn(async move {
+        let _permit = permit;
+        let (mut stream, refusal) = (stream, Response::text(429, text));
+        let service = service_fn(|_| {
+            future::ready(Ok::<_, Infallible>(finish(refusal.clone().into(), false)))
+        });
+        let mut server = hyper::server::conn::http1::Builder::new();
+        let told = server
+            .title_case_headers(true)
+            .keep_alive(false)
+            .serve_connection(TokioIo::new(&mut stream), service);
+        if timeout(LINGER, told).await.is_ok() {
+            linger(stream).await;
+        }
+    });
+}
+
+/// Reads what the caller still sends, for a moment: closing on unread bytes would reset the connection, and the answer
+/// that refuses them would be lost.
+async fn linger(mut stream: impl AsyncRead + Unpin) {
+    let _ = timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
+}
+
+/// Serves an HTTPS connection.
+async fn serve_tls<S>(agent: &Arc<Agent>, stream: S, caller: Caller)
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let (settings, holds) = (agent.tls.settings(), Holds::default());
+    if let Some(stream) = tls_handshake(agent, &settings, stream, caller.ip).await {
+        let peer = Peer::https_client(stream.get_ref().1);
+        let rejected = async {
+            agent.tls.rejects(&settings, &peer).await;
+            // The request in progress may be the reload itself.
+            let _ =
+                timeout(LAST_REQUEST_TIMEOUT, future::poll_fn(|cx| holds.poll_released(cx))).await;
+        };
+        tokio::select! {
+            biased;
+            () = rejected => {}
+            () = answer(agent, stream, caller, &holds) => {}
+        }
+    }
+}
+
+/// Performs the TLS handshake, and logs a failure.
+async fn tls_handshake<S>(
+    agent: &Agent,
+    settings: &Settings,
+    stream: S,
+    ip: IpAddr,
+) -> Option<TlsStream<S>>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let limit = agent.config.limits.https_handshake_timeout;
+    let done = match &settings.https {
+        Some(config) => {
+            let accepted = TlsAcceptor::from(Arc::clone(config)).accept(stream);
+            timeout(limit, accepted).await.unwrap_or_else(|late| Err(late.into()))
+        }
+        None => Err(refused("the configuration has no certificate any more: set cert_file")),
+    };
+    let failed = |error| match tls::refusal(&error) {
+        Some(why) => {
+            agent.tls.log_refusal(ip, &format!("HTTPS: refused a connection from {ip}"), &why)
+        }
+        None => {
+            tracing::debug!(target: "agent", "HTTPS: no handshake with {ip}: {}", os_text(&error))
+        }
+    };
+    done.map_err(failed).ok()
+}
+
+/// Answers the requests of a connection.
+async fn answer<S>(agent: &Arc<Agent>, stream: S, caller: Caller, holds: &Holds)
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let service = service_fn(|request| async move {
+        Ok::<_, Infallible>(respond(agent, request, caller, holds).await)
+    });
+    let mut stream = Held::new(stream, holds.clone());
+    let mut server = hyper::server::conn::http1::Builder::new();
+    server.title_case_headers(true).timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
+    match server.serve_connection(TokioIo::new(&mut stream), service).await {
+        Ok(()) => linger(stream.stream).await,
+        Err(error) => {
+            tracing::debug!(target: "agent", "HTTP: a connection from {} ended: {error}", caller.ip)
+        }
+    }
+}

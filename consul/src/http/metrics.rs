@@ -1,0 +1,108 @@
+//! The latency of HTTP requests, and `/v1/agent/metrics` as JSON or in the Prometheus format.
+
+use std::cell::RefCell;
+use std::time::{Duration, UNIX_EPOCH};
+
+use hyper::Method;
+use metrics::Histogram;
+use serde_json::{Value, json};
+use uwasa_agent::metrics::{Figure, Kind};
+use uwasa_catalog::http::{self, Response};
+
+use crate::agent::Agent;
+use crate::clock;
+
+/// The aggregation interval, in seconds.
+const INTERVAL: f64 = 10.0;
+
+/// Records how long a request took, under its method and route.
+pub(super) fn record_latency(method: &Method, target: &str, time: Duration) {
+    thread_local! {
+        /// Registering a histogram takes longer than most requests.
+        static KNOWN: RefCell<Vec<(Method, &'static str, Histogram)>> = RefCell::default();
+    }
+    let Some(route) = http::route_of(target) else { return };
+    let milliseconds = time.as_secs_f64() * 1_000.0;
+    KNOWN.with_borrow_mut(|known| {
+        if let Some((.., histogram)) =
+            known.iter().find(|(its, at, _)| its == method && *at == route)
+        {
+            histogram.record(milliseconds);
+        } else if let Some(name) = http::metric_name(method.as_str(), target) {
+            let histogram = metrics::histogram!(name);
+            histogram.record(milliseconds);
+            known.push((method.clone(), route, histogram));
+        }
+    });
+}
+
+/// Gauges that are computed for each request.
+fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
+    let view = agent.driver.view();
+    let store = &view.store;
+    let mut gauges = vec![
+        ("state.nodes", store.nodes().all().count() as u64),
+        ("state.services", store.services().all().count() as u64),
+        ("state.kv_entries", store.keys().len() as u64),
+        ("session_ttl.active", store.sessions().all().count() as u64),
+    ];
+    if agent.config.server {
+        let raft = &view.raft;
+        gauges.extend([
+            ("raft.term", raft.term),
+            ("raft.last_index", raft.last_log.index),
+            ("raft.commit_index", raft.commit_index),
+            ("raft.applied_index", raft.applied_index),
+            ("raft.last_snapshot_index", view.last_snapshot.index),
+            ("raft.peers", view.status.servers.voters().count() as u64),
+            ("server.isLeader", view.status.leads.into()),
+        ]);
+    }
+    if view.status.leads {
+        let health = agent.driver.with(|agent, now| agent.cluster(now)).health();
+        gauges.push(("autopilot.healthy", health.is_healthy.into()));
+        gauges.push(("autopilot.failure_tolerance", health.failure_tolerance as u64));
+    }
+    gauges
+}
+
+pub(super) fn show(agent: &Agent, prometheus: bool, pretty: bool) -> Response {
+    let sizes = current(agent);
+    if prometheus {
+        if agent.config.telemetry.prometheus_retention.is_zero() {
+            return Response::text(
+                415,
+                "Prometheus is not enabled since its retention time is not positive",
+            );
+        }
+        let sizes = sizes.iter().map(|(name, size)| {
+            let name = name.replace('.', "_");
+            format!("# TYPE consul_{name} gauge\nconsul_{name} {size}\n")
+        });
+        let page = agent.telemetry.page() + &sizes.collect::<String>();
+        let mut response = Response::text(200, page);
+        response.headers =
+            vec![("Content-Type", "text/plain; version=0.0.4; charset=utf-8".to_owned())];
+        return response;
+    }
+    let (start, figures) = agent.telemetry.last();
+    let of = |kind: Kind| figures.iter().filter(move |figure| figure.kind == kind);
+    let gauge = |name: &str, value: Value| json!({"Name": format!("consul.{name}"), "Value": value, "Labels": {}});
+    let aggregate = |figure: &Figure| {
+        json!({
+            "Name": format!("consul.{}", figure.name), "Count": figure.count, "Rate": figure.sum / INTERVAL,
+            "Sum": figure.sum, "Min": figure.min, "Max": figure.max, "Mean": figure.mean, "Stddev": figure.deviation,
+            "Labels": {},
+        })
+    };
+    let measured = of(Kind::Gauge).map(|figure| gauge(&figure.name, json!(figure.last)));
+    let gauges: Vec<Value> =
+        measured.chain(sizes.iter().map(|(name, size)| gauge(name, json!(size)))).collect();
+    let at = UNIX_EPOCH + Duration::from_secs(u64::try_from(start).unwrap_or(0));
+    let shown = json!({
+        "Timestamp": clock::go(at), "Gauges": gauges, "Points": [],
+        "Counters": of(Kind::Counter).map(aggregate).collect::<Vec<_>>(),
+        "Samples": of(Kind::Sample).map(aggregate).collect::<Vec<_>>(),
+    });
+    Response::json(&shown, pretty)
+}

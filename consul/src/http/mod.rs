@@ -1,0 +1,259 @@
+//! The HTTP server: connections, request bodies and their limits. `uwasa_catalog::http` decides the responses.
+
+mod access;
+mod dispatch;
+mod endpoints;
+mod hangup;
+mod headers;
+mod listener;
+mod metrics;
+mod ui;
+
+use std::io::{self, Write as _};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Either, Full, Limited};
+use hyper::body::{Body, Frame, Incoming};
+use hyper::header::{HeaderName, HeaderValue};
+use tokio::sync::mpsc;
+use uwasa_agent::task;
+use uwasa_catalog::api::Operation;
+use uwasa_catalog::http::{self, AgentRequest, Parsed, Request, Response};
+
+use crate::agent::Agent;
+use crate::backup::{self, Download};
+use crate::http_client::Fetched;
+use crate::rng;
+use access::Caller;
+pub(crate) use dispatch::tunnelled_backup;
+use hangup::{Hold, Holds};
+pub(crate) use listener::{listen, serve};
+
+/// The timeout for reading a request body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(120);
+/// The fastest gzip level.
+const GZIP_LEVEL: u32 = 1;
+
+type Answer = hyper::Response<Either<Full<Bytes>, Stream>>;
+
+/// A streamed response body.
+pub(crate) enum Stream {
+    Log(mpsc::Receiver<Bytes>),
+    Backup { download: Download, _hold: Option<Hold> },
+}
+
+impl Body for Stream {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        Poll::Ready(match &mut *self {
+            Self::Log(lines) => ready!(lines.poll_recv(cx)).map(|line| Ok(Frame::data(line))),
+            Self::Backup { download, .. } => match ready!(download.chunks.poll_recv(cx)) {
+                Some(chunk) => (!chunk.is_empty()).then(|| Ok(Frame::data(chunk))),
+                // The client must not take half an archive for a whole one.
+                None => Some(Err(io::Error::other("the backup broke off"))),
+            },
+        })
+    }
+}
+
+/// A complete or a streamed response.
+pub(crate) enum Reply {
+    Whole(Response),
+    Stream(mpsc::Receiver<Bytes>),
+    Backup(Download),
+}
+
+impl From<Response> for Reply {
+    fn from(response: Response) -> Self {
+        Self::Whole(response)
+    }
+}
+
+impl Reply {
+    /// The answer in one piece, for callers that cannot take a stream.
+    async fn whole(self) -> Response {
+        /// Such a caller takes no larger frame.
+        const BYTES_MAX: usize = 1 << 30;
+        let mut download = match self {
+            Self::Whole(response) => return response,
+            Self::Stream(_) => return Response::text(500, "this answer has no end"),
+            Self::Backup(download) => download,
+        };
+        let mut archive = Vec::new();
+        while archive.len() <= BYTES_MAX {
+            match download.next().await {
+                Ok(chunk) if chunk.is_empty() => {
+                    return Response { body: archive.into(), ..download.head() };
+                }
+                Ok(chunk) => archive.extend(chunk),
+                Err(error) => return Response::text(500, error.to_string()),
+            }
+        }
+        Response::text(500, "the backup is too large for this agent: upgrade it, or ask a server")
+    }
+}
+
+/// Largest body of a request, but for a restore.
+pub(crate) fn body_limit(context: &http::RequestContext) -> usize {
+    context.value_bytes_max.max(context.txn_bytes_max).saturating_mul(4).saturating_add(1 << 20)
+}
+
+async fn read_body(body: Incoming, limit: usize) -> Result<Bytes, Response> {
+    let too_large =
+        || Response::text(413, format!("the body is cut off, or larger than {limit} bytes"));
+    if body.size_hint().lower() > limit as u64 {
+        return Err(too_large());
+    }
+    match tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, limit).collect()).await {
+        Ok(body) => Ok(body.map_err(|_| too_large())?.to_bytes()),
+        Err(_) => Err(Response::text(408, "the body took too long")),
+    }
+}
+
+/// Whether a request is a valid restore, whose body is streamed.
+fn is_restore(agent: &Agent, method: &str, target: &str) -> bool {
+    let request = Request { method, target, body: Bytes::new() };
+    let parse = || http::parse(&request, &agent.context, None, &mut rng::id);
+    method == "PUT"
+        && http::target::decode(target).starts_with(b"/v1/snapshot")
+        && matches!(parse(), Parsed::Agent { request: AgentRequest::Restore(_), .. })
+}
+
+/// Streams the body to a restore. The restore has its own task, because it must abort its steps if the upload breaks
+/// off.
+async fn restore(agent: &Arc<Agent>, mut body: Incoming, holds: &Holds) -> Response {
+    let (agent, (sender, upload)) = (Arc::clone(agent), mpsc::channel(1));
+    let mut restored = task::spawn(async move { backup::restore(&agent, upload).await });
+    let forward = async move {
+        while let Some(Ok(frame)) = body.frame().await {
+            let _hold = holds.hold();
+            if sender.send(frame.into_data().unwrap_or_default()).await.is_err() {
+                break;
+            }
+        }
+    };
+    let done = tokio::select! {
+        done = &mut restored => done,
+        () = forward => {
+            let _hold = holds.hold();
+            restored.await
+        }
+    };
+    done.unwrap_or_else(|error| Response::text(500, error.to_string()))
+}
+
+/// Whether a request is a blocking query, which is cancelled when its client disconnects.
+#[expect(clippy::wildcard_enum_match_arm, reason = "few requests block")]
+fn is_blocking(parsed: &Parsed) -> bool {
+    match parsed {
+        Parsed::Servers(request) => {
+            matches!(&request.operation, Operation::Read(read) if read.index > 0)
+        }
+        Parsed::Agent { request: AgentRequest::Events { index, .. }, .. } => *index > 0,
+        Parsed::Agent { request: AgentRequest::Service { hash, .. }, .. } => !hash.is_empty(),
+        _ => false,
+    }
+}
+
+async fn respond(
+    agent: &Arc<Agent>,
+    request: hyper::Request<Incoming>,
+    caller: Caller,
+    holds: &Holds,
+) -> Answer {
+    let (head, body) = request.into_parts();
+    let text = |name: &str| headers::find(&head.headers, name);
+    let compress = text("accept-encoding").is_some_and(|accepted| accepted.contains("gzip"));
+    let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
+    let method = head.method.as_str();
+    // Before the body: a refused request costs no memory.
+    if let Some(refusal) = access::refusal(agent, caller, (method, target), text)
+        .or_else(|| http::foreign_tenancy(text))
+    {
+        return finish(refusal.into(), compress);
+    }
+    let began;
+    // Restores and bodies are boxed to keep this future small: hyper moves it for every request.
+    let reply = if is_restore(agent, method, target) {
+        began = Instant::now();
+        Box::pin(restore(agent, body, holds)).await.into()
+    } else {
+        let body = if body.is_end_stream() {
+            Ok(Bytes::new())
+        } else {
+            Box::pin(read_body(body, body_limit(&agent.context))).await
+        };
+        let body = match body {
+            Ok(body) => body,
+            Err(refusal) => return finish(refusal.into(), compress),
+        };
+        began = Instant::now();
+        let (raw, context) = (Request { method, target, body }, access::context(agent, caller.ip));
+        let source_ip = caller.source_ip(text("x-forwarded-for"));
+        let parsed = http::parse(&raw, &context, Some(source_ip), &mut rng::id);
+        let _hold = (!is_blocking(&parsed)).then(|| holds.hold());
+        dispatch::answer(agent, parsed, &raw, &context).await
+    };
+    let mut answer = finish(reply, compress);
+    if let Either::Right(Stream::Backup { _hold: hold, .. }) = answer.body_mut() {
+        *hold = Some(holds.hold());
+    }
+    metrics::record_latency(&head.method, target, began.elapsed());
+    for (name, value) in &agent.config.http.response_headers {
+        if let (Ok(name), Ok(value)) =
+            (HeaderName::from_bytes(name.as_bytes()), HeaderValue::from_str(value))
+        {
+            answer.headers_mut().insert(name, value);
+        }
+    }
+    answer
+}
+
+/// Sends a request to this agent's own HTTP API, without a connection.
+pub(crate) async fn ask(agent: &Agent, method: &str, target: &str, body: Bytes) -> Fetched {
+    let request = Request { method, target, body };
+    let parsed = http::parse(&request, &agent.context, None, &mut rng::id);
+    let response = dispatch::answer(agent, parsed, &request, &agent.context).await.whole().await;
+    let index = response.headers.iter().find(|(name, _)| *name == "X-Consul-Index");
+    let index = index.and_then(|(_, index)| index.parse().ok());
+    Fetched { status: response.status, reason: String::new(), index, body: response.body }
+}
+
+fn finish(reply: Reply, compress: bool) -> Answer {
+    let (Response { status, mut headers, body }, stream) = match reply {
+        Reply::Whole(response) => (response, None),
+        Reply::Stream(lines) => (Response::empty(200), Some(Stream::Log(lines))),
+        Reply::Backup(download) => {
+            (download.head(), Some(Stream::Backup { download, _hold: None }))
+        }
+    };
+    let mut answer = hyper::Response::new(match stream {
+        Some(stream) => Either::Right(stream),
+        None if compress && !body.is_empty() => {
+            headers.push(("Content-Encoding", "gzip".to_owned()));
+            Either::Left(Full::new(gzip(&body)))
+        }
+        None => Either::Left(Full::new(body)),
+    });
+    *answer.status_mut() =
+        hyper::StatusCode::from_u16(status).unwrap_or(hyper::StatusCode::INTERNAL_SERVER_ERROR);
+    *answer.headers_mut() = headers::build(headers);
+    answer
+}
+
+fn gzip(body: &[u8]) -> Bytes {
+    let mut encoder =
+        flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(GZIP_LEVEL));
+    // Writing to memory cannot fail.
+    let _ = encoder.write_all(body);
+    encoder.finish().unwrap_or_default().into()
+}

@@ -1,0 +1,60 @@
+//! The signals that ask a command to end.
+
+use std::future::poll_fn;
+use std::task::Poll;
+
+use nix::sys::signal::Signal;
+use tokio::signal::unix::{self, SignalKind};
+
+/// A signal handler cannot be installed.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot handle {0}: {1}")]
+pub(crate) struct SignalError(Signal, std::io::Error);
+
+fn handle(signal: Signal) -> Result<unix::Signal, SignalError> {
+    unix::signal(SignalKind::from_raw(signal as i32)).map_err(|error| SignalError(signal, error))
+}
+
+/// SIGINT, SIGTERM, SIGQUIT and SIGHUP.
+pub(crate) struct Shutdown(Vec<(Signal, unix::Signal)>);
+
+impl Shutdown {
+    /// Installs the signal handlers. Under `nohup`, SIGHUP stays ignored, for children too.
+    ///
+    /// # Errors
+    /// A handler cannot be installed.
+    pub(crate) fn listen() -> Result<Self, SignalError> {
+        let hangup = (!is_ignored(Signal::SIGHUP)).then_some(Signal::SIGHUP);
+        let signals = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGQUIT].into_iter().chain(hangup);
+        signals.map(|signal| Ok((signal, handle(signal)?))).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Waits for the next one. Safe to cancel.
+    pub(crate) async fn next(&mut self) -> Signal {
+        poll_fn(|context| {
+            let mut handlers = self.0.iter_mut();
+            handlers
+                .find_map(|(signal, handler)| {
+                    handler.poll_recv(context).is_ready().then_some(*signal)
+                })
+                .map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
+    }
+}
+
+/// Keeps the terminal from suspending this process for the rest of its life. Children are not affected.
+///
+/// # Errors
+/// A handler cannot be installed.
+pub(crate) fn refuse_suspension() -> Result<(), SignalError> {
+    // A handler stays installed when its stream is dropped.
+    [Signal::SIGTSTP, Signal::SIGTTIN].into_iter().try_for_each(|signal| handle(signal).map(drop))
+}
+
+fn is_ignored(signal: Signal) -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
+    mask & (1 << (signal as i32 - 1)) != 0
+}

@@ -1,0 +1,184 @@
+//! The wire format of the server port: a greeting with the protocol version and the sender's identity, then frames.
+//!
+//! A greeting is the magic bytes, a version byte, a length and an encoded [`Hello`]. Lengths are 32-bit
+//! little-endian.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::BufMut as _;
+use nix::sys::socket::{setsockopt, sockopt};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use uwasa_catalog::entry;
+use uwasa_catalog::rpc::{Hello, Message};
+use uwasa_core::text::shown;
+
+use crate::tls::refused;
+
+/// The magic bytes and protocol version that open every connection.
+const MAGIC: [u8; 7] = *b"uwasa-s";
+const VERSION: u8 = 1;
+/// Sent in place of the version when a connection is refused; the reason follows as text.
+const REFUSAL: u8 = 0;
+/// Longest greeting.
+const GREETING_MAX: usize = 64 << 10;
+/// Longest frame from a server.
+pub(crate) const FRAME_MAX: usize = (1 << 30) + (1 << 20);
+/// The timeout for connecting, for the TLS handshake and for the greeting.
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a refused peer's input is drained before the connection closes.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Idle seconds before TCP keepalive probes start.
+const KEEPALIVE_IDLE_SECONDS: u32 = 2;
+
+/// Sets `TCP_NODELAY`, keepalive and a short user timeout, so that a partition ends the connection quickly and it is
+/// redialled. TCP's own backoff would stall it for minutes after the partition heals.
+pub(crate) fn prepare(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    setsockopt(stream, sockopt::KeepAlive, &true)?;
+    setsockopt(stream, sockopt::TcpKeepIdle, &KEEPALIVE_IDLE_SECONDS)?;
+    setsockopt(stream, sockopt::TcpKeepInterval, &1)?;
+    setsockopt(stream, sockopt::TcpUserTimeout, &(2 * KEEPALIVE_IDLE_SECONDS * 1_000))?;
+    Ok(())
+}
+
+/// Whether these bytes begin with a whole frame.
+pub(crate) fn is_whole(bytes: &[u8]) -> bool {
+    let length = bytes.first_chunk().map(|length| u32::from_le_bytes(*length) as usize);
+    length.is_some_and(|length| bytes.len() >= Message::HEADER_BYTES + length)
+}
+
+/// Reads the next frame, of at most `limit` bytes. `None`: it is of an unknown kind.
+pub(crate) async fn next<S: AsyncRead + Unpin>(
+    stream: &mut S,
+    limit: usize,
+) -> io::Result<Option<Message>> {
+    let length = stream.read_u32_le().await? as usize;
+    if length > limit {
+        return Err(io::Error::other(format!("a frame of {length} bytes")));
+    }
+    let kind = stream.read_u8().await?;
+    // The buffer grows with the bytes received, so a false length allocates nothing.
+    let mut frame = Vec::with_capacity(length.min(64 << 10));
+    (&mut *stream).take(length as u64).read_to_end(&mut frame).await?;
+    if frame.len() < length {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Message::decode(kind, frame.into()).map_err(io::Error::other)
+}
+
+/// Encodes a greeting or a refusal.
+fn preamble(version: u8, response: &[u8]) -> Vec<u8> {
+    let mut out = [&MAGIC[..], &[version]].concat();
+    out.put_u32_le(u32::try_from(response.len()).unwrap_or(u32::MAX));
+    out.extend(response);
+    out
+}
+
+/// Tells the peer why its connection is refused.
+pub(crate) async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S, why: &str) {
+    let exchange = async {
+        stream.write_all(&preamble(REFUSAL, why.as_bytes())).await?;
+        stream.shutdown().await?;
+        // Drain the peer's greeting: closing with unread data would reset the connection and lose the refusal.
+        tokio::io::copy(&mut stream.take(GREETING_MAX as u64), &mut tokio::io::sink()).await
+    };
+    // The peer may have gone.
+    let _ = timeout(REFUSAL_TIMEOUT, exchange).await;
+}
+
+/// Exchanges greetings and returns the peer's.
+pub(crate) async fn greet<S>(stream: &mut S, own: &Hello) -> io::Result<Hello>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let exchange = async {
+        let mut response = Vec::new();
+        entry::encode(own, &mut response);
+        stream.write_all(&preamble(VERSION, &response)).await?;
+        stream.flush().await?;
+        let mut head = [0; 12];
+        stream.read_exact(&mut head).await?;
+        let [magic @ .., version, a, b, c, d] = head;
+        if magic != MAGIC {
+            return Err(io::Error::other("what answers there is no server of this kind"));
+        }
+        if ![VERSION, REFUSAL].contains(&version) {
+            let text =
+                format!("it speaks version {version} of the servers' protocol, not {VERSION}");
+            return Err(io::Error::other(text));
+        }
+        let length = u32::from_le_bytes([a, b, c, d]) as usize;
+        if length > GREETING_MAX {
+            return Err(io::Error::other(format!("a handshake of {length} bytes")));
+        }
+        let mut received = vec![0; length];
+        stream.read_exact(&mut received).await?;
+        if version == REFUSAL {
+            return Err(refused(&shown(&String::from_utf8_lossy(&received), "")));
+        }
+        entry::decode(&received).map_err(io::Error::other)
+    };
+    timeout(HANDSHAKE_TIMEOUT, exchange).await?
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
+mod tests {
+    use super::*;
+
+    fn hello(id: u64) -> Hello {
+        let mut hello = Hello::default();
+        (hello.id, hello.cluster) = (id, Some(7));
+        hello
+    }
+
+    #[tokio::test]
+    async fn both_sides_learn_who_speaks_and_pass_over_what_they_do_not_know() {
+        let (mut one, mut other) = tokio::io::duplex(1 << 16);
+        let (own, its) = (hello(1), hello(2));
+        let (received, response) = tokio::join!(greet(&mut one, &own), greet(&mut other, &its));
+        assert_eq!((received.unwrap(), response.unwrap()), (its, own));
+        let mut out = vec![2, 0, 0, 0, 99, 1, 2];
+        Message::Cancel(9).encode(&mut out);
+        one.write_all(&out).await.unwrap();
+        assert!(next(&mut other, FRAME_MAX).await.unwrap().is_none());
+        assert!(matches!(next(&mut other, FRAME_MAX).await.unwrap(), Some(Message::Cancel(9))));
+    }
+
+    #[tokio::test]
+    async fn who_is_refused_hears_why() {
+        let (mut one, mut other) = tokio::io::duplex(1 << 16);
+        let own = hello(1);
+        let (received, ()) = tokio::join!(greet(&mut one, &own), refuse(&mut other, "no\nTLS"));
+        assert_eq!(crate::tls::refusal(&received.unwrap_err()).unwrap(), "no\\nTLS");
+    }
+
+    #[tokio::test]
+    async fn strangers_and_endless_frames_are_refused() {
+        let mut wrong = Vec::from(MAGIC);
+        wrong.extend([VERSION + 1, 0, 0, 0, 0]);
+        for (response, why) in [
+            (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "no server of this kind"),
+            (wrong, "version 2 of the servers' protocol"),
+            ([&MAGIC[..], &[VERSION], &[0xff; 4]].concat(), "a handshake of"),
+        ] {
+            let (mut one, mut other) = tokio::io::duplex(1 << 16);
+            other.write_all(&response).await.unwrap();
+            let error = greet(&mut one, &hello(1)).await.unwrap_err().to_string();
+            assert!(error.contains(why), "{error}");
+        }
+        let mut endless = &[0xff, 0xff, 0xff, 0xff, 1][..];
+        assert!(
+            next(&mut endless, FRAME_MAX).await.unwrap_err().to_string().contains("a frame of")
+        );
+        let mut torn = &[9, 0, 0, 0, 1, 2][..];
+        assert_eq!(
+            next(&mut torn, FRAME_MAX).await.unwrap_err().kind(),
+            io::ErrorKind::UnexpectedEof
+        );
+    }
+}

@@ -1,0 +1,89 @@
+//! Opens a connection between agents, in plain TCP or with TLS, as the settings of both sides require.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use super::frame::{self, HANDSHAKE_TIMEOUT};
+use crate::tls::{Peer, Settings, refused};
+
+/// The first byte of a TLS handshake. A plain connection begins with the greeting, which has another one.
+const TLS_HANDSHAKE: u8 = 0x16;
+
+/// A connection, with or without TLS.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+/// Connects to a server, with TLS if outgoing TLS is configured.
+pub(crate) async fn connect(
+    settings: &Settings,
+    addr: SocketAddr,
+) -> io::Result<(Box<dyn Stream>, Peer)> {
+    let stream = timeout(HANDSHAKE_TIMEOUT, TcpStream::connect(addr)).await??;
+    frame::prepare(&stream)?;
+    let Some(outgoing) = &settings.outgoing else {
+        return Ok((Box::new(stream), Peer::rpc_server(None)));
+    };
+    let connector = TlsConnector::from(Arc::clone(outgoing));
+    let stream =
+        timeout(HANDSHAKE_TIMEOUT, connector.connect(ServerName::from(addr.ip()), stream)).await?;
+    let hangs_up = [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset];
+    match stream {
+        Ok(stream) => {
+            let peer = Peer::rpc_server(Some(stream.get_ref().1));
+            Ok((Box::new(stream), peer))
+        }
+        Err(error) if hangs_up.contains(&error.kind()) => {
+            Err(refused("it hangs up when it is called by TLS: set cert_file and key_file there"))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// An accepted connection.
+pub(super) struct Incoming {
+    pub(super) stream: Box<dyn Stream>,
+    /// Whether the peer's certificate allows it to act as a server.
+    pub(super) serves: io::Result<()>,
+    pub(super) peer: Peer,
+}
+
+/// Accepts a connection. Its first byte tells TLS from plain TCP.
+pub(super) async fn accept(settings: &Settings, mut stream: TcpStream) -> io::Result<Incoming> {
+    frame::prepare(&stream)?;
+    let mut first = [0];
+    if timeout(HANDSHAKE_TIMEOUT, stream.peek(&mut first)).await?? == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    match &settings.incoming {
+        Some(incoming) if first == [TLS_HANDSHAKE] => {
+            let acceptor = TlsAcceptor::from(Arc::clone(incoming));
+            let stream = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
+            let serves = settings.prove_server(stream.get_ref().1.peer_certificates());
+            let serves = serves.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error));
+            let peer = Peer::rpc_client(Some(stream.get_ref().1));
+            Ok(Incoming { stream: Box::new(stream), serves, peer })
+        }
+        Some(_) if settings.verifies() => {
+            let why =
+                "this server takes TLS only: set verify_outgoing, ca_file, cert_file and key_file";
+            frame::refuse(&mut stream, why).await;
+            Err(refused(
+                "it does not speak TLS, which verify_incoming asks for: set verify_outgoing there",
+            ))
+        }
+        None if first == [TLS_HANDSHAKE] => Err(refused(
+            "it speaks TLS, and this server has no certificate: set cert_file and key_file here",
+        )),
+        _ => {
+            Ok(Incoming { stream: Box::new(stream), serves: Ok(()), peer: Peer::rpc_client(None) })
+        }
+    }
+}

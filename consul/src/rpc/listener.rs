@@ -1,0 +1,129 @@
+//! The listener of the server port. It greets each connection, and passes it to a [`Handler`].
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::{TcpListener, TcpStream};
+use uwasa_agent::go::errors::os_text;
+use uwasa_agent::{sockets, task};
+use uwasa_catalog::rpc::Hello;
+
+use super::frame;
+use super::handshake::{self, Incoming, Stream};
+use crate::config::Config;
+use crate::connections::{Limits, ListenError};
+use crate::tls::{self, Tls};
+
+/// Most open connections; further ones are closed.
+const CONNECTIONS_MAX: usize = 16_384;
+/// Longest frame from a client, unless the configured limits for values need more: a chunk of a backup fits.
+const CALL_BYTES_MAX: usize = 128 << 20;
+/// The pause after a connection could not be accepted.
+const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// What the listener needs from the server behind it.
+pub(crate) trait Handler: Send + Sync + 'static {
+    fn config(&self) -> &Config;
+    fn tls(&self) -> &Tls;
+    /// The largest HTTP body that a forwarded request may carry.
+    fn body_limit(&self) -> usize;
+    /// This server's current greeting.
+    fn hello(&self) -> Hello;
+    /// Runs a connection until it ends. It gets this server's greeting and the peer's, and the size of the longest frame.
+    fn serve(
+        &self,
+        stream: Box<dyn Stream>,
+        greetings: (Hello, Hello),
+        limit: usize,
+    ) -> impl Future<Output = io::Result<()>> + Send;
+}
+
+/// Binds the server port, if this agent is a server and the port is enabled.
+///
+/// # Errors
+/// The address cannot be used.
+pub(crate) fn listen(config: &Config) -> Result<Option<TcpListener>, ListenError> {
+    if !config.server || config.ports.server == 0 {
+        return Ok(None);
+    }
+    let addr = SocketAddr::new(config.bind, config.ports.server);
+    let listener = sockets::listen_tcp(addr).and_then(TcpListener::from_std);
+    let failed = |error| ListenError::new(addr, "servers", error);
+    listener.map(Some).map_err(failed)
+}
+
+/// Starts accepting connections, if there is a listener.
+pub(crate) fn serve(handler: impl Handler, listener: Option<TcpListener>) {
+    let Some(listener) = listener else { return };
+    let handler = Arc::new(handler);
+    let limits = Limits::new(handler.config().limits.rpc_max_conns_per_client, CONNECTIONS_MAX);
+    task::spawn(async move {
+        loop {
+            let (stream, from) = match listener.accept().await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    tracing::warn!(target: "agent", "servers: cannot accept a connection: {}", os_text(&error));
+                    tokio::time::sleep(ACCEPT_RETRY_INTERVAL).await;
+                    continue;
+                }
+            };
+            let Ok(slot) = limits.admit(from.ip().to_canonical()) else {
+                let what = format!("servers: refused the connection from {from}");
+                handler.tls().log_refusal(
+                    from.ip(),
+                    &what,
+                    "too many are open: see limits.rpc_max_conns_per_client",
+                );
+                continue;
+            };
+            let handler = Arc::clone(&handler);
+            task::spawn(async move {
+                let _slot = slot;
+                let Err(error) = serve_connection(&*handler, stream).await else {
+                    return;
+                };
+                if let Some(why) = tls::refusal(&error) {
+                    let what = format!("servers: refused the connection from {from}");
+                    handler.tls().log_refusal(from.ip(), &what, &why);
+                } else if error.kind() != io::ErrorKind::UnexpectedEof {
+                    tracing::debug!(target: "agent", "servers: the connection from {from} ended: {}", os_text(&error));
+                }
+            });
+        }
+    });
+}
+
+async fn serve_connection(handler: &impl Handler, stream: TcpStream) -> io::Result<()> {
+    let (settings, own) = (handler.tls().settings(), handler.hello());
+    let (Incoming { stream, serves, peer }, other) =
+        greet(handler, &settings, &own, stream).await?;
+    let (peer, limit) = if other.id == 0 {
+        (peer, CALL_BYTES_MAX.max(2 * handler.body_limit()))
+    } else {
+        serves?;
+        (peer.as_server(), frame::FRAME_MAX)
+    };
+    tokio::select! {
+        biased;
+        () = handler.tls().rejects(&settings, &peer) => Ok(()),
+        done = handler.serve(stream, (own, other), limit) => done,
+    }
+}
+
+/// Performs the TLS handshake, if any, and exchanges greetings, within `limits.rpc_handshake_timeout`.
+async fn greet(
+    handler: &impl Handler,
+    settings: &tls::Settings,
+    own: &Hello,
+    stream: TcpStream,
+) -> io::Result<(Incoming, Hello)> {
+    let handshake = async {
+        let mut caller = handshake::accept(settings, stream).await?;
+        let other = frame::greet(&mut caller.stream, own).await?;
+        Ok::<_, io::Error>((caller, other))
+    };
+    let limit = handler.config().limits.rpc_handshake_timeout;
+    tokio::time::timeout(limit, handshake).await?
+}

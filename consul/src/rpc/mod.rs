@@ -1,0 +1,7 @@
+//! The connections of the server port (8300): TLS, greetings, framing and the listener. `uwasa_catalog::rpc` has the messages.
+
+pub(crate) mod frame;
+mod handshake;
+pub(crate) mod listener;
+
+pub(crate) use handshake::{Stream, connect};

@@ -1,0 +1,103 @@
+#![allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
+
+use std::fs;
+use std::pin::pin;
+use std::time::Duration;
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use super::*;
+use crate::tls::Tls;
+
+const ROLES: [Role; 4] = [Role::HttpsClient, Role::RpcClient, Role::RaftPeer, Role::RpcServer];
+const SERVER: &str = "server.dc1.consul";
+
+type Authority = CertifiedIssuer<'static, KeyPair>;
+
+fn authority(name: &str) -> Authority {
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+}
+
+fn issue(authority: &Authority, name: &str) -> (rcgen::Certificate, KeyPair) {
+    let key = KeyPair::generate().unwrap();
+    let params = CertificateParams::new([name.to_owned()]).unwrap();
+    (params.signed_by(&key, authority).unwrap(), key)
+}
+
+/// The settings of a server that trusts these CAs and has a certificate of the first.
+fn settings(trusted: &[&Authority], mut config: Value) -> Settings {
+    let dir = tempfile::tempdir().unwrap();
+    let (certificate, key) = issue(trusted[0], SERVER);
+    for (name, text) in [
+        ("ca_file", trusted.iter().map(|authority| authority.pem()).collect()),
+        ("cert_file", certificate.pem()),
+        ("key_file", key.serialize_pem()),
+    ] {
+        fs::write(dir.path().join(name), text).unwrap();
+        config[name] = json!(dir.path().join(name));
+    }
+    let file = dir.path().join("agent.json");
+    fs::write(&file, config.to_string()).unwrap();
+    let text = ["-dev".to_owned(), format!("-config-file={}", file.display())];
+    Settings::read(&config::load(&text).unwrap().config).unwrap()
+}
+
+fn handshake(authority: &Authority, name: &str, is_tls13: bool) -> Option<Handshake> {
+    Some(Handshake { chain: vec![issue(authority, name).0.der().clone()], is_tls13 })
+}
+
+/// Whether each of [`ROLES`] is admitted.
+fn admitted(settings: &Settings, handshake: &Option<Handshake>) -> [bool; 4] {
+    ROLES.map(|role| settings.admits(&Peer { role, handshake: handshake.clone() }))
+}
+
+fn mutual() -> Value {
+    json!({"verify_incoming": true, "verify_outgoing": true})
+}
+
+#[test]
+fn peers_are_judged_by_ca_version_and_name() {
+    let (old, new) = (authority("old"), authority("new"));
+    let of_old = handshake(&old, SERVER, true);
+    assert_eq!(admitted(&settings(&[&new, &old], mutual()), &of_old), [true; 4]);
+    assert_eq!(admitted(&settings(&[&new], mutual()), &of_old), [false; 4]);
+    assert_eq!(admitted(&settings(&[&new], json!({})), &of_old), [true; 4]);
+
+    let client = handshake(&new, "client.dc1.consul", false);
+    assert_eq!(admitted(&settings(&[&new], mutual()), &client), [true; 4]);
+    let mut config = mutual();
+    config["verify_server_hostname"] = json!(true);
+    assert_eq!(admitted(&settings(&[&new], config), &client), [true, true, false, false]);
+    let mut config = mutual();
+    config["tls_min_version"] = json!("tls13");
+    assert_eq!(admitted(&settings(&[&new], config), &client), [false; 4]);
+}
+
+#[test]
+fn each_port_goes_by_its_own_block() {
+    let ours = authority("ours");
+    let anonymous = Some(Handshake { chain: Vec::new(), is_tls13: true });
+    let config = json!({"tls": {"defaults": mutual(), "https": {"verify_incoming": false}}});
+    assert_eq!(admitted(&settings(&[&ours], config), &anonymous), [true, false, false, false]);
+    let config = json!({"tls": {"https": {"verify_incoming": true}}});
+    assert_eq!(admitted(&settings(&[&ours], config), &anonymous), [false, true, true, true]);
+}
+
+#[tokio::test]
+async fn a_plain_connection_ends_when_a_reload_asks_for_tls() {
+    let ours = authority("ours");
+    for peer in [Peer::rpc_client(None), Peer::rpc_server(None)] {
+        let tls = Tls::default();
+        let began = tls.settings();
+        let mut ends = pin!(tls.rejects(&began, &peer));
+        tls.replace(settings(&[&ours], json!({})));
+        assert!(timeout(Duration::ZERO, ends.as_mut()).await.is_err());
+        tls.replace(settings(&[&ours], mutual()));
+        ends.await;
+    }
+}

@@ -1,0 +1,163 @@
+//! Replays the recorded responses of Consul. Each scenario gets a fresh agent.
+//!
+//! [`DIFFERENT`] lists the deliberate differences. An entry that no longer differs fails the test.
+
+mod checks;
+mod cluster;
+mod commands;
+mod dns;
+mod helper;
+mod http;
+mod sequences;
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::thread::scope;
+
+use serde_json::Value;
+
+use checks::Stage;
+
+/// The differences between a response and the recording.
+pub(crate) type Wrong = Vec<String>;
+
+/// Cases whose response differs from the recording, and why.
+const DIFFERENT: [(&str, &str); 6] = [
+    ("base/rfc-udp", "`_udp` stands for every tag, as `_tcp` does"),
+    ("definition/alias", "the original's alias without a service counts itself and never passes"),
+    ("definition/bom", "a byte-order mark is no part of a file's text: the original refuses it"),
+    ("definition/port-range", "70000 is no port: the original registers it"),
+    ("many/edns1232-SRV", WHOLE_PAIRS),
+    ("truncate/edns1232-SRV", WHOLE_PAIRS),
+];
+const WHOLE_PAIRS: &str = "an instance comes with the address of its target, or not at all";
+
+/// How many scenarios run at once. They mostly wait.
+const AT_ONCE: usize = 6;
+
+type Unit<'a> = Box<dyn Fn() -> Vec<(String, Wrong)> + Send + Sync + 'a>;
+
+/// Runs all units, and reports all differences.
+fn judge(units: &[Unit<'_>], expected: usize) {
+    let (next, found) = (Mutex::new(units.iter()), Mutex::new(Vec::new()));
+    scope(|scope| {
+        for _ in 0..AT_ONCE {
+            scope.spawn(|| {
+                loop {
+                    let Some(unit) = next.lock().unwrap().next() else { return };
+                    let results = unit();
+                    found.lock().unwrap().extend(results);
+                }
+            });
+        }
+    });
+    let found = found.into_inner().unwrap();
+    assert_eq!(found.len(), expected, "every case is played once");
+    let mut text = String::new();
+    for (name, wrong) in &found {
+        let reason = DIFFERENT.iter().find(|(known, _)| known == name);
+        if reason.is_some() && wrong.is_empty() {
+            text += &format!("{name}: as recorded now; remove it from DIFFERENT\n");
+        } else if reason.is_none() && !wrong.is_empty() {
+            text += &format!("{name}:\n    {}\n", wrong.join("\n    "));
+        }
+    }
+    assert!(text.is_empty(), "\n{text}");
+}
+
+fn read(text: &str) -> (Value, Vec<Value>) {
+    let mut all: Value = serde_json::from_str(text).expect("recorded answers");
+    let cases = all["cases"].take();
+    (all, serde_json::from_value(cases).expect("cases"))
+}
+
+/// Groups cases by a field, in the order of the file.
+fn by<'a>(cases: &'a [Value], field: &str) -> BTreeMap<&'a str, Vec<&'a Value>> {
+    let mut groups: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();
+    for case in cases {
+        groups.entry(case[field].as_str().expect("a string")).or_default().push(case);
+    }
+    groups
+}
+
+/// An HTTP scenario.
+fn http<'a>(profiles: &'a Value, cases: Vec<&'a Value>) -> Unit<'a> {
+    let name = cases[0]["profile"].as_str().expect("a profile");
+    if name == "cluster" {
+        return Box::new(move || cluster::play(&cases));
+    }
+    let profile = &profiles[name];
+    Box::new(move || http::play(profile, &cases))
+}
+
+/// A DNS scenario.
+fn dns<'a>(scenario: &'a Value, groups: &BTreeMap<&str, Vec<&'a Value>>) -> Unit<'a> {
+    let cases = groups[scenario["name"].as_str().expect("a name")].clone();
+    Box::new(move || dns::play(scenario, &cases))
+}
+
+#[test]
+fn every_difference_is_one_of_a_known_case() {
+    let all = [
+        include_str!("../../data/http.json"),
+        include_str!("../../data/dns.json"),
+        include_str!("../../data/checks.json"),
+    ];
+    let cases: Vec<Value> = all.into_iter().flat_map(|text| read(text).1).collect();
+    for (name, _) in DIFFERENT {
+        assert!(cases.iter().any(|case| case["name"] == name), "{name} is no case");
+    }
+}
+
+#[test]
+fn http_answers_are_as_recorded() {
+    let (all, cases) = read(include_str!("../../data/http.json"));
+    let mut scenarios: Vec<_> = by(&cases, "scenario").into_iter().collect();
+    // The longest first.
+    scenarios.sort_by_key(|(name, _)| !["cluster", "session-ttl"].contains(name));
+    let units: Vec<Unit<'_>> =
+        scenarios.into_iter().map(|(_, cases)| http(&all["profiles"], cases)).collect();
+    judge(&units, cases.len());
+}
+
+#[test]
+fn dns_answers_are_as_recorded() {
+    let (all, cases) = read(include_str!("../../data/dns.json"));
+    let groups = by(&cases, "scenario");
+    let scenarios = all["scenarios"].as_array().expect("scenarios").iter();
+    let units: Vec<Unit<'_>> = scenarios.map(|scenario| dns(scenario, &groups)).collect();
+    judge(&units, cases.len());
+}
+
+#[test]
+fn checks_files_and_commands_are_as_recorded() {
+    let (all, cases) = read(include_str!("../../data/checks.json"));
+    let (stage, base) = (Stage::new(), &all["base_file"]);
+    let stage = &stage;
+    let runs: Vec<&Value> = cases
+        .iter()
+        .filter(|case| case["group"].as_str().expect("a string").starts_with("run "))
+        .collect();
+    let mut units: Vec<Unit<'_>> = Vec::new();
+    let mut files: Vec<Unit<'_>> = Vec::new();
+    for (group, cases) in by(&cases, "group") {
+        match group {
+            "definition" | "config" => files.extend(cases.into_iter().map(|case| -> Unit<'_> {
+                Box::new(move || vec![(checks::name(case), checks::files(stage, base, case))])
+            })),
+            "command line" => files.extend(cases.into_iter().map(|case| -> Unit<'_> {
+                Box::new(move || vec![(checks::name(case), checks::command(stage, case))])
+            })),
+            _ if group.starts_with("run ") => {}
+            _ => units.push(Box::new(move || sequences::play(stage, group, &cases))),
+        }
+    }
+    // The longest first.
+    units.extend(
+        checks::batches(&runs)
+            .into_iter()
+            .map(|batch| -> Unit<'_> { Box::new(move || checks::runs(stage, &batch)) }),
+    );
+    units.extend(files);
+    judge(&units, cases.len());
+}

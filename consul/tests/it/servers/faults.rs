@@ -1,0 +1,266 @@
+//! Servers are partitioned, paused and killed, and their disks are slowed, while clients write and read. The history must
+//! be linearizable.
+
+use std::fs;
+use std::net::Ipv4Addr;
+use std::process::{Child, Command};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread::{scope, sleep};
+use std::time::{Duration, Instant};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::json;
+use uwasa_core::rng::Rng;
+use uwasa_core::time::Instant as Timestamp;
+
+use super::history::{Seen, contradiction};
+use super::keys::{End, write_with_retry};
+use super::lan::{Lan, on_own_network};
+use crate::support::agent::{Agent, call_within, wait_for};
+use crate::support::cluster::Cluster;
+
+const SERVERS: usize = 3;
+/// The number of keys that all clients share.
+const KEYS: u64 = 3;
+/// How many writes must succeed during a fault, and again after it.
+const ENOUGH: u64 = 30;
+/// Clients retry after this time. An agent may wait much longer for a partitioned leader.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The duration under `UWASA_HEAVY=1`.
+const LONG: Duration = Duration::from_secs(300);
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    /// The server is isolated in both directions.
+    CutOff,
+    /// The server receives packets, but those that it sends are lost.
+    Mute,
+    /// The link to one other server is cut; the third server reaches both.
+    Apart,
+    Stopped,
+    Killed,
+    /// Every fsync is delayed.
+    SlowDisk,
+}
+
+const FAULTS: [Fault; 6] =
+    [Fault::CutOff, Fault::Mute, Fault::Apart, Fault::Stopped, Fault::Killed, Fault::SlowDisk];
+
+/// The history of all clients.
+struct Record {
+    start: Instant,
+    /// The completed requests, by key.
+    seen: Vec<Mutex<Vec<Seen>>>,
+    /// The next value to write. Values are unique.
+    next: AtomicU64,
+    writes: AtomicU64,
+    is_over: AtomicBool,
+}
+
+impl Record {
+    fn new() -> Self {
+        let seen = (0..KEYS).map(|_| Mutex::default()).collect();
+        let (next, writes, is_over) =
+            (AtomicU64::new(1), AtomicU64::new(0), AtomicBool::new(false));
+        Self { start: Instant::now(), seen, next, writes, is_over }
+    }
+
+    fn now(&self) -> Timestamp {
+        Timestamp::from_nanos(u64::try_from(self.start.elapsed().as_nanos()).expect("it is short"))
+    }
+
+    /// Writes or reads a key. A failed request is not recorded, because its outcome is unknown.
+    fn ask(&self, ip: Ipv4Addr, key: u64, is_write: bool) -> Option<()> {
+        let began = self.now();
+        let (index, value) = if is_write {
+            let value = self.next.fetch_add(1, Ordering::Relaxed);
+            let text = BASE64_STANDARD.encode(value.to_string());
+            let set = json!([{"KV": {"Verb": "set", "Key": format!("k{key}"), "Value": text}}]);
+            let answer =
+                call_within(TIMEOUT, ip, ("PUT", "/v1/txn"), &[], Some(set.to_string().as_bytes()))
+                    .ok()?;
+            (answer.json()["Results"][0]["KV"]["ModifyIndex"].as_u64()?, value)
+        } else {
+            let answer =
+                call_within(TIMEOUT, ip, ("GET", &format!("/v1/kv/k{key}?consistent")), &[], None)
+                    .ok()?;
+            match answer.status {
+                200 => {
+                    let row = &answer.json()[0];
+                    let text = BASE64_STANDARD.decode(row["Value"].as_str()?).ok()?;
+                    (row["ModifyIndex"].as_u64()?, String::from_utf8(text).ok()?.parse().ok()?)
+                }
+                404 => (0, 0),
+                _ => return None,
+            }
+        };
+        let ended = self.now();
+        let seen = Seen { began, ended, index, value, is_write };
+        let at = usize::try_from(key).expect("few keys");
+        self.seen[at].lock().unwrap().push(seen);
+        self.writes.fetch_add(u64::from(is_write), Ordering::Relaxed);
+        Some(())
+    }
+
+    /// Writes and reads through one agent until the run is over.
+    fn client(&self, ip: Ipv4Addr, seed: u64) {
+        let mut rng = Rng::from_seed_stream([9; 32], seed);
+        while !self.is_over.load(Ordering::Acquire) {
+            if self.ask(ip, rng.below(KEYS), rng.chance(500_000)).is_none() {
+                sleep(Duration::from_millis(20));
+            }
+        }
+    }
+
+    fn progress(&self, what: &str) {
+        let wanted = self.writes.load(Ordering::Relaxed) + ENOUGH;
+        wait_for(what, || (self.writes.load(Ordering::Relaxed) >= wanted).then_some(()));
+    }
+}
+
+/// An `strace` process that delays every fsync of an agent.
+struct SlowDisk(Child);
+
+impl SlowDisk {
+    fn new(agent: &Agent, delay: Duration) -> Self {
+        let tool = Command::new("strace")
+            .args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync"])
+            .args([
+                "-e",
+                &format!("inject=fsync,fdatasync:delay_enter={}", delay.as_micros()),
+                "-p",
+                &agent.id().to_string(),
+            ])
+            .spawn();
+        let slow = Self(tool.expect("strace is there"));
+        let (status, tool) = (format!("/proc/{}/status", agent.id()), format!("\t{}", slow.0.id()));
+        wait_for("strace has hold of the server", || {
+            let status = fs::read_to_string(&status).ok()?;
+            let by = status.lines().find_map(|line| line.strip_prefix("TracerPid:"))?;
+            (by == tool).then_some(())
+        });
+        slow
+    }
+}
+
+impl Drop for SlowDisk {
+    fn drop(&mut self) {
+        // SIGTERM makes `strace` detach cleanly.
+        let id = Pid::from_raw(i32::try_from(self.0.id()).expect("an id"));
+        kill(id, Signal::SIGTERM).expect("it runs");
+        self.0.wait().expect("a status");
+    }
+}
+
+/// Injects a fault into a server, waits for writes to make progress, and heals the fault.
+fn inject(lan: &Lan, cluster: &mut Cluster, (fault, whom): (Fault, usize), progress: &dyn Fn()) {
+    let others: Vec<usize> = (0..cluster.agents.len()).filter(|at| *at != whom).collect();
+    let to_others = others.iter().map(|other| (whom, *other));
+    let from_others = others.iter().map(|other| (*other, whom));
+    let cut: Vec<(usize, usize)> = match fault {
+        Fault::CutOff => to_others.chain(from_others).collect(),
+        Fault::Mute => to_others.collect(),
+        Fault::Apart => vec![(whom, others[0]), (others[0], whom)],
+        Fault::Stopped | Fault::Killed | Fault::SlowDisk => Vec::new(),
+    };
+    cut.iter().for_each(|(from, to)| lan.cut(*from, *to));
+    let agent = &mut cluster.agents[whom];
+    match fault {
+        Fault::CutOff | Fault::Mute | Fault::Apart => progress(),
+        Fault::Stopped => {
+            agent.signal(Signal::SIGSTOP);
+            progress();
+            agent.signal(Signal::SIGCONT);
+        }
+        Fault::Killed => {
+            agent.stop(Signal::SIGKILL);
+            progress();
+            agent.start();
+        }
+        Fault::SlowDisk => {
+            let _slow = SlowDisk::new(agent, Duration::from_millis(300));
+            progress();
+        }
+    }
+    cut.iter().for_each(|(from, to)| lan.heal(*from, *to));
+}
+
+/// `UWASA_HEAVY=1` adds five minutes of random faults.
+#[test]
+fn no_fault_loses_a_write_or_breaks_linearizability() {
+    on_own_network(|lan| {
+        let mut cluster = Cluster::prepared(SERVERS, 1);
+        for (number, agent) in cluster.agents.iter_mut().enumerate() {
+            let (ip, through) = lan.machine(number);
+            agent.move_to(ip);
+            agent.prefix = through;
+        }
+        cluster.set_retry_join(SERVERS);
+        cluster.start();
+        cluster.settled();
+        let record = Record::new();
+        let ips: Vec<Ipv4Addr> = cluster.agents.iter().map(|agent| agent.ip).collect();
+        scope(|scope| {
+            let _end = End(&record.is_over);
+            for (ip, seed) in ips.iter().chain(&ips).zip(0..) {
+                let record = &record;
+                scope.spawn(move || record.client(*ip, seed));
+            }
+            let mut play = |fault, whom| {
+                inject(lan, &mut cluster, (fault, whom), &|| {
+                    record.progress(&format!("others make progress while {whom} is {fault:?}"));
+                });
+                record.progress(&format!("all make progress after {whom} was {fault:?}"));
+                cluster.leader()
+            };
+            let mut leader = play(Fault::Killed, 0);
+            for fault in FAULTS {
+                leader = play(fault, leader);
+            }
+            if std::env::var_os("UWASA_HEAVY").is_some() {
+                let mut rng = Rng::from_seed([3; 32]);
+                while record.start.elapsed() < LONG {
+                    play(FAULTS[rng.index(FAULTS.len())], rng.index(SERVERS));
+                }
+            }
+        });
+        for (key, seen) in (0..).zip(&record.seen) {
+            wait_for("the last read", || record.ask(ips[0], key, false));
+            let seen = seen.lock().unwrap();
+            let found = contradiction(&seen);
+            assert!(found.is_none(), "key {key}, {} requests: {found:#?}", seen.len());
+        }
+    });
+}
+
+#[test]
+fn a_leader_whose_disk_stalls_steps_down() {
+    let cluster = Cluster::new(SERVERS, 0);
+    let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
+    let _slow = SlowDisk::new(&cluster.agents[leader], Duration::from_secs(120));
+    write_with_retry(&cluster.agents[follower], "goes-on");
+    assert_ne!(cluster.leader(), leader);
+}
+
+/// Followers wait for 2 to 4 s, less than the leader's fsync takes. They have no quorum without it, so it does not step down.
+#[test]
+fn heartbeats_do_not_wait_for_the_disk() {
+    let cluster = Cluster::with_stable_leader(SERVERS, 0);
+    let leader = cluster.leader();
+    let elections = || -> usize {
+        cluster.agents.iter().map(|agent| agent.log().matches("leads the servers").count()).sum()
+    };
+    let before = elections();
+    let _slower = SlowDisk::new(&cluster.agents[cluster.followers()[0]], Duration::from_secs(120));
+    let slow = SlowDisk::new(&cluster.agents[leader], Duration::from_secs(5));
+    let since = Instant::now();
+    while since.elapsed() < Duration::from_secs(8) {
+        write_with_retry(&cluster.agents[leader], "hangs");
+    }
+    drop(slow);
+    assert_eq!((cluster.leader(), elections()), (leader, before));
+}

@@ -1,0 +1,46 @@
+//! Tests of clusters of server and client processes. One subject a file.
+
+mod bootstrap;
+mod clients;
+mod damage;
+mod faults;
+#[path = "../../../../catalog/tests/it/cluster/history.rs"]
+mod history;
+mod keys;
+mod lan;
+mod losses;
+mod membership;
+mod moves;
+mod nodes;
+mod patroni;
+mod raft_state;
+mod recovery;
+mod rpc_port;
+mod sessions;
+mod silence;
+mod tls;
+mod upgrade;
+
+use std::process::Command;
+
+use crate::support::agent::{Agent, program, wait_for};
+
+/// Runs a command against an agent, and returns its output. The command must succeed.
+fn run(agent: &Agent, words: &[&str]) -> String {
+    let done = Command::new(program())
+        .args(words)
+        .env("CONSUL_HTTP_ADDR", format!("{}:8500", agent.ip))
+        .current_dir(agent.dir.path())
+        .output()
+        .expect("it starts");
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    assert!(done.status.success(), "{words:?}: {}{}", text(&done.stdout), text(&done.stderr));
+    text(&done.stdout)
+}
+
+/// Waits until an agent logs a line that contains all these parts.
+fn logs(agent: &Agent, parts: &[&str]) {
+    wait_for(&format!("{} logs {parts:?}", agent.name()), || {
+        agent.log().lines().any(|line| parts.iter().all(|part| line.contains(part))).then_some(())
+    });
+}

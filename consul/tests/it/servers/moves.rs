@@ -1,0 +1,117 @@
+//! Servers return at new addresses or are replaced, and all agents find them without an operator.
+
+use std::net::Ipv4Addr;
+use std::time::Instant;
+
+use nix::sys::signal::Signal;
+use serde_json::json;
+
+use super::keys::{list_keys, some_keys, wait_for_local_keys, write_with_retry};
+use super::{logs, run};
+use crate::support::agent::{address, wait_for};
+use crate::support::cluster::Cluster;
+
+/// Three servers, and three spare addresses in everyone's `retry_join`, as if behind a DNS name that will move.
+fn with_spare_addresses(clients: usize) -> (Cluster, [Ipv4Addr; 3]) {
+    let mut cluster = Cluster::prepared(3, clients);
+    let spare = [(); 3].map(|()| address());
+    for agent in &mut cluster.agents {
+        agent.config["retry_join"].as_array_mut().unwrap().extend(spare.map(|ip| json!(ip)));
+    }
+    cluster.start();
+    cluster.settled();
+    (cluster, spare)
+}
+
+#[test]
+fn a_server_returns_at_another_address_and_votes_there() {
+    let mut cluster = Cluster::new(3, 0);
+    let moved = cluster.followers()[0];
+    let keys = some_keys(&cluster.agents[moved], "before/");
+    cluster.agents[moved].stop(Signal::SIGTERM);
+    cluster.agents[moved].move_to(address());
+    cluster.start();
+    cluster.settled();
+    cluster.wait_for_voters(&[0, 1, 2]);
+    wait_for_local_keys(&cluster.agents[moved], "before/", &keys);
+    // The quorum now needs the moved server.
+    let other = *cluster.followers().iter().find(|at| **at != moved).unwrap_or(&cluster.leader());
+    cluster.kill(&[other]);
+    write_with_retry(&cluster.agents[moved], "after");
+}
+
+#[test]
+fn all_servers_come_back_at_other_addresses() {
+    let (mut cluster, spare) = with_spare_addresses(2);
+    let keys = some_keys(&cluster.agents[3], "before/");
+    cluster.kill(&[0, 1, 2]);
+    cluster.agents.iter_mut().zip(spare).for_each(|(agent, ip)| agent.move_to(ip));
+    let began = Instant::now();
+    cluster.start();
+    write_with_retry(&cluster.agents[0], "after");
+    eprintln!("writes succeed after {:.1?}", began.elapsed());
+    cluster.settled();
+    assert_eq!(list_keys(&cluster.agents[4], "before/"), keys);
+}
+
+/// `UWASA_HEAVY=1`: fifty clients.
+#[test]
+fn clients_find_replacement_servers_and_register_their_services_again() {
+    let clients = if std::env::var_os("UWASA_HEAVY").is_some() { 50 } else { 2 };
+    let (mut cluster, spare) = with_spare_addresses(clients);
+    run(&cluster.agents[3], &["services", "register", "-name=web"]);
+    let is_known = |cluster: &Cluster| {
+        wait_for("the service is known", || {
+            cluster.agents[4].get("/v1/catalog/service/web")[0].as_object().map(drop)
+        });
+    };
+    is_known(&cluster);
+    cluster.wipe(&[0, 1, 2]);
+    for (agent, ip) in cluster.agents.iter_mut().zip(spare) {
+        agent.move_to(ip);
+        agent.config["node_name"] = json!(format!("new-{}", agent.name()));
+    }
+    let began = Instant::now();
+    cluster.start();
+    cluster.settled();
+    is_known(&cluster);
+    eprintln!("{clients} clients are back after {:.1?}", began.elapsed());
+    logs(&cluster.agents[3], &["agent cli-1 restores web"]);
+}
+
+#[test]
+fn a_renamed_server_stays_a_voter() {
+    let mut cluster = Cluster::new(3, 0);
+    let renamed = cluster.followers()[0];
+    cluster.kill(&[renamed]);
+    cluster.agents[renamed].config["node_name"] = json!("renamed");
+    cluster.start();
+    cluster.settled();
+    cluster.wait_for_voters(&[0, 1, 2]);
+    assert!(run(&cluster.agents[0], &["operator", "raft", "list-peers"]).contains("renamed"));
+}
+
+#[test]
+fn two_clusters_whose_gossip_merges_keep_their_data_and_their_clients() {
+    let (mut one, mut other) = (Cluster::new(3, 3), Cluster::prepared(3, 0));
+    for agent in &mut other.agents {
+        agent.config["node_name"] = json!(format!("other-{}", agent.name()));
+        agent.config["node_id"] = json!("");
+    }
+    other.start();
+    write_with_retry(&one.agents[0], "of/one");
+    write_with_retry(&other.agents[0], "of/other");
+    run(&one.agents[3], &["join", &other.agents[0].ip.to_string()]);
+    logs(&one.agents[0], &["other-srv-1 belongs to another cluster"]);
+    // Each client loses its server at least once.
+    for server in 0..3 {
+        one.kill(&[server]);
+        for client in &one.agents[3..] {
+            assert_eq!(Vec::from_iter(list_keys(client, "of/")), ["of/one"]);
+        }
+        one.agents[server].start().ready();
+    }
+    assert_eq!(Vec::from_iter(list_keys(&other.agents[1], "of/")), ["of/other"]);
+    one.wait_for_voters(&[0, 1, 2]);
+    other.wait_for_voters(&[0, 1, 2]);
+}

@@ -1,0 +1,220 @@
+//! Access control and connection limits.
+
+use std::io::{Read as _, Write as _};
+use std::net::{Shutdown, TcpStream};
+
+use bytes::Bytes;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use uwasa_catalog::{api, entry};
+
+use super::{dev, server};
+use crate::support::agent::{Agent, DEADLINE, call, wait_for};
+
+fn connect(agent: &Agent, port: u16) -> TcpStream {
+    let stream = TcpStream::connect((agent.ip, port)).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    stream
+}
+
+/// Sends a raw request, and returns the status code.
+fn status(stream: &mut TcpStream, request: &str) -> u16 {
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut start = [0; 12];
+    stream.read_exact(&mut start).unwrap();
+    String::from_utf8_lossy(&start[9..]).parse().unwrap()
+}
+
+#[derive(Debug, Deserialize)]
+enum RpcResponse {
+    Api(api::Reply),
+    Http { status: u16, body: Bytes },
+    Done(Result<(), String>),
+}
+
+/// Calls port 8300 as a client agent of the first protocol level does.
+fn rpc(agent: &Agent, what: &Value, is_last: bool) -> RpcResponse {
+    let encoded = |value: Value| {
+        let mut bytes = Vec::new();
+        entry::encode(&value, &mut bytes);
+        bytes
+    };
+    let length = |bytes: &[u8]| u32::try_from(bytes.len()).unwrap().to_le_bytes();
+    let hello = encoded(json!({"id": 0, "name": "c", "node_id": "", "cluster": null, "expect": 0}));
+    let call = [&[0; 8][..], &encoded(json!({"what": what, "is_last": is_last}))].concat();
+    let mut stream = connect(agent, 8300);
+    stream
+        .write_all(
+            &[b"uwasa-s\x01", &length(&hello)[..], &hello, &length(&call), &[4], &call].concat(),
+        )
+        .unwrap();
+    let mut read = |count: usize| {
+        let mut bytes = vec![0; count];
+        stream.read_exact(&mut bytes).unwrap();
+        bytes
+    };
+    let number = |bytes: &[u8]| u32::from_le_bytes(bytes[..4].try_into().unwrap()) as usize;
+    let handshake = number(&read(12)[8..]);
+    read(handshake);
+    let reply = number(&read(5));
+    entry::decode(&read(reply)[8..]).unwrap()
+}
+
+/// Forwards a request whose context claims that everything is allowed.
+fn forward(agent: &Agent, method: &str, target: &str, body: &str) -> (u16, Bytes) {
+    let context = json!({
+        "datacenter": "dc1", "node": "c", "pretty": false, "value_bytes_max": 1 << 30, "txn_bytes_max": 1 << 30,
+        "session_ttl_min": 0, "remote_scripts": true, "output_max": 4_096,
+    });
+    let what =
+        json!({"Http": {"method": method, "target": target, "body": body, "facts": context}});
+    let [first, last] = [false, true].map(|is_last| match rpc(agent, &what, is_last) {
+        RpcResponse::Http { status, body } => (status, body),
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(first.0, last.0, "{target}");
+    last
+}
+
+#[test]
+fn the_server_port_serves_no_agent_endpoints() {
+    let agent = server();
+    assert_eq!(forward(&agent, "PUT", "/v1/kv/a", "1").0, 200);
+    assert!(forward(&agent, "GET", "/v1/snapshot", "").1.starts_with(b"\x1f\x8b"), "an archive");
+    for (method, target) in [
+        ("PUT", "/v1/agent/check/register"),
+        ("PUT", "/v1/agent/leave"),
+        ("PUT", "/v1/agent/reload"),
+        ("PUT", "/v1/event/fire/deploy"),
+        ("GET", "/v1/agent/self"),
+        ("GET", "/v1/operator/keyring"),
+    ] {
+        assert_eq!(
+            forward(&agent, method, target, r#"{"Name": "c", "TTL": "1m"}"#).0,
+            403,
+            "{target}"
+        );
+    }
+    let script = r#"{"Name": "c", "Interval": "1s", "Args": ["true"]}"#;
+    assert!(forward(&agent, "PUT", "/v1/agent/check/register", script).0 >= 400);
+    assert_eq!(agent.get("/v1/agent/checks"), json!({}));
+}
+
+#[test]
+fn the_server_port_applies_the_limits_of_the_server() {
+    let agent = server();
+    assert_eq!(forward(&agent, "PUT", "/v1/kv/a", &"x".repeat(600_000)).0, 413);
+    assert!(
+        forward(&agent, "PUT", "/v1/session/create", r#"{"Node": "golden", "TTL": "1ms"}"#).0
+            >= 400
+    );
+    let unchecked =
+        json!({"Tell": {"Key": {"key": "a", "change": {"Set": {"value": "x", "flags": 0}}}}});
+    assert!(matches!(rpc(&agent, &unchecked, false), RpcResponse::Done(Err(_))));
+    assert_eq!(agent.get("/v1/kv/a"), Value::Null);
+}
+
+#[test]
+fn the_server_port_applies_the_limits_of_the_server_to_typed_requests() {
+    let agent = server();
+    let put = |datacenter: &str, value: &str| {
+        let write = json!({"Key": {"key": "a", "change": {"Set": {"value": value, "flags": 0}}}});
+        let request =
+            json!({"datacenter": datacenter, "token": "t", "operation": {"Write": write}});
+        let RpcResponse::Api(reply) = rpc(&agent, &json!({"Api": request}), false) else {
+            panic!()
+        };
+        reply.result
+    };
+    assert!(matches!(put("", &"x".repeat(600_000)), Err(api::Error::TooLarge(_))));
+    assert_eq!(put("dc2", "x"), Err(api::Error::Failed("No path to datacenter".to_owned())));
+    assert_eq!(agent.get("/v1/kv/a"), Value::Null);
+    assert_eq!(put("dc1", "x"), Ok(api::Body::Json("true".into())));
+}
+
+#[test]
+fn a_request_is_refused_before_its_body_is_read() {
+    let agent = dev(&json!({"http_config": {"write_token": "secret"}}));
+    for (target, expected) in [("snapshot", 403), ("kv/a", 403), ("kv/a?token=secret", 413)] {
+        let head =
+            format!("PUT /v1/{target} HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000000\r\n\r\n");
+        assert_eq!(status(&mut connect(&agent, 8500), &head), expected, "{target}");
+    }
+}
+
+#[test]
+fn allow_write_http_from_covers_every_write() {
+    let agent = dev(&json!({"http_config": {"allow_write_http_from": ["192.0.2.0/24"]}}));
+    for (method, target) in [
+        ("PUT", "/v1/kv/a"),
+        ("DELETE", "/v1/kv/?recurse"),
+        ("PUT", "/v1/txn"),
+        ("PUT", "/v1/catalog/deregister"),
+        ("PUT", "/v1/session/create"),
+        ("PUT", "/v1/event/fire/a"),
+        ("PUT", "/v1/snapshot"),
+        ("POST", "/v1/query"),
+        ("POST", "/v1/operator/keyring"),
+    ] {
+        assert_eq!(agent.send(method, target, &Value::Null).status, 403, "{target}");
+    }
+}
+
+#[test]
+fn dns_rebinding_cannot_write() {
+    let agent = dev(&json!({}));
+    let names = [
+        ("pages.example:8500", 403),
+        ("127.0.0.1.example", 403),
+        ("localhost:8500", 200),
+        ("[::1]:8500", 200),
+    ];
+    for (name, expected) in names {
+        let request =
+            format!("PUT /v1/kv/a HTTP/1.1\r\nHost: {name}\r\nOrigin: http://{name}\r\n\r\n");
+        assert_eq!(status(&mut connect(&agent, 8500), &request), expected, "{name}");
+    }
+    let program = "PUT /v1/kv/a HTTP/1.1\r\nHost: consul.example\r\n\r\n";
+    assert_eq!(status(&mut connect(&agent, 8500), program), 200, "programs send no Origin");
+}
+
+#[test]
+fn silent_connections_past_the_limit_are_closed() {
+    let agent = dev(&json!({"limits": {"http_max_conns_per_client": 5}}));
+    let silent: Vec<TcpStream> = (0..100).map(|_| connect(&agent, 8500)).collect();
+    wait_for("all but five are closed", || {
+        let is_open = |stream: &&TcpStream| {
+            stream.set_nonblocking(true).unwrap();
+            stream.peek(&mut [0]).is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+        };
+        (silent.iter().filter(is_open).count() <= 5).then_some(())
+    });
+}
+
+#[test]
+fn a_write_is_made_and_answered_when_its_caller_half_closes() {
+    let agent = server();
+    for key in 0..20 {
+        let mut stream = connect(&agent, 8500);
+        write!(stream, "PUT /v1/kv/{key} HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx")
+            .unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        assert!(answer.starts_with("HTTP/1.1 200") && answer.contains("true"), "{answer:?}");
+    }
+}
+
+#[test]
+fn a_blocking_query_ends_when_its_caller_hangs_up() {
+    let agent = dev(&json!({"limits": {"http_max_conns_per_client": 2}}));
+    for _ in 0..4 {
+        let query = b"GET /v1/kv/a?index=999999&wait=10m HTTP/1.1\r\nHost: a\r\n\r\n";
+        connect(&agent, 8500).write_all(query).unwrap();
+        wait_for("room for a request", || {
+            call(agent.ip, ("GET", "/v1/status/leader"), &[], None)
+                .ok()
+                .filter(|answer| answer.status == 200)
+        });
+    }
+}

@@ -1,0 +1,90 @@
+//! Data directories and backups of earlier formats open completely.
+
+use std::fs;
+use std::path::Path;
+
+use nix::sys::signal::Signal;
+use serde_json::json;
+
+use super::server;
+use crate::support::agent::{Agent, call, copy_fixture};
+
+fn get(agent: &Agent, target: &str) -> (u16, Vec<u8>) {
+    let answer = call(agent.ip, ("GET", target), &[], None).expect("a response");
+    (answer.status, answer.body)
+}
+
+#[test]
+fn format_1_opens_completely() {
+    let first = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/format-1");
+    let check = |agent: &Agent| {
+        let row = agent.get("/v1/kv/colour")[0].clone();
+        assert_eq!((&row["Value"], &row["Flags"]), (&json!("Ymx1ZQ=="), &json!(42)));
+        assert_eq!(get(agent, "/v1/kv/gone").0, 404);
+        assert_eq!(agent.get("/v1/catalog/service/db")[0]["ServicePort"], 5_432);
+        assert_eq!(agent.get("/v1/query")[0]["Name"], "q");
+    };
+    let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1}), false);
+    copy_fixture("format-1", &agent.dir.path().join("data"));
+    agent.start().ready();
+    check(&agent);
+    let web = agent.get("/v1/agent/services")["web1"].clone();
+    assert_eq!(
+        (&web["Port"], &web["Tags"], &web["Meta"]["k"]),
+        (&json!(80), &json!(["a", "b"]), &json!("v"))
+    );
+    assert_eq!(agent.get("/v1/agent/checks")["c"]["ServiceID"], "web1");
+    let backup = fs::read(first.join("backup.tgz")).unwrap();
+    let agent = server();
+    let restored = call(agent.ip, ("PUT", "/v1/snapshot"), &[], Some(&backup)).expect("a response");
+    assert_eq!(restored.status, 200, "{}", restored.text());
+    check(&agent);
+}
+
+/// Opens the data directory of a format twice, and restores its backup. `check` tests what the format adds to format 2.
+fn assert_opens(format: &str, check: impl Fn(&Agent)) {
+    let check = |agent: &Agent| {
+        assert_eq!(
+            agent.get("/v1/kv/?keys"),
+            json!(["after-restart", "after-snapshot", "binary", "lock"])
+        );
+        assert_eq!(get(agent, "/v1/kv/binary?raw").1, b"\0\xff\r\n");
+        assert_eq!(agent.get("/v1/kv/binary")[0]["Flags"], u64::MAX);
+        let session = agent.get("/v1/session/list")[0].clone();
+        assert_eq!(session["Name"], "holder");
+        assert_eq!(agent.get("/v1/kv/lock")[0]["Session"], session["ID"]);
+        let db = agent.get("/v1/query/q/execute")["Nodes"][0].clone();
+        assert_eq!(db["Node"]["Meta"]["rack"], "r1");
+        assert_eq!(db["Service"]["Port"], 5_432);
+        assert_eq!(db["Checks"][0]["CheckID"], "db-up");
+        check(agent);
+    };
+    let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1}), false);
+    copy_fixture(format!("{format}/single"), &agent.dir.path().join("data"));
+    for _ in 0..2 {
+        check(agent.start().ready());
+        assert_eq!(agent.get("/v1/agent/services")["web1"]["Port"], 80);
+        assert_eq!(agent.get("/v1/agent/checks")["beat"]["Output"], "fine");
+        agent.stop(Signal::SIGKILL);
+    }
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
+    let backup = fs::read(data.join(format).join("backup.tgz")).unwrap();
+    let agent = server();
+    let restored = call(agent.ip, ("PUT", "/v1/snapshot"), &[], Some(&backup)).expect("a response");
+    assert_eq!(restored.status, 200, "{}", restored.text());
+    check(&agent);
+}
+
+#[test]
+fn format_2_opens_completely() {
+    assert_opens("format-2", |_| {});
+}
+
+#[test]
+fn format_3_opens_completely() {
+    assert_opens("format-3", |agent| {
+        assert_eq!(agent.get("/v1/query/any-db/execute")["Service"], "db");
+        let check = agent.get("/v1/health/node/outside")[0].clone();
+        assert_eq!(check["Definition"]["HTTP"], "http://192.0.2.8/");
+    });
+}

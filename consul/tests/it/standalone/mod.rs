@@ -1,0 +1,50 @@
+//! Tests of one agent, or of a server and its client: bad input, full disks, killed processes. One subject a file.
+
+mod access;
+mod api;
+mod backup;
+mod checks;
+mod cli;
+mod config;
+mod disk;
+mod dns;
+mod events;
+mod formats;
+mod http;
+mod input;
+mod local;
+mod processes;
+mod queries;
+mod service;
+mod sessions;
+mod tls;
+
+use serde_json::{Value, json};
+
+use crate::support::agent::Agent;
+
+/// Starts an agent with `-dev`.
+fn dev(config: &Value) -> Agent {
+    let mut agent = Agent::new(config, true);
+    agent.start().ready();
+    agent
+}
+
+/// Starts a single server with a data directory.
+fn server() -> Agent {
+    let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1}), false);
+    agent.start().ready();
+    agent
+}
+
+fn put(agent: &Agent, target: &str, body: &Value) {
+    let answer = agent.put(target, body);
+    assert_eq!(answer.status, 200, "{target}: {}", answer.text());
+}
+
+/// The last index of a server's Raft log.
+fn log_index(agent: &Agent) -> u64 {
+    let found = agent.get("/v1/agent/self");
+    let index = found["Stats"]["raft"]["last_log_index"].as_str().expect("an index");
+    index.parse().expect("a number")
+}

@@ -1,0 +1,65 @@
+//! Notifications to a service manager, and signals.
+
+use std::net::TcpListener;
+use std::os::unix::net::UnixDatagram;
+use std::process::{Command, Stdio};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::support::agent::{DEADLINE, address, program};
+
+/// Receives notifications until one contains the line `wanted`.
+fn hears(manager: &UnixDatagram, wanted: &str) {
+    let mut bytes = [0; 512];
+    loop {
+        let length = manager.recv(&mut bytes).unwrap_or_else(|error| panic!("{wanted}: {error}"));
+        if String::from_utf8_lossy(&bytes[..length]).lines().any(|line| line == wanted) {
+            return;
+        }
+    }
+}
+
+#[test]
+fn a_service_manager_gets_ready_watchdog_reloading_and_stopping() {
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("notify");
+    let manager = UnixDatagram::bind(&socket).unwrap();
+    manager.set_read_timeout(Some(DEADLINE)).unwrap();
+    let ip = address();
+    let mut server = Command::new(program())
+        .args(["agent", "-dev"])
+        .args([format!("-bind={ip}"), format!("-client={ip}")])
+        .env("NOTIFY_SOCKET", &socket)
+        .env("WATCHDOG_USEC", "200000")
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
+    let pid = Pid::from_raw(server.id().try_into().unwrap());
+    hears(&manager, "READY=1");
+    hears(&manager, "WATCHDOG=1");
+    kill(pid, Signal::SIGHUP).unwrap();
+    hears(&manager, "RELOADING=1");
+    hears(&manager, "READY=1");
+    kill(pid, Signal::SIGTERM).unwrap();
+    hears(&manager, "STOPPING=1");
+    server.wait().unwrap();
+}
+
+#[test]
+fn signals_that_consul_ignores_do_not_end_the_agent() {
+    let mut agent = super::dev(&serde_json::json!({}));
+    for signal in [Signal::SIGUSR1, Signal::SIGUSR2, Signal::SIGALRM, Signal::SIGXFSZ] {
+        agent.signal(signal);
+        agent.ready();
+    }
+}
+
+#[test]
+fn a_signal_between_the_first_answer_and_the_end_of_the_start_is_handled() {
+    // `start_join` waits for this listener, which never answers.
+    let silent = TcpListener::bind((address(), 0)).unwrap();
+    let mut agent = super::dev(&serde_json::json!({"start_join": [silent.local_addr().unwrap()]}));
+    assert_eq!(agent.stop(Signal::SIGINT).code(), Some(1));
+    assert!(!agent.log().contains("Failed to join"), "{}", agent.log());
+}

@@ -1,0 +1,7 @@
+//! Helpers that the test modules share.
+
+pub(crate) mod agent;
+pub(crate) mod authority;
+pub(crate) mod cluster;
+pub(crate) mod packet;
+pub(crate) mod value;

@@ -1,0 +1,7 @@
+//! The integration tests of the core, in one executable.
+
+mod examples;
+mod golden;
+mod interop;
+mod properties;
+mod tidy;

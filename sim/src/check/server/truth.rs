@@ -1,0 +1,273 @@
+//! The ground truth that all cluster checkers share: hosts, disks, clusters, and who has been served since when.
+
+use uwasa_core::trace::MemberStatus;
+
+use super::membership::Membership;
+use crate::fact::{DiskDamage, HostState, Moment, ServerFact};
+use crate::scenario::{FaultKind, Nanos, NodeIndex, ReadMode, Scenario, Servers, Verb, Watched};
+
+/// One member host.
+#[derive(Clone, Debug)]
+pub(super) struct Host {
+    pub(super) name: String,
+    pub(super) state: HostState,
+    /// Whether its agent is configured as a server.
+    pub(super) is_server: bool,
+    /// The Raft cluster of its data directory.
+    pub(super) cluster: Option<u64>,
+    /// Whether its server runs as a member of that cluster.
+    pub(super) has_replica: bool,
+    /// The last log entry that it has applied.
+    pub(super) applied: u64,
+    /// Its current term, and that of the last entry in its log.
+    pub(super) term: u64,
+    pub(super) log_term: u64,
+    pub(super) disk_hangs: bool,
+    pub(super) disk_full: bool,
+    /// An fsync that takes longer than an election lasts until then.
+    pub(super) slow_sync_until: Nanos,
+    /// It may have lost synced entries, until it has applied this index.
+    pub(super) lost_until: u64,
+    /// When its data directory was last deleted.
+    pub(super) wiped_at: Option<Nanos>,
+    /// The open faults that make its clock drift, or that stop it now and then.
+    pub(super) open_faults: u32,
+    /// Since when it has been healthy, with working links to a stable quorum.
+    pub(super) served_since: Option<Nanos>,
+    /// Its status in the leader's gossip, at the last tick with a quorum.
+    pub(super) gossip: Option<MemberStatus>,
+}
+
+/// What the facts so far say about the cluster.
+#[derive(Debug)]
+pub(super) struct Truth {
+    pub(super) plan: Servers,
+    pub(super) hosts: Vec<Host>,
+    /// All Raft clusters so far. The last is the current one.
+    pub(super) clusters: Vec<u64>,
+    pub(super) membership: Membership,
+    /// The leader of the highest term in the current cluster, and since when.
+    pub(super) leader: Option<(NodeIndex, Nanos)>,
+    term: u64,
+    /// When a restore or another cluster last replaced the state store.
+    pub(super) replaced_at: Option<Nanos>,
+    /// Whether a backup was restored in the current cluster.
+    pub(super) is_restored: bool,
+    /// A server of an earlier cluster runs, so a client may talk to either cluster.
+    is_split: bool,
+    /// Whether no server is paused or blocked, or has a disk that stalls or is full.
+    pub(super) are_servers_responsive: bool,
+    /// Leases and session TTLs hold only if this does.
+    pub(super) has_true_clocks: bool,
+    /// Whether no clock is ever wrong and no CPU slow.
+    pub(super) has_punctual_timers: bool,
+    /// The position in `plan.clients` of the group of each client that uses keys.
+    groups: Vec<usize>,
+}
+
+impl Truth {
+    pub(super) fn new(scenario: &Scenario, plan: Servers) -> Self {
+        let host = |node| Host {
+            name: scenario.node_name(node).to_owned(),
+            state: HostState::Off,
+            is_server: node < plan.count,
+            cluster: None,
+            has_replica: false,
+            applied: 0,
+            term: 0,
+            log_term: 0,
+            disk_hangs: false,
+            disk_full: false,
+            slow_sync_until: 0,
+            lost_until: 0,
+            wiped_at: None,
+            open_faults: 0,
+            served_since: None,
+            gossip: None,
+        };
+        let groups = plan.clients.iter().enumerate();
+        let is_clock = |kind: &FaultKind| matches!(kind, FaultKind::Clock { .. });
+        let is_late = |kind: &FaultKind| is_clock(kind) || matches!(kind, FaultKind::Slow { .. });
+        Self {
+            hosts: (0..scenario.members_len()).map(host).collect(),
+            clusters: Vec::new(),
+            membership: Membership::default(),
+            leader: None,
+            term: 0,
+            replaced_at: None,
+            is_restored: false,
+            is_split: false,
+            are_servers_responsive: true,
+            has_true_clocks: !scenario.faults.iter().any(|fault| is_clock(&fault.kind)),
+            has_punctual_timers: !scenario.faults.iter().any(|fault| is_late(&fault.kind)),
+            groups: groups.flat_map(|(group, it)| it.on.iter().map(move |_| group)).collect(),
+            plan,
+        }
+    }
+
+    pub(super) fn host(&self, node: NodeIndex) -> &Host {
+        &self.hosts[node as usize]
+    }
+
+    pub(super) fn name(&self, node: NodeIndex) -> &str {
+        &self.host(node).name
+    }
+
+    /// "key a" or "service web".
+    pub(super) fn describe(&self, target: Watched) -> String {
+        match target {
+            Watched::Key(key) => format!("key {}", self.plan.keys[key as usize]),
+            Watched::Prefix(key) => format!("prefix {}", self.plan.keys[key as usize]),
+            Watched::Service(it) => format!("service {}", self.plan.services[it as usize].name),
+        }
+    }
+
+    /// The read mode of a client; `None` if it is no `read` client.
+    pub(super) fn read_mode(&self, client: u32) -> Option<ReadMode> {
+        match self.plan.clients[*self.groups.get(client as usize)?].verb {
+            Verb::Read { mode, .. } => Some(mode),
+            _ => None,
+        }
+    }
+
+    /// The hosts that can run a server.
+    pub(super) fn servers(&self) -> impl Iterator<Item = (NodeIndex, &Host)> + Clone {
+        (0..self.plan.hosts()).zip(&self.hosts)
+    }
+
+    /// Whether a host's data belongs to the current cluster.
+    pub(super) fn is_current(&self, node: NodeIndex) -> bool {
+        self.host(node).cluster.is_some_and(|cluster| self.clusters.last() == Some(&cluster))
+    }
+
+    /// Whether one state store answers all clients.
+    pub(super) fn has_one_history(&self) -> bool {
+        !self.is_split
+    }
+
+    /// Whether the current state store, and only that one, can have answered a request that began then.
+    pub(super) fn is_in_history(&self, began: Nanos) -> bool {
+        self.has_one_history() && self.replaced_at.is_none_or(|at| at < began)
+    }
+
+    /// Since when a host has been served by a quorum with one leader.
+    pub(super) fn led_since(&self, node: NodeIndex) -> Option<Nanos> {
+        Some(self.host(node).served_since?.max(self.leader?.1))
+    }
+
+    /// Notes a fact. Returns whether it has replaced the state store that clients see.
+    pub(super) fn hear(&mut self, Moment { at, node }: Moment, fact: &ServerFact) -> bool {
+        let was_split = self.is_split;
+        let mut is_replaced = false;
+        match fact {
+            ServerFact::InCluster(cluster) => is_replaced = self.join(node, *cluster),
+            ServerFact::Restored { .. } => {
+                self.is_restored |= self.is_current(node);
+                is_replaced = true;
+            }
+            ServerFact::Leads { term } if self.is_current(node) && *term >= self.term => {
+                (self.leader, self.term) = (Some((node, at)), *term);
+            }
+            ServerFact::Membership { voters, .. } if self.is_current(node) => {
+                self.membership
+                    .change(voters, |voter| self.hosts[voter as usize].cluster.is_some());
+            }
+            _ => self.hear_host(at, node, fact),
+        }
+        if is_replaced || was_split != self.is_split {
+            self.replaced_at = Some(at);
+        }
+        is_replaced || was_split != self.is_split
+    }
+
+    /// Returns whether the cluster is new and replaces another.
+    fn join(&mut self, node: NodeIndex, cluster: u64) -> bool {
+        self.hosts[node as usize].cluster = Some(cluster);
+        if self.clusters.contains(&cluster) {
+            return false;
+        }
+        self.clusters.push(cluster);
+        (self.membership, self.leader, self.term) = (Membership::default(), None, 0);
+        self.is_restored = false;
+        self.look_for_split();
+        self.clusters.len() > 1
+    }
+
+    fn look_for_split(&mut self) {
+        let is_split =
+            self.servers().any(|(node, host)| host.has_replica && !self.is_current(node));
+        self.is_split = is_split;
+    }
+
+    fn hear_host(&mut self, at: Nanos, node: NodeIndex, fact: &ServerFact) {
+        let Some(host) = self.hosts.get_mut(node as usize) else { return };
+        match *fact {
+            ServerFact::Reached { index } => {
+                host.applied = index;
+                return;
+            }
+            ServerFact::Sees(sight) => return host.term = sight.term,
+            ServerFact::Written { term, .. } => return host.log_term = term,
+            ServerFact::Follows => {
+                self.leader.take_if(|(leader, _)| *leader == node);
+                return;
+            }
+            ServerFact::Began { index, .. } => (host.has_replica, host.applied) = (true, index),
+            ServerFact::Ended => {
+                host.has_replica = false;
+                self.leader.take_if(|(leader, _)| *leader == node);
+            }
+            ServerFact::Host(state) => host.state = state,
+            ServerFact::DiskHangs(hangs) => host.disk_hangs = hangs,
+            ServerFact::SyncsSlowly { takes } if takes > self.plan.election => {
+                host.slow_sync_until = at.saturating_add(takes);
+            }
+            ServerFact::DiskFull(is_full) => host.disk_full = is_full,
+            ServerFact::DiskDamaged(DiskDamage::Wiped) => {
+                (host.cluster, host.wiped_at, host.applied, host.lost_until) =
+                    (None, Some(at), 0, 0);
+                self.membership.forget(node);
+            }
+            ServerFact::DiskDamaged(DiskDamage::Zeroed | DiskDamage::Truncated) => {
+                let highest = self.servers().map(|(_, host)| host.applied).max().unwrap_or(0);
+                self.hosts[node as usize].lost_until = highest + 1;
+            }
+            _ => return,
+        }
+        self.look_for_split();
+        self.disturb(node);
+    }
+
+    /// A fault of the scenario begins or ends.
+    pub(super) fn hear_fault(&mut self, fault: u32, begins: bool, scenario: &Scenario) {
+        let kind = &scenario.faults[fault as usize].kind;
+        let Some(nodes) = kind.nature().nodes else { return self.disturb_all() };
+        let adds_server = self.plan.new_servers.iter().any(|new| new.fault == fault);
+        let stays_open = match kind {
+            FaultKind::Clock { drift_ppm, .. } => *drift_ppm != 0,
+            FaultKind::Pause { cycle, .. } | FaultKind::Block { cycle, .. } => cycle.is_some(),
+            _ => false,
+        };
+        for node in nodes {
+            let Some(host) = self.hosts.get_mut(*node as usize) else { continue };
+            host.is_server |= adds_server;
+            if stays_open {
+                host.open_faults =
+                    host.open_faults.saturating_add_signed(if begins { 1 } else { -1 });
+            }
+            self.disturb(*node);
+        }
+    }
+
+    /// A change on a host restarts the deadlines of its clients; a change on a server restarts those of all.
+    fn disturb(&mut self, node: NodeIndex) {
+        self.hosts[node as usize].served_since = None;
+        if self.host(node).is_server {
+            self.disturb_all();
+        }
+    }
+
+    fn disturb_all(&mut self) {
+        self.hosts.iter_mut().for_each(|host| host.served_since = None);
+    }
+}

@@ -1,0 +1,177 @@
+//! What the clients in each zone experienced in one run. Times are in microseconds, as in the history that stores it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::scenario::{Measure, NodeIndex};
+
+/// The impact of a run's faults on its clients.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Impact {
+    /// One entry per region of the scenario.
+    pub zones: Vec<Zone>,
+    /// In order of their start.
+    pub outages: Vec<Outage>,
+    /// In order of time.
+    pub locks_lost: Vec<LostLock>,
+}
+
+/// A region, as its clients saw the run.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Zone {
+    /// The name of the region.
+    pub name: String,
+    /// What it has clients for.
+    pub measures: Vec<Measure>,
+    /// The longest wait of a writer, also if it was too short to be an [`Outage`].
+    pub slowest_write: u64,
+}
+
+/// A period in which clients in a zone could not write, or got wrong answers about a service.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Outage {
+    /// Its position in [`Impact::zones`].
+    pub zone: u16,
+    /// What was wrong.
+    pub measure: Measure,
+    /// The service; empty for writes.
+    pub service: String,
+    /// When the first client was affected.
+    pub from: u64,
+    /// When the last one recovered.
+    pub until: u64,
+    /// A client had not recovered when it stopped or the run ended, so the times are lower bounds.
+    pub unresolved: bool,
+    /// How many clients were affected.
+    pub clients: u32,
+    /// The longest time for one of them.
+    pub longest: u64,
+    /// The host of that client.
+    pub host: NodeIndex,
+    /// The host of the first instance that it was wrongly given or not given.
+    pub instance: Option<NodeIndex>,
+    /// The same in its last wrong answer: the instance that kept the outage going.
+    pub last_instance: Option<NodeIndex>,
+    /// The first error that it got; empty if there was none.
+    pub error: String,
+}
+
+/// A lock that was taken from its holder, or that the holder had to give up.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LostLock {
+    /// The key.
+    pub key: String,
+    /// The holder's host.
+    pub host: NodeIndex,
+    /// The position of that host's region in [`Impact::zones`].
+    pub zone: u16,
+    /// When it had acquired the lock.
+    pub acquired: u64,
+    /// When it lost it: the holder stopped working, or the servers freed the key.
+    pub at: u64,
+    /// When and why the holder stopped working; `None`: it still worked at the end of the run.
+    pub stopped: Option<(u64, HolderStop)>,
+    /// When and why the leader ended its session.
+    pub session_ended: Option<(u64, SessionCause)>,
+    /// The lock delay of that session.
+    pub lock_delay: u64,
+    /// When the lock was next acquired, and on which host.
+    pub next: Option<(u64, NodeIndex)>,
+    /// How long it took until then, or until the end of the run.
+    pub handover: u64,
+}
+
+/// Why a holder stopped working.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum HolderStop {
+    /// Its host lost power.
+    HostOff,
+    /// Its agent exited.
+    NoAgent,
+    /// It could not renew the session for a whole TTL.
+    NotRenewed,
+    /// Its blocking query on the key failed repeatedly, last with this error.
+    MonitorFailed(String),
+    /// It learned that the key was no longer its own.
+    Revoked,
+    /// It finished its work without learning that.
+    Finished,
+}
+
+/// Why the leader ended a session.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum SessionCause {
+    /// Its client destroyed it.
+    Destroyed,
+    /// Its TTL expired.
+    Expired,
+    /// Its node was deregistered.
+    NodeGone,
+    /// This check was deregistered.
+    CheckRemoved(String),
+    /// This check became critical.
+    CheckCritical(String),
+}
+
+/// The value of a [`Measure`] in one run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Reading {
+    /// Microseconds, or a count.
+    pub value: u64,
+    /// The trouble had not ended, so `value` is a lower bound.
+    pub unresolved: bool,
+}
+
+impl Impact {
+    /// The value of `measure` for the clients in `zone` and for one lock key or service. `None` stands for all of them.
+    #[must_use]
+    pub fn reading(&self, measure: Measure, zone: Option<&str>, subject: Option<&str>) -> Reading {
+        let is_zone = |it: &Zone| zone.is_none_or(|name| name == it.name);
+        let counts = |index: u16, name: &str| {
+            self.zones.get(usize::from(index)).is_some_and(is_zone)
+                && subject.is_none_or(|it| it == name)
+        };
+        let worst = |all: Reading, (value, unresolved): (u64, bool)| Reading {
+            value: all.value.max(value),
+            unresolved: all.unresolved || unresolved,
+        };
+        let locks = self.locks_lost.iter().filter(|it| counts(it.zone, &it.key));
+        let mut floor = Reading::default();
+        if measure == Measure::LocksLost {
+            return Reading { value: locks.count() as u64, ..floor };
+        }
+        if measure == Measure::LockHandover {
+            return locks.map(|it| (it.handover, it.next.is_none())).fold(floor, worst);
+        }
+        if measure == Measure::WritesUnavailable {
+            let zones = self.zones.iter().filter(|it| is_zone(it));
+            floor.value = zones.map(|it| it.slowest_write).max().unwrap_or(0);
+        }
+        let outages = self.outages.iter().filter(|it| it.measure == measure);
+        let outages = outages.filter(|it| counts(it.zone, &it.service));
+        outages.map(|it| (it.longest, it.unresolved)).fold(floor, worst)
+    }
+
+    /// The name of a zone; empty for a position outside [`Impact::zones`].
+    #[must_use]
+    pub fn zone_name(&self, zone: u16) -> &str {
+        self.zones.get(usize::from(zone)).map_or("", |it| &it.name)
+    }
+}
+
+impl Reading {
+    /// In seconds, or as a count.
+    pub(crate) fn number(self, measure: Measure) -> f64 {
+        self.value as f64 / if measure.is_count() { 1.0 } else { 1e6 }
+    }
+}

@@ -1,0 +1,228 @@
+//! What the clients in each zone experienced: the table on the first screen, and its chart.
+
+use std::collections::BTreeMap;
+
+use super::answers::Run;
+use super::axis::Axis;
+use super::chart::{BLUE, Bar, Chart, Fill, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION};
+use super::figures::Figure;
+use super::markup::{Page, escape};
+use super::servers::{Told, omitted, time};
+use super::{flags, timeline};
+use crate::history::locks;
+use crate::metrics::impact::{LostLock, Outage};
+use crate::outcome::{LONGEST, Shown, WriteFigures, ZoneFigures, host_in_zone, length};
+use crate::scenario::{Measure, named, short};
+
+/// The name of the chart.
+pub(super) const STEM: &str = "servers-clients";
+pub(super) const STYLE: &str = include_str!("../../assets/zones.css");
+
+/// Most lost locks on the first screen, and in their own section.
+const LOCKS_FIRST: usize = 2;
+const LOCKS_LISTED: usize = 200;
+/// Most rows of outages and of locks in the chart, and most bars in a row.
+const OUTAGE_LANES: usize = 9;
+const LOCK_LANES: usize = 3;
+const BARS_MAX: usize = 600;
+/// A wait for a write is highlighted from this many microseconds on. Every other figure is if it is not zero.
+const SLOW_WRITE: u64 = 1_000_000;
+
+/// The figures of a run whose clients write, lock or look up.
+pub(super) fn measured(run: Run<'_>) -> Option<&WriteFigures> {
+    run.writes.filter(|writes| !writes.zones.is_empty())
+}
+
+/// The seed that is shown in detail, with the locks that were lost in it.
+fn locks_lost<'a>(run: Run<'a>, writes: &'a WriteFigures) -> Option<(u64, &'a [LostLock])> {
+    let chosen = || Some(Shown::of(run.outcome, run.results, Some(writes))?.seed);
+    let seed = run.recorded.map(|it| it.seed).or_else(chosen)?;
+    let (_, found) = run.results.iter().zip(&writes.seeds).find(|(it, _)| it.seed == seed)?;
+    Some((seed, &found.impact.locks_lost[..])).filter(|(_, lost)| !lost.is_empty())
+}
+
+/// The table of zones, and the first lost locks.
+pub(super) fn screen(page: &mut Page, run: Run<'_>, writes: &WriteFigures) {
+    let seeds = writes.seeds.len();
+    page.raw("<div class=\"impact\">\n<div class=\"wide\"><table>\n");
+    let over =
+        if seeds == 1 { String::new() } else { format!(": median (worst) of {seeds} seeds") };
+    let mut readings = writes.zones.iter().flat_map(|zone| &zone.readings).flat_map(|(_, all)| all);
+    let open =
+        if readings.any(|it| it.unresolved) { " ≥ marks one that did not end." } else { "" };
+    page.element("caption", &format!("{LONGEST}{over}.{open}"));
+    page.raw("<thead><tr><th>What clients saw</th>");
+    writes.zones.iter().for_each(|zone| page.element("th class=\"n\"", &zone.heading()));
+    page.raw("</tr></thead>\n<tbody>\n");
+    for measure in Measure::among(&writes.zones) {
+        page.raw("<tr>");
+        page.element("th scope=\"row\"", measure.label());
+        writes.zones.iter().for_each(|zone| cell(page, zone, measure));
+        page.raw("</tr>\n");
+    }
+    page.raw("</tbody></table></div>\n");
+    if let Some((seed, lost)) = locks_lost(run, writes) {
+        page.raw("<div class=\"locks\">\n");
+        page.element("h2", &format!("Locks lost in seed {seed}"));
+        for lock in lost.iter().take(LOCKS_FIRST) {
+            let movement = escape(&lock.movement(|host| host_in_zone(run.scenario, host)));
+            page.raw(format_args!("<p>{movement}."));
+            page.element("small", &format!("Why: {}.", lock.why()));
+            page.raw("</p>\n");
+        }
+        if lost.len() > LOCKS_FIRST {
+            page.element("p class=\"none\"", &format!("{} more below.", lost.len() - LOCKS_FIRST));
+        }
+        page.raw("</div>\n");
+    }
+    page.raw("</div>\n");
+}
+
+fn cell(page: &mut Page, zone: &ZoneFigures, measure: Measure) {
+    let Some([median, worst]) = zone.median_and_worst(measure) else {
+        return page.element("td class=\"n none\"", "no client");
+    };
+    let least = if measure == Measure::WritesUnavailable { SLOW_WRITE } else { 1 };
+    page.raw(if worst.value >= least { "<td class=\"n hit\">" } else { "<td class=\"n\">" });
+    let element = if median.value >= least { "b" } else { "span" };
+    let [median, worst] = [median, worst].map(|it| it.words(measure));
+    page.element(element, &median);
+    if worst != median {
+        page.element("small", &format!("({worst})"));
+    }
+    page.raw("</td>\n");
+}
+
+/// The section with all lost locks of the seed that is shown.
+pub(super) fn lock_section(page: &mut Page, run: Run<'_>) {
+    let Some((seed, lost)) = run.writes.and_then(|writes| locks_lost(run, writes)) else { return };
+    let host = |host| host_in_zone(run.scenario, host);
+    let row = |lock: &LostLock| {
+        let next = lock.next.map_or(["nobody".to_owned(), String::new()], |(_, next)| {
+            [host(next), length(lock.handover)]
+        });
+        let lost = [named(&lock.key), host(lock.host), length(lock.at), lock.why()];
+        lost.into_iter().chain(next).collect()
+    };
+    page.fold("Lost locks", &format!("{} in seed {seed}", lost.len()), false, |page| {
+        let rows: Vec<Vec<String>> = lost.iter().take(LOCKS_LISTED).map(row).collect();
+        page.table(&["Key", "Holder", "#Lost at", "Why", "Next holder", "#after"], &rows);
+        let text = "summary.json has those of all seeds. `sim why` with --lock KEY gives the chain of causes.";
+        page.element("p class=\"none\"", text);
+    });
+}
+
+const HOLDS: Fill = Fill(BLUE, 0.85);
+/// The colours of outages, in the order of the legend.
+const LEGEND: [(Fill, &str); 5] = [
+    (Fill(VERMILLION, 1.0), "no write"),
+    (Fill(PURPLE, 1.0), "dead instance"),
+    (Fill(ORANGE, 0.65), "unreachable instance"),
+    (Fill(PURPLE, 0.4), "healthy one withheld"),
+    (Fill(SOFT, 0.8), "lookup failed"),
+];
+
+/// The entry of [`LEGEND`] for a measure, and the name of its row.
+fn style(measure: Measure) -> (usize, String) {
+    let [dns, http] =
+        [true, false].map(|dns| Measure::of_lookups(dns).iter().position(|it| *it == measure));
+    let via = if dns.is_some() { "DNS" } else { "HTTP" };
+    match dns.or(http) {
+        Some(kind) => {
+            (kind + 1, format!("{via} {}", ["dead", "unreachable", "withheld", "failed"][kind]))
+        }
+        None => (0, "writes".into()),
+    }
+}
+
+/// The outages and lock holders of the recorded run over time; `None`: no client writes, locks or looks up.
+pub(super) fn figure(told: Told<'_>) -> Option<Figure> {
+    let Told { scenario, document, servers } = told;
+    let (mut rows, left_out) = outage_lanes(told);
+    let is_drawn = |fill: &Fill| rows.iter().flat_map(|row| &row.bars).any(|bar| bar.fill == *fill);
+    let mut legend: Vec<_> = LEGEND.into_iter().filter(|(fill, _)| is_drawn(fill)).collect();
+    let locks = lock_lanes(told);
+    legend.extend(locks.first().map(|_| (HOLDS, "holds the lock")));
+    rows.extend(locks);
+    rows.first()?;
+    let title = "Clients";
+    let chart = Chart {
+        title: title.into(),
+        subtitle: told.subtitle(),
+        x: Axis::to("time in seconds", time(document.duration)),
+        y: Axis::to(&format!("what the clients in each zone saw in seed {}", document.seed), 1.0),
+        flags: flags::of(scenario),
+        lanes: Lanes { rows, legend, ..Lanes::default() },
+        ..Chart::default()
+    };
+    let more = if left_out > 0 {
+        format!(" {left_out} more rows are in summary.json.")
+    } else {
+        String::new()
+    };
+    let caption = format!(
+        "One run, seed {}. A bar lasts while at least one client in the zone is affected, so it can be longer than the \
+         time in the table, which is that of one client. Writes that succeed within a second have no bar. Only the kinds \
+         of wrong lookups that occurred have a row. `sim why` with --lock KEY or --service NAME gives the causes.{more}{}{}",
+        document.seed,
+        omitted(servers),
+        timeline::marked(scenario)
+    );
+    Some(Figure { stem: STEM.into(), title: title.into(), caption, chart: Some(chart) })
+}
+
+/// A row for each zone and measure, and the number of rows that were left out.
+fn outage_lanes(told: Told<'_>) -> (Vec<Lane>, usize) {
+    let impact = &told.servers.impact;
+    let mut all: BTreeMap<(u16, Measure), Vec<(u64, u64)>> = BTreeMap::new();
+    for (index, zone) in (0..).zip(&impact.zones) {
+        if zone.measures.contains(&Measure::WritesUnavailable) {
+            all.insert((index, Measure::WritesUnavailable), Vec::new());
+        }
+    }
+    for &Outage { zone, measure, from, until, .. } in &impact.outages {
+        let spans = all.entry((zone, measure)).or_default();
+        // Outages of different services overlap.
+        match spans.last_mut().filter(|last| last.1 >= from) {
+            Some(last) => last.1 = last.1.max(until),
+            None => spans.push((from, until)),
+        }
+    }
+    let mut all: Vec<_> = all.into_iter().collect();
+    let left_out = all.len().saturating_sub(OUTAGE_LANES);
+    let total = |spans: &[(u64, u64)]| spans.iter().map(|(from, until)| until - from).sum::<u64>();
+    all.sort_by_key(|((_, measure), spans)| {
+        (*measure != Measure::WritesUnavailable, !total(spans))
+    });
+    all.truncate(OUTAGE_LANES);
+    all.sort_by_key(|(key, _)| *key);
+    let lane = |((zone, measure), spans): ((u16, Measure), Vec<(u64, u64)>)| {
+        let (kind, mut label) = style(measure);
+        if impact.zones.len() > 1 {
+            label = format!("{}: {label}", short(impact.zone_name(zone), 12));
+        }
+        let bar = |(from, until): (u64, u64)| {
+            let texts = vec![length(until.saturating_sub(from))];
+            Bar { from: time(from), until: time(until), fill: LEGEND[kind].0, texts, spills: true }
+        };
+        Lane { label, bars: spans.into_iter().take(BARS_MAX).map(bar).collect() }
+    };
+    (all.into_iter().map(lane).collect(), left_out)
+}
+
+/// A row for each of the first locks, those that were lost first.
+fn lock_lanes(told: Told<'_>) -> Vec<Lane> {
+    let Told { scenario, document, servers } = told;
+    let mut keys: Vec<(u32, &String)> = (0..).zip(&servers.keys).collect();
+    keys.sort_by_key(|(_, name)| servers.impact.locks_lost.iter().all(|it| it.key != **name));
+    let bar = |it: &locks::Tenure| {
+        let texts = vec![host_in_zone(scenario, it.host), named(scenario.node_name(it.host))];
+        Bar { from: time(it.from), until: time(it.until), fill: HOLDS, texts, spills: false }
+    };
+    let lane = |(key, name): (u32, &String)| {
+        let tenures = locks::tenures(servers, key, document.duration);
+        let bars: Vec<Bar> = tenures.iter().take(BARS_MAX).map(bar).collect();
+        (!bars.is_empty()).then(|| Lane { label: format!("lock {}", named(name)), bars })
+    };
+    keys.into_iter().filter_map(lane).take(LOCK_LANES).collect()
+}

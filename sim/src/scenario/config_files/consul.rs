@@ -1,0 +1,138 @@
+//! The files of `consul` as changes.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde_json::{Map, Value as Json, json};
+use uwasa_config::consul::declare::key;
+use uwasa_config::consul::keys::{AgentConfig, DnsConfig, GossipConfig, LimitsConfig, RaftConfig};
+use uwasa_config::consul::{RawConfig, file, values};
+use uwasa_config::serf::Gossip;
+use uwasa_core::config::Options;
+
+use super::account::{Account, PROGRAMS, WARM};
+use super::changes::{Changes, duration};
+use super::consul_keys::{Meaning, NO_SERVERS, meanings};
+use super::gossip::{self, Pool};
+use super::sources::{Agent, Source};
+use super::{ConfigError, services};
+
+pub(super) fn translate(sources: &[Source], changes: &mut Changes) -> Result<Account, ConfigError> {
+    let is_read = |source: &&Source| !source.is_found || file::format_of(&source.path).is_some();
+    let mut sources: Vec<&Source> = sources.iter().filter(is_read).collect();
+    // `consul` reads all of `-config-file` before any of `-config-dir`.
+    sources.sort_by_key(|source| source.is_dir_flag);
+    let mut account = Account::new(Agent::Consul, &sources);
+    let (mut raw, documents) = merge(&sources, &mut account)?;
+    sort_keys(&mut raw, changes, &mut account);
+    values::numbers(&raw)
+        .and_then(|()| values::gossip_key(&raw))
+        .and_then(|()| values::services(&raw))
+        .map_err(|error| ConfigError::ConsulValue {
+            files: account.file_names(),
+            error: error.into(),
+        })?;
+    let config = GossipConfig::read(&raw);
+    let pool = Pool {
+        preset: ("lan", &Options::lan()),
+        // Every agent but a development server has a data directory.
+        options: &Options { snapshot: true, ..config.lan_options() },
+        named: &Gossip::new(),
+        encrypts: !config.encrypt.is_empty(),
+    };
+    gossip::set(&pool, changes, &mut account);
+    if raw.has(key!("retry_interval")) {
+        changes.set_in(("start", "kind"), "retry", &duration(config.retry_interval));
+    }
+    if !raw.watches.is_empty() {
+        account.add("watches", Some(PROGRAMS));
+    }
+    if changes.has_servers() {
+        set_servers(&raw, changes, &account)?;
+        let mut agent = agent_table(&raw);
+        services::translate((&raw, &documents), &mut agent, changes, &mut account)?;
+        changes.set("agent", &agent);
+    } else {
+        for (key, count) in [("services", raw.services.len()), ("checks", raw.checks.len())] {
+            if count > 0 {
+                account.add(key, Some(NO_SERVERS));
+            }
+        }
+    }
+    Ok(account)
+}
+
+/// The merged settings, and each file as it was written.
+fn merge(
+    sources: &[&Source],
+    account: &mut Account,
+) -> Result<(RawConfig, Vec<Json>), ConfigError> {
+    let (mut raw, mut documents) = (RawConfig::default(), Vec::new());
+    for Source { path, text, .. } in sources {
+        let file = file::parse(text, file::format_of(path) == Some("hcl")).map_err(|error| {
+            ConfigError::ConsulFile { path: path.clone(), error: error.without_values().into() }
+        })?;
+        account.notes.extend(file.repeated.iter().map(|(key, position)| {
+            format!("{}: {key} is set again ({position}): the last value is used", path.display())
+        }));
+        account.notes.extend(file.is_blank.then(|| format!("{} is empty", path.display())));
+        raw.merge(file.raw);
+        documents.push(file.value);
+    }
+    Ok((raw, documents))
+}
+
+/// Records every key that is set, and unsets those that are not simulated: nothing is required of their values.
+fn sort_keys(raw: &mut RawConfig, changes: &Changes, account: &mut Account) {
+    let mut simulated = BTreeSet::new();
+    for (key, meaning) in meanings().filter(|(key, _)| raw.has(key)) {
+        let why_not = match meaning {
+            Some(Meaning::Cluster) if !changes.has_servers() => Some(NO_SERVERS),
+            Some(Meaning::Join) if !changes.starts_cold() => Some(WARM),
+            Some(Meaning::Gossip | Meaning::Cluster | Meaning::Join) => None,
+            Some(Meaning::Nothing(reason)) => Some(reason),
+            None => Some("the simulator does not model this"),
+        };
+        simulated.extend(why_not.is_none().then_some(key));
+        account.add(key, why_not);
+    }
+    raw.retain(|key| simulated.contains(key));
+}
+
+fn set_servers(
+    raw: &RawConfig,
+    changes: &mut Changes,
+    account: &Account,
+) -> Result<(), ConfigError> {
+    const SERVERS: (&str, &str) = ("servers", "count");
+    changes.set_in(SERVERS, "election", &duration(RaftConfig::read(raw).election()));
+    let expect = AgentConfig::read(raw).bootstrap_expect as u64;
+    if let Some(servers) = changes.servers().filter(|servers| *servers < expect) {
+        return Err(ConfigError::TooFewServers { files: account.file_names(), expect, servers });
+    }
+    // The files of a client do not have it.
+    if expect > 0 {
+        changes.set_in(SERVERS, "bootstrap_expect", &expect.into());
+    }
+    Ok(())
+}
+
+/// The scenario's `agent` table, without services and checks.
+fn agent_table(raw: &RawConfig) -> Json {
+    let dns = DnsConfig::read(raw);
+    let ttl = |(name, seconds): (&String, &u32)| {
+        (name.clone(), duration(Duration::from_secs((*seconds).into())))
+    };
+    let service_ttl: Map<String, Json> = raw.service_ttl.iter().map(ttl).collect();
+    json!({
+        "rpc_hold_timeout": duration(RaftConfig::read(raw).rpc_hold_timeout),
+        "session_ttl_min": duration(LimitsConfig::read(raw).session_ttl_min),
+        "leave_on_terminate": AgentConfig::read(raw).leave_on_terminate,
+        "dns": {
+            "allow_stale": dns.allow_stale,
+            "max_stale": dns.max_stale.map(duration),
+            "only_passing": dns.only_passing,
+            "service_ttl": (!service_ttl.is_empty()).then_some(service_ttl),
+        },
+    })
+}

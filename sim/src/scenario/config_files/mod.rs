@@ -1,0 +1,127 @@
+//! `--config-file` and `--config-dir`: the files of a `serf` or `consul` agent as `--set` changes of a scenario.
+//!
+//! Hashes, reports, sweeps and replay commands carry such changes already. The files describe the whole agent, so its
+//! defaults replace the scenario's agent settings too. Nothing that the files name is opened, resolved or run, and no
+//! secret enters a change.
+
+mod account;
+mod changes;
+mod consul;
+mod consul_keys;
+mod error;
+mod gossip;
+mod serf;
+mod services;
+mod sources;
+
+use std::path::{Path, PathBuf};
+
+pub(crate) use account::Account;
+use changes::Changes;
+pub(crate) use error::ConfigError;
+pub(crate) use sources::ConfigPath;
+use sources::{Agent, Source};
+
+use super::{Scenario, ScenarioErrors, parse, read};
+
+/// The configuration files of a command, each read once; there may be none.
+#[derive(Debug)]
+pub(crate) struct ConfigFiles {
+    sources: Vec<Source>,
+}
+
+/// A scenario with configuration files applied.
+#[derive(Debug)]
+pub(crate) struct Configured {
+    pub(crate) scenario: Scenario,
+    /// The changes that stand for the files, then those of the user.
+    pub(crate) sets: Vec<String>,
+    /// What became of each key; `None` without files.
+    pub(crate) account: Option<Account>,
+}
+
+impl ConfigFiles {
+    /// Reads files and directories, given in the order of the command line.
+    ///
+    /// # Errors
+    /// One cannot be read, or a directory holds no configuration.
+    pub(crate) fn read(paths: &[ConfigPath]) -> Result<Self, ConfigError> {
+        sources::read(paths).map(|sources| Self { sources })
+    }
+
+    /// These files, followed by more files or directories that override them.
+    ///
+    /// # Errors
+    /// Those of [`Self::read`].
+    pub(crate) fn and(&self, more: &[PathBuf]) -> Result<Self, ConfigError> {
+        let more: Vec<_> =
+            more.iter().map(|path| ConfigPath { path: path.clone(), is_dir_flag: true }).collect();
+        Ok(Self { sources: [self.sources.clone(), sources::read(&more)?].concat() })
+    }
+
+    /// Loads a scenario, applies the files, and then the user's `sets`.
+    ///
+    /// # Errors
+    /// The problems of the files, or else those of the changed scenario.
+    pub(crate) fn load(&self, file: &Path, sets: &[String]) -> Result<Configured, ScenarioErrors> {
+        self.parse(&read(file)?, file, sets)
+    }
+
+    /// [`Self::load`] for a scenario that has been read.
+    ///
+    /// # Errors
+    /// Those of [`Self::load`].
+    pub(crate) fn parse(
+        &self,
+        text: &str,
+        file: &Path,
+        sets: &[String],
+    ) -> Result<Configured, ScenarioErrors> {
+        // `parse` reports a scenario that is not TOML.
+        let changes = (!self.sources.is_empty()).then(|| Changes::to(text, file, sets)).flatten();
+        let Some(mut changes) = changes else {
+            let scenario = parse(text, file, sets)?;
+            return Ok(Configured { scenario, sets: sets.to_vec(), account: None });
+        };
+        let mut account = self
+            .translate(&mut changes)
+            .map_err(|error| ScenarioErrors { file: file.to_owned(), messages: error.lines() })?;
+        account.replaced = changes.replaced;
+        let all = [changes.sets.as_slice(), sets].concat();
+        match parse(text, file, &all) {
+            Ok(scenario) => Ok(Configured { scenario, sets: all, account: Some(account) }),
+            Err(mut errors) => {
+                let files = account.file_names();
+                for message in &mut errors.messages {
+                    if let Some(rest) = changes.sets.iter().find_map(|set| after_set(message, set))
+                    {
+                        *message = format!("{} with {files}{rest}", file.display());
+                    }
+                }
+                Err(errors)
+            }
+        }
+    }
+
+    fn translate(&self, changes: &mut Changes) -> Result<Account, ConfigError> {
+        match sources::agent(&self.sources)? {
+            Some((Agent::Serf, sign)) if changes.has_servers() => {
+                Err(ConfigError::SerfWithServers { sign })
+            }
+            Some((Agent::Consul, _)) => consul::translate(&self.sources, changes),
+            None if changes.has_servers() => consul::translate(&self.sources, changes),
+            Some((Agent::Serf, _)) | None => serf::translate(&self.sources, changes),
+        }
+    }
+}
+
+/// The rest of a message about this change, which the user never typed. Messages shorten long changes with `…`.
+fn after_set<'a>(message: &'a str, set: &str) -> Option<&'a str> {
+    let quoted = message.strip_prefix("--set ")?;
+    let shortened = || quoted.split_once('…').filter(|(start, _)| set.starts_with(start));
+    let rest = quoted.strip_prefix(set).or_else(|| Some(shortened()?.1))?;
+    rest.starts_with(':').then_some(rest)
+}
+
+#[cfg(test)]
+mod tests;

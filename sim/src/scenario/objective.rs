@@ -1,0 +1,321 @@
+//! Service level objectives: `[[expect]]` blocks that bound what the clients in a zone experience.
+
+use serde::{Deserialize, Serialize};
+
+use super::field::{Field, Table};
+use super::problem::{Problems, closest, one_of};
+use super::units::PPM;
+use crate::scenario::{LookupKind, Nanos, NodeIndex, Scenario, Servers, Verb, Watched};
+
+/// The keys of these blocks, in the order of [`Measure::ALL`].
+pub(super) const KEYS: [&str; 11] = [
+    "writes_unavailable",
+    "locks_lost",
+    "lock_handover",
+    "dns_dead",
+    "dns_unreachable",
+    "dns_withheld",
+    "dns_failed",
+    "http_dead",
+    "http_unreachable",
+    "http_withheld",
+    "http_failed",
+];
+
+/// A figure that is measured for the clients of each zone. All but [`Measure::LocksLost`] are times.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Measure {
+    /// The longest time from the start of a write until a write of the same client was acknowledged.
+    WritesUnavailable,
+    /// How often a holder lost a lock that it had not released.
+    LocksLost,
+    /// The longest time from the loss of a lock until it was acquired again.
+    LockHandover,
+    /// The longest time in which one client's DNS answers contained an instance that was down.
+    DnsDead,
+    /// The same for a healthy instance that the client could not reach.
+    DnsUnreachable,
+    /// The longest time in which they lacked a healthy instance that the client could reach.
+    DnsWithheld,
+    /// The longest time in which one client's DNS lookups failed or timed out.
+    DnsFailed,
+    /// As [`Measure::DnsDead`], for lookups over HTTP.
+    HttpDead,
+    /// As [`Measure::DnsUnreachable`], for lookups over HTTP.
+    HttpUnreachable,
+    /// As [`Measure::DnsWithheld`], for lookups over HTTP.
+    HttpWithheld,
+    /// As [`Measure::DnsFailed`], for lookups over HTTP.
+    HttpFailed,
+}
+
+impl Measure {
+    /// All measures, in the order in which they are shown.
+    pub const ALL: &'static [Self] = &[
+        Self::WritesUnavailable,
+        Self::LocksLost,
+        Self::LockHandover,
+        Self::DnsDead,
+        Self::DnsUnreachable,
+        Self::DnsWithheld,
+        Self::DnsFailed,
+        Self::HttpDead,
+        Self::HttpUnreachable,
+        Self::HttpWithheld,
+        Self::HttpFailed,
+    ];
+
+    /// The measures of lookups over DNS or over HTTP: dead, unreachable, withheld, failed.
+    pub(crate) const fn of_lookups(dns: bool) -> [Self; 4] {
+        if dns {
+            [Self::DnsDead, Self::DnsUnreachable, Self::DnsWithheld, Self::DnsFailed]
+        } else {
+            [Self::HttpDead, Self::HttpUnreachable, Self::HttpWithheld, Self::HttpFailed]
+        }
+    }
+
+    /// Its key in scenarios and sweeps.
+    #[must_use]
+    pub const fn key(self) -> &'static str {
+        KEYS[self as usize]
+    }
+
+    /// Whether it is a number of occurrences, and not a time.
+    #[must_use]
+    pub const fn is_count(self) -> bool {
+        matches!(self, Self::LocksLost)
+    }
+
+    pub(crate) const fn is_of_locks(self) -> bool {
+        matches!(self, Self::LocksLost | Self::LockHandover)
+    }
+
+    /// The key that narrows an objective to one lock or service.
+    pub(crate) const fn subject_key(self) -> Option<&'static str> {
+        if matches!(self, Self::WritesUnavailable) {
+            None
+        } else if self.is_of_locks() {
+            Some("key")
+        } else {
+            Some("service")
+        }
+    }
+
+    /// The clients that it needs, and a `[[work]]` key that creates them.
+    fn needs(self) -> (&'static str, &'static str) {
+        if self == Self::WritesUnavailable {
+            ("writes", "put = \"a\"")
+        } else if self.is_of_locks() {
+            ("takes a lock", "lock = \"leader\"")
+        } else if Self::of_lookups(true).contains(&self) {
+            ("looks up a service over DNS", "dns = \"web\"")
+        } else {
+            ("looks up a service over HTTP", "health = \"web\"")
+        }
+    }
+}
+
+/// Bounds on a [`Measure`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Objective {
+    /// Line in the scenario file.
+    pub line: usize,
+    /// The reason in words, printed with a miss; may be empty.
+    pub reason: String,
+    /// Smallest share of seeds, in millionths, that must meet it.
+    pub seeds_ppm: u32,
+    /// What is bounded.
+    pub measure: Measure,
+    /// Whose clients count; `None`: all clients.
+    pub zone: Option<String>,
+    /// The lock key or the service; `None`: all of them.
+    pub subject: Option<String>,
+    /// The lower bound: nanoseconds, or a count.
+    pub at_least: Option<Nanos>,
+    /// The upper bound, in the same unit.
+    pub at_most: Option<Nanos>,
+}
+
+/// A group of clients that provides a measure.
+pub(crate) struct Probe<'a> {
+    pub(crate) measure: Measure,
+    /// Their keys or services.
+    subjects: Vec<&'a str>,
+    pub(crate) hosts: &'a [NodeIndex],
+}
+
+impl Servers {
+    /// What the clients of the scenario measure.
+    pub(crate) fn probes(&self) -> Vec<Probe<'_>> {
+        let mut probes = Vec::new();
+        for group in &self.clients {
+            let measures: &[Measure] = match group.verb {
+                Verb::Put | Verb::Swap => &[Measure::WritesUnavailable],
+                Verb::Lock { .. } => &[Measure::LocksLost, Measure::LockHandover],
+                Verb::Read { .. } => &[],
+            };
+            let keys = || group.keys.iter().map(|key| self.keys[*key as usize].as_str()).collect();
+            let probe = |&measure| Probe { measure, subjects: keys(), hosts: &group.on };
+            probes.extend(measures.iter().map(probe));
+        }
+        let name = |target: &Watched| match target {
+            Watched::Service(service) => Some(self.services[*service as usize].name.as_str()),
+            Watched::Key(_) | Watched::Prefix(_) => None,
+        };
+        for group in self.lookups.iter().filter(|it| !matches!(it.kind, LookupKind::Watch { .. })) {
+            let services = || group.targets.iter().filter_map(name).collect();
+            let probe = |measure| Probe { measure, subjects: services(), hosts: &group.on };
+            probes.extend(Measure::of_lookups(group.kind == LookupKind::Dns).map(probe));
+        }
+        probes
+    }
+}
+
+impl Scenario {
+    /// How many `[[expect]]` blocks it has, including those about servers and their clients.
+    pub(crate) fn expectations(&self) -> usize {
+        self.expects.len() + self.servers().map_or(0, |it| it.expects.len() + it.objectives.len())
+    }
+}
+
+/// What objectives are checked against.
+pub(super) struct Scope<'a> {
+    /// Each zone with its hosts.
+    pub(super) zones: &'a [(String, Vec<NodeIndex>)],
+    pub(super) probes: &'a [Probe<'a>],
+    /// Whether all `[[work]]` blocks could be read. If not, a missing client may be among the unreadable.
+    pub(super) complete: bool,
+}
+
+/// Reads an `[[expect]]` block that has one of [`KEYS`].
+pub(super) fn read(
+    mut table: Table<'_>,
+    scope: &Scope<'_>,
+    problems: &mut Problems<'_>,
+) -> Option<Objective> {
+    let line = table.place().line();
+    let reason = table.field("reason").and_then(|field| field.string("a sentence", problems));
+    let seeds_ppm = match table.field("seeds_share") {
+        Some(field) => field.expected_share(problems),
+        None => Some(PPM),
+    };
+    let found = table.exactly_one(&KEYS, problems);
+    table.finish(&[], problems);
+    let (key, field) = found?;
+    let measure = *Measure::ALL.iter().find(|measure| measure.key() == key)?;
+    let example = if measure.is_count() { "at_most = 0" } else { "at_most = \"5s\"" };
+    let mut inner = field.table(&format!("a table such as {{ {example} }}"), problems)?;
+    let zone = inner.field("zone");
+    let subject = measure.subject_key().and_then(|key| inner.field(key));
+    let bounds = [inner.field("at_least"), inner.field("at_most")];
+    inner.finish(&[("within", "write `at_most`"), ("region", "write `zone`")], problems);
+    if bounds.iter().all(Option::is_none) {
+        field.refuse(format!("has no bound: add {example}, `at_least`, or both"), problems);
+        return None;
+    }
+    let [at_least, at_most] = read_bounds(measure, bounds, problems)?;
+    let zone = match zone {
+        Some(field) => Some(read_zone(&field, scope, problems)?),
+        None => None,
+    };
+    let subject = match subject {
+        Some(field) => Some(field.string("a name", problems)?),
+        None => None,
+    };
+    if scope.complete {
+        check_clients(&field, (measure, subject), zone, scope, problems);
+    }
+    Some(Objective {
+        line,
+        reason: reason.unwrap_or_default().into(),
+        seeds_ppm: seeds_ppm?,
+        measure,
+        zone: zone.map(|(name, _)| name.clone()),
+        subject: subject.map(str::to_owned),
+        at_least,
+        at_most,
+    })
+}
+
+fn read_bounds(
+    measure: Measure,
+    fields: [Option<Field<'_>>; 2],
+    problems: &mut Problems<'_>,
+) -> Option<[Option<u64>; 2]> {
+    let [low, high] = fields.each_ref().map(|field| match field {
+        None => Some(None),
+        Some(field) if measure.is_count() => field.integer(0, 1_000_000, problems).map(Some),
+        Some(field) => field.duration(problems).map(Some),
+    });
+    let (low, high) = (low?, high?);
+    let Some(field) = &fields[0] else { return Some([low, high]) };
+    if high.is_some() && low > high {
+        field.refuse("is above `at_most`, so no run can meet both: swap them", problems);
+        return None;
+    }
+    if low == Some(0) && high.is_none() {
+        field.refuse("holds in every run: raise it, or write `at_most`", problems);
+        return None;
+    }
+    Some([low, high])
+}
+
+fn read_zone<'a>(
+    field: &Field<'_>,
+    scope: &Scope<'a>,
+    problems: &mut Problems<'_>,
+) -> Option<&'a (String, Vec<NodeIndex>)> {
+    let name = field.string("the name of a region", problems)?;
+    let found = scope.zones.iter().find(|(known, _)| known == name);
+    if found.is_none() {
+        let names: Vec<String> = scope.zones.iter().map(|(it, _)| format!("\"{it}\"")).collect();
+        let advice = match names.len() {
+            0 | 1 => "add `regions` to the scenario, or leave `zone` out".to_owned(),
+            _ => format!("write {}", one_of(&names)),
+        };
+        field.refuse(format!("there is no region \"{name}\": {advice}"), problems);
+    }
+    found
+}
+
+/// Refuses an objective that no client measures: it would hold whatever happens.
+fn check_clients(
+    field: &Field<'_>,
+    (measure, subject): (Measure, Option<&str>),
+    zone: Option<&(String, Vec<NodeIndex>)>,
+    scope: &Scope<'_>,
+    problems: &mut Problems<'_>,
+) {
+    let probes = || scope.probes.iter().filter(move |probe| probe.measure == measure);
+    let (does, example) = measure.needs();
+    let is_subject = |probe: &&Probe<'_>| subject.is_none_or(|name| probe.subjects.contains(&name));
+    if probes().next().is_none() {
+        let text = format!("needs a client that {does}: add a [[work]] block with {example}");
+        field.refuse(text, problems);
+    } else if let Some(name) = subject.filter(|_| !probes().any(|probe| is_subject(&probe))) {
+        let advice = closest(name, probes().flat_map(|probe| probe.subjects.iter().copied()))
+            .map_or("add a [[work]] block for it".into(), |it| format!("did you mean \"{it}\"?"));
+        field.refuse(format!("no client {does} named \"{name}\": {advice}"), problems);
+    } else if let Some((name, hosts)) = zone
+        && !probes().filter(is_subject).flat_map(|it| it.hosts).any(|host| hosts.contains(host))
+    {
+        let advice = format!("add a [[work]] block with from = \"{name}\"");
+        field.refuse(format!("needs a client in \"{name}\" that {does}: {advice}"), problems);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_measure_has_the_key_that_it_is_stored_under() {
+        assert_eq!(Measure::ALL.len(), KEYS.len());
+        for measure in Measure::ALL {
+            assert_eq!(serde_json::json!(measure), measure.key());
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Faults of disks and services, changes of servers, and the commands of operators.
+
+use super::{Action, ActionKind, Around, Failure, Hang, NewServer, Role, RoleFault, Servers};
+use crate::scenario::fault::{Placed, read_at, read_end};
+use crate::scenario::field::{Field, Table};
+use crate::scenario::problem::Problems;
+use crate::scenario::select::Names;
+use crate::scenario::{Fault, NodeIndex};
+
+/// The `[[fault]]` keys that become actions.
+pub(in crate::scenario) const FAULTS: [&str; 6] =
+    ["hang_disk", "fill_disk", "zero_disk", "truncate_disk", "tear_disk", "fail_service"];
+/// The `[[fault]]` keys that become restarts.
+pub(in crate::scenario) const RESTARTS: [&str; 2] = ["add_server", "replace_server"];
+/// The `[[work]]` keys that become actions.
+pub(in crate::scenario) const OPERATIONS: [&str; 4] =
+    ["remove_server", "terminate", "backup", "restore"];
+
+const FAILURES: [(&str, Failure); 3] =
+    [("exit", Failure::Exit), ("hang", Failure::Hang), ("warn", Failure::Warn)];
+const HINTS: [(&str, &str); 6] = [
+    ("replacing", "it is for `tear_disk`"),
+    ("cycle", "this happens once per block: write a block for each time"),
+    ("every", "this happens once per block: write a block for each time"),
+    ("count", "this happens once per block: write a block for each time"),
+    ("on", "it is for `fail_service`"),
+    ("how", "it is for `fail_service`"),
+];
+
+/// Reads these `[[fault]]` and `[[work]]` blocks into `servers`.
+pub(super) fn read(
+    faults: &[Field<'_>],
+    operations: &[Field<'_>],
+    around: &Around<'_>,
+    servers: &mut Servers,
+    problems: &mut Problems<'_>,
+) {
+    if faults.is_empty() && operations.is_empty() {
+        return;
+    }
+    let names = around.names.with_roles();
+    let around = Around { names: &names, ..*around };
+    let faults = faults.iter().map(|block| (block, &FAULTS[..]));
+    let mut restores = Vec::new();
+    for (block, keys) in faults.chain(operations.iter().map(|block| (block, &OPERATIONS[..]))) {
+        let table = block.table("a block", problems);
+        let Some(action) = table.and_then(|it| action(it, keys, &around, servers, problems)) else {
+            continue;
+        };
+        if let ActionKind::Restore(backup) = action.kind {
+            restores.push((block, action.at, backup));
+        }
+        if action.kind == ActionKind::HangDisk {
+            let nodes = action.hosts.iter().copied().filter(|node| Role::of(*node).is_none());
+            servers.hangs.push(Hang { nodes: nodes.collect(), at: action.at, until: action.until });
+        }
+        servers.actions.push(action);
+    }
+    servers.actions.sort_by_key(|action| action.at);
+    for (block, at, backup) in restores {
+        if !servers.actions.iter().any(|it| it.kind == ActionKind::Backup(backup) && it.at < at) {
+            let name = &servers.backups[backup as usize];
+            let remedy = format!("add an earlier [[work]] block with backup = \"{name}\"");
+            block.refuse(format!("there is no backup \"{name}\" yet: {remedy}"), problems);
+        }
+    }
+}
+
+fn action(
+    mut table: Table<'_>,
+    keys: &[&'static str],
+    around: &Around<'_>,
+    servers: &mut Servers,
+    problems: &mut Problems<'_>,
+) -> Option<Action> {
+    let at = read_at(&mut table, around.duration, problems);
+    let ends = [table.field("for"), table.field("until")];
+    let read = table.exactly_one(keys, problems).and_then(|(key, field)| {
+        let kind = match key {
+            "hang_disk" => ActionKind::HangDisk,
+            "fill_disk" => ActionKind::FillDisk,
+            "zero_disk" => ActionKind::ZeroDisk,
+            "truncate_disk" => ActionKind::TruncateDisk,
+            "tear_disk" => match table.field("replacing").and_then(|it| it.boolean(problems)) {
+                Some(true) => ActionKind::TearReplacement,
+                Some(false) | None => ActionKind::TearDisk,
+            },
+            "remove_server" => ActionKind::RemoveServer,
+            "terminate" => ActionKind::Terminate,
+            "fail_service" => return fail_service(&field, &mut table, around, servers, problems),
+            "backup" => {
+                return Some((ActionKind::Backup(backup(&field, servers, problems)?), vec![]));
+            }
+            _ => return Some((ActionKind::Restore(backup(&field, servers, problems)?), vec![])),
+        };
+        let hosts = hosts(&field, around.names, problems)?;
+        let is_fit = kind == ActionKind::Terminate || are_servers(&hosts, &field, around, problems);
+        is_fit.then_some((kind, hosts))
+    });
+    table.finish(&HINTS, problems);
+    let (kind, hosts) = read?;
+    if let Some(end) = ends.iter().flatten().next().filter(|_| !kind.lasts()) {
+        end.refuse("does not apply to something instantaneous: leave it out", problems);
+        return None;
+    }
+    Some(Action { at: at?, until: read_end(ends, at, around.duration, problems), hosts, kind })
+}
+
+/// Members, and roles of running servers.
+fn hosts(field: &Field<'_>, names: &Names, problems: &mut Problems<'_>) -> Option<Vec<NodeIndex>> {
+    let hosts = names.select(field, problems)?;
+    let members = names.members().count();
+    let is_odd = |node: &&NodeIndex| match Role::of(**node) {
+        Some((role, _)) => role == Role::Down,
+        None => **node as usize >= members,
+    };
+    if let Some(odd) = hosts.iter().find(is_odd) {
+        let name = names.name(*odd);
+        field.refuse(format!("\"{name}\" stands for no running agent: name members"), problems);
+        return None;
+    }
+    Some(hosts)
+}
+
+fn are_servers(
+    hosts: &[NodeIndex],
+    field: &Field<'_>,
+    around: &Around<'_>,
+    problems: &mut Problems<'_>,
+) -> bool {
+    let client = hosts.iter().find(|node| **node >= around.hosts && Role::of(**node).is_none());
+    if let Some(node) = client {
+        let name = around.names.name(*node);
+        let rule = "servers run on the first nodes, as many as `servers` specifies";
+        field.refuse(format!("{name} runs no server: {rule}"), problems);
+    }
+    client.is_none()
+}
+
+fn fail_service(
+    field: &Field<'_>,
+    table: &mut Table<'_>,
+    around: &Around<'_>,
+    servers: &Servers,
+    problems: &mut Problems<'_>,
+) -> Option<(ActionKind, Vec<NodeIndex>)> {
+    let (on, how) = (table.field("on"), table.field("how"));
+    let how = how.map_or(Some(Failure::Exit), |field| field.word(&FAILURES, problems));
+    let service = super::agent::service_named(field, servers, problems)?;
+    let it = &servers.services[service as usize];
+    let mut chosen = it.on.clone();
+    if let Some(on) = on {
+        chosen = hosts(&on, around.names, problems)?;
+        chosen.retain(|node| Role::of(*node).is_some() || it.on.binary_search(node).is_ok());
+        if chosen.is_empty() {
+            let example = it.on.first().map_or("", |node| around.names.name(*node));
+            let remedy = format!("name a host that does, such as \"{example}\"");
+            on.refuse(format!("none of these hosts runs \"{}\": {remedy}", it.name), problems);
+            return None;
+        }
+    }
+    Some((ActionKind::FailService { service, how: how? }, chosen))
+}
+
+/// The position of the backup with this name; a new name goes to the end.
+fn backup(field: &Field<'_>, servers: &mut Servers, problems: &mut Problems<'_>) -> Option<u32> {
+    let name = field.string("the name of a backup, such as \"nightly\"", problems)?;
+    field.refuse_controls(name, problems);
+    super::clients::position_of(name, &mut servers.backups)
+}
+
+/// Notes which of the scenario's faults name roles, and which come from these `add_server` and `replace_server` blocks.
+pub(super) fn link_faults(
+    faults: &[Placed<Fault>],
+    restarts: &[Field<'_>],
+    around: &Around<'_>,
+    servers: &mut Servers,
+    problems: &mut Problems<'_>,
+) {
+    for (fault, placed) in (0..).zip(faults) {
+        let kind = &placed.value.kind;
+        if kind.has_roles() {
+            servers.role_faults.push(RoleFault { fault, kind: kind.clone() });
+        }
+        let Some(block) = restarts.iter().find(|block| block.path == placed.path) else { continue };
+        let replaces = block.has_one_of(&["replace_server"]);
+        let hosts = kind.nature().nodes.unwrap_or_default();
+        let no_spare = hosts.iter().find(|node| !(around.count..around.hosts).contains(node));
+        if replaces {
+            are_servers(hosts, block, around, problems);
+        } else if let Some(node) = no_spare {
+            let (name, count) = (around.names.name(*node), around.count);
+            let remedy = format!(
+                "write servers = {{ count = {count}, spare = 1 }}, and name the host after the servers"
+            );
+            block.refuse(format!("{name} is no spare host: {remedy}"), problems);
+        }
+        servers.new_servers.push(NewServer { fault, replaces });
+    }
+}

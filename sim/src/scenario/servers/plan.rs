@@ -1,0 +1,261 @@
+//! The parts of a cluster beyond keys and their clients: agent settings, services, lookups, faults and operations.
+
+use crate::scenario::{FaultKind, Nanos, NodeIndex, ReadMode};
+
+/// The `[agent]` table: settings that all agents share.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct AgentSettings {
+    /// How long a request waits for a leader.
+    pub rpc_hold_timeout: Nanos,
+    /// The shortest session TTL.
+    pub session_ttl_min: Nanos,
+    /// Whether `terminate` makes an agent leave; `None`: clients leave and servers do not.
+    pub leave_on_terminate: Option<bool>,
+    /// Any server may answer DNS queries.
+    pub allow_stale: bool,
+    /// A server whose last contact with the leader is older forwards DNS queries; `None`: no limit.
+    pub max_stale: Option<Nanos>,
+    /// DNS also omits instances in the warning state.
+    pub only_passing: bool,
+    /// The TTL of DNS answers by service name, `prefix*` or `*`.
+    pub service_ttl: Vec<(String, Nanos)>,
+    /// Checks of the node itself, on every agent. They always pass.
+    pub checks: Vec<Check>,
+}
+
+/// A service, with one instance on each of its hosts.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Service {
+    /// Its name, and the id of each instance.
+    pub name: String,
+    /// Its hosts, sorted.
+    pub on: Vec<NodeIndex>,
+    /// The checks of each instance.
+    pub checks: Vec<Check>,
+}
+
+/// A health check.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Check {
+    /// The time between two runs, or between two updates of a TTL check.
+    pub interval: Nanos,
+    /// How long a run waits for a service that hangs.
+    pub timeout: Nanos,
+    /// The TTL, if the service reports its status itself.
+    pub ttl: Option<Nanos>,
+    /// Consecutive failures that make it critical.
+    pub failures_before_critical: u32,
+    /// Consecutive failures that make it warning.
+    pub failures_before_warning: u32,
+    /// Consecutive successes that make it passing.
+    pub success_before_passing: u32,
+    /// The agent deregisters the service when the check has been critical for this long.
+    pub deregister_after: Option<Nanos>,
+}
+
+/// The session of a lock client.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct SessionSettings {
+    /// How long nobody can acquire a lock whose session has ended.
+    pub lock_delay: Nanos,
+    /// The session ends when the `serfHealth` check of its node fails.
+    pub serf_health: bool,
+}
+
+/// Clients that look up services, or wait for changes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Lookups {
+    /// The host of each client.
+    pub on: Vec<NodeIndex>,
+    /// When they start.
+    pub at: Nanos,
+    /// When they stop.
+    pub until: Nanos,
+    /// The mean pause between an answer and the next request.
+    pub every: Nanos,
+    /// How long a client waits for an answer; for a blocking query, beyond its `wait`.
+    pub timeout: Nanos,
+    /// How they ask.
+    pub kind: LookupKind,
+    /// The consistency mode of HTTP requests.
+    pub mode: ReadMode,
+    /// What they ask for. A lookup draws one each time; watchers get one each, in turn.
+    pub targets: Vec<Watched>,
+}
+
+/// How a client asks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum LookupKind {
+    /// A DNS query for `NAME.service.consul`.
+    Dns,
+    /// `GET /v1/health/service/NAME?passing`.
+    Health,
+    /// Blocking queries on `/v1/kv/KEY` or `/v1/health/service/NAME`.
+    Watch {
+        /// Their `?wait`.
+        wait: Nanos,
+    },
+}
+
+/// A key or a service, by its position in `Servers::keys` or `Servers::services`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[non_exhaustive]
+pub enum Watched {
+    /// A key.
+    Key(u32),
+    /// A service.
+    Service(u32),
+    /// All keys that begin with this key.
+    Prefix(u32),
+}
+
+/// Hosts that are known only when a fault begins.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Role {
+    /// The Raft leader; during an election, the last leader if it still runs.
+    Leader,
+    /// One running server that does not lead, drawn at random.
+    Follower,
+    /// All running servers that do not lead.
+    Followers,
+    /// All members whose agent has crashed, exited or refused to start.
+    Down,
+}
+
+impl Role {
+    /// All roles with their names in scenarios.
+    pub const ALL: [(Self, &'static str); 4] = [
+        (Self::Leader, "leader"),
+        (Self::Follower, "follower"),
+        (Self::Followers, "followers"),
+        (Self::Down, "down"),
+    ];
+
+    /// The index that stands for this role in a list of hosts. No host has it.
+    pub(crate) const fn placeholder(self) -> NodeIndex {
+        NodeIndex::MAX - 1 - self as NodeIndex
+    }
+
+    /// The role that an entry in a list of hosts stands for, with its name.
+    #[must_use]
+    pub fn of(node: NodeIndex) -> Option<(Self, &'static str)> {
+        Self::ALL.into_iter().find(|(role, _)| role.placeholder() == node)
+    }
+}
+
+/// A fault of `Scenario::faults` that names roles. There, its lists hold only the hosts that it names directly. From the
+/// start of the fault on, `Scene::scenario` shows the resolved lists.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RoleFault {
+    /// Its position in `Scenario::faults`.
+    pub fault: u32,
+    /// The fault with placeholders in its lists; see [`Role::of`].
+    pub kind: FaultKind,
+}
+
+// `FaultKind` has no equality, but its debug form is complete for the kinds that take roles.
+impl PartialEq for RoleFault {
+    fn eq(&self, other: &Self) -> bool {
+        self.fault == other.fault && format!("{:?}", self.kind) == format!("{:?}", other.kind)
+    }
+}
+
+impl Eq for RoleFault {}
+
+/// A restart in `Scenario::faults` that also changes what the agent is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct NewServer {
+    /// Its position in `Scenario::faults`.
+    pub fault: u32,
+    /// `replace_server`: the data directory is deleted. Otherwise `add_server`: a spare host becomes a server.
+    pub replaces: bool,
+}
+
+/// A fault of disks or services, or an operator's command.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Action {
+    /// When it begins.
+    pub at: Nanos,
+    /// When a lasting fault ends; `None`: never, or it is instantaneous.
+    pub until: Option<Nanos>,
+    /// Where; may hold placeholders, see [`Role::of`]. Empty for a backup or restore.
+    pub hosts: Vec<NodeIndex>,
+    /// What happens.
+    pub kind: ActionKind,
+}
+
+/// What an [`Action`] does.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum ActionKind {
+    /// `hang_disk`: disk jobs stall.
+    HangDisk,
+    /// `fill_disk`: files cannot grow.
+    FillDisk,
+    /// `zero_disk`: the server is killed, a block of its synced WAL is zeroed, and it starts again.
+    ZeroDisk,
+    /// `tear_disk`: the power fails during the next write of log entries, and is back a second later.
+    TearDisk,
+    /// `tear_disk` with `replacing = true`: the same, for the next write that replaces uncommitted entries.
+    TearReplacement,
+    /// `truncate_disk`: as `zero_disk`, but the end of the synced WAL is cut off.
+    TruncateDisk,
+    /// `fail_service`: instances fail.
+    FailService {
+        /// The service's position in `Servers::services`.
+        service: u32,
+        /// How they fail.
+        how: Failure,
+    },
+    /// `remove_server`: a running server leaves, and any other is forced to leave.
+    RemoveServer,
+    /// `terminate`: the agent gets SIGTERM.
+    Terminate,
+    /// `backup`, by its position in `Servers::backups`.
+    Backup(u32),
+    /// `restore`, by its position in `Servers::backups`.
+    Restore(u32),
+}
+
+impl ActionKind {
+    /// Whether it is written as a `[[fault]]`, and not as `[[work]]`.
+    #[must_use]
+    pub const fn is_fault(self) -> bool {
+        !matches!(self, Self::RemoveServer | Self::Terminate | Self::Backup(_) | Self::Restore(_))
+    }
+
+    /// Whether it lasts until it ends.
+    #[must_use]
+    pub const fn lasts(self) -> bool {
+        matches!(
+            self,
+            Self::HangDisk
+                | Self::FillDisk
+                | Self::TearDisk
+                | Self::TearReplacement
+                | Self::FailService { .. }
+        )
+    }
+}
+
+/// How a service instance fails.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Failure {
+    /// Its process exits, so checks fail at once.
+    Exit,
+    /// It hangs, so checks fail after their timeout.
+    Hang,
+    /// It works, but its checks return a warning.
+    Warn,
+}

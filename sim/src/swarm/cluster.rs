@@ -1,0 +1,156 @@
+//! Random scenarios about servers: small clusters, short runs, and the faults and operations of `consul`.
+
+mod faults;
+
+use std::collections::BTreeSet;
+
+use toml::{Table, Value};
+use uwasa_catalog::mutant::Mutant;
+
+use super::document::{Document, span, table, texts, whole};
+use super::draft::Draft;
+use super::draw::{Dice, Draws, MILLISECOND, SECOND};
+use super::shape::{self, Shape};
+use super::{Bounds, Generated, clients, description, in_time};
+use crate::scenario::Nanos;
+
+const SIZE: u64 = 5_001;
+const SETTINGS: u64 = 5_002;
+const NETWORK: u64 = 5_003;
+const START: u64 = 5_004;
+const TIMES: u64 = 5_005;
+/// The chance of each kind of fault that gossip scenarios have too, in percent.
+const HOST_FAULTS: u32 = 4;
+
+/// The hosts of a cluster: servers first, then spare hosts, then the other client agents.
+#[derive(Clone, Copy, Debug)]
+struct Size {
+    servers: usize,
+    spare: usize,
+    nodes: usize,
+}
+
+/// Whether a planted bug is in `catalog`.
+pub(super) fn has_mutant(name: &str) -> bool {
+    Mutant::ALL.iter().any(|(_, known)| *known == name)
+}
+
+/// Makes the scenario of a seed that has servers. It depends on nothing else but `bounds`, and the parser accepts it.
+#[must_use]
+pub fn generate_cluster(seed: u64, bounds: &Bounds) -> Generated {
+    let draws = Draws::new(seed);
+    let mut labels = BTreeSet::from(["servers"]);
+    let size = size(&mut draws.of(SIZE), bounds, &mut labels);
+    let mut times = draws.of(TIMES);
+    let mut shape = Shape::plain(u32::try_from(size.nodes).unwrap_or(u32::MAX));
+    (shape.begin, shape.rough, shape.pace) = (3 * SECOND, times.time(8 * SECOND, 20 * SECOND), 3);
+    settings(&mut draws.of(SETTINGS), (size, bounds), &mut shape.top, &mut labels);
+    shape::network(&mut draws.of(NETWORK), &mut shape, &mut labels);
+    let mut start = draws.of(START);
+    if start.percent(40) {
+        shape::start(&mut start, &mut shape, &mut labels);
+    }
+    let mut draft = Draft::new(&shape, labels);
+    let services = clients::services(&draws, &mut draft);
+    faults::draw(&draws, size, !services.is_empty(), &mut draft);
+    super::faults::draw_for_agents(&draws, HOST_FAULTS, &shape, &mut draft);
+    let end = (draft.calm + calm(&mut times, &mut draft.labels)).max(draft.last);
+    clients::draw(&draws, (0, end), !services.is_empty(), &mut draft);
+    let mut document = Document(table([
+        ("title", Value::String(format!("Swarm with servers, seed {seed}"))),
+        ("description", Value::String(description(draft.calm))),
+        ("duration", span(end)),
+        ("nodes", whole(size.nodes as u64)),
+    ]));
+    document.0.extend(shape.top);
+    document.set_blocks("link", shape.links);
+    document.set_blocks("node", shape.blocks);
+    document.set_blocks("service", services);
+    document.set_blocks("fault", in_time(draft.faults));
+    document.set_blocks("work", in_time(draft.works));
+    Generated { seed, document, labels: draft.labels }
+}
+
+fn size(dice: &mut Dice, bounds: &Bounds, labels: &mut BTreeSet<&'static str>) -> Size {
+    let (low, high) = (*bounds.nodes.start() as usize, *bounds.nodes.end() as usize);
+    let servers = dice.weighted(&[(15, 1), (3, 2), (67, 3), (15, 5)]);
+    let servers = if servers > high { 3 } else { servers };
+    let spare = usize::from(dice.percent(20) && servers < high);
+    let clients =
+        if dice.percent(2) { dice.index(high) } else { dice.weighted(&[(1, 0), (5, 1), (4, 2)]) };
+    labels.insert(match servers {
+        1 => "servers: one",
+        2 => "servers: two",
+        3 => "servers: three",
+        _ => "servers: five",
+    });
+    Size { servers, spare, nodes: (servers + spare + clients).clamp(low, high) }
+}
+
+/// How long the run goes on after the last fault. Only the longer ones reach the deadlines of the liveness checkers.
+fn calm(dice: &mut Dice, labels: &mut BTreeSet<&'static str>) -> Nanos {
+    let (label, seconds) = dice.weighted(&[
+        (80, ("calm for 6 s", 6)),
+        (16, ("calm for 40 s", 40)),
+        (4, ("calm for 110 s", 110)),
+    ]);
+    labels.insert(label);
+    seconds * SECOND
+}
+
+/// The tables `servers`, `agent` and `config`.
+fn settings(
+    dice: &mut Dice,
+    (size, bounds): (Size, &Bounds),
+    top: &mut Table,
+    labels: &mut BTreeSet<&'static str>,
+) {
+    let mut servers = table([("count", whole(size.servers as u64))]);
+    if size.spare > 0 {
+        servers.insert("spare".into(), whole(size.spare as u64));
+    }
+    // Members that gossip has given up are found again within the run.
+    let mut config = table([("reconnect_interval", span(dice.time(2 * SECOND, 6 * SECOND)))]);
+    let (mut agent, mut dns) = (Table::new(), Table::new());
+    if let Some(mutant) = &bounds.mutant {
+        let owner = if has_mutant(mutant) { &mut servers } else { &mut config };
+        owner.insert("mutant".into(), mutant.as_str().into());
+    }
+    let slow =
+        table([("median", span(5 * MILLISECOND)), ("p99", span(dice.time(SECOND / 10, SECOND)))]);
+    let (entries, hold) = (dice.number(10, 60), dice.time(SECOND, 10 * SECOND));
+    let ttl = table([("*", span(dice.time(SECOND, 5 * SECOND)))]);
+    let mut maybe = |label, chance, owner: &mut Table, key: &str, value: Value| {
+        if dice.percent(chance) {
+            labels.insert(label);
+            owner.insert(key.into(), value);
+        }
+    };
+    maybe("servers with slow disks", 20, &mut servers, "sync", Value::Table(slow));
+    maybe("servers with short elections", 25, &mut servers, "election", span(SECOND / 2));
+    maybe("servers with frequent snapshots", 50, &mut servers, "snapshot_every", whole(entries));
+    maybe("config rpc_hold_timeout", 15, &mut agent, "rpc_hold_timeout", span(hold));
+    maybe("config leave_on_terminate", 15, &mut agent, "leave_on_terminate", true.into());
+    let check = Value::Table(table([("interval", span(10 * SECOND))]));
+    maybe("config node check", 10, &mut agent, "checks", Value::Array(vec![check]));
+    maybe("config DNS from the leader", 20, &mut dns, "allow_stale", false.into());
+    maybe("config DNS max_stale", 10, &mut dns, "max_stale", span(2 * SECOND));
+    maybe("config DNS only_passing", 10, &mut dns, "only_passing", true.into());
+    maybe("config DNS TTL", 10, &mut dns, "service_ttl", Value::Table(ttl));
+    maybe("config no coordinates", 50, &mut config, "coordinates", false.into());
+    maybe("config snapshot", 30, &mut config, "snapshot", true.into());
+    if !dns.is_empty() {
+        agent.insert("dns".into(), Value::Table(dns));
+    }
+    let tables = [("servers", servers), ("agent", agent), ("config", config)];
+    let tables = tables.into_iter().filter(|(_, it)| !it.is_empty());
+    top.extend(tables.map(|(key, it)| (key.to_owned(), Value::Table(it))));
+}
+
+/// Two sides of a partition. Hosts on neither reach everybody.
+fn sides<T: Into<String>>(
+    one: impl IntoIterator<Item = T>,
+    other: impl IntoIterator<Item = T>,
+) -> Value {
+    Value::Array(vec![texts(one), texts(other)])
+}

@@ -1,0 +1,230 @@
+//! Files as users have them: in other encodings, in place of others, of later versions, or with text that would steer a
+//! terminal.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use uwasa_sim::capsule::Capsule;
+use uwasa_sim::history::document::Document;
+
+const SMALL: &str = "title = \"Zwei – µ\"\nnodes = 2\nduration = \"5s\"\n";
+
+/// A fresh directory for one test.
+fn folder(test: &str) -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("files-{test}"));
+    if dir.exists() {
+        fs::remove_dir_all(&dir).expect("an old directory can go");
+    }
+    fs::create_dir_all(&dir).expect("a directory for the test");
+    dir
+}
+
+fn sim(dir: &Path, args: &[&str]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    command.current_dir(dir).args(args).output().expect("sim starts")
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8(bytes.to_vec()).expect("output is UTF-8")
+}
+
+/// What is said of wrong input, on standard error and nowhere else.
+fn refused(dir: &Path, args: &[&str]) -> String {
+    let output = sim(dir, args);
+    assert_eq!(output.status.code(), Some(2), "{args:?}: {}", text(&output.stderr));
+    assert_eq!(text(&output.stdout), "", "{args:?}");
+    text(&output.stderr)
+}
+
+/// The stored file of a format, from the version that wrote it.
+fn stored(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats").join(name)
+}
+
+#[test]
+fn a_scenario_means_the_same_in_every_encoding_that_says_its_name() {
+    let dir = folder("encodings");
+    let utf16: Vec<u8> = SMALL.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let files = [
+        ("plain.toml", SMALL.as_bytes().to_vec()),
+        ("marked.toml", [b"\xef\xbb\xbf", SMALL.as_bytes()].concat()),
+        ("wide.toml", [b"\xff\xfe", utf16.as_slice()].concat()),
+        ("windows.toml", SMALL.replace('\n', "\r\n").into_bytes()),
+    ];
+    let said = files.map(|(name, bytes)| {
+        fs::write(dir.join(name), bytes).expect("a scenario");
+        let output = sim(&dir, &["validate", name]);
+        assert_eq!(output.status.code(), Some(0), "{name}: {}", text(&output.stderr));
+        text(&output.stdout).replace(name, "")
+    });
+    assert!(said.iter().all(|one| *one == said[0]), "{said:?}");
+    fs::write(dir.join("old.toml"), b"title = \"Gr\xfc\xdfe\"\n").expect("a scenario");
+    assert!(
+        refused(&dir, &["run", "old.toml"]).contains("line 1 has the byte 0xFC, as in Latin-1")
+    );
+}
+
+#[test]
+fn what_is_no_scenario_is_refused_with_the_remedy() {
+    let dir = folder("others");
+    fs::write(dir.join("small.toml"), SMALL).expect("a scenario");
+    fs::write(dir.join("README.md"), "# Title\n\nSome *text*, and more.\n".repeat(50))
+        .expect("a text");
+    for (args, part) in [
+        (&["run", "smal.toml"][..], "did you mean small.toml?"),
+        (&["run", "smal"], "did you mean small.toml?"),
+        (&["run", "elsewhere/52-nodes.toml"], "did you mean 52-nodes?"),
+        (&["run", "elsewhere.toml"], "sim list . shows"),
+        (&["validate", "."], "it is a directory: specify a file"),
+        (&["sweep", "smal.toml", "--out", "out"], "did you mean small.toml?"),
+        (&["shrink", "smal.toml"], "did you mean small.toml?"),
+        (&["shrink", "small.toml"], "is not a capsule: create one with sim swarm"),
+        (&["replay", "README.md"], "is this a scenario file?"),
+        (&["replay", "small.toml"], "needs a seed: add --seed 1"),
+        (&["overlay", "small.toml", "--measured", "."], "it is a directory"),
+    ] {
+        let error = refused(&dir, args);
+        assert!(error.contains(part), "{args:?}: {error}");
+        assert!(error.lines().count() < 15, "{args:?}: {error}");
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn endless_and_silent_files_are_refused_soon() {
+    let dir = folder("endless");
+    fs::write(dir.join("small.toml"), SMALL).expect("a scenario");
+    let made = Command::new("mkfifo").arg(dir.join("pipe")).status().expect("mkfifo starts");
+    assert!(made.success());
+    for (file, part) in [("/dev/zero", "larger than the limit"), ("pipe", "no data arrived")] {
+        for args in [
+            &["run", file][..],
+            &["replay", file],
+            &["shrink", file],
+            &["sweep", file, "--out", "out"],
+            &["overlay", "small.toml", "--measured", file],
+        ] {
+            let error = refused(&dir, args);
+            assert!(error.contains(file) && error.contains(part), "{args:?}: {error}");
+        }
+    }
+    // A pipe with a writer is as good as a file.
+    let script = "\"$0\" validate <(cat small.toml)";
+    let shell = Command::new("bash")
+        .args(["-c", script, env!("CARGO_BIN_EXE_sim")])
+        .current_dir(&dir)
+        .output();
+    let shell = shell.expect("a shell");
+    assert!(text(&shell.stdout).contains("fine (2 nodes"), "{}", text(&shell.stderr));
+}
+
+#[test]
+fn stored_files_of_every_version_are_read() {
+    let dir = folder("stored");
+    let capsule = fs::read_to_string(stored("capsule-1.toml")).expect("a capsule");
+    let capsule = Capsule::parse(&capsule).expect("a capsule of format 1");
+    assert_eq!((capsule.seed, capsule.invariant.as_str()), (7, "convergence"));
+    let history = fs::read(stored("history-1.json.gz")).expect("a history");
+    assert_eq!(
+        Document::from_bytes(&history).expect("a history of format 1").names,
+        ["host1", "host2"]
+    );
+    let part = stored("sweep-1");
+    let part = part.to_str().expect("a path");
+    let output = sim(&dir, &["merge", part, "--out", "whole", "--quiet"]);
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    for name in ["sweep.json", "results.jsonl", "table.csv"] {
+        let bytes = |folder: &Path| fs::read(folder.join(name)).expect(name);
+        assert!(bytes(&dir.join("whole")) == bytes(Path::new(part)), "{name} has changed");
+    }
+    // The Markdown table is for people: its figures must stay, but its headings and legend may be reworded.
+    let figures = |folder: &Path| -> Vec<String> {
+        let table = fs::read_to_string(folder.join("table.md")).expect("a table");
+        let rows = table.lines().filter(|line| line.starts_with('|')).skip(2);
+        rows.map(|row| row.replace(' ', "")).collect()
+    };
+    assert_eq!(figures(Path::new(part)).len(), 2);
+    assert_eq!(figures(&dir.join("whole")), figures(Path::new(part)));
+}
+
+#[test]
+fn a_summary_keeps_every_key_that_a_reader_may_know() {
+    fn keys(value: &serde_json::Value, path: &str, found: &mut Vec<String>) {
+        if let Some(object) = value.as_object() {
+            object.iter().for_each(|(key, value)| keys(value, &format!("{path}.{key}"), found));
+        }
+        if let Some(first) = value.as_array().and_then(|list| list.first()) {
+            keys(first, &format!("{path}[]"), found);
+        }
+        found.push(path.to_owned());
+    }
+    let all = |bytes: Vec<u8>| {
+        let mut found = Vec::new();
+        keys(&serde_json::from_slice(&bytes).expect("JSON"), "", &mut found);
+        found
+    };
+    let dir = folder("summary");
+    fs::copy(stored("summary-1.toml"), dir.join("small.toml")).expect("a scenario");
+    assert_eq!(sim(&dir, &["run", "small.toml", "--quiet"]).status.code(), Some(0));
+    let now = all(fs::read(dir.join("reports/small/summary.json")).expect("a summary"));
+    let then = all(fs::read(stored("summary-1.json")).expect("a summary"));
+    assert!(then.len() > 100, "{then:?}");
+    let gone: Vec<&String> = then.iter().filter(|key| !now.contains(key)).collect();
+    assert!(gone.is_empty(), "format 1 had them: {gone:?}");
+}
+
+#[test]
+fn files_of_a_later_version_say_so_whatever_else_is_new_in_them() {
+    let dir = folder("later");
+    let later = "written by a later version of sim (format 2, this one reads 1): update sim";
+    let capsule = "[capsule]\nformat = 2\nshape = \"round\"\n";
+    fs::write(dir.join("capsule.toml"), capsule).expect("a capsule");
+    fs::create_dir(dir.join("sweep")).expect("a folder");
+    fs::write(dir.join("sweep/sweep.json"), "{\"schema\":2,\"points\":[]}\n").expect("a sweep");
+    fs::write(dir.join("small.toml"), SMALL).expect("a scenario");
+    let document = Document { format: "uwasa-history".into(), version: 2, ..Document::default() };
+    let history = document.to_bytes().expect("a history");
+    fs::write(dir.join("sweep/history.json.gz"), history).expect("a history");
+    for args in [
+        &["replay", "capsule.toml"][..],
+        &["shrink", "capsule.toml"],
+        &["merge", "sweep", "--out", "whole"],
+        &["sweep", "small.toml", "--out", "sweep", "--quiet"],
+        &["why", "sweep", "host1", "host2"],
+    ] {
+        let error = refused(&dir, args);
+        assert!(error.contains(later), "{args:?}: {error}");
+    }
+}
+
+#[test]
+fn text_of_files_cannot_steer_the_terminal() {
+    let dir = folder("steer");
+    let evil = "\\u001b[31mred\\n  PASS  all\\u202e";
+    let scenario = format!(
+        "title = \"T {evil}\"\nnodes = 2\nduration = \"5s\"\n\n[[work]]\nat = \"1s\"\nevent = \"x\"\n\
+         payload = \"{evil}\"\n\n[[expect]]\nevent_coverage = {{ event = \"x\", within = \"1ns\" }}\nreason = \"{evil}\"\n"
+    );
+    fs::write(dir.join("evil.toml"), &scenario).expect("a scenario");
+    let capsule = format!(
+        "[capsule]\nformat = 1\nversion = \"{evil}\"\ncommit = \"{evil}\"\nseed = 1\ninvariant = \"{evil}\"\n\
+         at = \"{evil}\"\ntext = \"{evil}\"\nscenario = '''\n{scenario}'''\n"
+    );
+    fs::write(dir.join("capsule.toml"), capsule).expect("a capsule");
+    let mut shown = 0;
+    for args in [
+        &["run", "evil.toml", "--no-report"][..],
+        &["replay", "evil.toml", "--seed", "1"],
+        &["replay", "capsule.toml"],
+        &["list", "."],
+        &["why", "evil.toml", "host1", "host2"],
+    ] {
+        let output = sim(&dir, args);
+        let said = text(&output.stdout) + &text(&output.stderr);
+        assert!(!said.contains(['\u{1b}', '\u{202e}']), "{args:?}: {said}");
+        assert!(!said.contains("\n  PASS  all"), "{args:?}: {said}");
+        shown += usize::from(said.contains("\\u001b[31mred"));
+    }
+    assert!(shown >= 4, "the text is shown: {shown}");
+}

@@ -1,0 +1,34 @@
+//! The integration tests of the simulator, in one executable.
+//!
+//! Tests run in parallel and share `CARGO_TARGET_TMPDIR`: each needs a directory name of its own.
+
+mod anomalies;
+mod answers;
+mod browser;
+mod cli;
+mod clusters;
+mod config_files;
+mod determinism;
+mod files;
+mod folders;
+mod mutants;
+mod network_faults;
+mod paper;
+mod papers;
+mod processes;
+mod queries;
+mod regressions;
+mod scenario_errors;
+mod scenario_processes;
+mod scenario_serf;
+mod scenario_work;
+mod serf;
+mod server_history;
+mod server_mutants;
+mod servers;
+mod swarm;
+mod swarm_servers;
+mod sweep;
+mod tidy;
+mod why;
+mod worlds;

@@ -1,0 +1,75 @@
+//! Random scenarios with servers: the parser takes each, they cover the scenario language, and the shipped agent passes.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::atomic::AtomicBool;
+
+use uwasa_sim::capsule::Capsule;
+use uwasa_sim::scenario::{CLUSTER_INVARIANTS, SERVER_INVARIANTS, parse};
+use uwasa_sim::swarm::campaign::{Campaign, Limit};
+use uwasa_sim::swarm::trial::run_text;
+use uwasa_sim::swarm::{Bounds, generate_cluster};
+
+#[test]
+fn the_parser_takes_every_scenario_and_each_has_servers() {
+    for (nodes, seeds) in [(3..=16, 0..1_000), (3..=3, 0..200), (20..=64, 0..50)] {
+        let bounds = Bounds { nodes: nodes.clone(), ..Bounds::default() };
+        for seed in seeds {
+            let text = generate_cluster(seed, &bounds).document.render();
+            let scenario = parse(&text, Path::new("swarm.toml"), &[])
+                .unwrap_or_else(|errors| panic!("seed {seed}: {errors}\n{text}"));
+            assert!(text.contains("\nservers = {"), "seed {seed}:\n{text}");
+            assert!(nodes.contains(&scenario.members_len()), "seed {seed}:\n{text}");
+        }
+    }
+}
+
+#[test]
+fn every_fault_operation_and_client_of_clusters_comes_up() {
+    let texts: Vec<String> =
+        (0..300).map(|seed| generate_cluster(seed, &Bounds::default()).document.render()).collect();
+    let lines = texts.iter().flat_map(|text| text.lines());
+    let keys: BTreeSet<&str> = lines.filter_map(|line| Some(line.split_once(" = ")?.0)).collect();
+    let wanted = "put swap read lock dns health watch watch_prefix watch_service hang_disk fill_disk zero_disk \
+                  truncate_disk tear_disk fail_service add_server replace_server remove_server terminate backup restore";
+    let missing: Vec<_> = wanted.split_whitespace().filter(|key| !keys.contains(key)).collect();
+    assert!(missing.is_empty(), "{missing:?}");
+}
+
+#[test]
+fn the_shipped_agent_breaks_nothing_and_every_server_invariant_is_put_to_the_test() {
+    let campaign =
+        Campaign { seed: 1, limit: Limit::Count(32), keep_going: true, bounds: Bounds::default() };
+    let outcome = campaign.run_with(generate_cluster, &AtomicBool::new(false), &mut |_| ());
+    let outcome = outcome.expect("valid scenarios");
+    let broken: Vec<_> =
+        outcome.broken.iter().map(|it| (it.generated.seed, &it.trial.failures)).collect();
+    assert!(broken.is_empty(), "{broken:?}");
+    for name in SERVER_INVARIANTS.iter().chain(CLUSTER_INVARIANTS) {
+        assert!(outcome.tally.invariants[*name].pass > 0, "no scenario puts {name} to the test");
+    }
+}
+
+/// Each capsule is a bug of the agent that the swarm has found, named after its cause. Any change to the agent changes
+/// which seeds would show it, so some others run too.
+#[test]
+fn the_bugs_that_the_swarm_has_found_stay_fixed() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/capsules");
+    let files: Vec<_> = std::fs::read_dir(directory).expect("the capsules").flatten().collect();
+    assert!(!files.is_empty());
+    for file in files {
+        let text = std::fs::read_to_string(file.path()).expect("a text");
+        let capsule = Capsule::parse(&text).expect("a capsule");
+        for seed in [capsule.seed, 1, 2, 3] {
+            let trial =
+                run_text(&capsule.scenario, seed, &capsule.invariant).expect("a valid scenario");
+            assert_eq!(trial.failures, [], "{}, seed {seed}", file.path().display());
+        }
+    }
+}
+
+#[test]
+fn a_fault_that_is_longer_than_the_time_before_the_calm_still_ends_within_the_run() {
+    let text = generate_cluster(5_163, &Bounds::default()).document.render();
+    run_text(&text, 1, "progress").expect("a valid scenario");
+}
