@@ -7,7 +7,7 @@ mod persist;
 
 use std::sync::{Arc, OnceLock};
 
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::{Notify, RwLock, mpsc};
 use uwasa_agent::agent::AgentError;
 use uwasa_agent::log::Log;
 use uwasa_agent::metrics::Telemetry;
@@ -51,6 +51,8 @@ pub(crate) struct Agent {
     pub(crate) reloads: mpsc::Sender<tokio::sync::oneshot::Sender<Result<(), ReloadError>>>,
     /// Notified when a shutdown is requested.
     pub(crate) shutdown: Notify,
+    /// Read-locked by the connections that asked for it, so that the process outlives their responses.
+    pub(crate) exit: Arc<RwLock<()>>,
 }
 
 impl Agent {

@@ -12,7 +12,7 @@ mod watches;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use tokio::signal::unix::Signal;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -48,6 +48,8 @@ use watches::Watches;
 
 /// Only the owner can read the node id file.
 const MODE: u32 = 0o600;
+/// How long the exit waits for the response to a leave request to be sent.
+const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs `consul agent` with these arguments until it shuts down. `usage_error` reports an invalid flag.
 pub(crate) fn run(words: &[String], usage_error: impl FnOnce(&str) -> ExitCode) -> ExitCode {
@@ -121,6 +123,7 @@ async fn run_agent(
         scan_due: Notify::new(),
         reloads,
         shutdown: Notify::new(),
+        exit: Arc::default(),
         identity,
         config,
     });
@@ -219,6 +222,7 @@ async fn shut_down(agent: &Agent, graceful: bool) -> Result<ExitCode, DaemonErro
         pool.shut_down().await;
     }
     agent.flush().await;
+    let _ = tokio::time::timeout(LAST_RESPONSE_TIMEOUT, agent.exit.write()).await;
     Ok(if graceful { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
 /// The longest response that is written from one buffer.
 const JOINED_BYTES_MAX: usize = 1_024;
@@ -17,6 +18,7 @@ const JOINED_BYTES_MAX: usize = 1_024;
 struct State {
     holds: usize,
     reader: Option<Waker>,
+    exit: Option<OwnedRwLockReadGuard<()>>,
 }
 
 /// Counts the holds on one connection.
@@ -34,6 +36,11 @@ impl Holds {
     pub(super) fn hold(&self) -> Hold {
         self.lock().holds += 1;
         Hold(self.clone())
+    }
+
+    /// Delays the exit of the process until the connection has ended.
+    pub(super) fn delay_exit(&self, exit: &Arc<RwLock<()>>) {
+        self.lock().exit = Arc::clone(exit).try_read_owned().ok();
     }
 
     /// Ready when the connection has no hold.

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Either, Full, Limited};
 use hyper::body::{Body, Frame, Incoming};
-use hyper::header::{HeaderName, HeaderValue};
+use hyper::header::{CONNECTION, HeaderName, HeaderValue};
 use tokio::sync::mpsc;
 use uwasa_agent::task;
 use uwasa_catalog::api::Operation;
@@ -182,6 +182,7 @@ async fn respond(
         return finish(refusal.into(), compress);
     }
     let began;
+    let mut is_last = false;
     // Restores and bodies are boxed to keep this future small: hyper moves it for every request.
     let reply = if is_restore(agent, method, target) {
         began = Instant::now();
@@ -201,9 +202,16 @@ async fn respond(
         let source_ip = caller.source_ip(text("x-forwarded-for"));
         let parsed = http::parse(&raw, &context, Some(source_ip), &mut rng::id);
         let _hold = (!is_blocking(&parsed)).then(|| holds.hold());
+        if matches!(parsed, Parsed::Agent { request: AgentRequest::Leave, .. }) {
+            holds.delay_exit(&agent.exit);
+            is_last = true;
+        }
         dispatch::answer(agent, parsed, &raw, &context).await
     };
     let mut answer = finish(reply, compress);
+    if is_last {
+        answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
     if let Either::Right(Stream::Backup { _hold: hold, .. }) = answer.body_mut() {
         *hold = Some(holds.hold());
     }

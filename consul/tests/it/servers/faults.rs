@@ -1,9 +1,7 @@
 //! Servers are partitioned, paused and killed, and their disks are slowed, while clients write and read. The history must
 //! be linearizable.
 
-use std::fs;
 use std::net::Ipv4Addr;
-use std::process::{Child, Command};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{scope, sleep};
@@ -11,8 +9,7 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use serde_json::json;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant as Timestamp;
@@ -22,6 +19,7 @@ use super::keys::{End, write_with_retry};
 use super::lan::{Lan, on_own_network};
 use crate::support::agent::{Agent, call_within, wait_for};
 use crate::support::cluster::Cluster;
+use crate::support::delay::Delay;
 
 const SERVERS: usize = 3;
 /// The number of keys that all clients share.
@@ -122,40 +120,6 @@ impl Record {
     }
 }
 
-/// An `strace` process that delays every fsync of an agent.
-struct SlowDisk(Child);
-
-impl SlowDisk {
-    fn new(agent: &Agent, delay: Duration) -> Self {
-        let tool = Command::new("strace")
-            .args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync"])
-            .args([
-                "-e",
-                &format!("inject=fsync,fdatasync:delay_enter={}", delay.as_micros()),
-                "-p",
-                &agent.id().to_string(),
-            ])
-            .spawn();
-        let slow = Self(tool.expect("strace is there"));
-        let (status, tool) = (format!("/proc/{}/status", agent.id()), format!("\t{}", slow.0.id()));
-        wait_for("strace has hold of the server", || {
-            let status = fs::read_to_string(&status).ok()?;
-            let by = status.lines().find_map(|line| line.strip_prefix("TracerPid:"))?;
-            (by == tool).then_some(())
-        });
-        slow
-    }
-}
-
-impl Drop for SlowDisk {
-    fn drop(&mut self) {
-        // SIGTERM makes `strace` detach cleanly.
-        let id = Pid::from_raw(i32::try_from(self.0.id()).expect("an id"));
-        kill(id, Signal::SIGTERM).expect("it runs");
-        self.0.wait().expect("a status");
-    }
-}
-
 /// Injects a fault into a server, waits for writes to make progress, and heals the fault.
 fn inject(lan: &Lan, cluster: &mut Cluster, (fault, whom): (Fault, usize), progress: &dyn Fn()) {
     let others: Vec<usize> = (0..cluster.agents.len()).filter(|at| *at != whom).collect();
@@ -182,7 +146,7 @@ fn inject(lan: &Lan, cluster: &mut Cluster, (fault, whom): (Fault, usize), progr
             agent.start();
         }
         Fault::SlowDisk => {
-            let _slow = SlowDisk::new(agent, Duration::from_millis(300));
+            let _slow = Delay::of_disk(agent, Duration::from_millis(300));
             progress();
         }
     }
@@ -241,7 +205,7 @@ fn no_fault_loses_a_write_or_breaks_linearizability() {
 fn a_leader_whose_disk_stalls_steps_down() {
     let cluster = Cluster::new(SERVERS, 0);
     let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
-    let _slow = SlowDisk::new(&cluster.agents[leader], Duration::from_secs(120));
+    let _slow = Delay::of_disk(&cluster.agents[leader], Duration::from_secs(120));
     write_with_retry(&cluster.agents[follower], "goes-on");
     assert_ne!(cluster.leader(), leader);
 }
@@ -255,12 +219,21 @@ fn heartbeats_do_not_wait_for_the_disk() {
         cluster.agents.iter().map(|agent| agent.log().matches("leads the servers").count()).sum()
     };
     let before = elections();
-    let _slower = SlowDisk::new(&cluster.agents[cluster.followers()[0]], Duration::from_secs(120));
-    let slow = SlowDisk::new(&cluster.agents[leader], Duration::from_secs(5));
+    let _slower = Delay::of_disk(&cluster.agents[cluster.followers()[0]], Duration::from_secs(120));
+    let slow = Delay::of_disk(&cluster.agents[leader], Duration::from_secs(5));
     let since = Instant::now();
     while since.elapsed() < Duration::from_secs(8) {
         write_with_retry(&cluster.agents[leader], "hangs");
     }
     drop(slow);
     assert_eq!((cluster.leader(), elections()), (leader, before));
+}
+
+#[test]
+fn the_process_outlives_its_response_to_a_leave() {
+    let mut agent = Agent::new(&json!({}), true);
+    agent.start().ready();
+    let _slow = Delay::new(&agent, "sendto,writev", Duration::from_millis(500));
+    assert_eq!(agent.put("/v1/agent/leave", &json!(null)).status, 200);
+    assert!(agent.end().success());
 }
