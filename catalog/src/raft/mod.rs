@@ -306,11 +306,9 @@ impl RaftNode {
             return Ok(());
         }
         let candidate = LogId { index: message.index, term: message.log_term };
-        let lacks = |lost: LogId| {
-            (asks_vote && lost.is_after(candidate))
-                || message.get_msg_type() == MessageType::MsgTimeoutNow
-        };
-        if self.missing().is_some_and(lacks) {
+        let is_transfer = message.get_msg_type() == MessageType::MsgTimeoutNow;
+        let lacks = |lost: LogId| (asks_vote && lost.is_after(candidate)) || is_transfer;
+        if self.missing().is_some_and(lacks) || (is_transfer && ticker::is_installing(&self.raw)) {
             return Ok(());
         }
         // The errors need no handling: the peer is unknown, or a proposal was dropped.
@@ -503,7 +501,7 @@ impl RaftNode {
         self.raw.mut_store().compact(entries, bytes);
     }
 
-    /// Handles a completely received snapshot that ends at `log_id`.
+    /// Handles a completely received snapshot that ends at `log_id`. Returns whether the next [`Ready`] asks for it.
     pub(crate) fn step_snapshot(
         &mut self,
         from: ServerId,
@@ -511,7 +509,7 @@ impl RaftNode {
         log_id: LogId,
         servers: &Membership,
         now: Instant,
-    ) -> Result<(), Refused> {
+    ) -> Result<bool, Refused> {
         self.timeout(now);
         let me = self.raw.raft.id;
         let state = conf_state(servers);
@@ -531,7 +529,7 @@ impl RaftNode {
         message.set_snapshot(snapshot);
         let _ = self.raw.step(message);
         self.reset_timeout();
-        Ok(())
+        Ok(self.raw.snap().is_some_and(|pending| pending.get_metadata().index == log_id.index))
     }
 
     /// Reports whether a snapshot reached its follower.

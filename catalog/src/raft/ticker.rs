@@ -21,6 +21,12 @@ const PRE_VOTE_RETRY: usize = 4;
 /// Term, role and leader. A new election timeout is drawn when one of them changes.
 type Situation = (u64, StateRole, u64);
 
+/// Whether the log begins after a snapshot that is not applied yet. The crate panics if an election starts then, because
+/// it searches the unapplied entries for membership changes.
+pub(super) fn is_installing(raw: &RawNode<Log>) -> bool {
+    raw.raft.raft_log.applied < raw.store().base.index
+}
+
 pub(super) struct Ticker {
     /// The length of a tick, in nanoseconds.
     tick: u64,
@@ -52,6 +58,9 @@ impl Ticker {
             let led = raw.raft.state == StateRole::Leader;
             if self.pre_vote_retry_in(raw) == Some(1) {
                 raw.raft.election_elapsed = self.election_timeout;
+            }
+            if is_installing(raw) {
+                raw.raft.election_elapsed = raw.raft.election_elapsed.min(ELECTION);
             }
             let has_acted = raw.tick();
             self.set(raw, has_acted && !led);

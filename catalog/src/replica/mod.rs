@@ -9,6 +9,8 @@ mod read_index;
 mod session_ttl;
 mod snapshot;
 mod status;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 
@@ -59,6 +61,8 @@ pub struct Replica {
     /// The index at which the leader's own WAL has stalled behind the commit index, and since when.
     overtaken: Option<(u64, Instant)>,
     incoming: Option<IncomingSnapshot>,
+    /// A complete snapshot that Raft has accepted. The same batch of inputs may already begin another transfer.
+    received: Option<Snapshot>,
     /// A received snapshot that waits for the WAL write with this token.
     installing: Option<(u64, Snapshot)>,
     outputs: Vec<Output>,
@@ -95,6 +99,7 @@ impl Replica {
             catching_up: BTreeMap::new(),
             overtaken: None,
             incoming: None,
+            received: None,
             installing: None,
             outputs: Vec::new(),
             refused: Vec::new(),
@@ -485,14 +490,10 @@ impl Replica {
     }
 
     fn handle_ready(&mut self, ready: Ready, now: Instant) {
-        if let Some(log_id) = ready.snapshot {
+        if let Some(snapshot) = self.received.take_if(|_| ready.snapshot.is_some()) {
             let token = ready.save.as_ref().and_then(|save| save.token).unwrap_or(0);
-            if let Some(incoming) =
-                self.incoming.take_if(|incoming| incoming.snapshot.index == log_id.index)
-            {
-                self.outputs.push(Output::Replace(Box::new(incoming.snapshot.clone())));
-                self.installing = Some((token, incoming.snapshot));
-            }
+            self.outputs.push(Output::Replace(Box::new(snapshot.clone())));
+            self.installing = Some((token, snapshot));
         }
         if let Some(save) = ready.save {
             let (token, first, records) = (save.token, save.first, save.records);

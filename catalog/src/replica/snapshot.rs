@@ -159,14 +159,17 @@ impl Replica {
             _ if chunk.number == 0 => self.incoming = Some(IncomingSnapshot::new(from, chunk)),
             _ => return,
         }
-        let Some(incoming) = &self.incoming else { return };
-        let (count, term) = (incoming.count, incoming.term);
-        let log_id = LogId { index, term: incoming.snapshot.term };
-        let servers = incoming.snapshot.servers.clone();
+        let count = self.incoming.as_ref().map_or(0, |incoming| incoming.count);
         self.send(from, &Frame::ChunkAck { index, count });
-        if is_last && let Err(refused) = self.raft.step_snapshot(from, term, log_id, &servers, now)
-        {
-            self.refused.push((from, refused));
+        let Some(IncomingSnapshot { term, snapshot, .. }) = self.incoming.take_if(|_| is_last)
+        else {
+            return;
+        };
+        let log_id = LogId { index, term: snapshot.term };
+        match self.raft.step_snapshot(from, term, log_id, &snapshot.servers, now) {
+            Ok(true) => self.received = Some(snapshot),
+            Ok(false) => {}
+            Err(refused) => self.refused.push((from, refused)),
         }
     }
 

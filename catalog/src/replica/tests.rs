@@ -1,0 +1,76 @@
+//! A follower that receives snapshots. Clusters are tested in `tests/it/cluster`.
+
+use core::time::Duration;
+
+use uwasa_core::time::{MILLISECOND, SECOND};
+
+use super::snapshot::OutgoingSnapshot;
+use super::*;
+use crate::entry::{KeyChange, Peer};
+
+const CLUSTER: ClusterId = 7;
+const LEADER: ServerId = 1;
+/// The number of keys in the leader's state. They fill more than one chunk.
+const KEYS: u64 = 6;
+
+fn servers() -> Membership {
+    Membership::voting((1..=3).map(|id| (id, Peer::default())))
+}
+
+fn follower() -> Replica {
+    let (peer, election) = (Peer::default(), Duration::from_secs(1));
+    let settings = Settings { me: 2, peer, cluster: CLUSTER, election, voters_min: 3, kept: 10 };
+    let recovered = RecoveredState::new(Some(Snapshot::bootstrap(servers())));
+    Replica::open(settings, recovered, [1; 32], Instant::ZERO).unwrap()
+}
+
+/// The frames in which the leader sends its state.
+fn transfer() -> Vec<Input> {
+    let mut store = Store::default();
+    for index in 1..=KEYS {
+        let change = KeyChange::Set { value: vec![0; 400 << 10].into(), flags: 0 };
+        let change = Change::Key { key: format!("k{index}").into(), change };
+        let mut bytes = Vec::new();
+        Entry { at: 0, change }.encode(&mut bytes);
+        raft::apply(&mut store, index, &Content::Entry(bytes.into()), Planted::default());
+    }
+    let log_id = LogId { index: KEYS, term: 2 };
+    let chunks = OutgoingSnapshot::new(store, log_id, 2, servers(), Instant::ZERO).next();
+    assert!(chunks.len() > 1 && chunks.last().unwrap().is_last);
+    let frames = chunks.into_iter().map(|chunk| Frame::Chunk(Box::new(chunk)).encode(CLUSTER));
+    frames.map(|bytes| Input::Peer { from: LEADER, bytes }).collect()
+}
+
+/// Completes the writes that the replica has asked for.
+fn sync(replica: &mut Replica, now: Instant) {
+    for output in replica.take_outputs() {
+        if let Output::Store { token: Some(token), .. } = output {
+            replica.handle(Input::Stored(token), now);
+        }
+    }
+}
+
+#[test]
+fn a_follower_starts_no_election_while_its_disk_stores_a_snapshot() {
+    let mut replica = follower();
+    replica.handle_all(transfer(), Instant::ZERO);
+    let mut now = Instant::ZERO;
+    for _ in 0..100 {
+        now = now.plus_nanos(100 * MILLISECOND);
+        replica.handle(Input::Timeout, now);
+        assert!(!replica.is_candidate());
+    }
+    sync(&mut replica, now);
+    assert_eq!(replica.store().index(), KEYS);
+    replica.handle(Input::Timeout, now.plus_nanos(2 * SECOND));
+    assert!(replica.is_candidate());
+}
+
+#[test]
+fn a_repeated_transfer_in_the_same_batch_does_not_replace_the_complete_snapshot() {
+    let (mut replica, mut inputs) = (follower(), transfer());
+    inputs.push(inputs[0].clone());
+    replica.handle_all(inputs, Instant::ZERO);
+    sync(&mut replica, Instant::ZERO);
+    assert_eq!(replica.store().keys().len() as u64, KEYS);
+}
