@@ -2,7 +2,7 @@
 //!
 //! A round fetches this node's rows, registers the node if it differs, and commits the differences in batches. Only the
 //! leader is sure to read its own writes. Any other agent may find no difference in rows that lag, so it compares what it has
-//! written once more a little later.
+//! written once more a little later. A follower that lags by more than that has the leader answer in its place.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -26,6 +26,8 @@ const ALIAS_INTERVAL: u64 = 2 * SECOND;
 const RETRY_INTERVAL: u64 = 3 * SECOND;
 /// How long after a write, or after a change of leader, the rows are compared again.
 const VERIFY_DELAY: u64 = 3 * SECOND;
+/// How long an entry may stay unapplied before a follower counts as lagging. Twice this is less than [`VERIFY_DELAY`].
+const LAG_MAX: u64 = SECOND;
 /// Changes that are under way at once, so that they share the servers' fsyncs.
 const IN_FLIGHT: usize = 64;
 /// Each round of a client fetches all that the catalog has of its node. It then pauses this long per check or service, up to
@@ -44,6 +46,8 @@ pub(super) struct AntiEntropy {
     written: VecDeque<(Instant, Vec<Change>)>,
     /// The next round compares all local items again.
     verifies_all: bool,
+    /// An entry of this server's log that is not applied yet, and when it was the last one.
+    unapplied: Option<(u64, Instant)>,
 }
 
 impl Default for AntiEntropy {
@@ -55,6 +59,7 @@ impl Default for AntiEntropy {
             is_requested: false,
             written: VecDeque::new(),
             verifies_all: false,
+            unapplied: None,
         }
     }
 }
@@ -63,6 +68,8 @@ impl Default for AntiEntropy {
 struct Round {
     /// It compares everything, not only what has changed locally.
     is_full: bool,
+    /// The leader's rows of this node, if this server lags.
+    rows: Option<Arc<Store>>,
     changes: Vec<Change>,
     /// The changes that are under way, and how many of them have not returned.
     batch: Range<usize>,
@@ -84,6 +91,23 @@ impl Agent {
         }
     }
 
+    /// Notes how far a new view has applied the log.
+    pub(super) fn measure_lag(&mut self) {
+        let (applied, last) = (self.view.store.index(), self.view.raft.last_log.index);
+        let unapplied = &mut self.anti_entropy.unapplied;
+        *unapplied = unapplied
+            .filter(|(index, _)| applied < *index && *index <= last)
+            .or((applied < last).then_some((last, self.now)));
+    }
+
+    /// Whether this server follows a leader, but applies the log too late for anti-entropy, as with a slow disk.
+    pub(super) fn lags(&self) -> bool {
+        let is_old = |(_, since)| self.now.nanos_since(since) > LAG_MAX;
+        let status = &self.view.status;
+        status.leader.is_some_and(|leader| leader != status.id)
+            && self.anti_entropy.unapplied.is_some_and(is_old)
+    }
+
     pub(super) fn begin_sync(&mut self) {
         let state = &mut self.anti_entropy;
         let is_full = self.now >= state.next_full;
@@ -91,7 +115,7 @@ impl Agent {
             state.next_full = self.now.plus_nanos(FULL_SYNC_INTERVAL);
         }
         (state.round, state.is_requested) = (Some(Round { is_full, ..Round::default() }), false);
-        if self.is_server() {
+        if self.is_server() && !self.lags() {
             self.register_self();
         } else {
             self.submit_own(Purpose::FetchNodes, RpcRequest::Nodes(self.local.follows()));
@@ -105,8 +129,12 @@ impl Agent {
         });
         match snapshot {
             Ok(snapshot) => {
-                let index = snapshot.index;
-                self.fetched = Arc::new(snapshot.store(index));
+                let (index, is_server) = (snapshot.index, self.is_server());
+                let rows = Arc::new(snapshot.store(index));
+                match &mut self.anti_entropy.round {
+                    Some(round) if is_server => round.rows = Some(rows),
+                    _ => self.fetched = rows,
+                }
                 self.register_self();
             }
             Err(error) => self.fail_sync(&error),
@@ -130,6 +158,7 @@ impl Agent {
         let is_calm = !self.local.has_changes();
         self.mark_for_verification();
         let Some(round) = &mut self.anti_entropy.round else { return };
+        let store = round.rows.take().unwrap_or(store);
         if round.is_full {
             self.local.compare_all(&store);
         }
@@ -156,7 +185,7 @@ impl Agent {
     pub(super) fn on_synced(&mut self, result: Result<(), ClusterError>) {
         let Some(round) = &mut self.anti_entropy.round else { return };
         match result {
-            Err(error) if error.is_unavailable() => round.error = Some(error),
+            Err(error) if !error.is_refusal() => round.error = Some(error),
             Err(error) => {
                 round.was_refused = true;
                 tracing::warn!(target: "agent", "the catalog refused a service or check of this host: {error}");

@@ -8,6 +8,10 @@ use crate::store::ApplyError;
 
 const NO_LEADER: &str = "No cluster leader";
 const NO_SERVER: &str = "No known Consul servers";
+/// How the errors of another server begin that say nothing about the request: a lost leadership, a WAL that cannot be
+/// written, and a failed call to the leader.
+const TRANSIENT: [&str; 3] =
+    ["leadership lost", "nothing was changed: ", "rpc error making call: "];
 
 /// Why a call that was sent got no response. It may have had its effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
@@ -72,6 +76,20 @@ impl ClusterError {
         matches!(self, Self::NoLeader | Self::NoServer)
     }
 
+    /// Whether the request itself is at fault, so that repeating it is of no use. Any other error may pass.
+    pub(super) fn is_refusal(&self) -> bool {
+        match self {
+            Self::Refused(_) | Self::TooLarge { .. } => true,
+            Self::Remote(text) => !TRANSIENT.iter().any(|prefix| text.starts_with(prefix)),
+            Self::NoLeader
+            | Self::NoServer
+            | Self::Call(_)
+            | Self::UnexpectedResponse
+            | Self::Undecodable(_)
+            | Self::Local(_) => self.is_outdated(),
+        }
+    }
+
     /// Whether a server's version is too old for the request, which had no effect.
     #[must_use]
     pub fn is_outdated(&self) -> bool {
@@ -116,6 +134,8 @@ mod tests {
         ] {
             let read = ClusterError::from_wire(error.to_string());
             assert_eq!((&*read.to_string(), read.is_unavailable()), (text, is_unavailable));
+            assert!(!error.is_refusal() && !read.is_refusal(), "{text}");
         }
+        assert!(ClusterError::from_wire("Unknown service".to_owned()).is_refusal());
     }
 }

@@ -39,9 +39,8 @@ impl Agent {
                     && request.placement().admits(view.has_state(), || view.query_meta(self.now))
             }
             RpcRequest::Dns(question) => view.admits(question.staleness, || self.now),
-            RpcRequest::Nodes(_) | RpcRequest::Backup(BackupCall::Open { stale: true }) => {
-                view.has_state()
-            }
+            RpcRequest::Nodes(_) => view.has_state() && !self.lags(),
+            RpcRequest::Backup(BackupCall::Open { stale: true }) => view.has_state(),
             _ => false,
         }
     }

@@ -14,11 +14,13 @@ mod forwarding;
 mod freshness;
 mod inbound;
 mod io;
+pub mod join;
 mod leave;
 mod links;
 mod members;
 mod operator;
 mod response;
+pub mod restore;
 mod task;
 mod timers;
 
@@ -358,6 +360,7 @@ impl Agent {
 
     fn on_view(&mut self, view: Arc<View>, changes: &[Topic]) {
         let before = std::mem::replace(&mut self.view, view);
+        self.measure_lag();
         self.wake_readers(changes);
         if self.view.store.restored_at() != before.store.restored_at() {
             // The local state is newer than the backup.

@@ -6,6 +6,7 @@ mod completion;
 mod endpoint;
 mod lookup;
 mod name;
+mod recursion;
 mod size;
 mod srv;
 #[cfg(test)]
@@ -26,6 +27,7 @@ use crate::store::Store;
 pub use cache::AnswerCache;
 pub use completion::{Completion, Lookup};
 use name::NameKind;
+pub use recursion::Verdict;
 use size::Budget;
 
 // Former names; see `crate::compat`.

@@ -8,13 +8,14 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use hickory_proto::op::{Header, Message, MessageType, Query, ResponseCode};
-use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder};
+use hickory_proto::op::{Header, ResponseCode};
+use hickory_proto::serialize::binary::BinDecodable as _;
 use thiserror::Error;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::{OnceCell, Semaphore};
 use uwasa_agent::go::errors::os_text;
+use uwasa_catalog::dns::Verdict;
 
 use crate::rng;
 
@@ -56,7 +57,9 @@ enum Failure {
     #[error("answers another question")]
     Mismatch,
     #[error("answers \"{0}\"")]
-    Code(ResponseCode, Vec<u8>),
+    Code(ResponseCode),
+    #[error("answers \"{}\"", ResponseCode::FormErr)]
+    Fallback(Vec<u8>),
 }
 
 /// Removes an exchange from [`Recursors::in_flight`], however it ends.
@@ -126,8 +129,7 @@ impl Recursors {
                 Err(_) => Failure::Timeout(self.timeout),
             };
             recursor.log(&failure);
-            // FORMERR tells the client to ask again without EDNS.
-            if let Failure::Code(ResponseCode::FormErr, answer) = failure {
+            if let Failure::Fallback(answer) = failure {
                 fallback = Some(answer);
             }
         }
@@ -143,9 +145,12 @@ impl Recursor {
         } else {
             over_tcp(self.addr, question).await?
         };
-        let code = response_code(question, &answer).ok_or(Failure::Mismatch)?;
-        let is_final = matches!(code, ResponseCode::NoError | ResponseCode::NXDomain);
-        if is_final { Ok(answer) } else { Err(Failure::Code(code, answer)) }
+        match Verdict::of(question, &answer) {
+            Verdict::Final => Ok(answer),
+            Verdict::Fallback => Err(Failure::Fallback(answer)),
+            Verdict::Failed(code) => Err(Failure::Code(code)),
+            Verdict::Mismatch => Err(Failure::Mismatch),
+        }
     }
 
     fn log(&self, failure: &Failure) {
@@ -165,26 +170,6 @@ impl Recursor {
     }
 }
 
-/// The header and the question section of a message.
-fn head(message: &[u8]) -> Option<(Header, Vec<Query>)> {
-    let mut decoder = BinDecoder::new(message);
-    let header = Header::read(&mut decoder).ok()?;
-    let queries = Message::read_queries(&mut decoder, header.counts.queries.min(1).into()).ok()?;
-    Some((header, queries))
-}
-
-/// The code of `answer`, if it is an answer to `question` (RFC 5452). Errors may lack the question section.
-fn response_code(question: &[u8], answer: &[u8]) -> Option<ResponseCode> {
-    let ((asked, queries), (header, echoed)) = (head(question)?, head(answer)?);
-    let code = header.metadata.response_code;
-    let is_bare =
-        echoed.is_empty() && (code != ResponseCode::NoError || header.metadata.truncation);
-    let matches = header.metadata.id == asked.metadata.id
-        && header.metadata.message_type == MessageType::Response
-        && (echoed == queries || is_bare);
-    matches.then_some(code)
-}
-
 async fn over_udp(to: SocketAddr, question: &[u8]) -> io::Result<Vec<u8>> {
     let any: SocketAddr = if to.is_ipv4() {
         (Ipv4Addr::UNSPECIFIED, 0).into()
@@ -198,7 +183,7 @@ async fn over_udp(to: SocketAddr, question: &[u8]) -> io::Result<Vec<u8>> {
     loop {
         buffer.clear();
         socket.recv_buf(&mut buffer).await?;
-        if response_code(question, &buffer).is_some() {
+        if Verdict::of(question, &buffer) != Verdict::Mismatch {
             return Ok(buffer);
         }
     }

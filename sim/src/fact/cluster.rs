@@ -1,5 +1,7 @@
 //! The payloads of facts about agents, services, lookups and locks.
 
+pub use uwasa_catalog::server::SessionEnd;
+
 use crate::base::{Nanos, NodeIndex};
 use crate::scenario::{LookupKind, Watched};
 
@@ -151,22 +153,6 @@ pub enum LockLoss {
     NoAgent,
     /// Its host lost power.
     HostOff,
-}
-
-/// Why the leader ended a session.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum SessionEnd {
-    /// Its client destroyed it.
-    Destroyed,
-    /// Its TTL expired.
-    Expired,
-    /// Its node was deregistered.
-    NodeGone,
-    /// This check was deregistered.
-    CheckRemoved(String),
-    /// This check, usually `serfHealth`, became critical.
-    CheckCritical(String),
 }
 
 /// Damage to the files of a server.

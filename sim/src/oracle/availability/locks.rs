@@ -126,11 +126,11 @@ impl From<&LockLoss> for HolderStop {
 impl From<&SessionEnd> for SessionCause {
     fn from(end: &SessionEnd) -> Self {
         match end {
-            SessionEnd::Destroyed => Self::Destroyed,
             SessionEnd::Expired => Self::Expired,
             SessionEnd::NodeGone => Self::NodeGone,
             SessionEnd::CheckRemoved(check) => Self::CheckRemoved(check.clone()),
             SessionEnd::CheckCritical(check) => Self::CheckCritical(check.clone()),
+            SessionEnd::Destroyed | _ => Self::Destroyed,
         }
     }
 }

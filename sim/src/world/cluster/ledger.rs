@@ -7,7 +7,6 @@ use uuid::Uuid;
 use uwasa_catalog::entry::{Change, Entry, KeyChange, Membership, ServerId};
 use uwasa_catalog::http::target::clean;
 use uwasa_catalog::replica::{ClusterId, Replica};
-use uwasa_catalog::server;
 use uwasa_catalog::store::Store;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
 
@@ -372,17 +371,10 @@ impl Ledger {
         &self,
         leader: NodeIndex,
         session: Uuid,
-        cause: server::SessionEnd,
+        cause: SessionEnd,
         facts: &mut Facts,
     ) {
         let Some(&(client, key)) = self.sessions.get(&session) else { return };
-        let cause = match cause {
-            server::SessionEnd::Expired => SessionEnd::Expired,
-            server::SessionEnd::NodeGone => SessionEnd::NodeGone,
-            server::SessionEnd::CheckRemoved(check) => SessionEnd::CheckRemoved(check),
-            server::SessionEnd::CheckCritical(check) => SessionEnd::CheckCritical(check),
-            server::SessionEnd::Destroyed | _ => SessionEnd::Destroyed,
-        };
         let held = self.holders.get(&key) == Some(&Some(session));
         facts.tell(leader, ServerFact::SessionEnded { client, key, held, cause });
     }
