@@ -3,14 +3,19 @@
 //!
 //! docs/protocol.md, "Probe": a ping for another name is dropped. Excused: replayed and corrupted datagrams; acks that
 //! go astray where a host announces an address that is not its own, or two hosts have had the same, and those for a former
-//! life of the host: an ack carries no name, only a number, and may be taken for that of another probe with this number.
+//! life of the host: an ack carries no name, only a number, and may be taken for that of another probe with this number. That holds for
+//! the host that probes, and for one that relays the probe.
 
 use uwasa_core::pool::NodeId;
+use uwasa_core::time::SECOND;
 use uwasa_core::trace::{ProbeOutcome, Trace};
 
 use super::{Finding, Kind, Stage};
 use crate::fact::{Arrived, Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex, Scenario};
+
+/// How long after a restart an ack for the former process may still arrive.
+const STRAY: Nanos = 5 * SECOND;
 
 /// What one node handles, and its probe round.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +39,8 @@ pub(super) struct Checker {
     hosts: Vec<Host>,
     /// Every address has always been that of one host, who announces it.
     distinct: bool,
+    /// Until when some host may take an ack for its former process for one that it is to relay.
+    strays_until: Nanos,
 }
 
 impl Checker {
@@ -45,7 +52,11 @@ impl Checker {
         let fresh =
             Host { sender: None, id: None, began: 0, number: 0, spent: 0, ended: Nanos::MAX };
         let honest = scenario.nodes.iter().all(|spec| spec.addr == spec.advertise);
-        Self { distinct: honest && addresses.len() == count, hosts: vec![fresh; count] }
+        Self {
+            distinct: honest && addresses.len() == count,
+            hosts: vec![fresh; count],
+            strays_until: 0,
+        }
     }
 
     /// Whether a former life of a host may have sent pings with this number, for itself or for others: each asks it for one
@@ -83,7 +94,9 @@ impl super::Checker for Checker {
                 let host = &mut self.hosts[node];
                 host.id = stage.own_id(moment.node);
                 host.spent = host.spent.max(std::mem::take(&mut host.number));
-                host.ended = Nanos::MAX;
+                if std::mem::replace(&mut host.ended, Nanos::MAX) != Nanos::MAX {
+                    self.strays_until = moment.at + STRAY;
+                }
             }
             Fact::Ended(_) => self.hosts[node].ended = moment.at,
             Fact::Input(arrived) => {
@@ -106,6 +119,7 @@ impl super::Checker for Checker {
                         let sender = sender.and_then(|from| self.hosts[from as usize].id);
                         self.distinct && sender.is_some_and(|sender| sender != target)
                     }
+                    ProbeOutcome::Late if moment.at < self.strays_until => return,
                     ProbeOutcome::Late | ProbeOutcome::Stream => false,
                     ProbeOutcome::Failed { .. } => return,
                 };

@@ -119,6 +119,10 @@ impl Checker {
             if !is_alive || may_be_removed {
                 pair.differs = Some((at, PROMPT + FULL_SYNC));
             }
+            // The leader adds a new server when gossip tells of it, which may take until the next push/pull.
+            if truth.host(*node).is_server && !truth.membership.votes(*node) {
+                pair.differs = pair.differs.map(|(since, _)| (since, PROMPT + FULL_SYNC));
+            }
             if let Some(age) = pair.overdue(at, truth.led_since(*node), truth) {
                 pair.differs = None;
                 finding.violate(at, || {

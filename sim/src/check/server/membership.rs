@@ -36,6 +36,11 @@ impl Membership {
         self.configurations.push(Configuration { voters: voters.to_vec(), index: None });
     }
 
+    /// Whether the server on a host is a voter.
+    pub(super) fn votes(&self, node: NodeIndex) -> bool {
+        self.voting.contains(&node)
+    }
+
     /// The data directory of a host was deleted, so its next server is no voter.
     pub(super) fn forget(&mut self, node: NodeIndex) {
         self.voting.retain(|it| *it != node);
