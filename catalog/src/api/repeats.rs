@@ -14,8 +14,8 @@ const REPEATED_BYTES_MAX: usize = 128 << 20;
 /// Counts the repeated bytes of one answer.
 pub(super) struct Repeats<'a> {
     store: &'a Store,
-    /// Sizes by node and service id, which is empty for the node itself.
-    seen: BTreeMap<(&'a str, &'a str), usize>,
+    /// Sizes by node and service id, which is empty for the node itself. Most rows occur once, and are never measured.
+    seen: BTreeMap<(&'a str, &'a str), Option<usize>>,
     bytes: usize,
 }
 
@@ -25,8 +25,8 @@ impl<'a> Repeats<'a> {
     }
 
     fn add(&mut self, key: (&'a str, &'a str), size: impl FnOnce() -> usize) -> Result<(), Error> {
-        let known = self.seen.entry(key).and_modify(|size| self.bytes += *size);
-        known.or_insert_with(size);
+        let repeat = |known: &mut Option<usize>| self.bytes += *known.get_or_insert_with(size);
+        self.seen.entry(key).and_modify(repeat).or_default();
         if self.bytes <= REPEATED_BYTES_MAX {
             return Ok(());
         }

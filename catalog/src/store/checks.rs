@@ -71,6 +71,10 @@ impl Checks {
     /// A check's definition for external monitors, if its registration had one.
     #[must_use]
     pub fn definition(&self, node: &str, id: &str) -> Option<&CheckDefinition> {
+        // Few catalogs have any, and a lookup allocates its key.
+        if self.definitions.is_empty() {
+            return None;
+        }
         self.definitions.get(&(folded(node), id.to_owned()))
     }
 
