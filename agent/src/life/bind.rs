@@ -89,7 +89,12 @@ mod tests {
         };
         assert_eq!(bind(endpoint("127.0.0.1", port)).unwrap_err(), error("TCP", "tcp"));
         drop(first.tcp);
-        assert_eq!(bind(endpoint("127.0.0.1", port)).unwrap_err(), error("UDP", "udp"));
+        // A child that another test has just forked holds the listener until it executes its program.
+        let mut errors = (0..1_000).map(|_| {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+            bind(endpoint("127.0.0.1", port)).unwrap_err()
+        });
+        assert_eq!(errors.find(|text| *text != error("TCP", "tcp")), Some(error("UDP", "udp")));
     }
 
     #[test]
