@@ -15,7 +15,7 @@ use uwasa_config::text;
 const TEXT_BYTES_MAX: u64 = 16 << 20;
 
 /// How long a pipe may take until its end. A program that fetches a secret needs a moment.
-const PIPE_PATIENCE: Duration = Duration::from_secs(10);
+const PIPE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// At which step a file could not be read.
 #[derive(Debug)]
@@ -101,14 +101,14 @@ fn too_large(bytes_max: u64) -> io::Error {
 }
 
 fn read_pipe(mut pipe: &File, bytes_max: u64, bytes: &mut Vec<u8>) -> io::Result<()> {
-    let end = Instant::now() + PIPE_PATIENCE;
+    let end = Instant::now() + PIPE_TIMEOUT;
     let mut piece = vec![0; 65_536];
     while bytes.len() as u64 <= bytes_max {
         let left = end.saturating_duration_since(Instant::now());
         let mut ready = [PollFd::new(pipe.as_fd(), PollFlags::POLLIN)];
         if poll(&mut ready, PollTimeout::try_from(left).unwrap_or(PollTimeout::ZERO))? == 0 {
             return Err(io::Error::other(format!(
-                "the pipe was not closed within {PIPE_PATIENCE:?}"
+                "the pipe was not closed within {PIPE_TIMEOUT:?}"
             )));
         }
         match pipe.read(&mut piece)? {

@@ -25,7 +25,7 @@ const SETUP: &str = "ip link set lo up \
 /// Set in the namespace.
 const INSIDE: &str = "UWASA_DISCOVER_INSIDE";
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Ends the process that it holds.
 struct Killed(Child);
@@ -97,7 +97,7 @@ fn discover(
 }
 
 async fn next(joins: &mut mpsc::UnboundedReceiver<Vec<String>>) -> Vec<String> {
-    let mut join = tokio::time::timeout(PATIENCE, joins.recv()).await.unwrap().unwrap();
+    let mut join = tokio::time::timeout(TIMEOUT, joins.recv()).await.unwrap().unwrap();
     join.sort();
     join
 }
@@ -120,7 +120,7 @@ async fn inside() {
         if let Some(line) = text.lines().find(|line| line.contains("joining: [")) {
             break line.to_owned();
         }
-        assert!(started.elapsed() < PATIENCE, "not found: {text}");
+        assert!(started.elapsed() < TIMEOUT, "not found: {text}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     };
     assert!(line.contains("127.0.0.2:7950"), "{line}");
@@ -135,7 +135,7 @@ async fn inside() {
             if found == ["127.0.0.1:7946", "127.0.0.2:7950", &own] {
                 break;
             }
-            assert!(started.elapsed() < PATIENCE, "{own} found {found:?}");
+            assert!(started.elapsed() < TIMEOUT, "{own} found {found:?}");
         }
     }
 }

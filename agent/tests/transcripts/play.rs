@@ -16,7 +16,7 @@ use nix::sys::signal::Signal;
 use crate::acts::{Act, At, Case, Difference, Node};
 use crate::compare::{Names, Shape, compare};
 use crate::data::{RecordedCase, Step};
-use crate::stage::{Finished, PATIENCE, Program, is_ours};
+use crate::stage::{Finished, Program, TIMEOUT, is_ours};
 use crate::table::{DIFFERENCES, LOOSE, REMARKS};
 use crate::tolerance::Tolerance;
 
@@ -122,12 +122,12 @@ impl Stage<'_> {
         };
         let names = self.names(at.free);
         if exit == KILLED {
-            program.wait_stdout(PATIENCE, |text| compare(shape, &stdout, text, &names).is_ok());
+            program.wait_stdout(TIMEOUT, |text| compare(shape, &stdout, text, &names).is_ok());
             sleep(Duration::from_millis(300));
             program.signal(Signal::SIGKILL);
         }
         let Finished { stdout: out, stderr: err, exit: status } =
-            program.finish(PATIENCE).ok_or("does not end")?;
+            program.finish(TIMEOUT).ok_or("does not end")?;
         compare(shape, &stdout, &out, &names).map_err(|e| format!("stdout: {e}"))?;
         let shape = if stderr.contains("{INTERVAL}") { Shape::Metrics } else { Shape::Command };
         compare(shape, &stderr, &err, &names).map_err(|e| format!("stderr: {e}"))?;
@@ -296,7 +296,7 @@ impl Stage<'_> {
                 self.node(name)?.program.signal(Signal::SIGSTOP);
                 Ok(())
             }
-            Act::Exit(name, status) => match self.node(name)?.program.wait(PATIENCE) {
+            Act::Exit(name, status) => match self.node(name)?.program.wait(TIMEOUT) {
                 Some(seen) if seen == *status => Ok(()),
                 seen => Err(format!("{name}: exit status {status} expected, {seen:?} seen")),
             },
@@ -338,7 +338,7 @@ impl Stage<'_> {
     fn run(&self, argv: &[&str]) -> Check<Finished> {
         let argv: Vec<String> = argv.iter().map(|a| self.expand(a)).collect();
         let program = Program::start(&self.dir(), &argv, &BTreeMap::new());
-        program.finish(PATIENCE).ok_or_else(|| format!("serf {} does not end", argv.join(" ")))
+        program.finish(TIMEOUT).ok_or_else(|| format!("serf {} does not end", argv.join(" ")))
     }
 
     fn succeed(&self, argv: &[&str]) -> Check<Finished> {
@@ -351,7 +351,7 @@ impl Stage<'_> {
     }
 
     fn until(&self, argv: &[&str], good: impl Fn(&Finished) -> bool) -> Check {
-        let deadline = Instant::now() + 2 * PATIENCE;
+        let deadline = Instant::now() + 2 * TIMEOUT;
         loop {
             let finished = self.run(argv)?;
             if good(&finished) {
@@ -393,7 +393,7 @@ impl Stage<'_> {
             line(&mut n30.program, "agent: Received event: member-join")?;
         }
         n30.program.signal(Signal::SIGINT);
-        n30.program.wait(PATIENCE).ok_or("does not end")?;
+        n30.program.wait(TIMEOUT).ok_or("does not end")?;
         self.nodes.remove("n30");
         let mut text = String::new();
         let mut buffer = [0; 2048];
@@ -417,7 +417,7 @@ impl Stage<'_> {
 }
 
 fn line(program: &mut Program, text: &str) -> Check {
-    if program.wait_stdout(PATIENCE, |out| out.contains(text)) {
+    if program.wait_stdout(TIMEOUT, |out| out.contains(text)) {
         Ok(())
     } else {
         Err(format!("{text:?} does not come; so far:\n{}", program.stdout()))
@@ -440,7 +440,7 @@ fn accept(listener: &TcpListener) -> Check<TcpStream> {
 }
 
 fn wait_for<T>(what: &str, ask: impl Fn() -> Option<T>) -> Check<T> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match ask() {
             Some(answer) => return Ok(answer),

@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use tokio::signal::unix::SignalKind;
 
 /// How long anything that must happen is waited for.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 const INSIDE: &str = "UWASA_TRANSCRIPT_INSIDE";
 

@@ -13,7 +13,7 @@ use serde::Deserialize;
 mod answer_tests;
 mod answers;
 
-use crate::stage::{self, PATIENCE, Program, is_ours};
+use crate::stage::{self, Program, TIMEOUT, is_ours};
 use answers::{Message, alike, field, messages, take_objects};
 
 #[derive(Deserialize)]
@@ -180,7 +180,7 @@ fn play(group: &Group) -> Result<(), String> {
     };
     let mut agent = run(&[AGENT, agent_flags(group.agent)].concat());
     let up = |program: &Program, text: &str| {
-        let seen = program.wait_stdout(PATIENCE, |out| out.contains(text));
+        let seen = program.wait_stdout(TIMEOUT, |out| out.contains(text));
         if seen { Ok(()) } else { Err(format!("{text:?} does not come:\n{}", program.stdout())) }
     };
     up(&agent, "==> Log data will now stream in")?;
@@ -205,7 +205,7 @@ fn play(group: &Group) -> Result<(), String> {
             until(|| succeeds(run(argv)))?;
         }
     }
-    if group.client == "raw" && agent.wait(PATIENCE) != Some(0) {
+    if group.client == "raw" && agent.wait(TIMEOUT) != Some(0) {
         errors.push("the agent does not end with status 0 after `leave`".to_owned());
     }
     let log = agent.stdout();
@@ -252,11 +252,11 @@ fn agent_flags(name: &str) -> &'static [&'static str] {
 }
 
 fn succeeds(program: Program) -> bool {
-    program.finish(PATIENCE).is_some_and(|f| f.exit == 0)
+    program.finish(TIMEOUT).is_some_and(|f| f.exit == 0)
 }
 
 fn until(done: impl Fn() -> bool) -> Result<(), String> {
-    let deadline = Instant::now() + 2 * PATIENCE;
+    let deadline = Instant::now() + 2 * TIMEOUT;
     while !done() {
         if Instant::now() > deadline {
             return Err("the set-up does not succeed".to_owned());
@@ -334,7 +334,7 @@ impl Line {
 
     /// Reads until the end; records that were on their way may still come.
     fn wait_end(&mut self) -> Result<(), String> {
-        while self.read(PATIENCE).map_err(|e| format!("the agent does not close: {e}"))? {}
+        while self.read(TIMEOUT).map_err(|e| format!("the agent does not close: {e}"))? {}
         let unexpected =
             messages(std::mem::take(&mut self.pending)).into_iter().find(|m| m.body.is_none());
         unexpected.map_or(Ok(()), |m| Err(format!("not expected: {}", m.header.value)))
@@ -384,7 +384,7 @@ impl Line {
                     act();
                 }
             }
-            if (!expected.is_empty() || logs) && !self.read(PATIENCE)? {
+            if (!expected.is_empty() || logs) && !self.read(TIMEOUT)? {
                 return Err(format!(
                     "closed before {}",
                     expected.iter().map(show).collect::<String>()

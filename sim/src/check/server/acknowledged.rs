@@ -11,7 +11,7 @@ use crate::fact::{Agreed, Answered, Deed, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// How long after its acknowledgement a write must have been applied, if there is a leader.
-const PATIENCE: Nanos = 5 * SECOND;
+const APPLY_TIMEOUT: Nanos = 5 * SECOND;
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -119,7 +119,8 @@ impl super::Checker for Checker {
     /// A leader has all that was acknowledged before it led.
     fn finish(&mut self, at: Nanos, truth: &Truth, finding: &mut Finding) {
         let is_due = truth.leader.is_some() && truth.has_one_history();
-        let is_old = |(_, (_, since)): &(&u64, &(u64, Nanos))| since.saturating_add(PATIENCE) < at;
+        let is_old =
+            |(_, (_, since)): &(&u64, &(u64, Nanos))| since.saturating_add(APPLY_TIMEOUT) < at;
         if let Some((index, (value, _))) = self.open.iter().find(is_old).filter(|_| is_due) {
             finding.violate(at, || {
                 format!("write {value} was acknowledged at log index {index}, but no server has it there")
