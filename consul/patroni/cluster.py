@@ -1,74 +1,28 @@
-"""The processes of the run: agents of `consul`, and nodes of PostgreSQL that Patroni runs."""
+"""Nodes of PostgreSQL that Patroni runs."""
 
 import json
 import os
 import pwd
-import random
 import secrets
 import signal
-import socket
 import subprocess
 import time
 from pathlib import Path
 
-from wire import get
+from queries import get
 
 SCOPE = "orders"
-PORTS = [5432, 8008, 8300, 8301, 8302, 8500, 8600]
+PORTS = [5432, 8008]
 PASSWORD = secrets.token_hex(16)
-
-
-def network():
-    """The beginning of loopback addresses whose ports nobody uses."""
-    for _ in range(100):
-        start = f"127.{random.randint(10, 250)}.{random.randint(0, 250)}."
-        try:
-            for port in PORTS:
-                with socket.socket() as probe:
-                    probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                    probe.bind((start + "1", port))
-            return start
-        except OSError as error:
-            reason = f"port {port}: {error}"
-    raise SystemExit(f"no loopback address is free for the run: {reason}")
-
-
-class Agent:
-    """An agent of `consul`: a server if its address is one of theirs."""
-
-    def __init__(self, program, folder, ip, servers):
-        self.ip, self.folder = ip, folder
-        folder.mkdir()
-        settings = folder / "settings.json"
-        settings.write_text(json.dumps({"performance": {"raft_multiplier": 1}}))
-        self.words = [program, "agent", f"-config-file={settings}", f"-data-dir={folder / 'data'}"]
-        self.words += [f"-node={folder.name}", f"-bind={ip}", f"-client={ip}", "-retry-interval=1s"]
-        self.words += [f"-retry-join={server}" for server in servers]
-        if ip in servers:
-            self.words += ["-server", f"-bootstrap-expect={len(servers)}"]
-        self.start()
-
-    def start(self):
-        with open(self.folder / "log", "ab") as log:
-            self.process = subprocess.Popen(self.words, stdout=log, stderr=log, start_new_session=True)
-
-    def runs(self):
-        if self.process.poll() is None:
-            return True
-        raise SystemExit(f"FAILED: the agent has ended: {' '.join(self.words)}")
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
 
 
 class Node:
     """PostgreSQL, run by Patroni, which asks the agent of its own address."""
 
-    def __init__(self, patroni, postgres, folder, ip):
-        self.patroni, self.ip, self.folder, self.data = patroni, ip, folder, folder / "data"
-        folder.mkdir(mode=0o700)
-        settings = folder / "patroni.yml"
+    def __init__(self, patroni, postgres, directory, ip):
+        self.patroni, self.ip, self.directory, self.data = patroni, ip, directory, directory / "data"
+        directory.mkdir(mode=0o700)
+        settings = directory / "patroni.yml"
         # JSON is YAML, too.
         settings.write_text(json.dumps(self.settings(postgres)))
         self.identity = {}
@@ -76,7 +30,7 @@ class Node:
             # PostgreSQL refuses to run as root. Debian's package makes this user.
             user = pwd.getpwnam("postgres")
             self.identity = {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": []}
-            for path in (folder, settings):
+            for path in (directory, settings):
                 os.chown(path, user.pw_uid, user.pw_gid)
         self.start()
 
@@ -85,7 +39,7 @@ class Node:
         names = dict(zip(people, ["postgres", "replicator", "rewinder"]))
         return {
             "scope": SCOPE,
-            "name": self.folder.name,
+            "name": self.directory.name,
             "consul": {
                 "host": f"{self.ip}:8500",
                 "register_service": True,
@@ -107,7 +61,7 @@ class Node:
                 "connect_address": f"{self.ip}:5432",
                 "bin_dir": str(postgres),
                 "data_dir": str(self.data),
-                "pgpass": str(self.folder / "pgpass"),
+                "pgpass": str(self.directory / "pgpass"),
                 "authentication": {
                     person: {"username": names[person], "password": PASSWORD} for person in people
                 },
@@ -120,10 +74,10 @@ class Node:
         }
 
     def start(self):
-        with open(self.folder / "log", "ab") as log:
+        with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen(
-                [self.patroni, str(self.folder / "patroni.yml")],
-                cwd=self.folder,
+                [self.patroni, str(self.directory / "patroni.yml")],
+                cwd=self.directory,
                 env={"PATH": os.environ["PATH"]},  # Patroni takes settings from there, too.
                 stdin=subprocess.DEVNULL,
                 stdout=log,

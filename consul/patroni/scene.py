@@ -1,37 +1,12 @@
 """Three servers, two nodes of PostgreSQL with an agent each, and an application with an agent of its own."""
 
-import signal
-import time
-
-from cluster import PASSWORD, SCOPE, Agent, Node, network
-from wire import Postgres, addresses, get
+from agents import Agent, network
+from cluster import PASSWORD, PORTS, SCOPE, Node
+from queries import addresses, get
+from waiting import wait
+from wire import Postgres
 
 NAME = f"primary.{SCOPE}.service.consul"
-PATIENCE = 90  # seconds: a busy machine is not a defect
-
-signals = []
-
-
-def listen():
-    """From now on a signal ends the run at the next look, and never between the start of a process and its note."""
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda number, _: signals.append(number))
-
-
-def wait(what, ask, limit=PATIENCE):
-    """Asks until there is an answer, and gives it."""
-    end = time.monotonic() + limit
-    while True:
-        if signals:
-            raise SystemExit(f"interrupted by {signal.Signals(signals[0]).name}")
-        try:
-            if found := ask():
-                return found
-        except OSError:
-            pass  # Nobody listens yet, or no longer.
-        if time.monotonic() > end:
-            raise SystemExit(f"FAILED: waited {limit} s in vain until {what}")
-        time.sleep(0.05)
 
 
 def sole(found):
@@ -45,7 +20,7 @@ class Scene:
 
     def start(self, consul, patroni, postgres):
         names = ["server-1", "server-2", "server-3", "postgres-1", "postgres-2", "application"]
-        begin = network()
+        begin = network(*PORTS)
         ips = [f"{begin}{last}" for last in range(1, 1 + len(names))]
         self.application = ips[5]
         for name, ip in zip(names, ips):
@@ -94,5 +69,5 @@ class Scene:
     def logs(self):
         """The last words of each process."""
         for process in self.started:
-            text = (process.folder / "log").read_text(errors="replace")
-            yield f"--- {process.folder.name}\n" + "\n".join(text.splitlines()[-12:])
+            text = (process.directory / "log").read_text(errors="replace")
+            yield f"--- {process.directory.name}\n" + "\n".join(text.splitlines()[-12:])

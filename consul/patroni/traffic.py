@@ -3,7 +3,8 @@
 import threading
 import time
 
-from wire import Postgres, addresses
+from queries import addresses
+from wire import Postgres
 
 
 class Traffic(threading.Thread):
