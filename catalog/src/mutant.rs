@@ -24,10 +24,14 @@ pub enum Mutant {
     RestoreNewClusterWatch,
     /// A client stays with a server that is cut off from the leader.
     ClientOfCutServer,
+    /// A write to another datacenter is sent again after its outcome became unknown.
+    RetriesRemoteWrite,
+    /// Whichever server answers at a WAN address is taken for one of the datacenter that gossip names.
+    TrustsWanAddress,
 }
 
 impl Mutant {
-    /// All of them, with their names in scenarios.
+    /// Those within one datacenter, with their names in scenarios.
     pub const ALL: [(Self, &'static str); 9] = [
         (Self::CommitsWithoutQuorum, "commits_without_quorum"),
         (Self::ReadsWithoutMajority, "reads_without_majority"),
@@ -38,6 +42,12 @@ impl Mutant {
         (Self::ZeroedBlock, "zeroed_block"),
         (Self::RestoreNewClusterWatch, "restore_new_cluster_watch"),
         (Self::ClientOfCutServer, "client_of_cut_server"),
+    ];
+
+    /// Those between datacenters.
+    pub const WAN: &[(Self, &'static str)] = &[
+        (Self::RetriesRemoteWrite, "retries_remote_write"),
+        (Self::TrustsWanAddress, "trusts_wan_address"),
     ];
 }
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
 pub(crate) use uwasa_agent::agent::Agent as GossipPool;
 use uwasa_agent::agent::Settings;
@@ -14,12 +14,16 @@ use uwasa_agent::go::errors::os_text;
 use uwasa_agent::keyring_file;
 use uwasa_agent::life::bind;
 pub(crate) use uwasa_catalog::agent::VERSION;
+use uwasa_catalog::agent::pools::{admit_to_lan, admit_to_wan};
 use uwasa_core::config::{ConfigErrors, Identity, Options};
 use uwasa_core::keyring::{Key, Keyring};
 use uwasa_core::tags::Tags;
 use uwasa_core::wire;
 
 use crate::config::Config;
+
+/// The stem of the file names of the WAN pool.
+const WAN_FILE: &str = "remote";
 
 /// Why a gossip pool cannot start. Strings are the explanations of `uwasa-agent` and `uwasa-core`.
 #[derive(Debug, thiserror::Error)]
@@ -43,12 +47,25 @@ pub(crate) enum GossipError {
 }
 
 /// The gossip pools of this agent.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct GossipPools {
     /// Gossip is encrypted.
     pub(crate) encrypted: bool,
     pub(crate) lan: GossipPool,
-    pub(crate) wan: Option<GossipPool>,
+    /// `None` on a client, with the WAN port off, and after `leave -wan`.
+    wan: RwLock<Option<GossipPool>>,
+    /// The keys of the WAN pool while it is left. Held while the pool stops or starts.
+    pub(crate) left_wan: tokio::sync::Mutex<Option<Keyring>>,
+}
+
+impl GossipPools {
+    pub(crate) fn wan(&self) -> Option<GossipPool> {
+        self.wan.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn set_wan(&self, pool: Option<GossipPool>) {
+        *self.wan.write().unwrap_or_else(PoisonError::into_inner) = pool;
+    }
 }
 
 /// The node id and advertised address of this agent.
@@ -73,19 +90,28 @@ pub(crate) fn start(config: &Config, identity: &NodeIdentity) -> Result<GossipPo
         file: "local",
     };
     let lan = lan.start(config, identity, config.gossip.lan_options(), keys)?;
-    let wan = (config.server && config.ports.serf_wan > 0).then(|| {
-        let name = format!("{}.{}", config.node, config.datacenter);
-        let port = config.ports.serf_wan;
-        let wan = PoolSpec {
-            name,
-            port,
-            bind: config.addresses.serf_wan,
-            advertise: config.addresses.advertise_wan,
-            file: "remote",
-        };
-        wan.start(config, identity, config.gossip.wan_options(), self::keys(config, "remote")?)
-    });
-    Ok(GossipPools { encrypted, lan, wan: wan.transpose()? })
+    let wan = (config.server && config.ports.serf_wan > 0)
+        .then(|| start_wan(config, identity, self::keys(config, WAN_FILE)?));
+    Ok(GossipPools { encrypted, lan, wan: RwLock::new(wan.transpose()?), left_wan: None.into() })
+}
+
+/// Starts the WAN pool of a server.
+///
+/// # Errors
+/// An address or a file cannot be used.
+pub(crate) fn start_wan(
+    config: &Config,
+    identity: &NodeIdentity,
+    keys: Keyring,
+) -> Result<GossipPool, GossipError> {
+    let wan = PoolSpec {
+        name: format!("{}.{}", config.node, config.datacenter),
+        port: config.ports.serf_wan,
+        bind: config.addresses.serf_wan,
+        advertise: config.addresses.advertise_wan,
+        file: WAN_FILE,
+    };
+    wan.start(config, identity, config.gossip.wan_options(), keys)
 }
 
 /// A pool's keyring. The keyring file, which key rotation updates, takes precedence over `encrypt`.
@@ -126,7 +152,7 @@ fn make_parent(file: &Path) -> Result<(), GossipError> {
         .map_err(|error| GossipError::CreateDir { path: folder.to_owned(), error })
 }
 
-fn tags(config: &Config, identity: &NodeIdentity) -> Tags {
+fn tags(config: &Config, identity: &NodeIdentity, is_wan: bool) -> Tags {
     let build = format!("{VERSION}:");
     let (port, wan) = (config.ports.server.to_string(), config.ports.serf_wan.to_string());
     let mut tags: Tags = [
@@ -147,6 +173,11 @@ fn tags(config: &Config, identity: &NodeIdentity) -> Tags {
         }
         for (name, value) in [("port", &*port), ("raft_vsn", "3"), ("wan_join_port", &wan)] {
             tags.insert(name, value);
+        }
+        if let Some(address) =
+            config.addresses.advertise_wan.filter(|ip| !is_wan && *ip != identity.address)
+        {
+            tags.insert("wan_addr", &address.to_string());
         }
     }
     tags
@@ -178,9 +209,19 @@ impl PoolSpec {
             make_parent(snapshot)?;
         }
         let options = Options { keyring, snapshot: snapshot.is_some(), ..profile };
-        let options = options.validate()?;
-        let meta = wire::tags::encode(&tags(config, identity), options.serf_protocol_version)
-            .map_err(|error| GossipError::Tags { limit: error.limit })?;
+        let (is_wan, datacenter) = (self.file == WAN_FILE, config.datacenter.clone());
+        let options = options.validate()?.with_admission(move |member| {
+            let tags = wire::tags::decode(member.meta);
+            let admitted = if is_wan {
+                admit_to_wan(member.name, &tags)
+            } else {
+                admit_to_lan(&datacenter, member.name, member.port, &tags)
+            };
+            admitted.err().map(|refusal| refusal.to_string())
+        });
+        let meta =
+            wire::tags::encode(&tags(config, identity, is_wan), options.serf_protocol_version)
+                .map_err(|error| GossipError::Tags { limit: error.limit })?;
         let ip = self.bind.unwrap_or(config.bind);
         let bound =
             bind::bind(Endpoint { ip: Some(ip), port: self.port }).map_err(GossipError::Bind)?;

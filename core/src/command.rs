@@ -199,7 +199,7 @@ pub enum JoinFailure {
     TimedOut,
     /// The reply cannot be read: another key, or no Serf at all.
     Unreadable(&'static str),
-    /// The seed cannot read us, and says so.
+    /// The seed cannot read us and says so, or the admission rule refuses a member of its pool.
     Refused(Box<str>),
     /// The seed's state does not decode, or it holds members that speak no common protocol version.
     Incompatible,

@@ -24,7 +24,7 @@ pub enum DropReason {
     Invalid,
     /// Ping or stream ping for another node's name.
     WrongName,
-    /// Address not in the allow-list.
+    /// Address not in the allow-list, or member refused by the admission rule.
     NotAllowed,
     /// Ack or nack nobody waits for.
     UnknownSeqNo,

@@ -1,11 +1,17 @@
 //! Operations on the keys of the whole cluster.
 
 use uwasa_core::command::{Command, KeyOp, OpError, Reply};
+use uwasa_core::keyring::Keyring;
 
 use super::{Agent, AgentError, KeyOutcome, KeyRequest, errors};
 use crate::go;
 
 impl Agent {
+    /// The current keys of this node; `None` once it has ended.
+    pub async fn keyring(&self) -> Option<Keyring> {
+        self.driver.keyring().await
+    }
+
     /// Changes or lists the keys of all members.
     pub async fn keys(&self, request: KeyRequest) -> KeyOutcome {
         let what = match &request {

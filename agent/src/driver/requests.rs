@@ -15,6 +15,7 @@ use uwasa_core::command::{Command, JoinFailure, OpError, QueryParams, Reply};
 use uwasa_core::config::{Config, Identity};
 use uwasa_core::coordinate::Coordinate;
 use uwasa_core::io::{Cx, Input, OpId, StreamInput};
+use uwasa_core::keyring::Keyring;
 use uwasa_core::node::Info;
 
 use super::narrate::Narrator;
@@ -71,6 +72,7 @@ pub enum Request {
 pub(super) enum Call {
     Request(Request),
     TimeToAnswer { query: QueryId, reply: oneshot::Sender<Duration> },
+    Keyring(oneshot::Sender<Keyring>),
 }
 
 /// What comes of a query.
@@ -159,6 +161,10 @@ impl Handle {
     /// How long a query can still be answered; zero if it is over or answered.
     pub(crate) async fn time_to_answer(&self, query: QueryId) -> Duration {
         self.call(|reply| Call::TimeToAnswer { query, reply }).await.unwrap_or_default()
+    }
+
+    pub(crate) async fn keyring(&self) -> Option<Keyring> {
+        self.call(Call::Keyring).await
     }
 
     async fn call<T>(&self, call: impl FnOnce(oneshot::Sender<T>) -> Call) -> Option<T> {
@@ -290,6 +296,7 @@ impl Driver {
     pub(super) fn on_call(&mut self, call: Call) -> Flow {
         match call {
             Call::Request(request) => self.on_request(request),
+            Call::Keyring(reply) => answer(reply, self.node.keyring().clone()),
             Call::TimeToAnswer { query, reply } => {
                 let deadline = self.node.answer_deadline(query).map_or(0, |at| at.as_nanos());
                 answer(reply, Duration::from_nanos(deadline.saturating_sub(self.now().as_nanos())))

@@ -97,6 +97,7 @@ impl Agent {
             members.push(server::Member::new(name, health));
         }
         self.tell_server(server::Input::Members(members));
+        self.flood_join();
     }
 
     fn has_link(&self, name: &str) -> bool {
@@ -145,6 +146,11 @@ impl Agent {
 
     pub(super) fn on_connected(&mut self, link: LinkId, sent: &Hello, peer: Hello) {
         let Some(dialled) = self.links.dialled.get_mut(&link) else { return };
+        if peer.is_foreign(&self.datacenter) && !self.settings.mutant.is(Mutant::TrustsWanAddress) {
+            // The address has passed to a server of another datacenter.
+            self.outputs.push_back(Output::Close(link));
+            return self.on_closed(link);
+        }
         dialled.open =
             Some(Open { server: peer.id, level: peer.level, probed: None, leaderless: None });
         if *sent != self.hello {

@@ -2,12 +2,15 @@
 
 use thiserror::Error;
 
+use crate::api::{self, NO_PATH};
 use crate::entry::EncodingError;
+use crate::rpc::RpcResponse;
 use crate::server::Failed;
 use crate::store::ApplyError;
 
 const NO_LEADER: &str = "No cluster leader";
 const NO_SERVER: &str = "No known Consul servers";
+const UNREACHABLE: &str = "Remote DC has no server currently reachable";
 /// How the errors of another server begin that say nothing about the request: a lost leadership, a WAL that cannot be
 /// written, and a failed call to the leader.
 const TRANSIENT: [&str; 3] =
@@ -67,6 +70,21 @@ pub enum ClusterError {
     /// Any other error of another server, as it was sent.
     #[error("{0}")]
     Remote(String),
+    /// The WAN pool has no server of the datacenter.
+    #[error("{NO_PATH}")]
+    NoPath,
+    /// No server of the datacenter answers. The request had no effect.
+    #[error("{UNREACHABLE}")]
+    Unreachable,
+}
+
+impl From<&ClusterError> for api::Reply {
+    fn from(error: &ClusterError) -> Self {
+        match error {
+            ClusterError::NoPath => Self::no_path(),
+            _ => api::Error::Failed(error.to_string()).into(),
+        }
+    }
 }
 
 impl ClusterError {
@@ -83,6 +101,8 @@ impl ClusterError {
             Self::Remote(text) => !TRANSIENT.iter().any(|prefix| text.starts_with(prefix)),
             Self::NoLeader
             | Self::NoServer
+            | Self::NoPath
+            | Self::Unreachable
             | Self::Call(_)
             | Self::UnexpectedResponse
             | Self::Undecodable(_)
@@ -96,11 +116,28 @@ impl ClusterError {
         matches!(self, Self::Local(Failed::Outdated))
     }
 
+    /// Whether this client has no server that knows the request, so that it can only act by itself.
+    #[must_use]
+    pub fn lacks_server(&self) -> bool {
+        self.is_outdated() || matches!(self, Self::NoServer)
+    }
+
+    /// The error for a response that is not the expected one.
+    #[must_use]
+    pub fn of_response(response: RpcResponse) -> Self {
+        match response {
+            RpcResponse::Done(Err(text)) => Self::from_wire(text),
+            _ => Self::UnexpectedResponse,
+        }
+    }
+
     /// Agents of every version send an error as its text. This recognizes those on which a caller acts.
     pub(super) fn from_wire(text: String) -> Self {
         match text.as_str() {
             NO_LEADER => Self::NoLeader,
             NO_SERVER => Self::NoServer,
+            NO_PATH => Self::NoPath,
+            UNREACHABLE => Self::Unreachable,
             _ => Self::Remote(text),
         }
     }

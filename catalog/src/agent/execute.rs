@@ -6,7 +6,7 @@ use uwasa_core::time::Instant;
 
 use super::response::{Content, Reading, Writing};
 use super::task::{Task, Wait};
-use super::{Agent, ClusterError, Response, VERSION};
+use super::{Agent, ClusterError, VERSION};
 use crate::api::{self, Action, Consistency, Format, Mutation, Operation, Proposal, QueryMeta};
 use crate::entry::{Change, Details, KeyChange};
 use crate::mutant::Mutant;
@@ -40,6 +40,11 @@ impl Agent {
             RpcRequest::Backup(BackupCall::Restore(step, _)) => {
                 self.ask(task, Request::Restore(step.clone()), Wait::Proposal(None));
             }
+            RpcRequest::Datacenters => {
+                let names = self.datacenters().into_iter().map(|datacenter| datacenter.name);
+                self.finish(task, Ok(RpcResponse::Datacenters(names.collect()).into()));
+            }
+            RpcRequest::Gossip(_) => self.finish(task, Err(ClusterError::UnexpectedResponse)),
             _ if needs_leader => self.read(task, Consistency::Leader),
             _ => self.read(task, Consistency::Stale),
         }
@@ -218,7 +223,7 @@ impl Agent {
             datacenter: Arc::clone(&self.datacenter),
             dns,
         };
-        self.finish(task, Ok(Response::from(Content::Read(Box::new(reading)))));
+        self.answer_or_fail_over(task, Box::new(reading));
     }
 }
 

@@ -9,7 +9,8 @@ use super::response::Content;
 use super::task::{Remote, Task, Wait, Watch};
 use super::timers::Timer;
 use super::{Agent, CallError, ClusterError, LinkId, Response};
-use crate::api::Operation;
+use crate::api::{self, Operation};
+use crate::mutant::Mutant;
 use crate::rpc::{BackupCall, Message, RpcRequest, RpcResponse};
 use crate::server::Failed;
 
@@ -22,7 +23,12 @@ const BYTES_PER_SECOND: u64 = 1 << 20;
 
 impl Agent {
     /// Makes the first attempt.
-    pub(super) fn begin(&mut self, task: Box<Task>) {
+    pub(super) fn begin(&mut self, mut task: Box<Task>) {
+        if let RpcRequest::RemoteBackup(datacenter, call) = &*task.request
+            && api::is_local(datacenter, &self.datacenter)
+        {
+            task.request = Arc::new(RpcRequest::Backup(call.clone()));
+        }
         if let Some(task) = self.parse_raw(task) {
             self.attempt(task);
         }
@@ -41,11 +47,15 @@ impl Agent {
             RpcRequest::Dns(question) => view.admits(question.staleness, || self.now),
             RpcRequest::Nodes(_) => view.has_state() && !self.lags(),
             RpcRequest::Backup(BackupCall::Open { stale: true }) => view.has_state(),
+            RpcRequest::Datacenters | RpcRequest::Gossip(_) => self.is_server(),
             _ => false,
         }
     }
 
     pub(super) fn attempt(&mut self, task: Box<Task>) {
+        if self.is_for_elsewhere(&task.request) {
+            return self.send_to_datacenter(task);
+        }
         if self.serves_as_follower(&task) {
             return self.execute(task, false);
         }
@@ -74,7 +84,15 @@ impl Agent {
         self.park(task, Wait::Retry, at);
     }
 
+    /// Makes another attempt after a pause, whatever time is left.
+    pub(super) fn pause(&mut self, task: Box<Task>) {
+        self.park(task, Wait::Retry, self.now.plus_nanos(RETRY_INTERVAL));
+    }
+
     pub(super) fn send_call(&mut self, mut task: Box<Task>, link: LinkId) {
+        if self.wan.has_link(link) {
+            return self.send_wan_call(task, link);
+        }
         let Some(open) = self.links.open(link) else {
             return self.finish(task, Err(CallError::Broken.into()));
         };
@@ -94,7 +112,7 @@ impl Agent {
     }
 
     /// The request to forward. A blocking query that moves to another server waits only for the rest of its time.
-    fn remaining(&self, task: &Task) -> Arc<RpcRequest> {
+    pub(super) fn remaining(&self, task: &Task) -> Arc<RpcRequest> {
         let spent = i64::try_from(self.now.nanos_since(task.began)).unwrap_or(i64::MAX);
         if let RpcRequest::Api(request) = &*task.request
             && matches!(&request.operation, Operation::Read(read) if read.index > 0 && spent > 0)
@@ -147,10 +165,17 @@ impl Agent {
         if why != CallError::Broken {
             self.send(remote.link, Message::Cancel(task.number()));
         }
-        if task.is_pinned || !task.is_idempotent() {
+        let is_remote = self.is_for_elsewhere(&task.request);
+        let may_repeat = task.is_idempotent()
+            || (is_remote && self.settings.mutant.is(Mutant::RetriesRemoteWrite));
+        if task.is_pinned || !may_repeat {
             return self.finish(task, Err(why.into()));
         }
         self.extend(&mut task, remote, true);
+        if is_remote {
+            // Another server takes it, or the datacenter is unreachable: both are known at once.
+            return self.pause(task);
+        }
         self.retry(task);
     }
 
@@ -229,12 +254,16 @@ impl Agent {
     }
 
     pub(super) fn fail_calls_on(&mut self, link: LinkId) {
-        let concerned =
-            self.tasks.select(|task| matches!(task.wait, Wait::Remote(call) if call.link == link));
-        self.abandon_all(concerned, CallError::Broken);
+        self.abandon_calls_on(link, CallError::Broken);
     }
 
-    fn abandon_all(&mut self, ids: Vec<u64>, why: CallError) {
+    pub(super) fn abandon_calls_on(&mut self, link: LinkId, why: CallError) {
+        let concerned =
+            self.tasks.select(|task| matches!(task.wait, Wait::Remote(call) if call.link == link));
+        self.abandon_all(concerned, why);
+    }
+
+    pub(super) fn abandon_all(&mut self, ids: Vec<u64>, why: CallError) {
         for id in ids {
             if let Some((task, Wait::Remote(remote))) = self.resume(id) {
                 self.abandon(task, remote, why);

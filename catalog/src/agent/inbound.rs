@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use uwasa_core::time::Instant;
+use uwasa_core::time::{Instant, MILLISECOND};
 
 use super::links::{Caller, ELECTION_GRACE};
 use super::task::{Origin, Task};
@@ -12,8 +12,12 @@ use super::{Agent, ClusterError, LinkId, Output};
 use crate::api::{self, RequestContext};
 use crate::entry::Change;
 use crate::http::{self, Parsed};
+use crate::mutant::Mutant;
 use crate::rpc::{BackupCall, Hello, Message, RpcRequest, RpcResponse};
 use crate::server;
+
+/// How often a server of another datacenter is sent a sign of life while its pings wait behind a long frame.
+const PROGRESS_INTERVAL: u64 = 100 * MILLISECOND;
 
 /// Whether agents originate this kind of change. All others must arrive as API requests, which are validated.
 fn is_of_agents(change: &Change) -> bool {
@@ -25,11 +29,16 @@ fn is_of_agents(change: &Change) -> bool {
 
 impl Agent {
     /// Adds a link that another agent has dialled, after the greetings. `sent` is the greeting of this agent.
-    pub fn accept(&mut self, sent: &Hello, peer: Hello, now: Instant) -> LinkId {
+    pub fn accept(&mut self, sent: &Hello, mut peer: Hello, now: Instant) -> LinkId {
         self.now = now;
         self.announce_leaderless();
+        let foreign = peer.is_foreign(&self.datacenter).then_some(now);
+        if foreign.is_some() {
+            // Whatever it takes this server for, it has no part in Raft here.
+            peer.id = 0;
+        }
         let (link, can_fail_over) = (self.links.new_id(), peer.can_fail_over());
-        self.links.accepted.insert(link, Caller { server: peer.id, can_fail_over });
+        self.links.accepted.insert(link, Caller { server: peer.id, can_fail_over, foreign });
         if *sent != self.hello {
             self.send(link, Message::Hello(self.hello.clone()));
         }
@@ -45,6 +54,7 @@ impl Agent {
 
     /// Sends a new greeting to the other servers and to the clients, which learn the cluster id from it.
     pub(super) fn set_hello(&mut self, hello: Hello) {
+        let hello = Hello { datacenter: self.datacenter.to_string(), ..hello };
         let clients = self.links.accepted.iter().filter(|(_, caller)| caller.server == 0);
         let links =
             self.links.all_open().map(|(link, _)| link).chain(clients.map(|(link, _)| *link));
@@ -73,8 +83,20 @@ impl Agent {
         }
     }
 
+    pub(super) fn on_receiving(&mut self, link: LinkId) {
+        self.links.heard(link);
+        self.wan.heard(link);
+        if let Some(Caller { foreign: Some(told), .. }) = self.links.accepted.get_mut(&link)
+            && self.now.nanos_since(*told) >= PROGRESS_INTERVAL
+        {
+            *told = self.now;
+            self.send(link, Message::Pong(0));
+        }
+    }
+
     pub(super) fn on_inbound(&mut self, link: LinkId, message: Message) {
-        let Some(&Caller { server: from, can_fail_over }) = self.links.accepted.get(&link) else {
+        let Some(&Caller { server: from, can_fail_over, foreign }) = self.links.accepted.get(&link)
+        else {
             return;
         };
         match message {
@@ -88,8 +110,12 @@ impl Agent {
             Message::Call(number, request, is_forwarded) => {
                 let mut task = self.new_task(Origin::Link(link, number), request);
                 task.is_pinned = is_forwarded;
-                if can_fail_over
-                    && matches!(*task.request, RpcRequest::Api(_) | RpcRequest::Http(_))
+                if foreign.is_some() && !self.admits_foreign(&mut task) {
+                    return self.finish(task, Err(ClusterError::NoPath));
+                }
+                if foreign.is_some()
+                    || (can_fail_over
+                        && matches!(*task.request, RpcRequest::Api(_) | RpcRequest::Http(_)))
                 {
                     // The caller has other servers to ask.
                     task.hold = task.hold.min(ELECTION_GRACE);
@@ -100,6 +126,7 @@ impl Agent {
                     None => self.begin(task),
                 }
             }
+            Message::Ping(time) => self.send(link, Message::Pong(time)),
             Message::Cancel(number) => {
                 if let Some(&id) = self.tasks.inbound.get(&(link, number)) {
                     self.cancel(id);
@@ -107,6 +134,16 @@ impl Agent {
             }
             _ => {}
         }
+    }
+
+    /// A request from another datacenter must name this one. It is never passed on to a third.
+    fn admits_foreign(&self, task: &mut Task) -> bool {
+        if self.settings.mutant.is(Mutant::TrustsWanAddress)
+            && let RpcRequest::Api(request) = Arc::make_mut(&mut task.request)
+        {
+            request.datacenter = self.datacenter.to_string();
+        }
+        task.request.datacenter() == &*self.datacenter
     }
 
     /// The response to a request of another agent that this server does not accept.
@@ -120,7 +157,10 @@ impl Agent {
         };
         match request {
             RpcRequest::Api(request) => {
-                let error = request.validate(&self.settings.context).err();
+                // The limits are those of the datacenter that carries it out.
+                let is_local = api::is_local(&request.datacenter, &self.datacenter);
+                let error =
+                    is_local.then(|| request.validate(&self.settings.context).err()).flatten();
                 let error = error.or_else(|| (request.body_bytes > limit).then(too_large));
                 error.map(|error| RpcResponse::Api(error.into()))
             }
@@ -130,7 +170,9 @@ impl Agent {
             RpcRequest::Apply(change) if !is_of_agents(change) => {
                 refuse("agents make no such change: use the HTTP API")
             }
-            RpcRequest::Backup(BackupCall::Open { .. } | BackupCall::Read(_)) => {
+            RpcRequest::Gossip(_) => refuse("this server takes no calls for its gossip pools"),
+            RpcRequest::Backup(BackupCall::Open { .. } | BackupCall::Read(_))
+            | RpcRequest::RemoteBackup(_, BackupCall::Open { .. } | BackupCall::Read(_)) => {
                 refuse("this server streams no backups")
             }
             _ => None,
@@ -180,12 +222,17 @@ impl Agent {
         match &*task.request {
             _ if error.is_outdated() => RpcResponse::Outdated,
             RpcRequest::Api(_) if tries_elsewhere => RpcResponse::NotLeader,
-            RpcRequest::Api(_) => RpcResponse::Api(api::Error::Failed(error.to_string()).into()),
+            RpcRequest::Api(_) => RpcResponse::Api(error.into()),
+            _ if matches!(error, ClusterError::NoPath | ClusterError::Unreachable) => {
+                RpcResponse::Done(Err(error.to_string()))
+            }
             RpcRequest::Apply(_) if task.is_pinned && error.is_unavailable() => {
                 RpcResponse::NotLeader
             }
-            RpcRequest::Backup(_) if error.is_unavailable() => RpcResponse::NotLeader,
-            RpcRequest::Apply(_) | RpcRequest::Backup(_) => {
+            RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) if error.is_unavailable() => {
+                RpcResponse::NotLeader
+            }
+            RpcRequest::Apply(_) | RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) => {
                 RpcResponse::Done(Err(error.to_string()))
             }
             _ => RpcResponse::NotLeader,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::{ClusterError, Member, Response};
+use super::{ClusterError, Member, Response, WanMember};
 use crate::api::RequestContext;
 use crate::entry::Coordinate;
 use crate::mutant::Planted;
@@ -33,6 +33,8 @@ pub struct Settings {
     pub node_id: String,
     /// The advertised address.
     pub address: IpAddr,
+    /// The address that is advertised to other datacenters, if it differs.
+    pub wan_address: Option<IpAddr>,
     /// The metadata of the node.
     pub node_meta: BTreeMap<String, String>,
     /// `rpc_hold_timeout`: how long a request waits for a leader.
@@ -59,6 +61,7 @@ impl Settings {
             context,
             node_id,
             address,
+            wan_address: None,
             node_meta: BTreeMap::new(),
             hold: Duration::from_secs(7),
             server: None,
@@ -95,7 +98,7 @@ pub enum Input {
     },
     /// A message has arrived.
     Message(LinkId, Message),
-    /// The first bytes of a long message have arrived, which proves that the peer runs.
+    /// Some bytes of a long message have arrived, which proves that the peer runs.
     Receiving(LinkId),
     /// A link has ended, or its dial has failed.
     Closed(LinkId),
@@ -109,12 +112,14 @@ pub enum Input {
     GossipLeft,
     /// An output of the server that [`Agent::take_server`](super::Agent::take_server) has moved out.
     Server(server::Output),
+    /// All members of the WAN pool, this server included; none if it is not in the pool.
+    WanMembers(Vec<WanMember>),
 }
 
 /// An effect for the driver to carry out. The order of outputs matters.
 #[non_exhaustive]
 pub enum Output {
-    /// Connects to a server and exchanges greetings. It ends with [`Input::Connected`] or [`Input::Closed`].
+    /// Connects to a server and greets it with [`Agent::hello_for`](super::Agent::hello_for). It ends with [`Input::Connected`] or [`Input::Closed`].
     Dial(LinkId, SocketAddr),
     /// Ends a link or its dial.
     Close(LinkId),
@@ -140,4 +145,6 @@ pub enum Output {
     Left,
     /// An input for the server that [`Agent::take_server`](super::Agent::take_server) has moved out.
     Server(server::Input),
+    /// Joins the WAN pool through this gossip address. A failure needs no input: the agent asks again.
+    JoinWan(SocketAddr),
 }

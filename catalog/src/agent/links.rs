@@ -50,6 +50,8 @@ pub(super) struct Caller {
     pub(super) server: ServerId,
     /// It asks another server when this one has no leader.
     pub(super) can_fail_over: bool,
+    /// For a server of another datacenter: when it was last sent a sign of life.
+    pub(super) foreign: Option<Instant>,
 }
 
 #[derive(Default)]

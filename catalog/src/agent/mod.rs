@@ -15,14 +15,17 @@ mod freshness;
 mod inbound;
 mod io;
 pub mod join;
+pub mod keyring;
 mod leave;
 mod links;
 mod members;
 mod operator;
+pub mod pools;
 mod response;
 pub mod restore;
 mod task;
 mod timers;
+mod wan;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -37,6 +40,7 @@ pub use error::{CallError, ClusterError};
 pub use io::{Input, LinkId, Output, RequestId, Settings, VERSION};
 pub use members::Member;
 pub use response::{Response, outcome};
+pub use wan::{Datacenter, WanMember};
 
 use crate::local::Local;
 use crate::rpc::{Hello, LEVEL, Message};
@@ -50,6 +54,7 @@ use links::Links;
 use members::Members;
 use task::Tasks;
 use timers::{Timer, Timers};
+use wan::Wan;
 
 /// One agent.
 pub struct Agent {
@@ -72,6 +77,7 @@ pub struct Agent {
     local: Local,
     links: Links,
     discovery: Discovery,
+    wan: Wan,
     tasks: Tasks,
     members: Members,
     anti_entropy: AntiEntropy,
@@ -101,9 +107,10 @@ impl Agent {
         };
         let server = settings.server.clone().map(open).transpose()?;
         let (name, node_id) = (settings.context.node.clone(), settings.node_id.clone());
+        let datacenter = settings.context.datacenter.clone();
         let mut agent = Self {
-            datacenter: settings.context.datacenter.as_str().into(),
-            hello: Hello { name, node_id, level: LEVEL, ..Hello::default() },
+            datacenter: datacenter.as_str().into(),
+            hello: Hello { name, node_id, level: LEVEL, datacenter, ..Hello::default() },
             members: Members::new(&settings),
             settings,
             rng,
@@ -117,6 +124,7 @@ impl Agent {
             local,
             links: Links::default(),
             discovery: Discovery::default(),
+            wan: Wan::default(),
             tasks: Tasks::default(),
             anti_entropy: AntiEntropy::default(),
             leave: Leave::default(),
@@ -215,9 +223,17 @@ impl Agent {
             Input::Members(members) => self.on_members(members),
             Input::Reaped(name) => self.on_reaped(name),
             Input::Coordinate(coordinate) => self.on_coordinate(coordinate),
+            Input::WanMembers(members) => self.on_wan_members(members),
+            Input::Connected { link, peer, .. } if self.wan.has_link(link) => {
+                self.on_wan_connected(link, &peer)
+            }
+            Input::Message(link, message) if self.wan.has_link(link) => {
+                self.on_wan_message(link, message)
+            }
+            Input::Closed(link) if self.wan.has_link(link) => self.on_wan_closed(link),
             Input::Connected { link, sent, peer } => self.on_connected(link, &sent, peer),
             Input::Message(link, message) => self.on_message(link, message),
-            Input::Receiving(link) => self.links.heard(link),
+            Input::Receiving(link) => self.on_receiving(link),
             Input::Closed(link) => self.on_closed(link),
             Input::Disk(done) => self.tell_server(server::Input::Disk(done)),
             Input::Cancel(id) => self.cancel(id),
@@ -274,6 +290,9 @@ impl Agent {
         while let Some(timer) = self.timers.pop(now) {
             match timer {
                 Timer::Task(id) => self.on_task_timeout(id),
+                Timer::Redial(link) if self.wan.has_link(link) => self.redial_wan(link),
+                Timer::Heartbeat => self.heartbeat(),
+                Timer::FloodJoin => self.flood_join(),
                 Timer::Redial(link) => self.redial(link),
                 Timer::ChooseServer => self.choose_server(),
                 Timer::CutOff => self.leave_cut_off_servers(),

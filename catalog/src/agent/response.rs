@@ -7,7 +7,7 @@ use hickory_proto::op::Message;
 use uwasa_core::rng::Rng;
 
 use crate::api::{self, Format, Operation, Pending, QueryMeta};
-use crate::dns::{self, Outcome, QueryContext, Source};
+use crate::dns::{self, Answerer, Outcome, QueryContext, Source};
 use crate::entry::folded;
 use crate::http;
 use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse};
@@ -110,6 +110,16 @@ impl Response {
 }
 
 impl Reading {
+    /// The index and the metadata of its reply, if it is a read of the API.
+    pub(super) fn index(&self) -> Option<(u64, QueryMeta)> {
+        match &*self.request {
+            RpcRequest::Api(api::Request { operation: Operation::Read(read), .. }) => {
+                Some((read.index_in(&self.store), self.meta))
+            }
+            _ => None,
+        }
+    }
+
     fn render(&self) -> RpcResponse {
         match &*self.request {
             RpcRequest::Api(request) => RpcResponse::Api(self.reply(request)),
@@ -127,7 +137,7 @@ impl Reading {
     }
 
     fn reply(&self, request: &api::Request) -> api::Reply {
-        let format = Format::new(&self.datacenter, request.pretty);
+        let format = Format::of(request, &self.datacenter);
         match &request.operation {
             Operation::Read(read) => read.answer(&self.store, format, self.meta),
             Operation::Renew(id) => api::renewed(&self.store, *id, format),
@@ -137,11 +147,29 @@ impl Reading {
 
     /// `None`: the question is one for the recursors.
     fn resolve(&self, question: &DnsQuestion) -> Option<Bytes> {
-        let DnsQuestion { question, settings, by_datagram, agent, source_ip, .. } = question;
+        let DnsQuestion {
+            question,
+            settings,
+            by_datagram,
+            agent,
+            source_ip,
+            translate,
+            failover,
+            ..
+        } = question;
+        let is_local = api::is_local(&settings.datacenter, &self.datacenter);
+        let answerer = Answerer {
+            store: &self.store,
+            datacenter: if is_local { &settings.datacenter } else { &self.datacenter },
+            translate: *translate && !is_local,
+            failover: failover.as_deref(),
+        };
+        // Here the name of another datacenter's agent would mean a namesake.
+        let agent = if is_local { agent } else { "" };
         let request = Message::from_vec(question).ok()?;
         let context = QueryContext { by_datagram: *by_datagram, at: self.dns.0 };
         let (source, mut rng) = (Source::new(agent, *source_ip), Rng::from_seed(self.dns.1));
-        match dns::answer_from(&self.store, settings, &request, context, source, &mut rng)? {
+        match dns::answer_in(answerer, settings, &request, context, source, &mut rng)? {
             Outcome::Answer(reply) => Some(reply.encode(&request, settings, context).into()),
             Outcome::Forward => None,
         }
@@ -154,7 +182,7 @@ impl Reading {
 /// The request has failed, here or on another server.
 pub fn outcome(result: Result<Response, super::ClusterError>) -> Result<(), super::ClusterError> {
     match result?.render() {
-        RpcResponse::Done(done) => done.map_err(super::ClusterError::from_wire),
-        _ => Err(super::ClusterError::UnexpectedResponse),
+        RpcResponse::Done(Ok(())) => Ok(()),
+        response => Err(super::ClusterError::of_response(response)),
     }
 }

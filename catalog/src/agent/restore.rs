@@ -68,13 +68,21 @@ pub struct Restore {
     /// The size of the state in the backup.
     bytes: u64,
     state: State,
+    /// Empty for the own datacenter.
+    datacenter: String,
 }
 
 impl Restore {
     /// A restore with a unique id.
     #[must_use]
     pub fn new(id: Uuid) -> Self {
-        Self { id, bytes: 0, state: State::New }
+        Self { id, bytes: 0, state: State::New, datacenter: String::new() }
+    }
+
+    /// The same restore in the datacenter of this name.
+    #[must_use]
+    pub fn in_datacenter(self, datacenter: &str) -> Self {
+        Self { datacenter: datacenter.to_owned(), ..self }
     }
 
     /// Takes the next chunk of a backup whose state has `bytes` in all.
@@ -122,7 +130,9 @@ impl Restore {
         match (std::mem::take(&mut self.state), outcome) {
             (State::Beginning(first), Ok(())) => self.stage(0, &first),
             (State::Beginning(first), Err(error))
-                if error.is_outdated() && self.bytes <= WHOLE_BYTES_MAX =>
+                if error.is_outdated()
+                    && self.bytes <= WHOLE_BYTES_MAX
+                    && self.datacenter.is_empty() =>
             {
                 self.state = State::Joining(first);
                 Next::Read
@@ -148,7 +158,10 @@ impl Restore {
 
     fn send(&mut self, step: Step, state: State) -> Next {
         self.state = state;
-        Next::Submit(Box::new(RpcRequest::Backup(BackupCall::Restore(step, self.bytes))))
+        Next::Submit(Box::new(RpcRequest::backup(
+            &self.datacenter,
+            BackupCall::Restore(step, self.bytes),
+        )))
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use uwasa_core::time::Instant;
 
 use super::timers::Timer;
+use super::wan::Search;
 use super::{Agent, ClusterError, LinkId, Output, RequestId, Response};
 use crate::api::{self, Operation, Pending, Read};
 use crate::entry::{Coordinate, ServerId};
@@ -94,6 +95,8 @@ pub(super) struct Task {
     pub(super) was_extended: bool,
     /// Whether a blocking query has done its waiting.
     pub(super) has_blocked: bool,
+    /// The failover of its prepared query.
+    pub(super) search: Option<Box<Search>>,
     attempt: u16,
     pub(super) wait: Wait,
 }
@@ -121,6 +124,7 @@ impl Task {
     pub(super) fn is_idempotent(&self) -> bool {
         match &*self.request {
             RpcRequest::Api(request) => request.is_idempotent(),
+            RpcRequest::Gossip(call) => call.is_idempotent,
             _ => true,
         }
     }
@@ -199,6 +203,7 @@ impl Agent {
             until: self.now.plus_nanos(self.hold()),
             was_extended: false,
             has_blocked: false,
+            search: None,
             attempt: 0,
             wait: Wait::Retry,
         })
@@ -250,7 +255,14 @@ impl Agent {
     }
 
     /// Hands the result of a task to whoever waits for it.
-    pub(super) fn finish(&mut self, task: Box<Task>, mut result: Result<Response, ClusterError>) {
+    pub(super) fn finish(
+        &mut self,
+        mut task: Box<Task>,
+        mut result: Result<Response, ClusterError>,
+    ) {
+        if let Some(search) = task.search.take() {
+            return self.continue_search(task, search, result);
+        }
         if let Origin::Link(link, _) = task.origin {
             result = result.or_else(|error| Ok(self.error_response(&task, link, &error).into()));
         }

@@ -21,6 +21,8 @@ pub(super) enum Timer {
     Coordinate,
     Leave,
     PollRemoval,
+    Heartbeat,
+    FloodJoin,
     Task(RequestId),
 }
 

@@ -11,6 +11,10 @@ use crate::entry::folded;
 use crate::filter::schema;
 use crate::store::{CoordinateRow, NodeRow, ServiceRow, Store};
 
+pub(super) fn node_shape<'a>(row: &'a NodeRow, format: Format<'a>) -> NodeShape<'a> {
+    NodeShape::new(row, format.datacenter).translated(format.translate)
+}
+
 pub(super) fn nodes(
     store: &Store,
     selection: &Selection,
@@ -19,7 +23,7 @@ pub(super) fn nodes(
     let mut rows: Vec<&NodeRow> =
         store.nodes().all().filter(|row| selection.fits_node(row)).collect();
     selection.sort(store, &mut rows, |row| &row.node.name);
-    selection.list(&schema::NODE, rows, |row| NodeShape::new(row, format.datacenter), format)
+    selection.list(&schema::NODE, rows, |row| node_shape(row, format), format)
 }
 
 pub(super) fn services(
@@ -67,7 +71,7 @@ pub(super) fn instances(
     selection.list(
         &schema::INSTANCE,
         rows,
-        |(node, row)| InstanceShape::new(node, row, format.datacenter),
+        |(node, row)| InstanceShape::new(node, row, format.datacenter).translated(format.translate),
         format,
     )
 }
@@ -94,9 +98,10 @@ pub(super) fn node(
 ) -> Result<Body, Error> {
     let Some(node) = find_node(store, name) else { return Ok(format.json(&Value::Null)) };
     let services = services_on(store, node, selection)?.into_iter();
-    let services: BTreeMap<_, _> =
-        services.map(|row| (&row.service.id, ServiceShape::new(row))).collect();
-    Ok(format.json(&json!({"Node": NodeShape::new(node, format.datacenter), "Services": services})))
+    let services: BTreeMap<_, _> = services
+        .map(|row| (&row.service.id, ServiceShape::new(row).translated(format.translate)))
+        .collect();
+    Ok(format.json(&json!({"Node": node_shape(node, format), "Services": services})))
 }
 
 pub(super) fn node_services(
@@ -108,9 +113,11 @@ pub(super) fn node_services(
     let Some(node) = find_node(store, name) else {
         return Ok(format.json(&json!({"Node": null, "Services": null})));
     };
-    let services: Vec<_> =
-        services_on(store, node, selection)?.into_iter().map(ServiceShape::new).collect();
-    Ok(format.json(&json!({"Node": NodeShape::new(node, format.datacenter), "Services": services})))
+    let services: Vec<_> = services_on(store, node, selection)?
+        .into_iter()
+        .map(|row| ServiceShape::new(row).translated(format.translate))
+        .collect();
+    Ok(format.json(&json!({"Node": node_shape(node, format), "Services": services})))
 }
 
 /// All nodes are in the default network segment, whose name is empty.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::json;
 
-use super::catalog::find_instances;
+use super::catalog::{find_instances, node_shape};
 use super::repeats::Repeats;
 use super::shape::{CheckShape, NodeShape, ServiceShape};
 use super::{Body, Error, Format, Selection};
@@ -52,12 +52,12 @@ impl<'a> HealthShape<'a> {
     fn new(
         store: &'a Store,
         (node, row): (&'a NodeRow, &'a ServiceRow),
-        datacenter: &'a str,
+        format: Format<'a>,
     ) -> Self {
         let checks = checks_of(store, row).map(|row| CheckShape::of_row(store, row)).collect();
         Self {
-            node: NodeShape::new(node, datacenter),
-            service: ServiceShape::new(row),
+            node: node_shape(node, format),
+            service: ServiceShape::new(row).translated(format.translate),
             checks: Some(checks),
         }
     }
@@ -66,11 +66,11 @@ impl<'a> HealthShape<'a> {
     pub(super) fn bare(
         store: &'a Store,
         (node, row): (&'a NodeRow, &'a ServiceRow),
-        datacenter: &'a str,
+        format: Format<'a>,
     ) -> Self {
-        let shape = Self::new(store, (node, row), datacenter);
+        let shape = Self::new(store, (node, row), format);
         let checks = shape.checks.filter(|checks| !checks.is_empty());
-        Self { service: ServiceShape::bare(row), checks, ..shape }
+        Self { service: ServiceShape::bare(row).translated(format.translate), checks, ..shape }
     }
 }
 
@@ -99,12 +99,7 @@ pub(super) fn instances(
         rows.retain(|(_, row)| counter.of(row)[1..] == [0, 0]);
     }
     rows.iter().try_for_each(|(node, row)| repeats.health(node, row))?;
-    selection.list(
-        &schema::HEALTH,
-        rows,
-        |row| HealthShape::new(store, *row, format.datacenter),
-        format,
-    )
+    selection.list(&schema::HEALTH, rows, |row| HealthShape::new(store, *row, format), format)
 }
 
 /// Counts the checks of instances by status, and those of each node only once.

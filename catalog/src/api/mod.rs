@@ -24,9 +24,12 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 pub use operator::{Action, Cluster, ClusterHealth, Operator, ServerInfo, lists_server};
-pub(crate) use query::{Execution, InvalidQuery, PREFIX_MATCH, check_query};
+pub(crate) use query::{
+    Execution, InvalidQuery, PREFIX_MATCH, check_query, resolve as resolve_query,
+};
 pub use read::{Consistency, Read, Wait};
 pub(crate) use read::{Query, WAIT_MAX};
+pub(crate) use reply::NO_PATH;
 pub use reply::{Body, Error, QueryMeta, Reply};
 pub(crate) use selection::{FilterText, Selection};
 pub use session::renewed;
@@ -72,6 +75,9 @@ pub struct Request {
     /// The size of the HTTP body that it was parsed from, for size limits and timeouts.
     #[serde(default, skip_serializing_if = "is_default")]
     pub body_bytes: usize,
+    /// The datacenter of an agent with `translate_wan_addrs`: any other datacenter replies with its WAN addresses.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub translate_for: String,
     /// What to do.
     pub operation: Operation,
 }
@@ -123,13 +129,21 @@ impl Placement {
 pub struct Format<'a> {
     datacenter: &'a str,
     pretty: bool,
+    /// Nodes and instances show their WAN addresses.
+    translate: bool,
 }
 
 impl<'a> Format<'a> {
     /// For a server of this datacenter.
     #[must_use]
     pub fn new(datacenter: &'a str, pretty: bool) -> Self {
-        Self { datacenter, pretty }
+        Self { datacenter, pretty, translate: false }
+    }
+
+    /// As a request asks for it, on a server of this datacenter.
+    pub(crate) fn of(request: &Request, datacenter: &'a str) -> Self {
+        let translate = !is_local(&request.translate_for, datacenter);
+        Self { datacenter, pretty: request.pretty, translate }
     }
 
     fn json<T: Serialize>(self, value: &T) -> Body {
@@ -141,8 +155,22 @@ impl Request {
     /// A request for the local datacenter.
     #[must_use]
     pub fn new(operation: Operation) -> Self {
-        let (datacenter, token) = (String::new(), String::new());
-        Self { datacenter, token, pretty: false, body_bytes: 0, operation }
+        let [datacenter, token, translate_for] = [const { String::new() }; 3];
+        Self { datacenter, token, pretty: false, body_bytes: 0, translate_for, operation }
+    }
+
+    /// Whether a server of datacenter `own` needs nothing but its own state for it. A prepared query may fail over.
+    #[must_use]
+    pub fn stays_in(&self, own: &str) -> bool {
+        is_local(&self.datacenter, own) && self.execution().is_none()
+    }
+
+    /// The prepared query that it runs.
+    pub(crate) fn execution(&self) -> Option<&Execution> {
+        match &self.operation {
+            Operation::Read(Read { query: Query::Execute(execution), .. }) => Some(execution),
+            _ => None,
+        }
     }
 
     /// Which server can answer it.
@@ -179,7 +207,9 @@ impl Request {
     /// # Errors
     /// It names another datacenter, exceeds a limit or is malformed.
     pub fn validate(&self, context: &RequestContext) -> Result<(), Error> {
-        context.check_datacenter(&self.datacenter)?;
+        if !is_local(&self.datacenter, &context.datacenter) {
+            return Err(Error::Failed(NO_PATH.to_owned()));
+        }
         match &self.operation {
             Operation::Read(read) => read.validate(self.body_bytes, context),
             Operation::Write(write) => write.validate(self.body_bytes, context),
@@ -188,12 +218,10 @@ impl Request {
     }
 }
 
-impl RequestContext {
-    /// Rejects other datacenters. An empty `wanted` means the local one.
-    pub(crate) fn check_datacenter(&self, wanted: &str) -> Result<(), Error> {
-        let is_local = wanted.is_empty() || wanted.eq_ignore_ascii_case(&self.datacenter);
-        if is_local { Ok(()) } else { Err(Error::Failed("No path to datacenter".to_owned())) }
-    }
+/// Whether `wanted` names the datacenter `own`, as an empty name does.
+#[must_use]
+pub fn is_local(wanted: &str, own: &str) -> bool {
+    wanted.is_empty() || wanted.eq_ignore_ascii_case(own)
 }
 
 /// Fields with their default value are left out on the wire.

@@ -14,7 +14,7 @@ use super::shape::given;
 use super::{Body, Consistency, Error, Format, Selection};
 use crate::entry::{PreparedQuery, QueryOptions};
 use crate::filter::schema;
-use crate::query::{self, Instance, ResolveError, Resolved, Source, TemplateError};
+use crate::query::{self, Failover, Instance, ResolveError, Resolved, Source, TemplateError};
 use crate::store::{QueryRow, Store};
 
 /// The only type of template.
@@ -124,7 +124,7 @@ pub(super) fn one(store: &Store, id: Uuid, format: Format<'_>) -> Result<Body, E
     Ok(format.json(&[stored(store, row)]))
 }
 
-fn resolve<'a>(store: &'a Store, name: &str) -> Result<Resolved<'a>, Error> {
+pub(crate) fn resolve<'a>(store: &'a Store, name: &str) -> Result<Resolved<'a>, Error> {
     if name.len() > NAME_BYTES_MAX && store.queries().named(name).is_none() {
         let why = format!("the name of the query is longer than {NAME_BYTES_MAX} bytes");
         return Err(Error::Invalid(why));
@@ -166,9 +166,26 @@ pub(crate) struct Execution {
     pub(crate) source_ip: Option<IpAddr>,
     /// Seeds the order of the instances.
     pub(crate) seed: Uuid,
+    /// The query, if it has failed over from the datacenter that stores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failover: Option<Box<Failover>>,
 }
 
 impl Execution {
+    /// The instances of a query that the request's tags and node metadata leave.
+    pub(crate) fn instances<'a>(
+        &self,
+        store: &'a Store,
+        query: &PreparedQuery,
+        options: &QueryOptions,
+    ) -> Vec<Instance<'a>> {
+        let mut found = query::execute(store, query, &options.ignore_check_ids).instances;
+        found.retain(|one| {
+            self.selection.fits_node(one.node) && self.selection.fits_service(&one.row.service)
+        });
+        found
+    }
+
     pub(super) fn run(
         &self,
         store: &Store,
@@ -176,11 +193,15 @@ impl Execution {
         format: Format<'_>,
     ) -> Result<Body, Error> {
         let Self { name, limit, selection, agent, source_ip, .. } = self;
-        let Resolved { query, options, .. } = resolve(store, name)?;
-        let mut found = query::execute(store, &query, &options.ignore_check_ids).instances;
-        found.retain(|one| {
-            selection.fits_node(one.node) && selection.fits_service(&one.row.service)
-        });
+        let Failover { query, options, count } = match &self.failover {
+            Some(failover) => (**failover).clone(),
+            None => resolve(store, name).map(|Resolved { query, options, .. }| Failover {
+                query,
+                options,
+                count: 0,
+            })?,
+        };
+        let mut found = self.instances(store, &query, &options);
         let mut seed = [0; 32];
         seed[..16].copy_from_slice(self.seed.as_bytes());
         Rng::from_seed(seed).shuffle(&mut found);
@@ -192,11 +213,10 @@ impl Execution {
         }
         let mut repeats = Repeats::new(store);
         found.iter().try_for_each(|one| repeats.health(one.node, one.row))?;
-        let shape = |one: &Instance<'_>| {
-            json!(HealthShape::bare(store, (one.node, one.row), format.datacenter))
-        };
+        let shape =
+            |one: &Instance<'_>| json!(HealthShape::bare(store, (one.node, one.row), format));
         let mut answer = json!({
-            "Service": query.service, "DNS": {"TTL": query.ttl}, "Datacenter": format.datacenter, "Failovers": 0,
+            "Service": query.service, "DNS": {"TTL": query.ttl}, "Datacenter": format.datacenter, "Failovers": count,
         });
         answer["Nodes"] =
             selection.select(&schema::HEALTH, found, limit, shape)?.iter().map(shape).collect();

@@ -200,7 +200,7 @@ impl Read {
 
     /// The index of the reply. A server that has loaded a snapshot dates all earlier changes to it, so the caller may know a
     /// higher index of the same data from another server. That one is kept, because a fall makes callers start over.
-    fn index_in(&self, store: &Store) -> u64 {
+    pub(crate) fn index_in(&self, store: &Store) -> u64 {
         let is_of_this_state =
             (store.restored_at().unwrap_or(0)..=store.modify_index()).contains(&self.index);
         store.index_of(&self.topic()).max(if is_of_this_state { self.index } else { 0 })

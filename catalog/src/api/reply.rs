@@ -3,6 +3,9 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+/// The error for a datacenter that is not in the WAN pool.
+pub(crate) const NO_PATH: &str = "No path to datacenter";
+
 /// A server's reply.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -68,6 +71,14 @@ pub struct QueryMeta {
 impl QueryMeta {
     /// The values on the leader itself.
     pub const LEADER: Self = Self { has_leader: true, last_contact: 0 };
+}
+
+impl Reply {
+    /// The reply for an unknown datacenter. As in Consul, it has the headers of a read.
+    pub(crate) fn no_path() -> Self {
+        let meta = QueryMeta { has_leader: false, last_contact: 0 };
+        Self { result: Err(Error::Failed(NO_PATH.to_owned())), read: Some((1, meta)) }
+    }
 }
 
 impl From<Result<Body, Error>> for Reply {

@@ -88,6 +88,16 @@ impl<'a> NodeShape<'a> {
     }
 }
 
+impl NodeShape<'_> {
+    /// The same with its WAN address, if `translate` is set.
+    pub(super) fn translated(mut self, translate: bool) -> Self {
+        if let Some(wan) = self.tagged_addresses.filter(|_| translate).and_then(wan_address) {
+            self.address = wan;
+        }
+        self
+    }
+}
+
 /// A service instance.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -127,6 +137,14 @@ impl<'a> ServiceShape<'a> {
             create_index: row.create_index,
             modify_index: row.modify_index,
         }
+    }
+
+    /// The same with its WAN address and port, if `translate` is set.
+    pub(super) fn translated(mut self, translate: bool) -> Self {
+        if translate {
+            translate_service(self.tagged_addresses.as_ref(), &mut self.address, &mut self.port);
+        }
+        self
     }
 
     /// The same with `null` for no tags, as transactions and prepared queries show it.
@@ -190,6 +208,35 @@ impl<'a> InstanceShape<'a> {
             create_index: row.create_index,
             modify_index: row.modify_index,
         }
+    }
+
+    /// The same with the WAN addresses of its node and its service, if `translate` is set.
+    pub(super) fn translated(mut self, translate: bool) -> Self {
+        if translate {
+            self.address = self.tagged_addresses.and_then(wan_address).unwrap_or(self.address);
+            let tagged = self.service_tagged_addresses.as_ref();
+            translate_service(tagged, &mut self.service_address, &mut self.service_port);
+        }
+        self
+    }
+}
+
+fn wan_address(tagged: &Texts) -> Option<&str> {
+    tagged.get("wan").map(String::as_str).filter(|address| !address.is_empty())
+}
+
+/// Replaces address and port with what the tagged address `wan` sets of them.
+fn translate_service<'a>(
+    tagged: Option<&BTreeMap<&str, AddressShape<'a>>>,
+    address: &mut &'a str,
+    port: &mut i64,
+) {
+    let Some(wan) = tagged.and_then(|tagged| tagged.get("wan")) else { return };
+    if !wan.address.is_empty() {
+        *address = wan.address;
+    }
+    if wan.port != 0 {
+        *port = wan.port;
     }
 }
 

@@ -33,6 +33,8 @@ pub(super) enum End {
     NoSuchName,
     /// A name without an address of the family that was asked.
     NoData,
+    /// A name of another datacenter.
+    Elsewhere,
     /// A name in another zone.
     Outside,
     Addresses {
@@ -42,13 +44,14 @@ pub(super) enum End {
 }
 
 impl End {
-    const USABLE: u8 = 3;
+    const USABLE: u8 = 4;
 
     fn rank(&self) -> u8 {
         match self {
             Self::Loop => 0,
             Self::NoSuchName => 1,
             Self::NoData => 2,
+            Self::Elsewhere => 3,
             Self::Outside | Self::Addresses { .. } => Self::USABLE,
         }
     }
@@ -88,6 +91,7 @@ impl<'a> Zone<'a> {
                 NameKind::Zone(_) if self.is_exhausted() || !visited.insert(target.clone()) => {
                     End::Loop
                 }
+                NameKind::Zone(labels) if self.is_elsewhere(&labels) => End::Elsewhere,
                 NameKind::Zone(labels) => {
                     match self.find(&labels).map(|subject| self.targets(&subject, kind)) {
                         None => End::NoSuchName,

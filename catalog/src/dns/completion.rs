@@ -1,4 +1,4 @@
-//! Completes answers whose CNAME chains or SRV targets cross the zone boundary.
+//! Completes answers whose CNAME chains or SRV targets cross the boundary of the zone, or of a datacenter.
 //!
 //! The catalog's answer may end in a CNAME, or have SRV targets, that only a recursor can resolve; a recursor's answer may
 //! end in a name of our zone. [`Completion`] works on encoded messages, so a client agent finishes a server's answer with
@@ -18,6 +18,8 @@ use super::{QueryContext, Reply, Settings};
 const LOOKUPS_MAX: usize = 8;
 /// Most SRV targets of one answer that are resolved by recursors.
 const TARGETS_MAX: usize = 16;
+/// The type and class of a CNAME record, as they are encoded.
+const CNAME_IN: [u8; 4] = [0, 5, 0, 1];
 
 /// A question whose answer a [`Completion`] needs.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -116,7 +118,8 @@ impl Completion {
     /// `answer` is the catalog's or a recursor's. `None`: it is sent as it is.
     #[must_use]
     pub fn new(answer: &[u8], settings: &Settings) -> Option<Self> {
-        if !settings.recurses {
+        // Without recursors only a CNAME can lead on, and most answers need not be decoded to rule that out.
+        if !settings.recurses && !answer.windows(CNAME_IN.len()).any(|bytes| bytes == CNAME_IN) {
             return None;
         }
         let answer = Message::from_vec(answer).ok()?;
@@ -125,7 +128,7 @@ impl Completion {
         let mut reply = Reply::new(query, settings);
         (reply.authoritative, reply.is_truncated) = (from_catalog, answer.metadata.truncation);
         if from_catalog && query.query_type() == RecordType::SRV {
-            return Self::of_targets(reply, answer, settings);
+            return Self::of_targets(reply, answer, settings).filter(|_| settings.recurses);
         }
         if query.query_type() == RecordType::CNAME || reply.is_truncated {
             return None;
@@ -133,7 +136,12 @@ impl Completion {
         let mut chain = Chain::new(query.name().clone(), query.query_type());
         chain.extend(&answer, settings);
         reply.is_choice = from_catalog;
-        let has_crossed = chain.is_open && is_in_zone(&chain.name, settings) != from_catalog;
+        let has_crossed = chain.is_open
+            && match (from_catalog, is_in_zone(&chain.name, settings)) {
+                // The catalog leaves a name of its zone open only if another datacenter has it.
+                (true, true) => answer.answers.len() == chain.aliases.len(),
+                (from_catalog, is_ours) => from_catalog != is_ours && settings.recurses,
+            };
         has_crossed.then(|| Self { reply, chains: vec![chain], srv_ttl: None })
     }
 
@@ -174,6 +182,7 @@ impl Completion {
             None => chain.is_open = false,
         }
         chain.lookups += 1;
+        chain.is_open &= settings.recurses || is_in_zone(&chain.name, settings);
         if chain.is_open && chain.lookups >= LOOKUPS_MAX {
             chain.fail();
         }

@@ -1,4 +1,4 @@
-//! The addresses of a node or service instance: `Address`, and the tagged addresses `lan_ipv4` and `lan_ipv6`.
+//! The addresses of a node or service instance: `Address` and the tagged addresses.
 
 use std::net::IpAddr;
 
@@ -7,6 +7,10 @@ use hickory_proto::rr::{RData, RecordType};
 use crate::entry::Service;
 use crate::query::Instance;
 use crate::store::NodeRow;
+
+/// The tags of the IPv4 and IPv6 addresses.
+const LAN: [&str; 2] = ["lan_ipv4", "lan_ipv6"];
+const WAN: [&str; 2] = ["wan_ipv4", "wan_ipv6"];
 
 /// The addresses of a node or instance.
 #[derive(Clone, Copy)]
@@ -39,35 +43,56 @@ impl<'a> Endpoint<'a> {
     }
 
     pub(super) fn of_node(row: &'a NodeRow) -> Self {
-        let tagged = |tag: &str| parse_ip(row.node.tagged_addresses.get(tag)?);
-        Self::of_host(&row.node.address).with_tagged(tagged)
+        Self::of_host(&row.node.address).with_tagged_of_node(LAN, row)
+    }
+
+    /// `None` if the node has no tagged address `wan`.
+    pub(super) fn of_node_in_wan(row: &'a NodeRow) -> Option<Self> {
+        let host = row.node.tagged_addresses.get("wan").filter(|host| !host.is_empty())?;
+        Some(Self::of_host(host).with_tagged_of_node(WAN, row))
     }
 
     /// The addresses that a service has itself, without those of its node.
     pub(super) fn of_service(service: &'a Service) -> Self {
-        Self::of_host(&service.address).with_tagged_of(service)
+        Self::of_host(&service.address).with_tagged_of(LAN, service)
     }
 
-    /// An instance without an `Address` is at the addresses of its node.
-    pub(super) fn of_instance(instance: &Instance<'a>) -> Self {
+    /// An instance without an `Address` is at the addresses of its node. `translate` prefers WAN addresses.
+    pub(super) fn of_instance(instance: &Instance<'a>, translate: bool) -> Self {
         let service = &instance.row.service;
-        if service.address.is_empty() {
-            Self::of_node(instance.node).with_tagged_of(service)
+        if let Some(endpoint) = translate.then(|| Self::of_instance_in_wan(instance)).flatten() {
+            endpoint
+        } else if service.address.is_empty() {
+            Self::of_node(instance.node).with_tagged_of(LAN, service)
         } else {
             Self::of_service(service)
         }
     }
 
-    fn with_tagged_of(self, service: &Service) -> Self {
-        self.with_tagged(|tag| parse_ip(&service.tagged_addresses.get(tag)?.address))
+    fn of_instance_in_wan(instance: &Instance<'a>) -> Option<Self> {
+        let service = &instance.row.service;
+        match service.tagged_addresses.get("wan").filter(|wan| !wan.address.is_empty()) {
+            // Agents fill `wan_ipv4` and `wan_ipv6` with `Address`, so they must not override this one.
+            Some(wan) => Some(Self::of_host(&wan.address)),
+            None if service.address.is_empty() => Self::of_node_in_wan(instance.node),
+            None => None,
+        }
+    }
+
+    fn with_tagged_of_node(self, tags: [&str; 2], row: &NodeRow) -> Self {
+        self.with_tagged(tags.map(|tag| parse_ip(row.node.tagged_addresses.get(tag)?)))
+    }
+
+    fn with_tagged_of(self, tags: [&str; 2], service: &Service) -> Self {
+        self.with_tagged(tags.map(|tag| parse_ip(&service.tagged_addresses.get(tag)?.address)))
     }
 
     /// A tagged address overrides `Address` in its address family.
-    fn with_tagged(self, tagged: impl Fn(&str) -> Option<IpAddr>) -> Self {
+    fn with_tagged(self, [v4, v6]: [Option<IpAddr>; 2]) -> Self {
         Self {
             host: self.host,
-            v4: tagged("lan_ipv4").filter(IpAddr::is_ipv4).or(self.v4),
-            v6: tagged("lan_ipv6").filter(IpAddr::is_ipv6).or(self.v6),
+            v4: v4.filter(IpAddr::is_ipv4).or(self.v4),
+            v6: v6.filter(IpAddr::is_ipv6).or(self.v6),
         }
     }
 

@@ -7,9 +7,11 @@ use hickory_proto::rr::RecordType;
 use uwasa_core::duration;
 
 use super::endpoint::Endpoint;
+use super::route::{owner, rfc2782, split};
 use super::zone::Zone;
 use super::{Settings, TTL_MAX};
-use crate::query::{self, Instance, Resolved, Selection};
+use crate::entry::{PreparedQuery, QueryOptions};
+use crate::query::{self, Failover, Instance, Resolved, Selection};
 use crate::store::NodeRow;
 
 /// A name that exists.
@@ -36,18 +38,39 @@ pub(super) enum Targets<'a> {
 }
 
 impl<'a> Zone<'a> {
-    /// `labels` are in lower case and lack the domain. `None`: there is no such name.
+    /// Whether a name belongs to another datacenter than the one that answers.
+    pub(super) fn is_elsewhere(&self, labels: &[String]) -> bool {
+        owner(labels, self.settings)
+            .is_some_and(|owner| !owner.eq_ignore_ascii_case(self.datacenter))
+    }
+
+    /// Whether a name is that of a prepared query with a failover policy.
+    pub(super) fn may_fail_over(&self, labels: &[String]) -> bool {
+        let Some((kind, name)) = split(labels).0.split_last() else { return false };
+        kind == "query"
+            && query::resolve(self.store, &name.join("."))
+                .is_ok_and(|it| query::may_fail_over(&it.query))
+    }
+
+    /// What the question itself names.
+    pub(super) fn find_asked(
+        &mut self,
+        labels: &[String],
+        failover: Option<&Failover>,
+    ) -> Option<Subject<'a>> {
+        match failover {
+            Some(Failover { query, options, .. }) => self.prepared(query, options),
+            None => self.find(labels),
+        }
+    }
+
+    /// `labels` are in lower case and lack the domain. `None`: there is no such name here.
     pub(super) fn find(&mut self, labels: &[String]) -> Option<Subject<'a>> {
         self.cost += 1;
-        let words = ["service", "node", "query", "addr", "connect", "ingress"];
-        let (last, before) = labels.split_last()?;
-        let labels = if words.contains(&last.as_str()) || rfc2782(labels).is_some() {
-            labels
-        } else if last.eq_ignore_ascii_case(&self.settings.datacenter) {
-            before
-        } else {
+        if self.is_elsewhere(labels) {
             return None;
-        };
+        }
+        let (labels, _) = split(labels);
         if rfc2782(labels).is_some() {
             return self.service(labels);
         }
@@ -55,7 +78,11 @@ impl<'a> Zone<'a> {
         match word.as_str() {
             "node" => self.store.nodes().get(&name.join(".")).map(Subject::Node),
             "service" => self.service(name),
-            "query" => self.prepared(&name.join(".")),
+            "query" => {
+                let Resolved { query, options, .. } =
+                    query::resolve(self.store, &name.join(".")).ok()?;
+                self.prepared(&query, &options)
+            }
             "addr" => Some(Subject::Address(hex_address(name))),
             _ => None,
         }
@@ -80,9 +107,8 @@ impl<'a> Zone<'a> {
         Some(Subject::Instances { instances, ttl: service_ttl(settings, name), is_service: true })
     }
 
-    fn prepared(&mut self, name: &str) -> Option<Subject<'a>> {
-        let Resolved { query, options, .. } = query::resolve(self.store, name).ok()?;
-        let selection = query::execute(self.store, &query, &options.ignore_check_ids);
+    fn prepared(&mut self, query: &PreparedQuery, options: &QueryOptions) -> Option<Subject<'a>> {
+        let selection = query::execute(self.store, query, &options.ignore_check_ids);
         let mut instances = self.shuffled(selection)?;
         query::sort_by_distance(self.store, &mut instances, &query.near, self.source);
         let seconds = duration::parse(&query.ttl).map(|nanoseconds| nanoseconds / 1_000_000_000);
@@ -106,9 +132,13 @@ impl<'a> Zone<'a> {
                 let addresses = Endpoint::of_ip(*ip, "").addresses(kind);
                 return (node_ttl, Targets::Addresses(addresses.collect()));
             }
-            Subject::Node(row) => (node_ttl, 0, vec![Endpoint::of_node(row)]),
+            Subject::Node(row) => {
+                let wan = self.translate.then(|| Endpoint::of_node_in_wan(row)).flatten();
+                (node_ttl, 0, vec![wan.unwrap_or_else(|| Endpoint::of_node(row))])
+            }
             Subject::Instances { instances, ttl, .. } => {
-                let endpoints = instances.iter().map(Endpoint::of_instance);
+                let endpoints =
+                    instances.iter().map(|one| Endpoint::of_instance(one, self.translate));
                 (*ttl, self.settings.a_record_limit, endpoints.collect())
             }
         };
@@ -120,12 +150,6 @@ impl<'a> Zone<'a> {
         let addresses = endpoints.iter().flat_map(|endpoint| endpoint.addresses(kind));
         (ttl, Targets::Addresses(addresses.filter(|ip| seen.insert(*ip)).take(limit).collect()))
     }
-}
-
-/// Service and tag of `_service._tag`.
-fn rfc2782(labels: &[String]) -> Option<(&str, &str)> {
-    let [name, tag] = labels else { return None };
-    name.strip_prefix('_').zip(tag.strip_prefix('_'))
 }
 
 fn hex_address(labels: &[String]) -> Option<IpAddr> {

@@ -7,6 +7,7 @@ mod endpoint;
 mod lookup;
 mod name;
 mod recursion;
+mod route;
 mod size;
 mod srv;
 #[cfg(test)]
@@ -22,12 +23,14 @@ use hickory_proto::rr::{Name, Record, RecordType};
 use serde::{Deserialize, Serialize};
 use uwasa_core::rng::Rng;
 
+use crate::query::Failover;
 pub use crate::query::Source;
 use crate::store::Store;
 pub use cache::AnswerCache;
 pub use completion::{Completion, Lookup};
 use name::NameKind;
 pub use recursion::Verdict;
+pub(crate) use route::Route;
 use size::Budget;
 
 // Former names; see `crate::compat`.
@@ -77,6 +80,17 @@ pub struct QueryContext {
     pub at: u32,
 }
 
+/// The datacenter that answers, which need not be that of the agent that was asked.
+#[derive(Clone, Copy)]
+pub(crate) struct Answerer<'a> {
+    pub(crate) store: &'a Store,
+    pub(crate) datacenter: &'a str,
+    /// Answers hold WAN addresses.
+    pub(crate) translate: bool,
+    /// The prepared query that the question names, if another datacenter stores it.
+    pub(crate) failover: Option<&'a Failover>,
+}
+
 /// The result of a query.
 #[derive(Clone, PartialEq, Debug)]
 #[expect(clippy::large_enum_variant, reason = "it lives as long as one question")]
@@ -98,6 +112,8 @@ pub struct Reply {
     is_choice: bool,
     /// Records were left out before this reply was built.
     is_truncated: bool,
+    /// Another datacenter may have the name, or the end of its CNAME chain.
+    leads_elsewhere: bool,
     /// The CNAME chain from the question's name to the name of `answers`.
     aliases: Vec<Record>,
     answers: Vec<Answer>,
@@ -137,6 +153,7 @@ impl Reply {
             recursion_available: settings.recurses,
             is_choice: false,
             is_truncated: false,
+            leads_elsewhere: false,
             aliases: Vec::new(),
             answers: Vec::new(),
             candidates: Vec::new(),
@@ -154,6 +171,7 @@ impl Reply {
             recursion_available,
             is_choice: false,
             is_truncated: false,
+            leads_elsewhere: false,
             aliases: Vec::new(),
             answers: Vec::new(),
             candidates: Vec::new(),
@@ -172,6 +190,12 @@ impl Reply {
             record.ttl = ttl;
             record
         }));
+    }
+
+    /// Whether another datacenter may have a better answer, so that the question must go through the agent.
+    #[must_use]
+    pub fn leads_elsewhere(&self) -> bool {
+        self.leads_elsewhere
     }
 
     /// Adds a recursor's records for [`Self::outside`].
@@ -255,6 +279,20 @@ pub fn answer_from(
     settings: &Settings,
     request: &Message,
     context: QueryContext,
+    source: Source<'_>,
+    rng: &mut Rng,
+) -> Option<Outcome> {
+    let answerer =
+        Answerer { store, datacenter: &settings.datacenter, translate: false, failover: None };
+    answer_in(answerer, settings, request, context, source, rng)
+}
+
+/// [`answer_from`] in any datacenter. `settings` are those of the agent that was asked.
+pub(crate) fn answer_in(
+    answerer: Answerer<'_>,
+    settings: &Settings,
+    request: &Message,
+    context: QueryContext,
     mut source: Source<'_>,
     rng: &mut Rng,
 ) -> Option<Outcome> {
@@ -270,10 +308,21 @@ pub fn answer_from(
         source.ip = Some(subnet.addr());
     }
     let capacity = Budget::new(request, settings, context).capacity();
-    let zone =
-        zone::Zone { store, settings, query, source, at: context.at, rng, capacity, cost: 0 };
+    let (Answerer { store, datacenter, translate, failover }, at) = (answerer, context.at);
+    let zone = zone::Zone {
+        store,
+        datacenter,
+        translate,
+        settings,
+        query,
+        source,
+        at,
+        rng,
+        capacity,
+        cost: 0,
+    };
     Some(match NameKind::new(query.name(), settings) {
-        NameKind::Zone(labels) => Outcome::Answer(zone.answer(&labels)),
+        NameKind::Zone(labels) => Outcome::Answer(zone.answer(&labels, failover)),
         NameKind::Reverse(ip) => match zone.reverse(ip) {
             Some(reply) => Outcome::Answer(reply),
             None if settings.recurses => Outcome::Forward,

@@ -31,7 +31,7 @@ impl<'a> Zone<'a> {
             if reply.answers.len() >= self.capacity {
                 break;
             }
-            let endpoint = Endpoint::of_instance(instance);
+            let endpoint = Endpoint::of_instance(instance, self.translate);
             let (target, extra) = if let Some(found) = self.own_target(instance, endpoint, ttl) {
                 found
             } else if let Some(target) = parse(endpoint.host) {
@@ -44,7 +44,9 @@ impl<'a> Zone<'a> {
             let service = &instance.row.service;
             let weights = service.weights;
             let weight = if instance.is_warning { weights.warning } else { weights.passing };
-            let data = RData::SRV(SRV::new(1, number(weight), number(service.port), target));
+            let wan = self.translate.then(|| service.tagged_addresses.get("wan")).flatten();
+            let port = wan.map(|wan| wan.port).filter(|port| *port != 0).unwrap_or(service.port);
+            let data = RData::SRV(SRV::new(1, number(weight), number(port), target));
             let record = Record::from_rdata(self.query.name().clone(), ttl, data);
             reply.answers.push(Answer { record, extra });
         }
@@ -100,7 +102,7 @@ impl<'a> Zone<'a> {
                 reply.outside.get_or_insert(outside);
                 aliases
             }
-            End::Outside | End::Loop | End::NoSuchName | End::NoData => Vec::new(),
+            End::Outside | End::Elsewhere | End::Loop | End::NoSuchName | End::NoData => Vec::new(),
         }
     }
 

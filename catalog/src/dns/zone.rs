@@ -12,11 +12,15 @@ use super::endpoint::{Endpoint, address_data};
 use super::lookup::{Subject, Targets};
 use super::name::parse;
 use super::{Answer, ExternalName, Reply, Settings, Source};
+use crate::query::Failover;
 use crate::store::{NodeRow, ServiceRow, Store};
 
 /// The state of one query while it is answered.
 pub(super) struct Zone<'a> {
     pub(super) store: &'a Store,
+    /// The datacenter of `store`, and whether it answers with WAN addresses.
+    pub(super) datacenter: &'a str,
+    pub(super) translate: bool,
     pub(super) settings: &'a Settings,
     pub(super) query: &'a Query,
     pub(super) source: Source<'a>,
@@ -61,7 +65,7 @@ pub(super) fn address_records(
 impl<'a> Zone<'a> {
     /// `NAME.WORD.DATACENTER.DOMAIN`; `None` if DNS cannot carry it.
     pub(super) fn name(&self, name: &str, word: &str) -> Option<Name> {
-        parse(&format!("{name}.{word}.{}.{}", self.settings.datacenter, self.settings.domain))
+        parse(&format!("{name}.{word}.{}.{}", self.datacenter, self.settings.domain))
     }
 
     fn kind(&self) -> RecordType {
@@ -72,8 +76,8 @@ impl<'a> Zone<'a> {
         Reply::new(self.query, self.settings)
     }
 
-    /// Answers a query for the zone. `labels` are those before the domain.
-    pub(super) fn answer(mut self, labels: &[String]) -> Reply {
+    /// Answers a query for the zone. `labels` are those before the domain; they name `failover`, if it is given.
+    pub(super) fn answer(mut self, labels: &[String], failover: Option<&Failover>) -> Reply {
         let (mut reply, kind) = (self.reply(), self.kind());
         match kind {
             RecordType::SOA => return self.authority(),
@@ -81,8 +85,11 @@ impl<'a> Zone<'a> {
             RecordType::AXFR | RecordType::IXFR => {
                 return Reply { code: ResponseCode::NotImp, recursion_available: false, ..reply };
             }
-            _ => match self.find(labels) {
-                None => reply.code = ResponseCode::NXDomain,
+            _ => match self.find_asked(labels, failover) {
+                None => {
+                    reply.code = ResponseCode::NXDomain;
+                    reply.leads_elsewhere = self.is_elsewhere(labels) || self.may_fail_over(labels);
+                }
                 Some(subject) => {
                     // The queried name itself is answered whatever it costs.
                     self.cost = 0;
@@ -118,7 +125,8 @@ impl<'a> Zone<'a> {
             Subject::Instances { instances, ttl, is_service } => {
                 reply.is_choice = true;
                 if *is_service && matches!(kind, RecordType::A | RecordType::AAAA) {
-                    let endpoints = instances.iter().map(Endpoint::of_instance);
+                    let endpoints =
+                        instances.iter().map(|one| Endpoint::of_instance(one, self.translate));
                     reply.candidates = endpoints.flat_map(|one| one.addresses(kind)).collect();
                 }
                 if kind == RecordType::SRV {
@@ -155,6 +163,7 @@ impl<'a> Zone<'a> {
                 reply.outside = Some(ExternalName { name: last, kind, ttl: None });
             }
             End::Outside => {}
+            End::Elsewhere => reply.leads_elsewhere = true,
             End::NoData => reply.authorities.extend(self.soa()),
             End::NoSuchName => {
                 reply.code = ResponseCode::NXDomain;

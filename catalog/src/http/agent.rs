@@ -328,10 +328,12 @@ pub(super) fn join(ask: &mut Ask<'_>) -> Outcome {
 }
 
 pub(super) fn force_leave(ask: &mut Ask<'_>) -> Outcome {
-    if switch(ask, "wan") {
-        return Err(unsupported("wan", "members can be forced out of the LAN pool only"));
-    }
-    ask.agent(AgentRequest::ForceLeave { node: ask.name(), prune: switch(ask, "prune") })
+    let (node, prune) = (ask.name(), switch(ask, "prune"));
+    ask.agent(if switch(ask, "wan") {
+        AgentRequest::ForceLeaveWan { node, prune }
+    } else {
+        AgentRequest::ForceLeave { node, prune }
+    })
 }
 
 pub(super) fn monitor(ask: &mut Ask<'_>) -> Outcome {
@@ -377,7 +379,6 @@ pub fn listed(errors: &[String]) -> String {
 
 pub(super) fn fire(ask: &mut Ask<'_>) -> Outcome {
     let event = event(ask, ask.name_or("Missing name")?)?;
-    ask.check_dc()?;
     let Event { name, payload, node, service, tag } = &event;
     let size = name.len() + payload.len() + node.len() + service.len() + tag.len();
     if size >= EVENT_BYTES_MAX {
@@ -387,7 +388,7 @@ pub(super) fn fire(ask: &mut Ask<'_>) -> Outcome {
         let text = format!("error broadcasting event to segment \"\": {what}");
         return Err(Response::text(500, listed(&[text])));
     }
-    ask.agent(AgentRequest::Fire(event))
+    ask.agent_in_dc(AgentRequest::Fire(event))
 }
 
 pub(super) fn events(ask: &mut Ask<'_>) -> Outcome {
@@ -401,7 +402,15 @@ pub(super) fn keyring(ask: &mut Ask<'_>) -> Outcome {
     let body: Value = serde_json::from_slice(&ask.body).unwrap_or_default();
     let key = body.get("Key").or_else(|| body.get("key")).and_then(Value::as_str);
     let key = key.unwrap_or_default().to_owned();
+    let is_local = switch(ask, "local-only");
+    if is_local && ask.method != "GET" {
+        return Err(Response::text(
+            400,
+            "Bad request: ?local-only is for GET: a key changes in all pools",
+        ));
+    }
     ask.agent(match ask.method {
+        "GET" if is_local => AgentRequest::ListLocalKeys,
         "GET" => AgentRequest::ListKeys,
         "POST" => AgentRequest::InstallKey(key),
         "PUT" => AgentRequest::UseKey(key),
@@ -410,8 +419,7 @@ pub(super) fn keyring(ask: &mut Ask<'_>) -> Outcome {
 }
 
 pub(super) fn snapshot(ask: &mut Ask<'_>) -> Outcome {
-    ask.check_dc()?;
-    ask.agent(match ask.method {
+    ask.agent_in_dc(match ask.method {
         "GET" => AgentRequest::Save { stale: ask.params.has("stale") },
         _ => AgentRequest::Restore(ask.body.clone()),
     })

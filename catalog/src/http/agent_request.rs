@@ -86,6 +86,21 @@ pub enum AgentRequest {
     WanCoordinates,
     /// Serves the web UI.
     Ui,
+    /// Lists the known datacenters.
+    Datacenters,
+    /// Lists the gossip keys of the LAN pool alone.
+    ListLocalKeys,
+    /// Leaves the WAN pool, and keeps running.
+    LeaveWan,
+    /// Forces a member of the WAN pool into the left state.
+    ForceLeaveWan {
+        /// Its name there: `NODE.DATACENTER`.
+        node: String,
+        /// Also removes it from the member list.
+        prune: bool,
+    },
+    /// [`Self::Fire`], [`Self::Save`] or [`Self::Restore`] in the other datacenter of this name.
+    In(String, Box<Self>),
 }
 
 /// A user event with its filters.

@@ -1,6 +1,6 @@
 //! `/v1/catalog/` and `/v1/health/`: lists of nodes, services and checks.
 
-use super::{Ask, Outcome, Parsed, Response, boolean};
+use super::{Ask, Outcome, Response, boolean};
 use crate::api::{FilterText, Query, Selection};
 use crate::filter::schema::{self, Kind};
 
@@ -15,16 +15,12 @@ impl Ask<'_> {
         Ok(Box::new(Selection {
             tags: self.params.all("tag").iter().map(|tag| tag.to_ascii_lowercase()).collect(),
             node_meta: self.params.all("node-meta").iter().map(pair).collect(),
-            near: near.map(|near| {
-                if near == "_agent" { self.context.node.clone() } else { near.to_owned() }
+            near: near.and_then(|near| {
+                if near == "_agent" { self.own_node() } else { Some(near.to_owned()) }
             }),
             filter: FilterText::parse(self.params.get("filter").unwrap_or_default(), kind)?,
         }))
     }
-}
-
-pub(super) fn datacenters(ask: &mut Ask<'_>) -> Outcome {
-    Ok(Parsed::Response(Response::json(&[&ask.context.datacenter], ask.pretty())))
 }
 
 pub(super) fn nodes(ask: &mut Ask<'_>) -> Outcome {

@@ -43,10 +43,9 @@ pub(super) fn update(ask: &mut Ask<'_>) -> Outcome {
             fields.inner("coord", read),
         )
     })?;
-    ask.check_datacenter(&datacenter)?;
     let known = coordinate.filter(|coordinate| coordinate.vec.len() == DIMENSIONS);
     let coordinate = known.ok_or_else(|| {
         Response::text(400, format!("incompatible coordinate: Vec needs {DIMENSIONS} numbers"))
     })?;
-    ask.write(Mutation::Coordinate(node, coordinate))
+    ask.write_in(datacenter, Mutation::Coordinate(node, coordinate))
 }

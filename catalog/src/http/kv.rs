@@ -65,7 +65,6 @@ fn put(ask: &Ask<'_>, key: Bytes) -> Outcome {
         return Err(Response::text(400, format!("Conflicting flags: {}", ask.params)));
     }
     check_value(&ask.body, ask.context)?;
-    ask.check_dc()?;
     let (value, flags) = (ask.body.clone(), number(ask, "flags")?.unwrap_or(0));
     let change = if let Some(index) = number(ask, "cas")? {
         KeyChange::SetIf { value, flags, index }
@@ -92,7 +91,6 @@ fn delete(ask: &Ask<'_>, key: Bytes) -> Outcome {
     if key.is_empty() && !recurse {
         return Err(missing_key());
     }
-    ask.check_dc()?;
     let change = match number(ask, "cas")? {
         Some(index) => KeyChange::DeleteIf { index },
         None if recurse => KeyChange::DeleteAll,

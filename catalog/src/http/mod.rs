@@ -130,17 +130,14 @@ impl Ask<'_> {
         self.context.pretty || self.params.has("pretty")
     }
 
-    /// Rejects other datacenters. An empty `wanted` means the local one.
-    fn check_datacenter(&self, wanted: &str) -> Result<(), Response> {
-        let no_leader = QueryMeta { has_leader: false, last_contact: 0 };
-        self.context
-            .check_datacenter(wanted)
-            .map_err(|error| Response::from(error).with_index(1, no_leader))
+    /// The datacenter in `?dc`, unless it is the own one.
+    fn foreign_dc(&self) -> Option<&str> {
+        self.params.get("dc").filter(|wanted| !api::is_local(wanted, &self.context.datacenter))
     }
 
-    /// Rejects other datacenters in `?dc`.
-    fn check_dc(&self) -> Result<(), Response> {
-        self.check_datacenter(self.params.get("dc").unwrap_or_default())
+    /// The node name of this agent, unless the request is for another datacenter, where that would mean a namesake.
+    fn own_node(&self) -> Option<String> {
+        self.foreign_dc().is_none().then(|| self.context.node.clone())
     }
 
     /// A parameter that is not empty.
@@ -150,13 +147,30 @@ impl Ask<'_> {
 
     /// A request to the servers of the datacenter in `?dc`.
     fn request(&self, operation: Operation) -> Outcome {
-        self.check_dc()?;
-        Ok(Parsed::Servers(api::Request {
-            datacenter: self.given("dc").unwrap_or_default(),
+        Ok(self.request_in(self.given("dc").unwrap_or_default(), operation))
+    }
+
+    fn request_in(&self, datacenter: String, operation: Operation) -> Parsed {
+        Parsed::Servers(api::Request {
+            datacenter,
             pretty: self.pretty(),
             body_bytes: self.body.len(),
             ..api::Request::new(operation)
-        }))
+        })
+    }
+
+    /// A write whose body may name the datacenter too.
+    fn write_in(&self, datacenter: String, mutation: Mutation) -> Outcome {
+        match self.given("dc") {
+            _ if datacenter.is_empty() => self.write(mutation),
+            Some(dc) if !dc.eq_ignore_ascii_case(&datacenter) => Err(Response::text(
+                400,
+                format!(
+                    "Datacenter {datacenter:?} in the body differs from ?dc={dc}: name one datacenter"
+                ),
+            )),
+            _ => Ok(self.request_in(datacenter, Operation::Write(api::Write(Box::new(mutation))))),
+        }
     }
 
     fn write(&self, mutation: Mutation) -> Outcome {
@@ -170,6 +184,14 @@ impl Ask<'_> {
     /// A request to this agent.
     fn agent(&self, request: AgentRequest) -> Outcome {
         Ok(Parsed::Agent { request, pretty: self.pretty() })
+    }
+
+    /// The same for an endpoint that heeds `?dc`.
+    fn agent_in_dc(&self, request: AgentRequest) -> Outcome {
+        self.agent(match self.foreign_dc() {
+            Some(datacenter) => AgentRequest::In(datacenter.to_owned(), Box::new(request)),
+            None => request,
+        })
     }
 }
 

@@ -1,7 +1,7 @@
 //! [`plan`]: the first interface to the HTTP API, in which reads and writes carry their own response builders.
 //!
 //! It is built on [`parse`]. A [`Plan`] cannot travel between agents, and its [`Write`] has no room for
-//! [`Details`](crate::entry::Details).
+//! [`Details`](crate::entry::Details). It knows one datacenter.
 
 use bytes::Bytes;
 use uuid::Uuid;
@@ -195,7 +195,10 @@ pub fn plan(request: &Request<'_>, context: &RequestContext, id: &mut dyn FnMut(
         Parsed::Response(response) => return Plan::Answer(response),
         Parsed::Local(call) => return Plan::Local(call),
         Parsed::Agent { request: typed, pretty } => {
-            return Plan::Program(program(typed, pretty, request));
+            return program(typed, pretty, request, context);
+        }
+        Parsed::Servers(typed) if !api::is_local(&typed.datacenter, &context.datacenter) => {
+            return Plan::Answer(api::Reply::no_path().into());
         }
         Parsed::Servers(typed) => typed,
     };
@@ -227,8 +230,21 @@ pub fn plan(request: &Request<'_>, context: &RequestContext, id: &mut dyn FnMut(
     }
 }
 
-fn program(typed: AgentRequest, pretty: bool, request: &Request<'_>) -> Program {
-    match typed {
+fn program(
+    typed: AgentRequest,
+    pretty: bool,
+    request: &Request<'_>,
+    context: &RequestContext,
+) -> Plan {
+    Plan::Program(match typed {
+        AgentRequest::Datacenters => {
+            return Plan::Answer(Response::json(&[&context.datacenter], pretty));
+        }
+        AgentRequest::In(..) => return Plan::Answer(api::Reply::no_path().into()),
+        AgentRequest::LeaveWan => return Plan::Answer(Response::empty(404)),
+        AgentRequest::ForceLeaveWan { .. } => {
+            return Plan::Answer(Response::text(400, "Bad request: ?wan is not supported here"));
+        }
         AgentRequest::Service { id, hash, wait } => Program::Service { id, hash, wait, pretty },
         AgentRequest::Describe => Program::Myself,
         AgentRequest::Members { wan } => Program::Members { wan },
@@ -244,6 +260,7 @@ fn program(typed: AgentRequest, pretty: bool, request: &Request<'_>) -> Program 
             Program::Events { filter: Event { name, ..Event::default() }, index, wait, pretty }
         }
         AgentRequest::ListKeys
+        | AgentRequest::ListLocalKeys
         | AgentRequest::InstallKey(_)
         | AgentRequest::UseKey(_)
         | AgentRequest::RemoveKey(_) => {
@@ -253,7 +270,7 @@ fn program(typed: AgentRequest, pretty: bool, request: &Request<'_>) -> Program 
         AgentRequest::Restore(archive) => Program::Restore { archive },
         AgentRequest::WanCoordinates => Program::Datacenters,
         AgentRequest::Ui => Program::Page,
-    }
+    })
 }
 
 /// `None` for an endpoint that is newer than [`Program`], which cannot grow.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use uwasa_core::duration;
 
 use super::{Ask, Outcome, Response};
-use crate::api::{Consistency, Operation, Query, Read, Reply, WAIT_MAX, Wait};
+use crate::api::{Consistency, Error, Operation, Query, Read, Reply, WAIT_MAX, Wait};
 
 /// The default wait of a blocking query.
 const WAIT: Wait = WAIT_MAX / 2;
@@ -25,7 +25,7 @@ pub(super) fn respond(read: &Read, reply: Reply) -> Response {
             | Query::NodeSessions(_)
             | Query::Sessions
     );
-    if is_plain || reply.read.is_none() {
+    if is_plain || reply.read.is_none() || matches!(reply.result, Err(Error::Failed(_))) {
         return reply.into();
     }
     let response =

@@ -187,12 +187,10 @@ pub(super) fn register(ask: &mut Ask<'_>) -> Outcome {
         };
         (fields.text_or_empty("datacenter"), registration)
     })?;
-    ask.check_dc()?;
-    ask.check_datacenter(&datacenter)?;
     if let Some(problem) = bad_node_id(&registration.node.id) {
         return Err(Response::text(400, problem));
     }
-    ask.write(Mutation::Register(Box::new(registration), definitions))
+    ask.write_in(datacenter, Mutation::Register(Box::new(registration), definitions))
 }
 
 pub(super) fn deregister(ask: &mut Ask<'_>) -> Outcome {
@@ -207,6 +205,5 @@ pub(super) fn deregister(ask: &mut Ask<'_>) -> Outcome {
         let gone = Deregistration { node: fields.text_or_empty("node"), service_id, check_id };
         (fields.text_or_empty("datacenter"), gone)
     })?;
-    ask.check_datacenter(&datacenter)?;
-    ask.write(Mutation::Deregister(gone))
+    ask.write_in(datacenter, Mutation::Deregister(gone))
 }

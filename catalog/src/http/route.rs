@@ -32,7 +32,7 @@ const ROUTES: &[Route] = &[
     Route("/v1/session/list", GET, |ask| ask.read(Query::Sessions)),
     Route("/v1/catalog/register", PUT, registration::register),
     Route("/v1/catalog/deregister", PUT, registration::deregister),
-    Route("/v1/catalog/datacenters", GET, catalog::datacenters),
+    Route("/v1/catalog/datacenters", GET, |ask| ask.agent(AgentRequest::Datacenters)),
     Route("/v1/catalog/nodes", GET, catalog::nodes),
     Route("/v1/catalog/services", GET, catalog::services),
     Route("/v1/catalog/service/", GET, catalog::instances),
@@ -57,6 +57,8 @@ const ROUTES: &[Route] = &[
     Route("/v1/agent/members", GET, agent::members),
     Route("/v1/agent/join/", PUT, agent::join),
     Route("/v1/agent/leave", PUT, |ask| ask.agent(AgentRequest::Leave)),
+    // Not a parameter of the route above: an older agent would ignore it, and shut down.
+    Route("/v1/agent/leave-wan", PUT, |ask| ask.agent(AgentRequest::LeaveWan)),
     Route("/v1/agent/force-leave/", PUT, agent::force_leave),
     Route("/v1/agent/reload", PUT, |ask| ask.agent(AgentRequest::Reload)),
     Route("/v1/agent/monitor", GET, agent::monitor),
@@ -105,7 +107,6 @@ fn no_acl(_: &mut Ask<'_>) -> Outcome {
 }
 
 fn remove_peer(ask: &mut Ask<'_>) -> Outcome {
-    ask.check_dc()?;
     let wrong = match (ask.given("id"), ask.given("address")) {
         (Some(id), None) => return ask.operator(Operator::RemoveById(id)),
         (None, Some(address)) => return ask.operator(Operator::RemoveByAddress(address)),

@@ -15,7 +15,6 @@ const LOCK_DELAY: u64 = 15_000_000_000;
 const NODE_CHECK: &str = "serfHealth";
 
 pub(super) fn create(ask: &mut Ask<'_>) -> Outcome {
-    ask.check_dc()?;
     if ask.body.is_empty() {
         ask.body = Bytes::from_static(b"null");
     }
@@ -92,7 +91,6 @@ fn id(ask: &Ask<'_>) -> Result<Option<Uuid>, Response> {
         );
         return Err(Response::text(400, text));
     }
-    ask.check_dc()?;
     Ok(parse_id(&text))
 }
 

@@ -26,6 +26,9 @@ pub(crate) fn answer(
 ) -> Response {
     let typed = match http::parse(request, context, None, id) {
         Parsed::Response(response) => return response,
+        Parsed::Servers(typed) if !api::is_local(&typed.datacenter, &context.datacenter) => {
+            return http::respond(&typed, Reply::no_path());
+        }
         Parsed::Servers(typed) => typed,
         _ => panic!("{} needs an agent", request.target),
     };

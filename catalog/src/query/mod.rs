@@ -6,6 +6,7 @@ mod template;
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::entry::{PreparedQuery, QueryOptions};
@@ -22,6 +23,20 @@ pub(crate) struct Resolved<'a> {
     pub(crate) row: &'a QueryRow,
     pub(crate) query: PreparedQuery,
     pub(crate) options: QueryOptions,
+}
+
+/// A prepared query on its way to another datacenter, which does not store it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Failover {
+    pub(crate) query: PreparedQuery,
+    pub(crate) options: QueryOptions,
+    /// How many datacenters were asked, the receiver included.
+    pub(crate) count: usize,
+}
+
+/// Whether a query names other datacenters to try.
+pub(crate) fn may_fail_over(query: &PreparedQuery) -> bool {
+    query.nearest > 0 || !query.datacenters.is_empty()
 }
 
 /// Why a name or ID gives no query to run.

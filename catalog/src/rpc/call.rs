@@ -10,6 +10,7 @@ use crate::api::{self, Body};
 use crate::dns;
 use crate::entry::Change;
 use crate::http::{self, RequestContext, Response};
+use crate::query::Failover;
 use crate::store::restore::Step;
 
 /// A request to the servers.
@@ -30,15 +31,48 @@ pub enum RpcRequest {
     Dns(DnsQuestion),
     /// A step of a backup or restore. Sent only to servers that announce support in their greeting.
     Backup(BackupCall),
+    /// The same for the servers of the datacenter of this name.
+    RemoteBackup(String, BackupCall),
+    /// An operation on the gossip pools of a server; answered by [`RpcResponse::Gossip`].
+    Gossip(GossipCall),
+    /// Lists the known datacenters; answered by [`RpcResponse::Datacenters`].
+    Datacenters,
 }
 
 impl RpcRequest {
+    /// The datacenter that it names; empty if it names none.
+    #[must_use]
+    pub fn datacenter(&self) -> &str {
+        match self {
+            Self::Api(api::Request { datacenter, .. })
+            | Self::Dns(DnsQuestion { datacenter, .. })
+            | Self::Gossip(GossipCall { datacenter, .. })
+            | Self::RemoteBackup(datacenter, _) => datacenter,
+            Self::Http(_)
+            | Self::Apply(_)
+            | Self::Nodes(_)
+            | Self::Backup(_)
+            | Self::Datacenters => "",
+        }
+    }
+
+    /// A step of a backup or restore in a datacenter; an empty name means the own one.
+    #[must_use]
+    pub fn backup(datacenter: &str, call: BackupCall) -> Self {
+        if datacenter.is_empty() {
+            Self::Backup(call)
+        } else {
+            Self::RemoteBackup(datacenter.to_owned(), call)
+        }
+    }
+
     /// The lowest protocol level of a server that understands it.
     pub(crate) fn level(&self) -> u32 {
         match self {
             Self::Http(_) | Self::Apply(_) | Self::Nodes(_) | Self::Dns(_) => 0,
             Self::Backup(_) => 1,
             Self::Api(_) => 2,
+            Self::RemoteBackup(..) | Self::Gossip(_) | Self::Datacenters => 3,
         }
     }
 
@@ -47,7 +81,7 @@ impl RpcRequest {
         match self {
             Self::Api(request) => request.body_bytes,
             Self::Http(request) => request.body.len(),
-            Self::Apply(_) | Self::Nodes(_) | Self::Dns(_) | Self::Backup(_) => 0,
+            _ => 0,
         }
     }
 }
@@ -120,14 +154,58 @@ pub struct DnsQuestion {
     /// Whose catalog may answer.
     #[serde(default)]
     pub staleness: Staleness,
+    /// `translate_wan_addrs` of the agent that was asked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub translate: bool,
+    /// The datacenter that must answer; empty for that of the agent.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) datacenter: String,
+    /// The prepared query that it names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) prepared: Option<String>,
+    /// That query, if it has failed over from the datacenter that stores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failover: Option<Box<Failover>>,
 }
 
 impl DnsQuestion {
     /// A query over UDP to the agent of this name, which any server may answer.
     #[must_use]
     pub fn new(question: Bytes, settings: dns::Settings, agent: &str) -> Self {
-        let (agent, staleness) = (agent.to_owned(), Staleness::Any);
-        Self { question, settings, by_datagram: true, agent, source_ip: None, staleness }
+        let dns::Route { datacenter, prepared } =
+            dns::Route::of(&question, &settings).unwrap_or_default();
+        Self {
+            question,
+            settings,
+            by_datagram: true,
+            agent: agent.to_owned(),
+            source_ip: None,
+            staleness: Staleness::Any,
+            translate: false,
+            datacenter,
+            prepared,
+            failover: None,
+        }
+    }
+}
+
+/// A call that the driver of a server carries out in its gossip pools. Agents only route it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GossipCall {
+    /// The datacenter of that server; empty for the caller's.
+    pub datacenter: String,
+    /// It may be sent again after its outcome became unknown.
+    pub is_idempotent: bool,
+    /// The operation, encrypted with the gossip key if there is one.
+    pub payload: Bytes,
+}
+
+impl GossipCall {
+    /// A call to a server of this datacenter.
+    #[must_use]
+    pub fn new(datacenter: &str, is_idempotent: bool, payload: Bytes) -> Self {
+        Self { datacenter: datacenter.to_owned(), is_idempotent, payload }
     }
 }
 
@@ -181,6 +259,12 @@ pub enum RpcResponse {
     Chunk(Result<Bytes, String>),
     /// A server's version is too old for this call. The call had no effect.
     Outdated,
+    /// The result of a [`GossipCall`], encrypted as the call was.
+    Gossip(Bytes),
+    /// The server's own datacenter, then the others by distance.
+    Datacenters(Vec<String>),
+    /// A prepared query that has failed over finds no instance here.
+    NoInstances,
 }
 
 impl From<Response> for RpcResponse {

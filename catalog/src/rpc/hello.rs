@@ -6,13 +6,13 @@ use crate::entry::ServerId;
 use crate::replica::ClusterId;
 
 /// What this version adds to the protocol: see [`Hello::level`].
-pub const LEVEL: u32 = 2;
+pub const LEVEL: u32 = 3;
 
 /// The sender's identity.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Hello {
-    /// The server id; 0 for a client agent.
+    /// The server id; 0 for a client agent, and for a server that calls another datacenter.
     pub id: ServerId,
     /// The node name.
     pub name: String,
@@ -23,12 +23,21 @@ pub struct Hello {
     /// The sender's `bootstrap_expect`.
     pub expect: usize,
     /// The protocol extensions that the sender supports. 1: chunked backups and restores, and
-    /// [`Message::Leaderless`](super::Message::Leaderless). 2: typed API requests.
+    /// [`Message::Leaderless`](super::Message::Leaderless). 2: typed API requests. 3: requests for other datacenters.
     #[serde(default)]
     pub level: u32,
+    /// The sender's datacenter; empty below level 3.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub datacenter: String,
 }
 
 impl Hello {
+    /// Whether the sender belongs to another datacenter than `own`. Agents below level 3 call only their own.
+    #[must_use]
+    pub fn is_foreign(&self, own: &str) -> bool {
+        !self.datacenter.is_empty() && self.datacenter != own
+    }
+
     /// Whether the sender applies the log entries of a chunked restore.
     pub(crate) fn streams_backups(&self) -> bool {
         self.level >= 1

@@ -16,6 +16,8 @@ const CALL: u8 = 4;
 const REPLY: u8 = 5;
 const CANCEL: u8 = 6;
 const LEADERLESS: u8 = 7;
+const PING: u8 = 8;
+const PONG: u8 = 9;
 
 /// The estimated size of an encoded value, apart from its body.
 const VALUE_BYTES: usize = 128;
@@ -39,6 +41,10 @@ pub enum Message {
     Cancel(u64),
     /// To a client: whether the server is cut off from any leader.
     Leaderless(bool),
+    /// The heartbeat of a link to another datacenter, with the sender's time.
+    Ping(u64),
+    /// The answer to the ping with this time; with 0, a sign of life while a long frame arrives.
+    Pong(u64),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -95,6 +101,14 @@ impl Message {
                 out.put_u8(u8::from(*is_leaderless));
                 LEADERLESS
             }
+            Self::Ping(time) => {
+                out.put_u64_le(*time);
+                PING
+            }
+            Self::Pong(time) => {
+                out.put_u64_le(*time);
+                PONG
+            }
         }
     }
 
@@ -115,6 +129,8 @@ impl Message {
                 }
                 (REPLY, Ok(number)) => Some(Self::Reply(number, entry::decode(&payload)?)),
                 (CANCEL, Ok(number)) => Some(Self::Cancel(number)),
+                (PING, Ok(time)) => Some(Self::Ping(time)),
+                (PONG, Ok(time)) => Some(Self::Pong(time)),
                 _ => None,
             },
         })
@@ -129,7 +145,7 @@ impl Message {
                 Self::Bootstrap(_) | Self::Hello(_) => VALUE_BYTES,
                 Self::Call(_, request, _) => VALUE_BYTES + request.body_bytes(),
                 Self::Reply(_, response) => VALUE_BYTES + response.body_bytes(),
-                Self::Cancel(_) => 8,
+                Self::Cancel(_) | Self::Ping(_) | Self::Pong(_) => 8,
                 Self::Leaderless(_) => 1,
             }
     }
@@ -149,6 +165,8 @@ mod tests {
             Message::Reply(9, RpcResponse::NotLeader),
             Message::Cancel(9),
             Message::Leaderless(true),
+            Message::Ping(5),
+            Message::Pong(5),
         ] {
             let mut out = vec![0xff];
             message.encode(&mut out);

@@ -6,6 +6,8 @@ mod call;
 mod hello;
 mod message;
 
-pub use call::{BackupCall, DnsQuestion, RpcRequest, RpcResponse, Staleness, Tunnelled};
+pub use call::{
+    BackupCall, DnsQuestion, GossipCall, RpcRequest, RpcResponse, Staleness, Tunnelled,
+};
 pub use hello::{Hello, LEVEL};
 pub use message::Message;

@@ -299,6 +299,7 @@ impl Server {
             cluster: self.cluster,
             expect: self.settings.expect,
             level: LEVEL,
+            ..Hello::default()
         };
         self.roster.meet(hello.clone());
         self.outputs.push(Output::Hello(hello));

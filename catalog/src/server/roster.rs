@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     fn hello(id: ServerId, name: &str, cluster: Option<ClusterId>) -> Hello {
-        Hello { id, name: name.to_owned(), node_id: String::new(), cluster, expect: 3, level: 0 }
+        Hello { id, name: name.to_owned(), cluster, expect: 3, ..Hello::default() }
     }
 
     fn roster(names: &[(&str, Health)]) -> Roster {

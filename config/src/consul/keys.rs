@@ -25,7 +25,6 @@ const NO_CACHE: Effect = Ignored("there is no agent cache; answers come from the
 const NO_DRAIN: Effect = Ignored("requests in flight are answered before the agent exits");
 const NO_CERTIFICATES: Effect =
     Ignored("servers issue no certificates; give each agent cert_file and key_file");
-const ONE_DATACENTER: Effect = Ignored("requests are not forwarded between datacenters");
 const OWN_PROTOCOL: Effect = Ignored("there is only one protocol version");
 const BUILT_IN_UI: Effect = Ignored("there is only the built-in web UI, at /ui/");
 const ALL_METRICS: Effect = Ignored("all metrics are kept, and their names begin with consul");
@@ -67,8 +66,7 @@ keys! {
     section _ {
         "autopilot", Block, Ignored("the autopilot configuration is fixed");
         "non_voting_server", Switch, Ignored("this server becomes a voter like any other"), flag "non-voting-server" @ 31;
-        "primary_datacenter", Text, ONE_DATACENTER;
-        "translate_wan_addrs", Switch, ONE_DATACENTER;
+        "primary_datacenter", Text, Ignored("it only concerns ACLs and the service mesh");
         "protocol", Number, OWN_PROTOCOL, flag "protocol" @ 44;
         "raft_protocol", Number, OWN_PROTOCOL, flag "raft-protocol" @ 45;
         "ae_interval", Duration, FIXED_TIMER;
@@ -87,6 +85,7 @@ keys! {
         "client_addr", Text, Start, flag "client" @ 8;
         "advertise_addr", Text, Start, flag "advertise" @ 9 => advertise: Option<IpAddr>;
         "advertise_addr_wan", Text, Start, flag "advertise-wan" @ 10 => advertise_wan: Option<IpAddr>;
+        "translate_wan_addrs", Switch, Start => translate_wan_addrs: bool;
         "serf_lan", Text, Start, flag "serf-lan-bind" @ 16 => serf_lan: Option<IpAddr>;
         "serf_wan", Text, Start, flag "serf-wan-bind" @ 17 => serf_wan: Option<IpAddr>;
         "addresses.dns", Text, Start;

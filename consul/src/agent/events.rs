@@ -14,6 +14,7 @@ use uwasa_catalog::local::Local;
 use uwasa_core::pattern::TagPattern;
 
 use crate::agent::Agent;
+use crate::agent::relay::{self, Call};
 
 /// The event that announces a command of `consul exec`.
 pub(crate) const EXEC_EVENT: &str = "_rexec";
@@ -150,13 +151,24 @@ impl Events {
     }
 }
 
-/// Answers `PUT /v1/event/fire`.
-pub(crate) async fn fire(agent: &Agent, event: &Event, pretty: bool) -> Response {
+/// Answers `PUT /v1/event/fire`. An empty `datacenter` means the own one.
+pub(crate) async fn fire(agent: &Agent, datacenter: &str, event: &Event, pretty: bool) -> Response {
     let (name, payload, shown) = outgoing(event, crate::rng::id().to_string());
-    match agent.gossip.lan.user_event(&name, payload, false).await {
-        Ok(()) => Response::json(&shown, pretty),
-        Err(error) => Response::text(500, error.to_string()),
-    }
+    let fired = if datacenter.is_empty() {
+        broadcast(agent, &name, payload).await
+    } else {
+        let sent = relay::send(agent, datacenter, &Call::Fire { name, payload }).await;
+        sent.unwrap_or_else(|error| Err(error.to_string()))
+    };
+    fired.map_or_else(|error| Response::text(500, error), |()| Response::json(&shown, pretty))
+}
+
+/// Broadcasts an event in the LAN pool.
+///
+/// # Errors
+/// The text for the caller, which may be in another datacenter.
+pub(crate) async fn broadcast(agent: &Agent, name: &str, payload: Bytes) -> Result<(), String> {
+    agent.gossip.lan.user_event(name, payload, false).await.map_err(|error| error.to_string())
 }
 
 /// Answers `GET /v1/event/list`.

@@ -1,5 +1,6 @@
 //! Passes what LAN gossip knows to the sans-IO agent: members and this node's coordinate. Also receives user events.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use uwasa_agent::event::{self, AgentEvent, MemberEventKind};
@@ -12,7 +13,8 @@ use super::Agent;
 
 /// Most queued gossip events of each subscription. The next scan makes up for a lost member event.
 const EVENTS: usize = 4_096;
-const MEMBER_EVENTS: &str = "member-join,member-leave,member-failed,member-update,member-reap";
+pub(super) const MEMBER_EVENTS: &str =
+    "member-join,member-leave,member-failed,member-update,member-reap";
 
 /// The member, if it belongs to this datacenter. A server must say so in its tags.
 fn member(found: &event::Member, datacenter: &str) -> Option<Arc<Member>> {
@@ -20,13 +22,14 @@ fn member(found: &event::Member, datacenter: &str) -> Option<Arc<Member>> {
     tag("dc").is_none_or(|dc| dc == datacenter).then_some(())?;
     let is_server = tag("role") == Some("consul") && tag("dc").is_some();
     let port = tag("port").filter(|_| is_server).and_then(|port| port.parse().ok());
-    Some(Arc::new(Member::new(
-        &found.name,
-        found.addr?,
-        found.status?,
-        tag("id").unwrap_or_default(),
-        port,
-    )))
+    let member =
+        Member::new(&found.name, found.addr?, found.status?, tag("id").unwrap_or_default(), port);
+    let wan_port = tag("wan_join_port").filter(|_| is_server).and_then(|port| port.parse().ok());
+    let wan_ip = tag("wan_addr").and_then(|ip| ip.parse().ok()).or(found.addr)?;
+    Some(Arc::new(match wan_port {
+        None | Some(0) => member,
+        Some(port) => member.with_wan_addr(SocketAddr::new(wan_ip, port)),
+    }))
 }
 
 async fn scan(agent: &Agent) {

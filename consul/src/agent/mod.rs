@@ -2,8 +2,11 @@
 
 mod checks;
 pub(crate) mod events;
+pub(crate) mod keyring;
 pub(crate) mod members;
 mod persist;
+pub(crate) mod relay;
+pub(crate) mod wan;
 
 use std::sync::{Arc, OnceLock};
 
@@ -98,6 +101,13 @@ impl Agent {
                     (Effect::ReadCoordinate, _) => {
                         task::spawn(members::read_coordinate(Arc::clone(&agent)));
                     }
+                    (Effect::JoinWan(addr), _) => {
+                        if let Some(pool) = agent.gossip.wan() {
+                            task::spawn(
+                                async move { pool.try_join(&[addr.to_string()], false).await },
+                            );
+                        }
+                    }
                     (Effect::ReadMembers, _) => agent.scan_due.notify_one(),
                     (Effect::Unsaved, Some(persistence)) => persistence.wake(),
                     (Effect::Unsaved, None) => {
@@ -111,15 +121,21 @@ impl Agent {
     /// Leaves the cluster gracefully.
     ///
     /// # Errors
-    /// Leaving a gossip pool failed.
+    /// Leaving the LAN pool failed.
     pub(crate) async fn leave(&self) -> Result<(), AgentError> {
         self.driver.handle(Input::Leave);
         self.driver.leaving(Leaving::Gossip).await;
-        for pool in self.gossip.wan.iter().chain([&self.gossip.lan]) {
-            pool.leave().await?;
-        }
-        self.driver.handle(Input::GossipLeft);
-        self.driver.leaving(Leaving::Done).await;
-        Ok(())
+        let wan = async {
+            if let Some(pool) = self.gossip.wan() {
+                wan::announce_leave(&pool).await;
+            }
+        };
+        let lan = async {
+            self.gossip.lan.leave().await?;
+            self.driver.handle(Input::GossipLeft);
+            self.driver.leaving(Leaving::Done).await;
+            Ok(())
+        };
+        tokio::join!(wan, lan).1
     }
 }

@@ -48,23 +48,30 @@ impl Read for Upload {
     }
 }
 
-/// Replaces the state of the cluster with that of an archive, whole or not at all.
-pub(crate) async fn restore(agent: &Agent, body: mpsc::Receiver<Bytes>) -> Response {
+/// Replaces the state of the cluster with that of an archive, whole or not at all. An empty `datacenter` means the own one.
+pub(crate) async fn restore(
+    agent: &Agent,
+    datacenter: &str,
+    body: mpsc::Receiver<Bytes>,
+) -> Response {
     let Ok(_permit) = RESTORING.try_acquire() else {
         return Response::text(429, format!("{AT_ONCE} restores are under way: try again later"));
     };
-    match run(agent, Upload { runtime: Handle::current(), body, rest: Bytes::new() }).await {
+    match run(agent, datacenter, Upload { runtime: Handle::current(), body, rest: Bytes::new() })
+        .await
+    {
         Ok(()) => Response::empty(200),
         Err(error) => Response::text(500, error.to_string()),
     }
 }
 
-async fn run(agent: &Agent, upload: Upload) -> Result<(), Failure> {
+async fn run(agent: &Agent, datacenter: &str, upload: Upload) -> Result<(), Failure> {
     let (sender, mut chunks) = mpsc::channel(2);
     let mut unpacking = tokio::task::spawn_blocking(move || {
         archive::read(upload, |bytes, chunk| sender.blocking_send((bytes, chunk)).is_ok())
     });
-    let (mut restore, mut next, mut unpacked) = (Restore::new(rng::id()), Next::Read, Ok(Ok(())));
+    let mut restore = Restore::new(rng::id()).in_datacenter(datacenter);
+    let (mut next, mut unpacked) = (Next::Read, Ok(Ok(())));
     loop {
         next = match next {
             Next::Read => match chunks.recv().await {

@@ -124,13 +124,14 @@ fn from_whole(response: RpcResponse) -> Result<Download, Error> {
     Ok(Download { index, chunks })
 }
 
-/// Starts a backup of the leader's state, or of any server's if `stale`.
+/// Starts a backup of the leader's state, or of any server's if `stale`. An empty `datacenter` means the own one.
 ///
 /// # Errors
 /// No server can make one now.
-pub(crate) async fn save(agent: &Agent, stale: bool) -> Result<Download, Error> {
-    let mut result = agent.driver.submit(RpcRequest::Backup(BackupCall::Open { stale })).await;
-    if result.as_ref().is_err_and(ClusterError::is_outdated) {
+pub(crate) async fn save(agent: &Agent, datacenter: &str, stale: bool) -> Result<Download, Error> {
+    let mut result =
+        agent.driver.submit(RpcRequest::backup(datacenter, BackupCall::Open { stale })).await;
+    if datacenter.is_empty() && result.as_ref().is_err_and(ClusterError::is_outdated) {
         let target = if stale { "/v1/snapshot?stale" } else { "/v1/snapshot" };
         result =
             agent.driver.submit(RpcRequest::Http(Tunnelled::get(target, &agent.context))).await;
@@ -143,6 +144,7 @@ pub(crate) async fn save(agent: &Agent, stale: bool) -> Result<Download, Error> 
         (Some(from), RpcResponse::Download { id, index }) => {
             Ok(relay(agent.driver.clone(), from, id, index))
         }
+        (_, RpcResponse::Done(Err(text))) => Err(Error::Failed(text)),
         (_, response) => from_whole(response),
     }
 }
@@ -157,8 +159,8 @@ impl Downloads {
     }
 
     /// Answers [`BackupCall::Open`].
-    pub(crate) async fn open(&self, agent: &Agent, stale: bool) -> RpcResponse {
-        let download = match save(agent, stale).await {
+    pub(crate) async fn open(&self, agent: &Agent, datacenter: &str, stale: bool) -> RpcResponse {
+        let download = match save(agent, datacenter, stale).await {
             Ok(download) => download,
             Err(error) => return Response::from(error).into(),
         };

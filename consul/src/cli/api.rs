@@ -47,6 +47,8 @@ pub(super) enum ApiError {
     Body(hyper::Error),
     #[error("cannot decode the response to {path}: {error}")]
     Decode { path: String, error: serde_json::Error },
+    #[error("the catalog of datacenter {0} has no healthy server to hold a session")]
+    NoServerNode(String),
 }
 
 impl ApiError {
@@ -148,6 +150,11 @@ impl Api {
             headers: token.map(|token| ("X-Consul-Token".to_owned(), token)).into_iter().collect(),
             common,
         })
+    }
+
+    /// The datacenter of `-datacenter`.
+    pub(super) fn datacenter(&self) -> Option<&str> {
+        self.common.iter().find(|(name, _)| *name == "dc").map(|(_, value)| value.as_str())
     }
 
     pub(super) fn is_https(&self) -> bool {

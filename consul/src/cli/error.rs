@@ -3,6 +3,7 @@
 use thiserror::Error;
 
 use super::api::{ApiError, SetupError};
+use super::env::EnvError;
 use super::exec::ExecError;
 use super::import::ImportError;
 use super::kv::KvError;
@@ -60,6 +61,8 @@ pub(super) enum CliError {
     Lock(#[from] LockError),
     #[error(transparent)]
     Exec(#[from] ExecError),
+    #[error(transparent)]
+    Env(#[from] EnvError),
     #[error(transparent)]
     Service(#[from] ServiceError),
     #[error(transparent)]
@@ -124,6 +127,8 @@ pub(super) enum ArgumentError {
     NoConfig,
     #[error("Only a single action is allowed")]
     SeveralKeyringActions,
+    #[error("-local-only is for -list and -list-primary: a key changes in all pools")]
+    LocalOnly,
     #[error("Error parsing relay factor: Relay factor must be in range: [0, 5]")]
     RelayFactor,
     #[error("Error found unexpected args: [{}]", .0.join(" "))]

@@ -45,7 +45,13 @@ pub(super) fn run(call: &Call) -> CommandResult {
         return Err(ArgumentError::RelayFactor.into());
     }
     let factor = factor.to_string();
-    let params: &[_] = if factor == "0" { &[] } else { &[("relay-factor", factor.as_str())] };
+    let mut params = Vec::from_iter((factor != "0").then_some(("relay-factor", factor.as_str())));
+    if call.is("local-only") {
+        if !action.starts_with("list") {
+            return Err(ArgumentError::LocalOnly.into());
+        }
+        params.push(("local-only", "true"));
+    }
     let (text, method) = match action {
         "list" => ("Gathering installed encryption keys", "GET"),
         "list-primary" => ("Gathering installed primary encryption keys", "GET"),
@@ -56,7 +62,7 @@ pub(super) fn run(call: &Call) -> CommandResult {
     say(&format!("==> {text}..."));
     let body =
         if method == "GET" { String::new() } else { json!({"Key": call.text(action)}).to_string() };
-    let response = call.api.request_blocking(method, PATH, params, body).context("error")?;
+    let response = call.api.request_blocking(method, PATH, &params, body).context("error")?;
     if method != "GET" {
         return Ok(0);
     }

@@ -131,9 +131,8 @@ pub(super) fn leave(call: &Call) -> CommandResult {
         );
         return Err(ArgumentError::Unexpected(call.args.clone()).into());
     }
-    call.api
-        .request_blocking("PUT", "/v1/agent/leave", &[], Bytes::new())
-        .context("Error leaving")?;
+    let path = if call.is("wan") { "/v1/agent/leave-wan" } else { "/v1/agent/leave" };
+    call.api.request_blocking("PUT", path, &[], Bytes::new()).context("Error leaving")?;
     say("Graceful leave complete");
     Ok(0)
 }
@@ -142,7 +141,8 @@ pub(super) fn force_leave(call: &Call) -> CommandResult {
     let [node] = call.args.as_slice() else {
         return Err(UsageError::ForceLeaveNode.into());
     };
-    let params: &[_] = if call.is("prune") { &[("prune", "1")] } else { &[] };
+    let switches = ["prune", "wan"].into_iter().filter(|name| call.is(name));
+    let params: &[_] = &switches.map(|name| (name, "1")).collect::<Vec<_>>();
     let left = call.api.request_blocking(
         "PUT",
         &path("/v1/agent/force-leave/", node),

@@ -4,6 +4,7 @@ mod agents;
 mod api;
 mod call;
 mod catalog;
+mod env;
 mod error;
 mod event;
 mod exec;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 use uwasa_catalog::http::target::clean;
 
@@ -45,6 +45,19 @@ pub(super) enum Attempt {
     Refused,
 }
 
+/// The node of a session in another datacenter, where this agent is none: a server there.
+async fn foreign_node(api: &Api) -> Result<Option<Value>, ApiError> {
+    let Some(datacenter) = api.datacenter() else { return Ok(None) };
+    let agent: Value = api.read("/v1/agent/self", &[]).await?;
+    if agent["Config"]["Datacenter"].as_str().is_none_or(|own| own.eq_ignore_ascii_case(datacenter))
+    {
+        return Ok(None);
+    }
+    let servers: Vec<Value> = api.read("/v1/health/service/consul", &[("passing", "")]).await?;
+    let server = servers.first().ok_or_else(|| ApiError::NoServerNode(datacenter.to_owned()))?;
+    Ok(Some(server["Node"]["Node"].clone()))
+}
+
 /// A session with a TTL.
 pub(super) struct Session<'a> {
     pub(super) api: &'a Api,
@@ -64,10 +77,13 @@ impl<'a> Session<'a> {
             #[serde(rename = "ID")]
             id: String,
         }
-        let sent = Instant::now();
-        let body =
-            json!({"Name": name, "TTL": format!("{}s", TTL.as_secs()), "Behavior": behavior})
-                .to_string();
+        let mut body =
+            json!({"Name": name, "TTL": format!("{}s", TTL.as_secs()), "Behavior": behavior});
+        if let Some(node) = foreign_node(api).await? {
+            // The TTL alone ends it: the health of that server says nothing about this command.
+            (body["Node"], body["NodeChecks"]) = (node, json!([]));
+        }
+        let (sent, body) = (Instant::now(), body.to_string());
         let path = "/v1/session/create";
         let created: Created = parse(path, &api.request("PUT", path, &[], body.into()).await?)?;
         Ok(Self { api, id: created.id, renewed: sent.into() })

@@ -7,7 +7,7 @@ use uwasa_agent::manual;
 use super::call::{Call, CommandResult};
 use super::error::ArgumentError;
 use super::{
-    agents, catalog, event, exec, export, import, keyring, kv, lock, manual as pages, members,
+    agents, catalog, env, event, exec, export, import, keyring, kv, lock, manual as pages, members,
     operator, services, snapshot, tls, watch,
 };
 
@@ -90,7 +90,7 @@ const fn local(command: Command) -> Command {
 
 use Kind::{Duration, List, Number, On, Switch, Text};
 
-static COMMANDS: [Command; 42] = [
+static COMMANDS: [Command; 43] = [
     // Its flags are those of the configuration: see `config/flags.rs`.
     local(command(
         "agent",
@@ -112,6 +112,7 @@ static COMMANDS: [Command; 42] = [
             Flag("dns-port", Number, "The port for DNS: 8600"),
             Flag("join", List, "An agent to join at the start; may be given many times"),
             Flag("retry-join", List, "Like -join, but retries until it succeeds"),
+            Flag("retry-join-wan", List, "A server of another datacenter to join, with retries"),
             Flag(
                 "recursor",
                 List,
@@ -163,6 +164,23 @@ static COMMANDS: [Command; 42] = [
         catalog::services,
     ),
     command(
+        "env",
+        "COMMAND…",
+        "Runs a command with KV keys as its environment, and restarts it when they change",
+        &[
+            Flag("prefix", List, "A KV prefix; may be given many times, and later ones win"),
+            Flag("once", Switch, "Reads the keys once, and ignores later changes"),
+            Flag("upcase", Switch, "Turns variable names to upper case"),
+            Flag("sanitize", Switch, "Replaces all but letters, digits and _ in names with _"),
+            Flag("pristine", Switch, "The command gets the keys alone, and no other variable"),
+            Flag("wait", Text("1s"), "The quiet period before a change counts: MIN or MIN:MAX"),
+            Flag("reload-signal", Text(""), "Sends this signal on a change, and does not restart"),
+            Flag("kill-signal", Text("SIGTERM"), "The signal that stops the command for a restart"),
+            Flag("kill-timeout", Duration, "The time from -kill-signal to SIGKILL: 30s"),
+        ],
+        env::run,
+    ),
+    command(
         "event",
         "[PAYLOAD]",
         "Sends an event to all agents",
@@ -193,7 +211,10 @@ static COMMANDS: [Command; 42] = [
         "force-leave",
         "NODE",
         "Forces a member into the left state",
-        &[Flag("prune", Switch, "Also removes it from the member list")],
+        &[
+            Flag("prune", Switch, "Also removes it from the member list"),
+            Flag("wan", Switch, "NODE is a server of the WAN gossip pool, as node.datacenter"),
+        ],
         members::force_leave,
     ),
     command("info", "", "Shows the agent's Raft, gossip and runtime statistics", &[], agents::info),
@@ -213,6 +234,7 @@ static COMMANDS: [Command; 42] = [
             Flag("install", Text(""), "Installs this key on all members"),
             Flag("list", Switch, "Lists the keys"),
             Flag("list-primary", Switch, "Lists the primary keys"),
+            Flag("local-only", Switch, "Lists only the LAN pool of this datacenter"),
             Flag("remove", Text(""), "Removes this key everywhere"),
             Flag("use", Text(""), "Makes this the primary key"),
             Flag("relay-factor", Number, "Members that relay each response, 0 to 5"),
@@ -266,7 +288,13 @@ static COMMANDS: [Command; 42] = [
         ],
         kv::put,
     ),
-    command("leave", "", "Tells the agent to leave the cluster and shut down", &[], members::leave),
+    command(
+        "leave",
+        "",
+        "Tells the agent to leave the cluster and shut down",
+        &[Flag("wan", Switch, "Leaves only the WAN gossip pool; the server keeps running")],
+        members::leave,
+    ),
     command(
         "lock",
         "PREFIX COMMAND…",

@@ -1,6 +1,7 @@
-//! Joins the gossip pools: `start_join` once, `retry_join` until it succeeds, and both again whenever the servers are
-//! lost.
+//! Joins the gossip pools: `start_join` once, `retry_join` until it succeeds, and both again whenever the servers, or on
+//! the WAN the other datacenters, are lost.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use tokio::sync::mpsc;
@@ -9,15 +10,20 @@ use uwasa_catalog::agent::join::JoinSchedule;
 
 use super::DaemonError;
 use crate::agent::Agent;
-use crate::driver::Driver;
 use crate::gossip::GossipPool;
+
+/// One of the two pools of an agent.
+struct Joiner {
+    agent: Arc<Agent>,
+    is_wan: bool,
+}
 
 /// Joins as configured. `fails` gets the error if `retry_max` attempts fail.
 ///
 /// # Errors
 /// No `start_join` address answers, or a client has WAN addresses.
 pub(super) async fn all(
-    agent: &Agent,
+    agent: &Arc<Agent>,
     fails: &mpsc::Sender<DaemonError>,
 ) -> Result<(), DaemonError> {
     let config = &agent.config.gossip;
@@ -28,32 +34,22 @@ pub(super) async fn all(
         config.retry_interval_wan,
         config.retry_max_wan,
     );
-    let gossip = [
-        (Some(&agent.gossip.lan), lan, Some(&agent.driver)),
-        (agent.gossip.wan.as_ref(), wan, None),
-    ];
-    for (pool, (now, seeds, pause, max), driver) in gossip {
-        let (now, seeds) = (now.as_slice(), seeds.clone());
-        let Some(pool) = pool else {
-            if now.is_empty() && seeds.is_empty() {
-                continue;
-            }
-            return Err(DaemonError::WanOnClient);
-        };
+    for (is_wan, (now, seeds, pause, max)) in [(false, lan), (true, wan)] {
+        let (seeds, all) = (seeds.clone(), [&now[..], seeds].concat());
+        if all.is_empty() {
+            continue;
+        }
+        let (joiner, fails) = (Joiner { agent: Arc::clone(agent), is_wan }, fails.clone());
+        let pool = joiner.pool().ok_or(DaemonError::WanOnClient)?;
         if !now.is_empty()
             && let Some(error) = pool.join(now, false).await.error
         {
             return Err(DaemonError::Join(error));
         }
-        let all = [now, &seeds].concat();
-        if all.is_empty() {
-            continue;
-        }
-        let (pool, driver, fails) = (pool.clone(), driver.cloned(), fails.clone());
         task::spawn(async move {
             let mut schedule = JoinSchedule::new(pause, max);
-            if seeds.is_empty() || retry(&pool, &seeds, &mut schedule).await {
-                return rejoin_when_lost(&pool, driver.as_ref(), &all, schedule).await;
+            if seeds.is_empty() || joiner.retry(&seeds, &mut schedule).await {
+                return joiner.rejoin_when_lost(&all, schedule).await;
             }
             // The agent exits: otherwise it would stay alone unnoticed.
             let _ = fails.send(DaemonError::RetryJoin { attempts: max, seeds }).await;
@@ -62,38 +58,50 @@ pub(super) async fn all(
     Ok(())
 }
 
-/// Retries until the pool has another member; returns false if the schedule gives up.
-async fn retry(pool: &GossipPool, seeds: &[String], schedule: &mut JoinSchedule) -> bool {
-    // The seeds may include this agent's own address, so a successful join is not enough.
-    let begin = Instant::now();
-    while pool.is_alone().await {
-        pool.try_join(seeds, false).await;
-        if !pool.is_alone().await {
-            break;
-        }
-        let Some(pause) = schedule.after_failure(begin.elapsed()) else { return false };
-        tokio::time::sleep(pause).await;
+impl Joiner {
+    /// `None` while the server has left the WAN pool.
+    fn pool(&self) -> Option<GossipPool> {
+        if self.is_wan { self.agent.gossip.wan() } else { Some(self.agent.gossip.lan.clone()) }
     }
-    true
-}
 
-/// Joins again whenever the servers are lost (on the WAN: all other members). Clients that still see each other have lost
-/// the cluster all the same.
-async fn rejoin_when_lost(
-    pool: &GossipPool,
-    driver: Option<&Driver>,
-    seeds: &[String],
-    mut schedule: JoinSchedule,
-) {
-    let mut is_lost = false;
-    loop {
-        tokio::time::sleep(schedule.after_check(is_lost)).await;
-        is_lost = match driver {
-            Some(driver) => !driver.with(|agent, now| agent.is_connected(now)),
-            None => pool.is_alone().await,
-        };
-        if is_lost {
-            pool.try_join(seeds, false).await;
+    /// Clients that still see each other have lost the cluster all the same.
+    fn is_lost(&self) -> bool {
+        !self.agent.driver.with(|agent, now| {
+            if self.is_wan { agent.is_federated() } else { agent.is_connected(now) }
+        })
+    }
+
+    /// Makes one attempt. The seeds may include this agent's own address, so a successful join is not enough. In the WAN pool
+    /// company is not enough either: the servers of one datacenter meet there by themselves.
+    async fn has_joined(&self, seeds: &[String]) -> bool {
+        let Some(pool) = self.pool() else { return true };
+        if !self.is_wan && !pool.is_alone().await {
+            return true;
+        }
+        let contacted = pool.try_join(seeds, false).await.contacted;
+        !pool.is_alone().await && (!self.is_wan || contacted > 0)
+    }
+
+    /// Returns false if the schedule gives up.
+    async fn retry(&self, seeds: &[String], schedule: &mut JoinSchedule) -> bool {
+        let begin = Instant::now();
+        while !self.has_joined(seeds).await {
+            let Some(pause) = schedule.after_failure(begin.elapsed()) else {
+                return self.is_wan && !self.is_lost();
+            };
+            tokio::time::sleep(pause).await;
+        }
+        true
+    }
+
+    async fn rejoin_when_lost(&self, seeds: &[String], mut schedule: JoinSchedule) {
+        let mut is_lost = false;
+        loop {
+            tokio::time::sleep(schedule.after_check(is_lost)).await;
+            is_lost = self.is_lost();
+            if let Some(pool) = self.pool().filter(|_| is_lost) {
+                pool.try_join(seeds, false).await;
+            }
         }
     }
 }

@@ -31,7 +31,7 @@ use uwasa_catalog::server;
 use uwasa_catalog::storage::Files;
 
 use crate::agent::events::Events;
-use crate::agent::{Agent, Persistence, ReloadError, members};
+use crate::agent::{Agent, Persistence, ReloadError, members, wan};
 use crate::config::{Config, LoadError, Loaded, load};
 use crate::driver::Driver;
 use crate::gossip::{self, NodeIdentity};
@@ -132,6 +132,7 @@ async fn run_agent(
     }
     rpc::listener::serve(RpcHandler(Arc::clone(&agent)), port);
     members::follow(&agent, exec::start).await;
+    wan::follow(&agent).await;
     if agent.driver.view().status.leads {
         // The `consul` service is registered first, so it exists by the time the tagged addresses appear.
         for whole in [false, true] {
@@ -218,7 +219,7 @@ async fn shut_down(agent: &Agent, graceful: bool) -> Result<ExitCode, DaemonErro
     if graceful && let Err(error) = agent.leave().await {
         tracing::debug!(target: "agent", "leaving: {error}");
     }
-    for pool in agent.gossip.wan.iter().chain([&agent.gossip.lan]) {
+    for pool in agent.gossip.wan().iter().chain([&agent.gossip.lan]) {
         pool.shut_down().await;
     }
     agent.flush().await;
@@ -277,6 +278,7 @@ fn settings(config: &Config, identity: &NodeIdentity) -> Settings {
         .server
         .then(|| server::Settings::new(peer, config.servers_expected(), config.raft.election()));
     settings.node_meta = config.agent.node_meta.clone();
+    settings.wan_address = config.addresses.advertise_wan;
     settings.hold = config.raft.rpc_hold_timeout;
     settings.server_port = config.ports.server;
     settings.memory = backup::memory::limit();

@@ -1,18 +1,25 @@
-//! Connects the listener of the server port to the agent, and serves the calls that stream backups.
+//! Connects the listener of the server port to the agent, and serves the calls that stream backups or need gossip.
 
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use uwasa_catalog::rpc::{BackupCall, Hello, RpcRequest, RpcResponse};
+use bytes::Bytes;
+use serde_json::{Value, json};
+use uwasa_catalog::agent::ClusterError;
+use uwasa_catalog::api::is_local;
+use uwasa_catalog::rpc::{BackupCall, GossipCall, Hello, RpcRequest, RpcResponse};
 
-use crate::agent::Agent;
+use crate::agent::relay::{self, Call, Hop, RelayError};
+use crate::agent::{Agent, events, keyring, wan};
 use crate::backup::Downloads;
 use crate::config::Config;
 use crate::http;
 use crate::rpc::Stream;
 use crate::rpc::listener::Handler;
 use crate::tls::Tls;
+
+type Served = Pin<Box<dyn Future<Output = RpcResponse> + Send>>;
 
 pub(super) struct RpcHandler(pub(super) Arc<Agent>);
 
@@ -39,35 +46,71 @@ impl Handler for RpcHandler {
         greetings: (Hello, Hello),
         limit: usize,
     ) -> io::Result<()> {
-        let downloads = Arc::default();
-        let intercept = |request: &RpcRequest, is_forwarded| {
-            stream_backup(&self.0, &downloads, request, is_forwarded)
+        let (downloads, own) = (Arc::default(), &self.0.config.datacenter);
+        let is_foreign = greetings.1.is_foreign(own);
+        let intercept = |request: &RpcRequest, is_forwarded| -> Option<Served> {
+            if let RpcRequest::Backup(BackupCall::Read(id)) = *request {
+                return Some(read_backup(&downloads, id));
+            }
+            if is_foreign && request.datacenter() != own {
+                // The agent refuses it.
+                return None;
+            }
+            if let RpcRequest::Gossip(call) = request {
+                return Some(Box::pin(serve_gossip(Arc::clone(&self.0), call.clone(), is_foreign)));
+            }
+            begin_backup(&self.0, &downloads, request, is_forwarded)
         };
         self.0.driver.accept(stream, greetings, limit, &intercept).await
     }
 }
 
-/// The response to a call that carries an archive; `None` for any other call.
-fn stream_backup(
+fn read_backup(downloads: &Arc<Downloads>, id: u64) -> Served {
+    let downloads = Arc::clone(downloads);
+    Box::pin(async move {
+        RpcResponse::Chunk(downloads.read(id).await.map_err(|error| error.to_string()))
+    })
+}
+
+/// The response to a call that begins or carries an archive; `None` for any other call.
+fn begin_backup(
     agent: &Arc<Agent>,
     downloads: &Arc<Downloads>,
     request: &RpcRequest,
     is_forwarded: bool,
-) -> Option<Pin<Box<dyn Future<Output = RpcResponse> + Send>>> {
+) -> Option<Served> {
     let needs_leader = || is_forwarded && !agent.driver.view().status.leads;
-    if let RpcRequest::Backup(BackupCall::Read(id)) = *request {
-        let downloads = Arc::clone(downloads);
-        let read = async move { downloads.read(id).await.map_err(|error| error.to_string()) };
-        return Some(Box::pin(async { RpcResponse::Chunk(read.await) }));
-    }
-    let response: Pin<Box<dyn Future<Output = _> + Send>> =
-        if let RpcRequest::Backup(BackupCall::Open { stale }) = *request {
-            let (agent, downloads) = (Arc::clone(agent), Arc::clone(downloads));
-            Box::pin(async move { downloads.open(&agent, stale).await })
-        } else if let RpcRequest::Http(raw) = request {
-            Box::pin(http::tunnelled_backup(agent, raw)?)
-        } else {
-            return None;
-        };
+    let response: Served = if let RpcRequest::Backup(BackupCall::Open { stale })
+    | RpcRequest::RemoteBackup(_, BackupCall::Open { stale }) = *request
+    {
+        let (agent, downloads) = (Arc::clone(agent), Arc::clone(downloads));
+        let datacenter = request.datacenter().to_owned();
+        Box::pin(async move { downloads.open(&agent, &datacenter, stale).await })
+    } else if let RpcRequest::Http(raw) = request {
+        Box::pin(http::tunnelled_backup(agent, raw)?)
+    } else {
+        return None;
+    };
     Some(if needs_leader() { Box::pin(async { RpcResponse::NotLeader }) } else { response })
+}
+
+async fn serve_gossip(agent: Arc<Agent>, call: GossipCall, is_wan: bool) -> RpcResponse {
+    let result = carry_out(Hop { agent: &agent, is_wan }, &call).await;
+    result.map_or_else(|error| RpcResponse::Done(Err(error.to_string())), RpcResponse::Gossip)
+}
+
+async fn carry_out(hop: Hop<'_>, sealed: &GossipCall) -> Result<Bytes, RelayError> {
+    let (agent, call) = (hop.agent, hop.receive(sealed).await?);
+    let result: Value = match call {
+        call if !is_local(&sealed.datacenter, &agent.config.datacenter) => {
+            relay::send(agent, &sealed.datacenter, &call).await?
+        }
+        Call::Fire { name, payload } => json!(events::broadcast(agent, &name, payload).await),
+        // A request crosses the WAN once.
+        Call::Keyring(_) if hop.is_wan => return Err(ClusterError::NoPath.into()),
+        Call::Keyring(op) => json!(keyring::run(agent, op).await),
+        Call::LanKeys(op) => json!(keyring::ask(&agent.gossip.lan, &op).await),
+        Call::Coordinates => wan::coordinates(agent).await,
+    };
+    hop.respond(sealed, &result).await
 }

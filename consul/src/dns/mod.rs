@@ -41,6 +41,8 @@ pub(crate) struct Dns {
     driver: Driver,
     /// This agent's node name.
     node: String,
+    /// `translate_wan_addrs`.
+    translate: bool,
     options: RwLock<Arc<Options>>,
     server_questions: Semaphore,
 }
@@ -59,6 +61,7 @@ pub(crate) fn serve(config: &Config, driver: &Driver) -> Result<Arc<Dns>, DnsErr
     let dns = Arc::new(Dns {
         driver: driver.clone(),
         node: config.node.clone(),
+        translate: config.addresses.translate_wan_addrs,
         options: RwLock::new(Arc::new(options)),
         server_questions: Semaphore::new(SERVER_QUESTIONS_MAX),
     });

@@ -94,6 +94,7 @@ impl Dns {
             match catalog::look_up(store, settings, &request, context, source) {
                 None => return refuse(),
                 Some(Outcome::Forward) => Next::Forward,
+                Some(Outcome::Answer(reply)) if reply.leads_elsewhere() => Next::AskServer,
                 Some(Outcome::Answer(reply)) if reply.outside.is_none() => {
                     return Handling::Answer(match cache {
                         Some(cache) => {
@@ -154,7 +155,7 @@ impl Context {
         let mut question =
             DnsQuestion::new(question, self.options.settings.clone(), &self.dns.node);
         (question.by_datagram, question.source_ip) = (by_datagram, Some(self.peer));
-        question.staleness = self.options.staleness;
+        (question.staleness, question.translate) = (self.options.staleness, self.dns.translate);
         let response = self.dns.driver.submit(RpcRequest::Dns(question)).await;
         match response.map(|response| response.render()) {
             Ok(RpcResponse::Dns(answer)) => Ok(answer),

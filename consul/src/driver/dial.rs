@@ -43,8 +43,12 @@ async fn run(
     outgoing: mpsc::Receiver<Outgoing>,
 ) -> io::Result<()> {
     let settings = driver.0.tls.settings();
-    let (mut stream, certificate) = rpc::connect(&settings, addr).await?;
-    let sent = driver.with(|agent, _| agent.hello().clone());
+    let foreign = driver.with(|agent, _| {
+        let datacenter = agent.peer_datacenter(link);
+        (datacenter != agent.hello().datacenter).then(|| datacenter.to_owned())
+    });
+    let (mut stream, certificate) = rpc::connect(&settings, addr, foreign).await?;
+    let sent = driver.with(|agent, _| agent.hello_for(link));
     let peer = frame::greet(&mut stream, &sent).await?;
     driver.handle(Input::Connected { link, sent, peer });
     tokio::select! {

@@ -115,7 +115,9 @@ impl Driver {
             }
             // The frames that have arrived together share one turn of the agent.
             loop {
-                match frame::next(&mut reader, limit).await? {
+                match frame::next(&mut reader, limit, || self.handle(Input::Receiving(link)))
+                    .await?
+                {
                     Some(Message::Call(number, request, is_forwarded)) => {
                         if let Some(response) = intercept(&request, is_forwarded) {
                             while streams.try_join_next().is_some() {}

@@ -47,6 +47,7 @@ pub(crate) enum Effect {
     Check(Box<Job>),
     ReadCoordinate,
     ReadMembers,
+    JoinWan(SocketAddr),
     /// The local state has something to save.
     Unsaved,
 }
@@ -289,6 +290,7 @@ impl Driver {
             Output::Check(job) => self.pass_on(Effect::Check(Box::new(job))),
             Output::ReadCoordinate => self.pass_on(Effect::ReadCoordinate),
             Output::ReadMembers => self.pass_on(Effect::ReadMembers),
+            Output::JoinWan(addr) => self.pass_on(Effect::JoinWan(addr)),
             Output::LeaveGossip => _ = self.0.leaving.send_replace(Leaving::Gossip),
             Output::Left => _ = self.0.leaving.send_replace(Leaving::Done),
             _ => {}

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use uwasa_catalog::agent::ClusterError;
-use uwasa_catalog::api::{self, Error, Format, Operation};
+use uwasa_catalog::api::{self, Format, Operation};
 use uwasa_catalog::http::{self, AgentRequest, Parsed, Request, RequestContext, Response};
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse, Tunnelled};
 
@@ -34,6 +34,7 @@ pub(super) async fn answer(
 /// Answers the usual read on a server from its published state, without the lock of the agent.
 fn read_at_once(agent: &Agent, request: &api::Request) -> Option<api::Reply> {
     let Operation::Read(read) = &request.operation else { return None };
+    request.stays_in(&agent.context.datacenter).then_some(())?;
     let view = agent.driver.view();
     let meta = view.answers_at_once(read, agent.driver.now())?;
     Some(read.answer(&view.store, Format::new(&agent.context.datacenter, request.pretty), meta))
@@ -41,10 +42,13 @@ fn read_at_once(agent: &Agent, request: &api::Request) -> Option<api::Reply> {
 
 async fn submit(
     agent: &Agent,
-    request: api::Request,
+    mut request: api::Request,
     raw: &Request<'_>,
     context: &RequestContext,
 ) -> Response {
+    if agent.config.addresses.translate_wan_addrs {
+        request.translate_for.clone_from(&context.datacenter);
+    }
     let typed = Arc::new(RpcRequest::Api(request));
     let mut result = agent.driver.submit(Arc::clone(&typed)).await;
     if result.as_ref().is_err_and(ClusterError::is_outdated) {
@@ -54,7 +58,7 @@ async fn submit(
         response.render().into_reply().ok_or(ClusterError::UnexpectedResponse)
     });
     let RpcRequest::Api(request) = &*typed else { unreachable!("it was built above") };
-    http::respond(request, reply.unwrap_or_else(|error| Error::Failed(error.to_string()).into()))
+    http::respond(request, reply.unwrap_or_else(|error| (&error).into()))
 }
 
 /// Makes or restores a backup in one piece, for an older agent. `None`: the request asks for something else.

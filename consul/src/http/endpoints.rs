@@ -6,15 +6,18 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
 use uwasa_agent::agent::AgentError;
-use uwasa_agent::agent::KeyRequest;
 use uwasa_agent::event::{Member, MemberStatus};
 use uwasa_agent::log::parse_level;
 use uwasa_agent::task;
+use uwasa_catalog::agent::ClusterError;
+use uwasa_catalog::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
 use uwasa_catalog::http::{AgentRequest, Response, Wait, listed, service_with_hash};
-use uwasa_core::coordinate::Coordinate;
+use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
 
 use super::{Reply, metrics, ui};
-use crate::agent::{Agent, ReloadError, events};
+use crate::agent::relay::{self, Call};
+use crate::agent::wan::{self, WanError, coordinate};
+use crate::agent::{Agent, ReloadError, events, keyring};
 use crate::backup;
 use crate::gossip::GossipPool;
 use crate::gossip::VERSION;
@@ -31,6 +34,8 @@ fn value(pretty: bool, value: &Value) -> Reply {
 enum EndpointError {
     #[error(transparent)]
     Gossip(#[from] AgentError),
+    #[error(transparent)]
+    Wan(#[from] WanError),
     #[error("agent: No node found with name '{0}'")]
     UnknownNode(String),
     #[error(transparent)]
@@ -39,7 +44,7 @@ enum EndpointError {
     ShuttingDown,
 }
 
-fn done(result: Result<(), EndpointError>) -> Reply {
+fn done(result: Result<(), impl std::error::Error>) -> Reply {
     match result {
         Ok(()) => Response::empty(200),
         Err(error) => Response::text(500, error.to_string()),
@@ -49,16 +54,24 @@ fn done(result: Result<(), EndpointError>) -> Reply {
 
 /// Executes an endpoint.
 pub(super) async fn run(agent: &Agent, request: AgentRequest, pretty: bool) -> Reply {
+    let (datacenter, request) = if let AgentRequest::In(datacenter, request) = request {
+        (datacenter, *request)
+    } else {
+        (String::new(), request)
+    };
     match request {
         AgentRequest::Service { id, hash, wait } => {
             service(agent, &id, &hash, wait, pretty).await.into()
         }
         AgentRequest::Describe => value(pretty, &describe(agent).await),
         AgentRequest::Members { wan } => members(agent, wan, pretty).await,
-        AgentRequest::Join { address, wan } => {
-            let Some(pool) = pool(agent, wan) else { return no_wan() };
-            let joined = pool.join(&[address], false).await;
-            done(joined.error.map_or(Ok(()), |error| Err(error.into())))
+        AgentRequest::Join { address, wan: true } => done(wan::join(agent, address).await),
+        AgentRequest::Join { address, .. } => {
+            done(agent.gossip.lan.join(&[address], false).await.error.map_or(Ok(()), Err))
+        }
+        AgentRequest::LeaveWan => done(wan::leave(agent).await),
+        AgentRequest::ForceLeaveWan { node, prune } => {
+            done(force_leave_wan(agent, &node, prune).await)
         }
         AgentRequest::Leave => done(leave(agent).await),
         AgentRequest::ForceLeave { node, prune } => done(force_leave(agent, &node, prune).await),
@@ -66,17 +79,18 @@ pub(super) async fn run(agent: &Agent, request: AgentRequest, pretty: bool) -> R
         AgentRequest::Monitor { level, json } => monitor(agent, &level, json),
         AgentRequest::Metrics { prometheus } => metrics::show(agent, prometheus, pretty).into(),
         AgentRequest::Host => value(pretty, &machine()),
-        AgentRequest::Fire(event) => events::fire(agent, &event, pretty).await.into(),
+        AgentRequest::Fire(event) => events::fire(agent, &datacenter, &event, pretty).await.into(),
         AgentRequest::Events { name, index, wait } => {
             events::list(agent, &name, index, time(wait), pretty).await.into()
         }
-        AgentRequest::ListKeys => keys(agent, KeyRequest::List)
-            .await
-            .map_or_else(Reply::Whole, |pools| value(pretty, &pools)),
-        AgentRequest::InstallKey(key) => change_keys(agent, KeyRequest::Install(key)).await,
-        AgentRequest::UseKey(key) => change_keys(agent, KeyRequest::Use(key)).await,
-        AgentRequest::RemoveKey(key) => change_keys(agent, KeyRequest::Remove(key)).await,
-        AgentRequest::Save { stale } => match backup::save(agent, stale).await {
+        AgentRequest::ListKeys => list_keys(agent, keyring::run(agent, KeyOp::List).await, pretty),
+        AgentRequest::ListLocalKeys => {
+            list_keys(agent, keyring::drive(agent, KeyOp::List, true).await, pretty)
+        }
+        AgentRequest::InstallKey(key) => change_keys(agent, KeyOp::Install(key)).await,
+        AgentRequest::UseKey(key) => change_keys(agent, KeyOp::Use(key)).await,
+        AgentRequest::RemoveKey(key) => change_keys(agent, KeyOp::Remove(key)).await,
+        AgentRequest::Save { stale } => match backup::save(agent, &datacenter, stale).await {
             Ok(download) => Reply::Backup(download),
             Err(error) => Response::from(error).into(),
         },
@@ -85,11 +99,12 @@ pub(super) async fn run(agent: &Agent, request: AgentRequest, pretty: bool) -> R
             // The channel has room for one chunk.
             let _ = sender.try_send(archive);
             drop(sender);
-            backup::restore(agent, upload).await.into()
+            backup::restore(agent, &datacenter, upload).await.into()
         }
-        AgentRequest::WanCoordinates => value(pretty, &datacenters(agent).await),
+        AgentRequest::WanCoordinates => wan_coordinates(agent, pretty).await,
+        AgentRequest::Datacenters => datacenters(agent, pretty).await,
         AgentRequest::Ui => ui::show(agent.config.ui).into(),
-        _ => Response::empty(404).into(),
+        AgentRequest::In(..) | _ => Response::empty(404).into(),
     }
 }
 
@@ -98,14 +113,6 @@ async fn reload(agent: &Agent) -> Result<(), EndpointError> {
     // This fails only during shutdown, which the next line reports.
     let _ = agent.reloads.send(reply).await;
     outcome.await.map_err(|_| EndpointError::ShuttingDown)?.map_err(EndpointError::Reload)
-}
-
-fn pool(agent: &Agent, wan: bool) -> Option<&GossipPool> {
-    if wan { agent.gossip.wan.as_ref() } else { Some(&agent.gossip.lan) }
-}
-
-fn no_wan() -> Reply {
-    Response::text(500, "this agent is a client: only servers are in the WAN gossip pool").into()
 }
 
 /// `wait` as a duration.
@@ -150,14 +157,10 @@ fn member(member: &Member) -> Value {
 }
 
 async fn members(agent: &Agent, wan: bool, pretty: bool) -> Reply {
-    let Some(pool) = pool(agent, wan) else { return value(pretty, &Value::Null) };
+    let pool = if wan { agent.gossip.wan() } else { Some(agent.gossip.lan.clone()) };
+    let Some(pool) = pool else { return value(pretty, &Value::Null) };
     let members: Vec<Value> = pool.members().await.iter().map(member).collect();
     value(pretty, &json!(members))
-}
-
-fn coordinate(coordinate: Option<Coordinate>) -> Value {
-    let Coordinate { vec, error, adjustment, height } = coordinate.unwrap_or(Coordinate::ORIGIN);
-    json!({"Vec": vec, "Error": error, "Adjustment": adjustment, "Height": height})
 }
 
 /// `/v1/agent/self`.
@@ -166,12 +169,15 @@ async fn describe(agent: &Agent) -> Value {
     let (config, lan) = (&agent.config, &agent.gossip.lan);
     let place =
         |port: u16| format!("tcp://{}", std::net::SocketAddr::new(agent.identity.address, port));
-    let mut stats = json!({});
+    let wan_ip = config.addresses.advertise_wan.unwrap_or(agent.identity.address);
+    let wan_addr = std::net::SocketAddr::new(wan_ip, config.ports.serf_wan);
+    let (mut stats, datacenters) =
+        (json!({}), agent.driver.with(|agent, _| agent.datacenters().len()));
     let local = agent.with_local(|local, _| (local.services().count(), local.checks().count()));
     stats["agent"] = json!({"check_monitors": "0", "check_ttls": "0", "checks": local.1.to_string(), "services": local.0.to_string()});
     stats["build"] = json!({"prerelease": "", "revision": "", "version": VERSION});
     stats["consul"] = json!({
-        "acl": "disabled", "bootstrap": config.agent.bootstrap.to_string(), "known_datacenters": "1",
+        "acl": "disabled", "bootstrap": config.agent.bootstrap.to_string(), "known_datacenters": datacenters.to_string(),
         "leader": view.status.leads.to_string(), "leader_addr": cluster.leader_address(), "server": config.server.to_string(),
     });
     if config.server {
@@ -180,7 +186,7 @@ async fn describe(agent: &Agent) -> Value {
     let figures = lan.stats().await;
     stats["runtime"] = json!(figures.get("runtime"));
     stats["serf_lan"] = json!(figures.get("serf"));
-    if let Some(wan) = &agent.gossip.wan {
+    if let Some(wan) = agent.gossip.wan() {
         stats["serf_wan"] = json!(wan.stats().await.get("serf"));
     }
     json!({
@@ -190,7 +196,7 @@ async fn describe(agent: &Agent) -> Value {
         },
         "DebugConfig": {
             "SerfAdvertiseAddrLAN": place(config.ports.serf_lan), "SerfBindAddrLAN": place(config.ports.serf_lan),
-            "SerfAdvertiseAddrWAN": place(config.ports.serf_wan), "SerfBindAddrWAN": place(config.ports.serf_wan),
+            "SerfAdvertiseAddrWAN": format!("tcp://{wan_addr}"), "SerfBindAddrWAN": place(config.ports.serf_wan),
             "DataDir": config.data_dir, "DevMode": config.dev, "DNSPort": config.ports.dns, "HTTPPort": config.ports.http,
             "HTTPSPort": config.ports.https, "ServerMode": config.server, "ServerPort": config.ports.server,
         },
@@ -207,11 +213,31 @@ async fn leave(agent: &Agent) -> Result<(), EndpointError> {
     Ok(())
 }
 
-async fn force_leave(agent: &Agent, node: &str, prune: bool) -> Result<(), EndpointError> {
-    if !agent.gossip.lan.members().await.iter().any(|member| &*member.name == node) {
-        return Err(EndpointError::UnknownNode(node.to_owned()));
+/// Forces the member of this name out of a pool; returns false if the pool has none.
+async fn force_out(pool: &GossipPool, name: &str, prune: bool) -> Result<bool, AgentError> {
+    let is_known = pool.members().await.iter().any(|member| &*member.name == name);
+    if is_known {
+        pool.force_leave(name, prune).await?;
     }
-    Ok(agent.gossip.lan.force_leave(node, prune).await?)
+    Ok(is_known)
+}
+
+/// A server of this datacenter leaves both pools. A name that the LAN pool lacks is looked for in the WAN pool.
+async fn force_leave(agent: &Agent, node: &str, prune: bool) -> Result<(), EndpointError> {
+    let is_in_lan = force_out(&agent.gossip.lan, node, prune).await?;
+    let wan_name =
+        if is_in_lan { format!("{node}.{}", agent.config.datacenter) } else { node.to_owned() };
+    let is_in_wan = match agent.gossip.wan() {
+        Some(pool) => force_out(&pool, &wan_name, prune).await,
+        None => Ok(false),
+    };
+    // What has happened in the LAN pool holds even if another datacenter is slow to hear of it.
+    if is_in_lan || is_in_wan? { Ok(()) } else { Err(EndpointError::UnknownNode(node.to_owned())) }
+}
+
+async fn force_leave_wan(agent: &Agent, node: &str, prune: bool) -> Result<(), EndpointError> {
+    let is_known = force_out(&wan::pool(agent)?, node, prune).await?;
+    if is_known { Ok(()) } else { Err(EndpointError::UnknownNode(node.to_owned())) }
 }
 
 fn monitor(agent: &Agent, level: &str, as_json: bool) -> Reply {
@@ -267,43 +293,54 @@ fn machine() -> Value {
     })
 }
 
-async fn change_keys(agent: &Agent, request: KeyRequest) -> Reply {
-    keys(agent, request).await.err().unwrap_or(Response::empty(200)).into()
+async fn change_keys(agent: &Agent, op: KeyOp) -> Reply {
+    let result = keyring::run(agent, op).await;
+    result
+        .map_or_else(|errors| Response::text(500, listed(&errors)), |_| Response::empty(200))
+        .into()
 }
 
-/// Runs a keyring operation in every gossip pool, and reports the keys of each.
-async fn keys(agent: &Agent, request: KeyRequest) -> Result<Value, Response> {
-    let (mut answers, mut errors) = (Vec::new(), Vec::new());
-    for (pool, wan) in
-        agent.gossip.wan.iter().map(|pool| (pool, true)).chain([(&agent.gossip.lan, false)])
-    {
-        let outcome = pool.keys(request.clone()).await;
-        if let Some(error) = outcome.error {
-            let name =
-                if wan { "WAN".to_owned() } else { format!("{} (LAN)", agent.config.datacenter) };
-            errors.push(format!("{name} error: {error}"));
-            let told = outcome.report.messages.iter().filter(|(_, text)| !text.is_empty());
-            errors.extend(told.map(|(node, text)| format!("{node}: {text}")));
-        }
-        answers.push(json!({
-            "WAN": wan, "Datacenter": agent.config.datacenter, "Segment": "", "Keys": outcome.report.keys,
-            "PrimaryKeys": outcome.report.primary_keys, "NumNodes": outcome.report.nodes,
-        }));
-    }
-    if !errors.is_empty() {
-        return Err(Response::text(500, listed(&errors)));
-    }
-    Ok(answers.into())
-}
-
-async fn datacenters(agent: &Agent) -> Value {
-    let name = format!("{}.{}", agent.config.node, agent.config.datacenter);
-    let known = match &agent.gossip.wan {
-        Some(wan) => wan.coordinate(&name).await,
-        None => None,
+fn list_keys(agent: &Agent, result: KeyringResult, pretty: bool) -> Reply {
+    let shape = |(pool, report): &(Pool, PoolReport)| {
+        let datacenter =
+            if let Pool::Lan(datacenter) = pool { datacenter } else { &agent.config.datacenter };
+        json!({
+            "WAN": *pool == Pool::Wan, "Datacenter": datacenter, "Segment": "", "Keys": report.keys,
+            "PrimaryKeys": report.primary_keys, "NumNodes": report.nodes,
+        })
     };
-    json!([{
-        "Datacenter": agent.config.datacenter, "AreaID": "wan",
-        "Coordinates": [{"Node": agent.config.node, "Segment": "", "Coord": coordinate(known)}],
-    }])
+    match result {
+        Ok(pools) => value(pretty, &pools.iter().map(shape).collect()),
+        Err(errors) => Response::text(500, listed(&errors)).into(),
+    }
+}
+
+/// A client asks a server. Without one, it knows only its own datacenter.
+async fn datacenters(agent: &Agent, pretty: bool) -> Reply {
+    let error = match agent
+        .driver
+        .submit(RpcRequest::Datacenters)
+        .await
+        .map(|response| response.render())
+    {
+        Ok(RpcResponse::Datacenters(names)) => return value(pretty, &json!(names)),
+        Ok(response) => ClusterError::of_response(response),
+        Err(error) => error,
+    };
+    if error.lacks_server() {
+        value(pretty, &json!([agent.config.datacenter]))
+    } else {
+        done(Err(error))
+    }
+}
+
+async fn wan_coordinates(agent: &Agent, pretty: bool) -> Reply {
+    if !agent.config.server {
+        match relay::send(agent, "", &Call::Coordinates).await {
+            Ok(areas) => return value(pretty, &areas),
+            Err(error) if error.lacks_server() => {}
+            Err(error) => return done(Err(error)),
+        }
+    }
+    value(pretty, &wan::coordinates(agent).await)
 }

@@ -119,20 +119,29 @@ async fn read_body(body: Incoming, limit: usize) -> Result<Bytes, Response> {
     }
 }
 
-/// Whether a request is a valid restore, whose body is streamed.
-fn is_restore(agent: &Agent, method: &str, target: &str) -> bool {
+/// The datacenter of a valid restore, whose body is streamed; empty for the own one. `None`: the request is none.
+#[expect(clippy::wildcard_enum_match_arm, reason = "one request restores")]
+fn restores_in(agent: &Agent, method: &str, target: &str) -> Option<String> {
+    (method == "PUT" && http::target::decode(target).starts_with(b"/v1/snapshot")).then_some(())?;
     let request = Request { method, target, body: Bytes::new() };
-    let parse = || http::parse(&request, &agent.context, None, &mut rng::id);
-    method == "PUT"
-        && http::target::decode(target).starts_with(b"/v1/snapshot")
-        && matches!(parse(), Parsed::Agent { request: AgentRequest::Restore(_), .. })
+    match http::parse(&request, &agent.context, None, &mut rng::id) {
+        Parsed::Agent { request: AgentRequest::Restore(_), .. } => Some(String::new()),
+        Parsed::Agent { request: AgentRequest::In(datacenter, _), .. } => Some(datacenter),
+        _ => None,
+    }
 }
 
 /// Streams the body to a restore. The restore has its own task, because it must abort its steps if the upload breaks
 /// off.
-async fn restore(agent: &Arc<Agent>, mut body: Incoming, holds: &Holds) -> Response {
+async fn restore(
+    agent: &Arc<Agent>,
+    datacenter: String,
+    mut body: Incoming,
+    holds: &Holds,
+) -> Response {
     let (agent, (sender, upload)) = (Arc::clone(agent), mpsc::channel(1));
-    let mut restored = task::spawn(async move { backup::restore(&agent, upload).await });
+    let mut restored =
+        task::spawn(async move { backup::restore(&agent, &datacenter, upload).await });
     let forward = async move {
         while let Some(Ok(frame)) = body.frame().await {
             let _hold = holds.hold();
@@ -184,9 +193,9 @@ async fn respond(
     let began;
     let mut is_last = false;
     // Restores and bodies are boxed to keep this future small: hyper moves it for every request.
-    let reply = if is_restore(agent, method, target) {
+    let reply = if let Some(datacenter) = restores_in(agent, method, target) {
         began = Instant::now();
-        Box::pin(restore(agent, body, holds)).await.into()
+        Box::pin(restore(agent, datacenter, body, holds)).await.into()
     } else {
         let body = if body.is_end_stream() {
             Ok(Bytes::new())
@@ -216,6 +225,16 @@ async fn respond(
         *hold = Some(holds.hold());
     }
     metrics::record_latency(&head.method, target, began.elapsed());
+    add_configured_headers(agent, &mut answer);
+    answer
+}
+
+fn add_configured_headers(agent: &Agent, answer: &mut Answer) {
+    if agent.config.addresses.translate_wan_addrs {
+        answer
+            .headers_mut()
+            .insert("x-consul-translate-addresses", HeaderValue::from_static("true"));
+    }
     for (name, value) in &agent.config.http.response_headers {
         if let (Ok(name), Ok(value)) =
             (HeaderName::from_bytes(name.as_bytes()), HeaderValue::from_str(value))
@@ -223,7 +242,6 @@ async fn respond(
             answer.headers_mut().insert(name, value);
         }
     }
-    answer
 }
 
 /// Sends a request to this agent's own HTTP API, without a connection.

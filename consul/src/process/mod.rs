@@ -1,4 +1,4 @@
-//! The process runner of `lock`, `watch`, `exec`, watch handlers and script checks.
+//! The process runner of `lock`, `watch`, `env`, `exec`, watch handlers and script checks.
 //!
 //! A job is a child process in a process group of its own, with everything it starts. It has ended when that child, the
 //! group's leader, has: what it leaves in the background goes on. Pipes and reaping are shared with Serf's event handlers
@@ -15,7 +15,8 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use bytes::Bytes;
-use nix::sys::signal::Signal;
+use nix::sys::signal::{Signal, kill};
+use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::handlers::process::{self, Program, Running};
@@ -65,7 +66,19 @@ impl Job {
     /// # Errors
     /// The program cannot be executed.
     pub(crate) fn start(spec: Spec<'_>) -> Result<Self, StartError> {
+        Self::start_with(spec, |_| {})
+    }
+
+    /// Starts a job whose environment `prepare` changes first.
+    ///
+    /// # Errors
+    /// The program cannot be executed.
+    pub(crate) fn start_with(
+        spec: Spec<'_>,
+        prepare: impl FnOnce(&mut Command),
+    ) -> Result<Self, StartError> {
         let mut command = process::command(Program::Plain(spec.args));
+        prepare(&mut command);
         command.envs(spec.environment.iter().copied()).process_group(0).stdin(Stdio::null());
         let stdin = match spec.input {
             Input::Null => None,
@@ -110,12 +123,34 @@ impl Job {
         self.group.signal(Signal::SIGKILL);
     }
 
+    /// Passes a signal on: those of the keyboard to the whole group, as a terminal does, and others to the leader.
+    pub(crate) fn pass_on(&self, signal: Signal) {
+        if matches!(signal, Signal::SIGINT | Signal::SIGQUIT | Signal::SIGWINCH) {
+            self.group.signal(signal);
+        } else {
+            // It may have ended.
+            let _ = kill(self.group.id(), signal);
+        }
+    }
+
     /// Asks the job to end with `signal`, and returns when its whole group has. What is left after [`KILL_TIMEOUT`] is killed.
     ///
     /// # Errors
     /// The leader cannot be waited for.
     pub(crate) async fn stop(&mut self, signal: Signal) -> io::Result<ExitStatus> {
-        let stopped = timeout(KILL_TIMEOUT, self.ask_to_stop(signal)).await;
+        self.stop_within(signal, KILL_TIMEOUT).await
+    }
+
+    /// [`Job::stop`] with another time until SIGKILL.
+    ///
+    /// # Errors
+    /// The leader cannot be waited for.
+    pub(crate) async fn stop_within(
+        &mut self,
+        signal: Signal,
+        limit: Duration,
+    ) -> io::Result<ExitStatus> {
+        let stopped = timeout(limit, self.ask_to_stop(signal)).await;
         self.kill();
         if stopped.is_err() {
             // A process in uninterruptible sleep outlasts even SIGKILL, but runs no code of its own any more.

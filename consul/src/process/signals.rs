@@ -24,8 +24,17 @@ impl Shutdown {
     /// # Errors
     /// A handler cannot be installed.
     pub(crate) fn listen() -> Result<Self, SignalError> {
+        Self::listen_with(&[])
+    }
+
+    /// The same with further signals, for a caller that passes them on.
+    ///
+    /// # Errors
+    /// A handler cannot be installed.
+    pub(crate) fn listen_with(others: &[Signal]) -> Result<Self, SignalError> {
         let hangup = (!is_ignored(Signal::SIGHUP)).then_some(Signal::SIGHUP);
         let signals = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGQUIT].into_iter().chain(hangup);
+        let signals = signals.chain(others.iter().copied());
         signals.map(|signal| Ok((signal, handle(signal)?))).collect::<Result<_, _>>().map(Self)
     }
 

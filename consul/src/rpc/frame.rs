@@ -51,10 +51,12 @@ pub(crate) fn is_whole(bytes: &[u8]) -> bool {
     length.is_some_and(|length| bytes.len() >= Message::HEADER_BYTES + length)
 }
 
-/// Reads the next frame, of at most `limit` bytes. `None`: it is of an unknown kind.
+/// Reads the next frame, of at most `limit` bytes. `None`: it is of an unknown kind. `on_progress` is called while a long
+/// frame keeps arriving.
 pub(crate) async fn next<S: AsyncRead + Unpin>(
     stream: &mut S,
     limit: usize,
+    on_progress: impl Fn(),
 ) -> io::Result<Option<Message>> {
     let length = stream.read_u32_le().await? as usize;
     if length > limit {
@@ -63,9 +65,14 @@ pub(crate) async fn next<S: AsyncRead + Unpin>(
     let kind = stream.read_u8().await?;
     // The buffer grows with the bytes received, so a false length allocates nothing.
     let mut frame = Vec::with_capacity(length.min(64 << 10));
-    (&mut *stream).take(length as u64).read_to_end(&mut frame).await?;
-    if frame.len() < length {
-        return Err(io::ErrorKind::UnexpectedEof.into());
+    let mut rest = (&mut *stream).take(length as u64);
+    while frame.len() < length {
+        if rest.read_buf(&mut frame).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        if frame.len() < length {
+            on_progress();
+        }
     }
     Message::decode(kind, frame.into()).map_err(io::Error::other)
 }
@@ -145,8 +152,11 @@ mod tests {
         let mut out = vec![2, 0, 0, 0, 99, 1, 2];
         Message::Cancel(9).encode(&mut out);
         one.write_all(&out).await.unwrap();
-        assert!(next(&mut other, FRAME_MAX).await.unwrap().is_none());
-        assert!(matches!(next(&mut other, FRAME_MAX).await.unwrap(), Some(Message::Cancel(9))));
+        assert!(next(&mut other, FRAME_MAX, || ()).await.unwrap().is_none());
+        assert!(matches!(
+            next(&mut other, FRAME_MAX, || ()).await.unwrap(),
+            Some(Message::Cancel(9))
+        ));
     }
 
     #[tokio::test]
@@ -173,11 +183,15 @@ mod tests {
         }
         let mut endless = &[0xff, 0xff, 0xff, 0xff, 1][..];
         assert!(
-            next(&mut endless, FRAME_MAX).await.unwrap_err().to_string().contains("a frame of")
+            next(&mut endless, FRAME_MAX, || ())
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("a frame of")
         );
         let mut torn = &[9, 0, 0, 0, 1, 2][..];
         assert_eq!(
-            next(&mut torn, FRAME_MAX).await.unwrap_err().kind(),
+            next(&mut torn, FRAME_MAX, || ()).await.unwrap_err().kind(),
             io::ErrorKind::UnexpectedEof
         );
     }

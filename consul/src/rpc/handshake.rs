@@ -21,23 +21,26 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// Connects to a server, with TLS if outgoing TLS is configured.
+/// Connects to a server, with TLS if outgoing TLS is configured. `foreign` names its datacenter, if that is another one.
 pub(crate) async fn connect(
     settings: &Settings,
     addr: SocketAddr,
+    foreign: Option<String>,
 ) -> io::Result<(Box<dyn Stream>, Peer)> {
     let stream = timeout(HANDSHAKE_TIMEOUT, TcpStream::connect(addr)).await??;
     frame::prepare(&stream)?;
-    let Some(outgoing) = &settings.outgoing else {
-        return Ok((Box::new(stream), Peer::rpc_server(None)));
+    let outgoing =
+        settings.outgoing_to(foreign.as_deref()).map_err(|error| refused(&error.to_string()))?;
+    let Some(outgoing) = outgoing else {
+        return Ok((Box::new(stream), Peer::rpc_server(None, foreign)));
     };
-    let connector = TlsConnector::from(Arc::clone(outgoing));
+    let connector = TlsConnector::from(outgoing);
     let stream =
         timeout(HANDSHAKE_TIMEOUT, connector.connect(ServerName::from(addr.ip()), stream)).await?;
     let hangs_up = [io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset];
     match stream {
         Ok(stream) => {
-            let peer = Peer::rpc_server(Some(stream.get_ref().1));
+            let peer = Peer::rpc_server(Some(stream.get_ref().1), foreign);
             Ok((Box::new(stream), peer))
         }
         Err(error) if hangs_up.contains(&error.kind()) => {

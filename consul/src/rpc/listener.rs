@@ -99,7 +99,7 @@ async fn serve_connection(handler: &impl Handler, stream: TcpStream) -> io::Resu
     let (settings, own) = (handler.tls().settings(), handler.hello());
     let (Incoming { stream, serves, peer }, other) =
         greet(handler, &settings, &own, stream).await?;
-    let (peer, limit) = if other.id == 0 {
+    let (peer, limit) = if other.id == 0 || other.is_foreign(&own.datacenter) {
         (peer, CALL_BYTES_MAX.max(2 * handler.body_limit()))
     } else {
         serves?;

@@ -28,6 +28,8 @@ pub(super) struct Handshake {
 pub(crate) struct Peer {
     pub(super) role: Role,
     pub(super) handshake: Option<Handshake>,
+    /// The datacenter of a dialled server, if it is another one.
+    pub(super) foreign: Option<String>,
 }
 
 impl Peer {
@@ -36,7 +38,7 @@ impl Peer {
             chain: connection.peer_certificates().unwrap_or_default().to_vec(),
             is_tls13: connection.protocol_version() == Some(ProtocolVersion::TLSv1_3),
         });
-        Self { role, handshake }
+        Self { role, handshake, foreign: None }
     }
 
     pub(crate) fn https_client(connection: &CommonState) -> Self {
@@ -47,12 +49,12 @@ impl Peer {
         Self::new(Role::RpcClient, connection)
     }
 
-    pub(crate) fn rpc_server(connection: Option<&CommonState>) -> Self {
-        Self::new(Role::RpcServer, connection)
+    pub(crate) fn rpc_server(connection: Option<&CommonState>, foreign: Option<String>) -> Self {
+        Self { foreign, ..Self::new(Role::RpcServer, connection) }
     }
 
     /// The same client of the server port, once it has introduced itself as a server.
     pub(crate) fn as_server(&self) -> Self {
-        Self { role: Role::RaftPeer, handshake: self.handshake.clone() }
+        Self { role: Role::RaftPeer, ..self.clone() }
     }
 }

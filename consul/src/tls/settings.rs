@@ -33,8 +33,9 @@ pub(crate) struct Settings {
     https_clients: ClientPolicy,
     /// Checks the certificates of the servers that this agent calls.
     servers: Option<Arc<ServerVerifier>>,
-    /// The name that server certificates must have.
+    /// The name that the certificates of this datacenter's servers must have, and its domain.
     server: Option<ServerName<'static>>,
+    domain: String,
     /// The TLS clients of checks and watches, with and without verification.
     client: TlsClient,
     insecure_client: TlsClient,
@@ -111,7 +112,8 @@ impl Settings {
         } else {
             Credentials::read(&https, &mut problems)
         };
-        let server = rpc.verify_server_hostname.map(|_| name(config));
+        let server =
+            rpc.verify_server_hostname.map(|_| name(&config.datacenter, &config.dns.domain));
         let server = server.and_then(|name| name.map_err(|error| problems.push(error)).ok());
         if !problems.is_empty() {
             return Err(TlsError::Settings(problems));
@@ -138,6 +140,7 @@ impl Settings {
             https_clients,
             servers,
             server,
+            domain: config.dns.domain.clone(),
             client: TlsClient::new(client(config, &rpc, false)),
             insecure_client: TlsClient::new(client(config, &rpc, true)),
         })
@@ -146,6 +149,36 @@ impl Settings {
     /// Whether clients of the server port must present a certificate.
     pub(crate) fn verifies(&self) -> bool {
         self.rpc_clients.verifier.is_some()
+    }
+
+    /// What checks the servers of another datacenter, or of this one.
+    fn verifier_for(
+        &self,
+        foreign: Option<&str>,
+    ) -> Result<Option<Arc<ServerVerifier>>, SettingError> {
+        match (&self.servers, foreign.filter(|_| self.server.is_some())) {
+            (Some(own), Some(datacenter)) => {
+                Ok(Some(Arc::new(own.for_name(name(datacenter, &self.domain)?))))
+            }
+            (own, _) => Ok(own.clone()),
+        }
+    }
+
+    /// The configuration for a connection to a server of another datacenter, or of this one; `None` without TLS.
+    ///
+    /// # Errors
+    /// The datacenter makes no valid name for a certificate.
+    pub(crate) fn outgoing_to(
+        &self,
+        foreign: Option<&str>,
+    ) -> Result<Option<Arc<ClientConfig>>, TlsError> {
+        let verifier =
+            self.verifier_for(foreign).map_err(|error| TlsError::Settings(vec![error]))?;
+        Ok(self.outgoing.as_deref().zip(verifier).map(|(config, verifier)| {
+            let mut config = config.clone();
+            config.dangerous().set_certificate_verifier(verifier);
+            Arc::new(config)
+        }))
     }
 
     /// Whether a new connection with this peer would be accepted now.
@@ -162,7 +195,8 @@ impl Settings {
             Role::HttpsClient => self.https.is_some() && self.https_clients.are_met_by(handshake),
             Role::RpcClient => may_call(),
             Role::RaftPeer => may_call() && self.prove_server(Some(&handshake.chain)).is_ok(),
-            Role::RpcServer => self.servers.as_ref().is_none_or(|check| {
+            Role::RpcServer => self.verifier_for(peer.foreign.as_deref()).is_ok_and(|check| {
+                let Some(check) = check else { return true };
                 // Servers are called by address, so the check ignores the name that is passed.
                 let address = ServerName::from(IpAddr::from(Ipv4Addr::UNSPECIFIED));
                 let is_trusted = handshake.chain.split_first().is_some_and(|(first, others)| {
@@ -210,9 +244,8 @@ fn client(config: &Config, own: &PortTls, skip_verify: bool) -> ClientOptions {
 }
 
 /// The name in server certificates, such as `server.dc1.consul`.
-fn name(config: &Config) -> Result<ServerName<'static>, SettingError> {
-    let domain = config.dns.domain.trim_matches('.');
-    let name = format!("server.{}.{domain}", config.datacenter);
+fn name(datacenter: &str, domain: &str) -> Result<ServerName<'static>, SettingError> {
+    let name = format!("server.{datacenter}.{}", domain.trim_matches('.'));
     ServerName::try_from(name.clone()).map_err(|_| SettingError::ServerName(name))
 }
 

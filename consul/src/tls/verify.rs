@@ -36,6 +36,11 @@ impl ServerVerifier {
     pub(super) fn new(authorities: RootCertStore, name: Option<ServerName<'static>>) -> Self {
         Self { algorithms: algorithms(), authorities, name }
     }
+
+    /// The same CAs for another name.
+    pub(super) fn for_name(&self, name: ServerName<'static>) -> Self {
+        Self::new(self.authorities.clone(), Some(name))
+    }
 }
 
 impl ServerCertVerifier for ServerVerifier {

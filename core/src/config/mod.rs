@@ -1,5 +1,6 @@
 //! Settings of a node: public `Options` with presets, validated once into a sealed `Config`.
 
+mod admission;
 mod identity;
 mod mutant;
 pub(crate) mod room;
@@ -10,14 +11,18 @@ mod state_rules;
 use core::fmt;
 use core::net::IpAddr;
 use core::ops::Deref;
+use core::panic::RefUnwindSafe;
 use core::time::Duration;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use thiserror::Error;
 
 use crate::ids::Vsn;
 use crate::keyring::Keyring;
+use admission::Admission;
+pub use admission::Candidate;
 pub use identity::{Identity, IdentityError, is_strict_name};
 pub use mutant::Mutant;
 use rules::Problems;
@@ -373,7 +378,12 @@ impl Options {
         self.check_times(&mut problems);
         self.check_sizes(&mut problems);
         if problems.0.is_empty() {
-            Ok(Config { options: self, rules: StateRules::default(), own_rules: BTreeMap::new() })
+            Ok(Config {
+                options: self,
+                rules: StateRules::default(),
+                own_rules: BTreeMap::new(),
+                admission: None,
+            })
         } else {
             Err(ConfigErrors(problems.0))
         }
@@ -415,9 +425,29 @@ pub struct Config {
     rules: StateRules,
     /// Nodes with rules of their own, by name.
     own_rules: BTreeMap<Box<str>, StateRules>,
+    admission: Option<Admission>,
 }
 
 impl Config {
+    /// The same settings with a rule that returns why a member is refused. A refused member never enters the table, and a
+    /// join with a pool that holds one fails as a whole.
+    #[must_use]
+    pub fn with_admission(
+        self,
+        rule: impl Fn(Candidate<'_>) -> Option<String> + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Self {
+        Self { admission: Some(Admission(Arc::new(rule))), ..self }
+    }
+
+    pub(crate) fn has_admission(&self) -> bool {
+        self.admission.is_some()
+    }
+
+    /// Why a member is refused, if it is.
+    pub(crate) fn refusal(&self, name: &str, port: u16, meta: &[u8]) -> Option<String> {
+        self.admission.as_ref()?.0(Candidate { name, port, meta })
+    }
+
     /// The same settings with other rules of state.
     #[must_use]
     pub fn with_rules(self, rules: StateRules) -> Self {

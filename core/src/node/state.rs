@@ -83,8 +83,29 @@ impl Node {
         }
     }
 
-    /// Merges a remote state; false if its versions cannot live with ours.
+    /// Why the admission rule refuses a remote state: a join for one refused member, any other exchange if all are refused.
+    pub(super) fn refusal(&self, join: bool, state: &PushPull<'_>) -> Option<String> {
+        if !self.config.has_admission() {
+            return None;
+        }
+        let alive =
+            state.nodes().flatten().filter(|entry| entry.state == MemberState::Alive as i64);
+        let mut refusals = alive.filter_map(|entry| {
+            let claim = self.check_claim(&entry)?;
+            Some(self.config.refusal(claim.name, claim.port, claim.meta))
+        });
+        if join {
+            return refusals.flatten().next();
+        }
+        refusals.next()?.filter(|_| refusals.all(|refusal| refusal.is_some()))
+    }
+
+    /// Merges a remote state; false if it is refused, or its versions cannot live with ours.
     pub(super) fn merge(&mut self, join: bool, state: &PushPull<'_>, turn: &mut Turn<'_>) -> bool {
+        if self.refusal(join, state).is_some() {
+            self.stats.drop(DropReason::NotAllowed);
+            return false;
+        }
         let nodes = turn.pool.hash_bytes(state.node_bytes());
         let news = if self.is_said(|said| said.nodes == nodes) && !self.swim.has_suspects() {
             // The peer knows what this node knows, no more and no less.

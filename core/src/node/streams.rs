@@ -367,7 +367,7 @@ impl Node {
         }
         match role.purpose() {
             Some(purpose) if !accepted => turn.out.note(|| {
-                let (number, failure) = (Some(message.kind() as u8), join_failure(message));
+                let (number, failure) = (Some(message.kind() as u8), self.join_failure(message));
                 Note::Broken { stream: id, purpose, number, failure }
             }),
             Some(Purpose::PushPull | Purpose::Join) => {
@@ -377,7 +377,7 @@ impl Node {
         }
         match role {
             Role::Join { op, place } => {
-                let failure = (!accepted).then(|| join_failure(message));
+                let failure = (!accepted).then(|| self.join_failure(message));
                 self.on_seed_done(op, place, failure, turn);
             }
             Role::Rejoin { to } => self.on_rejoin_done(to, accepted, turn),
@@ -503,13 +503,15 @@ impl Node {
         let (serf, swim, mut cx) = self.serf(turn);
         serf.settle_in(swim, &mut cx);
     }
-}
 
-/// What a reply that did not lead to a merge says about the seed.
-fn join_failure(message: &StreamMessage) -> JoinFailure {
-    if message.kind() != MessageType::Err {
-        return JoinFailure::Incompatible;
+    /// What a reply that did not lead to a merge says about the seed.
+    fn join_failure(&self, message: &StreamMessage) -> JoinFailure {
+        let why = if message.kind() == MessageType::Err {
+            swim::decode_error_reply(message.body()).ok().map(|reply| reply.error.into())
+        } else {
+            let state = swim::framed_push_pull(message.body()).ok();
+            state.and_then(|state| self.refusal(true, &state)).map(Into::into)
+        };
+        why.map_or(JoinFailure::Incompatible, JoinFailure::Refused)
     }
-    swim::decode_error_reply(message.body())
-        .map_or(JoinFailure::Incompatible, |reply| JoinFailure::Refused(reply.error.into()))
 }

@@ -62,6 +62,10 @@ impl Swim {
         cause: Cause,
         cx: &mut SwimCx<'_>,
     ) {
+        if cx.config.refusal(claim.name, claim.port, claim.meta).is_some() {
+            cx.stats.drop(DropReason::NotAllowed);
+            return;
+        }
         let Some((node, old)) = known.and_then(|node| Some((node, self.table.get(node)?))) else {
             self.on_alive_stranger(claim, cause, cx);
             return;

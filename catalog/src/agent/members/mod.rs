@@ -30,6 +30,8 @@ pub struct Member {
     pub(super) status: MemberStatus,
     node_id: String,
     server_port: Option<u16>,
+    /// Where a server takes joins of the WAN pool.
+    pub(super) wan_addr: Option<SocketAddr>,
 }
 
 impl Member {
@@ -43,7 +45,13 @@ impl Member {
         server_port: Option<u16>,
     ) -> Self {
         let (name, folded_name, node_id) = (name.to_owned(), folded(name), node_id.to_owned());
-        Self { name, folded_name, address, status, node_id, server_port }
+        Self { name, folded_name, address, status, node_id, server_port, wan_addr: None }
+    }
+
+    /// The same server with its address in the WAN pool.
+    #[must_use]
+    pub fn with_wan_addr(self, addr: SocketAddr) -> Self {
+        Self { wan_addr: Some(addr), ..self }
     }
 
     pub(super) fn server_addr(&self) -> Option<SocketAddr> {

@@ -1,5 +1,7 @@
 //! What an agent registers of its own node: its addresses, its metadata and its network coordinate.
 
+use std::net::IpAddr;
+
 use uwasa_core::time::SECOND;
 
 use super::nodes::{self, CHECK, alive};
@@ -19,16 +21,17 @@ impl Agent {
     pub fn own_registration(&self, whole: bool) -> Change {
         let settings = &self.settings;
         let address = settings.address.to_string();
-        let family = if settings.address.is_ipv4() {
-            ["lan_ipv4", "wan_ipv4"]
-        } else {
-            ["lan_ipv6", "wan_ipv6"]
+        let tagged = |network: &str, ip: IpAddr| {
+            let family = format!("{network}_ipv{}", if ip.is_ipv4() { 4 } else { 6 });
+            [network.to_owned(), family].map(|tag| (tag, ip.to_string()))
         };
-        let tags = ["lan", "wan"].into_iter().chain(family);
+        let tags = [
+            tagged("lan", settings.address),
+            tagged("wan", settings.wan_address.unwrap_or(settings.address)),
+        ];
         let mut meta = settings.node_meta.clone();
         meta.insert("consul-network-segment".to_owned(), String::new());
-        let tagged_addresses =
-            tags.filter(|_| whole).map(|tag| (tag.to_owned(), address.clone())).collect();
+        let tagged_addresses = tags.into_iter().flatten().filter(|_| whole).collect();
         let node = Node {
             name: settings.context.node.clone(),
             id: settings.node_id.clone(),

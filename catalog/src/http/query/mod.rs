@@ -64,9 +64,10 @@ fn execute(ask: &mut Ask<'_>, name: &str) -> Outcome {
         name: name.to_owned(),
         limit: (limit > 0).then_some(limit),
         selection,
-        agent: ask.context.node.clone(),
+        agent: ask.own_node().unwrap_or_default(),
         source_ip,
         seed: (ask.id)(),
+        failover: None,
     };
     ask.read(Query::Execute(Box::new(execution)))
 }

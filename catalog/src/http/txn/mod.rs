@@ -25,9 +25,10 @@ fn read_steps(ask: &Ask<'_>) -> Result<Vec<Step>, Response> {
         _ => return Err(unparsed("a list of operations is needed".to_owned())),
     };
     check_operations(steps.len())?;
+    let datacenter = ask.foreign_dc().unwrap_or(&ask.context.datacenter);
     let steps: Vec<Step> = steps
         .into_iter()
-        .filter_map(|step| request::read(step, &ask.context.datacenter).transpose())
+        .filter_map(|step| request::read(step, datacenter).transpose())
         .collect::<Result<_, _>>()
         .map_err(unparsed)?;
     check_values(&steps, ask.context)?;

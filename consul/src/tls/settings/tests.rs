@@ -53,7 +53,7 @@ fn handshake(authority: &Authority, name: &str, is_tls13: bool) -> Option<Handsh
 
 /// Whether each of [`ROLES`] is admitted.
 fn admitted(settings: &Settings, handshake: &Option<Handshake>) -> [bool; 4] {
-    ROLES.map(|role| settings.admits(&Peer { role, handshake: handshake.clone() }))
+    ROLES.map(|role| settings.admits(&Peer { role, handshake: handshake.clone(), foreign: None }))
 }
 
 fn mutual() -> Value {
@@ -91,7 +91,7 @@ fn each_port_goes_by_its_own_block() {
 #[tokio::test]
 async fn a_plain_connection_ends_when_a_reload_asks_for_tls() {
     let ours = authority("ours");
-    for peer in [Peer::rpc_client(None), Peer::rpc_server(None)] {
+    for peer in [Peer::rpc_client(None), Peer::rpc_server(None, None)] {
         let tls = Tls::default();
         let began = tls.settings();
         let mut ends = pin!(tls.rejects(&began, &peer));

@@ -64,7 +64,7 @@ impl Lan {
         (ip, ["ip", "netns", "exec", &name].map(str::to_owned).to_vec())
     }
 
-    /// Drops all packets from one machine to another, by sending them to a MAC address that shell not exist.
+    /// Drops all packets from one machine to another, by sending them to a MAC address that does not exist.
     pub(crate) fn cut(&self, from: usize, to: usize) {
         let to = address(to);
         shell(&format!(

@@ -3,6 +3,7 @@
 mod bootstrap;
 mod clients;
 mod damage;
+mod datacenters;
 mod faults;
 #[path = "../../../../catalog/tests/it/cluster/history.rs"]
 mod history;

@@ -1,5 +1,6 @@
 //! Child processes end with their whole process group, and their exit status is reported.
 
+mod env;
 mod exec;
 mod lock;
 mod watch;

@@ -40,12 +40,13 @@ const MEANINGS: [(Meaning, &[&str]); 16] = [
     (Join, &["retry_interval"]),
     (Nothing(ROLES), &["server", "bootstrap"]),
     (
-        Nothing("there is one datacenter"),
+        Nothing("the scenario sets the datacenters and their WAN pool"),
         &[
             "datacenter",
             "gossip_wan.*",
             "serf_wan",
             "advertise_addr_wan",
+            "translate_wan_addrs",
             "start_join_wan",
             "retry_join_wan",
             "retry_interval_wan",

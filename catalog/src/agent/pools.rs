@@ -1,0 +1,78 @@
+//! Who belongs in which gossip pool. The pools share one key, so a join with the wrong address would merge them.
+
+use thiserror::Error;
+use uwasa_core::tags::Tags;
+
+/// Why a member is refused.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+#[non_exhaustive]
+pub enum WrongPool {
+    /// It belongs to the LAN pool of another datacenter.
+    #[error("Member '{name}' part of wrong datacenter '{datacenter}'")]
+    Datacenter {
+        /// Its name.
+        name: String,
+        /// Its datacenter.
+        datacenter: String,
+    },
+    /// It belongs to the WAN pool.
+    #[error("Member '{0}' is in the WAN pool: join its LAN port, or use -wan")]
+    Wan(String),
+    /// It belongs to a LAN pool.
+    #[error("Member '{0}' is not a server")]
+    Lan(String),
+}
+
+/// Whether this is the identity of a server in the WAN pool: `NODE.DATACENTER`.
+fn is_wan_identity(name: &str, tags: &Tags) -> bool {
+    let node = tags.get("dc").and_then(|datacenter| name.strip_suffix(datacenter));
+    tags.get("role") == Some("consul") && node.is_some_and(|node| node.ends_with('.'))
+}
+
+/// Checks a member of the LAN pool of `datacenter`. One without the tag `dc`, such as a Serf agent, is admitted.
+///
+/// # Errors
+/// It belongs to another pool.
+pub fn admit_to_lan(datacenter: &str, name: &str, port: u16, tags: &Tags) -> Result<(), WrongPool> {
+    if let Some(its) = tags.get("dc").filter(|its| *its != datacenter) {
+        return Err(WrongPool::Datacenter { name: name.to_owned(), datacenter: its.to_owned() });
+    }
+    // A node name may end like a WAN name. If both pools use one port on two addresses, only LAN tags have `wan_addr`.
+    let is_wan = is_wan_identity(name, tags)
+        && tags.get("wan_join_port").is_some_and(|wan| wan.parse() == Ok(port))
+        && tags.get("wan_addr").is_none();
+    if is_wan { Err(WrongPool::Wan(name.to_owned())) } else { Ok(()) }
+}
+
+/// Checks a member of the WAN pool.
+///
+/// # Errors
+/// It belongs to a LAN pool.
+pub fn admit_to_wan(name: &str, tags: &Tags) -> Result<(), WrongPool> {
+    if is_wan_identity(name, tags) { Ok(()) } else { Err(WrongPool::Lan(name.to_owned())) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_pool_admits_only_its_own_members() {
+        let tags =
+            |role| Tags::from_iter([("role", role), ("dc", "dc1"), ("wan_join_port", "8302")]);
+        let (server, client) = (tags("consul"), tags("node"));
+        assert_eq!(admit_to_lan("dc1", "a", 8301, &server), Ok(()));
+        assert_eq!(admit_to_lan("dc1", "a.dc1", 8301, &server), Ok(()), "a name with a dot");
+        assert_eq!(admit_to_lan("dc1", "serf", 7946, &Tags::new()), Ok(()));
+        assert_eq!(
+            admit_to_lan("dc1", "a.dc1", 8302, &server),
+            Err(WrongPool::Wan("a.dc1".into()))
+        );
+        let refusal = admit_to_lan("dc2", "a", 8301, &client).unwrap_err();
+        assert_eq!(refusal.to_string(), "Member 'a' part of wrong datacenter 'dc1'");
+        assert_eq!(admit_to_wan("a.b.dc1", &server), Ok(()));
+        for (name, tags) in [("a", &server), ("adc1", &server), ("a.dc1", &client)] {
+            assert_eq!(admit_to_wan(name, tags), Err(WrongPool::Lan(name.into())));
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! The failover of a prepared query that finds no instance: other datacenters are asked one by one, until one has any.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::agent::links::ELECTION_GRACE;
+use crate::agent::response::{Content, Reading};
+use crate::agent::task::Task;
+use crate::agent::{Agent, ClusterError, Response};
+use crate::api::{self, Operation, Query};
+use crate::entry::{PreparedQuery, QueryOptions};
+use crate::query::{self, Failover, Resolved};
+use crate::rpc::{RpcRequest, RpcResponse};
+use crate::store::Store;
+
+/// A failover in progress. Meanwhile its task holds the request for the datacenter that is being asked.
+pub(in crate::agent) struct Search {
+    /// The answer of this datacenter.
+    home: Box<Reading>,
+    was_pinned: bool,
+    failover: Failover,
+    remaining: std::vec::IntoIter<String>,
+    /// The last datacenter that has answered.
+    answered: Arc<str>,
+    has_missed_one: bool,
+}
+
+/// The name of the prepared query that a request runs, and its definition if that has travelled with it.
+fn prepared(request: &RpcRequest) -> Option<(&str, Option<&Failover>)> {
+    match request {
+        RpcRequest::Api(request) => {
+            request.execution().map(|it| (&*it.name, it.failover.as_deref()))
+        }
+        RpcRequest::Dns(question) => {
+            Some((question.prepared.as_ref()?, question.failover.as_deref()))
+        }
+        _ => None,
+    }
+}
+
+fn finds_none(
+    request: &RpcRequest,
+    store: &Store,
+    query: &PreparedQuery,
+    options: &QueryOptions,
+) -> bool {
+    if let RpcRequest::Api(request) = request
+        && let Some(execution) = request.execution()
+    {
+        return execution.instances(store, query, options).is_empty();
+    }
+    query::execute(store, query, &options.ignore_check_ids).instances.is_empty()
+}
+
+/// The request for another datacenter. It does not block: its index is one of this datacenter.
+fn redirected(request: &RpcRequest, datacenter: &str, failover: &Failover) -> Arc<RpcRequest> {
+    let (mut request, failover) = (request.clone(), Some(Box::new(failover.clone())));
+    match &mut request {
+        RpcRequest::Dns(question) => {
+            (question.datacenter, question.failover) = (datacenter.to_owned(), failover)
+        }
+        RpcRequest::Api(request) => {
+            datacenter.clone_into(&mut request.datacenter);
+            if let Operation::Read(read) = &mut request.operation
+                && let Query::Execute(execution) = &mut read.query
+            {
+                (read.index, execution.failover) = (0, failover);
+                execution.agent.clear();
+            }
+        }
+        _ => {}
+    }
+    Arc::new(request)
+}
+
+impl Agent {
+    /// Ends a read with the answer of this datacenter, unless it is a prepared query that has to fail over.
+    pub(in crate::agent) fn answer_or_fail_over(
+        &mut self,
+        mut task: Box<Task>,
+        home: Box<Reading>,
+    ) {
+        let (request, store) = (&*home.request, &*home.store);
+        match prepared(request) {
+            Some((_, Some(it))) if finds_none(request, store, &it.query, &it.options) => {
+                return self.finish(task, Ok(RpcResponse::NoInstances.into()));
+            }
+            Some((name, None)) if !self.wan.links.is_empty() && !self.names_another(request) => {
+                if let Ok(Resolved { query, options, .. }) = api::resolve_query(store, name)
+                    && query::may_fail_over(&query)
+                    && finds_none(request, store, &query, &options)
+                {
+                    let was_pinned = std::mem::take(&mut task.is_pinned);
+                    let remaining = self.failover_targets(&query).into_iter();
+                    let (failover, answered) =
+                        (Failover { query, options, count: 0 }, Arc::clone(&self.datacenter));
+                    let search = Search {
+                        home,
+                        was_pinned,
+                        failover,
+                        remaining,
+                        answered,
+                        has_missed_one: false,
+                    };
+                    return self.ask_next(task, Box::new(search));
+                }
+            }
+            _ => {}
+        }
+        self.finish(task, Ok(Content::Read(home).into()));
+    }
+
+    /// A DNS name in an unknown datacenter is answered here, but does not mean a query of this one.
+    fn names_another(&self, request: &RpcRequest) -> bool {
+        !api::is_local(request.datacenter(), &self.datacenter)
+    }
+
+    /// The `NearestN` nearest datacenters, then the listed ones that are known; each once.
+    fn failover_targets(&self, query: &PreparedQuery) -> Vec<String> {
+        let known = self.wan.by_distance();
+        let nearest = known.iter().copied().take(usize::try_from(query.nearest).unwrap_or(0));
+        let listed =
+            query.datacenters.iter().map(String::as_str).filter(|name| known.contains(name));
+        let mut seen = BTreeSet::new();
+        nearest.chain(listed).filter(|name| seen.insert(*name)).map(str::to_owned).collect()
+    }
+
+    fn ask_next(&mut self, mut task: Box<Task>, mut search: Box<Search>) {
+        let Some(datacenter) = search.remaining.next() else { return self.give_up(task, *search) };
+        search.failover.count += 1;
+        task.request = redirected(&search.home.request, &datacenter, &search.failover);
+        // A datacenter without a leader must not use up the time of the next one.
+        (task.hold, task.until) = (ELECTION_GRACE, self.now.plus_nanos(ELECTION_GRACE));
+        (task.search, task.was_extended) = (Some(search), false);
+        self.send_to_datacenter(task);
+    }
+
+    /// Takes the result of the datacenter that was asked last.
+    pub(in crate::agent) fn continue_search(
+        &mut self,
+        task: Box<Task>,
+        mut search: Box<Search>,
+        result: Result<Response, ClusterError>,
+    ) {
+        let found = match result.map(Response::render) {
+            Ok(RpcResponse::NoInstances) => {
+                search.answered = task.request.datacenter().into();
+                None
+            }
+            Ok(answer @ RpcResponse::Dns(_)) => Some(answer),
+            Ok(RpcResponse::Api(mut reply))
+                if !matches!(reply.result, Err(api::Error::Failed(_))) =>
+            {
+                // The caller's next blocking query waits here.
+                reply.read = reply.read.and(search.home.index());
+                Some(RpcResponse::Api(reply))
+            }
+            _ => {
+                search.has_missed_one = true;
+                None
+            }
+        };
+        match found {
+            Some(response) => self.finish(search.restore(task), Ok(response.into())),
+            None => self.ask_next(task, search),
+        }
+    }
+
+    /// No datacenter that has answered has an instance.
+    fn give_up(&mut self, task: Box<Task>, search: Search) {
+        let task = search.restore(task);
+        let Search { mut home, failover, answered, has_missed_one, .. } = search;
+        if let RpcRequest::Api(request) = &*home.request {
+            let mut request = request.clone();
+            if let Operation::Read(read) = &mut request.operation
+                && let Query::Execute(execution) = &mut read.query
+            {
+                execution.failover = Some(Box::new(failover));
+            }
+            (home.request, home.datacenter) = (Arc::new(RpcRequest::Api(request)), answered);
+        } else if has_missed_one {
+            // Resolvers would cache NXDOMAIN.
+            return self.finish(task, Err(ClusterError::Unreachable));
+        }
+        self.finish(task, Ok(Content::Read(home).into()));
+    }
+}
+
+impl Search {
+    fn restore(&self, mut task: Box<Task>) -> Box<Task> {
+        (task.request, task.is_pinned) = (Arc::clone(&self.home.request), self.was_pinned);
+        task
+    }
+}

@@ -1,0 +1,64 @@
+//! Which datacenter answers a name of the zone.
+
+use hickory_proto::op::{Header, Query};
+use hickory_proto::rr::RecordType;
+use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder};
+
+use super::Settings;
+use super::name::NameKind;
+
+/// The labels that say what the labels before them name.
+const KINDS: [&str; 6] = ["service", "node", "query", "addr", "connect", "ingress"];
+
+/// What an agent must know of a question to route it.
+#[derive(Default)]
+pub(crate) struct Route {
+    /// The other datacenter that it names; empty if it names none.
+    pub(crate) datacenter: String,
+    /// The prepared query that it names.
+    pub(crate) prepared: Option<String>,
+}
+
+impl Route {
+    /// `None`: any datacenter gives the same answer to this encoded question.
+    pub(crate) fn of(question: &[u8], settings: &Settings) -> Option<Self> {
+        let mut decoder = BinDecoder::new(question);
+        Header::read(&mut decoder).ok()?;
+        let query = Query::read(&mut decoder).ok()?;
+        let about_zone = [RecordType::SOA, RecordType::NS, RecordType::AXFR, RecordType::IXFR];
+        let NameKind::Zone(labels) = NameKind::new(query.name(), settings) else { return None };
+        let owner =
+            owner(&labels, settings).filter(|_| !about_zone.contains(&query.query_type()))?;
+        let (kind, name) = split(&labels).0.split_last()?;
+        let is_foreign = !owner.eq_ignore_ascii_case(&settings.datacenter);
+        Some(Self {
+            datacenter: if is_foreign { owner.to_owned() } else { String::new() },
+            prepared: (kind == "query").then(|| name.join(".")),
+        })
+    }
+}
+
+/// Service and tag of `_service._tag`.
+pub(super) fn rfc2782(labels: &[String]) -> Option<(&str, &str)> {
+    let [name, tag] = labels else { return None };
+    name.strip_prefix('_').zip(tag.strip_prefix('_'))
+}
+
+/// Splits the datacenter, if there is one, off the labels before the domain.
+pub(super) fn split(labels: &[String]) -> (&[String], Option<&str>) {
+    match labels.split_last() {
+        Some((last, before)) if !KINDS.contains(&last.as_str()) && rfc2782(labels).is_none() => {
+            (before, Some(last))
+        }
+        _ => (labels, None),
+    }
+}
+
+/// The datacenter whose catalog holds a name: the one that it names, else that of the agent that was asked. `None` if the
+/// name needs no catalog.
+pub(super) fn owner<'a>(labels: &'a [String], settings: &'a Settings) -> Option<&'a str> {
+    let (labels, datacenter) = split(labels);
+    let is_stored = rfc2782(labels).is_some()
+        || matches!(labels, [_, .., kind] if matches!(&**kind, "service" | "node" | "query"));
+    is_stored.then(|| datacenter.unwrap_or(&settings.datacenter))
+}

@@ -1,0 +1,77 @@
+//! Drives a [`KeyringOperation`] through the gossip pools of this agent and of the other datacenters.
+
+use futures_util::future::join_all;
+use uwasa_agent::agent::KeyRequest;
+use uwasa_catalog::agent::keyring::{
+    KeyOp, KeyringOperation, KeyringResult, Next, Pool, PoolReport,
+};
+
+use super::relay::{self, Call};
+use super::{Agent, wan};
+use crate::gossip::GossipPool;
+
+/// Runs an operation in all pools. A client has a server do that; without one, it acts in its LAN pool alone.
+pub(crate) async fn run(agent: &Agent, op: KeyOp) -> KeyringResult {
+    if !agent.config.server {
+        match relay::send(agent, "", &Call::Keyring(op.clone())).await {
+            Ok(result) => return result,
+            Err(error) if error.lacks_server() => {}
+            Err(error) => return Err(vec![error.to_string()]),
+        }
+    }
+    drive(agent, op, false).await
+}
+
+/// Runs an operation in the pools that this agent knows, or in its LAN pool if `is_local`.
+pub(crate) async fn drive(agent: &Agent, op: KeyOp, is_local: bool) -> KeyringResult {
+    let datacenters = agent.driver.with(|agent, _| agent.datacenters());
+    let datacenters = if is_local { &datacenters[..1] } else { &datacenters };
+    let has_wan = !is_local && agent.gossip.wan().is_some();
+    let (mut operation, mut next) = KeyringOperation::begin(op, has_wan, datacenters);
+    loop {
+        let op = match next {
+            Next::Run(op) => op,
+            Next::Done(result) => return result,
+        };
+        let reports = join_all(operation.pools().iter().map(|pool| run_in(agent, pool, &op))).await;
+        next = operation.on_reports(reports);
+    }
+}
+
+async fn run_in(agent: &Agent, pool: &Pool, op: &KeyOp) -> PoolReport {
+    match pool {
+        Pool::Wan => match wan::pool(agent) {
+            Ok(pool) => ask(&pool, op).await,
+            Err(error) => failed(error.to_string()),
+        },
+        Pool::Lan(datacenter) if *datacenter == agent.config.datacenter => {
+            ask(&agent.gossip.lan, op).await
+        }
+        Pool::Lan(datacenter) => {
+            let report = relay::send(agent, datacenter, &Call::LanKeys(op.clone())).await;
+            report.unwrap_or_else(|error| failed(error.to_string()))
+        }
+    }
+}
+
+fn failed(error: String) -> PoolReport {
+    let mut report = PoolReport::default();
+    report.error = Some(error);
+    report
+}
+
+/// Runs an operation in one pool of this agent.
+pub(crate) async fn ask(pool: &GossipPool, op: &KeyOp) -> PoolReport {
+    let request = match op.clone() {
+        KeyOp::List => KeyRequest::List,
+        KeyOp::Install(key) => KeyRequest::Install(key),
+        KeyOp::Use(key) => KeyRequest::Use(key),
+        KeyOp::Remove(key) => KeyRequest::Remove(key),
+    };
+    let (outcome, mut report) = (pool.keys(request).await, PoolReport::default());
+    (report.nodes, report.error) =
+        (outcome.report.nodes, outcome.error.map(|error| error.to_string()));
+    (report.keys, report.primary_keys) = (outcome.report.keys, outcome.report.primary_keys);
+    report.messages = outcome.report.messages;
+    report
+}
