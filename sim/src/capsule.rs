@@ -173,8 +173,9 @@ impl Capsule {
 #[must_use]
 pub fn size(text: &str) -> Option<(usize, usize, Nanos)> {
     let scenario = crate::scenario::parse(text, Path::new("capsule.toml"), &[]).ok()?;
-    let faults = Document::parse(text).ok()?.blocks("fault").count();
-    Some((scenario.nodes.len(), faults, scenario.duration))
+    let document = Document::parse(text).ok()?;
+    let faults = document.parts().iter().map(|part| part.blocks("fault").count()).sum();
+    Some((scenario.hosts().max(scenario.nodes.len()), faults, scenario.duration))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod server;
+mod wan;
 
 use uwasa_core::command::{Command, OpError, Reply};
 use uwasa_core::event::Event;
@@ -23,6 +24,7 @@ pub use cluster::{
     Registered, SessionEnd, Version, Watch,
 };
 pub use server::{Agreed, Answered, Claim, Deed, ServerFact, Sight};
+pub(crate) use wan::{KeyAccess, RemoteCall, WanFact, WanPath, WriteId};
 
 /// Where and when a fact holds.
 #[derive(Clone, Copy, Debug)]

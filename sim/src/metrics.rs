@@ -2,6 +2,7 @@
 
 pub mod impact;
 mod invariant;
+mod route;
 pub mod servers;
 mod writes;
 
@@ -9,6 +10,7 @@ use serde::Serialize;
 
 use crate::scenario::Nanos;
 pub use invariant::{Invariant, Standing, Violation};
+pub use route::Route;
 pub use writes::Writes;
 
 /// Result of one seed.

@@ -8,6 +8,7 @@ mod events;
 mod matrix;
 mod queries;
 mod reach;
+mod routes;
 mod series;
 mod sick;
 mod sight;
@@ -21,6 +22,7 @@ pub use events::{Events, Sent};
 pub use matrix::{Matrix, NodeSet};
 pub use queries::{Asked, Queries};
 pub use reach::Reach;
+pub(crate) use routes::Routes;
 pub use series::{ByteSeries, Curve};
 pub use writes::Outages;
 

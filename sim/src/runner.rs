@@ -12,7 +12,7 @@ use crate::base::machine;
 use crate::history::{Document, History};
 use crate::metrics::{SeedResult, Writes};
 use crate::scenario::{FaultKind, Nanos, Scenario, Start};
-use crate::world::{self, Recorded};
+use crate::world::{self, Federated, Recorded};
 
 /// Memory of one observer's own row about one subject, with probe ring and slack; see reports/speed.md.
 const BYTES_PER_PAIR: u64 = 24;
@@ -137,14 +137,39 @@ pub fn play(
     limit: Option<usize>,
     progress: &Progress,
 ) -> Result<Vec<Played>, RunError> {
+    side_by_side(seeds, jobs, limit, |seed, limit| run_one(scenario, seed, limit, progress))
+}
+
+/// The same for a scenario with several datacenters. It has no results for any other.
+///
+/// # Errors
+/// As [`run`].
+pub fn play_federation(
+    scenario: &Scenario,
+    seeds: &[u64],
+    jobs: usize,
+    limit: Option<usize>,
+    progress: &Progress,
+) -> Result<Vec<Federated>, RunError> {
+    side_by_side(seeds, jobs, limit, |seed, limit| {
+        let work =
+            |advance: &mut dyn FnMut(Nanos)| world::play_federation(scenario, seed, limit, advance);
+        guarded((scenario.duration, seed), progress, work).map(Option::flatten)
+    })
+}
+
+/// Calls `run` with each seed, and with `limit` for the first.
+fn side_by_side<T: Send>(
+    seeds: &[u64],
+    jobs: usize,
+    limit: Option<usize>,
+    run: impl Fn(u64, Option<usize>) -> Result<Option<T>, RunError> + Sync,
+) -> Result<Vec<T>, RunError> {
     let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs.max(1)).build()?;
-    let results: Vec<Result<Played, RunError>> = pool.install(|| {
+    let results: Vec<Result<T, RunError>> = pool.install(|| {
         // One seed at a time per thread: the default would hand out long stretches, and one slow stretch would leave the
         // other threads idle.
-        let one = |(index, seed): (usize, &u64)| {
-            let limit = limit.filter(|_| index == 0);
-            run_one(scenario, *seed, limit, progress)
-        };
+        let one = |(index, seed): (usize, &u64)| run(*seed, limit.filter(|_| index == 0));
         let all = seeds.par_iter().enumerate().with_max_len(1).map(one);
         all.filter_map(Result::transpose).collect()
     });
@@ -158,30 +183,37 @@ pub(crate) fn run_one(
     limit: Option<usize>,
     progress: &Progress,
 ) -> Result<Option<Played>, RunError> {
+    guarded((scenario.duration, seed), progress, |advance| {
+        world::play(scenario, seed, limit.map(|limit| History::new(scenario, limit)), advance)
+    })
+}
+
+/// Runs `work`, which reports its virtual time, and catches its panic. `None`: it was given up.
+fn guarded<T>(
+    (duration, seed): (Nanos, u64),
+    progress: &Progress,
+    work: impl FnOnce(&mut dyn FnMut(Nanos)) -> T,
+) -> Result<Option<T>, RunError> {
     if progress.stopped() {
         return Ok(None);
     }
     let mut reached: Nanos = 0;
     let mut advance = |now: Nanos| {
-        if progress.stopped() && now < scenario.duration {
+        if progress.stopped() && now < duration {
             // Unlike a panic this says nothing.
             resume_unwind(Box::new(GivenUp));
         }
         progress.virtual_nanos.fetch_add(now.saturating_sub(reached), Ordering::Relaxed);
         reached = reached.max(now);
     };
-    let work = || {
-        let history = limit.map(|limit| History::new(scenario, limit));
-        world::play(scenario, seed, history, &mut advance)
-    };
-    let result = match catch_unwind(AssertUnwindSafe(work)) {
+    let result = match catch_unwind(AssertUnwindSafe(|| work(&mut advance))) {
         Ok(result) => result,
         Err(panic) if panic.is::<GivenUp>() => return Ok(None),
         Err(panic) => {
             return Err(RunError::Panic { seed, message: panic_message(panic.as_ref()) });
         }
     };
-    advance(scenario.duration);
+    advance(duration);
     progress.seeds_done.fetch_add(1, Ordering::Relaxed);
     Ok(Some(result))
 }
@@ -244,7 +276,8 @@ pub fn jobs_of(
 #[must_use]
 pub fn world_bytes(scenario: &Scenario) -> u64 {
     let nodes = scenario.nodes.len();
-    bytes_of(nodes, shares_tables(scenario), peers_met(scenario).min(nodes))
+    let own = bytes_of(nodes, shares_tables(scenario), peers_met(scenario).min(nodes));
+    scenario.datacenters().iter().map(world_bytes).fold(own, u64::saturating_add)
 }
 
 /// How many peers a node probes in the whole run at most, if it keeps their coordinates.

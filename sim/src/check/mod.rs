@@ -33,14 +33,16 @@ mod server;
 mod testing;
 mod tombstone;
 mod views;
+mod wan;
 
 use uwasa_core::trace::Trace;
 
 use crate::fact::{Fact, Listener, Moment, Scene, ServerFact};
 pub use crate::metrics::{Invariant, Standing, Violation};
 pub use crate::moved::check::*;
-use crate::scenario::{INVARIANTS, Nanos, Scenario};
+use crate::scenario::{INVARIANTS, Nanos, Scenario, WAN_INVARIANTS};
 use phase::Phase;
+pub(crate) use wan::WanCheckers;
 
 /// Nodes above which invariants that keep something per pair of nodes are not checked.
 pub const PAIRS_NODES_MAX: usize = 1_000;
@@ -236,13 +238,16 @@ const CHECKERS: [(Builder, bool); INVARIANTS.len()] = [
 /// The names of all invariants, in the order of verdicts.
 #[must_use]
 pub fn names() -> Vec<&'static str> {
-    INVARIANTS.into_iter().chain(server::names()).collect()
+    INVARIANTS.into_iter().chain(server::names()).chain(WAN_INVARIANTS.iter().copied()).collect()
 }
 
 /// The names of those that this scenario can put to the test, in the order of verdicts.
 #[must_use]
 pub fn names_of(scenario: &Scenario) -> Vec<&'static str> {
-    if scenario.servers().is_some() { names() } else { INVARIANTS.to_vec() }
+    if scenario.servers().is_some() {
+        return INVARIANTS.into_iter().chain(server::names()).collect();
+    }
+    if scenario.datacenters().is_empty() { INVARIANTS.to_vec() } else { names() }
 }
 
 /// All checkers of one run.

@@ -7,7 +7,8 @@ use clap::Args;
 use serde::Serialize;
 
 use super::config_flags::{ConfigFlags, announce};
-use super::run::{How, Seeds, Simulated, simulate};
+use super::run::Seeds;
+use super::simulate::{How, Simulated, simulate};
 use super::{Console, Exit, counted, interrupt};
 use crate::compare::{Metric, PAIRS_WANTED, Samples, compare_samples, unpaired_samples};
 use crate::outcome::figure;
@@ -102,7 +103,7 @@ fn load_sides(
     let shared = args.config.read(console)?;
     let [a, b] = [(0, &args.config_a), (1, &args.config_b)].map(|(side, own)| {
         let config = shared.and(own).map_err(|error| console.error(error.to_string())).ok()?;
-        announce(config.load(files[side], &sets[side]), console)
+        announce(config.load(files[side], &sets[side]).and_then(Configured::single), console)
     });
     Some([a?, b?])
 }

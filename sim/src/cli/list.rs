@@ -40,8 +40,8 @@ pub(super) fn list(args: &ListArgs, console: &mut Console) -> Exit {
     for file in &files {
         match load(file, &[]) {
             Ok(scenario) => rows.push([
-                scenario.name,
-                grouped(scenario.nodes.len() as u64),
+                scenario.name.clone(),
+                grouped(scenario.hosts().max(scenario.nodes.len()) as u64),
                 format_duration(scenario.duration),
                 grouped(scenario.seeds.len() as u64),
                 scenario.title,

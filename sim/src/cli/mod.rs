@@ -3,6 +3,7 @@
 mod compare;
 mod config_flags;
 mod console;
+mod federation;
 mod interrupt;
 mod list;
 mod merge;
@@ -12,6 +13,7 @@ mod progress;
 mod replay;
 mod run;
 mod shrink;
+mod simulate;
 mod summary;
 mod swarm;
 mod sweep;
@@ -154,7 +156,7 @@ fn load_all(files: &[PathBuf], sets: &Sets, console: &mut Console) -> Option<Vec
 /// Loads one file. Its problems, or what became of the keys of the configuration files, go to standard error.
 fn load_one(file: &Path, sets: &Sets, console: &mut Console) -> Option<Configured> {
     let loaded = sets.config.read(console)?.load(file, &sets.sets);
-    config_flags::announce(loaded, console)
+    config_flags::announce(loaded.and_then(Configured::single), console)
 }
 
 /// `1 seed`, `3 seeds`.

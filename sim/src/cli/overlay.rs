@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::run::{How, Seeds, simulate};
+use super::run::Seeds;
+use super::simulate::{How, simulate};
 use super::{Console, Exit, Sets, interrupt, load_one};
 use crate::base::folder;
 use crate::report::overlay::{self, Measured, OverlayError};

@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use uwasa_core::text;
 
 use super::grouped;
-use super::run::How;
+use super::simulate::How;
 use crate::runner::Progress;
 use crate::scenario::{Nanos, Scenario};
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use clap::Args;
 
-use super::run::{self, How, Simulated};
+use super::federation::Federation;
+use super::simulate::{How, Simulated, simulate};
 use super::{Console, Exit, Sets, config_flags, summary};
 use crate::capsule::{COMMIT, Capsule};
 use crate::scenario::{Nanos, Scenario, format_duration, parse, read};
@@ -66,16 +67,21 @@ fn replay_seed(args: &ReplayArgs, scenario: &Scenario, console: &mut Console) ->
     };
     // One seed cannot be finished in part: Ctrl-C ends the process.
     let how = How { jobs: Some(1), history: None, quiet: false, stop: &Arc::default() };
-    match run::simulate(scenario, &[seed], &how, console) {
-        Ok(Simulated { results, outcome, aftermath, writes, .. }) => {
-            let lines = |result| {
-                summary::of_seed(scenario, (&outcome, &aftermath, writes.as_ref()), result)
-            };
-            results.iter().flat_map(lines).for_each(|line| console.line(line));
-            // One seed decides here, whatever share of many would have been enough.
-            let held = results.iter().flat_map(|it| &it.verdicts).all(|verdict| verdict.held);
-            let broken = outcome.invariants.iter().any(|invariant| invariant.fail > 0);
-            if held && !broken { Exit::Met } else { Exit::Missed }
+    let done = if scenario.datacenters().is_empty() {
+        let lines = |it: &Simulated| {
+            it.results
+                .iter()
+                .flat_map(|seed| summary::of_seed(scenario, it.judged(), seed))
+                .collect()
+        };
+        simulate(scenario, &[seed], &how, console).map(|it| (lines(&it), it))
+    } else {
+        Federation::simulate(scenario, &[seed], &how, console).map(|it| (it.lines(&[]), it.whole))
+    };
+    match done {
+        Ok((lines, simulated)) => {
+            lines.into_iter().for_each(|line| console.line(line));
+            if simulated.has_no_miss() { Exit::Met } else { Exit::Missed }
         }
         Err(error) => {
             console.error(format!("{}: {error}", scenario.file.display()));
@@ -107,7 +113,7 @@ fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -
     console.line(format!("{}: {}", args.file.display(), scenario.title));
     let size = format!(
         "{}, {} of virtual time, seed {}",
-        super::counted(scenario.members().len(), "node"),
+        super::counted(scenario.hosts(), "node"),
         format_duration(scenario.duration),
         capsule.seed
     );
@@ -118,7 +124,8 @@ fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -
         console.line(row(label, &text));
     }
     let is_other_run = capsule.hash.is_some() && capsule.hash != trial.hash();
-    if is_other_run && scenario.servers().is_some() && trial.failure(&capsule.invariant).is_none() {
+    let has_servers = scenario.servers().is_some() || !scenario.datacenters().is_empty();
+    if is_other_run && has_servers && trial.failure(&capsule.invariant).is_none() {
         console.line(row("note", OTHER_RUN[0]));
         console.line(row("", OTHER_RUN[1]));
     }

@@ -3,19 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
 use clap::Args;
 use serde::Serialize;
 
-use super::{Console, Exit, Sets, config_flags, counted, interrupt, load_all, progress, summary};
+use super::federation::Federation;
+use super::simulate::{How, Simulated, simulate};
+use super::{Console, Exit, Sets, config_flags, interrupt, load_all, summary};
 use crate::base::folder;
-use crate::history::{self, Document, History};
-use crate::metrics::SeedResult;
-use crate::outcome::{Aftermath, Note, Outcome, Shown, Timing, WriteFigures};
+use crate::outcome::{Aftermath, Outcome, RouteFigures, WriteFigures};
 use crate::scenario::config_files::{Account, Configured};
-use crate::scenario::{Scenario, parse_seeds};
-use crate::{report, runner, world};
+use crate::scenario::parse_seeds;
+use crate::{history, report};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -105,6 +104,11 @@ struct JsonRun<'a> {
     /// What became of the keys of the configuration files, if there are any.
     #[serde(skip_serializing_if = "Option::is_none")]
     configuration: Option<&'a Account>,
+    /// Each of several datacenters; then the other figures are those of their WAN pool.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    datacenters: Vec<Self>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    routes: &'a [RouteFigures],
 }
 
 pub(super) fn run(args: &RunArgs, console: &mut Console) -> Exit {
@@ -170,35 +174,28 @@ fn run_one(
     let quiet = args.quiet || args.json;
     let limit = Some(args.history).filter(|limit| *limit > 0 && !args.no_report);
     let how = How { jobs: args.jobs, history: limit, quiet, stop };
-    let Simulated { results, outcome, aftermath, mut writes, history } =
-        match simulate(scenario, seeds, &how, console) {
-            Ok(done) => done,
-            Err(error) => {
-                console.error(format!("{}: {error}", scenario.file.display()));
-                return (Exit::Failed, None);
-            }
-        };
-    if results.is_empty() {
-        return (Exit::Met, None);
-    }
-    let mut exit = if outcome.met { Exit::Met } else { Exit::Missed };
+    let finished = if scenario.datacenters().is_empty() {
+        simulate(scenario, seeds, &how, console).map(|it| Finished::One(Box::new(it)))
+    } else {
+        Federation::simulate(scenario, seeds, &how, console)
+            .map(|it| Finished::Several(Box::new(it)))
+    };
+    let mut finished = match finished {
+        Ok(finished) if finished.whole().results.is_empty() => return (Exit::Met, None),
+        Ok(finished) => finished,
+        Err(error) => {
+            console.error(format!("{}: {error}", scenario.file.display()));
+            return (Exit::Failed, None);
+        }
+    };
+    let (met, unfinished) =
+        (finished.whole().outcome.met, seeds.len() - finished.whole().results.len());
+    let mut exit = if met { Exit::Met } else { Exit::Missed };
     let mut files = Vec::new();
     if !args.no_report {
         let out = args.out.join(&scenario.name);
         // Whoever interrupts a run does not wait for one more.
-        let again = limit.filter(|_| results.len() == seeds.len());
-        let history =
-            worth_telling(scenario, (&outcome, &results), (history, writes.as_mut()), again);
-        let run = report::Run {
-            scenario,
-            results: &results,
-            outcome: &outcome,
-            aftermath: Some(&aftermath),
-            writes: writes.as_ref(),
-            recorded: history.as_ref(),
-            configuration: &account.as_ref().map(Account::rows).unwrap_or_default(),
-        };
-        match report::write_run(run, &out) {
+        match finished.write_report(configured, limit.filter(|_| unfinished == 0), &out) {
             Ok(written) => files = written,
             Err(error) => {
                 console.error(format!(
@@ -211,16 +208,27 @@ fn run_one(
         }
     }
     if args.json {
-        let unfinished = Some(seeds.len() - results.len()).filter(|count| *count > 0);
-        let judged = (&outcome, &aftermath, writes.as_ref());
-        return (exit, json(judged, &results, (files, unfinished), configured, console));
+        let (unfinished, configuration) = (Some(unfinished).filter(|it| *it > 0), account.as_ref());
+        let run = JsonRun { report: files, unfinished, configuration, ..finished.json(sets) };
+        let encoded = serde_json::to_value(&run);
+        return (
+            exit,
+            encoded
+                .map_err(|error| {
+                    console.error(format!("cannot encode the results as JSON: {error}"))
+                })
+                .ok(),
+        );
     }
-    if !args.quiet || !outcome.met {
-        let judged = (&outcome, &aftermath, writes.as_ref());
-        for line in summary::of_run(scenario, judged, &results, sets) {
-            console.line(line);
-        }
-        config_flags::lines(account.as_ref()).for_each(|line| console.line(line));
+    if !args.quiet || !met {
+        let lines = match &finished {
+            Finished::One(it) => summary::of_run(scenario, it.judged(), &it.results, sets),
+            Finished::Several(it) => it.lines(sets),
+        };
+        lines
+            .into_iter()
+            .chain(config_flags::lines(account.as_ref()))
+            .for_each(|line| console.line(line));
         if let Some(page) = page(&files) {
             console.line(format!("  report           {}", page.display()));
         }
@@ -229,113 +237,72 @@ fn run_one(
     (exit, None)
 }
 
-/// How seeds are run.
-pub(super) struct How<'a> {
-    /// Most side by side; `None`: all cores.
-    pub(super) jobs: Option<u16>,
-    /// Most records in the history of the first seed; `None`: no history.
-    pub(super) history: Option<usize>,
-    /// No progress.
-    pub(super) quiet: bool,
-    /// Ends it early.
-    pub(super) stop: &'a Arc<AtomicBool>,
+/// A run with one datacenter or none, or with several.
+enum Finished<'a> {
+    One(Box<Simulated>),
+    Several(Box<Federation<'a>>),
 }
 
-/// What came of the seeds that were finished.
-pub(super) struct Simulated {
-    pub(super) results: Vec<SeedResult>,
-    pub(super) outcome: Outcome,
-    pub(super) aftermath: Aftermath,
-    /// If there are servers.
-    pub(super) writes: Option<WriteFigures>,
-    /// That of the first seed.
-    pub(super) history: Option<Document>,
-}
-
-/// Runs the seeds with progress on standard error, and judges those that were finished.
-pub(super) fn simulate(
-    scenario: &Scenario,
-    seeds: &[u64],
-    how: &How<'_>,
-    console: &mut Console,
-) -> Result<Simulated, runner::RunError> {
-    let world = (scenario.nodes.len(), runner::world_bytes(scenario));
-    let jobs = runner::jobs_here(world, seeds.len(), how.jobs);
-    if let Some(limited) = jobs.limited.filter(|_| !how.quiet) {
-        console.error(format!("{}: {limited}", scenario.name));
-    }
-    let started = Instant::now();
-    let all = progress::shown(scenario, seeds.len(), how, |progress| {
-        runner::play(scenario, seeds, jobs.count, how.history, progress)
-    })?;
-    let timing = Timing::new(started.elapsed(), scenario.duration, all.len(), jobs.count);
-    let (mut results, mut seen, mut written, mut history) =
-        (Vec::new(), Vec::new(), Vec::new(), None);
-    for (one, writes) in all {
-        written.extend(writes);
-        results.push(one.result);
-        seen.push(one.aftermath);
-        history = history.or(one.history);
-    }
-    let aftermath = Aftermath::of(scenario, seen);
-    let mut outcome = Outcome::judge(scenario, &results, timing);
-    if results.len() < seeds.len() {
-        let text = format!(
-            "interrupted: {} of {} are finished",
-            results.len(),
-            counted(seeds.len(), "seed")
-        );
-        console.error(format!("{}: {text}", scenario.name));
-        outcome.notes.insert(0, Note { text, first_seed: 0, seeds: 0 });
-    }
-    let writes = WriteFigures::of(written);
-    Ok(Simulated { results, outcome, aftermath, writes, history })
-}
-
-/// The history of the seed that the verdict is about, which is run again unless it is the first.
-/// `limit`: most records of the one that is run again, `None`: none is.
-fn worth_telling(
-    scenario: &Scenario,
-    (outcome, results): (&Outcome, &[SeedResult]),
-    (first, writes): (Option<Document>, Option<&mut WriteFigures>),
-    limit: Option<usize>,
-) -> Option<Document> {
-    let Some(limit) = limit else { return first };
-    match Shown::of(outcome, results, writes.as_deref()).map(|it| it.seed) {
-        Some(seed) if first.as_ref().is_none_or(|it| it.seed != seed) => {
-            let history = History::new(scenario, limit);
-            let (again, written) = world::play(scenario, seed, Some(history), &mut |_| {});
-            if let Some(writes) = writes {
-                writes.record(written.and_then(|it| it.history));
-            }
-            again.history
+impl Finished<'_> {
+    fn whole(&self) -> &Simulated {
+        match self {
+            Self::One(it) => it,
+            Self::Several(it) => &it.whole,
         }
-        Some(_) | None => first,
+    }
+
+    /// `again`: most records of a seed that is run again for its history; `None`: none is.
+    fn write_report(
+        &mut self,
+        configured: &Configured,
+        again: Option<usize>,
+        out: &Path,
+    ) -> Result<Vec<PathBuf>, report::ReportError> {
+        let configuration = configured.account.as_ref().map(Account::rows).unwrap_or_default();
+        match self {
+            Self::One(it) => {
+                again
+                    .into_iter()
+                    .for_each(|limit| it.record_shown_seed(&configured.scenario, limit));
+                report::write_run(it.run(&configured.scenario, &configuration), out)
+            }
+            Self::Several(it) => {
+                again.into_iter().for_each(|limit| it.record_shown_seeds(limit));
+                it.write_report(&configuration, out)
+            }
+        }
+    }
+
+    fn json(&self, sets: &[String]) -> JsonRun<'_> {
+        let whole = JsonRun::of(self.whole(), sets);
+        let Self::Several(it) = self else { return whole };
+        let datacenters: Vec<_> =
+            it.datacenters.iter().map(|(_, it)| JsonRun::of(it, sets)).collect();
+        let replay = datacenters.iter().find_map(|it| it.replay.clone());
+        JsonRun { replay, datacenters, routes: &it.routes, ..whole }
     }
 }
 
-fn json(
-    (outcome, aftermath, writes): (&Outcome, &Aftermath, Option<&WriteFigures>),
-    results: &[SeedResult],
-    (report, unfinished): (Vec<PathBuf>, Option<usize>),
-    Configured { sets, account, .. }: &Configured,
-    console: &mut Console,
-) -> Option<serde_json::Value> {
-    let missed = outcome.expects.iter().filter(|expect| !expect.met);
-    let first = missed.flat_map(|expect| &expect.misses).next();
-    let run = JsonRun {
-        outcome,
-        aftermath,
-        writes,
-        trace_hashes: results.iter().map(|it| format!("{:016x}", it.trace_hash)).collect(),
-        replay: first.map(|miss| outcome.replay_command(miss.seed, sets)),
-        report,
-        unfinished,
-        configuration: account.as_ref(),
-    };
-    serde_json::to_value(&run)
-        .map_err(|error| console.error(format!("cannot encode the results as JSON: {error}")))
-        .ok()
+impl<'a> JsonRun<'a> {
+    fn of(
+        Simulated { results, outcome, aftermath, writes, .. }: &'a Simulated,
+        sets: &[String],
+    ) -> Self {
+        let missed = outcome.expects.iter().filter(|expect| !expect.met);
+        let first = missed.flat_map(|expect| &expect.misses).next();
+        Self {
+            outcome,
+            aftermath,
+            writes: writes.as_ref(),
+            trace_hashes: results.iter().map(|it| format!("{:016x}", it.trace_hash)).collect(),
+            replay: first.map(|miss| outcome.replay_command(miss.seed, sets)),
+            report: Vec::new(),
+            unfinished: None,
+            configuration: None,
+            datacenters: Vec::new(),
+            routes: &[],
+        }
+    }
 }
 
 /// The page to open, or else the first file.

@@ -39,8 +39,26 @@ pub(super) fn of_run(
     lines
 }
 
+/// Summary of one of several datacenters: its expectations, and what its clients saw.
+pub(super) fn of_datacenter(
+    scenario: &Scenario,
+    (outcome, _, writes): Judged<'_>,
+    results: &[SeedResult],
+    sets: &[String],
+) -> Vec<String> {
+    let mut lines: Vec<String> =
+        outcome.expects.iter().flat_map(|it| expectation(it, outcome, sets)).collect();
+    if let Some(writes) = writes {
+        lines.extend(clients::by_zone(scenario, (outcome, results), writes));
+        lines.pop_if(|line| line.is_empty());
+        lines.extend(clients::cluster(writes));
+    }
+    lines.extend(notes(outcome));
+    lines
+}
+
 /// One line if all held, and what broke them otherwise.
-fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
+pub(super) fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
     let all = &outcome.invariants;
     if all.is_empty() {
         return Vec::new();
@@ -103,7 +121,7 @@ pub(super) fn of_seed(scenario: &Scenario, judged: Judged<'_>, result: &SeedResu
     lines
 }
 
-fn head(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
+pub(super) fn head(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
     let seeds = match outcome.seeds.as_slice() {
         [only] => format!("seed {only}"),
         many => counted(many.len(), "seed"),
@@ -112,7 +130,7 @@ fn head(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
         format!("{}: {}", outcome.scenario, outcome.title),
         format!(
             "  {}, {} of virtual time, {seeds}, config {}",
-            counted(scenario.members().len(), "node"),
+            counted(scenario.hosts(), "node"),
             format_duration(scenario.duration),
             outcome.config_hash
         ),
@@ -175,9 +193,14 @@ fn key_figures(
     lines.push(row("false positives", text.trim_end().to_owned()));
     let bytes = figure(outcome.bytes_per_node_second.median, 0, " B/s");
     lines.push(row("bytes per node", format!("{bytes} sent{}", median(outcome))));
-    let timing = &outcome.timing;
     lines.push(row("engine events", grouped(outcome.engine_events)));
-    lines.push(row(
+    lines.push(speed(outcome));
+    lines.extend(notes(outcome));
+    lines
+}
+
+pub(super) fn speed(Outcome { timing, .. }: &Outcome) -> String {
+    row(
         "speed",
         format!(
             "{:.2} s wall time, {}x real time, {} at a time",
@@ -185,7 +208,11 @@ fn key_figures(
             grouped(whole(timing.virtual_per_wall)),
             counted(timing.jobs, "seed")
         ),
-    ));
+    )
+}
+
+fn notes(outcome: &Outcome) -> Vec<String> {
+    let mut lines = Vec::new();
     for note in outcome.notes.iter().take(ROWS_SHOWN) {
         let seeds = if outcome.seeds.len() == 1 || note.seeds == 0 {
             String::new()

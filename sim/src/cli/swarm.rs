@@ -15,7 +15,7 @@ use crate::capsule::Capsule;
 use crate::scenario::{Nanos, parse_duration};
 use crate::swarm::campaign::{Broken, Campaign, Limit, Outcome};
 use crate::swarm::trial::Failure;
-use crate::swarm::{Bounds, Tally, generate, generate_cluster};
+use crate::swarm::{Bounds, Tally, generate, generate_cluster, generate_federation};
 
 const COUNT: u64 = 200;
 const LINE_PERIOD: Duration = Duration::from_secs(5);
@@ -35,6 +35,8 @@ Examples:
       small clusters only
   sim swarm --servers --count 50000
       short scenarios that all have servers, with disk faults, membership changes and restores
+  sim swarm --datacenters --count 1000
+      several datacenters whose WAN links are cut and healed
 
 Exit codes:
   0  every invariant held
@@ -62,6 +64,9 @@ pub(super) struct SwarmArgs {
     /// Generate only scenarios about servers: small clusters, short runs, and the faults and operations of consul
     #[arg(long)]
     servers: bool,
+    /// Generate scenarios with several such datacenters, WAN faults, and clients that ask across the WAN
+    #[arg(long, conflicts_with = "servers")]
+    datacenters: bool,
     /// Scenarios to run in parallel; defaults to all cores. Does not affect the results
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
@@ -128,7 +133,11 @@ pub(super) fn swarm(args: &SwarmArgs, console: &mut Console) -> Exit {
     let campaign =
         Campaign { seed: args.seed, limit, keep_going: args.keep_going, bounds: bounds(args) };
     let mut told = Told { quiet: args.json, started, last: started };
-    let generator = if args.servers { generate_cluster } else { generate };
+    let generator = match (args.datacenters, args.servers) {
+        (true, _) => generate_federation,
+        (_, true) => generate_cluster,
+        _ => generate,
+    };
     let done = campaign.run_with(generator, &stop, &mut |outcome| told.hear(outcome, limit));
     let outcome = match done {
         Ok(outcome) => outcome,

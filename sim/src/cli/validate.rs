@@ -27,7 +27,7 @@ pub(super) fn validate(args: &ValidateArgs, console: &mut Console) -> Exit {
                 console.line(format!(
                     "{}: fine ({}, {}, {}, {}, config {:016x})",
                     file.display(),
-                    counted(scenario.members().len(), "node"),
+                    counted(scenario.hosts(), "node"),
                     format_duration(scenario.duration),
                     counted(scenario.seeds.len(), "seed"),
                     counted(scenario.expectations(), "expectation"),

@@ -44,6 +44,8 @@ pub enum ServerFact {
     },
     /// A client has its answer.
     Answered(Answered),
+    /// A client in another datacenter has its answer from this one. The node of the moment is 0.
+    RemoteAnswered(Answered),
     /// A client has waited in vain, or its host is gone: what it asked for may have happened.
     Silent {
         /// Whether it was a write.

@@ -181,7 +181,7 @@ fn recorded_seed(run: Run<'_>) -> Option<String> {
 }
 
 /// Text without the line breaks of the file it was written in; empty lines still divide paragraphs.
-fn unwrapped(text: &str) -> String {
+pub(super) fn unwrapped(text: &str) -> String {
     let paragraphs: Vec<String> = text
         .trim()
         .split("\n\n")

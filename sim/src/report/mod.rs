@@ -11,6 +11,7 @@ mod chart;
 mod coordinates;
 mod departures;
 mod facts;
+mod federation;
 mod figures;
 mod first;
 #[cfg(test)]
@@ -45,6 +46,7 @@ use thiserror::Error;
 pub(crate) use self::answers::Run;
 pub(crate) use self::axis::thousands;
 pub(crate) use self::facts::{counted, trimmed};
+pub(crate) use self::federation::Federation;
 pub(crate) use self::markup::Page;
 pub use self::summary::SCHEMA;
 use crate::base::folder;
@@ -210,5 +212,5 @@ fn is_ours(name: &str) -> bool {
         (STEMS.contains(&stem) || stem.starts_with("convergence-") || is_key(stem))
             && (ending == "svg" || ending == "png")
     });
-    picture || name == history::document::FILE
+    picture || name == history::document::FILE || name == "federation.json"
 }

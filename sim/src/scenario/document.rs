@@ -33,6 +33,18 @@ pub(super) struct Entry {
     pub(super) item: Item,
 }
 
+impl Item {
+    /// The value of a key, if this is a table that has it.
+    pub(super) fn get(&self, key: &str) -> Option<&Self> {
+        let Value::Table(entries) = &self.value else { return None };
+        entries.iter().find(|entry| entry.key == key).map(|entry| &entry.item)
+    }
+
+    pub(super) fn text(&self) -> Option<&str> {
+        if let Value::String(text) = &self.value { Some(text) } else { None }
+    }
+}
+
 impl Value {
     /// The kind of value in words.
     pub(super) fn kind(&self) -> &'static str {
@@ -83,6 +95,15 @@ pub(super) fn read(text: &str, problems: &mut Problems<'_>) -> Option<Item> {
         place: Place::Text { line: 1, column: 1 },
         value: Value::Table(table(root.into_inner(), &place_of)),
     })
+}
+
+/// Reads `text`, and applies all changes.
+pub(super) fn read_with(text: &str, sets: &[String], problems: &mut Problems<'_>) -> Option<Item> {
+    let mut root = read(text, problems)?;
+    for (index, change) in sets.iter().enumerate() {
+        set(&mut root, index, change, problems);
+    }
+    Some(root)
 }
 
 /// Applies the `--set` with this index to the document.

@@ -5,7 +5,7 @@ use std::fmt::{self, Write};
 use uwasa_core::config::{Options, StateRules};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::scenario::{FaultKind, Scenario, Servers};
+use crate::scenario::{FaultKind, RemoteClients, Scenario, Servers};
 
 /// Hashes everything that decides how a run goes, in resolved form: defaults filled in, durations in nanoseconds, nodes
 /// by index. Title, comments, spelling, seeds and expectations leave it unchanged.
@@ -74,6 +74,10 @@ fn canonical(scenario: &Scenario, out: &mut Hasher) -> fmt::Result {
         writeln!(out, "{planted:?} {agent:?} {services:?} {keys:?} {clients:?} {lookups:?}")?;
         let Servers { actions, role_faults, new_servers, .. } = &servers;
         writeln!(out, "{actions:?} {role_faults:?} {new_servers:?}")?;
+        if let Some(federation) = &servers.federation {
+            let remote = servers.remote.iter().map(|it| RemoteClients { line: 0, ..it.clone() });
+            writeln!(out, "{federation:?} {:?}", remote.collect::<Vec<_>>())?;
+        }
     }
     Ok(())
 }

@@ -29,3 +29,7 @@ pub const SERVER_INVARIANTS: [&str; 5] =
 /// Those of whole clusters, which follow [`SERVER_INVARIANTS`].
 pub const CLUSTER_INVARIANTS: &[&str] =
     &["replicas_equal", "blocking_queries", "catalog_converges", "progress", "restarts"];
+
+/// Those between datacenters, which come last.
+pub const WAN_INVARIANTS: &[&str] =
+    &["right_datacenter", "at_most_once", "fails_fast", "wan_recovers"];

@@ -7,6 +7,7 @@ pub(crate) mod config_files;
 mod document;
 mod expect;
 mod fault;
+mod federation;
 mod field;
 mod file;
 mod hash;
@@ -39,16 +40,16 @@ use uwasa_core::trace::{MemberState, MemberStatus};
 pub use crate::base::{Nanos, NodeIndex};
 pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
 pub(crate) use file::{FOLDER, read};
-pub use invariants::{CLUSTER_INVARIANTS, INVARIANTS, SERVER_INVARIANTS};
+pub use invariants::{CLUSTER_INVARIANTS, INVARIANTS, SERVER_INVARIANTS, WAN_INVARIANTS};
 pub use latency::draw_latency;
 pub(crate) use latency::normal_quantile;
 pub use objective::{Measure, Objective};
 pub use parse::{load, parse, parse_seeds};
 pub use problem::ScenarioErrors;
 pub use servers::{
-    Action, ActionKind, AgentSettings, Check, Clients, Failure, Hang, LookupKind, Lookups,
-    NewServer, ReadMode, Role, RoleFault, ServerMutant, Servers, Service, SessionSettings, Verb,
-    Watched, WritesAgain,
+    Action, ActionKind, AgentSettings, Check, Clients, Failure, Federation, Hang, LookupKind,
+    Lookups, NewServer, ReadMode, RemoteClients, RemoteVerb, Role, RoleFault, ServerMutant,
+    Servers, Service, SessionSettings, Verb, Watched, WritesAgain,
 };
 pub(crate) use story::{Act, action_label, acts, fault_label, happenings, named, short};
 pub(crate) use units::parse_size;

@@ -177,7 +177,10 @@ impl Servers {
 impl Scenario {
     /// How many `[[expect]]` blocks it has, including those about servers and their clients.
     pub(crate) fn expectations(&self) -> usize {
-        self.expects.len() + self.servers().map_or(0, |it| it.expects.len() + it.objectives.len())
+        let of_servers = self.servers().map_or(0, |it| it.expects.len() + it.objectives.len());
+        self.expects.len()
+            + of_servers
+            + self.datacenters().iter().map(Self::expectations).sum::<usize>()
     }
 }
 

@@ -3,14 +3,18 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use uwasa_core::text::shown;
+
 use super::document::{self, Item, Value};
 use super::fault::{self, Placed};
+use super::federation::{self, Part};
 use super::field::{Field, Table};
 use super::file::read;
 use super::problem::{Problems, ScenarioErrors};
 use super::{expect, hash, lives, network, nodes, servers, settings, start, text, work};
 use crate::scenario::{
     CLUSTER_INVARIANTS, INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario, Servers, Start,
+    WAN_INVARIANTS,
 };
 
 /// Most seeds of one run.
@@ -31,15 +35,51 @@ pub fn load(file: &Path, sets: &[String]) -> Result<Scenario, ScenarioErrors> {
 /// Every problem of the text and the changes, each with place, key, rule and fix.
 pub fn parse(text: &str, file: &Path, sets: &[String]) -> Result<Scenario, ScenarioErrors> {
     let mut problems = Problems::new(file, sets);
-    let scenario = document::read(text, &mut problems).and_then(|mut root| {
-        for (index, set) in sets.iter().enumerate() {
-            document::set(&mut root, index, set, &mut problems);
+    let scenario = document::read_with(text, sets, &mut problems).and_then(|root| {
+        let text = text::shown(text, sets);
+        if federation::is_federation(&root) {
+            return federation::read(&root, (&text, file), build, &mut problems);
         }
-        build(&root, &text::shown(text, sets), file, &mut problems)
+        build(&Part::whole(root), &text, file, &mut problems)
     });
     match scenario {
         Some(scenario) if problems.is_empty() => Ok(scenario),
         _ => Err(problems.into_errors()),
+    }
+}
+
+impl Scenario {
+    /// The datacenters, if the file has `[[datacenter]]` blocks. Then this scenario is the WAN pool of their servers.
+    #[must_use]
+    pub fn datacenters(&self) -> Vec<Self> {
+        if !self.text.contains("datacenter") || text::datacenter(&self.text).is_some() {
+            return Vec::new();
+        }
+        let (sets, text) = text::changes(&self.text);
+        let problems = &mut Problems::new(&self.file, &sets);
+        let root = document::read_with(text, &sets, problems);
+        let all = root
+            .and_then(|it| federation::datacenters(&it, (&self.text, &self.file), build, problems));
+        all.unwrap_or_default()
+    }
+
+    /// # Errors
+    /// It has several datacenters, which the calling command does not handle.
+    pub(crate) fn require_single(&self) -> Result<(), ScenarioErrors> {
+        if self.datacenters().is_empty() {
+            return Ok(());
+        }
+        let (file, name) = (self.file.display(), &self.name);
+        let message = format!(
+            "{file}: has several datacenters, and this command takes one: use sim run, and then sim why reports/{name}/DATACENTER"
+        );
+        Err(ScenarioErrors { file: self.file.clone(), messages: vec![shown(&message, "").into()] })
+    }
+
+    /// How many members it has, or all its datacenters together.
+    pub(crate) fn hosts(&self) -> usize {
+        let in_datacenters: usize = self.datacenters().iter().map(|it| it.members().len()).sum();
+        in_datacenters.max(self.members().len())
     }
 }
 
@@ -70,9 +110,9 @@ pub fn parse_seeds(text: &str) -> Result<Vec<u64>, String> {
     Ok((low..=high).collect())
 }
 
-fn build(root: &Item, text: &str, file: &Path, problems: &mut Problems<'_>) -> Option<Scenario> {
-    let field = Field { item: root, path: String::new() };
-    let mut table = field.table("a table", problems)?;
+fn build(part: &Part, text: &str, file: &Path, problems: &mut Problems<'_>) -> Option<Scenario> {
+    let (root, federation) = (&part.root, part.federation.as_ref());
+    let mut table = part.field().table("a table", problems)?;
     let title = table
         .required("title", "title = \"What this scenario shows\"", problems)
         .and_then(|field| field.string("one line of text", problems));
@@ -89,7 +129,8 @@ fn build(root: &Item, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
     let network = network::read(&mut table, &regions, problems);
     let start = start::read(&mut table, duration, &names, problems);
     let faults = fault::read(&mut table, duration, &names, problems);
-    let servers = servers::read(&mut table, duration, (&names, &specs), &faults, problems);
+    let servers =
+        servers::read(&mut table, duration, (&names, &specs), (&faults, federation), problems);
     settings.keep_snapshots(&faults, problems);
     settings.check_rekeys(&faults, problems);
     settings.check_names(&specs, problems);
@@ -139,7 +180,9 @@ fn build(root: &Item, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
 }
 
 /// Keys that people look for at the top and that live elsewhere.
-const TOP_HINTS: [(&str, &str); 9] = [
+const TOP_HINTS: [(&str, &str); 11] = [
+    ("datacenters", "write one [[datacenter]] block for each"),
+    ("wan", "it needs two or more [[datacenter]] blocks"),
     ("services", "write one [[service]] block for each"),
     ("latency", "it belongs in `network`, as in network = { latency = \"1ms\" }"),
     ("loss", "it belongs in `network`, as in network = { loss = 0.01 }"),
@@ -186,6 +229,7 @@ fn unchecked(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Vec<String> 
         .iter()
         .chain(&SERVER_INVARIANTS)
         .chain(CLUSTER_INVARIANTS)
+        .chain(WAN_INVARIANTS)
         .map(|name| (*name, *name))
         .collect();
     let fields = field.list(wanted, problems).unwrap_or_default();

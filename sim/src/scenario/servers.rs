@@ -8,13 +8,14 @@ mod clients;
 mod expect;
 mod plan;
 mod read;
+mod remote;
 
 use std::collections::BTreeMap;
 
 use uwasa_catalog::mutant::Mutant;
 
 use super::document;
-use super::field::Field;
+use super::federation::{self, Part};
 use super::problem::Problems;
 use super::select::Names;
 use super::{fault, text};
@@ -28,6 +29,7 @@ pub use plan::{
     RoleFault, Service, SessionSettings, Watched,
 };
 pub(super) use read::{read, server_hosts};
+pub use remote::{Federation, RemoteClients, RemoteVerb};
 
 /// The servers of a scenario, and who asks them for what.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -73,6 +75,10 @@ pub struct Servers {
     pub role_faults: Vec<RoleFault>,
     /// The faults of the scenario that add or replace servers.
     pub new_servers: Vec<NewServer>,
+    /// Its place among several datacenters; `None`: it is the only one.
+    pub federation: Option<Federation>,
+    /// Groups of clients that ask other datacenters, in the order of the file.
+    pub remote: Vec<RemoteClients>,
 }
 
 /// Disks of servers stand still: whatever is to be synced waits.
@@ -275,14 +281,15 @@ impl Scenario {
         }
         let (sets, text) = text::changes(&self.text);
         let mut problems = Problems::new(&self.file, &sets);
-        let mut root = document::read(text, &mut problems)?;
-        for (index, set) in sets.iter().enumerate() {
-            document::set(&mut root, index, set, &mut problems);
-        }
+        let root = document::read_with(text, &sets, &mut problems)?;
+        let part = match text::datacenter(&self.text) {
+            Some((index, _)) => federation::datacenter(&root, index, &mut problems)?,
+            None if federation::is_federation(&root) => return None,
+            None => Part::whole(root),
+        };
         let mut names = Names::new(&self.nodes, true);
         names.add_regions(&self.network.regions, &self.nodes);
-        let field = Field { item: &root, path: String::new() };
-        let mut table = field.table("a table", &mut problems)?;
+        let mut table = part.field().table("a table", &mut problems)?;
         let duration = Some(self.duration);
         // Faults can have many phases, and matter here only if they name roles or change servers.
         let mut words = Role::ALL.iter().map(|(_, name)| name).chain(&RESTARTS);
@@ -291,7 +298,8 @@ impl Scenario {
         } else {
             Vec::new()
         };
-        let servers = read(&mut table, duration, (&names, &self.nodes), &faults, &mut problems);
+        let context = (&faults[..], part.federation.as_ref());
+        let servers = read(&mut table, duration, (&names, &self.nodes), context, &mut problems);
         servers.filter(|_| problems.is_empty())
     }
 }

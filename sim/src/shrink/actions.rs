@@ -14,8 +14,8 @@ const ACTIONS: [(&str, &[&str]); 5] = [
     ("expect", &[]),
 ];
 
-/// An action: under which key, and its position there.
-type Action = (&'static str, usize);
+/// An action: in which part of the document, under which key, and its position there.
+type Action = (usize, &'static str, usize);
 
 /// Removes actions until every single one is needed.
 pub(super) fn remove(search: &mut Search<'_>) {
@@ -62,22 +62,25 @@ fn pairs(search: &mut Search<'_>) {
 }
 
 fn all(document: &Document) -> Vec<Action> {
-    let of = |(key, marks): (&'static str, &'static [&'static str])| {
-        let is_action = move |block: &Table| {
-            marks.is_empty() || marks.iter().any(|mark| block.contains_key(*mark))
-        };
-        let found = document.blocks(key).enumerate().filter(move |(_, block)| is_action(block));
-        found.map(move |(index, _)| (key, index)).collect::<Vec<_>>()
-    };
-    ACTIONS.into_iter().flat_map(of).collect()
+    let mut actions = Vec::new();
+    for (number, part) in document.parts().iter().enumerate() {
+        for (key, marks) in ACTIONS {
+            let is_action = |block: &Table| {
+                marks.is_empty() || marks.iter().any(|mark| block.contains_key(*mark))
+            };
+            let found = part.blocks(key).enumerate().filter(|(_, block)| is_action(block));
+            actions.extend(found.map(|(index, _)| (number, key, index)));
+        }
+    }
+    actions
 }
 
 fn without(document: &Document, actions: &[Action]) -> Document {
-    let mut smaller = document.clone();
-    for (key, _) in ACTIONS {
-        let kept = document.blocks(key).enumerate();
-        let kept = kept.filter(|(index, _)| !actions.contains(&(key, *index)));
-        smaller.set_blocks(key, kept.map(|(_, block)| block.clone()).collect());
-    }
-    smaller
+    document.with_parts(|number, part| {
+        for (key, _) in ACTIONS {
+            let kept = part.blocks(key).enumerate();
+            let kept = kept.filter(|(index, _)| !actions.contains(&(number, key, *index)));
+            part.set_blocks(key, kept.map(|(_, block)| block.clone()).collect());
+        }
+    })
 }

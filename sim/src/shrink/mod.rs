@@ -5,6 +5,7 @@
 //! result depends on the capsule and the limits only, not on the number of threads.
 
 mod actions;
+mod datacenters;
 mod merge;
 mod nodes;
 mod plain;
@@ -146,6 +147,7 @@ impl Search<'_> {
             if self.others > 0 {
                 merge::remove(self);
             }
+            datacenters::remove(self);
             servers::remove(self);
             nodes::remove(self);
             plain::remove(self);

@@ -30,10 +30,14 @@ fn ending(document: &Document, end: Nanos) -> Option<Document> {
     if end == 0 || end >= duration {
         return None;
     }
-    let mut shorter = document.clone();
+    let mut shorter = document.with_parts(|_, part| drop_after(part, end));
     shorter.0.insert("duration".into(), span(end));
+    Some(shorter)
+}
+
+fn drop_after(part: &mut Document, end: Nanos) {
     for key in ["fault", "work", "node"] {
-        let before = document.blocks(key).filter(|block| time(block, "at").unwrap_or(0) <= end);
+        let before = part.blocks(key).filter(|block| time(block, "at").unwrap_or(0) <= end);
         let cut = |block: &Table| {
             let mut block = block.clone();
             let stays = block_end(&block).is_some_and(|until| until > end);
@@ -44,9 +48,8 @@ fn ending(document: &Document, end: Nanos) -> Option<Document> {
             }
             block
         };
-        shorter.set_blocks(key, before.map(cut).collect());
+        part.set_blocks(key, before.map(cut).collect());
     }
-    Some(shorter)
 }
 
 /// Ends the run earlier by halves of what follows the last action.

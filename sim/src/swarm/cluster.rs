@@ -32,7 +32,7 @@ struct Size {
 
 /// Whether a planted bug is in `catalog`.
 pub(super) fn has_mutant(name: &str) -> bool {
-    Mutant::ALL.iter().any(|(_, known)| *known == name)
+    Mutant::ALL.iter().chain(Mutant::WAN).any(|(_, known)| *known == name)
 }
 
 /// Makes the scenario of a seed that has servers. It depends on nothing else but `bounds`, and the parser accepts it.

@@ -27,19 +27,57 @@ impl Document {
     #[must_use]
     pub fn render(&self) -> String {
         let mut text = String::new();
-        let is_block = |key: &str, value: &Value| {
-            BLOCKS.contains(&key)
-                && value.as_array().is_some_and(|all| all.iter().all(Value::is_table))
+        self.write("", &mut text);
+        text
+    }
+
+    /// `prefix`: the name of the table that it is, with a dot.
+    fn write(&self, prefix: &str, text: &mut String) {
+        let is_blocks =
+            |value: &Value| value.as_array().is_some_and(|all| all.iter().all(Value::is_table));
+        let has_header = |key: &str, value: &Value| match key {
+            "wan" => value.is_table(),
+            _ => (key == "datacenter" || BLOCKS.contains(&key)) && is_blocks(value),
         };
-        let plain = self.0.iter().filter(|(key, value)| !is_block(key, value));
-        lines(&plain.collect::<Vec<_>>(), &mut text);
+        let plain = self.0.iter().filter(|(key, value)| !has_header(key, value));
+        lines(&plain.collect::<Vec<_>>(), text);
         for key in BLOCKS {
             for block in self.blocks(key) {
-                text.push_str(&format!("\n[[{key}]]\n"));
-                lines(&block.iter().collect::<Vec<_>>(), &mut text);
+                text.push_str(&format!("\n[[{prefix}{key}]]\n"));
+                lines(&block.iter().collect::<Vec<_>>(), text);
             }
         }
-        text
+        if let Some(wan) = self.0.get("wan").and_then(Value::as_table) {
+            text.push_str("\n[wan]\n");
+            Self(wan.clone()).write("wan.", text);
+        }
+        for datacenter in self.blocks("datacenter") {
+            text.push_str("\n[[datacenter]]\n");
+            Self(datacenter.clone()).write("datacenter.", text);
+        }
+    }
+
+    /// The tables that hold faults and work: the document itself, then `wan` and each datacenter.
+    pub(crate) fn parts(&self) -> Vec<Self> {
+        let inner = self
+            .0
+            .get("wan")
+            .and_then(Value::as_table)
+            .into_iter()
+            .chain(self.blocks("datacenter"));
+        std::iter::once(&self.0).chain(inner).cloned().map(Self).collect()
+    }
+
+    /// The document in which `change` has edited each of its [`Self::parts`], given with its position.
+    pub(crate) fn with_parts(&self, change: impl Fn(usize, &mut Self)) -> Self {
+        let mut parts = self.parts();
+        parts.iter_mut().enumerate().for_each(|(index, part)| change(index, part));
+        let (mut whole, mut inner) = (parts.remove(0), parts.into_iter().map(|part| part.0));
+        if let Some(wan) = whole.0.get_mut("wan").and_then(Value::as_table_mut) {
+            *wan = inner.next().unwrap_or_default();
+        }
+        whole.set_blocks("datacenter", inner.collect());
+        whole
     }
 
     /// The blocks under `key`, such as `fault`.

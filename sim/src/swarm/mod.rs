@@ -10,6 +10,7 @@ pub mod document;
 mod draft;
 mod draw;
 mod faults;
+mod federation;
 mod last;
 mod servers;
 mod shape;
@@ -24,6 +25,7 @@ use std::path::Path;
 use toml::Value;
 
 pub use cluster::generate_cluster;
+pub use federation::generate_federation;
 pub use tally::{Tally, Verdicts};
 
 use crate::check::limits::Limits;
@@ -64,9 +66,12 @@ pub struct Generated {
 }
 
 /// Makes the scenario of a seed. It depends on nothing else but `bounds`, and the parser accepts it. With a planted
-/// bug of servers, it is that of [`generate_cluster`].
+/// bug of servers, it is that of [`generate_cluster`] or [`generate_federation`].
 #[must_use]
 pub fn generate(seed: u64, bounds: &Bounds) -> Generated {
+    if bounds.mutant.as_deref().is_some_and(federation::has_mutant) {
+        return generate_federation(seed, bounds);
+    }
     if bounds.mutant.as_deref().is_some_and(cluster::has_mutant) {
         return generate_cluster(seed, bounds);
     }

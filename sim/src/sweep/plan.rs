@@ -216,7 +216,7 @@ fn limited(points: usize, seeds: usize, problems: &mut Vec<String>) -> usize {
 
 fn parse_point(text: &str, order: &Order, point: &Point) -> Result<Scenario, ScenarioErrors> {
     let sets: Vec<String> = order.sets.iter().cloned().chain(point.sets()).collect();
-    parse(text, &order.file, &sets)
+    parse(text, &order.file, &sets).and_then(|it| it.require_single().map(|()| it))
 }
 
 /// What the points have in common, and what is wrong with them.

@@ -90,7 +90,7 @@ impl World<'_> {
         }
     }
 
-    fn pause(&mut self, node: NodeIndex, until: Nanos) {
+    pub(super) fn pause(&mut self, node: NodeIndex, until: Nanos) {
         let presence = &mut self.fabric.presence[node as usize];
         if presence.is_up() {
             presence.power = Power::Paused;
@@ -121,7 +121,7 @@ impl World<'_> {
         }
     }
 
-    fn block(&mut self, node: NodeIndex, until: Nanos, stuck: bool) {
+    pub(super) fn block(&mut self, node: NodeIndex, until: Nanos, stuck: bool) {
         let local = self.local_now(node);
         let presence = &mut self.fabric.presence[node as usize];
         if presence.is_up() {

@@ -7,6 +7,7 @@
 mod actions;
 mod app;
 mod disk;
+pub(super) mod gateway;
 mod host;
 mod ledger;
 mod lifecycle;
@@ -17,8 +18,7 @@ mod orders;
 mod reach;
 mod service;
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use uwasa_core::node::Node;
@@ -27,6 +27,8 @@ use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
 
 use super::clock::Clock;
+use super::queue::Queue;
+use super::tcp::{Links, TcpEvent};
 use crate::digest::Digest;
 use crate::fact::{Moment, ServerFact};
 use crate::net::Fabric;
@@ -35,9 +37,9 @@ use crate::scenario::{Nanos, NodeIndex, RoleFault, Scenario, Servers};
 
 use actions::Roles;
 use app::{Client, Timer};
+use gateway::Gateway;
 use host::Host;
 use ledger::Ledger;
-use link::Link;
 use operator::Operator;
 use orders::Order;
 
@@ -56,43 +58,45 @@ enum Event {
     /// The deadline of an agent may have come.
     Wake(NodeIndex),
     /// A slow CPU has done the work of one input.
-    Ready { host: NodeIndex, life: u32 },
+    Ready {
+        host: NodeIndex,
+        life: u32,
+    },
     /// The oldest disk job of this lane is due.
-    Disk { host: NodeIndex, life: u32, lane: u8 },
+    Disk {
+        host: NodeIndex,
+        life: u32,
+        lane: u8,
+    },
     /// A host boots after a torn write.
-    Boot { host: NodeIndex, life: u32 },
+    Boot {
+        host: NodeIndex,
+        life: u32,
+    },
     /// The run of a check on an instance that hangs times out.
-    CheckTimeout { host: NodeIndex, run: u32 },
+    CheckTimeout {
+        host: NodeIndex,
+        run: u32,
+    },
     /// An instance updates its TTL check.
-    Heartbeat { host: NodeIndex, instance: u32, check: u16 },
-    /// A dial sends its SYN.
-    Syn { link: u32, attempt: u8 },
-    /// A dial has had its time.
-    DialTimeout(u32),
-    /// The oldest segment that this end has sent arrives.
-    Arrival { link: u32, side: u8 },
-    /// This end may have gone unacknowledged for too long.
-    LinkTimeout { link: u32, side: u8 },
+    Heartbeat {
+        host: NodeIndex,
+        instance: u32,
+        check: u16,
+    },
+    Tcp(TcpEvent),
     /// A timer of an application may have come.
     Client(u32, Timer),
     /// An action of the plan begins or ends.
-    Action { index: u32, begins: bool },
+    Action {
+        index: u32,
+        begins: bool,
+    },
     /// A backup or restore makes its next attempt.
-    Operator { index: u32, attempt: u32 },
-}
-
-/// Events in order of time, and then of creation.
-#[derive(Default)]
-struct Queue {
-    heap: BinaryHeap<Reverse<(Nanos, u64, Event)>>,
-    pushed: u64,
-}
-
-impl Queue {
-    fn push(&mut self, at: Nanos, event: Event) {
-        self.pushed += 1;
-        self.heap.push(Reverse((at, self.pushed, event)));
-    }
+    Operator {
+        index: u32,
+        attempt: u32,
+    },
 }
 
 /// The part of the world that the cluster sees and changes.
@@ -139,12 +143,13 @@ impl Facts {
 pub(crate) struct Cluster {
     plan: Arc<Servers>,
     key: [u8; 32],
-    queue: Queue,
+    queue: Queue<Event>,
     hosts: Vec<Host>,
     /// Hosts that have new tasks.
     runnable: Vec<NodeIndex>,
-    links: BTreeMap<u32, Link>,
-    links_dialled: u32,
+    links: Links,
+    /// What waits for the other datacenters; `None`: there are none.
+    gateway: Option<Gateway>,
     clients: Vec<Client>,
     operators: Vec<Operator>,
     /// The encoded backups, by their position in the plan.
@@ -181,7 +186,7 @@ impl Cluster {
         for (number, client) in (0..).zip(&clients) {
             hosts[client.on as usize].clients.push(number);
         }
-        let mut queue = Queue::default();
+        let mut queue = Queue::new();
         for (index, action) in (0..).zip(&plan.actions) {
             queue.push(action.at, Event::Action { index, begins: true });
             if let Some(until) = action.until {
@@ -193,8 +198,8 @@ impl Cluster {
             queue,
             hosts,
             runnable: Vec::new(),
-            links: BTreeMap::new(),
-            links_dialled: 0,
+            links: Links::default(),
+            gateway: plan.federation.as_ref().map(|_| Gateway::default()),
             clients,
             operators: Vec::new(),
             backups: BTreeMap::new(),
@@ -215,12 +220,12 @@ impl Cluster {
 
     /// When something is due next.
     pub(super) fn next(&self) -> Nanos {
-        self.queue.heap.peek().map_or(Nanos::MAX, |Reverse((at, ..))| *at)
+        self.queue.next()
     }
 
     /// Does what is due next.
     fn step(&mut self, around: &mut Around<'_>) {
-        let Some(Reverse((_, _, event))) = self.queue.heap.pop() else { return };
+        let Some(event) = self.queue.pop() else { return };
         match event {
             Event::Wake(host) => self.wake(host, around),
             Event::Ready { host, life } => self.ready(host, life),
@@ -228,10 +233,7 @@ impl Cluster {
             Event::Boot { host, life } => self.orders.push(Order::Boot { host, life }),
             Event::CheckTimeout { host, run } => self.time_out_check(host, run),
             Event::Heartbeat { host, instance, check } => self.heartbeat(host, instance, check),
-            Event::Syn { link, attempt } => self.send_syn(link, attempt, around),
-            Event::DialTimeout(link) => self.time_out_dial(link, around),
-            Event::Arrival { link, side } => self.arrive(link, side),
-            Event::LinkTimeout { link, side } => self.time_out_link(link, side, around),
+            Event::Tcp(event) => self.tcp(around.fabric).handle(event),
             Event::Client(client, timer) => self.ring(client, timer),
             Event::Action { index, begins } => self.act(index, begins, around),
             Event::Operator { index, attempt } => self.attempt(index, attempt),

@@ -8,16 +8,19 @@ mod clock;
 mod cluster;
 pub mod disk;
 mod fault;
+mod federation;
 mod finish;
 mod host;
 mod notes;
 mod process;
 mod query;
+mod queue;
 pub mod replay;
 mod run;
+mod tcp;
 mod workload;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::command::{Command, OpError, Reply};
 use uwasa_core::event::{Event, ShutDownReason};
@@ -42,6 +45,7 @@ use cluster::Cluster;
 use host::{Alarm, Host, clocks};
 use workload::{Operation, OperationKind};
 
+pub use federation::{Federated, play_federation};
 pub use run::{Recorded, Watchers, play, record, run, run_recorded};
 
 /// Streams of the world generator by purpose; node and link streams lie above.
@@ -101,6 +105,8 @@ pub struct World<'a> {
     /// The scenario with the roles of its faults resolved so far; `None`: no such fault has begun.
     resolved: Option<Box<Scenario>>,
     listener: Option<Box<dyn Listener + 'a>>,
+    /// In a WAN pool: the nodes that have had member events.
+    changed_views: Option<BTreeSet<NodeIndex>>,
 }
 
 impl<'a> World<'a> {
@@ -117,7 +123,14 @@ impl<'a> World<'a> {
     }
 
     fn built(scenario: &'a Scenario, seed: u64, listener: Option<Box<dyn Listener + 'a>>) -> Self {
-        let key = world_key(seed);
+        Self::keyed(scenario, (seed, world_key(seed)), listener)
+    }
+
+    fn keyed(
+        scenario: &'a Scenario,
+        (seed, key): (u64, [u8; 32]),
+        listener: Option<Box<dyn Listener + 'a>>,
+    ) -> Self {
         let mut pool = Pool::new(Rng::from_seed_stream(key, 0).next_u64());
         // Interned in order, so that a node's id is its index.
         for spec in scenario.members() {
@@ -158,6 +171,7 @@ impl<'a> World<'a> {
             cluster,
             resolved: None,
             listener,
+            changed_views: None,
         };
         world.plan_scenario();
         world.settle_cluster(true);
@@ -491,7 +505,11 @@ impl<'a> World<'a> {
                         self.oracle.events.delivered(now, node, &event, packets);
                     }
                 }
-                Output::Event(Event::Members(_)) if self.cluster.is_none() => {}
+                Output::Event(Event::Members(_)) if self.cluster.is_none() => {
+                    if let Some(changed) = &mut self.changed_views {
+                        changed.insert(node);
+                    }
+                }
                 Output::Event(event) => events.push(event),
                 Output::Done { op, result } => self.answers.push((op, result)),
                 Output::Trace(trace) => {

@@ -11,9 +11,11 @@ use super::World;
 /// # Errors
 /// Both hashes, if they differ: the simulator or the core has a source of chance that the seed does not fix.
 pub fn check(scenario: &Scenario, seed: u64, expected: u64) -> Result<(), (u64, u64)> {
-    let mut world = World::new(scenario, seed);
-    world.run_until(scenario.duration);
-    let found = world.finish().trace_hash;
+    let found = super::federation::trace_hash(scenario, seed).unwrap_or_else(|| {
+        let mut world = World::new(scenario, seed);
+        world.run_until(scenario.duration);
+        world.finish().trace_hash
+    });
     if found == expected { Ok(()) } else { Err((expected, found)) }
 }
 

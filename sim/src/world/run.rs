@@ -7,7 +7,7 @@ use crate::metrics::{Aftermath, Invariant, SeedResult, Writes};
 use crate::scenario::{Nanos, Scenario};
 use crate::tally::Tally;
 
-use super::World;
+use super::{World, play_federation};
 
 /// How often `run` reports progress.
 const PROGRESS_STEPS: u64 = 200;
@@ -50,29 +50,35 @@ pub fn record(
 }
 
 /// The same, and how writes fared if there are servers. What those did is in the history too.
+///
+/// With several datacenters it returns [`Federated::whole`](super::Federated::whole), which has no history.
 pub fn play(
     scenario: &Scenario,
     seed: u64,
     history: Option<History>,
     progress: &mut dyn FnMut(Nanos),
 ) -> (Recorded, Option<Writes>) {
-    let invariants = Some(Invariants::all(scenario));
-    let mut watchers = Watchers { invariants, history, tally: None };
+    if let Some(federated) = play_federation(scenario, seed, None, progress) {
+        return (federated.whole, None);
+    }
+    let mut watchers = Watchers::of(scenario, history);
     let mut world = World::watched(scenario, seed, &mut watchers);
-    let step = (scenario.duration / PROGRESS_STEPS).max(1);
-    let mut until = 0;
-    while until < scenario.duration {
-        until = until.saturating_add(step).min(scenario.duration);
+    in_steps(scenario.duration, |until| {
         world.run_until(until);
         progress(until);
+    });
+    let measured = world.finish_with_writes();
+    watchers.finish(scenario, measured)
+}
+
+/// Calls `run_until` with growing times, the last of which is `duration`.
+pub(super) fn in_steps(duration: Nanos, mut run_until: impl FnMut(Nanos)) {
+    let step = (duration / PROGRESS_STEPS).max(1);
+    let mut until = 0;
+    while until < duration {
+        until = until.saturating_add(step).min(duration);
+        run_until(until);
     }
-    let (result, aftermath, mut writes) = world.finish_with_writes();
-    if let (Some(writes), Some(history)) = (&mut writes, &mut watchers.history) {
-        writes.history = history.take_servers(scenario.duration);
-        writes.history.iter_mut().for_each(|history| history.impact = writes.impact.clone());
-    }
-    let history = watchers.history.map(|it| it.document(scenario, seed, result.trace_hash));
-    (Recorded { result, aftermath, history }, writes)
 }
 
 /// Those who listen to a run.
@@ -87,6 +93,25 @@ pub struct Watchers {
 }
 
 impl Watchers {
+    /// All checkers of a scenario, and perhaps its history.
+    pub(super) fn of(scenario: &Scenario, history: Option<History>) -> Self {
+        Self { invariants: Some(Invariants::all(scenario)), history, tally: None }
+    }
+
+    /// Adds the history to what a world has measured.
+    pub(super) fn finish(
+        mut self,
+        scenario: &Scenario,
+        (result, aftermath, mut writes): (SeedResult, Aftermath, Option<Writes>),
+    ) -> (Recorded, Option<Writes>) {
+        if let (Some(writes), Some(history)) = (&mut writes, &mut self.history) {
+            writes.history = history.take_servers(scenario.duration);
+            writes.history.iter_mut().for_each(|history| history.impact = writes.impact.clone());
+        }
+        let history = self.history.map(|it| it.document(scenario, result.seed, result.trace_hash));
+        (Recorded { result, aftermath, history }, writes)
+    }
+
     /// Whether anybody listens.
     #[must_use]
     pub const fn any(&self) -> bool {

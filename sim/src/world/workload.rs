@@ -54,6 +54,8 @@ pub(crate) enum OperationKind {
     Keys {
         verb: KeyVerb,
     },
+    /// One whose result nobody looks at.
+    Unattended,
     /// Anything else that the workload asks of a node.
     Other,
 }
@@ -218,6 +220,7 @@ impl World<'_> {
                     }
                 }
             }
+            OperationKind::Unattended => {}
             OperationKind::Keys { verb } => self.note_keys(node, verb, result),
             OperationKind::WorkJoin
             | OperationKind::Event { .. }

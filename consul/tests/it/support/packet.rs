@@ -24,7 +24,8 @@ pub(crate) fn exchange(ip: Ipv4Addr, query: &[u8], by_tcp: bool) -> std::io::Res
         stream.read_exact(&mut answer)?;
         return Ok(answer);
     }
-    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let from = if ip.is_loopback() { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
+    let socket = UdpSocket::bind((from, 0))?;
     socket.set_read_timeout(Some(Duration::from_secs(10)))?;
     socket.send_to(query, (ip, PORT))?;
     let mut answer = vec![0; 65_535];

@@ -103,8 +103,9 @@ impl super::Checker for Checker {
                 }
                 *highest = (*highest).max(*index);
             }
-            ServerFact::Answered(write @ Answered { deed: Deed::Put | Deed::Swap { .. }, .. })
-                if truth.is_in_history(write.began) =>
+            ServerFact::Answered(write) | ServerFact::RemoteAnswered(write)
+                if matches!(write.deed, Deed::Put | Deed::Swap { .. })
+                    && truth.is_in_history(write.began) =>
             {
                 self.acknowledge(moment.at, write, truth, finding);
             }

@@ -102,10 +102,15 @@ impl super::Checker for Checker {
         truth: &Truth,
         finding: &mut Finding,
     ) {
-        if let ServerFact::Call(call) = fact {
-            self.mode = truth.read_mode(call.client);
+        match fact {
+            ServerFact::Call(call) => self.mode = truth.read_mode(call.client),
+            ServerFact::RemoteAnswered(Answered { deed: Deed::ReadStale, .. }) => return,
+            ServerFact::RemoteAnswered(_) => self.mode = None,
+            _ => {}
         }
-        let ServerFact::Answered(answered) = fact else { return };
+        let (ServerFact::Answered(answered) | ServerFact::RemoteAnswered(answered)) = fact else {
+            return;
+        };
         if !truth.is_in_history(answered.began) || !self.is_promised(answered, truth) {
             return;
         }

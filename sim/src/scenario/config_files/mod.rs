@@ -40,6 +40,14 @@ pub(crate) struct Configured {
     pub(crate) account: Option<Account>,
 }
 
+impl Configured {
+    /// # Errors
+    /// Those of [`Scenario::require_single`].
+    pub(crate) fn single(self) -> Result<Self, ScenarioErrors> {
+        self.scenario.require_single().map(|()| self)
+    }
+}
+
 impl ConfigFiles {
     /// Reads files and directories, given in the order of the command line.
     ///

@@ -65,13 +65,7 @@ pub(super) fn read(
     problems: &mut Problems<'_>,
 ) -> Option<()> {
     let mut table = block.table("a [[work]] block", problems)?;
-    let at = read_at(&mut table, around.duration, problems);
-    let ends = [table.field("for"), table.field("until")];
-    let until = if ends.iter().all(Option::is_none) {
-        around.duration
-    } else {
-        read_end(ends, at, around.duration, problems)
-    };
+    let (at, until) = span(&mut table, around, problems);
     let usual = if block.has_one_of(&["dns", "health"]) { LOOKUP_EVERY } else { EVERY };
     let every = time(&mut table, "every", usual, problems);
     let usual = if block.has_one_of(&["lock"]) { LOCK_TIMEOUT } else { TIMEOUT };
@@ -107,8 +101,27 @@ pub(super) fn read(
     Some(())
 }
 
+/// When the clients of a block begin and stop.
+pub(super) fn span(
+    table: &mut Table<'_>,
+    around: &Around<'_>,
+    problems: &mut Problems<'_>,
+) -> (Option<Nanos>, Option<Nanos>) {
+    let at = read_at(table, around.duration, problems);
+    let ends = [table.field("for"), table.field("until")];
+    if ends.iter().all(Option::is_none) {
+        return (at, around.duration);
+    }
+    (at, read_end(ends, at, around.duration, problems))
+}
+
+pub(super) fn is_dns_label(name: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    (1..=63).contains(&name.len()) && name.chars().all(is_allowed)
+}
+
 /// The host of each client.
-fn hosts(
+pub(super) fn hosts(
     table: &mut Table<'_>,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
@@ -135,7 +148,7 @@ pub(super) fn time(
 }
 
 /// The entries of a list, or the value itself.
-fn one_or_more<'a>(
+pub(super) fn one_or_more<'a>(
     field: &Field<'a>,
     what: &str,
     problems: &mut Problems<'_>,
@@ -159,7 +172,7 @@ pub(super) fn position_of(name: &str, known: &mut Vec<String>) -> Option<u32> {
 }
 
 /// One key, or a list of them.
-fn keys(
+pub(super) fn keys(
     field: &Field<'_>,
     known: &mut Vec<String>,
     problems: &mut Problems<'_>,
@@ -177,7 +190,7 @@ fn keys(
     Some(places.into_iter().collect())
 }
 
-fn mode(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<ReadMode> {
+pub(super) fn mode(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<ReadMode> {
     table.field("mode").map_or(Some(ReadMode::Default), |field| field.word(&MODES, problems))
 }
 
@@ -249,8 +262,7 @@ fn lookup(
     for one in &one_or_more(field, "service", problems)? {
         let service = service_named(one, servers, problems)?;
         let name = &servers.services[service as usize].name;
-        let is_label = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-        if kind == LookupKind::Dns && (name.len() > 63 || !name.chars().all(is_label)) {
+        if kind == LookupKind::Dns && !is_dns_label(name) {
             let remedy = "use at most 63 letters, digits and hyphens, or look it up with `health`";
             one.refuse(format!("\"{name}\" is no DNS label: {remedy}"), problems);
         }

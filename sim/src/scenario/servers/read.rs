@@ -2,7 +2,9 @@
 
 use uwasa_catalog::mutant::Mutant;
 
-use super::{AgentSettings, Around, ServerMutant, Servers, actions, agent, clients};
+use super::{
+    AgentSettings, Around, Federation, ServerMutant, Servers, actions, agent, clients, remote,
+};
 use crate::scenario::document::Value;
 use crate::scenario::fault::Placed;
 use crate::scenario::field::{Field, Table};
@@ -41,7 +43,7 @@ pub(in crate::scenario) fn read(
     root: &mut Table<'_>,
     duration: Option<Nanos>,
     (names, specs): (&Names, &[NodeSpec]),
-    faults: &[Placed<Fault>],
+    (faults, federation): (&[Placed<Fault>], Option<&Federation>),
     problems: &mut Problems<'_>,
 ) -> Option<Servers> {
     let work = blocks(root, "work", work::is_of_clients, problems);
@@ -65,8 +67,16 @@ pub(in crate::scenario) fn read(
     let ttl_min = agent::read(settings, services, &around, &mut servers, problems);
     let (operations, groups): (Vec<_>, Vec<_>) =
         work.into_iter().partition(|block| block.has_one_of(&actions::OPERATIONS));
+    servers.federation = federation.cloned();
     for block in &groups {
-        clients::read(block, ttl_min, &around, &mut servers, problems);
+        if block.has_one_of(&remote::KEYS) {
+            remote::read(block, &around, &mut servers, problems);
+        } else {
+            clients::read(block, ttl_min, &around, &mut servers, problems);
+        }
+    }
+    for key in federation.iter().flat_map(|it| &it.remote_keys) {
+        clients::position_of(key, &mut servers.keys);
     }
     let complete = problems.len() == before;
     actions::read(&broken, &operations, &around, &mut servers, problems);
@@ -107,6 +117,8 @@ fn plain(count: u32) -> Servers {
         backups: Vec::new(),
         role_faults: Vec::new(),
         new_servers: Vec::new(),
+        federation: None,
+        remote: Vec::new(),
     }
 }
 
@@ -189,7 +201,8 @@ fn election_timeout(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Na
 
 #[cfg(feature = "mutants")]
 fn mutant(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<(Mutant, &'static str)> {
-    field.word(&Mutant::ALL.map(|(mutant, name)| (name, (mutant, name))), problems)
+    let all = Mutant::ALL.iter().chain(Mutant::WAN).map(|it| (it.1, *it));
+    field.word(&all.collect::<Vec<_>>(), problems)
 }
 
 #[cfg(not(feature = "mutants"))]

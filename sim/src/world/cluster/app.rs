@@ -5,6 +5,7 @@ mod dns;
 mod keys;
 mod lock;
 mod lookup;
+mod remote;
 
 use bytes::Bytes;
 use uuid::Uuid;
@@ -17,7 +18,7 @@ use uwasa_core::rng::Rng;
 use super::host::{Caller, Task};
 use super::ledger::Ledger;
 use super::{CLIENT_STREAMS, Cluster, Event, Facts};
-use crate::fact::{CallResult, HostState, ServerFact};
+use crate::fact::{CallResult, HostState, RemoteCall, ServerFact};
 use crate::net::LOOPBACK_DELAY;
 use crate::scenario::{Nanos, NodeIndex, ReadMode, Servers, Verb};
 
@@ -96,6 +97,8 @@ enum Effect {
     Fail(Slot, CallResult),
     Cancel(Slot),
     Set(Timer, Nanos),
+    /// A request to another datacenter is over.
+    Report(RemoteCall),
 }
 
 /// What a program sees and does during one step.
@@ -203,7 +206,7 @@ pub(super) struct Client {
     effects: Vec<Effect>,
 }
 
-/// All clients of a plan: those of keys, then those that look up.
+/// All clients of a plan: those of keys, then those that look up, then those that ask other datacenters.
 pub(super) fn clients(plan: &Servers, key: [u8; 32]) -> Vec<Client> {
     let mut programs: Vec<(NodeIndex, Nanos, Box<dyn Program>)> = Vec::new();
     for (group, it) in plan.clients.iter().enumerate() {
@@ -223,6 +226,11 @@ pub(super) fn clients(plan: &Servers, key: [u8; 32]) -> Vec<Client> {
     for (group, it) in plan.lookups.iter().enumerate() {
         for (turn, on) in it.on.iter().enumerate() {
             programs.push((*on, it.at, lookup::program(group, it, turn)));
+        }
+    }
+    for (group, it) in plan.remote.iter().enumerate() {
+        for on in &it.on {
+            programs.push((*on, it.at, Box::new(remote::RemoteClient::new(group))));
         }
     }
     let client = |(number, (on, starts, program))| Client {
@@ -270,6 +278,11 @@ impl Cluster {
                 Effect::Fail(slot, failure) => self.fail(client, slot, failure),
                 Effect::Cancel(slot) => self.end_request(client, slot),
                 Effect::Set(timer, at) => self.set_alarm(client, timer, at),
+                Effect::Report(call) => {
+                    if let Some(gateway) = &mut self.gateway {
+                        gateway.calls.push(call);
+                    }
+                }
             }
         }
         self.clients[client as usize].effects = effects;

@@ -1,6 +1,6 @@
 //! An agent on its host: the tasks that wait for it, its alarm, and its outputs.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -8,11 +8,13 @@ use uwasa_catalog::agent::{Agent, Input, LinkId, Member, MemberStatus, Output, R
 use uwasa_catalog::api::RequestContext;
 use uwasa_catalog::entry::Coordinate;
 use uwasa_catalog::local::{Item, Job, OUTPUT_MAX, Record};
-use uwasa_catalog::rpc::{Hello, Message, RpcRequest};
+use uwasa_catalog::rpc::{Message, RpcRequest};
 use uwasa_core::rng::Rng;
 
+use super::super::tcp::Readable;
 use super::app::Slot;
 use super::disk::Disk;
+use super::gateway::{Inbound, Outbound};
 use super::observe::Told;
 use super::orders::Order;
 use super::service::Instance;
@@ -21,7 +23,8 @@ use crate::expect::seconds;
 use crate::fact::{Health, HostState};
 use crate::scenario::{Nanos, NodeIndex, Servers};
 
-pub(super) const DATACENTER: &str = "dc1";
+/// The name of a datacenter that is the only one.
+const DATACENTER: &str = "dc1";
 
 /// Who waits for the response to a request.
 #[derive(Clone, Copy)]
@@ -35,10 +38,9 @@ pub(super) enum Caller {
 /// Work for an agent's process.
 pub(super) enum Task {
     Input(Input),
-    /// A peer has connected and greeted.
-    Accept(u32, Box<Hello>),
-    /// Something has arrived at this end of a link; `None`: the link has ended.
-    Receive(u32, u8, Option<Message>),
+    Read(Readable),
+    /// The same from another datacenter.
+    ReadWan(Inbound),
     Submit(Caller, Box<RpcRequest>),
     /// The result of a check's run.
     Finish(Box<Job>, Health),
@@ -48,7 +50,7 @@ pub(super) enum Task {
 
 impl Task {
     const fn needs_socket(&self) -> bool {
-        matches!(self, Self::Accept(..) | Self::Receive(..) | Self::Input(Input::Connected { .. }))
+        matches!(self, Self::Read(_) | Self::ReadWan(_))
     }
 }
 
@@ -61,6 +63,8 @@ pub(super) struct Process {
     unsent: Vec<Output>,
     /// The link and the side behind each of the agent's ids.
     pub(super) links: BTreeMap<LinkId, (u32, u8)>,
+    /// Its links to and from other datacenters.
+    pub(super) wan_links: BTreeSet<LinkId>,
     pub(super) callers: BTreeMap<RequestId, Caller>,
     /// Runs of checks that wait for their timeout.
     pub(super) hung_checks: BTreeMap<u32, Job>,
@@ -86,6 +90,7 @@ impl Process {
             unread: Vec::new(),
             unsent: Vec::new(),
             links: BTreeMap::new(),
+            wan_links: BTreeSet::new(),
             callers: BTreeMap::new(),
             hung_checks: BTreeMap::new(),
             wake: Nanos::MAX,
@@ -117,6 +122,8 @@ pub(super) struct Host {
     pub(super) saved: Vec<(Item, Record)>,
     /// The members that agents have been told of it; all agents share them.
     pub(super) members: Vec<(MemberStatus, SocketAddr, Arc<Member>)>,
+    /// Its address in the WAN pool, if it can run a server of a federation.
+    pub(super) wan_addr: Option<SocketAddr>,
     pub(super) instances: Vec<Instance>,
     pub(super) clients: Vec<u32>,
     pub(super) reaches_quorum: bool,
@@ -129,7 +136,11 @@ impl Host {
     pub(super) fn new(name: &str, is_server: bool, plan: &Servers, rng: Rng) -> Self {
         const BODY_BYTES: usize = 512 * 1_024;
         let context = RequestContext {
-            datacenter: DATACENTER.into(),
+            datacenter: plan
+                .federation
+                .as_ref()
+                .map_or(DATACENTER, |it| &it.names[it.index])
+                .into(),
             node: name.into(),
             pretty: false,
             value_bytes_max: BODY_BYTES,
@@ -149,6 +160,7 @@ impl Host {
             disk: Disk::default(),
             saved: Vec::new(),
             members: Vec::new(),
+            wan_addr: None,
             instances: Vec::new(),
             clients: Vec::new(),
             reaches_quorum: false,
@@ -159,6 +171,17 @@ impl Host {
 
     pub(super) fn agent(&self) -> Option<&Agent> {
         self.process.as_ref().map(|process| &process.agent)
+    }
+
+    /// Queues a task for its agent, if one runs. Returns whether that was idle.
+    pub(super) fn give(&mut self, task: Task) -> bool {
+        let Some(process) = &mut self.process else { return false };
+        if task.needs_socket() && (self.state == HostState::Blocked || !process.unread.is_empty()) {
+            process.unread.push(task);
+            return false;
+        }
+        process.tasks.push_back(task);
+        process.tasks.len() == 1
     }
 
     /// Its agent, if that is a server.
@@ -174,14 +197,7 @@ impl Cluster {
 
     /// Queues a task for the agent of a host, if one runs.
     pub(super) fn give(&mut self, host: NodeIndex, task: Task) {
-        let it = &mut self.hosts[host as usize];
-        let Some(process) = &mut it.process else { return };
-        if task.needs_socket() && (it.state == HostState::Blocked || !process.unread.is_empty()) {
-            process.unread.push(task);
-            return;
-        }
-        process.tasks.push_back(task);
-        if process.tasks.len() == 1 {
+        if self.hosts[host as usize].give(task) {
             self.runnable.push(host);
         }
     }
@@ -253,8 +269,8 @@ impl Cluster {
                 }
             }
             Task::Input(input) => process.agent.handle(input, now),
-            Task::Accept(link, peer) => self.accept(host, link, *peer, around),
-            Task::Receive(link, side, message) => self.receive(host, (link, side), message, now),
+            Task::Read(readable) => self.read(host, readable, around),
+            Task::ReadWan(inbound) => self.read_wan(host, inbound, now),
             Task::Submit(caller, request) => {
                 if self.is_awaited(caller)
                     && let Some(process) = self.process(host)
@@ -296,6 +312,12 @@ impl Cluster {
             {
                 process.unsent.push(output);
             }
+            Output::Dial(id, to) if process.agent.peer_datacenter(id) != it.context.datacenter => {
+                process.wan_links.insert(id);
+                let greeting = Box::new(process.agent.hello_for(id));
+                self.pass_out(host, Outbound::Dial(id, to, greeting));
+            }
+            Output::JoinWan(to) => self.pass_out(host, Outbound::Join(to)),
             Output::Dial(id, to) => self.dial(host, id, to, around),
             Output::Close(id) => self.close(host, id, around),
             Output::Send(id, message) => self.send(host, id, message, around),
@@ -326,7 +348,10 @@ impl Cluster {
             Output::SessionEnded(session, cause) => {
                 self.ledger.end_session(host, session, cause, &mut self.facts);
             }
-            Output::LeaveGossip => self.orders.push(Order::LeaveGossip(host)),
+            Output::LeaveGossip => {
+                self.pass_out(host, Outbound::Leave);
+                self.orders.push(Order::LeaveGossip(host));
+            }
             Output::Left => {
                 let (life, after) = (it.life, process.exit_after);
                 self.orders.push(Order::Exit { host, life, after });

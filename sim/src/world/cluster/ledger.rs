@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
 
 use super::Facts;
 use super::service::{health, worst};
-use crate::fact::{Agreed, Health, ServerFact, SessionEnd, Version};
+use crate::fact::{Agreed, Health, ServerFact, SessionEnd, Version, WriteId};
 use crate::scenario::{LookupKind, NodeIndex, Scenario, Servers, Verb, Watched};
 
 pub(super) const SERF_HEALTH: &str = "serfHealth";
@@ -59,6 +59,8 @@ pub(super) struct Ledger {
     rows: u64,
     /// The last value that a client has drawn.
     last_value: u64,
+    /// The position of the datacenter, if there are several.
+    datacenter: Option<usize>,
 }
 
 /// The content of a key, for [`Version`].
@@ -91,7 +93,7 @@ fn listed(store: &Store, node: &str, service: &str) -> Option<Health> {
 }
 
 /// The API redirects paths with empty or dot segments, so a key such as `/a` is stored under an escaped name.
-fn stored_key(key: &str) -> String {
+pub(super) fn stored_key(key: &str) -> String {
     let path = format!("/{key}");
     if clean(path.as_bytes()) == path.as_bytes() {
         return key.to_owned();
@@ -102,7 +104,8 @@ fn stored_key(key: &str) -> String {
 impl Ledger {
     pub(super) fn new(scenario: &Scenario, plan: &Servers) -> Self {
         let keys = plan.keys.iter().map(|key| stored_key(key)).collect();
-        let mut ledger = Self { keys, ..Self::default() };
+        let datacenter = plan.federation.as_ref().map(|it| it.index);
+        let mut ledger = Self { keys, datacenter, ..Self::default() };
         for (host, spec) in (0..).zip(scenario.members()) {
             ledger.hosts.insert(spec.name.to_lowercase(), host);
             ledger.listings.push(Listing { name: spec.name.clone(), ..Listing::default() });
@@ -145,8 +148,13 @@ impl Ledger {
 
     /// A value that no other write has.
     pub(super) fn new_value(&mut self) -> u64 {
+        self.new_value_for(self.datacenter.unwrap_or(0))
+    }
+
+    /// The same for a write to this datacenter.
+    pub(super) fn new_value_for(&mut self, to: usize) -> u64 {
         self.last_value += 1;
-        self.last_value
+        self.datacenter.map_or(self.last_value, |from| WriteId::new(self.last_value, from, to).0)
     }
 
     /// The modify index of an acknowledged write, which its response does not tell; 0: no server has committed it.

@@ -42,7 +42,8 @@ impl Cluster {
                 it.disk.lose_power(&mut it.rng);
             }
         }
-        self.follow_links(around);
+        self.tcp(around.fabric).follow_hosts();
+        self.gateway.iter_mut().for_each(|gateway| gateway.hosts_changed = true);
         for host in hosts {
             let presence = around.fabric.presence(host);
             if presence.is_up() && presence.life != self.hosts[host as usize].life {
@@ -169,7 +170,11 @@ impl Cluster {
             return Arc::clone(member);
         }
         let (id, port) = (node_id(subject, it.generation), it.is_server.then_some(addr.port()));
-        let member = Arc::new(Member::new(&it.context.node, addr.ip(), status, &id, port));
+        let member = Member::new(&it.context.node, addr.ip(), status, &id, port);
+        let member = Arc::new(match it.wan_addr.filter(|_| it.is_server) {
+            Some(addr) => member.with_wan_addr(addr),
+            None => member,
+        });
         it.members.push((status, addr, Arc::clone(&member)));
         member
     }

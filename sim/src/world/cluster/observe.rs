@@ -6,7 +6,7 @@ use uwasa_catalog::store::Store;
 
 use super::Cluster;
 use super::service::health;
-use crate::fact::{Registered, ServerFact, Sight};
+use crate::fact::{Registered, ServerFact, Sight, WriteId};
 use crate::scenario::NodeIndex;
 
 /// How many of the entries that a server applies when it starts are reported.
@@ -60,6 +60,9 @@ impl Cluster {
         for entry in from + 1..=index {
             if let Some(agreed) = self.ledger.agree(replica, entry, is_first) {
                 facts.tell(host, ServerFact::Agreed(agreed));
+                if let Some((gateway, value)) = self.gateway.as_mut().zip(agreed.value) {
+                    gateway.applied.push(((cluster, agreed.index), WriteId(value)));
+                }
             }
         }
         if std::mem::replace(&mut told.reached, index) != index {

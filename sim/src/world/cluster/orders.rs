@@ -151,7 +151,7 @@ impl World<'_> {
     }
 
     /// Lets the cluster act, runs the agents that got tasks, and tells the listeners what has happened.
-    fn with_cluster(&mut self, act: impl FnOnce(&mut Cluster, &mut Around<'_>)) {
+    pub(super) fn with_cluster(&mut self, act: impl FnOnce(&mut Cluster, &mut Around<'_>)) {
         let Some(cluster) = &mut self.cluster else { return };
         let scenario = self.resolved.as_deref().unwrap_or(self.scenario);
         let mut around = Around {

@@ -1,6 +1,6 @@
 //! Ground truth about who can reach whom: the servers that are cut off, and the hosts that reach a quorum.
 
-use super::link::is_path;
+use super::super::tcp::is_path;
 use super::{Around, Cluster};
 use crate::fact::{HostState, ServerFact};
 use crate::scenario::NodeIndex;

@@ -18,6 +18,8 @@ const OUTPUT_INTERVAL: Nanos = 300 * SECOND;
 /// The address of the instances on the first host. Gossip addresses can move or differ only by port, so they would not tell
 /// which host a DNS answer means.
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(100, 64, 0, 0);
+/// The bits of an address that tell the host. Those above tell the datacenter.
+const HOST_BITS: u32 = 17;
 
 /// The instance of a service on one host. A host's instances are sorted by service.
 pub(super) struct Instance {
@@ -42,7 +44,17 @@ pub(super) fn place(plan: &Servers, hosts: &mut [Host]) {
 }
 
 pub(super) fn host_at(address: Ipv4Addr) -> NodeIndex {
-    address.to_bits().wrapping_sub(FIRST_ADDRESS.to_bits())
+    address.to_bits() & ((1 << HOST_BITS) - 1)
+}
+
+pub(super) fn datacenter_at(address: Ipv4Addr) -> usize {
+    (address.to_bits().wrapping_sub(FIRST_ADDRESS.to_bits()) >> HOST_BITS) as usize
+}
+
+fn address_of(host: NodeIndex, plan: &Servers) -> Ipv4Addr {
+    let datacenter =
+        plan.federation.as_ref().and_then(|it| u32::try_from(it.index).ok()).unwrap_or(0);
+    Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + (datacenter << HOST_BITS) + host)
 }
 
 pub(super) const fn status(health: Health) -> &'static str {
@@ -117,7 +129,7 @@ pub(super) fn local_state(
     let services = it.instances.iter().map(|instance| {
         let service = &plan.services[instance.service as usize];
         let (id, name) = (service.name.clone(), service.name.clone());
-        let address = Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + host).to_string();
+        let address = address_of(host, plan).to_string();
         let checks = definitions(&name, &service.checks);
         let service = entry::Service { id, name, address, port: 80, ..entry::Service::default() };
         ServiceDefinition { service, checks }.into()

@@ -4,11 +4,11 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _};
+use uwasa_catalog::api::RequestContext;
 use uwasa_catalog::dns::Settings;
 use uwasa_catalog::rpc::{DnsQuestion, RpcRequest, Staleness};
 
 use super::super::SECOND;
-use super::super::host::DATACENTER;
 use crate::scenario::{AgentSettings, Nanos};
 
 const DOMAIN: &str = "consul";
@@ -16,11 +16,15 @@ const TYPE_A: u16 = 1;
 const CLASS_IN: u16 = 1;
 const NXDOMAIN: u16 = 3;
 
-/// A query over TCP for `SERVICE.service.consul`, as the agent on `node` passes it on.
-pub(super) fn query(service: &str, node: &str, agent: &AgentSettings) -> RpcRequest {
+/// A query over TCP for these labels under `consul`, as the agent with this context passes it on.
+pub(super) fn query(
+    labels: &[&str],
+    context: &RequestContext,
+    agent: &AgentSettings,
+) -> RpcRequest {
     let mut message = Vec::new();
     [1, 0, 1, 0, 0, 0].into_iter().for_each(|field| message.put_u16(field));
-    for label in [service, "service", DOMAIN, ""] {
+    for label in labels.iter().chain(&[DOMAIN, ""]) {
         message
             .put_u8(u8::try_from(label.len()).expect("the scenario was validated: it is a label"));
         message.put_slice(label.as_bytes());
@@ -30,7 +34,7 @@ pub(super) fn query(service: &str, node: &str, agent: &AgentSettings) -> RpcRequ
     let settings = Settings {
         domain: DOMAIN.into(),
         alt_domain: String::new(),
-        datacenter: DATACENTER.into(),
+        datacenter: context.datacenter.clone(),
         node_ttl: 0,
         service_ttl: agent
             .service_ttl
@@ -46,7 +50,7 @@ pub(super) fn query(service: &str, node: &str, agent: &AgentSettings) -> RpcRequ
         node_meta_txt: true,
         recurses: false,
     };
-    let mut question = DnsQuestion::new(message.into(), settings, node);
+    let mut question = DnsQuestion::new(message.into(), settings, &context.node);
     question.by_datagram = false;
     question.staleness = match agent.max_stale {
         _ if !agent.allow_stale => Staleness::Leader,

@@ -107,7 +107,7 @@ impl KeyUser {
 }
 
 /// The modify index and the value of a key; both are 0 if it is absent.
-fn row(answer: &Answer) -> (u64, u64) {
+pub(super) fn row(answer: &Answer) -> (u64, u64) {
     let value = |body: &Bytes| body[..].try_into().map_or(0, u64::from_le_bytes);
     answer.body.as_ref().map_or((0, 0), |body| (answer.index, value(body)))
 }

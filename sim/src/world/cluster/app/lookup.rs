@@ -121,11 +121,8 @@ impl Program for Resolver {
         {
             self.finish(Ok(hosts.clone()), true, io);
         } else {
-            let query = dns::query(
-                &io.plan.services[service as usize].name,
-                &io.context.node,
-                &io.plan.agent,
-            );
+            let labels = [&io.plan.services[service as usize].name, "service"];
+            let query = dns::query(&labels, io.context, &io.plan.agent);
             io.send(Slot::Main, Ok(query), group.timeout);
         }
     }

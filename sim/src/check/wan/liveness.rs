@@ -1,0 +1,137 @@
+//! `fails_fast`: a request to a datacenter that is cut off ends within 3 s. `wan_recovers`: from 10 s after a cut has
+//! healed, requests are answered. Both are judged only while the datacenters themselves are stable.
+
+use std::collections::BTreeMap;
+
+use uwasa_core::time::SECOND;
+
+use crate::base::seconds;
+use crate::check::Finding;
+use crate::fact::{CallResult, RemoteCall, WanFact, WanPath};
+use crate::scenario::{Nanos, RemoteClients, RemoteVerb};
+
+const FAILS_WITHIN: Nanos = 3 * SECOND;
+const RECOVERS_WITHIN: Nanos = 10 * SECOND;
+/// How long a datacenter must have been stable: by then its agents have left their failed servers.
+const SETTLED_AFTER: Nanos = 10 * SECOND;
+/// A client that gives up sooner may only have met a slow disk.
+const TIMEOUT_MIN: Nanos = 10 * SECOND;
+
+#[derive(Debug)]
+pub(super) struct Liveness {
+    pub(super) fails_fast: Finding,
+    pub(super) recovers: Finding,
+    /// Each path, and since when it is of its kind.
+    paths: BTreeMap<(usize, usize), (WanPath, Nanos)>,
+    stable_since: Vec<Option<Nanos>>,
+    oldest_server: Vec<Nanos>,
+    /// When the last request between two datacenters began that was answered.
+    answered: BTreeMap<(usize, usize), Nanos>,
+}
+
+impl Liveness {
+    pub(super) fn new(datacenters: usize) -> Self {
+        Self {
+            fails_fast: Finding::default(),
+            recovers: Finding::default(),
+            paths: BTreeMap::new(),
+            stable_since: vec![None; datacenters],
+            oldest_server: vec![Nanos::MAX; datacenters],
+            answered: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn hear(&mut self, at: Nanos, fact: &WanFact) {
+        match *fact {
+            WanFact::Path { from, to, path } => drop(self.paths.insert((from, to), (path, at))),
+            WanFact::Stable { datacenter, is_stable } => {
+                self.stable_since[datacenter] = is_stable.then_some(at)
+            }
+            WanFact::OldestServer { datacenter, since } => self.oldest_server[datacenter] = since,
+            _ => {}
+        }
+    }
+
+    fn path(&self, from: usize, to: usize) -> (WanPath, Nanos) {
+        self.paths.get(&(from, to)).copied().unwrap_or((WanPath::Cut, 0))
+    }
+
+    fn is_settled(&self, datacenter: usize, at: Nanos) -> bool {
+        self.stable_since[datacenter].is_some_and(|since| since + SETTLED_AFTER <= at)
+    }
+
+    /// The round-trip time, if `to` must answer a request that begins then. One side must still run a server that knew
+    /// the other: servers that have all restarted during a cut meet again only by `retry_join_wan`.
+    fn must_answer(&self, from: usize, to: usize, began: Nanos) -> Option<Nanos> {
+        let (WanPath::Clear { round_trip }, since) = self.path(from, to) else { return None };
+        let oldest = self.oldest_server[from].min(self.oldest_server[to]);
+        let is_known = self.answered.get(&(from, to)).is_some_and(|at| oldest <= *at);
+        (is_known && since + RECOVERS_WITHIN <= began && self.is_settled(to, began))
+            .then_some(round_trip)
+    }
+
+    /// By when a request must have ended, if one of its datacenters is cut off and the others must answer.
+    fn deadline(&self, from: usize, targets: &[usize], began: Nanos) -> Option<Nanos> {
+        let (mut cut_at, mut round_trips) = (None, 0);
+        for to in targets {
+            match self.path(from, *to) {
+                (WanPath::Cut, since) => cut_at = cut_at.max(Some(since)),
+                _ => round_trips += self.must_answer(from, *to, began)?,
+            }
+        }
+        Some(cut_at?.max(began) + FAILS_WITHIN + round_trips)
+    }
+
+    pub(super) fn judge<'a>(
+        &mut self,
+        (from, group): (usize, &RemoteClients),
+        call: &RemoteCall,
+        name: &dyn Fn(usize) -> &'a str,
+    ) {
+        let RemoteCall { began, ended, ref result, .. } = *call;
+        let targets: Vec<usize> =
+            group.datacenters.iter().copied().filter(|to| *to != from).collect();
+        let what = || {
+            let targets: Vec<&str> = targets.iter().map(|to| name(*to)).collect();
+            format!(
+                "a request from {} to {} that began at {:.3} s",
+                name(from),
+                targets.join(", "),
+                seconds(began)
+            )
+        };
+        let is_judged = !matches!(result, CallResult::Interrupted | CallResult::NoAgent)
+            && self.is_settled(from, began);
+        if let Some(deadline) = self.deadline(from, &targets, began).filter(|_| is_judged) {
+            if ended > deadline {
+                let took = seconds(ended - began);
+                self.fails_fast.violate(ended, || {
+                    format!("{} took {took:.3} s, although the link was cut", what())
+                });
+            } else if *result != CallResult::Timeout {
+                self.fails_fast.exercise();
+            }
+        }
+        let must_answer = !targets.is_empty()
+            && targets.iter().all(|to| self.must_answer(from, *to, began).is_some());
+        if is_judged
+            && must_answer
+            && (*result != CallResult::Timeout || group.timeout >= TIMEOUT_MIN)
+        {
+            self.recovers.exercise();
+            if *result != CallResult::Ok {
+                let how = if let CallResult::Error(text) = result { text } else { "timeout" };
+                self.recovers
+                    .violate(ended, || format!("{} failed on a working link: {how}", what()));
+            }
+        }
+        // An unknown datacenter is NXDOMAIN in DNS, so there only instances show who has answered.
+        let is_lookup = matches!(group.verb, RemoteVerb::Dns | RemoteVerb::Failover);
+        for to in if is_lookup { &call.origins } else { &targets }
+            .iter()
+            .filter(|_| *result == CallResult::Ok)
+        {
+            self.answered.insert((from, *to), began);
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! What happens between datacenters. Datacenters are positions in the scenario's list.
+
+use super::{CallResult, Deed};
+use crate::base::Nanos;
+
+/// The value of a write in a federation. It is unique, and names the datacenter that the write is meant for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct WriteId(pub(crate) u64);
+
+impl WriteId {
+    /// In decimal, so that messages show its parts: 70102 is write 7 of datacenter 1 to datacenter 2.
+    pub(crate) const fn new(number: u64, from: usize, to: usize) -> Self {
+        Self(number * 10_000 + (from as u64 + 1) * 100 + to as u64 + 1)
+    }
+
+    pub(crate) const fn datacenter(self) -> usize {
+        ((self.0 % 100) as usize).wrapping_sub(1)
+    }
+}
+
+/// A finished request of a client in `Servers::remote`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct RemoteCall {
+    /// The client's position among those of its datacenter.
+    pub(crate) client: u32,
+    /// The position of its group in `Servers::remote`.
+    pub(crate) group: usize,
+    pub(crate) began: Nanos,
+    pub(crate) ended: Nanos,
+    /// SERVFAIL is an error; NXDOMAIN is not.
+    pub(crate) result: CallResult,
+    /// The datacenters whose values or instances are in the answer.
+    pub(crate) origins: Vec<usize>,
+    /// What was written or read.
+    pub(crate) key: Option<KeyAccess>,
+}
+
+/// A successful write or read of a key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct KeyAccess {
+    /// The key's position in the `names` of the group.
+    pub(crate) name: usize,
+    /// The modify index that a read returned.
+    pub(crate) index: u64,
+    pub(crate) value: u64,
+    pub(crate) deed: Deed,
+}
+
+/// The state of the network between the running servers of two datacenters.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum WanPath {
+    /// No server reaches any of the other side.
+    Cut,
+    /// Some do not, or packets are lost or very late.
+    Impaired,
+    /// All reach each other, within this round-trip time.
+    Clear { round_trip: Nanos },
+}
+
+/// Something that concerns more than one datacenter.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum WanFact {
+    /// A server has applied a client's write, at this index of this Raft cluster.
+    Applied {
+        datacenter: usize,
+        entry: (u64, u64),
+        write: WriteId,
+    },
+    Call {
+        from: usize,
+        call: RemoteCall,
+    },
+    /// The path changes; at first it is cut.
+    Path {
+        from: usize,
+        to: usize,
+        path: WanPath,
+    },
+    /// A datacenter has a leader and no open fault from now on, or it no longer has. Any change of a process or of the
+    /// leader starts the time anew.
+    Stable {
+        datacenter: usize,
+        is_stable: bool,
+    },
+    /// The server that has run longest in a datacenter is another one, which started then.
+    OldestServer {
+        datacenter: usize,
+        since: Nanos,
+    },
+}

@@ -1,0 +1,21 @@
+//! How the requests to other datacenters fared.
+
+use crate::scenario::Nanos;
+
+/// What one group of `Servers::remote` experienced in one run.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Route {
+    /// Requests that ended before the run did.
+    pub requests: u64,
+    /// Those that ended with an error, SERVFAIL or the client's timeout.
+    pub failed: u64,
+    /// The longest time until an answer.
+    pub slowest_answer: Option<Nanos>,
+    /// The longest time until a failure.
+    pub slowest_failure: Option<Nanos>,
+    /// The longest time of one client from the start of a failed request to its next answer, or to its last failure.
+    pub outage: Nanos,
+    /// The longest time from the end of a cut to the next answer of a client whose requests had failed.
+    pub recovery: Option<Nanos>,
+}

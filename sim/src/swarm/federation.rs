@@ -1,0 +1,230 @@
+//! Random scenarios with several datacenters: each is one of [`generate_cluster`], the WAN between them is cut and healed,
+//! and clients ask across it.
+
+use std::collections::BTreeSet;
+
+use toml::{Table, Value};
+use uwasa_catalog::mutant::Mutant;
+
+use super::clients::SERVICE;
+use super::document::{Document, share, span, table, texts, whole};
+use super::draft::name;
+use super::draw::{Dice, Draws, MILLISECOND, SECOND};
+use super::{Bounds, Generated, generate_cluster, in_time};
+use crate::scenario::{Nanos, parse_duration};
+
+const DATACENTERS: u64 = 6_001;
+const NETWORK: u64 = 6_002;
+const FAULTS: u64 = 6_003;
+const CLIENTS: u64 = 6_004;
+/// Faults of the WAN lie between these times. The run goes on until `wan_recovers` has judged their end.
+const FIRST_FAULT: Nanos = 5 * SECOND;
+const LAST_HEAL: Nanos = 40 * SECOND;
+const DURATION_MIN: Nanos = 55 * SECOND;
+
+type Labels = BTreeSet<&'static str>;
+
+struct Datacenter {
+    name: String,
+    document: Document,
+    /// The hosts that start as servers, and those with the spare ones.
+    servers: usize,
+    hosts: usize,
+}
+
+impl Datacenter {
+    /// One of its servers in the WAN pool.
+    fn server(&self, dice: &mut Dice) -> (usize, String) {
+        let host = dice.index(self.servers);
+        (host, format!("{}.{}", name(host), self.name))
+    }
+
+    fn has_service(&self) -> bool {
+        self.document.blocks("service").next().is_some()
+    }
+}
+
+/// Whether a planted bug needs several datacenters.
+pub(super) fn has_mutant(name: &str) -> bool {
+    Mutant::WAN.iter().any(|(_, known)| *known == name)
+}
+
+/// Makes the scenario of a seed that has three datacenters, or now and then two or four. It depends on nothing else but
+/// `bounds`, which hold for each datacenter, and the parser accepts it.
+#[must_use]
+pub fn generate_federation(seed: u64, bounds: &Bounds) -> Generated {
+    let (draws, mut labels, mut duration) = (Draws::new(seed), Labels::new(), DURATION_MIN);
+    let mut dice = draws.of(DATACENTERS);
+    let (label, count) = dice.weighted(&[
+        (1, ("datacenters: two", 2)),
+        (8, ("datacenters: three", 3)),
+        (1, ("datacenters: four", 4)),
+    ]);
+    labels.insert(label);
+    let mut all: Vec<_> = (1..=count)
+        .map(|number| datacenter(number, &mut dice, bounds, (&mut labels, &mut duration)))
+        .collect();
+    let mut wan = Document(table([("network", network(&mut draws.of(NETWORK), &mut labels))]));
+    wan.set_blocks("fault", faults(&mut draws.of(FAULTS), &all, &mut labels));
+    let mut dice = draws.of(CLIENTS);
+    for from in 0..count {
+        let own = all[from].document.blocks("work").cloned();
+        let works = own.chain(clients(&mut dice, from, &all, &mut labels)).collect();
+        all[from].document.set_blocks("work", works);
+    }
+    let mut document = Document(table([
+        ("title", format!("Swarm with datacenters, seed {seed}").into()),
+        ("description", "Made by sim swarm.".into()),
+        ("duration", span(duration)),
+        ("wan", Value::Table(wan.0)),
+    ]));
+    document.set_blocks("datacenter", all.into_iter().map(|it| it.document.0).collect());
+    Generated { seed, document, labels }
+}
+
+fn datacenter(
+    number: usize,
+    dice: &mut Dice,
+    bounds: &Bounds,
+    (labels, duration): (&mut Labels, &mut Nanos),
+) -> Datacenter {
+    let Generated { mut document, labels: own, .. } =
+        generate_cluster(u64::from_le_bytes(dice.bytes()), bounds);
+    labels.extend(own.into_iter().filter(|label| !label.starts_with("calm")));
+    let [_, _, length] = ["title", "description", "duration"].map(|key| document.0.remove(key));
+    *duration = length.and_then(|it| parse_duration(it.as_str()?).ok()).unwrap_or(0).max(*duration);
+    if dice.percent(40) {
+        // The liveness of the WAN is judged only beside a stable datacenter.
+        labels.insert("datacenter without faults");
+        let clients = document
+            .blocks("work")
+            .filter(|block| block.contains_key("clients"))
+            .cloned()
+            .collect();
+        document.set_blocks("work", clients);
+        document.set_blocks("fault", Vec::new());
+    }
+    let count = |key| {
+        let count = document.0.get("servers").and_then(|it| it.get(key)?.as_integer());
+        count.and_then(|it| usize::try_from(it).ok()).unwrap_or(0)
+    };
+    let (name, servers, spare) = (format!("dc{number}"), count("count"), count("spare"));
+    document.0.insert("name".into(), name.as_str().into());
+    Datacenter { name, document, servers, hosts: servers + spare }
+}
+
+fn network(dice: &mut Dice, labels: &mut Labels) -> Value {
+    let latency = if dice.percent(10) {
+        labels.insert("WAN round trip of 1 s");
+        500 * MILLISECOND
+    } else {
+        dice.pick(&[2, 20, 40, 150]) * MILLISECOND
+    };
+    let mut network = table([("latency", span(latency))]);
+    if dice.percent(10) {
+        labels.insert("WAN loss");
+        network.insert("loss".into(), share(dice.pick(&[10_000, 50_000])));
+    }
+    Value::Table(network)
+}
+
+fn faults(dice: &mut Dice, all: &[Datacenter], labels: &mut Labels) -> Vec<Table> {
+    let mut faults = Vec::new();
+    for _ in 0..dice.number(1, 5) {
+        let length = dice.pick(&[1, 3, 6, 12, 25]) * SECOND;
+        let at = dice.time(FIRST_FAULT, LAST_HEAL - length);
+        let first = dice.index(all.len());
+        let (one, other) = (&all[first], &all[(first + 1 + dice.index(all.len() - 1)) % all.len()]);
+        let between = |from: String, more: (&str, Value)| {
+            Value::Table(table([("from", from.into()), ("to", other.name.as_str().into()), more]))
+        };
+        let (label, key, value) = match dice.number(0, 9) {
+            0..=3 => ("WAN datacenter cut off", "partition", one.name.as_str().into()),
+            4 => ("WAN cut between two", "partition", texts([&one.name, &other.name])),
+            5 => {
+                ("WAN one-way cut", "cut", between(one.name.clone(), ("transport", "both".into())))
+            }
+            6..=7 => (
+                "WAN cut of one server",
+                "cut",
+                between(one.server(dice).1, ("transport", "both".into())),
+            ),
+            8 => (
+                "WAN cut of one transport",
+                "cut",
+                between(one.name.clone(), ("transport", dice.pick(&["udp", "tcp"]).into())),
+            ),
+            _ => (
+                "WAN degraded",
+                "degrade",
+                between(one.name.clone(), ("loss", share(dice.pick(&[100_000, 400_000])))),
+            ),
+        };
+        labels.insert(label);
+        faults.push((at, table([("at", span(at)), ("for", span(length)), (key, value)])));
+    }
+    if dice.percent(15) {
+        labels.insert("WAN address passes to another datacenter");
+        faults.extend(address_reuse(dice, all));
+    }
+    in_time(faults)
+}
+
+/// A server of the second datacenter moves, and one of another takes its WAN address at once.
+fn address_reuse(dice: &mut Dice, all: &[Datacenter]) -> [(Nanos, Table); 2] {
+    let (at, taker) =
+        (dice.time(FIRST_FAULT, LAST_HEAL), if all.len() == 2 { &all[0] } else { &all[2] });
+    let (host, mover) = all[1].server(dice);
+    let moves = |at, node: String, to: String| {
+        (
+            at,
+            table([
+                ("at", span(at)),
+                ("move", Value::Table(table([("node", node.into()), ("to", to.into())]))),
+            ]),
+        )
+    };
+    let freed = format!("10.0.0.{}", all[0].hosts + host + 1);
+    [moves(at, mover, "10.0.9.1".into()), moves(at + MILLISECOND, taker.server(dice).1, freed)]
+}
+
+/// The clients in one datacenter that ask the others.
+fn clients(dice: &mut Dice, from: usize, all: &[Datacenter], labels: &mut Labels) -> Vec<Table> {
+    let others = || all.iter().enumerate().filter(|(index, _)| *index != from).map(|(_, it)| it);
+    let mut blocks = Vec::new();
+    let mut add = |dice: &mut Dice, label, chance, mut block: Table| {
+        if dice.percent(chance) {
+            labels.insert(label);
+            block.extend(table([
+                ("at", span(2 * SECOND)),
+                ("clients", whole(1)),
+                ("every", span(dice.time(SECOND / 5, SECOND))),
+            ]));
+            blocks.push(block);
+        }
+    };
+    for to in others() {
+        let (target, keys) = (("datacenter", Value::from(to.name.as_str())), texts(["k/a", "k/b"]));
+        add(dice, "remote clients that write", 80, table([target.clone(), ("put", keys.clone())]));
+        let mode = dice.pick(&["default", "consistent", "stale"]).into();
+        add(
+            dice,
+            "remote clients that read",
+            50,
+            table([target.clone(), ("read", keys), ("mode", mode)]),
+        );
+        if to.has_service() {
+            add(dice, "remote clients that ask DNS", 40, table([target, ("dns", SERVICE.into())]));
+        }
+    }
+    if others().any(Datacenter::has_service) {
+        let targets = texts(others().map(|it| &it.name));
+        add(
+            dice,
+            "remote clients that fail over",
+            60,
+            table([("failover", targets), ("dns", SERVICE.into())]),
+        );
+    }
+    blocks
+}
