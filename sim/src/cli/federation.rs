@@ -95,6 +95,7 @@ impl<'a> Federation<'a> {
         }
         lines.push("all datacenters".into());
         lines.extend(summary::invariants(&self.whole.outcome, sets));
+        lines.extend(summary::notes(&self.whole.outcome));
         lines.extend(self.route_lines());
         lines.push(String::new());
         if let [only] = &self.whole.results[..] {

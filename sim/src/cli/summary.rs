@@ -211,7 +211,7 @@ pub(super) fn speed(Outcome { timing, .. }: &Outcome) -> String {
     )
 }
 
-fn notes(outcome: &Outcome) -> Vec<String> {
+pub(super) fn notes(outcome: &Outcome) -> Vec<String> {
     let mut lines = Vec::new();
     for note in outcome.notes.iter().take(ROWS_SHOWN) {
         let seeds = if outcome.seeds.len() == 1 || note.seeds == 0 {

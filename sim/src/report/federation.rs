@@ -10,7 +10,7 @@ use super::stats::seconds;
 use super::{ReportError, Run, first, html, invariants};
 use crate::base::folder;
 use crate::outcome::{LONGEST, Outcome, RouteFigures};
-use crate::scenario::{Measure, Scenario, fault_label};
+use crate::scenario::{Fault, FaultKind, Measure, NodeIndex, Scenario, fault_label, short};
 
 /// Most faults of the WAN that the page lists.
 const FAULTS_SHOWN: usize = 50;
@@ -154,15 +154,43 @@ impl Federation<'_> {
         page.element("p class=\"none\"", legend);
     }
 
+    /// A fault with the datacenters or servers that it separates.
+    fn label(self, index: u32, fault: &Fault) -> String {
+        let Scenario { nodes: servers, network, .. } = self.pool;
+        let side = |nodes: &[NodeIndex]| {
+            let name = |node: &NodeIndex| {
+                let region = servers[*node as usize].region;
+                let is_whole = (0..)
+                    .zip(servers)
+                    .all(|(other, it)| it.region != region || nodes.contains(&other));
+                if is_whole {
+                    &*network.regions[usize::from(region)]
+                } else {
+                    self.pool.node_name(*node)
+                }
+            };
+            let mut names: Vec<&str> = nodes.iter().map(name).collect();
+            names.dedup();
+            short(&names.join(", "), 80)
+        };
+        if let FaultKind::Partition { groups, .. } = &fault.kind {
+            return format!(
+                "partition: {}",
+                groups.iter().map(|it| side(it)).collect::<Vec<_>>().join(" | ")
+            );
+        }
+        if let FaultKind::Cut { from, to, .. } = &fault.kind {
+            let [from, to] = [from, to].map(|end| end.as_deref().map_or("all".to_owned(), side));
+            return format!("cut: {from} → {to}");
+        }
+        fault_label(self.pool, None, index)
+    }
+
     fn faults(self, page: &mut Page) {
         let faults = &self.pool.faults;
         let time = |at| format!("{} s", trimmed(seconds(at), 3));
-        let row = |(index, fault): (u32, &crate::scenario::Fault)| {
-            vec![
-                fault_label(self.pool, None, index),
-                time(fault.at),
-                fault.until.map_or("–".to_owned(), time),
-            ]
+        let row = |(index, fault): (u32, &Fault)| {
+            vec![self.label(index, fault), time(fault.at), fault.until.map_or("–".to_owned(), time)]
         };
         page.fold(
             "Faults of the WAN",

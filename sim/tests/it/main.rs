@@ -8,6 +8,7 @@ mod browser;
 mod cli;
 mod clusters;
 mod config_files;
+mod datacenters;
 mod determinism;
 mod files;
 mod folders;

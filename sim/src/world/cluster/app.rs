@@ -73,6 +73,9 @@ fn outcome(result: Result<Response, ClusterError>) -> Outcome {
     if let RpcResponse::Dns(body) = response {
         return Ok(Answer { body, index: 0 });
     }
+    if let RpcResponse::Done(Err(error)) = &response {
+        return Err(failed(error));
+    }
     let reply = response.into_reply().ok_or_else(|| failed(&ClusterError::UnexpectedResponse))?;
     let body = match reply.result {
         Ok(Body::Json(body) | Body::Value(body)) => Some(body),

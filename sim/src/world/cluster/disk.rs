@@ -114,6 +114,10 @@ impl Cluster {
         if lane == 0 && takes >= self.plan.election / SLOW {
             self.facts.tell(host, ServerFact::SyncsSlowly { takes });
         }
+        if let Some(gateway) = self.gateway.as_mut().filter(|_| takes > self.plan.election) {
+            gateway.disk_stalls_until =
+                gateway.disk_stalls_until.max(self.facts.now.saturating_add(takes));
+        }
         let life = self.hosts[host as usize].life;
         self.queue.push(self.facts.now.saturating_add(takes), Event::Disk { host, life, lane });
     }

@@ -46,6 +46,8 @@ pub(in crate::world) struct Gateway {
     pub(in crate::world) applied: Vec<((u64, u64), WriteId)>,
     /// A process or a host may be in another state.
     pub(in crate::world) hosts_changed: bool,
+    /// The end of the last disk job that takes longer than an election.
+    pub(super) disk_stalls_until: Nanos,
 }
 
 /// A host that can run a server.
@@ -118,9 +120,10 @@ impl World<'_> {
         Some(ServerHost { state, life: it.life, generation: it.generation })
     }
 
-    /// `None` unless there is one leader, and every agent that runs reaches a quorum.
+    /// `None` unless there is one leader, no disk stalls, and every agent that runs reaches a quorum.
     pub(in crate::world) fn constellation(&self) -> Option<Constellation> {
-        let hosts = &self.cluster.as_ref()?.hosts;
+        let Cluster { hosts, gateway, .. } = self.cluster.as_deref()?;
+        gateway.as_ref().filter(|it| it.disk_stalls_until <= self.now())?;
         let mut leaders = (0..).zip(hosts).filter_map(|(host, it)| {
             let replica = it.server()?.server()?.replica().filter(|it| it.is_leader())?;
             Some((host, replica.last().term))

@@ -14,6 +14,8 @@ use crate::scenario::{FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Serv
 const SAMPLE: Nanos = 20 * MILLISECOND;
 /// A slower link counts as impaired.
 const ROUND_TRIP_MAX: Nanos = SECOND;
+/// How long WAN gossip may keep the former address of a server.
+const MOVE: Nanos = 90 * SECOND;
 
 /// What was last reported of a datacenter.
 struct Seen {
@@ -63,7 +65,16 @@ impl Observer {
             oldest_server: Nanos::MAX,
             paths: vec![WanPath::Cut; plans.len()],
         };
-        Self { wan_changes, datacenters: scenarios.iter().zip(plans).map(seen).collect() }
+        let mut datacenters: Vec<Seen> = scenarios.iter().zip(plans).map(seen).collect();
+        for fault in &pool.faults {
+            if let FaultKind::Move { node, .. } = fault.kind {
+                let datacenter = usize::from(pool.nodes[node as usize].region);
+                datacenters[datacenter]
+                    .disturbances
+                    .push((fault.at, fault.at.saturating_add(MOVE)));
+            }
+        }
+        Self { wan_changes, datacenters }
     }
 
     /// Whether a fault of the WAN has begun or ended since the last call.

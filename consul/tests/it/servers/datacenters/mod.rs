@@ -1,6 +1,7 @@
 //! Federations of datacenters. What depends on exact times is tested in the simulator.
 
 mod cuts;
+mod frames;
 mod pools;
 mod queries;
 mod requests;

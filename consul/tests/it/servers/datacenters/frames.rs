@@ -1,0 +1,46 @@
+//! The bytes that a server of protocol level 3 exchanged with another datacenter stay readable.
+
+use bytes::{Buf as _, Bytes};
+use uwasa_catalog::rpc::{Message, RpcRequest, RpcResponse};
+
+const HELLO: u8 = 3;
+
+/// The greeting and the frames of one direction of a connection.
+fn messages(recorded: &'static [u8]) -> Vec<Message> {
+    let mut bytes = Bytes::from_static(recorded.strip_prefix(b"uwasa-s\x01").expect("a greeting"));
+    let mut all = Vec::new();
+    while bytes.has_remaining() {
+        let length = bytes.get_u32_le() as usize;
+        let kind = if all.is_empty() { HELLO } else { bytes.get_u8() };
+        all.push(Message::decode(kind, bytes.split_to(length)).unwrap().expect("a known kind"));
+    }
+    all
+}
+
+#[test]
+fn the_frames_of_level_3_are_read() {
+    let calls = messages(include_bytes!("../../../data/level-3/calls.bin"));
+    let replies = messages(include_bytes!("../../../data/level-3/replies.bin"));
+    assert!(
+        matches!(&calls[..2], [Message::Hello(it), Message::Ping(_)] if it.datacenter == "dc1" && it.level == 3)
+    );
+    assert!(matches!(&replies[0], Message::Hello(it) if it.datacenter == "dc4"));
+    let requests: Vec<&RpcRequest> = calls
+        .iter()
+        .filter_map(|it| if let Message::Call(_, it, _) = it { Some(&**it) } else { None })
+        .collect();
+    assert!(requests.iter().all(|it| it.datacenter() == "dc4"));
+    let [.., dns @ RpcRequest::Dns(_), execute @ RpcRequest::Api(_), RpcRequest::Gossip(_)] =
+        requests[..]
+    else {
+        panic!("{requests:?}")
+    };
+    for request in [dns, execute] {
+        assert!(
+            format!("{request:?}").contains("failover: Some("),
+            "the definition travels: {request:?}"
+        );
+    }
+    assert!(replies.iter().any(|it| matches!(it, Message::Reply(_, RpcResponse::Dns(Some(_))))));
+    assert!(replies.iter().any(|it| matches!(it, Message::Pong(_))));
+}

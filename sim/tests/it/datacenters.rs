@@ -1,0 +1,263 @@
+//! Scenarios with several datacenters: their files, what a cut does, their reports, and the planted bugs of federation.
+
+use std::path::Path;
+use std::process::{Command, Output};
+
+use rayon::prelude::*;
+use uwasa_sim::capsule::{Capsule, size};
+use uwasa_sim::check::{Standing, replay};
+use uwasa_sim::metrics::Route;
+use uwasa_sim::scenario::{Nanos, Scenario, parse};
+use uwasa_sim::shrink::{Limits, shrink};
+use uwasa_sim::swarm::trial::{run, run_text};
+use uwasa_sim::swarm::{Bounds, generate, generate_federation};
+use uwasa_sim::world::{Federated, play_federation};
+
+const SECOND: Nanos = 1_000_000_000;
+/// The clients of `eu`, in this order: a writer to `us`, a lookup there, and a failover to `us` and then `asia`.
+const THREE: &str = r#"
+title = "Three <b>"
+duration = "60s"
+nodes = 4
+servers = 3
+work = [{ at = "0s", put = "k", every = "300ms" }]
+
+[[datacenter]]
+name = "eu"
+work = [
+  { at = "12s", put = "k", datacenter = "us" },
+  { at = "12s", dns = "web", datacenter = "us" },
+  { at = "12s", dns = "web", failover = ["us", "asia"] },
+]
+
+[[datacenter]]
+name = "us"
+service = [{ name = "web", instances = 1 }]
+
+[[datacenter]]
+name = "asia"
+service = [{ name = "web", instances = 1 }]
+"#;
+const CUT: &str = "wan.fault=[{ at = '20s', for = '25s', partition = 'us' }]";
+
+fn parsed(text: &str, sets: &[&str]) -> Result<Scenario, String> {
+    let sets: Vec<String> = sets.iter().map(ToString::to_string).collect();
+    parse(text, Path::new("t.toml"), &sets).map_err(|errors| errors.to_string())
+}
+
+/// A run of [`THREE`] that violates no invariant.
+fn played(sets: &[&str]) -> Federated {
+    let run = play_federation(&parsed(THREE, sets).unwrap(), 1, None, &mut |_| {})
+        .expect("it has datacenters");
+    let broken: Vec<_> =
+        run.whole.result.invariants.iter().filter(|it| it.standing == Standing::Fail).collect();
+    assert!(broken.is_empty(), "{broken:?}");
+    run
+}
+
+fn routes(run: &Federated) -> &[Route; 3] {
+    run.routes[0][..].try_into().expect("three groups")
+}
+
+#[test]
+fn a_silent_datacenter_fails_fast_comes_back_soon_and_slows_no_local_request() {
+    let (cut, calm) = (played(&[CUT]), played(&[]));
+    let [put, dns, failover] = routes(&cut);
+    for route in [put, dns] {
+        assert!(route.failed > 20 && route.slowest_failure < Some(3 * SECOND), "{route:?}");
+        assert!(route.recovery.is_some_and(|time| time < 10 * SECOND), "{route:?}");
+    }
+    assert!(failover.failed == 0 && failover.slowest_answer < Some(3 * SECOND), "{failover:?}");
+    for name in ["right_datacenter", "at_most_once", "fails_fast", "wan_recovers", "linearizable"] {
+        let verdict = cut.whole.result.invariants.iter().find(|it| it.name == name);
+        assert_eq!(verdict.map(|it| it.standing), Some(Standing::Pass), "{name}");
+    }
+    for ((_, cut), (_, calm)) in cut.datacenters.iter().zip(&calm.datacenters) {
+        let (cut, calm) = (cut.as_ref().unwrap(), calm.as_ref().unwrap());
+        assert!(
+            cut.unanswered == calm.unanswered && cut.acknowledged.abs_diff(calm.acknowledged) <= 1
+        );
+    }
+}
+
+#[test]
+fn a_round_trip_of_one_second_is_no_cut() {
+    for route in routes(&played(&["wan.network.latency=500ms"])) {
+        assert!(route.failed == 0 && route.slowest_answer >= Some(SECOND), "{route:?}");
+    }
+}
+
+#[test]
+fn gossip_that_takes_a_datacenter_for_failed_stops_no_request() {
+    let udp = "wan.fault=[{ at = '15s', cut = { from = 'us', transport = 'udp' } }]";
+    let run = played(&[udp, "wan.config.tcp_pings=false", "duration=150s"]);
+    assert!(routes(&run).iter().all(|route| route.failed == 0 && route.requests > 200));
+}
+
+#[test]
+fn a_frozen_server_is_passed_over_and_no_own_leader_is_needed() {
+    let frozen = "datacenter[1].fault=[{ at = '20s', for = '30s', pause = 'follower' }]";
+    let no_quorum = "datacenter[0].fault=[{ at = '20s', crash = ['host1', 'host2'] }]";
+    for fault in [frozen, no_quorum] {
+        let run = played(&[fault]);
+        let [put, dns, _] = routes(&run);
+        assert!(
+            put.failed <= 1 && dns.failed <= 1 && put.requests > 50,
+            "{fault}: {put:?} {dns:?}"
+        );
+    }
+}
+
+#[test]
+fn a_run_does_not_depend_on_who_listens_and_datacenters_differ() {
+    let (scenario, run) = (parsed(THREE, &[CUT]).unwrap(), played(&[CUT]));
+    assert_eq!(replay::check(&scenario, 1, run.whole.result.trace_hash), Ok(()));
+    assert_ne!(run.whole.result.trace_hash, played(&[]).whole.result.trace_hash);
+    assert_ne!(run.datacenters[1].0.result.trace_hash, run.datacenters[2].0.result.trace_hash);
+}
+
+#[test]
+fn a_datacenter_overrides_the_defaults_and_adds_to_their_lists() {
+    let sets =
+        ["servers.election=2s", "datacenter[1].servers=1", "datacenter[2].nodes={ name = 'n{n}' }"];
+    let scenario = parsed(THREE, &sets).unwrap();
+    let all = scenario.datacenters();
+    let plans: Vec<_> = all.iter().map(|it| it.servers().unwrap()).collect();
+    assert_eq!(
+        plans.iter().map(|it| (it.count, it.election / SECOND)).collect::<Vec<_>>(),
+        [(3, 2), (1, 2), (3, 2)]
+    );
+    assert_eq!((plans[0].clients.len(), plans[0].remote.len(), all[2].node_name(3)), (1, 3, "n4"));
+    assert_eq!((scenario.node_name(3), scenario.node_name(4)), ("host1.us", "n1.asia"));
+    assert!(scenario.servers().is_none() && all[0].datacenters().is_empty());
+    let hash = |sets: &[&str]| parsed(THREE, sets).unwrap().config_hash;
+    assert_eq!(hash(&[]), hash(&["title=other"]));
+    for set in [CUT, "datacenter[2].nodes=5", "datacenter[0].work[0].datacenter=asia"] {
+        assert_ne!(hash(&[]), hash(&[set]), "{set}");
+    }
+}
+
+#[test]
+fn mistakes_name_their_key_and_remedy() {
+    for (set, message) in [
+        ("datacenter[1].name=eu", "datacenter[1].name: datacenter \"eu\" is defined twice"),
+        ("datacenter[1].name=../x", "lowercase letters, digits"),
+        ("datacenter[1].duration=5s", "write it at the top of the file"),
+        ("datacenter=[{ name = 'a' }]", "write 2 to 32 [[datacenter]] blocks"),
+        ("datacenter=3", "must be [[datacenter]] blocks"),
+        (
+            "datacenter[0].work[0].datacenter=mars",
+            "\"mars\" is unknown: write \"eu\", \"us\" or \"asia\"",
+        ),
+        ("datacenter[0].work[1].dns=db", "no service \"db\" is in us"),
+        (
+            "datacenter[0].work=[{ at = '1s', lock = 'l', datacenter = 'us' }]",
+            "cannot have `datacenter`",
+        ),
+        ("datacenter[0].sevrice=1", "did you mean `service`?"),
+        ("wan.latency=5ms", "wan.latency: unknown key: it belongs in `network`"),
+        ("wan.fault=[{ at = '1s', crash = 'us' }]", "go into the `fault` of their datacenter"),
+        (
+            "wan.fault=[{ at = '1s', partition = 'mars' }]",
+            "wan.fault[0].partition: unknown node \"mars\"",
+        ),
+    ] {
+        let error = parsed(THREE, &[set]).expect_err(set);
+        assert!(error.contains(message), "{set}: {error}");
+    }
+    let error = parsed(&THREE.replace("servers = 3", ""), &[]).unwrap_err();
+    assert!(error.contains("datacenter[0]: has no servers"), "{error}");
+    let single = "title = 't'\nduration = '9s'\nnodes = 1\nservers = 1\nwork = [{ at = '1s', put = 'k', datacenter = 'b' }]";
+    assert!(parsed(single, &[]).unwrap_err().contains("add [[datacenter]] blocks"));
+}
+
+#[test]
+fn the_report_has_each_datacenter_and_other_verbs_say_what_they_take() {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("datacenters");
+    let _none = std::fs::remove_dir_all(&dir);
+    std::fs::create_dir_all(&dir).unwrap();
+    std::fs::write(dir.join("three.toml"), THREE).unwrap();
+    let sim = |args: &[&str]| {
+        Command::new(env!("CARGO_BIN_EXE_sim")).current_dir(&dir).args(args).output().unwrap()
+    };
+    let said = |it: &Output| {
+        (
+            it.status.code(),
+            String::from_utf8_lossy(&[&it.stdout[..], &it.stderr].concat()).into_owned(),
+        )
+    };
+    let impossible = "datacenter[1].expect=[{ writes_unavailable = { at_most = '1ns' } }]";
+    let (code, text) = said(&sim(&["run", "three.toml", "--set", CUT, "--set", impossible]));
+    assert!(
+        code == Some(1)
+            && text.contains("eu → us: put \"k\"")
+            && text.contains("sim replay three.toml --seed 1"),
+        "{text}"
+    );
+    let read = |file: &str| std::fs::read_to_string(dir.join("reports/three").join(file)).unwrap();
+    let page = read("report.html");
+    assert!(
+        page.contains("Three &lt;b&gt;")
+            && page.contains("href=\"us/report.html\"")
+            && page.contains("MISS: 1 of 1")
+    );
+    let summary: serde_json::Value = serde_json::from_str(&read("federation.json")).unwrap();
+    let met: Vec<_> =
+        summary["datacenters"].as_array().unwrap().iter().map(|it| it["met"] == true).collect();
+    assert_eq!(
+        (&summary["schema"], &summary["met"], &met[..]),
+        (&1.into(), &false.into(), &[true, false, true][..])
+    );
+    assert!(
+        summary["routes"][0]["recovery_s"]["max"].is_number()
+            && read("us/summary.json").contains("writes_unavailable_s")
+    );
+    assert_eq!(said(&sim(&["replay", "three.toml", "--seed", "2"])).0, Some(0));
+    assert_eq!(
+        said(&sim(&["replay", "three.toml", "--seed", "2", "--set", impossible])).0,
+        Some(1)
+    );
+    for verb in [&["sweep", "three.toml"][..], &["compare", "three.toml", "three.toml"]] {
+        let (code, text) = said(&sim(verb));
+        assert!(code == Some(2) && text.contains("has several datacenters"), "{text}");
+    }
+}
+
+#[test]
+fn random_federations_are_valid_and_violate_nothing() {
+    (1..=200).into_par_iter().for_each(|seed| {
+        let text = generate_federation(seed, &Bounds::default()).document.render();
+        let scenario = parsed(&text, &[]).unwrap_or_else(|error| panic!("{error}\n{text}"));
+        if seed <= 6 {
+            assert_eq!(run(&scenario, seed).failures, []);
+        }
+    });
+}
+
+#[test]
+fn the_swarm_finds_each_planted_bug_and_its_scenario_shrinks() {
+    for (mutant, checker, first) in [
+        ("retries_remote_write", "at_most_once", 11),
+        ("trusts_wan_address", "right_datacenter", 12),
+    ] {
+        let bounds = Bounds { mutant: Some(mutant.into()), ..Bounds::default() };
+        let found = (first..first + 200).find_map(|seed| {
+            let text = generate(seed, &bounds).document.render();
+            let trial = run_text(&text, seed, checker)?;
+            Some(Capsule::new(&text, seed, trial.hash(), trial.failure(checker)?))
+        });
+        let capsule = found.unwrap_or_else(|| panic!("{mutant} is not found"));
+        let small = shrink(&capsule, Limits { runs: 16 }, &mut |_| {}).unwrap();
+        assert!(size(&small.scenario) < size(&capsule.scenario), "{}", small.scenario);
+        let healthy = small
+            .scenario
+            .replace(&format!("mutant = \"{mutant}\", "), "")
+            .replace(&format!(", mutant = \"{mutant}\""), "");
+        assert_eq!(
+            run_text(&healthy, small.seed, checker).unwrap().failures,
+            [],
+            "seed {}",
+            capsule.seed
+        );
+    }
+}
