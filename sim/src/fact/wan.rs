@@ -76,6 +76,11 @@ pub(crate) enum WanFact {
         to: usize,
         path: WanPath,
     },
+    /// Although the path is cut, a message of `to` has arrived at `from`.
+    Heard {
+        from: usize,
+        to: usize,
+    },
     /// A datacenter has a leader and no open fault from now on, or it no longer has. Any change of a process or of the
     /// leader starts the time anew.
     Stable {

@@ -33,7 +33,10 @@ impl Routes {
             WanFact::Path { from, to, path: WanPath::Cut } => drop(self.healed.remove(&(from, to))),
             WanFact::Path { from, to, .. } => drop(self.healed.entry((from, to)).or_insert(at)),
             WanFact::Call { from, ref call } => self.hear_call(from, call),
-            WanFact::Applied { .. } | WanFact::Stable { .. } | WanFact::OldestServer { .. } => {}
+            WanFact::Applied { .. }
+            | WanFact::Heard { .. }
+            | WanFact::Stable { .. }
+            | WanFact::OldestServer { .. } => {}
         }
     }
 

@@ -1,4 +1,4 @@
-//! `fails_fast`: a request to a datacenter that is cut off ends within 3 s. `wan_recovers`: from 10 s after a cut has
+//! `fails_fast`: a request to a datacenter that is cut off ends within 3 s of its last message. `wan_recovers`: from 10 s after a cut has
 //! healed, requests are answered. Both are judged only while the datacenters themselves are stable.
 
 use std::collections::BTreeMap;
@@ -44,6 +44,7 @@ impl Liveness {
     pub(super) fn hear(&mut self, at: Nanos, fact: &WanFact) {
         match *fact {
             WanFact::Path { from, to, path } => drop(self.paths.insert((from, to), (path, at))),
+            WanFact::Heard { from, to } => drop(self.paths.insert((from, to), (WanPath::Cut, at))),
             WanFact::Stable { datacenter, is_stable } => {
                 self.stable_since[datacenter] = is_stable.then_some(at)
             }

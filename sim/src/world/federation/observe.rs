@@ -14,8 +14,8 @@ use crate::scenario::{FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Serv
 const SAMPLE: Nanos = 20 * MILLISECOND;
 /// A slower link counts as impaired.
 const ROUND_TRIP_MAX: Nanos = SECOND;
-/// How long WAN gossip may keep the former address of a server.
-const MOVE: Nanos = 90 * SECOND;
+/// How long gossip may keep the former address or id of a server.
+const RENEWAL: Nanos = 90 * SECOND;
 
 /// What was last reported of a datacenter.
 struct Seen {
@@ -42,11 +42,16 @@ fn longest_delay(link: &Link) -> Option<Nanos> {
 }
 
 fn disturbances(scenario: &Scenario, plan: &Servers) -> Vec<(Nanos, Nanos)> {
-    let faults = scenario.faults.iter().map(|fault| {
+    let faults = (0..).zip(&scenario.faults).map(|(index, fault)| {
         use FaultKind::{Crash, Move, Rekey, Restart};
-        let is_instant =
-            matches!(fault.kind, Crash { .. } | Restart { .. } | Move { .. } | Rekey { .. });
-        (fault.at, if is_instant { fault.at } else { fault.until.unwrap_or(Nanos::MAX) })
+        let lasts = if plan.new_server(index).is_some() || matches!(fault.kind, Move { .. }) {
+            RENEWAL
+        } else if matches!(fault.kind, Crash { .. } | Restart { .. } | Rekey { .. }) {
+            0
+        } else {
+            return (fault.at, fault.until.unwrap_or(Nanos::MAX));
+        };
+        (fault.at, fault.at.saturating_add(lasts))
     });
     let actions = plan.actions.iter().map(|action| (action.at, action.until.unwrap_or(action.at)));
     let is_bad = |link| longest_delay(link).is_none_or(|delay| delay > 100 * MILLISECOND);
@@ -71,7 +76,7 @@ impl Observer {
                 let datacenter = usize::from(pool.nodes[node as usize].region);
                 datacenters[datacenter]
                     .disturbances
-                    .push((fault.at, fault.at.saturating_add(MOVE)));
+                    .push((fault.at, fault.at.saturating_add(RENEWAL)));
             }
         }
         Self { wan_changes, datacenters }
@@ -139,6 +144,15 @@ impl Federation<'_> {
             if std::mem::replace(&mut seen.oldest_server, since) != since {
                 self.facts.push((now, WanFact::OldestServer { datacenter: from, since }));
             }
+        }
+    }
+
+    /// A message of `sender` has reached `receiver`. Across a cut, the silence begins anew: it was in flight, or the cut is
+    /// one-way.
+    pub(super) fn observe_arrival(&mut self, receiver: NodeIndex, sender: NodeIndex) {
+        let [from, to] = [receiver, sender].map(|node| self.seats[node as usize].datacenter);
+        if self.observer.datacenters[from].paths[to] == WanPath::Cut {
+            self.facts.push((self.wan.now(), WanFact::Heard { from, to }));
         }
     }
 

@@ -129,6 +129,11 @@ impl Federation<'_> {
     }
 
     fn deliver(&mut self, node: NodeIndex, readable: Readable) {
+        if let Readable::Receive(link, side, Some(_)) = readable
+            && let Some((sender, _)) = self.sockets.links.peer(link, side, &self.wan.fabric)
+        {
+            self.observe_arrival(node, sender);
+        }
         let Sockets { links, ids, .. } = &mut self.sockets;
         let inbound = match readable {
             Readable::Accept(link, peer) => Some(Inbound::Accept(link, peer)),
