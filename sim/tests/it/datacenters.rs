@@ -47,8 +47,9 @@ fn parsed(text: &str, sets: &[&str]) -> Result<Scenario, String> {
 
 /// A run of [`THREE`] that violates no invariant.
 fn played(sets: &[&str]) -> Federated {
-    let run = play_federation(&parsed(THREE, sets).unwrap(), 1, None, &mut |_| {})
-        .expect("it has datacenters");
+    let run =
+        play_federation(&parsed(THREE, sets).expect("a valid scenario"), 1, None, &mut |_| {})
+            .expect("it has datacenters");
     let broken: Vec<_> =
         run.whole.result.invariants.iter().filter(|it| it.standing == Standing::Fail).collect();
     assert!(broken.is_empty(), "{broken:?}");
@@ -217,7 +218,9 @@ fn the_report_has_each_datacenter_and_other_verbs_say_what_they_take() {
         said(&sim(&["replay", "three.toml", "--seed", "2", "--set", impossible])).0,
         Some(1)
     );
-    for verb in [&["sweep", "three.toml"][..], &["compare", "three.toml", "three.toml"]] {
+    for verb in
+        [&["sweep", "three.toml", "--out", "swept"][..], &["compare", "three.toml", "three.toml"]]
+    {
         let (code, text) = said(&sim(verb));
         assert!(code == Some(2) && text.contains("has several datacenters"), "{text}");
     }
