@@ -69,6 +69,10 @@ impl Agent {
             Operation::Renew(id) => {
                 self.ask(task, Request::Ask(Ask::Renew(*id)), Wait::Order(None))
             }
+            Operation::Changes => {
+                let body = self.recent_changes(Format::new(&self.datacenter, request.pretty));
+                self.finish(task, Ok(RpcResponse::Api(body.into()).into()));
+            }
             Operation::Operator(operator) => {
                 let timestamp = |at| (self.settings.timestamp)(self.wall(at));
                 let format = Format::new(&self.datacenter, request.pretty);
@@ -162,7 +166,7 @@ impl Agent {
             return self.answer_from_store(task);
         };
         let topic = read.topic();
-        if self.view.store.has_changed(&topic, read.index) {
+        if read.has_news(&self.view.store) {
             return self.answer_from_store(task);
         }
         // Jitter keeps blocking queries with equal timeouts from returning together.
@@ -199,8 +203,9 @@ impl Agent {
             let Some((task, Wait::Change { topic, restored, .. })) = self.resume(id) else {
                 continue;
             };
-            let known = task.read().map_or(0, |read| read.index);
-            if store.has_changed(&topic, known) || store.restored_at() != restored {
+            if task.read().is_none_or(|read| read.has_news(&store))
+                || store.restored_at() != restored
+            {
                 self.end_blocking(task);
             } else {
                 let timeout = task.until;

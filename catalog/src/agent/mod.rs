@@ -21,6 +21,7 @@ mod links;
 mod members;
 mod operator;
 pub mod pools;
+mod recent;
 mod response;
 pub mod restore;
 mod task;
@@ -78,6 +79,7 @@ pub struct Agent {
     links: Links,
     discovery: Discovery,
     wan: Wan,
+    recent: recent::Recent,
     tasks: Tasks,
     members: Members,
     anti_entropy: AntiEntropy,
@@ -125,6 +127,7 @@ impl Agent {
             links: Links::default(),
             discovery: Discovery::default(),
             wan: Wan::default(),
+            recent: recent::Recent::new(),
             tasks: Tasks::default(),
             anti_entropy: AntiEntropy::default(),
             leave: Leave::default(),
@@ -380,6 +383,7 @@ impl Agent {
     fn on_view(&mut self, view: Arc<View>, changes: &[Topic]) {
         let before = std::mem::replace(&mut self.view, view);
         self.measure_lag();
+        self.date_changes(before.store.modify_index());
         self.wake_readers(changes);
         if self.view.store.restored_at() != before.store.restored_at() {
             // The local state is newer than the backup.

@@ -15,6 +15,7 @@ mod reply;
 mod selection;
 mod session;
 pub(crate) mod shape;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod txn;
@@ -34,6 +35,7 @@ pub use reply::{Body, Error, QueryMeta, Reply};
 pub(crate) use selection::{FilterText, Selection};
 pub use session::renewed;
 pub(crate) use session::{check_ttl, session_not_found};
+pub(crate) use summary::{LIMIT_MAX, Subject, Summary};
 pub(crate) use txn::{Step, check_operations, check_txn_bytes, check_values};
 pub(crate) use write::{Definitions, Mutation, check_value};
 pub use write::{Pending, Proposal, Write};
@@ -94,6 +96,8 @@ pub enum Operation {
     Renew(Uuid),
     /// Reports or changes the state of Raft.
     Operator(Operator),
+    /// Lists the latest changes of the catalog, with the times at which the answering server applied them.
+    Changes,
 }
 
 /// Which server can answer a request.
@@ -146,7 +150,7 @@ impl<'a> Format<'a> {
         Self { datacenter, pretty: request.pretty, translate }
     }
 
-    fn json<T: Serialize>(self, value: &T) -> Body {
+    pub(crate) fn json<T: Serialize>(self, value: &T) -> Body {
         Body::Json(crate::json::write(value, self.pretty).into())
     }
 }
@@ -173,6 +177,14 @@ impl Request {
         }
     }
 
+    /// The lowest protocol level of a server that understands it.
+    pub(crate) const fn level(&self) -> u32 {
+        match self.operation {
+            Operation::Read(Read { query: Query::Summary(_), .. }) | Operation::Changes => 3,
+            _ => 2,
+        }
+    }
+
     /// Which server can answer it.
     #[must_use]
     pub fn placement(&self) -> Placement {
@@ -180,6 +192,7 @@ impl Request {
             Operation::Read(read) => read.placement(),
             Operation::Write(_) | Operation::Renew(_) => Placement::Leader,
             Operation::Operator(operator) => operator.placement(),
+            Operation::Changes => Placement::Server,
         }
     }
 
@@ -187,7 +200,7 @@ impl Request {
     #[must_use]
     pub fn is_idempotent(&self) -> bool {
         match &self.operation {
-            Operation::Read(_) | Operation::Renew(_) => true,
+            Operation::Read(_) | Operation::Renew(_) | Operation::Changes => true,
             Operation::Write(_) => false,
             Operation::Operator(operator) => operator.is_idempotent(),
         }
@@ -213,7 +226,7 @@ impl Request {
         match &self.operation {
             Operation::Read(read) => read.validate(self.body_bytes, context),
             Operation::Write(write) => write.validate(self.body_bytes, context),
-            Operation::Renew(_) | Operation::Operator(_) => Ok(()),
+            Operation::Renew(_) | Operation::Operator(_) | Operation::Changes => Ok(()),
         }
     }
 }

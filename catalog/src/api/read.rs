@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::{
     Body, Error, Execution, Format, Placement, QueryMeta, Reply, RequestContext, Selection, Step,
-    catalog, health, is_default, kv, query, session, txn,
+    Summary, catalog, health, is_default, kv, query, session, txn,
 };
 use crate::entry::folded;
 use crate::store::{Store, Topic};
@@ -138,6 +138,8 @@ pub(crate) enum Query {
     Explain(String),
     /// Runs a prepared query.
     Execute(Box<Execution>),
+    /// One page of a view of the web UI.
+    Summary(Box<Summary>),
 }
 
 impl Read {
@@ -158,6 +160,7 @@ impl Read {
         }
         match &self.query {
             Query::Transaction(steps) => txn::validate(steps, body_bytes, context),
+            Query::Summary(summary) => summary.validate(),
             _ => Ok(()),
         }
     }
@@ -182,12 +185,26 @@ impl Read {
             Query::NodeSessions(node) => Topic::SessionsOn(folded(node)),
             Query::Sessions => Topic::Sessions,
             Query::Prepared(_) | Query::AllPrepared => Topic::Queries,
+            Query::Summary(summary) => summary.topic(),
             Query::Transaction(_)
             | Query::NodeSummary
             | Query::ServiceSummary
             | Query::Explain(_)
             | Query::Execute(_) => Topic::All,
         }
+    }
+
+    /// The modify index of its data. A summary may be woken by more changes than concern it.
+    fn data_index(&self, store: &Store) -> u64 {
+        match &self.query {
+            Query::Summary(summary) => summary.index(store),
+            _ => store.index_of(&self.topic()),
+        }
+    }
+
+    /// Whether a blocking query must return.
+    pub(crate) fn has_news(&self, store: &Store) -> bool {
+        store.is_news(self.data_index(store), self.index)
     }
 
     /// Answers from a state store.
@@ -203,7 +220,7 @@ impl Read {
     pub(crate) fn index_in(&self, store: &Store) -> u64 {
         let is_of_this_state =
             (store.restored_at().unwrap_or(0)..=store.modify_index()).contains(&self.index);
-        store.index_of(&self.topic()).max(if is_of_this_state { self.index } else { 0 })
+        self.data_index(store).max(if is_of_this_state { self.index } else { 0 })
     }
 
     fn find(&self, store: &Store, format: Format<'_>) -> Result<Body, Error> {
@@ -248,6 +265,7 @@ impl Read {
             Query::AllPrepared => query::all(store, format),
             Query::Explain(name) => query::explain(store, name, self.consistency, format)?,
             Query::Execute(execution) => execution.run(store, self.consistency, format)?,
+            Query::Summary(summary) => format.json(&summary.answer(store)),
         })
     }
 }

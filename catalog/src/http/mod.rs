@@ -14,6 +14,7 @@ mod registration;
 mod response;
 mod route;
 mod session;
+mod summary;
 pub mod target;
 mod tenancy;
 #[cfg(test)]

@@ -225,6 +225,7 @@ pub fn plan(request: &Request<'_>, context: &RequestContext, id: &mut dyn FnMut(
             Err(error) => Plan::Answer(error.into()),
         },
         Operation::Renew(id) => Plan::Renew { id, pretty },
+        Operation::Changes => Plan::Answer(Response::empty(404)),
         Operation::Operator(operator) => operator_program(operator, request)
             .map_or(Plan::Answer(Response::empty(404)), Plan::Program),
     }

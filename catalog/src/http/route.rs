@@ -9,9 +9,9 @@ use uuid::Uuid;
 use super::target::{self, Params};
 use super::{
     AgentRequest, Ask, Outcome, Request, RequestContext, Response, agent, catalog, coordinate, kv,
-    query, registration, session, tenancy, txn,
+    query, registration, session, summary, tenancy, txn,
 };
-use crate::api::{Operator, Query};
+use crate::api::{Operation, Operator, Query};
 
 type Handler = fn(&mut Ask<'_>) -> Outcome;
 
@@ -98,6 +98,8 @@ const ROUTES: &[Route] = &[
     Route("/v1/snapshot", "GET,PUT", agent::snapshot),
     Route("/v1/internal/ui/nodes", GET, |ask| ask.read(Query::NodeSummary)),
     Route("/v1/internal/ui/services", GET, |ask| ask.read(Query::ServiceSummary)),
+    Route("/v1/internal/ui/summary/", GET, summary::handle),
+    Route("/v1/internal/ui/changes", GET, |ask| ask.request(Operation::Changes)),
     Route("/v1/acl/", "GET,PUT,POST,DELETE", no_acl),
     Route("/ui/", GET, |ask| ask.agent(AgentRequest::Ui)),
 ];

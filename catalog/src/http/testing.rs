@@ -45,7 +45,7 @@ pub(crate) fn answer(
             }
             Err(error) => Reply::from(error),
         },
-        Operation::Operator(_) => panic!("{} needs Raft", request.target),
+        Operation::Operator(_) | Operation::Changes => panic!("{} needs an agent", request.target),
     };
     http::respond(&typed, over_the_wire(&reply))
 }

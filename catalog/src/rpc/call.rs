@@ -71,7 +71,7 @@ impl RpcRequest {
         match self {
             Self::Http(_) | Self::Apply(_) | Self::Nodes(_) | Self::Dns(_) => 0,
             Self::Backup(_) => 1,
-            Self::Api(_) => 2,
+            Self::Api(request) => request.level(),
             Self::RemoteBackup(..) | Self::Gossip(_) | Self::Datacenters => 3,
         }
     }

@@ -173,7 +173,7 @@ impl Keys {
     }
 
     /// The keys that a session holds.
-    pub(super) fn held_by(&self, session: Uuid) -> Vec<Bytes> {
+    pub(crate) fn held_by(&self, session: Uuid) -> Vec<Bytes> {
         let held = self.held.range((session, Bytes::new())..).take_while(|held| held.0 == session);
         held.map(|(_, key)| key.clone()).collect()
     }

@@ -13,6 +13,7 @@ mod nodes;
 mod pattern;
 mod prefix_index;
 mod queries;
+mod recent;
 mod registration;
 pub mod restore;
 mod services;
@@ -38,6 +39,7 @@ pub use kv::{Keys, Row};
 pub use nodes::{NodeRow, Nodes};
 pub(crate) use pattern::{Pattern, PatternError};
 pub use queries::{Queries, QueryRow};
+pub(crate) use recent::{RECENT_MAX, RecentChange};
 use registration::Definitions;
 pub use services::{ServiceRow, Services};
 pub use sessions::{SessionRow, Sessions};
@@ -69,6 +71,7 @@ pub struct Store {
     coordinates: Coordinates,
     queries: Queries,
     restores: restore::Restores,
+    recent: recent::Recent,
     /// The topics changed since the last [`Self::take_changes`].
     changed: Vec<Topic>,
 }

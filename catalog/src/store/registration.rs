@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::recent::ChangeKind;
 use super::{ApplyError, CheckRow, NodeRow, ServiceRow, Store, Topic, When};
 use crate::entry::{
     Check, CheckDefinition, Deregistration, Details, Registration, Service, folded,
@@ -56,6 +57,9 @@ impl Store {
                 self.nodes.with_id(&node.id).filter(other).map(|row| row.node.name.clone());
             let made = former.and_then(|name| self.remove_node(when, &name));
             if self.nodes.put(index, node, made) {
+                if self.nodes.get(&node.name).is_some_and(|row| row.create_index == index) {
+                    self.note(ChangeKind::NodeRegistered, &node.name, "");
+                }
                 self.changed.push(Topic::Nodes);
                 self.touch(index, &node.name, None);
             }
@@ -77,6 +81,9 @@ impl Store {
         }
         let renamed = self.services.get(node, &service.id).map(|row| row.service.name.clone());
         if self.services.put(index, node, service) {
+            if renamed.is_none() {
+                self.note(ChangeKind::InstanceRegistered, node, &service.name);
+            }
             renamed.into_iter().for_each(|name| self.touch_service(index, &name));
             self.changed.push(Topic::Services);
             self.touch(index, node, Some(&service.id));
@@ -100,9 +107,11 @@ impl Store {
                 return Err(ApplyError::NoService(node.to_owned()));
             }
             let definition = definitions.0.get(&(folded(node), check.id.as_str())).copied();
+            let before = self.checks.get(node, &check.id).map(|row| row.check.status.clone());
             if !self.checks.put(when.index, node, check, definition) {
                 continue;
             }
+            self.note_check(node, check, (&before.unwrap_or_default(), &check.status));
             self.changed.push(Topic::Checks);
             if !is_node_touched {
                 self.touch(when.index, node, about);
@@ -138,6 +147,7 @@ impl Store {
         let own: Vec<String> = own.map(|row| row.check.id.clone()).collect();
         own.iter().for_each(|check| self.remove_check(when, node, check));
         if let Some(service) = self.services.remove(when.index, node, id) {
+            self.note(ChangeKind::InstanceDeregistered, node, &service.name);
             self.changed.push(Topic::Services);
             self.touch_service(when.index, &service.name);
             self.touch(when.index, node, Some(id));
@@ -147,6 +157,7 @@ impl Store {
     pub(super) fn remove_check(&mut self, when: When, node: &str, id: &str) {
         if let Some(row) = self.checks.remove(when.index, node, id) {
             let about = Some(row.check.service_id.as_str()).filter(|id| !id.is_empty());
+            self.note_check(node, &row.check, (&row.check.status, ""));
             self.changed.push(Topic::Checks);
             self.touch(when.index, node, about);
             self.end_sessions(when, node, Some(id));
@@ -162,6 +173,7 @@ impl Store {
         let checks: Vec<String> =
             self.checks.of_node(name).map(|row| row.check.id.clone()).collect();
         checks.iter().for_each(|id| self.remove_check(when, name, id));
+        self.note(ChangeKind::NodeDeregistered, &row.node.name, "");
         self.coordinates.remove(when.index, name);
         self.changed.extend([Topic::Nodes, Topic::Coordinates]);
         self.touch(when.index, name, None);

@@ -26,7 +26,7 @@ const NO_DRAIN: Effect = Ignored("requests in flight are answered before the age
 const NO_CERTIFICATES: Effect =
     Ignored("servers issue no certificates; give each agent cert_file and key_file");
 const OWN_PROTOCOL: Effect = Ignored("there is only one protocol version");
-const BUILT_IN_UI: Effect = Ignored("there is only the built-in web UI, at /ui/");
+const BUILT_IN_UI: Effect = Ignored("there is only the built-in web UI");
 const ALL_METRICS: Effect = Ignored("all metrics are kept, and their names begin with consul");
 const FIXED_TIMER: Effect = Ignored("this interval is fixed");
 const CIDRS: Effect =
@@ -204,8 +204,8 @@ keys! {
         "ui_config.enabled", Switch, Start;
         "ui_dir", Text, BUILT_IN_UI, flag "ui-dir" @ 15;
         "ui_config.dir", Text, BUILT_IN_UI;
-        "ui_content_path", Text, BUILT_IN_UI;
-        "ui_config.content_path", Text, BUILT_IN_UI, flag "ui-content-path" @ 19;
+        "ui_content_path", Text, Start;
+        "ui_config.content_path", Text, Start, flag "ui-content-path" @ 19;
         "http_config.write_token", Text, Start => write_token: String;
         "http_config.allow_write_http_from", List, Start => allow_write_from: Vec<String>;
         "http_config.block_endpoints", List, Start => block_endpoints: Vec<String>;

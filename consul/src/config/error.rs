@@ -24,6 +24,10 @@ pub(crate) enum LoadError {
 /// Why a set of files and flags is invalid.
 #[derive(Debug, Error)]
 pub(crate) enum ConfigError {
+    #[error(
+        "{key} cannot be {value:?}: use letters, digits, -, _ and /, outside /v1/, as in \"/consul/\""
+    )]
+    UiPath { key: &'static str, value: String },
     // Consul's message lacks the closing quote too.
     #[error("-config-format must be either 'hcl' or 'json")]
     Format,

@@ -51,6 +51,9 @@ pub(crate) enum ListenAddress {
     Path(PathBuf),
 }
 
+/// The path of the web UI unless the configuration names another.
+pub(crate) const UI_PATH: &str = "/ui/";
+
 /// A validated configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Config {
@@ -66,7 +69,8 @@ pub(crate) struct Config {
     pub(crate) dns_addresses: Vec<IpAddr>,
     pub(crate) ports: Ports,
     pub(crate) unix_sockets: UnixSockets,
-    pub(crate) ui: bool,
+    /// The path of the web UI, with a slash at both ends; `None`: it is off.
+    pub(crate) ui_path: Option<String>,
     pub(crate) agent: AgentConfig,
     pub(crate) raft: RaftConfig,
     pub(crate) addresses: AddressConfig,

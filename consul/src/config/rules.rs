@@ -54,7 +54,7 @@ pub(super) fn check(raw: RawConfig, warnings: &mut Vec<Warning>) -> Result<Confi
         Vec::new()
     };
     let dns = addresses(&raw, key!("addresses.dns"), &clients)?;
-    let ui = has_ui(&raw, dev);
+    let ui_path = has_ui(&raw, dev).then(|| ui_path(&raw)).transpose()?;
     let unix_sockets = UnixSockets::read(&raw)?;
     let config = Config {
         dev,
@@ -69,7 +69,7 @@ pub(super) fn check(raw: RawConfig, warnings: &mut Vec<Warning>) -> Result<Confi
         dns_addresses: dns,
         ports,
         unix_sockets,
-        ui,
+        ui_path,
         agent,
         raft: RaftConfig::read(&raw),
         addresses: AddressConfig::read(&raw),
@@ -107,6 +107,21 @@ fn has_ui(raw: &RawConfig, dev: bool) -> bool {
     let switches =
         [key!("ui"), key!("ui_config.enabled")].map(|name| raw.switches.get(name).copied());
     switches.into_iter().flatten().max().unwrap_or(dev) || !raw.text(key!("ui_dir")).is_empty()
+}
+
+fn ui_path(raw: &RawConfig) -> Result<String, ConfigError> {
+    let keys = [key!("ui_config.content_path"), key!("ui_content_path")];
+    let Some((key, value)) =
+        keys.into_iter().map(|key| (key, raw.text(key))).find(|(_, value)| !value.is_empty())
+    else {
+        return Ok(super::UI_PATH.to_owned());
+    };
+    let segments: Vec<&str> = value.split('/').filter(|segment| !segment.is_empty()).collect();
+    let is_plain = value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/-_".contains(&byte));
+    if !is_plain || segments.first() == Some(&"v1") {
+        return Err(ConfigError::UiPath { key, value: value.to_owned() });
+    }
+    Ok(segments.iter().fold("/".to_owned(), |path, segment| path + segment + "/"))
 }
 
 fn datacenter(agent: &AgentConfig) -> Result<String, ValueError> {

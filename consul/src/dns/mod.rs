@@ -81,6 +81,11 @@ pub(crate) fn serve(config: &Config, driver: &Driver) -> Result<Arc<Dns>, DnsErr
 }
 
 impl Dns {
+    /// The domain, which a reload may have changed.
+    pub(crate) fn domain(&self) -> String {
+        self.options().settings.domain.clone()
+    }
+
     fn options(&self) -> Arc<Options> {
         Arc::clone(&self.options.read().unwrap_or_else(PoisonError::into_inner))
     }

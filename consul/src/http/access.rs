@@ -54,7 +54,7 @@ pub(super) fn refusal<'a>(
     let (path, query) = wanted.split_once('?').unwrap_or((wanted, ""));
     // Decode first: percent-encoding must not bypass a blocked prefix.
     let path = target::decode(path);
-    if blocked.iter().any(|start| path.starts_with(start.as_bytes())) {
+    if blocked.iter().any(|start| path.starts_with(start.as_bytes()) || repeats(&path, start)) {
         return Some(Response::text(403, "Endpoint is blocked by agent configuration"));
     }
     if is_harmless {
@@ -114,4 +114,19 @@ fn is_own_page(agent: &Agent, origin: &str, own: Option<&str>) -> bool {
     let mut allowed =
         headers.filter(|(name, _)| name.eq_ignore_ascii_case("Access-Control-Allow-Origin"));
     is_here || allowed.any(|(_, value)| value == "*" || value == origin)
+}
+
+/// Whether `path` is a summary of the web UI that may show what the blocked prefix hides.
+fn repeats(path: &[u8], blocked: &str) -> bool {
+    const KEYS: &[&str] = &["/v1/kv/"];
+    const SESSIONS: &[&str] = &["/v1/session/list", "/v1/session/info/", "/v1/session/node/"];
+    const CATALOG: &[&str] = &["/v1/catalog/node", "/v1/catalog/service", "/v1/health/"];
+    let Some(rest) = path.strip_prefix(b"/v1/internal/ui/") else { return false };
+    let sources: &[&[&str]] = match rest {
+        b"summary/key" | b"summary/keys" | b"summary/sessions" => &[KEYS, SESSIONS],
+        b"summary/node" => &[KEYS, SESSIONS, CATALOG, &["/v1/coordinate/node"]],
+        _ if rest.starts_with(b"summary/") || rest == b"changes" => &[CATALOG],
+        _ => &[],
+    };
+    sources.concat().iter().any(|source| source.starts_with(blocked) || blocked.starts_with(source))
 }

@@ -14,7 +14,7 @@ use uwasa_catalog::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
 use uwasa_catalog::http::{AgentRequest, Response, Wait, listed, service_with_hash};
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
 
-use super::{Reply, metrics, ui};
+use super::{Reply, metrics};
 use crate::agent::relay::{self, Call};
 use crate::agent::wan::{self, WanError, coordinate};
 use crate::agent::{Agent, ReloadError, events, keyring};
@@ -103,8 +103,7 @@ pub(super) async fn run(agent: &Agent, request: AgentRequest, pretty: bool) -> R
         }
         AgentRequest::WanCoordinates => wan_coordinates(agent, pretty).await,
         AgentRequest::Datacenters => datacenters(agent, pretty).await,
-        AgentRequest::Ui => ui::show(agent.config.ui).into(),
-        AgentRequest::In(..) | _ => Response::empty(404).into(),
+        AgentRequest::Ui | AgentRequest::In(..) | _ => Response::empty(404).into(),
     }
 }
 
@@ -183,6 +182,7 @@ async fn describe(agent: &Agent) -> Value {
     if config.server {
         stats["raft"] = cluster.raft_stats(view.last_snapshot);
     }
+    let domain = agent.dns.get().map_or_else(|| config.dns.domain.clone(), |dns| dns.domain());
     let figures = lan.stats().await;
     stats["runtime"] = json!(figures.get("runtime"));
     stats["serf_lan"] = json!(figures.get("serf"));
@@ -197,6 +197,7 @@ async fn describe(agent: &Agent) -> Value {
         "DebugConfig": {
             "SerfAdvertiseAddrLAN": place(config.ports.serf_lan), "SerfBindAddrLAN": place(config.ports.serf_lan),
             "SerfAdvertiseAddrWAN": format!("tcp://{wan_addr}"), "SerfBindAddrWAN": place(config.ports.serf_wan),
+            "DNSDomain": format!("{}.", domain.trim_end_matches('.')),
             "DataDir": config.data_dir, "DevMode": config.dev, "DNSPort": config.ports.dns, "HTTPPort": config.ports.http,
             "HTTPSPort": config.ports.https, "ServerMode": config.server, "ServerPort": config.ports.server,
         },

@@ -190,6 +190,11 @@ async fn respond(
     {
         return finish(refusal.into(), compress);
     }
+    if let Some(file) = ui::respond(&agent.config, method, target) {
+        let mut answer = finish(file.into(), compress);
+        add_configured_headers(agent, &mut answer);
+        return answer;
+    }
     let began;
     let mut is_last = false;
     // Restores and bodies are boxed to keep this future small: hyper moves it for every request.

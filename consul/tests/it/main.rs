@@ -11,3 +11,4 @@ mod replay;
 mod servers;
 mod standalone;
 mod support;
+mod ui;

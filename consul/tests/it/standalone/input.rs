@@ -1,8 +1,5 @@
 //! Invalid HTTP input gets a clear error, and the agent keeps serving.
 
-mod chromium;
-mod editor;
-
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 

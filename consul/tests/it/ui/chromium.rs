@@ -1,6 +1,7 @@
 //! A headless Chromium with one page, driven through the DevTools protocol on a pipe.
 
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, ChildStdout, Command, Stdio};
 
@@ -8,8 +9,6 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-
-use crate::support::agent::{Agent, wait_for};
 
 pub(super) struct Browser {
     process: Child,
@@ -19,17 +18,22 @@ pub(super) struct Browser {
     _profile: TempDir,
 }
 
+/// Says why a test is skipped, or fails it.
+pub(super) fn skip(reason: &str) {
+    let required = std::env::var_os("UWASA_REQUIRE_BROWSER").is_some_and(|it| it == "1");
+    assert!(!required, "UWASA_REQUIRE_BROWSER=1, but {reason}");
+    eprintln!("skipped: {reason}; UWASA_REQUIRE_BROWSER=1 makes this a failure");
+}
+
 impl Browser {
-    /// Opens the web UI of an agent; `None` if Chromium is not installed and not required.
-    pub(super) fn open(agent: &Agent) -> Option<Self> {
+    /// Starts a browser that can reach only `host`; `None` if Chromium is not installed and not required.
+    pub(super) fn start(host: Ipv4Addr) -> Option<Self> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let names = ["chromium", "chromium-browser", "google-chrome"];
         let mut candidates =
             std::env::split_paths(&path).flat_map(|dir| names.map(|it| dir.join(it)));
         let Some(program) = candidates.find(|path| path.is_file()) else {
-            let required = std::env::var_os("UWASA_REQUIRE_BROWSER").is_some_and(|it| it == "1");
-            assert!(!required, "UWASA_REQUIRE_BROWSER=1, but no chromium is on PATH");
-            eprintln!("skipped: no chromium on PATH; UWASA_REQUIRE_BROWSER=1 makes this a failure");
+            skip("no chromium is on PATH");
             return None;
         };
         let profile = tempfile::tempdir().unwrap();
@@ -40,7 +44,7 @@ impl Browser {
             .args(["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"])
             .args(["--no-first-run", "--disable-background-networking", "--no-proxy-server"])
             .args(["--disable-component-update", "--remote-debugging-pipe"])
-            .arg(format!("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE {}", agent.ip))
+            .arg(format!("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE {host}"))
             .arg(format!("--user-data-dir={}", profile.path().display()))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -49,20 +53,17 @@ impl Browser {
             .expect("chromium starts");
         let answers = BufReader::new(process.stdout.take().unwrap());
         let mut browser = Self { process, answers, session: None, next: 0, _profile: profile };
-        let url = format!("http://{}:8500/ui/", agent.ip);
-        let target = browser.call("Target.createTarget", &json!({"url": url}));
+        let target = browser.call("Target.createTarget", &json!({"url": "about:blank"}));
         let attach = json!({"targetId": target["result"]["targetId"], "flatten": true});
         let attached = browser.call("Target.attachToTarget", &attach);
         browser.session = Some(attached["result"]["sessionId"].clone());
-        let is_loaded = json!({"expression": "document.getElementById('keys').rows.length > 0"});
-        wait_for("the page is loaded", || {
-            let answer = browser.call("Runtime.evaluate", &is_loaded);
-            (answer["result"]["result"]["value"] == true).then_some(())
-        });
+        for domain in ["Page.enable", "Runtime.enable", "Log.enable"] {
+            browser.call(domain, &json!({}));
+        }
         Some(browser)
     }
 
-    fn call(&mut self, method: &str, params: &Value) -> Value {
+    pub(super) fn call(&mut self, method: &str, params: &Value) -> Value {
         self.next += 1;
         let mut command = json!({"id": self.next, "method": method, "params": params});
         if let Some(session) = &self.session {
@@ -78,14 +79,21 @@ impl Browser {
             if answer["id"] == self.next {
                 return answer;
             }
+            let is_violation = answer["params"]["entry"]["source"] == "security";
+            let is_bug = is_violation || answer["method"] == "Runtime.exceptionThrown";
+            assert!(
+                !is_bug,
+                "the page has thrown, or has broken its Content-Security-Policy: {answer}"
+            );
         }
     }
 
     /// The value of an expression in the page.
     pub(super) fn eval(&mut self, expression: &str) -> Value {
-        let answer = self.call("Runtime.evaluate", &json!({"expression": expression}));
+        let params = json!({"expression": expression, "awaitPromise": true, "returnByValue": true});
+        let answer = self.call("Runtime.evaluate", &params);
         let failed = !answer["error"].is_null() || !answer["result"]["exceptionDetails"].is_null();
-        assert!(!failed, "{expression}: {answer}");
+        assert!(!failed, "{expression:.300}: {answer}");
         answer["result"]["result"]["value"].clone()
     }
 }

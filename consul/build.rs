@@ -1,0 +1,34 @@
+//! Embeds the files of the web UI: writes a table of their names and contents.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            collect(&path, files)?;
+        } else if path.extension().is_some_and(|it| it == "js" || it == "css" || it == "svg") {
+            files.push(path);
+        }
+    }
+    Ok(())
+}
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("ui/assets");
+    println!("cargo::rerun-if-changed=ui/assets");
+    let (mut files, mut table) = (Vec::new(), String::new());
+    collect(&root, &mut files)?;
+    files.sort();
+    for file in &files {
+        let name = file.strip_prefix(&root)?.to_string_lossy();
+        let path = format!("/ui/assets/{name}");
+        writeln!(
+            table,
+            "({name:?}, include_str!(concat!(env!(\"CARGO_MANIFEST_DIR\"), {path:?}))),"
+        )?;
+    }
+    Ok(fs::write(Path::new(&env::var("OUT_DIR")?).join("assets.rs"), format!("[{table}]"))?)
+}

@@ -1,0 +1,124 @@
+//! What a user does on the page, and sees there.
+
+use std::cell::RefCell;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use super::chromium::Browser;
+use crate::support::agent::Agent;
+
+const DEADLINE: Duration = Duration::from_secs(60);
+
+pub(super) struct Page(RefCell<Browser>);
+
+impl Page {
+    /// `None` if the test is skipped.
+    pub(super) fn open(agent: &Agent) -> Option<Self> {
+        Self::open_at(agent, &format!("http://{}:8500/ui/", agent.ip))
+    }
+
+    pub(super) fn open_at(agent: &Agent, url: &str) -> Option<Self> {
+        let page = Self(RefCell::new(Browser::start(agent.ip)?));
+        page.call("Page.navigate", &json!({"url": url}));
+        page.sees("Failing now");
+        Some(page)
+    }
+
+    pub(super) fn call(&self, method: &str, params: &Value) -> Value {
+        let answer = self.0.borrow_mut().call(method, params);
+        assert!(answer["error"].is_null(), "{method}: {answer}");
+        answer["result"].clone()
+    }
+
+    pub(super) fn eval(&self, expression: &str) -> Value {
+        self.0.borrow_mut().eval(expression)
+    }
+
+    /// Waits until an expression is true. It may throw meanwhile, and the page may reload.
+    pub(super) fn until(&self, expression: &str) {
+        let (end, params) = (Instant::now() + DEADLINE, json!({"expression": expression}));
+        while self.0.borrow_mut().call("Runtime.evaluate", &params)["result"]["result"]["value"]
+            != true
+        {
+            assert!(
+                Instant::now() < end,
+                "never true: {expression}\n{}",
+                self.eval("document.body.innerText")
+            );
+            std::thread::sleep(Duration::from_millis(25));
+        }
+    }
+
+    pub(super) fn sees(&self, text: &str) {
+        self.until(&format!("document.body.textContent.includes({})", json!(text)));
+    }
+
+    pub(super) fn sees_all(&self, texts: &[&str]) {
+        texts.iter().for_each(|text| self.sees(text));
+    }
+
+    pub(super) fn misses(&self, text: &str) {
+        self.until(&format!("!document.body.textContent.includes({})", json!(text)));
+    }
+
+    /// Waits until the first cells of the rows of the table are these.
+    pub(super) fn lists(&self, names: &[&str]) {
+        let cells =
+            "[...document.querySelectorAll('td:first-child')].map(cell => cell.textContent)";
+        self.until(&format!("JSON.stringify({cells}) == JSON.stringify({})", json!(names)));
+    }
+
+    /// Opens a view by its address, and waits for its data.
+    pub(super) fn go(&self, view: &str, params: &Value) {
+        self.eval(&format!(
+            "new Promise(done => {{
+                const hash = '#/{view}?' + new URLSearchParams({params});
+                if (location.hash == hash) return done();
+                addEventListener('hashchange', () => done(), {{once: true}});
+                location.hash = hash;
+            }})"
+        ));
+        self.misses("Loading…");
+    }
+
+    /// Clicks the link or button with this text, in the dialog if one is open.
+    pub(super) fn click(&self, text: &str) {
+        self.until(&format!(
+            "[...(document.querySelector('dialog') ?? document).querySelectorAll('a, button')]
+                .find(it => it.textContent == {}).click() ?? true",
+            json!(text)
+        ));
+    }
+
+    /// Waits for a dialog with this text, and clicks one of its buttons.
+    pub(super) fn answer(&self, question: &str, button: &str) {
+        self.until(&format!(
+            "document.querySelector('dialog').textContent.includes({})",
+            json!(question)
+        ));
+        self.eval("void (window.asked = document.querySelector('dialog'))");
+        self.click(button);
+        self.until("!asked.isConnected");
+    }
+
+    /// Replaces the text of a field by typing.
+    pub(super) fn fill(&self, selector: &str, text: &str) {
+        self.until(&format!(
+            "(field => (field.focus(), field.select(), true))(document.querySelector('{selector}'))"
+        ));
+        self.call("Input.insertText", &json!({"text": text}));
+    }
+
+    pub(super) fn choose(&self, name: &str, value: &str) {
+        self.until(&format!(
+            "(list => (list.value = '{value}') == list.value && list.dispatchEvent(new Event('change')))
+                (document.querySelector('select[name={name}]'))"
+        ));
+    }
+
+    /// Waits until the editor shows this value.
+    pub(super) fn edits(&self, value: &str) {
+        self.until(&format!("document.querySelector('[name=value]').value == {}", json!(value)));
+    }
+}

@@ -1,0 +1,95 @@
+//! The UI behind a proxy, with a write token, and for another datacenter.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
+use std::thread::spawn;
+
+use serde_json::json;
+
+use super::page::Page;
+use super::{dev, put, register};
+use crate::support::agent::{Agent, call, wait_for};
+
+/// Forwards one request without its prefix `/tools`. Others get no answer.
+fn forward(mut client: TcpStream, agent: Ipv4Addr) -> std::io::Result<()> {
+    let (mut request, mut line) = (BufReader::new(client.try_clone()?), String::new());
+    request.read_line(&mut line)?;
+    let Some((method, rest)) = line.split_once(" /tools/") else { return Ok(()) };
+    let mut server = TcpStream::connect((agent, 8500))?;
+    write!(server, "{method} /{rest}Connection: close\r\n")?;
+    let mut response = server.try_clone()?;
+    spawn(move || std::io::copy(&mut request, &mut server));
+    std::io::copy(&mut response, &mut client)?;
+    client.shutdown(Shutdown::Both)
+}
+
+#[test]
+fn it_works_under_a_content_path_behind_a_proxy_and_asks_for_the_write_token() {
+    let mut agent = Agent::new(&json!({"ui_config": {"content_path": "ops/consul"}}), true);
+    let (ip, proxy) = (agent.ip, TcpListener::bind((agent.ip, 0)).unwrap());
+    let origin = format!("http://{}", proxy.local_addr().unwrap());
+    agent.config["http_config"] = json!({"write_token": "0123456789abcdef", "response_headers": {"Access-Control-Allow-Origin": origin}});
+    agent.start().ready();
+    spawn(move || {
+        proxy.incoming().flatten().for_each(|client| drop(spawn(move || forward(client, ip))))
+    });
+
+    let get = |path| call(ip, ("GET", path), &[], None).unwrap();
+    for path in ["/", "/ui/", "/ops/consul"] {
+        assert_eq!(get(path).header("location"), Some("/ops/consul/"), "{path}");
+    }
+    assert!(
+        get("/ops/consul/")
+            .header("content-security-policy")
+            .unwrap()
+            .starts_with("default-src 'none';")
+    );
+    assert_eq!(get("/ops/consul/assets/missing.js").status, 404);
+
+    let Some(page) = Page::open_at(&agent, &format!("{origin}/tools/ops/consul/")) else { return };
+    page.go("new-key", &json!({}));
+    page.fill("[name=name]", "a");
+    page.click("Create");
+    for token in ["wrong", "0123456789abcdef"] {
+        page.fill("dialog input", token);
+        page.answer("write token", "Continue");
+    }
+    page.sees("Created a");
+    assert_eq!(agent.get("/v1/kv/?keys"), json!(["a"]));
+}
+
+#[test]
+fn the_switch_reads_and_writes_another_datacenter() {
+    let (near, far) = (dev(&json!({})), dev(&json!({"datacenter": "far"})));
+    put(&near, &format!("/v1/agent/join/{}?wan=1", far.ip), &json!(null));
+    wait_for("the join", || {
+        (near.get("/v1/catalog/nodes?dc=far")[0]["Datacenter"] == "far").then_some(())
+    });
+    register(&far, "n1", "remote", "critical");
+    let Some(page) = Page::open(&near) else { return };
+    page.choose("dc", "far");
+    page.sees("instance registered");
+    page.click("remote");
+    page.sees("remote.service.far.consul");
+    page.click("KV");
+    page.click("New key");
+    page.fill("[name=name]", "there");
+    page.click("Create");
+    page.sees("Created there");
+    assert_eq!(far.get("/v1/kv/?keys"), json!(["there"]));
+    page.choose("dc", "dc1");
+    page.sees("There are no keys here");
+}
+
+#[test]
+fn a_summary_does_not_show_what_a_blocked_endpoint_hides() {
+    let agent = dev(
+        &json!({"http_config": {"block_endpoints": ["/v1/kv/secret/", "/v1/catalog/register"]}}),
+    );
+    for (view, status) in
+        [("key?key=secret/a", 403), ("%6beys", 403), ("sessions", 403), ("services", 200)]
+    {
+        let target = format!("/v1/internal/ui/summary/{view}");
+        assert_eq!(call(agent.ip, ("GET", &target), &[], None).unwrap().status, status, "{view}");
+    }
+}

@@ -1,0 +1,57 @@
+// Requests to the HTTP API of the agent that serves this page.
+
+const ROOT = new URL(document.querySelector("meta[name=api]")?.getAttribute("content") ?? "/v1/", location.href);
+
+/** @typedef {Record<string, string | undefined>} Params */
+
+/** The agent has answered with an error. */
+export class ApiError extends Error {
+  /**
+   * @param {number} status
+   * @param {string} text
+   */
+  constructor(status, text) {
+    super(text.trim() || `HTTP ${status}`);
+    this.status = status;
+  }
+}
+
+/**
+ * @param {string} method
+ * @param {string} path Below /v1/. Only `isSafePath` names may go into it.
+ * @param {Params} params Empty ones are left out.
+ * @param {{body?: BodyInit, signal?: AbortSignal, token?: string, accept?: number}} [options] `accept`: another good status.
+ */
+export async function request(method, path, params, { body, signal, token, accept } = {}) {
+  const url = new URL(path, ROOT);
+  for (const [name, value] of Object.entries(params)) if (value) url.searchParams.set(name, value);
+  const headers = token ? { "X-Consul-Token": token } : undefined;
+  // The agent redirects paths that it would clean, which could lead a write to another endpoint.
+  const response = await fetch(url, { method, body, signal, headers, redirect: "error", cache: "no-store" });
+  if (!response.ok && response.status !== accept) throw new ApiError(response.status, await response.text());
+  return response;
+}
+
+/**
+ * @param {string} path
+ * @param {Params} [params]
+ * @param {{signal?: AbortSignal, accept?: number}} [options]
+ */
+export const get = async (path, params = {}, options = {}) => (await request("GET", path, params, options)).json();
+
+/**
+ * Whether a percent-encoded name stays as it is in a path: browser and agent resolve empty and dot segments, and the agent
+ * refuses control characters.
+ * @param {string} encoded
+ */
+export function isSafePath(encoded) {
+  const segments = encoded.replace(/%2F/gi, "/").replace(/%2E/gi, ".").replace(/\/$/, "").split("/");
+  return segments.every(segment => !["", ".", ".."].includes(segment)) && !/%([01][0-9A-F]|7F)/i.test(encoded);
+}
+
+/** @param {unknown} error */
+export function explain(error) {
+  if (error instanceof ApiError) return error.message;
+  if (error instanceof TypeError) return "The agent cannot be reached.";
+  return error instanceof Error ? error.message : String(error);
+}

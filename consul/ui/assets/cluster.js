@@ -1,0 +1,82 @@
+// The servers and the gossip members. Their endpoints cannot block, so they are polled, and only while a view shows them.
+
+import { explain, get } from "./api.js";
+import { sleep } from "./live.js";
+import { redraw, state } from "./state.js";
+
+const INTERVAL_MS = 2000;
+const MEMBER_STATUSES = ["unknown", "alive", "leaving", "left", "failed"];
+
+/**
+ * @typedef {object} Server Only the leader knows the optional fields.
+ * @property {string} ID
+ * @property {string} Name
+ * @property {string} Address
+ * @property {boolean} Leader
+ * @property {boolean} Voter
+ * @property {boolean} [Healthy]
+ * @property {string} [SerfStatus]
+ * @property {string} [LastContact]
+ * @property {number} [LastTerm]
+ * @property {number} [LastIndex]
+ */
+
+export const cluster = {
+  /** @type {{Servers: Server[], FailureTolerance?: number} | undefined} */
+  raft: undefined,
+  failure: "",
+  /** @type {Map<string, string> | undefined} The gossip status of each member, as the page's agent sees it. */
+  members: undefined,
+};
+
+/**
+ * @param {string} dc
+ * @param {AbortSignal} signal
+ */
+async function readServers(dc, signal) {
+  const limited = () => ({ signal: AbortSignal.any([signal, AbortSignal.timeout(INTERVAL_MS)]), accept: 429 });
+  if (state.connection.state !== "no-leader") {
+    const health = await get("operator/autopilot/health", { dc }, limited()).catch(() => undefined);
+    if (health) return health;
+  }
+  const { Servers } = await get("operator/raft/configuration", { dc, stale: "1" }, limited());
+  return { Servers: Servers.map((/** @type {Server & {Node: string}} */ server) => ({ ...server, Name: server.Node })) };
+}
+
+/**
+ * Members are known only for the own datacenter.
+ * @param {AbortSignal} signal
+ */
+export async function readMembers(signal) {
+  const { dc } = state.route.params;
+  if (dc && dc !== state.agent.dc) return;
+  /** @type {{Name: string, Status: number}[] | undefined} */
+  const members = await get("agent/members", {}, { signal }).catch(() => undefined);
+  if (!members || signal.aborted) return;
+  cluster.members = new Map(members.map(({ Name, Status }) => [Name, MEMBER_STATUSES[Status] ?? "unknown"]));
+  redraw();
+}
+
+/**
+ * Without a leader the catalog stands still, and only gossip says who has failed.
+ * @param {AbortSignal} signal
+ */
+export async function pollMembersWithoutLeader(signal) {
+  cluster.members = undefined;
+  while (!signal.aborted) {
+    await sleep(INTERVAL_MS, signal);
+    if (["no-leader", "no-servers"].includes(state.connection.state)) await readMembers(signal);
+  }
+}
+
+/** @param {AbortSignal} signal */
+export async function pollServers(signal) {
+  [cluster.raft, cluster.failure] = [undefined, ""];
+  while (!signal.aborted) {
+    const result = await readServers(state.route.params.dc, signal).then(raft => ({ raft, failure: "" }), error => ({ failure: explain(error) }));
+    if (signal.aborted) return;
+    Object.assign(cluster, result);
+    redraw();
+    await sleep(INTERVAL_MS, signal);
+  }
+}

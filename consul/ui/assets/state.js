@@ -1,0 +1,35 @@
+// What all views share, and how they ask for a redraw.
+
+import { currentRoute } from "./route.js";
+
+/** @typedef {{node: string, dc: string, domain: string}} AgentInfo */
+
+export const state = {
+  route: currentRoute(),
+  /** @type {AgentInfo} The agent that serves the page; empty until it has answered. */
+  agent: { node: "", dc: "", domain: "consul" },
+  /** @type {string[]} */
+  datacenters: [],
+  /** @type {import("./connection.js").Connection} */
+  connection: { state: "connecting", leader: "", detail: "" },
+  /** When the data on the page was last known to be current; 0: never. */
+  currentAt: 0,
+  /** @type {{text: string, isError: boolean} | null} The result of the last action. */
+  notice: null,
+};
+
+export const redraw = () => void dispatchEvent(new Event("redraw"));
+
+/**
+ * @param {string} text
+ * @param {boolean} [isError]
+ */
+export function notify(text, isError = false) {
+  state.notice = { text, isError };
+  redraw();
+}
+
+/** The datacenter that the page shows. */
+export const datacenter = () => state.route.params.dc || state.agent.dc;
+
+export const isOwnDatacenter = () => datacenter() === state.agent.dc;
