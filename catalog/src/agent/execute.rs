@@ -166,7 +166,7 @@ impl Agent {
             return self.answer_from_store(task);
         };
         let topic = read.topic();
-        if read.has_news(&self.view.store) {
+        if read.must_return(&self.view.store) {
             return self.answer_from_store(task);
         }
         // Jitter keeps blocking queries with equal timeouts from returning together.
@@ -203,7 +203,7 @@ impl Agent {
             let Some((task, Wait::Change { topic, restored, .. })) = self.resume(id) else {
                 continue;
             };
-            if task.read().is_none_or(|read| read.has_news(&store))
+            if task.read().is_none_or(|read| read.must_return(&store))
                 || store.restored_at() != restored
             {
                 self.end_blocking(task);

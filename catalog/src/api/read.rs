@@ -203,8 +203,8 @@ impl Read {
     }
 
     /// Whether a blocking query must return.
-    pub(crate) fn has_news(&self, store: &Store) -> bool {
-        store.is_news(self.data_index(store), self.index)
+    pub(crate) fn must_return(&self, store: &Store) -> bool {
+        store.is_newer(self.data_index(store), self.index)
     }
 
     /// Answers from a state store.

@@ -117,11 +117,11 @@ impl Store {
     /// restore the index of a topic may have fallen.
     #[must_use]
     pub fn has_changed(&self, topic: &Topic, known: u64) -> bool {
-        self.is_news(self.index_of(topic), known)
+        self.is_newer(self.index_of(topic), known)
     }
 
     /// The same for data with this index.
-    pub(crate) fn is_news(&self, index: u64, known: u64) -> bool {
+    pub(crate) fn is_newer(&self, index: u64, known: u64) -> bool {
         let predates =
             |last: Committed| known < last.index && self.at.saturating_sub(last.at) < GRACE;
         index > known || (index < known && self.restores.last.is_some_and(predates))

@@ -44,7 +44,7 @@ export function header(section) {
 /** The age changes every second, so it stands outside the part that screen readers announce. */
 function banner() {
   const [label, text] = TROUBLE.get(state.connection.state) ?? [];
-  const old = state.currentAt ? `The data below is ${age(Date.now() - state.currentAt)} old.` : "";
+  const old = state.currentAt ? `The data is ${age(Date.now() - state.currentAt)} old.` : "";
   return h("div", { id: "banner", class: label && "shown" },
     h("span", { role: "alert" }, label && [h("strong", {}, `${label}. `), `${text} ${state.connection.detail} `]),
     label && h("span", {}, old));

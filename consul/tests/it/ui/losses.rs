@@ -48,3 +48,20 @@ fn a_lost_leader_shows_and_the_catalog_stays_readable() {
     page.misses("No leader");
     page.sees("0 of ");
 }
+
+#[test]
+fn the_banner_does_not_cover_the_error_of_a_write_on_a_phone() {
+    let mut agent = filled();
+    let Some(page) = Page::open(&agent) else { return };
+    let screen = json!({"width": 390, "height": 700, "deviceScaleFactor": 1, "mobile": false});
+    page.call("Emulation.setDeviceMetricsOverride", &screen);
+    page.go("key", &json!({"key": "locks/db"}));
+    agent.stop(Signal::SIGKILL);
+    page.click("Save");
+    page.sees_all(&["Agent lost", "The agent did not answer"]);
+    let edge = |id, side| {
+        page.eval(&format!("document.getElementById('{id}').getBoundingClientRect().{side}"))
+            .as_f64()
+    };
+    assert!(edge("notice", "bottom").unwrap() < edge("banner", "top").unwrap());
+}
