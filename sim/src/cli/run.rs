@@ -210,15 +210,8 @@ fn run_one(
     if args.json {
         let (unfinished, configuration) = (Some(unfinished).filter(|it| *it > 0), account.as_ref());
         let run = JsonRun { report: files, unfinished, configuration, ..finished.json(sets) };
-        let encoded = serde_json::to_value(&run);
-        return (
-            exit,
-            encoded
-                .map_err(|error| {
-                    console.error(format!("cannot encode the results as JSON: {error}"))
-                })
-                .ok(),
-        );
+        let complain = |error| console.error(format!("cannot encode the results as JSON: {error}"));
+        return (exit, serde_json::to_value(&run).map_err(complain).ok());
     }
     if !args.quiet || !met {
         let lines = match &finished {
