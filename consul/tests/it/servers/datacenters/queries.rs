@@ -26,7 +26,7 @@ fn a_prepared_query_fails_over_until_a_datacenter_has_an_instance() {
         assert_eq!(dig(asked, "web.service.consul", A), "NXDOMAIN", "a service never fails over");
         assert_eq!(dig(asked, "web.query.nowhere.consul", A), "NXDOMAIN");
     }
-    // The query lives in dc1, whoever asks.
+    // The query is stored in dc1, also when a client in another datacenter runs it.
     assert_eq!(dig(&dc2.agents[0], "web.query.dc1.consul", A), "NOERROR 192.0.2.3");
     assert_eq!(
         outcome(dc3.agents[0].get("/v1/query/web/execute?dc=dc1")),
