@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 pub(crate) use uwasa_agent::agent::Agent as GossipPool;
 use uwasa_agent::agent::Settings;
 use uwasa_agent::config::address::Endpoint;
-use uwasa_agent::driver::Start;
+use uwasa_agent::driver::{FlightError, FlightSettings, Start};
 use uwasa_agent::go::base64;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::keyring_file;
@@ -42,6 +42,8 @@ pub(crate) enum GossipError {
     Bind(String),
     #[error("{0}")]
     Identity(String),
+    #[error(transparent)]
+    Flight(#[from] FlightError),
     #[error("{}", os_text(.0))]
     Start(io::Error),
 }
@@ -80,6 +82,12 @@ pub(crate) struct NodeIdentity {
 /// # Errors
 /// An address or a file cannot be used.
 pub(crate) fn start(config: &Config, identity: &NodeIdentity) -> Result<GossipPools, GossipError> {
+    let gossip = &config.gossip;
+    let flight = FlightSettings::new(
+        &gossip.flight_recorder,
+        gossip.flight_recorder_size.into(),
+        gossip.flight_recorder_secrets,
+    )?;
     let keys = keys(config, "local")?;
     let encrypted = !keys.keys().is_empty();
     let lan = PoolSpec {
@@ -90,6 +98,9 @@ pub(crate) fn start(config: &Config, identity: &NodeIdentity) -> Result<GossipPo
         file: "local",
     };
     let lan = lan.start(config, identity, config.gossip.lan_options(), keys)?;
+    if let Some(flight) = flight {
+        lan.record(flight.create()?);
+    }
     let wan = (config.server && config.ports.serf_wan > 0)
         .then(|| start_wan(config, identity, self::keys(config, WAN_FILE)?));
     Ok(GossipPools { encrypted, lan, wan: RwLock::new(wan.transpose()?), left_wan: None.into() })

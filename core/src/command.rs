@@ -6,13 +6,14 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::ids::{QueryId, StreamFailure};
 use crate::tags::Tags;
 
 /// A request of the application.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Command {
     /// Push/pull with every seed. Reply: how many answered. Error: none did.
     Join {
@@ -34,7 +35,7 @@ pub enum Command {
     },
     /// Replace the own tags. Done when the news was transmitted to its limit, at once if nobody is there to be told.
     SetTags(Tags),
-    /// Reply: its Lamport time. Error: too large.
+    /// Reply: its Lamport time; with `pace_events` it comes when the event queue has room. Error: too large.
     UserEvent {
         /// Name.
         name: Box<str>,
@@ -69,7 +70,7 @@ pub enum Command {
 }
 
 /// A query to send.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct QueryParams {
     /// Name. Names that start with `_serf_` are answered by the members themselves and never shown to applications.
     pub name: Box<str>,
@@ -88,7 +89,7 @@ pub struct QueryParams {
 }
 
 /// A condition on one tag. A missing tag is the empty string.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TagFilter {
     /// Name of the tag.
     pub tag: Box<str>,
@@ -97,7 +98,7 @@ pub struct TagFilter {
 }
 
 /// What to do with the cluster's keys.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyOp {
     /// Add a key.
     Install(Bytes),
@@ -122,7 +123,7 @@ impl fmt::Debug for KeyOp {
 }
 
 /// A successful answer.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Reply {
     /// How many seeds answered the join.
     Joined {
@@ -151,7 +152,7 @@ pub enum Reply {
 }
 
 /// How a query ended.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct QueryReport {
     /// Names the query on the wire.
     pub id: QueryId,
@@ -162,7 +163,7 @@ pub struct QueryReport {
 }
 
 /// What the members answered to a key operation.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct KeyReport {
     /// Members that were alive when it was sent.
     pub nodes: u32,

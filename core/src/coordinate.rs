@@ -3,6 +3,7 @@
 //! docs/protocol.md, "Network coordinates". Values are in seconds, errors have no unit. The order of the floating-point
 //! operations is part of the algorithm: every machine, and the Go implementation, gets the same bits.
 
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::rng::Rng;
@@ -31,7 +32,7 @@ const NANOS_PER_SECOND: i64 = 1_000_000_000;
 /// A member's place in the space of round-trip times.
 ///
 /// Coordinates of peers may hold any finite numbers, also a negative error or height.
-#[derive(Clone, Copy, PartialEq, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Coordinate {
     /// Euclidean position, in seconds per axis.
     pub vec: [f64; DIMENSIONS],
@@ -118,7 +119,11 @@ pub enum Rejected {
 }
 
 /// The last round-trip times to one peer: the filter against outliers. Keeps `KEPT` of them.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(bound(
+    serialize = "[f64; KEPT]: Serialize",
+    deserialize = "[f64; KEPT]: Deserialize<'de>"
+))]
 pub struct Latencies<const KEPT: usize = 3> {
     /// Seconds, newest last; places not used yet are at the front and hold NaN.
     samples: [f64; KEPT],
@@ -146,7 +151,11 @@ impl<const KEPT: usize> Latencies<KEPT> {
 }
 
 /// The own coordinate and what improves it. Averages the adjustment over `WINDOW` samples; 0 turns it off.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(bound(
+    serialize = "[f64; WINDOW]: Serialize",
+    deserialize = "[f64; WINDOW]: Deserialize<'de>"
+))]
 pub struct Vivaldi<const WINDOW: usize = 20> {
     own: Coordinate,
     /// The last errors of the estimate, in seconds; absent before the first sample.

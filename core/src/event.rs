@@ -1,6 +1,7 @@
 //! What a node tells the application.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::ids::{NodeId, OpId, ProfileId, QueryId};
@@ -45,7 +46,7 @@ pub enum Event {
 }
 
 /// What happened to members.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum MemberEventKind {
     /// Joined, came back, or was seen to join again.
@@ -70,7 +71,7 @@ pub struct MemberEvent {
 }
 
 /// A member as it was when the event happened.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EventMember {
     /// Who.
     pub node: NodeId,
@@ -81,7 +82,7 @@ pub struct EventMember {
 }
 
 /// A delivered user event.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UserEvent {
     /// Event-clock Lamport time.
     pub ltime: u64,

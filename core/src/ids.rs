@@ -2,12 +2,14 @@
 
 use core::net::IpAddr;
 
+use serde::{Deserialize, Serialize};
+
 /// A stream's number. Even: dialed by the node. Odd: accepted, numbered by the driver. Never reused.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct StreamId(pub u64);
 
 /// Why a stream ended.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum StreamFailure {
     /// Nobody listens there.
     Refused,
@@ -18,11 +20,13 @@ pub enum StreamFailure {
 }
 
 /// A command's number, chosen by the caller; comes back once, in `Output::Done`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OpId(pub u64);
 
 /// Names a query: unique while its Lamport time is within the query buffer.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, PartialOrd, Ord, Default)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, Debug, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
+)]
 pub struct QueryId {
     /// Query-clock Lamport time.
     pub ltime: u64,
@@ -31,7 +35,7 @@ pub struct QueryId {
 }
 
 /// Index of a member name. Dense, private to one process, never on the wire.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct NodeId(pub u32);
 
 impl NodeId {
@@ -43,11 +47,11 @@ impl NodeId {
 }
 
 /// Index of a member profile in the pool.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct ProfileId(pub u32);
 
 /// The six version bytes: protocol min, max, current; delegate min, max, current.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct Vsn(pub [u8; 6]);
 
 impl Vsn {
@@ -93,7 +97,7 @@ impl Vsn {
 
 /// A member's address exactly as the wire carries it: 4 or 16 bytes. Compared by bytes, so a v4-mapped IPv6 address
 /// differs from the IPv4 address it maps (docs/protocol.md, "Addresses").
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct WireAddr {
     bytes: [u8; 16],
     len: u8,

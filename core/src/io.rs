@@ -11,10 +11,12 @@ use crate::layer::Action;
 use crate::note::Note;
 use crate::pool::Pool;
 use crate::snapshot::Record;
+use crate::swim::{Baseline, WarmView};
 use crate::time::Instant;
 use crate::trace::Trace;
 use crate::wire::lzw::Cache;
 use crate::wire::packet::{Packer, Unpacked};
+use crate::wire::stream::{StreamError, StreamMessage};
 use crate::wire::told::Tables;
 
 /// What one call may touch besides the node itself.
@@ -125,7 +127,7 @@ pub enum StreamAction<'a> {
 }
 
 #[derive(Debug)]
-enum Stored {
+pub(crate) enum Stored {
     Datagram { to: SocketAddr, bytes: Range<usize> },
     Dial { id: StreamId, to: SocketAddr },
     Send { id: StreamId, bytes: Range<usize> },
@@ -148,6 +150,12 @@ pub(crate) struct Scratch {
     pub(crate) user_state: Vec<u8>,
     pub(crate) cache: Cache,
     pub(crate) tables: Tables,
+    /// What abridged states refer to; `None`: states are sent in full.
+    pub(crate) baseline: Option<Baseline>,
+    /// A flight recorder wants `stream_read`.
+    pub(crate) is_tapped: bool,
+    /// The message or error with which the last input has completed a stream.
+    pub(crate) stream_read: Option<Result<StreamMessage, StreamError>>,
 }
 
 /// Effects of one `handle` call, in order, with one arena for their bytes. Owned by the caller and reused.
@@ -174,6 +182,26 @@ impl Outbox {
     /// little use for it.
     pub fn cache_compressed(&mut self, bytes: usize) {
         self.scratch.get_or_insert_default().cache.set_room(bytes);
+    }
+
+    /// From now on nodes abridge the states that they send without compression and encryption: they send only how their
+    /// member table differs from `view`. The receiver ends up exactly as with the full state.
+    ///
+    /// For simulators in which all nodes use this outbox and `pool`. The bytes mean nothing elsewhere;
+    /// [`abridged_len`](crate::wire::stream::abridged_len) tells how many they stand for. They must reach their receiver in one
+    /// piece.
+    pub fn abridge_states(&mut self, view: &WarmView, pool: &Pool) {
+        self.scratch.get_or_insert_default().baseline = Some(Baseline::new(view, pool));
+    }
+
+    /// The effects that were not popped yet.
+    pub(crate) fn effects(&self) -> impl Iterator<Item = &Stored> {
+        self.queue.iter()
+    }
+
+    /// The notes that were not taken yet.
+    pub(crate) fn notes(&self) -> impl Iterator<Item = &Note> {
+        self.notes.iter().flatten()
     }
 
     /// Whether nothing is left to pop.

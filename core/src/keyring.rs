@@ -2,13 +2,14 @@
 
 use core::fmt;
 
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 /// Most keys that key queries put into a ring. Every key is tried on every packet that no other one opens.
 pub const KEYS_MAX: usize = 256;
 
 /// One AES key of 16, 24 or 32 bytes.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Key(Box<[u8]>);
 
 impl Key {
@@ -55,7 +56,7 @@ pub enum KeyError {
 }
 
 /// Ordered keys; index 0 is primary. An empty ring means no encryption.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Keyring {
     keys: Vec<Key>,
 }

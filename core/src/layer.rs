@@ -4,6 +4,7 @@
 use core::net::SocketAddr;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::command::{OpError, Reply};
 use crate::config::Config;
@@ -49,7 +50,7 @@ impl SwimCx<'_> {
 }
 
 /// A member's name as a message carries it: only accepted members have an id.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Name {
     Known(NodeId),
     Unknown(Box<str>),
@@ -93,6 +94,11 @@ pub(crate) enum Action {
     },
     /// Try to reach a failed member.
     Reconnect {
+        to: SocketAddr,
+    },
+    /// Ask by name whether a failed or reaped member answers at this address, and join it if so.
+    Seek {
+        node: NodeId,
         to: SocketAddr,
     },
     /// The node stops itself.
@@ -182,7 +188,7 @@ pub(crate) struct UserSend {
 }
 
 /// Who claims the own name.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Rival {
     pub(crate) addr: WireAddr,
     pub(crate) port: u16,

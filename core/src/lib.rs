@@ -72,6 +72,8 @@ pub mod pattern {
 }
 pub mod pool;
 mod queue;
+pub mod recording;
+pub mod retry;
 pub mod rng;
 mod serf;
 pub mod snapshot;
@@ -84,4 +86,5 @@ pub mod text;
 pub mod time;
 pub mod timers;
 pub mod trace;
+pub mod why;
 pub mod wire;

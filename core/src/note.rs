@@ -6,7 +6,7 @@
 use core::net::SocketAddr;
 
 use crate::command::JoinFailure;
-use crate::ids::{StreamId, Vsn};
+use crate::ids::{NodeId, StreamId, Vsn};
 use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::MessageType;
 use crate::wire::msgpack::DecodeErrorKind;
@@ -50,6 +50,24 @@ pub enum Fault {
         /// Why not.
         error: DecodeErrorKind,
     },
+}
+
+/// How a ping over a stream ended.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
+pub enum StreamPing {
+    /// The member acked.
+    Acked,
+    /// No connection was established.
+    Unreachable,
+    /// The host refused the connection.
+    Refused,
+    /// The connection was established, and nothing came back in time.
+    Silent,
+    /// The peer closed the connection without an ack, as it does for a ping with another name.
+    Closed,
+    /// The peer and this node have no key in common, or only one of them encrypts.
+    WrongKey,
 }
 
 /// One of them.
@@ -103,6 +121,34 @@ pub enum Note {
         /// Which stream.
         stream: StreamId,
     },
+    /// A suspect is pinged before it is declared dead.
+    Verifying {
+        /// The suspect.
+        node: NodeId,
+        /// Sequence number of the ping.
+        seq_no: u32,
+    },
+    /// Another member has declared a member dead, and this node waits for its own ping.
+    DeathDeferred {
+        /// The suspect.
+        node: NodeId,
+        /// The accuser, if this process knows the name.
+        from: Option<NodeId>,
+    },
+    /// An ack arrived that belongs to no running probe.
+    Acked {
+        /// Its sequence number.
+        seq_no: u32,
+    },
+    /// A ping over a stream ended.
+    StreamPinged {
+        /// The member.
+        node: NodeId,
+        /// How.
+        outcome: StreamPing,
+    },
+    /// No key decrypts the datagram.
+    Undecryptable,
     /// A stream ends before its time.
     Broken {
         /// Which stream.

@@ -2,17 +2,19 @@
 
 use core::hash::BuildHasher as _;
 use core::net::SocketAddr;
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
+use serde::{Deserialize, Serialize};
 
 pub use crate::ids::{NodeId, ProfileId, Vsn, WireAddr};
 use crate::msg::swim::{Alive, PushPullNode};
 use crate::wire::swim::{NodeTemplate, encode_node_template};
 
 /// What a member says about itself, apart from its incarnation. Immutable and deduplicated.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Profile {
     /// Whose profile.
     pub node: NodeId,
@@ -37,12 +39,21 @@ impl Profile {
 /// Whose the forgotten profiles are: a use of one fails loudly.
 const NOBODY: NodeId = NodeId(u32::MAX);
 
+/// The position of a name in the gossip ring. It is the same in every process, and separates hosts with similar names,
+/// which tend to fail together.
+pub(crate) fn ring_position(name: &str) -> u32 {
+    crc32fast::hash(name.as_bytes()).wrapping_mul(0x9e37_79b1)
+}
+
 /// Interned names and profiles.
 #[derive(Debug)]
 pub struct Pool {
+    seed: u64,
     hasher: FixedState,
     names: Vec<Box<str>>,
     by_name: HashTable<u32>,
+    /// All names by [`ring_position`].
+    ring: BTreeSet<(u32, NodeId)>,
     profiles: Vec<Profile>,
     /// Places in `profiles` that may be taken again.
     free: Vec<u32>,
@@ -50,6 +61,15 @@ pub struct Pool {
     /// Push/pull entries of profiles back to back, incarnation and state cut out.
     templates: Vec<u8>,
     cuts: Vec<Cuts>,
+}
+
+/// A pool in a checkpoint.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SavedPool {
+    seed: u64,
+    names: Vec<Box<str>>,
+    profiles: Vec<Profile>,
+    free: Vec<u32>,
 }
 
 /// Where one template lies in `Pool::templates`, and where its cuts are.
@@ -66,15 +86,39 @@ impl Pool {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self {
+            seed,
             hasher: FixedState::with_seed(seed),
             names: Vec::new(),
             by_name: HashTable::new(),
+            ring: BTreeSet::new(),
             profiles: Vec::new(),
             free: Vec::new(),
             by_profile: HashTable::new(),
             templates: Vec::new(),
             cuts: Vec::new(),
         }
+    }
+
+    pub(crate) fn save(&self) -> SavedPool {
+        let (names, profiles) = (self.names.clone(), self.profiles.clone());
+        SavedPool { seed: self.seed, names, profiles, free: self.free.clone() }
+    }
+
+    /// The pool that was saved, with the same ids.
+    pub(crate) fn restore(saved: SavedPool) -> Self {
+        let mut pool = Self::new(saved.seed);
+        for name in &saved.names {
+            pool.intern(name);
+        }
+        for profile in saved.profiles {
+            if profile.node == NOBODY {
+                pool.profiles.push(profile);
+                pool.cuts.push(Cuts { start: 0, incarnation: 0, state: 0, end: 0 });
+            } else {
+                pool.intern_profile(profile);
+            }
+        }
+        Self { free: saved.free, ..pool }
     }
 
     /// Number of names.
@@ -99,6 +143,11 @@ impl Pool {
     #[must_use]
     pub fn profile(&self, id: ProfileId) -> &Profile {
         &self.profiles[id.0 as usize]
+    }
+
+    /// Where the name of `id` lies, and its profile if that is the first one of a warm start.
+    pub(crate) fn likely_slots(&self, id: NodeId) -> (Option<&impl Sized>, Option<&Profile>) {
+        (self.names.get(id.index()), self.profiles.get(id.index()))
     }
 
     /// The alive message about a profile at some incarnation.
@@ -140,9 +189,18 @@ impl Pool {
         }
         let index = u32::try_from(self.names.len()).expect("fewer than 2^32 names");
         self.names.push(name.into());
+        self.ring.insert((ring_position(name), NodeId(index)));
         let (names, hasher) = (&self.names, &self.hasher);
         self.by_name.insert_unique(hash, index, |&other| hasher.hash_one(&*names[other as usize]));
         NodeId(index)
+    }
+
+    /// All other names in the order of the gossip ring, beginning with the successor of `id`.
+    pub(crate) fn ring_after(&self, id: NodeId) -> impl DoubleEndedIterator<Item = NodeId> {
+        use core::ops::Bound::{Excluded, Unbounded};
+        let own = (ring_position(self.name(id)), id);
+        let after = self.ring.range((Excluded(own), Unbounded));
+        after.chain(self.ring.range(..own)).map(|(_, id)| *id)
     }
 
     /// Whether `profile` was interned.

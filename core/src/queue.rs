@@ -9,20 +9,21 @@ mod oldest_first;
 
 use std::collections::VecDeque;
 
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::idmap::IdMap;
 use crate::pool::NodeId;
 
 /// Where a broadcast stands: transmissions so far, bytes of its message, number in order of queueing.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Place {
     transmits: u32,
     bytes: u32,
     id: u64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Entry<T> {
     id: u64,
     subject: Option<NodeId>,
@@ -30,7 +31,7 @@ struct Entry<T> {
 }
 
 /// Broadcasts of one size and one number of transmissions, oldest first.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Bucket<T> {
     bytes: u32,
     /// A deque, because what comes back from a walk comes newest first and belongs to the front.
@@ -41,7 +42,7 @@ struct Bucket<T> {
 type Tier<T> = Vec<Bucket<T>>;
 
 /// Identifies one queued broadcast.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Ticket(u64);
 
 /// What one [`BroadcastQueue::take`] may use.
@@ -67,7 +68,7 @@ pub(crate) struct Taken {
 }
 
 /// The queue. `T` is a fact that its owner can write as a message of the length given to `push`.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct BroadcastQueue<T> {
     /// Index is the number of transmissions so far.
     tiers: Vec<Tier<T>>,
@@ -103,10 +104,21 @@ impl<T> BroadcastQueue<T> {
         self.len == 0
     }
 
+    /// How many broadcasts were ever queued.
+    pub(crate) fn pushed(&self) -> u64 {
+        self.last_id
+    }
+
     /// Every queued item.
     pub(crate) fn items(&self) -> impl Iterator<Item = &T> {
         let buckets = self.tiers.iter().flatten();
         buckets.flat_map(|bucket| &bucket.entries).map(|entry| &entry.item)
+    }
+
+    /// Every queued item, to be replaced by one of the same length.
+    pub(crate) fn items_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        let buckets = self.tiers.iter_mut().flatten();
+        buckets.flat_map(|bucket| &mut bucket.entries).map(|entry| &mut entry.item)
     }
 
     /// Queues `item`, whose message is `bytes` long. Returns its ticket and the broadcast it superseded.

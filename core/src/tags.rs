@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map;
 
+use serde::{Deserialize, Serialize};
+
 /// Tags of a member, in order of their names. Unique names; empty values are values.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct Tags(BTreeMap<Box<str>, Box<str>>);
 
 impl Tags {

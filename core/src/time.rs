@@ -4,6 +4,8 @@ use core::fmt;
 use core::ops::{Add, Sub};
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 /// Nanoseconds in one second.
 pub const SECOND: u64 = 1_000_000_000;
 /// Nanoseconds in one millisecond.
@@ -12,7 +14,7 @@ pub const MILLISECOND: u64 = 1_000_000;
 /// A point on a node's own monotonic clock: nanoseconds since an origin the driver picks.
 ///
 /// Range: 0 to 2^64-1 ns (about 584 years). Arithmetic saturates.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Instant(u64);
 
 impl Instant {

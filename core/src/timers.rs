@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
+
 use crate::ids::{NodeId, OpId, QueryId, StreamId};
 use crate::time::{Instant, next_tick};
 
 /// Which timer asks for the next wake-up.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum TimerKind {
     /// The running probe's direct wait or its window ends.
     ProbeWindow,
@@ -66,7 +68,7 @@ const FIXED: [TimerKind; 12] = [
 ];
 
 /// All timers of one node.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Timers {
     fixed: [Instant; FIXED.len()],
     /// A bit for each fixed timer that is set: mostly two or three are.
@@ -153,6 +155,11 @@ impl Timers {
         self.set & (1 << Self::slot(kind)) != 0
     }
 
+    /// Whether a fixed timer is set to `now` or earlier.
+    pub(crate) fn is_due(&self, kind: TimerKind, now: Instant) -> bool {
+        self.is_set(kind) && self.fixed[Self::slot(kind)] <= now
+    }
+
     /// Adds a keyed timer. The owner remembers `at`, it is needed to cancel.
     pub(crate) fn add(&mut self, at: Instant, kind: TimerKind) {
         self.keyed.insert((at, kind));
@@ -163,6 +170,10 @@ impl Timers {
 
     /// Removes a keyed timer; no effect if it already fired, or for a fixed one.
     pub(crate) fn cancel(&mut self, at: Instant, kind: TimerKind) {
+        // Every fixed timer that fires comes here, and need not touch the set.
+        if self.first.is_none_or(|first| (at, kind) < first) {
+            return;
+        }
         self.keyed.remove(&(at, kind));
         if self.first == Some((at, kind)) {
             self.first = self.keyed.first().copied();

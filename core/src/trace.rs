@@ -2,12 +2,14 @@
 
 use core::net::SocketAddr;
 
+use serde::{Deserialize, Serialize};
+
 use crate::event::MemberEventKind;
 use crate::ids::{NodeId, ProfileId, QueryId};
 use crate::time::Instant;
 
 /// A member's state as SWIM keeps it. The numbers are the wire's.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum MemberState {
     /// Answers probes, as far as this observer knows.
@@ -35,7 +37,7 @@ impl MemberState {
 }
 
 /// A member's status as Serf keeps it. The numbers are the wire's; 0 is "none".
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum MemberStatus {
     /// A member of the cluster.
@@ -74,7 +76,7 @@ impl MemberStatus {
 }
 
 /// What an intent announces.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum IntentKind {
     /// A member is here.
     Join,
@@ -83,7 +85,7 @@ pub enum IntentKind {
 }
 
 /// Which input made a state change.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Cause {
     /// A gossiped message; `from` is the accuser it names, if it names one this process knows.
     Gossip {
@@ -106,7 +108,7 @@ pub enum Cause {
 }
 
 /// How a probe round ended.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 pub enum ProbeOutcome {
     /// Acked on the direct path within the probe timeout.
     Direct {
@@ -127,7 +129,7 @@ pub enum ProbeOutcome {
 }
 
 /// How a user event, a query or an intent reached this node.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 pub enum EventPath {
     /// Sent here.
     Local,
@@ -138,7 +140,7 @@ pub enum EventPath {
 }
 
 /// What a node was accused of.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 pub enum Accusation {
     /// A profile or incarnation that it did not announce: a former life of its own, mostly.
     Alive,
@@ -149,7 +151,7 @@ pub enum Accusation {
 }
 
 /// A query that is about keys.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize)]
 pub enum KeyQuery {
     /// Add a key.
     Install,
@@ -162,7 +164,7 @@ pub enum KeyQuery {
 }
 
 /// One state change.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 pub enum Trace {
     /// The record of `subject` changed state; `None` means "no record".
     Edge {
@@ -400,7 +402,7 @@ pub enum Trace {
 }
 
 /// The broadcast queues of the Serf layer, in the order they are drained.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize)]
 pub enum QueueKind {
     /// Join and leave intents.
     Intent,

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use serde::Deserialize;
 use thiserror::Error;
-use toml::Value;
+use toml::{Table, Value};
 
 use crate::base::input::other_version;
-use crate::scenario::{Nanos, format_duration};
+use crate::scenario::{LATER_RULES, Nanos, format_duration};
 use crate::swarm::document::Document;
 use crate::swarm::trial::Failure;
 
@@ -98,8 +98,14 @@ impl Capsule {
             invariant: failure.invariant.clone(),
             at: format_duration(failure.at),
             text: failure.text.clone(),
-            scenario: scenario.into(),
+            scenario: with_later_rules(scenario, true),
         }
+    }
+
+    /// The scenario as it has to be run. A rule that the capsule does not name did not exist when it was written, and is off.
+    #[must_use]
+    pub fn runnable_scenario(&self) -> String {
+        with_later_rules(&self.scenario, false)
     }
 
     /// Whether a text claims to be a capsule and not a scenario.
@@ -167,6 +173,25 @@ impl Capsule {
     pub fn replay_command(file: &Path) -> String {
         format!("sim replay {}", file.display())
     }
+}
+
+/// The scenario with each of [`LATER_RULES`] that it does not name set to `is_on`, in every gossip pool.
+fn with_later_rules(scenario: &str, is_on: bool) -> String {
+    let Ok(written) = Document::parse(scenario) else { return scenario.into() };
+    let mut document = written.clone();
+    let set = |pool: &mut Table| {
+        let config = pool.entry("config").or_insert_with(|| Table::new().into()).as_table_mut();
+        // `rules` is as new as these.
+        let Some(config) = config.filter(|config| !config.contains_key("rules")) else { return };
+        for rule in LATER_RULES {
+            config.entry(rule).or_insert(is_on.into());
+        }
+    };
+    set(&mut document.0);
+    if document.0.contains_key("datacenter") {
+        document.0.entry("wan").or_insert_with(|| Table::new().into()).as_table_mut().map(set);
+    }
+    if document == written { scenario.into() } else { document.render() }
 }
 
 /// How large a scenario text is: hosts, `[[fault]]` blocks, and virtual time; `None`: the parser refuses it.

@@ -207,6 +207,7 @@ impl Oracle {
 
     /// A process starts with an empty view: the `life`th on its host, counted from 1.
     pub fn started(&mut self, now: Nanos, node: NodeIndex, life: u32) {
+        self.events.restarted(node);
         if !self.is_member(node) {
             return;
         }

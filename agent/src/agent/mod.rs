@@ -23,11 +23,12 @@ use bytes::Bytes;
 use tokio::sync::{Mutex as Turn, mpsc, watch};
 use uwasa_core::command::{Command, KeyReport, OpError, QueryParams};
 use uwasa_core::coordinate::Coordinate;
+use uwasa_core::why::Explanation;
 
 use self::shown::{EVENT_BYTES_MAX, QUERY_BYTES_MAX, shown};
 pub(crate) use self::stats::Census;
 pub(crate) use self::tags::log_restored;
-use crate::driver::{self, Ended, Handle, Request, Subscriber};
+use crate::driver::{self, Ended, FlightFile, Handle, Request, Subscriber};
 use crate::event::{AgentEvent, Member};
 use crate::filter::Filter;
 
@@ -326,6 +327,16 @@ impl Agent {
     pub async fn coordinate(&self, name: &str) -> Option<Coordinate> {
         let name = name.to_owned();
         self.driver.ask(|reply| Request::Coordinate { name, reply }).await.flatten()
+    }
+
+    /// This agent's view of a member, and the evidence for it; `None` if it has never heard of that name.
+    pub async fn why(&self, name: &str) -> Option<Explanation> {
+        self.driver.why(name.to_owned()).await
+    }
+
+    /// Starts the flight recorder. To be called directly after [`Agent::start`].
+    pub fn record(&self, file: FlightFile) {
+        self.driver.record(file);
     }
 
     /// Leaves the cluster. The agent keeps answering until it is shut down.

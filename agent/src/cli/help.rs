@@ -56,6 +56,7 @@ pub(super) const REACHABILITY: Help = Help::new(include_str!("help/reachability.
 pub(super) const RTT: Help = Help::new(include_str!("help/rtt.txt"));
 pub(super) const SWARM: Help = Help::new(include_str!("help/swarm.txt"));
 pub(super) const TAGS: Help = Help::new(include_str!("help/tags.txt"));
+pub(super) const WHY: Help = Help::new(include_str!("help/why.txt"));
 /// Serf has none for it.
 pub(super) const VERSION: Help = Help::new("\n");
 

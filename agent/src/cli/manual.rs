@@ -120,7 +120,7 @@ mod tests {
     /// compared in `config/flags.rs`.
     #[test]
     fn every_flag_of_every_command_is_in_the_manual() {
-        let known: [(&str, Command); 13] = [
+        let known: [(&str, Command); 14] = [
             ("event", event::command()),
             ("force-leave", force_leave::command()),
             ("info", info::command()),
@@ -134,6 +134,7 @@ mod tests {
             ("rtt", rpc::command("rtt")),
             ("swarm", swarm::command()),
             ("tags", tags::command()),
+            ("why", crate::cli::why::command()),
         ];
         let program = described(Program::Own);
         let page = program.write(&[]).unwrap();

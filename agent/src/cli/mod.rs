@@ -28,6 +28,7 @@ mod table;
 mod tags;
 mod usage;
 mod version;
+mod why;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

@@ -6,7 +6,7 @@ use super::call::Call;
 use super::help::{self, Help};
 use super::{
     agent, event, force_leave, handlers, info, join, keygen, keys, leave, manual, members, monitor,
-    query, reachability, rtt, swarm, tags, version,
+    query, reachability, rtt, swarm, tags, version, why,
 };
 
 /// A command.
@@ -101,6 +101,7 @@ pub(super) static ENTRIES: &[Entry] = &[
         .beyond_serf(),
     Entry::new("tags", "Modify tags of a running Serf agent", help::TAGS, tags::run),
     Entry::new("version", "Prints the Serf version", help::VERSION, version::run),
+    Entry::new("why", "Explains the agent's view of a member", help::WHY, why::run).beyond_serf(),
 ];
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use clap::{ArgMatches, Command};
 
 use super::Config;
+use crate::driver::FlightSettings;
 use crate::go::duration;
 use crate::go::flags::{FlagError, integer, list, parse, switch, text};
 
@@ -13,6 +14,7 @@ pub(super) struct Flags {
     pub(super) config: Config,
     /// Values of `-config-file` and `-config-dir`, in their order on the command line.
     pub(super) paths: Vec<String>,
+    pub(super) flight: Option<FlightSettings>,
     /// Values that parse as flags but not as what they stand for: Serf's text for each.
     pub(super) problems: Vec<String>,
 }
@@ -24,11 +26,11 @@ fn command() -> Command {
         )
         .args(["log-level", "log-format", "profile", "role", "tags-file", "snapshot"].map(text))
         .args(["discover", "mdns-iface", "retry-interval", "broadcast-timeout"].map(text))
-        .args(["metrics-addr", "handler-timeout"].map(text))
+        .args(["metrics-addr", "handler-timeout", "flight-recorder"].map(text))
         .args(["event-handler", "join", "retry-join", "tag", "config-file", "config-dir"].map(list))
         .args(["replay", "rejoin", "disable-compression", "syslog"].map(switch))
-        .args(["mdns-disable-ipv4", "mdns-disable-ipv6"].map(switch))
-        .args(["retry-max", "protocol", "handler-queue"].map(integer))
+        .args(["mdns-disable-ipv4", "mdns-disable-ipv6", "flight-recorder-secrets"].map(switch))
+        .args(["retry-max", "protocol", "handler-queue", "flight-recorder-size"].map(integer))
 }
 
 /// Reads the words behind `agent`.
@@ -62,7 +64,12 @@ pub(super) fn read(words: &[String]) -> Result<Flags, FlagError> {
             Err(error) => problems.push(format!("Error: {error}")),
         }
     }
-    Ok(Flags { config, paths: paths(&matches), problems })
+    let size = matches.get_one::<i64>("flight-recorder-size").copied().unwrap_or_default();
+    let secrets = matches.get_one::<bool>("flight-recorder-secrets").copied().unwrap_or_default();
+    let flight = FlightSettings::new(&one(&matches, "flight-recorder"), size, secrets);
+    let flight =
+        flight.map_err(|error| problems.push(format!("Error: {error}"))).unwrap_or_default();
+    Ok(Flags { config, paths: paths(&matches), flight, problems })
 }
 
 fn plain_flags(matches: &ArgMatches) -> Config {

@@ -6,6 +6,7 @@ use uwasa_config::serf::{self, settle};
 use super::interface::Interfaces;
 use super::resolve::resolve;
 use super::{Config, files, flags};
+use crate::driver::FlightSettings;
 use crate::go::flags::FlagError;
 use crate::handlers::Handler;
 use crate::log;
@@ -17,6 +18,8 @@ pub(crate) struct Loaded {
     pub config: Config,
     /// Its event handlers.
     pub handlers: Vec<Handler>,
+    /// The flight recorder, which only flags can ask for.
+    pub flight: Option<FlightSettings>,
     /// What the user is warned of.
     pub warnings: Vec<String>,
 }
@@ -57,7 +60,7 @@ pub(crate) fn load(words: &[String], interfaces: &Interfaces) -> Result<Loaded, 
         return Err(LoadError::Problems(problems));
     }
     let warnings = settle(&mut config);
-    Ok(Loaded { config, handlers, warnings })
+    Ok(Loaded { config, handlers, flight: flags.flight, warnings })
 }
 
 /// The least level that is logged.

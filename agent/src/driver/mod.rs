@@ -8,11 +8,13 @@
 
 mod complaints;
 mod disk;
+mod flight;
 mod keys;
 mod narrate;
 mod notes;
 mod requests;
 mod streams;
+mod why;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,6 +36,7 @@ use uwasa_core::pool::{Pool, Profile};
 use uwasa_core::time::Instant;
 use uwasa_core::timers::TimerKind;
 use uwasa_core::trace::Trace;
+use uwasa_core::why::{Evidence, Source};
 use uwasa_core::wire::tags;
 
 use crate::agent::QueryRecord;
@@ -42,6 +45,8 @@ use crate::go::address::canonical;
 use crate::task;
 use disk::Disk;
 pub use disk::open as open_snapshot;
+use flight::Flight;
+pub use flight::{FlightError, FlightFile, FlightSettings};
 use keys::KeyringFile;
 use narrate::{Narrator, milliseconds};
 use requests::{Call, Pending};
@@ -116,6 +121,8 @@ pub fn start(start: Start) -> io::Result<Handle> {
         streams: Streams::new(tcp, streams_max),
         disk,
         keyring_file: start.keyring_file.map(KeyringFile::new),
+        evidence: Evidence::new(),
+        flight: None,
         behind: false,
         profiles_max: OLD_PROFILES,
         queues_due: Instant::ZERO + notes::QUEUE_INTERVAL,
@@ -165,6 +172,8 @@ struct Driver {
     narrator: Narrator,
     disk: Option<Disk>,
     keyring_file: Option<KeyringFile>,
+    evidence: Evidence,
+    flight: Option<Box<Flight>>,
     /// The last turn left datagrams in the socket.
     behind: bool,
     /// As many profiles in the pool make it worth to forget old ones.
@@ -276,6 +285,7 @@ impl Driver {
     fn forget_old_profiles(&mut self) {
         if self.pool.profiles_len() >= self.profiles_max {
             self.node.forget_old_profiles(&mut self.pool);
+            self.flight.iter_mut().for_each(|it| it.recorder.profiles_forgotten(&self.node));
             self.profiles_max = 2 * self.pool.profiles_len() + OLD_PROFILES;
         }
     }
@@ -289,7 +299,8 @@ impl Driver {
     fn next_deadline(&self) -> Instant {
         let node = self.node.deadline().map_or(Instant::MAX, |(at, _)| at);
         let disk = self.disk.as_ref().and_then(Disk::flush_due);
-        node.min(disk.unwrap_or(Instant::MAX)).min(self.queues_due)
+        let flight = self.flight.as_ref().map_or(Instant::MAX, |it| it.recorder.deadline());
+        node.min(disk.unwrap_or(Instant::MAX)).min(flight).min(self.queues_due)
     }
 
     fn fire_timers(&mut self) -> Flow {
@@ -298,6 +309,7 @@ impl Driver {
         if let Some(disk) = &mut self.disk {
             disk.flush_if_due(now);
         }
+        self.flight.take_if(|flight| !flight.flush(now, None));
         let Some((_, kind)) = self.node.deadline().filter(|(at, _)| *at <= now) else {
             return Flow::On;
         };
@@ -321,10 +333,18 @@ impl Driver {
             Input::Stream { id, .. } => self.streams.peer(*id),
             Input::Timeout | Input::Command { .. } => None,
         };
+        let source = match (&input, from) {
+            (Input::Datagram { .. }, Some(from)) => Source::Datagram(from),
+            (_, from) => from.map_or(Source::Own, Source::Stream),
+        };
         renew_nonces(&mut self.node);
         self.own.count_input();
         let mut cx = Cx { now, pool: &mut self.pool, out: &mut self.out };
-        self.node.handle(input, &mut cx);
+        match &mut self.flight {
+            Some(flight) => flight.recorder.handle(&mut self.node, input, from, &mut cx),
+            None => self.node.handle(input, &mut cx),
+        }
+        self.evidence.observe(&self.node, source, &self.out);
         self.tell_notes(from);
         self.drain()
     }
@@ -342,6 +362,9 @@ impl Driver {
                         Err(error) => {
                             if self.narrator.send_failed(to, &error) {
                                 self.node.ping_unsent();
+                                self.flight
+                                    .iter_mut()
+                                    .for_each(|it| it.recorder.ping_unsent(&self.node));
                             }
                         }
                     }

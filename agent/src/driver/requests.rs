@@ -17,7 +17,9 @@ use uwasa_core::coordinate::Coordinate;
 use uwasa_core::io::{Cx, Input, OpId, StreamInput};
 use uwasa_core::keyring::Keyring;
 use uwasa_core::node::Info;
+use uwasa_core::why::Explanation;
 
+use super::flight::{Flight, FlightFile};
 use super::narrate::Narrator;
 use super::streams::{StreamEvent, Streams, words};
 use super::{Driver, Ended, Family, Flow, describe};
@@ -73,6 +75,8 @@ pub(super) enum Call {
     Request(Request),
     TimeToAnswer { query: QueryId, reply: oneshot::Sender<Duration> },
     Keyring(oneshot::Sender<Keyring>),
+    Why { name: String, reply: oneshot::Sender<Option<Explanation>> },
+    Record(FlightFile),
 }
 
 /// What comes of a query.
@@ -165,6 +169,15 @@ impl Handle {
 
     pub(crate) async fn keyring(&self) -> Option<Keyring> {
         self.call(Call::Keyring).await
+    }
+
+    pub(crate) async fn why(&self, name: String) -> Option<Explanation> {
+        self.call(|reply| Call::Why { name, reply }).await.flatten()
+    }
+
+    pub(crate) fn record(&self, file: FlightFile) {
+        // It is the first request, so the queue has room.
+        let _ = self.requests.try_send(Call::Record(file));
     }
 
     async fn call<T>(&self, call: impl FnOnce(oneshot::Sender<T>) -> Call) -> Option<T> {
@@ -297,6 +310,14 @@ impl Driver {
         match call {
             Call::Request(request) => self.on_request(request),
             Call::Keyring(reply) => answer(reply, self.node.keyring().clone()),
+            Call::Why { name, reply } => {
+                self.explain(&name, reply);
+                Flow::On
+            }
+            Call::Record(file) => {
+                self.flight = Some(Box::new(Flight::new(file, self.unix_origin())));
+                Flow::On
+            }
             Call::TimeToAnswer { query, reply } => {
                 let deadline = self.node.answer_deadline(query).map_or(0, |at| at.as_nanos());
                 answer(reply, Duration::from_nanos(deadline.saturating_sub(self.now().as_nanos())))
@@ -411,6 +432,7 @@ impl Driver {
         let now = self.now();
         self.own.count_input();
         self.node.move_to(addr, &mut Cx { now, pool: &mut self.pool, out: &mut self.out });
+        self.flight.iter_mut().for_each(|it| it.recorder.moved(&self.node, addr, &self.out));
         let _ = reply.send(Ok(()));
         self.drain()
     }
@@ -454,6 +476,9 @@ impl Driver {
         self.drain();
         if let Some(disk) = self.disk.take() {
             disk.close().await;
+        }
+        if let Some(mut flight) = self.flight.take() {
+            flight.sync().await;
         }
         let ended = self.ended.clone();
         drop(self);

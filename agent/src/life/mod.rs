@@ -164,6 +164,10 @@ impl Life<'_> {
         let handlers = self.loaded.handlers.clone();
         let started =
             start::start(&config, resolved.clone(), &handlers, self.interfaces).map_err(one)?;
+        // Only now: an agent that fails to start must not displace the last recording.
+        if let Some(flight) = &self.loaded.flight {
+            started.agent.record(flight.create().map_err(|error| one(format!("Error: {error}")))?);
+        }
         let agent = started.agent.clone();
         telemetry.show(&agent);
         let runner = Runner::start(&agent, handlers, handler_settings(&config)).await;

@@ -88,6 +88,13 @@ impl Local {
         self.offset(out, ":");
     }
 
+    /// Appends `2026-11-22T08:08:39.123+01:00`.
+    pub(crate) fn rfc3339_millis(self, out: &mut String) {
+        self.date(out, 'T');
+        let _ = write!(out, ".{:03}", self.0.nanoseconds() / 1_000_000);
+        self.offset(out, ":");
+    }
+
     /// Appends `2026-11-22 08:08:39.1 +0100 CET`, as Go prints a time: no fraction when it is zero.
     pub(crate) fn go(self, out: &mut String) {
         self.date(out, ' ');

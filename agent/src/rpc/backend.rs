@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use uwasa_core::command::QueryParams;
 use uwasa_core::coordinate::Coordinate;
 use uwasa_core::tags::Tags;
+use uwasa_core::why::Explanation;
 
 use crate::agent::{
     Agent, AgentError, Joined, KeyOutcome, KeyRequest, QueryRecord, Stats, Subscription,
@@ -64,6 +65,7 @@ pub(super) trait Backend: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), AgentError>> + Send;
     fn keys(&self, request: KeyRequest) -> impl Future<Output = KeyOutcome> + Send;
     fn coordinate(&self, name: &str) -> impl Future<Output = Option<Coordinate>> + Send;
+    fn why(&self, name: &str) -> impl Future<Output = Option<Explanation>> + Send;
     fn leave(&self) -> impl Future<Output = Result<(), AgentError>> + Send;
     fn request_shutdown(&self);
     fn subscribe(
@@ -163,6 +165,10 @@ impl Backend for Running {
 
     async fn coordinate(&self, name: &str) -> Option<Coordinate> {
         self.agent.coordinate(name).await
+    }
+
+    async fn why(&self, name: &str) -> Option<Explanation> {
+        self.agent.why(name).await
     }
 
     async fn leave(&self) -> Result<(), AgentError> {

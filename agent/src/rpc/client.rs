@@ -14,6 +14,7 @@ use bytes::Bytes;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::timeout;
 use uwasa_core::coordinate::Coordinate;
+use uwasa_core::why::Explanation;
 use uwasa_core::wire::msgpack::{DecodeError, Dialect, Writer};
 
 pub use answers::{Header, KeyReport, Member, QueryRecord, Stats, Texts};
@@ -300,6 +301,12 @@ impl Client {
     pub async fn coordinate(&mut self, node: &str) -> Result<Option<Coordinate>, ClientError> {
         let body = self.question("get-coordinate", |body| texts(body, [("Node", node)])).await?;
         Ok(answers::coordinate(&body)?)
+    }
+
+    /// The agent's view of a member and its evidence; `None` if it has never heard of the name.
+    pub(crate) async fn why(&mut self, node: &str) -> Result<Option<Explanation>, ClientError> {
+        let body = self.question("why", |body| texts(body, [("Node", node)])).await?;
+        Ok(answers::why(&body)?)
     }
 
     /// Asks all nodes to do something with their keys. What the agent says is wrong is in the report.

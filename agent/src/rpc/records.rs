@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use uwasa_core::coordinate::Coordinate;
+use uwasa_core::why::Explanation;
 use uwasa_core::wire::msgpack::{Dialect, Writer};
 use uwasa_core::wire::serf::member::{MemberFields, encode_member};
 
@@ -96,6 +97,16 @@ pub(super) fn stats(stats: &Stats) -> Vec<u8> {
             w.text(value);
         }
     }
+    out
+}
+
+/// The response to `why`: the explanation as a JSON string, which is `null` for an unknown name.
+pub(super) fn why(seq: u64, explanation: Option<&Explanation>) -> Vec<u8> {
+    let mut out = Vec::new();
+    let mut w = header(&mut out, seq, "");
+    w.fixed_map(1);
+    w.text("Explanation");
+    w.text(&serde_json::to_string(&explanation).expect("strings and numbers are JSON"));
     out
 }
 

@@ -101,6 +101,7 @@ commands! {
     "remove-key" RemoveKey,
     "list-keys" ListKeys,
     "get-coordinate" GetCoordinate,
+    "why" Why,
 }
 
 impl Command {
@@ -140,6 +141,7 @@ pub(super) enum Request {
     Keys(KeyRequest),
     Stats,
     Coordinate { node: String },
+    Why { node: String },
 }
 
 impl Request {
@@ -160,6 +162,7 @@ impl Request {
             Command::Stream => Self::Stream { filter: text_field(body, "Type")? },
             Command::Monitor => Self::Monitor { level: text_field(body, "LogLevel")? },
             Command::GetCoordinate => Self::Coordinate { node: text_field(body, "Node")? },
+            Command::Why => Self::Why { node: text_field(body, "Node")? },
             Command::Handshake => {
                 Self::Handshake { version: one_field(body, "Version", version)?.unwrap_or(0) }
             }

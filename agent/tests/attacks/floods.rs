@@ -84,7 +84,7 @@ fn events_and_queries_and_questions_without_a_pause() {
 #[test]
 fn readers_of_streams_and_monitors_that_do_not_read() {
     let long = [LONG_EVENT, &[b'x'; 400]].concat();
-    let mut siege = Siege::lay(&[]);
+    let mut siege = Siege::lay_without_back_pressure(&[]);
     let start = Instant::now();
     siege.endure(MEMORY_MAX, |victim| {
         let silent: Vec<TcpStream> = (0..20)

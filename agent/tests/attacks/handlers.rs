@@ -10,7 +10,7 @@ const MEMORY_MAX: u64 = 32 * 1_024;
 #[test]
 fn more_events_than_a_slow_script_can_take() {
     let slow = "-event-handler=user:e=echo $SERF_USER_LTIME >> $HERE/ran; sleep 0.2";
-    let mut siege = Siege::lay(&[slow, "-handler-queue=100"]);
+    let mut siege = Siege::lay_without_back_pressure(&[slow, "-handler-queue=100"]);
     siege.endure(MEMORY_MAX, |victim| {
         victim.ask(async |client| {
             for _ in 0..2_000 {

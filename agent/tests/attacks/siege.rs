@@ -215,6 +215,14 @@ impl Siege {
         Self::around(Agent::start("victim", flags), &[], alone)
     }
 
+    /// With a victim that accepts events as fast as they come.
+    pub(crate) fn lay_without_back_pressure(flags: &[&str]) -> Self {
+        let config = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&config, r#"{"gossip": {"pace_events": false}}"#).unwrap();
+        let flag = format!("-config-file={}", config.path().display());
+        Self::lay(&[flags, &[&flag]].concat())
+    }
+
     /// With a key.
     pub(crate) fn lay_encrypted(key: &str) -> Self {
         let alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);

@@ -109,10 +109,15 @@ pub(crate) const FIGURES: &[Figure] = figures! {
     "spread.most" "event at 95 %" "ms" 0 Goal::NotAbove, "the same for 95 % of the agents";
     "spread.all" "event at all agents" "ms" 0 Goal::NotAbove, "the same for all agents";
     "spread.coverage" "events delivered" "%" 2 Goal::NotBelow, "records that came within 10 s, of those that should come";
-    "flood.accepted" "events accepted on one connection" "per s" 0 Goal::Times(2.0),
-        "events (64 bytes, not coalesced) sent one request at a time to one agent, divided by the time until the last was answered";
+    "spread.datagrams" "datagrams per agent and event" "" 2 Goal::Share(1.05),
+        "UDP datagrams that the machine has sent, probes included, divided by agents and events; one event every 1.437 s";
+    "flood.accepted" "events accepted on one connection" "per s" 0 Goal::None,
+        "events (64 bytes, not coalesced) sent one request at a time to one agent, divided by the time until the last was \
+         answered; an agent with back-pressure accepts only what gossip can carry";
+    "flood.burst" "these events delivered" "%" 2 Goal::NotBelow,
+        "different events on the streams of all agents, of events × agents; until nothing has come for 3 s";
     "flood.delivered" "flood delivered" "%" 2 Goal::NotBelow,
-        "a quarter as many events once more, one every 40 milliseconds, which is slower than either program accepts them: \
+        "a quarter as many events once more, one every 40 milliseconds: \
          different events on the streams of all agents, of events × agents; until nothing has come for 3 s; not told of a \
          program that accepts them at less than half that rate";
     "flood.cpu" "CPU time per delivered event" "µs" 1 Goal::Share(0.5),

@@ -48,6 +48,9 @@ struct Cli {
     /// Times each program is measured
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..))]
     rounds: u8,
+    /// Events of the flood
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(4..=100_000))]
+    flood: Option<u32>,
     /// Only see that everything runs: one round, 5 agents, less than a minute
     #[arg(long, conflicts_with_all = ["agents", "rounds"])]
     quick: bool,
@@ -101,6 +104,7 @@ fn run(cli: &Cli) -> Result<bool, Failure> {
         (false, true) => Pace::servers(cli.rounds.into()),
         (false, false) => Pace::full(cli.agents.into(), cli.rounds.into()),
     };
+    let pace = Pace { flood: cli.flood.unwrap_or(pace.flood), ..pace };
     let home = tempfile::Builder::new()
         .prefix("compare-")
         .tempdir()
@@ -165,8 +169,8 @@ fn command(cli: &Cli, has_catalog: bool) -> String {
         (false, true) => format!("--rounds {}", cli.rounds),
         (false, false) => format!("--agents {} --rounds {}", cli.agents, cli.rounds),
     };
-    let only: String =
-        cli.only.iter().map(|section| format!(" --only {}", section.name())).collect();
+    let only = cli.only.iter().map(|section| format!(" --only {}", section.name()));
+    let only: String = only.chain(cli.flood.map(|count| format!(" --flood {count}"))).collect();
     let out = match cli.out == Path::new(OUT) {
         true => String::new(),
         false => format!(" --out {}", cli.out.display()),

@@ -34,6 +34,14 @@ pub(crate) fn memory(id: u32) -> Result<Memory, Failure> {
     Ok(Memory { anonymous: sum("Anonymous"), resident: sum("Rss") })
 }
 
+/// UDP datagrams that all processes of this network namespace have sent.
+pub(crate) fn datagrams_sent() -> Result<u64, Failure> {
+    let snmp = procfs::net::snmp();
+    Ok(snmp
+        .map_err(|error| Failure::Cluster(format!("/proc/net/snmp: {error}")))?
+        .udp_out_datagrams)
+}
+
 /// Threads of the process now.
 pub(crate) fn threads(id: u32) -> Result<u32, Failure> {
     let stat = process(id)?.stat().map_err(failed(id))?;

@@ -336,6 +336,10 @@ pub(super) fn force_leave(ask: &mut Ask<'_>) -> Outcome {
     })
 }
 
+pub(super) fn why(ask: &mut Ask<'_>) -> Outcome {
+    ask.agent(AgentRequest::Why { node: ask.name(), wan: switch(ask, "wan") })
+}
+
 pub(super) fn monitor(ask: &mut Ask<'_>) -> Outcome {
     let level =
         ask.params.get("loglevel").filter(|level| !level.is_empty()).unwrap_or("info").to_owned();

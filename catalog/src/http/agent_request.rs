@@ -99,6 +99,13 @@ pub enum AgentRequest {
         /// Also removes it from the member list.
         prune: bool,
     },
+    /// This agent's view of a member, and the evidence for it.
+    Why {
+        /// Its name.
+        node: String,
+        /// In the WAN pool.
+        wan: bool,
+    },
     /// [`Self::Fire`], [`Self::Save`] or [`Self::Restore`] in the other datacenter of this name.
     In(String, Box<Self>),
 }

@@ -242,7 +242,9 @@ fn program(
             return Plan::Answer(Response::json(&[&context.datacenter], pretty));
         }
         AgentRequest::In(..) => return Plan::Answer(api::Reply::no_path().into()),
-        AgentRequest::LeaveWan => return Plan::Answer(Response::empty(404)),
+        AgentRequest::LeaveWan | AgentRequest::Why { .. } => {
+            return Plan::Answer(Response::empty(404));
+        }
         AgentRequest::ForceLeaveWan { .. } => {
             return Plan::Answer(Response::text(400, "Bad request: ?wan is not supported here"));
         }

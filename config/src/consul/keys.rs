@@ -165,6 +165,9 @@ keys! {
         "encrypt_verify_incoming", On, PLAIN_GOSSIP;
         "encrypt_verify_outgoing", On, PLAIN_GOSSIP;
         "disable_keyring_file", Switch, Start, flag "disable-keyring-file" @ 30 => disable_keyring_file: bool;
+        "flight_recorder", Text, Start, flag "flight-recorder" @ 57 => flight_recorder: String;
+        "flight_recorder_size", Number, Start, flag "flight-recorder-size" @ 58 => flight_recorder_size: u32;
+        "flight_recorder_secrets", Switch, Start, flag "flight-recorder-secrets" @ 59 => flight_recorder_secrets: bool;
         "start_join", List, Start, flag "join" @ 51 => start_join: Vec<String>;
         "start_join_wan", List, Start, flag "join-wan" @ 52 => start_join_wan: Vec<String>;
         "retry_join", List, Start, flag "retry-join" @ 53 => retry_join: Vec<String>;

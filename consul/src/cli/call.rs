@@ -10,7 +10,7 @@ use super::table::{Command, Kind};
 use super::warn;
 
 /// Commands that only the agent of `-http-addr` answers, whatever datacenter is named.
-const AGENT_ONLY: [&str; 11] = [
+const AGENT_ONLY: [&str; 12] = [
     "force-leave",
     "info",
     "join",
@@ -22,6 +22,7 @@ const AGENT_ONLY: [&str; 11] = [
     "reload",
     "services deregister",
     "services register",
+    "why",
 ];
 /// Commands without arguments that reject them with their own message, or ignore them as Consul does.
 const JUDGE_ARGUMENTS: [&str; 5] = ["catalog", "keygen", "leave", "maint", "reload"];

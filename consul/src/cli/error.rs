@@ -89,6 +89,8 @@ pub(super) enum UsageError {
     Shell,
     #[error("At least one address to join must be specified.\n")]
     NoJoinAddress,
+    #[error("One node name must be specified.\n")]
+    WhyNode,
     #[error("A single node name must be specified to force leave.\n")]
     ForceLeaveNode,
     #[error("One or two node names must be specified\n")]
@@ -135,6 +137,8 @@ pub(super) enum ArgumentError {
     Unexpected(Vec<String>),
     #[error("Node names must be specified as <node name>.<datacenter> with -wan")]
     WanNodeName,
+    #[error("-format={0} is not supported: use text or json")]
+    WhyFormat(String),
     #[error("-format cannot be {0:?}: use pretty or json")]
     VersionFormat(String),
     #[error("Missing DATA_DIR argument: the data directory of a server")]

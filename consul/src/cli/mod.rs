@@ -25,6 +25,7 @@ mod text;
 mod tls;
 
 mod watch;
+mod why;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

@@ -8,7 +8,7 @@ use super::call::{Call, CommandResult};
 use super::error::ArgumentError;
 use super::{
     agents, catalog, env, event, exec, export, import, keyring, kv, lock, manual as pages, members,
-    operator, services, snapshot, tls, watch,
+    operator, services, snapshot, tls, watch, why,
 };
 
 /// The value type of a flag.
@@ -90,7 +90,7 @@ const fn local(command: Command) -> Command {
 
 use Kind::{Duration, List, Number, On, Switch, Text};
 
-static COMMANDS: [Command; 43] = [
+static COMMANDS: [Command; 44] = [
     // Its flags are those of the configuration: see `config/flags.rs`.
     local(command(
         "agent",
@@ -529,6 +529,16 @@ static COMMANDS: [Command; 43] = [
             Flag("type", Text(""), "key, keyprefix, services, nodes, service, checks or event"),
         ],
         watch::run,
+    ),
+    command(
+        "why",
+        "NODE",
+        "Explains why this agent sees a member as alive, failed or left",
+        &[
+            Flag("format", Text("text"), "The output format: text or json"),
+            Flag("wan", Switch, "Asks about the WAN pool; NODE is name.datacenter"),
+        ],
+        why::run,
     ),
     // Older command names that scripts still use.
     command("configtest", "", "", &[], |_| Err(ArgumentError::Configtest.into())),

@@ -73,6 +73,7 @@ pub(super) async fn run(agent: &Agent, request: AgentRequest, pretty: bool) -> R
         AgentRequest::ForceLeaveWan { node, prune } => {
             done(force_leave_wan(agent, &node, prune).await)
         }
+        AgentRequest::Why { node, wan } => why(agent, &node, wan, pretty).await,
         AgentRequest::Leave => done(leave(agent).await),
         AgentRequest::ForceLeave { node, prune } => done(force_leave(agent, &node, prune).await),
         AgentRequest::Reload => done(reload(agent).await),
@@ -239,6 +240,20 @@ async fn force_leave(agent: &Agent, node: &str, prune: bool) -> Result<(), Endpo
 async fn force_leave_wan(agent: &Agent, node: &str, prune: bool) -> Result<(), EndpointError> {
     let is_known = force_out(&wan::pool(agent)?, node, prune).await?;
     if is_known { Ok(()) } else { Err(EndpointError::UnknownNode(node.to_owned())) }
+}
+
+async fn why(agent: &Agent, node: &str, is_wan: bool, pretty: bool) -> Reply {
+    let pool = match if is_wan { wan::pool(agent) } else { Ok(agent.gossip.lan.clone()) } {
+        Ok(pool) => pool,
+        Err(error) => return done(Err(error)),
+    };
+    let Some(explanation) = pool.why(node).await else {
+        let text = format!(
+            "The agent has never heard of {node:?}: the command \"members\" lists the names"
+        );
+        return Response::text(404, text).into();
+    };
+    value(pretty, &json!(explanation))
 }
 
 fn monitor(agent: &Agent, level: &str, as_json: bool) -> Reply {

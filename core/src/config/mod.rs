@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::ids::Vsn;
@@ -44,7 +45,7 @@ pub const QUERY_SERF_PROTOCOL: u8 = 4;
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 
 /// Where periodic timers start.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum TimerPhase {
     /// Each timer at a phase drawn from the node's own stream: what a cluster looks like that was not booted in one
     /// instant.
@@ -57,7 +58,7 @@ pub enum TimerPhase {
 
 /// Switches for the parts of Lifeguard (Dadgar, Phillips, Currey 2018). By default all parts are on, as memberlist has
 /// them; two more settings are for what the paper has otherwise.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Lifeguard {
     /// LHA-Probe: the probe window grows with the local health score; relays send nacks.
     pub local_health: bool,
@@ -86,7 +87,7 @@ impl Default for Lifeguard {
 }
 
 /// All settings of a node. Start from a preset, change fields, then [`Options::validate`].
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Options {
     /// Spoken memberlist protocol version, 1 to 5. Default 2.
     pub protocol_version: u8,
@@ -211,6 +212,7 @@ pub struct Options {
     pub trace: bool,
     /// A planted bug that the checkers of the simulator must find.
     #[cfg(feature = "mutants")]
+    #[serde(skip)]
     pub mutant: Option<Mutant>,
 }
 

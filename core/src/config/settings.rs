@@ -179,6 +179,11 @@ pub const SETTINGS: &[Setting] = &[
     setting("refute_unheard_leaves", Slot::Rule(|r| &mut r.refute_unheard_leaves)),
     setting("leaves_at_once", Slot::Rule(|r| &mut r.leaves_at_once)),
     setting("ordered_events", Slot::Rule(|r| &mut r.ordered_events)),
+    setting("eager_gossip", Slot::Rule(|r| &mut r.eager_gossip)),
+    setting("ring_gossip", Slot::Rule(|r| &mut r.ring_gossip)),
+    setting("verify_deaths", Slot::Rule(|r| &mut r.verify_deaths)),
+    setting("heal_partitions", Slot::Rule(|r| &mut r.heal_partitions)),
+    setting("pace_events", Slot::Rule(|r| &mut r.pace_events)),
 ];
 
 #[cfg(test)]
@@ -312,6 +317,11 @@ mod tests {
             refute_unheard_leaves: _,
             leaves_at_once: _,
             ordered_events: _,
+            eager_gossip: _,
+            ring_gossip: _,
+            verify_deaths: _,
+            heal_partitions: _,
+            pace_events: _,
         } = StateRules::default();
     }
 }

@@ -1,7 +1,11 @@
 //! The rules of state that are not those of memberlist and Serf, each with a switch.
 
+use serde::{Deserialize, Serialize};
+
 /// Where this node keeps to rules of its own. All are on; docs/compatibility.md tells why.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+// A rule that is newer than a flight recording was off when it was recorded.
+#[serde(default = "StateRules::serf")]
 #[non_exhaustive]
 pub struct StateRules {
     /// Before this node gives way to another of its name: look whether somebody answers at the other address. If nobody
@@ -20,6 +24,20 @@ pub struct StateRules {
     /// Send and deliver user events and queries in the order of their Lamport times. Off: they are sent in the order of
     /// memberlist's queue, and delivered as they stand in a packet or a push/pull.
     pub ordered_events: bool,
+    /// Gossip a new broadcast at once, within the same transmit limit. Off: at the next gossip tick.
+    pub eager_gossip: bool,
+    /// Send up to three transmissions of a broadcast to this node's neighbors in an order that all members share. Off: all
+    /// targets are random.
+    pub ring_gossip: bool,
+    /// Ping a member before declaring it dead, and before accepting that verdict from another member. Off: a `dead`
+    /// message and an expired suspicion take effect unchecked.
+    pub verify_deaths: bool,
+    /// Keep looking for failed and reaped members by name, with back-off. Off: Serf's reconnect, which joins whatever
+    /// answers at the address of a failed member, and ends when the member is reaped.
+    pub heal_partitions: bool,
+    /// Delay own user events while the event queue is deep. Off: they are sent at once, and a flood outruns the receivers'
+    /// Lamport window.
+    pub pace_events: bool,
 }
 
 impl StateRules {
@@ -32,6 +50,11 @@ impl StateRules {
             refute_unheard_leaves: false,
             leaves_at_once: false,
             ordered_events: false,
+            eager_gossip: false,
+            ring_gossip: false,
+            verify_deaths: false,
+            heal_partitions: false,
+            pace_events: false,
         }
     }
 }
@@ -44,6 +67,11 @@ impl Default for StateRules {
             refute_unheard_leaves: true,
             leaves_at_once: true,
             ordered_events: true,
+            eager_gossip: true,
+            ring_gossip: true,
+            verify_deaths: true,
+            heal_partitions: true,
+            pace_events: true,
         }
     }
 }

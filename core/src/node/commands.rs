@@ -3,6 +3,8 @@
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use super::{Node, Turn};
 use crate::command::{Command, JoinFailure, OpError, Reply};
 use crate::io::OpId;
@@ -17,12 +19,12 @@ const NEXT_SEED_AFTER: u64 = 100 * MILLISECOND;
 const SEEDS_AT_ONCE: usize = 64;
 
 /// Joins under way.
-#[derive(Debug, Default)]
-pub(super) struct Joins {
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Joins {
     pub(super) asked: BTreeMap<OpId, Join>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Join {
     seeds: Vec<SocketAddr>,
     /// How many of them were tried.
@@ -32,6 +34,7 @@ pub(super) struct Join {
     /// When the next seed is tried even if none has ended.
     next_at: Instant,
     /// By the seed's place in the list.
+    #[serde(skip)]
     failures: BTreeMap<usize, JoinFailure>,
     contacted: u32,
     replay_events: bool,

@@ -1,10 +1,14 @@
 //! `Node`: the only place that holds bytes and state together, and that fixes the order of work inside one input.
 
+mod abridged;
+mod checkpoint;
 mod commands;
+mod hot;
 mod info;
 mod receive;
 mod rejoin;
 mod send;
+mod sessions;
 mod state;
 mod streams;
 #[cfg(test)]
@@ -35,10 +39,11 @@ use crate::wire::packet::PacketRules;
 use crate::wire::seal::Sealer;
 use commands::Joins;
 use rejoin::Rejoin;
+use sessions::Streams;
 use state::Said;
-use streams::Streams;
 
 pub use crate::swim::WarmView;
+pub(crate) use checkpoint::{Checkpoint, Decoded};
 pub use info::Info;
 
 /// One cluster member as a value.
@@ -206,6 +211,7 @@ impl Node {
         self.now = self.now.max(cx.now);
         let mut scratch = cx.out.take_scratch();
         let mut turn = Turn { pool: cx.pool, out: cx.out, scratch: &mut scratch };
+        let is_timeout = matches!(input, Input::Timeout);
         match input {
             Input::Timeout => self.on_timeout(&mut turn),
             Input::Datagram { from, bytes } => {
@@ -217,6 +223,11 @@ impl Node {
             Input::Command { op, command } => self.on_command(op, command, &mut turn),
         }
         self.settle(&mut turn);
+        while is_timeout && self.deadline().is_some_and(|(at, _)| at <= self.now) {
+            // An eager round. Drivers rely on nothing being due after a timeout.
+            self.on_timeout(&mut turn);
+            self.settle(&mut turn);
+        }
         cx.out.return_scratch(scratch);
     }
 
@@ -464,10 +475,12 @@ impl Node {
         self.carry_out(turn);
         let (serf, swim, mut cx) = self.serf(turn);
         serf.check_broadcasts(swim, &mut cx);
+        serf.send_delayed_events(swim, &mut cx);
         self.carry_out(turn);
-        if self.has_broadcasts() && !self.timers.is_set(TimerKind::Gossip) {
-            let (swim, mut cx) = self.swim(turn);
+        if self.has_broadcasts() {
+            let (serf, swim, mut cx) = self.serf(turn);
             swim.arm_gossip(&mut cx);
+            swim.spread_new_broadcasts(serf.outgoing.pushed(), &mut cx);
         }
     }
 
@@ -494,6 +507,7 @@ impl Node {
                         self.on_keyring_changed(keyring, answers, turn);
                     }
                     Action::Reconnect { to } => self.dial_reconnect(to, turn),
+                    Action::Seek { node, to } => self.dial_seek(node, to, turn),
                     Action::ShutDown(reason) => {
                         self.halt(turn);
                         turn.out.event(Event::ShutDown(reason));

@@ -24,15 +24,31 @@ impl Node {
     pub(super) fn on_datagram(&mut self, from: SocketAddr, bytes: &[u8], turn: &mut Turn<'_>) {
         let mut unpacked = core::mem::take(&mut turn.scratch.unpacked);
         let rules = super::packet_rules(&self.config, &self.sealer);
+        let undecryptable = self.stats.dropped(DropReason::Decrypt);
         unpacked.unpack_cached(bytes, &rules, &mut turn.scratch.cache, &mut self.stats);
+        if self.stats.dropped(DropReason::Decrypt) != undecryptable {
+            turn.out.note(|| Note::Undecryptable);
+        }
         if let Some(number) = unpacked.refused() {
             turn.out.note(|| Note::Dropped(Fault::Number(number)));
         }
+        self.on_messages(from, unpacked.len(), |index| unpacked.message(bytes, index), turn);
+        turn.scratch.unpacked = unpacked;
+    }
+
+    /// Handles the `count` messages of one datagram.
+    pub(super) fn on_messages<'m>(
+        &mut self,
+        from: SocketAddr,
+        count: usize,
+        message: impl Fn(usize) -> &'m [u8],
+        turn: &mut Turn<'_>,
+    ) {
         // User events and queries come last, as senders pack them, and by their Lamport times.
-        let sorts = unpacked.len() > 1 && self.config.rules().ordered_events;
+        let sorts = count > 1 && self.config.rules().ordered_events;
         let mut ranked: SmallVec<[(Rank, usize); 4]> = SmallVec::new();
-        for index in 0..unpacked.len() {
-            let message = unpacked.message(bytes, index);
+        for index in 0..count {
+            let message = message(index);
             let user = message.strip_prefix(&[MessageType::User as u8]).filter(|_| sorts);
             match user.and_then(rank) {
                 Some(rank) => ranked.push((rank, index)),
@@ -41,9 +57,8 @@ impl Node {
         }
         ranked.sort_unstable();
         for (_, index) in ranked {
-            self.on_message(from, unpacked.message(bytes, index), turn);
+            self.on_message(from, message(index), turn);
         }
-        turn.scratch.unpacked = unpacked;
     }
 
     fn on_message(&mut self, from: SocketAddr, message: &[u8], turn: &mut Turn<'_>) {
@@ -123,6 +138,12 @@ impl Node {
             seq_no: ping.seq_no,
             coordinate: true,
         }));
+        if self.serf.is_healing()
+            && let Some(source) = turn.pool.find(ping.source.node)
+        {
+            let (serf, swim, mut cx) = self.serf(turn);
+            serf.on_pinged_by(source, swim, &mut cx);
+        }
         // Pings never wait: the ack leaves before the rest of the packet is read, so it does not carry back to the
         // pinger the very news that came with its ping, at the cost of the transmit budget.
         self.carry_out(turn);

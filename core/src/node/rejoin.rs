@@ -7,6 +7,8 @@
 
 use core::net::SocketAddr;
 
+use serde::{Deserialize, Serialize};
+
 use super::{Node, Turn};
 use crate::pool::Pool;
 use crate::serf::Life;
@@ -24,15 +26,15 @@ const ABSENT_AFTER: u64 = 15 * SECOND;
 const ABSENT_INTERVAL: u64 = SECOND;
 
 /// A member as the snapshot has it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Remembered {
     name: Box<str>,
     addr: SocketAddr,
 }
 
 /// Attempts to join remembered members.
-#[derive(Debug, Default)]
-pub(super) struct Rejoin {
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Rejoin {
     /// Not tried yet, the next one last.
     first: Vec<SocketAddr>,
     /// Not looked at a second time yet.

@@ -4,113 +4,32 @@
 //! peer opened is kept until the peer has finished too, or its deadline, so that pending replies stay bounded.
 
 use core::net::SocketAddr;
-use std::collections::BTreeMap;
+use core::time::Duration;
 
+use super::sessions::{Role, Session};
 use super::{Node, Turn, packet_rules};
 use crate::command::JoinFailure;
-use crate::io::{OpId, Scratch, StreamAction, StreamId, StreamInput};
+use crate::io::{OpId, Scratch, StreamAction, StreamFailure, StreamId, StreamInput};
 use crate::msg::swim::{Ack, ErrorReply, MessageType, Ping};
-use crate::note::{Note, Purpose};
-use crate::pool::ProfileId;
+use crate::note::{Note, Purpose, StreamPing};
+use crate::pool::{NodeId, ProfileId};
 use crate::stats::{DropReason, bump_by};
 use crate::time::Instant;
 use crate::timers::TimerKind;
 use crate::wire::stream::{
-    StreamError, StreamMessage, StreamReader, encode_stream_cached, goes_plain,
+    KEY_ERRORS, StreamError, StreamMessage, abridged_len, encode_stream_cached, goes_plain,
 };
 use crate::wire::swim;
-
-/// What a session is for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Role {
-    /// We ping the member; its ack counts for the running probe.
-    Ping { target: ProfileId, seq_no: u32 },
-    /// We exchange state with one random member.
-    PushPull,
-    /// We join: exchange state with the seed at this place of the join's list.
-    Join { op: OpId, place: usize },
-    /// We try to reach a failed member: a join nobody asked for.
-    Reconnect,
-    /// We try to reach a member that the snapshot remembers: a join nobody asked for.
-    Rejoin { to: SocketAddr },
-    /// A peer opened it.
-    Inbound,
-    /// A peer opened it and has its reply, but has not finished yet.
-    Closing { push_pull: bool },
-}
-
-impl Role {
-    /// Whether the exchange says that it is a join.
-    fn is_join(self) -> bool {
-        matches!(self, Self::Join { .. } | Self::Reconnect | Self::Rejoin { .. })
-    }
-
-    /// What the stream is for; `None` when that is over.
-    fn purpose(self) -> Option<Purpose> {
-        Some(match self {
-            Self::Ping { .. } => Purpose::Ping,
-            Self::PushPull => Purpose::PushPull,
-            Self::Join { .. } | Self::Reconnect | Self::Rejoin { .. } => Purpose::Join,
-            Self::Inbound => Purpose::Inbound,
-            Self::Closing { .. } => return None,
-        })
-    }
-}
 
 /// Push/pulls that are answered at once; a further one is closed without a reply. docs/protocol.md, "Limits".
 const PUSH_PULLS_MAX: usize = 127;
 /// Bytes of incomplete messages kept over all streams that peers opened.
 const BUFFERED_BYTES_MAX: usize = 256 * 1_024 * 1_024;
 
-#[derive(Debug)]
-struct Session {
-    role: Role,
-    reader: StreamReader,
-    deadline: Instant,
-}
-
-/// All open sessions of one node.
-#[derive(Debug, Default)]
-pub(super) struct Streams {
-    sessions: BTreeMap<StreamId, Session>,
-    dialed: u64,
-    /// Bytes in the readers of all sessions.
-    buffered: usize,
-}
-
-impl Streams {
-    /// The profiles of members that are being pinged.
-    pub(super) fn profiles(&self) -> impl Iterator<Item = ProfileId> {
-        self.sessions.values().filter_map(|session| match session.role {
-            Role::Ping { target, .. } => Some(target),
-            Role::PushPull
-            | Role::Join { .. }
-            | Role::Reconnect
-            | Role::Rejoin { .. }
-            | Role::Inbound
-            | Role::Closing { .. } => None,
-        })
-    }
-
-    /// Seeds that are waited for.
-    #[cfg(test)]
-    pub(super) fn seeds_len(&self) -> usize {
-        let seeds = |role| matches!(role, Role::Join { .. });
-        self.sessions.values().filter(|session| seeds(session.role)).count()
-    }
-
-    /// Sessions that peers opened.
-    fn inbound_len(&self) -> usize {
-        let opened = |role| matches!(role, Role::Inbound | Role::Closing { .. });
-        self.sessions.values().filter(|session| opened(session.role)).count()
-    }
-
-    /// Push/pulls that were answered and are not over.
-    fn push_pulls_len(&self) -> usize {
-        let closing = Role::Closing { push_pull: true };
-        self.sessions.values().filter(|session| session.role == closing).count()
-    }
-}
+/// The sequence number of a ping to an absent member. The stream alone tells what its ack belongs to.
+const SEEK_SEQ_NO: u32 = 0;
+/// The least time to connect to an absent member. It is below the 1 s after which a SYN is sent again.
+const SEEK_CONNECT_MIN: Duration = Duration::from_millis(950);
 
 impl Node {
     pub(super) fn dial_ping(
@@ -150,6 +69,19 @@ impl Node {
         self.dial(Role::Reconnect, to, deadline, turn);
     }
 
+    pub(super) fn dial_seek(&mut self, node: NodeId, to: SocketAddr, turn: &mut Turn<'_>) {
+        let deadline = self.now + self.config.probe_timeout.max(SEEK_CONNECT_MIN);
+        self.dial(Role::Seek { node }, to, deadline, turn);
+    }
+
+    /// Joins a member that has just answered, if it is still absent.
+    fn join_if_absent(&mut self, node: NodeId, role: Role, turn: &mut Turn<'_>) {
+        let (serf, swim, cx) = self.serf(turn);
+        if let Some(to) = serf.absent_at(node, swim, &cx) {
+            self.dial(role, to, self.now + self.config.tcp_timeout, turn);
+        }
+    }
+
     pub(super) fn dial_rejoin(&mut self, to: SocketAddr, turn: &mut Turn<'_>) {
         let deadline = self.now + self.config.tcp_timeout;
         self.dial(Role::Rejoin { to }, to, deadline, turn);
@@ -158,7 +90,7 @@ impl Node {
     fn dial(&mut self, role: Role, to: SocketAddr, deadline: Instant, turn: &mut Turn<'_>) {
         self.streams.dialed += 1;
         let id = StreamId(self.streams.dialed * 2);
-        self.open(id, Session { role, reader: StreamReader::outbound(), deadline });
+        self.open(id, Session::new(role, deadline));
         turn.out.stream(id, &StreamAction::Dial { to });
     }
 
@@ -180,7 +112,8 @@ impl Node {
             StreamInput::Accepted { from: _ } => self.on_accepted(id, turn),
             StreamInput::Connected => self.on_connected(id, turn),
             StreamInput::Data(bytes) => {
-                bump_by(&mut self.stats.stream_bytes_in, bytes.len());
+                let full = turn.scratch.baseline.as_ref().and_then(|_| abridged_len(bytes));
+                bump_by(&mut self.stats.stream_bytes_in, full.unwrap_or(bytes.len()));
                 self.on_data(id, bytes, turn);
             }
             StreamInput::Finished => {
@@ -206,7 +139,15 @@ impl Node {
         let Some(session) = self.streams.sessions.get(&id) else { return };
         let Some(purpose) = session.role.purpose() else { return };
         let number = session.reader.number();
-        turn.out.note(|| Note::Broken { stream: id, purpose, number, failure: why() });
+        let failure = why();
+        if let Some(node) = pinged(session.role, turn) {
+            let outcome = ping_outcome(&failure, session.is_connected);
+            turn.out.note(|| Note::StreamPinged { node, outcome });
+        }
+        // Attempts to find an absent member are expected to fail.
+        if !matches!(session.role, Role::Seek { .. }) {
+            turn.out.note(|| Note::Broken { stream: id, purpose, number, failure });
+        }
     }
 
     /// A session's deadline passed.
@@ -226,20 +167,26 @@ impl Node {
             return;
         }
         let deadline = self.now + self.config.tcp_timeout;
-        self.open(id, Session { role: Role::Inbound, reader: StreamReader::inbound(), deadline });
+        self.open(id, Session::new(Role::Inbound, deadline));
     }
 
     fn on_connected(&mut self, id: StreamId, turn: &mut Turn<'_>) {
-        let Some(role) = self.streams.sessions.get(&id).map(|session| session.role) else { return };
+        let Some(session) = self.streams.sessions.get_mut(&id) else { return };
+        session.is_connected = true;
+        let role = session.role;
         match role {
             Role::Ping { target, seq_no } => {
-                let node = turn.pool.name(turn.pool.profile(target).node);
-                let ping = Ping { seq_no, node, source: self.source(turn.pool) };
-                turn.scratch.message.clear();
-                swim::encode_ping(&ping, &mut turn.scratch.message);
-                self.send_message(id, true, turn);
+                self.send_stream_ping(id, turn.pool.profile(target).node, seq_no, turn);
             }
-            Role::PushPull | Role::Join { .. } | Role::Reconnect | Role::Rejoin { .. } => {
+            Role::Seek { node } => {
+                self.renew_deadline(id);
+                self.send_stream_ping(id, node, SEEK_SEQ_NO, turn);
+            }
+            Role::PushPull
+            | Role::Join { .. }
+            | Role::Reconnect
+            | Role::Heal { .. }
+            | Role::Rejoin { .. } => {
                 let purpose = if role.is_join() { Purpose::Join } else { Purpose::PushPull };
                 turn.out.note(|| Note::Syncing { stream: id, purpose });
                 self.renew_deadline(id);
@@ -247,6 +194,13 @@ impl Node {
             }
             Role::Inbound | Role::Closing { .. } => {}
         }
+    }
+
+    fn send_stream_ping(&mut self, id: StreamId, node: NodeId, seq_no: u32, turn: &mut Turn<'_>) {
+        let ping = Ping { seq_no, node: turn.pool.name(node), source: self.source(turn.pool) };
+        turn.scratch.message.clear();
+        swim::encode_ping(&ping, &mut turn.scratch.message);
+        self.send_message(id, true, turn);
     }
 
     fn renew_deadline(&mut self, id: StreamId) {
@@ -272,7 +226,15 @@ impl Node {
     /// Sends the own state.
     fn send_state(&mut self, id: StreamId, initiator: bool, join: bool, turn: &mut Turn<'_>) {
         if goes_plain(&self.rules(), initiator) {
-            let Scratch { user_state, cache, tables, .. } = &mut *turn.scratch;
+            let Scratch { user_state, cache, tables, baseline, .. } = &mut *turn.scratch;
+            // An admission rule judges every entry of a state.
+            if let Some(baseline) = baseline.as_ref().filter(|_| !self.config.has_admission()) {
+                let mut len = 0;
+                turn.out.stream_send(id, |out| {
+                    len = self.encode_abridged(join, baseline, turn.pool, out)
+                });
+                return bump_by(&mut self.stats.stream_bytes_out, len);
+            }
             let shared = cache.is_shared().then_some(tables);
             let sent = turn.out.stream_send(id, |out| {
                 self.encode_state(join, turn.pool, user_state, shared, out);
@@ -288,25 +250,45 @@ impl Node {
     }
 
     fn on_data(&mut self, id: StreamId, bytes: &[u8], turn: &mut Turn<'_>) {
-        let Some(session) = self.streams.sessions.get_mut(&id) else { return };
+        let Some(session) = self.streams.sessions.get(&id) else { return };
         if matches!(session.role, Role::Closing { .. }) {
             // Bytes after the message are ignored.
             return;
         }
-        let rules = packet_rules(&self.config, &self.sealer);
         let before = session.reader.buffered();
+        let baseline = turn.scratch.baseline.as_ref().filter(|_| before == 0);
+        if let Some(message) = baseline.and_then(|it| self.expand(bytes, it, turn.pool)) {
+            return self.on_stream_message(id, &message, turn);
+        }
+        let Some(session) = self.streams.sessions.get_mut(&id) else { return };
+        let rules = packet_rules(&self.config, &self.sealer);
         let read = session.reader.push_cached(bytes, &rules, &mut turn.scratch.cache);
         self.streams.buffered += session.reader.buffered();
         self.streams.buffered -= before;
-        match read {
-            Ok(None) if self.streams.buffered > BUFFERED_BYTES_MAX => {
+        let read = match read.transpose() {
+            None if self.streams.buffered > BUFFERED_BYTES_MAX => {
                 let (reason, text) = (DropReason::StreamsFull, "too many unfinished messages");
-                let error = StreamError { reason, text, reply: false };
-                self.on_stream_error(id, error, turn);
+                Err(StreamError { reason, text, reply: false })
             }
-            Ok(None) => {}
-            Ok(Some(message)) => self.on_stream_message(id, &message, turn),
-            Err(error) => self.on_stream_error(id, error, turn),
+            None => return,
+            Some(read) => read,
+        };
+        self.on_stream_read(id, &read, turn);
+        if turn.scratch.is_tapped {
+            turn.scratch.stream_read = Some(read);
+        }
+    }
+
+    /// A stream has brought a whole message, or an error.
+    pub(super) fn on_stream_read(
+        &mut self,
+        id: StreamId,
+        read: &Result<StreamMessage, StreamError>,
+        turn: &mut Turn<'_>,
+    ) {
+        match read {
+            Ok(message) => self.on_stream_message(id, message, turn),
+            Err(error) => self.on_stream_error(id, *error, turn),
         }
     }
 
@@ -342,16 +324,16 @@ impl Node {
             (Role::Ping { seq_no, .. }, MessageType::Ack) => {
                 self.on_stream_ack(seq_no, message.body())
             }
-            (
-                Role::PushPull | Role::Join { .. } | Role::Reconnect | Role::Rejoin { .. },
-                MessageType::PushPull,
-            ) => self.on_push_pull_reply(role.is_join(), message.body(), turn),
-            (Role::PushPull | Role::Join { .. } | Role::Reconnect | Role::Rejoin { .. }, _) => {
+            (Role::Seek { .. }, MessageType::Ack) => swim::decode_ack(message.body()).is_ok(),
+            (_, MessageType::PushPull) if role.offers_state() => {
+                self.on_push_pull_reply(role.is_join(), message.body(), turn)
+            }
+            _ if role.offers_state() => {
                 // An error reply, mostly: the peer cannot read us, or refuses us.
                 self.push_pull_ended(true, role.is_join(), false, turn);
                 false
             }
-            (Role::Ping { .. } | Role::Inbound | Role::Closing { .. }, _) => {
+            _ => {
                 self.stats.drop(DropReason::MessageType);
                 false
             }
@@ -364,6 +346,27 @@ impl Node {
             }
             (true, _) => turn.out.stream(id, &StreamAction::Finish),
             (false, _) => turn.out.stream(id, &StreamAction::Reset),
+        }
+        self.on_session_ended(id, role, message, accepted, turn);
+    }
+
+    /// Reports a session whose message was handled, and starts what follows it.
+    fn on_session_ended(
+        &mut self,
+        id: StreamId,
+        role: Role,
+        message: &StreamMessage,
+        accepted: bool,
+        turn: &mut Turn<'_>,
+    ) {
+        if let Some(node) = pinged(role, turn) {
+            // An error reply says that the peer could not decrypt the ping.
+            let outcome = match (accepted, message.kind()) {
+                (true, _) => StreamPing::Acked,
+                (false, MessageType::Err) => StreamPing::WrongKey,
+                (false, _) => StreamPing::Closed,
+            };
+            turn.out.note(|| Note::StreamPinged { node, outcome });
         }
         match role.purpose() {
             Some(purpose) if !accepted => turn.out.note(|| {
@@ -382,7 +385,14 @@ impl Node {
             }
             Role::Rejoin { to } => self.on_rejoin_done(to, accepted, turn),
             Role::PushPull => self.rearm_push_pull(turn),
-            Role::Ping { .. } | Role::Inbound | Role::Closing { .. } | Role::Reconnect => {}
+            Role::Seek { node } if accepted => self.join_if_absent(node, Role::Heal { node }, turn),
+            Role::Heal { node } if accepted => self.join_if_absent(node, Role::Reconnect, turn),
+            Role::Ping { .. }
+            | Role::Seek { .. }
+            | Role::Heal { .. }
+            | Role::Inbound
+            | Role::Closing { .. }
+            | Role::Reconnect => {}
         }
     }
 
@@ -390,14 +400,13 @@ impl Node {
     fn finish_reply(&mut self, id: StreamId, push_pull: bool, turn: &mut Turn<'_>) {
         turn.out.stream(id, &StreamAction::Finish);
         let deadline = self.now + self.config.tcp_timeout;
-        let reader = StreamReader::inbound();
-        self.open(id, Session { role: Role::Closing { push_pull }, reader, deadline });
+        self.open(id, Session::new(Role::Closing { push_pull }, deadline));
     }
 
     fn on_session_failed(&mut self, role: Role, failure: JoinFailure, turn: &mut Turn<'_>) {
         match role {
             // The probe's own window decides about the member.
-            Role::Ping { .. } | Role::Inbound | Role::Closing { .. } => {}
+            Role::Ping { .. } | Role::Seek { .. } | Role::Inbound | Role::Closing { .. } => {}
             Role::PushPull => {
                 self.push_pull_ended(true, false, false, turn);
                 self.rearm_push_pull(turn);
@@ -406,7 +415,7 @@ impl Node {
                 self.push_pull_ended(true, true, false, turn);
                 self.on_seed_done(op, place, Some(failure), turn);
             }
-            Role::Reconnect => self.push_pull_ended(true, true, false, turn),
+            Role::Reconnect | Role::Heal { .. } => self.push_pull_ended(true, true, false, turn),
             Role::Rejoin { to } => {
                 self.push_pull_ended(true, true, false, turn);
                 self.on_rejoin_done(to, false, turn);
@@ -479,6 +488,9 @@ impl Node {
         if merged && !self.joins.ignores_old_events() {
             self.settle_in(turn);
         }
+        if merged && join {
+            self.swim.hold_eager_round();
+        }
         self.push_pull_ended(false, join, merged, turn);
         true
     }
@@ -513,5 +525,28 @@ impl Node {
             state.and_then(|state| self.refusal(true, &state)).map(Into::into)
         };
         why.map_or(JoinFailure::Incompatible, JoinFailure::Refused)
+    }
+}
+
+/// The member that a session pings.
+fn pinged(role: Role, turn: &Turn<'_>) -> Option<NodeId> {
+    if let Role::Ping { target, .. } = role {
+        return Some(turn.pool.profile(target).node);
+    }
+    if let Role::Seek { node } = role { Some(node) } else { None }
+}
+
+fn ping_outcome(failure: &JoinFailure, is_connected: bool) -> StreamPing {
+    match failure {
+        JoinFailure::Stream(StreamFailure::Refused) => StreamPing::Refused,
+        _ if !is_connected => StreamPing::Unreachable,
+        JoinFailure::TimedOut => StreamPing::Silent,
+        JoinFailure::Stream(StreamFailure::Unreachable) => StreamPing::Unreachable,
+        JoinFailure::Unreadable(text) if KEY_ERRORS.contains(text) => StreamPing::WrongKey,
+        JoinFailure::Stream(StreamFailure::Reset)
+        | JoinFailure::Closed
+        | JoinFailure::Unreadable(_)
+        | JoinFailure::Refused(_)
+        | JoinFailure::Incompatible => StreamPing::Closed,
     }
 }

@@ -2,6 +2,7 @@
 
 mod absent;
 mod attacks;
+mod flight;
 mod hostile;
 mod joins;
 mod members;
@@ -10,6 +11,7 @@ mod newcomers;
 mod order;
 mod probes;
 mod queries;
+mod rules;
 mod serf;
 mod tables;
 mod traces;
@@ -25,11 +27,12 @@ use bytes::Bytes;
 
 use super::*;
 use crate::command::{Command, JoinFailure, OpError, Reply};
-use crate::config::{Config, Options};
+use crate::config::{Config, Options, StateRules};
 use crate::event::MemberEventKind;
 use crate::ids::OpId;
 use crate::io::{Output, StreamAction, StreamFailure, StreamId, StreamInput};
 use crate::keyring::{Key, Keyring};
+use crate::recording::Recorder;
 use crate::snapshot::Record;
 use crate::stats::DropReason;
 use crate::time::{MILLISECOND, SECOND};
@@ -70,6 +73,10 @@ struct Wire {
     stream_delay: u64,
     /// Who is not there does not refuse a stream, it is silent.
     black_hole: bool,
+    /// Nothing passes between the nodes below this index and the others.
+    cut_at: usize,
+    /// Records node 0.
+    recorder: Option<Recorder>,
 }
 
 /// What an application was told, and by whom.
@@ -115,6 +122,8 @@ impl Wire {
             records: Vec::new(),
             stream_delay: DELAY,
             black_hole: false,
+            cut_at: 0,
+            recorder: None,
         };
         for index in 0..nodes {
             wire.nodes.push(None);
@@ -142,8 +151,15 @@ impl Wire {
     fn input(&mut self, index: usize, input: Input<'_>) {
         let Some(node) = &mut self.nodes[index] else { return };
         let mut cx = Cx { now: self.now, pool: &mut self.pool, out: &mut self.out };
-        node.handle(input, &mut cx);
+        match self.recorder.as_mut().filter(|_| index == 0) {
+            Some(recorder) => recorder.handle(node, input, None, &mut cx),
+            None => node.handle(input, &mut cx),
+        }
         self.drain(index);
+    }
+
+    fn is_cut(&self, one: usize, other: usize) -> bool {
+        (one < self.cut_at) != (other < self.cut_at)
     }
 
     fn command(&mut self, index: usize, command: Command) {
@@ -171,7 +187,8 @@ impl Wire {
                 Output::Datagram { to, bytes } => {
                     self.datagrams += 1;
                     let bytes = bytes.to_vec();
-                    if let Some(to) = (0..self.nodes.len()).find(|&node| addr(node) == to) {
+                    let to = (0..self.nodes.len()).find(|&node| addr(node) == to);
+                    if let Some(to) = to.filter(|to| !self.is_cut(from, *to)) {
                         self.deliver(to, Delivery::Datagram { from: addr(from), bytes });
                     }
                 }
@@ -198,6 +215,7 @@ impl Wire {
             }
             let target = (0..self.nodes.len()).find(|&node| addr(node) == *to);
             match target.filter(|&node| self.nodes[node].is_some()) {
+                Some(to) if self.is_cut(from, to) => {}
                 Some(to) => {
                     let theirs = StreamId(self.sent * 2 + 1);
                     self.peers.insert((from, id), (to, theirs));

@@ -1,5 +1,7 @@
 //! Lamport clocks.
 
+use serde::{Deserialize, Serialize};
+
 /// Values from here on are refused: witnessing 2^64-1 would wrap the clock to zero and reset the cluster's order. Rows
 /// keep 56 bits for a Lamport time, and no cluster counts that far.
 pub(crate) const LTIME_LIMIT: u64 = 1 << 56;
@@ -11,7 +13,7 @@ const FRESH_MAX: u64 = SANE_MAX + (1 << 54);
 const JUMP_MAX: u64 = 1 << 24;
 
 /// A logical clock. A fresh node's clock shows 1, so its first message has Lamport time 1.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct LamportClock(u64);
 
 impl Default for LamportClock {

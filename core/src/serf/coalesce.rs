@@ -8,11 +8,13 @@ use core::mem;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::event::{Event, EventMember, MemberEvent, MemberEventKind, UserEvent};
 use crate::ids::{NodeId, ProfileId};
 use crate::time::Instant;
+use crate::wire::redact::Redactor;
 
 /// Most user events that are held back; one more, and all are delivered early.
 const USER_EVENTS_MAX: usize = 4_096;
@@ -20,7 +22,7 @@ const USER_EVENTS_MAX: usize = 4_096;
 /// Collects member events: of each member only the newest counts, and only if it is news.
 ///
 /// Unlike in Serf an event is forgotten once delivered; Serf repeats an update at every later flush.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct MemberCoalescer {
     window: Window,
     pending: BTreeMap<NodeId, (MemberEventKind, EventMember)>,
@@ -79,7 +81,7 @@ impl MemberCoalescer {
 }
 
 /// Collects user events that allow it: of each name only those with the greatest Lamport time count.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct UserCoalescer {
     window: Window,
     /// By name; all events of one name have the same Lamport time and stay in order of arrival.
@@ -88,6 +90,12 @@ pub(crate) struct UserCoalescer {
 }
 
 impl UserCoalescer {
+    pub(super) fn redact(&mut self, redactor: &Redactor) {
+        for event in self.pending.values_mut().flatten() {
+            event.payload = redactor.secret(&event.payload);
+        }
+    }
+
     /// A coalescer with these periods, the longest and the quiet time; `None`, deliver at once, if one is zero.
     pub(crate) fn new(quantum: Duration, quiescent: Duration) -> Option<Self> {
         let window = Window::new(quantum, quiescent)?;
@@ -132,14 +140,14 @@ impl UserCoalescer {
 }
 
 /// The time during which events are collected.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Window {
     quantum: Duration,
     quiescent: Duration,
     open: Option<Ends>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Ends {
     quantum: Instant,
     quiescent: Instant,

@@ -3,6 +3,7 @@
 //! docs/protocol.md, "Network coordinates". Acks carry the coordinate of their sender; nothing else spreads them.
 
 use hashbrown::hash_map::Entry;
+use serde::{Deserialize, Serialize};
 
 use crate::coordinate::{Coordinate, Latencies, Rejected, Vivaldi};
 use crate::idmap::IdMap;
@@ -12,14 +13,14 @@ use crate::stats::{DropReason, Stats, bump};
 use crate::wire::coordinate::decode_ping_payload;
 
 /// What is known of a peer. One of these per pair of members that met: it must stay small.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Peer {
     coordinate: Coordinate,
     latencies: Latencies,
 }
 
 /// Coordinates of one node.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Coordinates {
     vivaldi: Vivaldi,
     peers: IdMap<Peer>,

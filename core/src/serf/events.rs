@@ -5,6 +5,7 @@
 pub(crate) mod newcomer;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::clock::LamportClock;
@@ -13,10 +14,11 @@ use crate::config::{Config, USER_EVENT_BYTES_CEILING};
 use crate::event::UserEvent;
 use crate::msg::serf::UserEventMessage;
 use crate::stats::{DropReason, Stats, bump};
+use crate::wire::redact::Redactor;
 use crate::wire::serf::{encode_user_event, user_event_len};
 
 /// The events of one Lamport time.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Slot {
     pub(crate) ltime: u64,
     pub(crate) events: SmallVec<[(Box<str>, Bytes); 1]>,
@@ -35,7 +37,7 @@ const SLOT_EVENTS_MAX: usize = 256;
 const RING_BYTES_MAX: usize = 8 * 1_024 * 1_024;
 
 /// User-event state of one node.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct UserEvents {
     clock: LamportClock,
     /// Events before this time are not wanted (set by a join that ignores old events).
@@ -48,6 +50,12 @@ pub(crate) struct UserEvents {
 }
 
 impl UserEvents {
+    pub(super) fn redact(&mut self, redactor: &Redactor) {
+        for (_, payload) in self.ring.iter_mut().flatten().flat_map(|slot| &mut slot.events) {
+            *payload = redactor.secret(payload);
+        }
+    }
+
     pub(crate) fn new(slots: u32) -> Self {
         Self {
             clock: LamportClock::default(),

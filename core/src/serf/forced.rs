@@ -5,6 +5,8 @@
 
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::command::{OpError, Reply};
 use crate::idmap::IdMap;
 use crate::ids::OpId;
@@ -21,7 +23,7 @@ use crate::trace::MemberStatus;
 const AGAIN_MIN: Duration = Duration::from_secs(1);
 
 /// When a member that was forced out is looked at again.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Due {
     at: Instant,
     /// Its record is to be erased then.
@@ -29,7 +31,7 @@ struct Due {
 }
 
 /// Members that were forced out while they counted as alive, and those to be erased.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Forced(IdMap<Due>);
 
 impl Serf {

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use crate::stats::{DropReason, Stats};
 use crate::time::Instant;
 use crate::trace::IntentKind;
@@ -12,7 +14,7 @@ use crate::trace::IntentKind;
 const INTENTS_MAX: usize = 16_384;
 
 /// The newest intent about one name.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Intent {
     pub(crate) kind: IntentKind,
     pub(crate) ltime: u64,
@@ -20,7 +22,7 @@ pub(crate) struct Intent {
 }
 
 /// The buffer.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Intents(BTreeMap<Box<str>, Intent>);
 
 impl Intents {

@@ -2,6 +2,8 @@
 //!
 //! docs/protocol.md, "Leave". A leave is: intent spread, departure spread, a last wait. Each wait has an end.
 
+use serde::{Deserialize, Serialize};
+
 use crate::command::{OpError, Reply};
 use crate::ids::OpId;
 use crate::layer::{Action, SwimCx};
@@ -17,7 +19,7 @@ use crate::wire::serf::encode_leave_intent;
 use crate::wire::tags;
 
 /// The broadcast that somebody waits for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum Broadcast {
     /// An intent of this layer.
     Intent(Ticket),
@@ -26,7 +28,7 @@ pub(super) enum Broadcast {
 }
 
 /// A command that is done when its broadcast is.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Wait {
     op: OpId,
     broadcast: Broadcast,
@@ -35,7 +37,7 @@ struct Wait {
 }
 
 /// The steps of a leave.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 enum Step {
     #[default]
     Idle,
@@ -48,7 +50,7 @@ enum Step {
 }
 
 /// A leave under way and everybody who waits for a broadcast.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Waiting {
     step: Step,
     leave_op: Option<OpId>,

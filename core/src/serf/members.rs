@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::config::{Mutant, NAME_BYTES_KEPT_MAX};
 use crate::event::{EventMember, MemberEventKind};
@@ -23,7 +24,7 @@ use crate::trace::{EventPath, IntentKind, MemberStatus, QueueKind, Trace};
 use crate::wire::serf::encode_join_intent;
 
 /// Members that failed or left, with the time it happened. A forced leave keeps the time of the failure.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Departed {
     failed: BTreeSet<NodeId>,
     left: BTreeSet<NodeId>,
@@ -40,6 +41,11 @@ impl Departed {
     /// Members that left.
     pub(crate) fn left_len(&self) -> usize {
         self.left.len()
+    }
+
+    /// Members that failed, by id.
+    pub(super) fn failed(&self) -> impl Iterator<Item = NodeId> {
+        self.failed.iter().copied()
     }
 
     /// Members that left, by id.
@@ -97,6 +103,9 @@ impl Serf {
                     cx.trace(Trace::Flapped { subject: id });
                 }
             }
+        }
+        if self.forget_former(id) || old.is_some_and(|old| old.status == MemberStatus::Failed) {
+            self.restart_healing(None, cx);
         }
         set_status(id, status, ltime, swim, cx);
         self.tell(MemberEventKind::Join, id, swim, cx);
@@ -221,6 +230,9 @@ impl Serf {
             return false;
         }
         let Some((id, old)) = find(node, swim, cx) else {
+            if let Some(id) = cx.pool.find(node) {
+                self.forget_former(id);
+            }
             return self.buffer_intent(node, IntentKind::Leave, ltime, path, cx);
         };
         let refutes = id == swim.me() && self.life == Life::Alive;
@@ -305,9 +317,12 @@ impl Serf {
             true => 0,
             false => age(config.reconnect_timeout),
         };
-        let mut old = departed.older(&departed.failed, now, failed_age);
-        old.extend(departed.older(&departed.left, now, age(config.tombstone_timeout)));
-        for id in old {
+        let failed = departed.older(&departed.failed, now, failed_age);
+        let left = departed.older(&departed.left, now, age(config.tombstone_timeout));
+        for &id in &failed {
+            self.remember_former(id, swim, cx);
+        }
+        for id in failed.into_iter().chain(left) {
             self.erase(id, swim, cx);
         }
         self.intents.expire(now, age(config.recent_intent_timeout));
@@ -320,7 +335,11 @@ impl Serf {
     pub(super) fn watch_for(&mut self, id: NodeId, cx: &mut SwimCx<'_>) {
         self.departed.add(id, MemberStatus::Failed, cx.now);
         arm_reap(cx);
-        self.arm_reconnect(cx);
+        if cx.config.rules().heal_partitions {
+            self.restart_healing(Some(id), cx);
+        } else {
+            self.arm_reconnect(cx);
+        }
     }
 
     fn arm_reconnect(&self, cx: &mut SwimCx<'_>) {

@@ -10,22 +10,24 @@ pub(crate) mod coordinates;
 pub(crate) mod events;
 pub(crate) mod filter;
 mod forced;
+mod heal;
 pub(crate) mod intents;
 mod internal;
 mod leave;
 pub(crate) mod members;
 pub(crate) mod order;
 pub(crate) mod outgoing;
+mod pace;
 mod pipeline;
 pub(crate) mod query;
 mod state;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
-use crate::command::{OpError, Reply};
+use crate::command::OpError;
 use crate::config::{Config, Mutant, TimerPhase};
 use crate::event::UserEvent;
-use crate::ids::OpId;
 use crate::keyring::Keyring;
 use crate::layer::{Action, SwimCx, Upcall};
 use crate::msg::serf::UserEventMessage;
@@ -35,6 +37,7 @@ use crate::swim::Swim;
 use crate::time::duration_nanos;
 use crate::timers::TimerKind;
 use crate::trace::{EventPath, QueueKind};
+use crate::wire::redact::Redactor;
 use crate::wire::serf::encode_user_event;
 use clock::LamportClock;
 use coordinates::Coordinates;
@@ -49,7 +52,7 @@ use pipeline::Pipeline;
 use query::Queries;
 
 /// Where this node stands in its own life.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Life {
     Alive,
     /// The leave is announced; intents about ourselves are not refuted any more.
@@ -59,7 +62,7 @@ pub(crate) enum Life {
 }
 
 /// Serf state of one node.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Serf {
     pub(crate) life: Life,
     /// Orders join and leave intents.
@@ -79,9 +82,24 @@ pub(crate) struct Serf {
     pipeline: Pipeline,
     waiting: Waiting,
     reconnect_phase: u64,
+    /// While members are absent.
+    heal: Option<Box<heal::Heal>>,
+    pace: pace::Pace,
 }
 
 impl Serf {
+    /// Replaces every key and payload that this layer holds.
+    pub(crate) fn redact(&mut self, redactor: &Redactor) {
+        self.keyring = redactor.keyring(&self.keyring);
+        self.outgoing.redact(redactor);
+        self.events.redact(redactor);
+        self.newcomer.iter_mut().for_each(|newcomer| newcomer.redact(redactor));
+        self.pace.redact(redactor);
+        self.pipeline.redact(redactor);
+        self.internal.redact(redactor);
+        self.redact_own_queries();
+    }
+
     /// `restored`: clocks of the snapshot, as they were last used. Absurd ones are not believed.
     pub(crate) fn new(config: &Config, restored: Clocks, rng: &mut Rng) -> Self {
         let reconnect = duration_nanos(config.reconnect_interval);
@@ -107,6 +125,8 @@ impl Serf {
             coordinates: config.coordinates.then(|| Box::new(Coordinates::new())),
             pipeline: Pipeline::new(config, recorded),
             waiting: Waiting::default(),
+            heal: None,
+            pace: pace::Pace::default(),
             reconnect_phase: match config.timer_phase {
                 TimerPhase::Random => rng.stagger(reconnect),
                 TimerPhase::Aligned => 0,
@@ -128,6 +148,7 @@ impl Serf {
     pub(crate) fn on_timer(&mut self, kind: TimerKind, swim: &mut Swim, cx: &mut SwimCx<'_>) {
         match kind {
             TimerKind::Reap => self.on_reap(swim, cx),
+            TimerKind::Reconnect if self.is_healing() => self.on_heal_timer(swim, cx),
             TimerKind::Reconnect => self.on_reconnect(swim, cx),
             TimerKind::QueueCheck => self.outgoing.on_check(swim, cx),
             TimerKind::Coalesce => self.on_coalesce_timer(cx),
@@ -151,28 +172,6 @@ impl Serf {
             | TimerKind::Relay(_)
             | TimerKind::Stream(_) => unreachable!("{kind:?} belongs to another layer"),
         }
-    }
-
-    /// Command: send a user event.
-    pub(crate) fn user_event(
-        &mut self,
-        op: OpId,
-        name: Box<str>,
-        payload: Bytes,
-        coalesce: bool,
-        swim: &Swim,
-        cx: &mut SwimCx<'_>,
-    ) {
-        let result = match self.events.send(name, payload, coalesce, cx.config, cx.stats) {
-            Err(error) => Err(error),
-            Ok((event, message)) => {
-                let ltime = event.ltime;
-                self.outgoing.push(QueueKind::Event, message, swim, cx);
-                self.deliver_user(event, EventPath::Local, cx);
-                Ok(Reply::EventSent { ltime })
-            }
-        };
-        cx.actions.push(Action::Done { op, result });
     }
 
     /// A user event arrived.
@@ -210,7 +209,9 @@ impl Serf {
     pub(crate) fn stop(&mut self, cx: &mut SwimCx<'_>) {
         self.flush(cx);
         self.abort_waits(cx);
-        for op in self.queries.abort().into_iter().chain(self.internal.abort()) {
+        for op in
+            self.queries.abort().into_iter().chain(self.internal.abort()).chain(self.pace.abort())
+        {
             cx.actions.push(Action::Done { op, result: Err(OpError::ShutDown) });
         }
     }

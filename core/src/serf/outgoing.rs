@@ -5,6 +5,7 @@
 use core::cmp::Reverse;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::order::rank;
@@ -17,6 +18,7 @@ use crate::swim::Swim;
 use crate::time::duration_nanos;
 use crate::timers::TimerKind;
 use crate::trace::{QueueKind, Trace};
+use crate::wire::redact::Redactor;
 
 const KINDS: [QueueKind; 3] = [QueueKind::Intent, QueueKind::Query, QueueKind::Event];
 
@@ -24,29 +26,47 @@ const KINDS: [QueueKind; 3] = [QueueKind::Intent, QueueKind::Query, QueueKind::E
 const ORDERED_MAX: usize = 256;
 
 /// What waits to be gossiped.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Outgoing {
     /// Whether nothing waits: asked for every packet.
     empty: bool,
+    /// Messages that were ever queued.
+    pushed: u64,
     /// Boxed: mostly empty, and what a node touches for every packet is better kept together.
     queues: Box<[BroadcastQueue<Bytes>; 3]>,
 }
 
 impl Default for Outgoing {
     fn default() -> Self {
-        Self { empty: true, queues: Default::default() }
+        Self { empty: true, pushed: 0, queues: Default::default() }
     }
 }
 
 impl Outgoing {
+    pub(super) fn redact(&mut self, redactor: &Redactor) {
+        for message in self.queues.iter_mut().flat_map(BroadcastQueue::items_mut) {
+            *message = redactor.serf_message(message);
+        }
+    }
+
     /// Whether nothing waits.
     pub(crate) fn is_empty(&self) -> bool {
         self.empty
     }
 
+    /// The queues, unless they are empty.
+    pub(crate) fn queues_in_use(&self) -> Option<&[BroadcastQueue<Bytes>; 3]> {
+        (!self.empty).then_some(&self.queues)
+    }
+
     /// Messages that wait in one queue.
     pub(crate) fn len(&self, kind: QueueKind) -> usize {
         self.queues[kind as usize].len()
+    }
+
+    /// How many messages were ever queued.
+    pub(crate) fn pushed(&self) -> u64 {
+        self.pushed
     }
 
     /// Queues a message, Serf type byte included. No ticket: it fits no packet.
@@ -69,7 +89,7 @@ impl Outgoing {
         let dropped = queue.prune(cx.config.queue_limit(swim.records_len()).saturating_sub(1));
         let (ticket, _none) = queue.push(None, bytes, message);
         bump_by(&mut cx.stats.broadcasts_pruned, dropped);
-        self.empty = false;
+        (self.empty, self.pushed) = (false, self.pushed + 1);
         swim.arm_gossip(cx);
         arm_check(cx);
         Some(ticket)

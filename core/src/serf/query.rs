@@ -17,6 +17,8 @@ use ask::Own;
 pub(super) use ask::{Purpose, default_timeout};
 use ring::{Place, Ring};
 
+use serde::{Deserialize, Serialize};
+
 use crate::ids::QueryId;
 use crate::serf::clock::LamportClock;
 use crate::serf::filter::Patterns;
@@ -28,7 +30,7 @@ pub(super) const INTERNAL_PREFIX: &str = "_serf_";
 const MESSAGE_BYTES_MAX: usize = 65_000;
 
 /// Query state of one node.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Queries {
     clock: LamportClock,
     /// Queries before this time are not wanted (set by a snapshot).

@@ -23,6 +23,21 @@ impl Serf {
         statuses: Option<&[u8]>,
         out: &mut Vec<u8>,
     ) -> usize {
+        let encoder = self.encode_up_to_statuses(pool, out);
+        if let Some(statuses) = statuses {
+            encoder.known_status_ltimes(swim.records_len(), statuses);
+            return statuses.len();
+        }
+        let ltimes = swim.records().map(|(id, record)| (pool.name(id), record.ltime));
+        encoder.status_ltimes(swim.records_len(), ltimes)
+    }
+
+    /// Appends all of the own state that precedes the statuses.
+    pub(crate) fn encode_up_to_statuses<'o>(
+        &self,
+        pool: &Pool,
+        out: &'o mut Vec<u8>,
+    ) -> StateEncoder<'o> {
         let slots = self.events.slots();
         let mut encoder = StateEncoder::start(out, self.events.time(), slots.len());
         for slot in slots {
@@ -39,12 +54,7 @@ impl Serf {
         let left = self.departed.left();
         encoder.left_members(left.len(), left.map(|id| pool.name(id)));
         encoder.query_clock(self.queries.time());
-        if let Some(statuses) = statuses {
-            encoder.known_status_ltimes(swim.records_len(), statuses);
-            return statuses.len();
-        }
-        let ltimes = swim.records().map(|(id, record)| (pool.name(id), record.ltime));
-        encoder.status_ltimes(swim.records_len(), ltimes)
+        encoder
     }
 
     /// Merges a remote state. `ignore_old`: the exchange is a join that does not want events from before. `same`: the

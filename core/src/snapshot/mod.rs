@@ -12,6 +12,8 @@ mod tests;
 use core::fmt::Display;
 use core::net::SocketAddr;
 
+use serde::{Deserialize, Serialize};
+
 pub use journal::{COMPACT_BYTES_MIN, DiskAction, Journal, JournalOptions};
 pub use recorder::{CLOCK_INTERVAL, Recorder};
 pub use replay::Restored;
@@ -82,7 +84,7 @@ fn write_alive(name: &str, addr: impl Display, out: &mut Vec<u8>) {
 }
 
 /// Lamport times of a snapshot: the greatest used ones. 0 to 2^64-1; 0: none yet.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Clocks {
     /// Of member intents: the member clock less one.
     pub member: u64,

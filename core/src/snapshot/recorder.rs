@@ -3,6 +3,8 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::{Clocks, Record};
 
 /// How long a moved member clock may stay unrecorded: if [`Recorder::clock_is_due`] after any input, the node calls
@@ -11,7 +13,7 @@ pub const CLOCK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Turns what happens to a node into records, each clock value at most once. `clock` is always the member clock as it
 /// is after the happening: the time the next own intent will carry. Each call emits its records in order.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Recorder {
     last: Clocks,
     left: bool,

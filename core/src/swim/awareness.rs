@@ -1,7 +1,9 @@
 //! Local health score (Lifeguard, LHA-Probe): how much this node distrusts its own timing.
 
+use serde::{Deserialize, Serialize};
+
 /// Score 0 is healthy; the probe window is multiplied by score + 1.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Awareness {
     score: u32,
     limit: u32,

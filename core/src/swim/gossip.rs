@@ -18,12 +18,14 @@ impl Swim {
         }
         let interval = duration_nanos(cx.config.gossip_interval);
         if interval > 0 {
-            let next = next_tick(cx.now, interval, self.gossip_phase);
+            let next = self
+                .paid_at(cx.now)
+                .unwrap_or_else(|| next_tick(cx.now, interval, self.gossip_phase));
             cx.timers.set(TimerKind::Gossip, next);
         }
     }
 
-    /// Gossips now and keeps that rhythm from here on: a node that leaves has no time to wait for its next tick.
+    /// Gossips now and keeps that rhythm from here on.
     pub(crate) fn gossip_at_once(&mut self, cx: &mut SwimCx<'_>) {
         let interval = duration_nanos(cx.config.gossip_interval);
         if interval > 0 && cx.config.gossip_nodes > 0 {
@@ -35,15 +37,19 @@ impl Swim {
     /// Chooses the targets of one gossip tick; `node` fills one packet for each from what is queued.
     pub(super) fn on_gossip_tick(&mut self, cx: &mut SwimCx<'_>) {
         cx.timers.clear(TimerKind::Gossip);
+        self.pay_round(cx);
         let (me, now) = (self.me, cx.now);
         let dead_for = duration_nanos(cx.config.gossip_to_the_dead);
-        let targets = self.table.random(cx.config.gossip_nodes as usize, cx.rng, |table, id| {
+        let neighbor = self.next_neighbor(cx);
+        let random = cx.config.gossip_nodes as usize - usize::from(neighbor.is_some());
+        let targets = self.table.random(random, cx.rng, |table, id| {
             id != me
+                && Some(id) != neighbor
                 && table
                     .get(id)
                     .is_some_and(|member| hears_gossip(table, id, member.state, now, dead_for))
         });
-        for target in targets {
+        for target in neighbor.into_iter().chain(targets) {
             if let Some(member) = self.table.get(target) {
                 cx.send(Send::Gossip { to: member.profile });
             }

@@ -3,6 +3,8 @@
 //! It refuses the new address while the old one is not known to be dead, and nobody confirms its suspicion of that: the others
 //! know better. So it keeps the refused claim, waits for no confirmations, and weighs the claim again after the death.
 
+use serde::{Deserialize, Serialize};
+
 use crate::layer::SwimCx;
 use crate::pool::{NodeId, Profile};
 use crate::swim::{AliveClaim, Member, Swim};
@@ -14,7 +16,7 @@ use crate::trace::Cause;
 const PROBES: u64 = 30;
 
 /// A claim of a name, from another address and with a greater incarnation.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Heir {
     profile: Profile,
     incarnation: u32,

@@ -12,6 +12,7 @@ use crate::queue::Ticket;
 use crate::stats::{DropReason, bump};
 use crate::swim::precedence::{Address, Claim, DeadName, Known, Says, Verdict, Who, judge};
 use crate::swim::suspicion::Suspicion;
+use crate::swim::verify::set_due;
 use crate::swim::{Fact, Member, Swim};
 use crate::time::duration_nanos;
 use crate::timers::TimerKind;
@@ -298,6 +299,7 @@ impl Swim {
         cx.timers.add(suspicion.deadline(), TimerKind::Suspicion(node));
         trace_suspicion(node, &suspicion, cx);
         self.suspicions.insert(node, suspicion);
+        self.plan_first_check(node, cx);
         if self.has_heir(node, cx.now) {
             self.hasten_suspicion(node, cx);
         }
@@ -311,6 +313,7 @@ impl Swim {
             cx.timers.cancel(before, TimerKind::Suspicion(node));
             cx.timers.add(suspicion.deadline(), TimerKind::Suspicion(node));
             trace_suspicion(node, suspicion, cx);
+            self.check_before_shorter_deadline(node, cx);
         }
     }
 
@@ -331,14 +334,16 @@ impl Swim {
         // A deadline that moved into the past fires with the next look at the timers.
         cx.timers.add(suspicion.deadline(), TimerKind::Suspicion(node));
         trace_suspicion(node, suspicion, cx);
+        self.check_before_shorter_deadline(node, cx);
         self.broadcast_suspect(node, incarnation, from, cx);
     }
 
     /// A suspicion ran out: the suspect is dead. The timer of a dead member calls its heir.
     pub(super) fn on_suspicion_expired(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
+        self.run_due_check(node, cx);
         match self.suspicions.get(&node) {
             None => return self.hear_heir(node, cx),
-            // It has come back and is suspected anew since its heir was called.
+            // The timer was that of a check, or of an heir that was called before this suspicion began.
             Some(suspicion) if cx.now < suspicion.deadline() => return,
             Some(_) => self.end_suspicion(node, cx),
         }
@@ -370,6 +375,9 @@ impl Swim {
             }
             Verdict::Ignored | Verdict::Conflict | Verdict::Confirmed => return None,
         };
+        if state == MemberState::Dead && self.defers_death(node, incarnation, from, cause, cx) {
+            return None;
+        }
         self.end_suspicion(node, cx);
         self.table.update(node, Member { incarnation, state, ..old }, cx.now, cx.pool);
         let bytes =
@@ -389,7 +397,8 @@ impl Swim {
     }
 
     fn end_suspicion(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
-        if let Some(suspicion) = self.suspicions.remove(&node) {
+        if let Some(mut suspicion) = self.suspicions.remove(&node) {
+            set_due(node, &mut suspicion, None, cx);
             cx.timers.cancel(suspicion.deadline(), TimerKind::Suspicion(node));
         }
     }
@@ -454,7 +463,7 @@ pub(super) fn trace_record(subject: NodeId, member: Member, cx: &mut SwimCx<'_>)
     cx.trace(Trace::Record { subject, incarnation, profile });
 }
 
-fn trace_suspicion(node: NodeId, suspicion: &Suspicion, cx: &mut SwimCx<'_>) {
+pub(super) fn trace_suspicion(node: NodeId, suspicion: &Suspicion, cx: &mut SwimCx<'_>) {
     let (confirmations, confirmations_max) = suspicion.confirmations();
     let deadline = suspicion.deadline();
     cx.trace(Trace::Suspicion { subject: node, confirmations, confirmations_max, deadline });

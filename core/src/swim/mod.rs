@@ -11,15 +11,18 @@ mod probe;
 mod push_pull;
 mod relay;
 mod rival;
+mod spread;
 mod suspicion;
 mod table;
 #[cfg(test)]
 mod tests;
+mod verify;
 
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::config::{Config, Identity, TimerPhase};
@@ -41,10 +44,10 @@ pub(crate) use relay::RelayRequest;
 use rival::Look;
 use suspicion::Suspicion;
 use table::MemberTable;
-pub(crate) use table::{Member, Record};
+pub(crate) use table::{Baseline, Member, Record};
 
 /// A membership fact waiting to be gossiped; it becomes a message when it is sent.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Fact {
     Alive { profile: ProfileId, incarnation: u32 },
     Suspect { node: NodeId, incarnation: u32, from: Name },
@@ -52,7 +55,7 @@ pub(crate) enum Fact {
 }
 
 /// The membership state machine of one node.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Swim {
     me: NodeId,
     bind_port: u16,
@@ -71,6 +74,7 @@ pub(crate) struct Swim {
     look: Option<Look>,
     queue: BroadcastQueue<Fact>,
     gossip_phase: u64,
+    spread: spread::Spread,
     /// The random wait before the first push/pull period is over.
     push_pull_staggered: bool,
 }
@@ -114,6 +118,7 @@ impl Swim {
             look: None,
             queue: BroadcastQueue::default(),
             gossip_phase: 0,
+            spread: spread::Spread::default(),
             push_pull_staggered,
         };
         swim.start_timers(cx);

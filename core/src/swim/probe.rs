@@ -3,8 +3,11 @@
 //! docs/protocol.md, "Probe"; SWIM 2002, section 3; Lifeguard, LHA-Probe. The health score scales the window, and the
 //! rest of the period only if it is set so.
 
+use serde::{Deserialize, Serialize};
+
 use crate::config::Mutant;
 use crate::layer::{Name, Send, SwimCx};
+use crate::note::Note;
 use crate::pool::{NodeId, ProfileId};
 use crate::stats::{DropReason, bump};
 use crate::swim::{Member, Swim};
@@ -18,7 +21,7 @@ const STREAM_PING_PROTOCOL: u8 = 3;
 const NACK_PROTOCOL: u8 = 4;
 
 /// The one probe in flight.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ProbeRound {
     target: NodeId,
     /// The record when the round began: the verdict is about this incarnation.
@@ -241,7 +244,11 @@ impl Swim {
             }
             other => {
                 self.probe = other;
-                if !self.on_relayed_ack(seq_no, cx) {
+                if self.on_relayed_ack(seq_no, cx) {
+                    return None;
+                }
+                cx.note(|| Note::Acked { seq_no });
+                if !self.on_check_ack(seq_no, cx) {
                     cx.stats.drop(DropReason::UnknownSeqNo);
                 }
                 None

@@ -2,6 +2,8 @@
 
 use core::net::SocketAddr;
 
+use serde::{Deserialize, Serialize};
+
 use crate::layer::{Name, Send, SwimCx};
 use crate::stats::DropReason;
 use crate::swim::Swim;
@@ -12,7 +14,7 @@ use crate::timers::TimerKind;
 const RELAYS_MAX: usize = 4_096;
 
 /// One probe relayed for somebody.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Relay {
     asker: SocketAddr,
     asker_seq_no: u32,

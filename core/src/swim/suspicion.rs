@@ -1,5 +1,6 @@
 //! Suspicion timers: long at first, shorter with every independent confirmation (Lifeguard, LHA-Suspicion).
 
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::config::Config;
@@ -7,7 +8,7 @@ use crate::math::{shrunk_suspicion, suspicion_timeout};
 use crate::time::{Instant, duration_nanos};
 
 /// One running suspicion.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Suspicion {
     start: Instant,
     min: u64,
@@ -17,6 +18,23 @@ pub(crate) struct Suspicion {
     /// Hashes of the accusers' names: the names themselves may be unknown here.
     accusers: SmallVec<[u64; 4]>,
     deadline: Instant,
+    /// `None` without `verify_deaths`.
+    pub(super) check: Option<Box<Check>>,
+}
+
+/// This node's own test of a suspect; see [`super::verify`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Check {
+    /// When the next step is due. It has a timer of its own.
+    pub(super) due: Option<Instant>,
+    /// The ping that is not answered: when it was sent, and its sequence number.
+    pub(super) sent: Option<(Instant, u32)>,
+    /// This node's own link seemed to work when it sent that ping.
+    pub(super) is_trusted: bool,
+    /// The suspect has answered, so the next step fetches its refutation.
+    pub(super) is_answered: bool,
+    /// Confirmations do not move the deadline before this time.
+    pub(super) not_before: Instant,
 }
 
 impl Suspicion {
@@ -40,12 +58,32 @@ impl Suspicion {
             confirmations: 0,
             accusers: SmallVec::from_slice(&[accuser]),
             deadline: now.plus_nanos(timeout),
+            check: None,
         }
     }
 
     /// When the suspect is declared dead.
     pub(crate) fn deadline(&self) -> Instant {
         self.deadline
+    }
+
+    /// The shortest timeout in nanoseconds.
+    pub(super) fn timeout_min(&self) -> u64 {
+        self.min
+    }
+
+    /// Moves the deadline. The caller moves the timer.
+    pub(super) fn set_deadline(&mut self, deadline: Instant) {
+        self.deadline = deadline;
+    }
+
+    /// Shortens the timeout, as far as the check allows.
+    fn shorten(&mut self, timeout: u64) {
+        let deadline = self.start.plus_nanos(timeout);
+        self.deadline = match &self.check {
+            Some(check) => deadline.max(check.not_before).min(self.deadline),
+            None => deadline,
+        };
     }
 
     /// Independent confirmations so far, and how many bring the timer to its minimum.
@@ -64,7 +102,7 @@ impl Suspicion {
         let waited = self.confirmations < self.confirmations_max;
         if waited {
             self.confirmations_max = self.confirmations;
-            self.deadline = self.start.plus_nanos(self.min);
+            self.shorten(self.min);
         }
         waited
     }
@@ -79,7 +117,7 @@ impl Suspicion {
         self.confirmations += 1;
         let timeout =
             shrunk_suspicion(self.min, self.max, self.confirmations, self.confirmations_max);
-        self.deadline = self.start.plus_nanos(timeout);
+        self.shorten(timeout);
         true
     }
 }

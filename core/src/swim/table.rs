@@ -1,9 +1,11 @@
 //! The member table: one small row per member, the probe ring, and change times of those not quietly alive.
 
+mod baseline;
 mod permutation;
 mod ring;
 mod rows;
 
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::idmap::IdMap;
@@ -12,11 +14,12 @@ use crate::rng::Rng;
 use crate::time::Instant;
 use crate::trace::{MemberState, MemberStatus};
 
+pub(crate) use baseline::Baseline;
 use ring::Ring;
 use rows::Rows;
 
 /// One member as the observer sees it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Member {
     pub(crate) profile: ProfileId,
     pub(crate) incarnation: u32,
@@ -32,7 +35,7 @@ pub(crate) struct Record {
 }
 
 /// Members per version bytes, for the push/pull version check.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct VsnCount {
     pub(crate) vsn: Vsn,
     pub(crate) alive: u32,
@@ -40,7 +43,7 @@ pub(crate) struct VsnCount {
 }
 
 /// All members one node knows, itself included.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct MemberTable {
     rows: Rows,
     ring: Ring,

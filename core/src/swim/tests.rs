@@ -250,6 +250,7 @@ impl World {
                 | Action::Done { .. }
                 | Action::KeyringChanged { .. }
                 | Action::Reconnect { .. }
+                | Action::Seek { .. }
                 | Action::ShutDown(_) => None,
             })
             .collect();

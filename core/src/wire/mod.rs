@@ -21,6 +21,7 @@ pub mod coordinate;
 pub mod lzw;
 pub mod msgpack;
 pub mod packet;
+pub(crate) mod redact;
 pub mod seal;
 pub mod serf;
 pub mod stream;

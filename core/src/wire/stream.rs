@@ -30,6 +30,11 @@ pub const MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// What is said of a message whose bytes make no sense.
 pub const UNREADABLE: &str = "message cannot be read";
+const NO_KEY: &str = "Remote state is encrypted and encryption is not configured";
+const NOT_ENCRYPTED: &str = "Encryption is configured but remote state is not encrypted";
+const WRONG_KEY: &str = "No installed keys could decrypt the message";
+/// The errors that mean that two nodes have no key in common.
+pub(crate) const KEY_ERRORS: [&str; 3] = [NO_KEY, NOT_ENCRYPTED, WRONG_KEY];
 
 /// Type byte and length in front of a sealed blob.
 const FRAME_HEADER_BYTES: usize = 5;
@@ -65,6 +70,11 @@ impl PartialEq for StreamMessage {
 impl Eq for StreamMessage {}
 
 impl StreamMessage {
+    /// A message whose framing is known to be sound, type byte first; `None` if that is no type.
+    pub(crate) fn from_sound(bytes: Vec<u8>) -> Option<Self> {
+        Some(Self { kind: MessageType::from_byte(*bytes.first()?)?, bytes, body: 1 })
+    }
+
     /// Its type: ping, push/pull or user on an accepted stream; ack, push/pull or error on a dialed one.
     #[must_use]
     pub fn kind(&self) -> MessageType {
@@ -257,17 +267,11 @@ impl StreamReader {
             return if rules.sealer.is_enabled() {
                 Ok(Stage::Frame)
             } else {
-                Err(self.failure(
-                    DropReason::Decrypt,
-                    "Remote state is encrypted and encryption is not configured",
-                ))
+                Err(self.failure(DropReason::Decrypt, NO_KEY))
             };
         }
         if rules.sealer.is_enabled() && rules.verify_incoming {
-            return Err(self.failure(
-                DropReason::Decrypt,
-                "Encryption is configured but remote state is not encrypted",
-            ));
+            return Err(self.failure(DropReason::Decrypt, NOT_ENCRYPTED));
         }
         self.plain_stage(kind)
     }
@@ -305,9 +309,10 @@ impl StreamReader {
         }
         let Some(blob) = rest.get(..usize_from(len)) else { return Ok(None) };
         let mut plain = Vec::new();
-        rules.sealer.open(blob, [header, rules.label.as_bytes()], &mut plain).map_err(|_| {
-            self.failure(DropReason::Decrypt, "No installed keys could decrypt the message")
-        })?;
+        rules
+            .sealer
+            .open(blob, [header, rules.label.as_bytes()], &mut plain)
+            .map_err(|_| self.failure(DropReason::Decrypt, WRONG_KEY))?;
         Ok(Some(plain))
     }
 
@@ -473,6 +478,17 @@ impl Walk {
         self.step = Step::Nodes { left, entered, user_state_bytes };
         result
     }
+}
+
+/// The start of an abridged state. No message begins with its first byte.
+pub(crate) const ABRIDGED: &[u8; 8] = b"\xf0abridge";
+
+/// The length of the full state for which `bytes` stand, if they are an abridged one. See
+/// [`Outbox::abridge_states`](crate::io::Outbox::abridge_states).
+#[must_use]
+pub fn abridged_len(bytes: &[u8]) -> Option<usize> {
+    let len = bytes.strip_prefix(ABRIDGED)?.first_chunk()?;
+    Some(usize_from(u32::from_le_bytes(*len)))
 }
 
 /// Whether a message goes onto a stream as it is: [`encode_stream`] would only copy it.

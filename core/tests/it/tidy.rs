@@ -10,7 +10,7 @@ const FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
 
 /// The chain of the core: a module may import only modules of its own link or of links before it.
-const CHAIN: [&[&str]; 11] = [
+const CHAIN: [&[&str]; 13] = [
     &[
         "time",
         "timers",
@@ -29,6 +29,7 @@ const CHAIN: [&[&str]; 11] = [
         "coordinate",
         "duration",
         "snapshot",
+        "retry",
     ],
     &["msg"],
     &["wire"],
@@ -40,6 +41,8 @@ const CHAIN: [&[&str]; 11] = [
     &["serf"],
     &["io"],
     &["node"],
+    &["why"],
+    &["recording"],
 ];
 
 fn root() -> PathBuf {

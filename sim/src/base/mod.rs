@@ -5,7 +5,9 @@ pub mod input;
 pub(crate) mod machine;
 mod nodes;
 mod number;
+mod prefetch;
 
 pub use nodes::{NodeIndex, NodeSet};
 pub use number::Nanos;
 pub(crate) use number::{PPM, count, quota, seconds};
+pub(crate) use prefetch::{prefetch, prefetch_span};

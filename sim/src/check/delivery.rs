@@ -6,6 +6,8 @@
 //! Excused: events later than that (what waits to be written is lost when the process is killed; a leave resets the
 //! clock); forged events where bytes are corrupted.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use uwasa_core::command::Command;
 use uwasa_core::event::{Event, UserEvent};
@@ -22,8 +24,8 @@ type Content = (u64, Box<str>, Bytes);
 pub(super) struct Checker {
     /// Numbers of the events that were sent.
     sent: Map<Content, u32>,
-    /// The command that a node handles now.
-    sending: Option<(NodeIndex, Box<str>, Bytes)>,
+    /// By node and operation: the events that were asked for and not sent yet.
+    asked: BTreeMap<(NodeIndex, u64), (Box<str>, Bytes)>,
     /// To whom, at which Lamport time, and the number.
     delivered: Set<(NodeIndex, u64, u32)>,
 }
@@ -31,6 +33,7 @@ pub(super) struct Checker {
 impl Checker {
     /// A process starts, and its snapshot remembers events up to this time.
     fn start(&mut self, node: NodeIndex, kept: u64) {
+        self.asked.retain(|(who, _), _| *who != node);
         self.delivered.retain(|(who, ltime, _)| *who != node || *ltime <= kept);
     }
 
@@ -77,13 +80,13 @@ impl super::Checker for Checker {
             Fact::Started { restored, .. } => {
                 self.start(moment.node, restored.map_or(0, |clocks| clocks.event));
             }
-            Fact::Asked { command: Command::UserEvent { name, payload, .. }, .. } => {
-                self.sending = Some((moment.node, name.clone(), payload.clone()));
+            Fact::Asked { op, command: Command::UserEvent { name, payload, .. } } => {
+                self.asked.insert((moment.node, *op), (name.clone(), payload.clone()));
             }
+            Fact::Done { op, .. } => drop(self.asked.remove(&(moment.node, *op))),
             Fact::Trace(Trace::EventAccepted { ltime, path: EventPath::Local }) => {
-                if let Some((node, name, payload)) = self.sending.take()
-                    && node == moment.node
-                {
+                let mut own = self.asked.range((moment.node, 0)..=(moment.node, u64::MAX));
+                if let Some((name, payload)) = own.next().map(|(_, oldest)| oldest.clone()) {
                     let number = u32::try_from(self.sent.len()).unwrap_or(u32::MAX);
                     self.sent.entry((*ltime, name, payload)).or_insert(number);
                 }

@@ -4,6 +4,7 @@ mod compare;
 mod config_flags;
 mod console;
 mod federation;
+mod flight;
 mod interrupt;
 mod list;
 mod merge;
@@ -67,7 +68,7 @@ enum Verb {
     Validate(validate::ValidateArgs),
     /// List the built-in and local scenarios, or those in a directory
     List(list::ListArgs),
-    /// Rerun one seed or one capsule, and print details
+    /// Rerun one seed, a capsule or the flight recording of an agent
     Replay(replay::ReplayArgs),
     /// Explain one node's view of another, or a change of the Raft leader
     Why(why::WhyArgs),

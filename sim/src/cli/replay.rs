@@ -7,7 +7,7 @@ use clap::Args;
 
 use super::federation::Federation;
 use super::simulate::{How, Simulated, simulate};
-use super::{Console, Exit, Sets, config_flags, summary};
+use super::{Console, Exit, Sets, config_flags, flight, summary};
 use crate::capsule::{COMMIT, Capsule};
 use crate::scenario::{Nanos, Scenario, format_duration, parse, read};
 use crate::swarm::trial::{Trial, run_text};
@@ -21,17 +21,31 @@ const OTHER_RUN: [&str; 2] = [
 /// Arguments of `sim replay`.
 #[derive(Debug, Args)]
 pub(super) struct ReplayArgs {
-    /// Scenario file, or a capsule that `sim swarm` wrote
+    /// Scenario file, a capsule that `sim swarm` wrote, or the file of an agent's -flight-recorder
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// The seed to run; a capsule has its own
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
+    /// Only for a flight recording: its report goes to DIR/<name>/ [default: reports]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
     #[command(flatten)]
     sets: Sets,
 }
 
 pub(super) fn replay(args: &ReplayArgs, console: &mut Console) -> Exit {
+    if flight::is_one(&args.file) {
+        if args.seed.is_some() || !args.sets.is_empty() {
+            console.error("a flight recording has its own settings: leave out --seed, --set and --config-file");
+            return Exit::Input;
+        }
+        return flight::replay(
+            &args.file,
+            args.out.as_deref().unwrap_or("reports".as_ref()),
+            console,
+        );
+    }
     // Read once: a pipe has no second time.
     let text = match read(&args.file) {
         Ok(text) => text,
@@ -40,6 +54,10 @@ pub(super) fn replay(args: &ReplayArgs, console: &mut Console) -> Exit {
             return Exit::Input;
         }
     };
+    if args.out.is_some() {
+        console.error("--out is for flight recordings: for the report of one seed, use sim run FILE --seeds S..S");
+        return Exit::Input;
+    }
     if Capsule::is_one(&text) {
         return match Capsule::parse(&text) {
             Ok(capsule) => replay_capsule(args, &capsule, console),
@@ -99,9 +117,9 @@ fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -
         ));
         return Exit::Input;
     }
-    let parsed = parse(&capsule.scenario, &args.file, &[]);
-    let (Ok(scenario), Some(trial)) =
-        (&parsed, run_text(&capsule.scenario, capsule.seed, &capsule.invariant))
+    let text = capsule.runnable_scenario();
+    let parsed = parse(&text, &args.file, &[]);
+    let (Ok(scenario), Some(trial)) = (&parsed, run_text(&text, capsule.seed, &capsule.invariant))
     else {
         if let Err(errors) = &parsed {
             console.error("the scenario in the capsule is invalid:");

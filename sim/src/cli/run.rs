@@ -175,7 +175,11 @@ fn run_one(
     let limit = Some(args.history).filter(|limit| *limit > 0 && !args.no_report);
     let how = How { jobs: args.jobs, history: limit, quiet, stop };
     let finished = if scenario.datacenters().is_empty() {
-        simulate(scenario, seeds, &how, console).map(|it| Finished::One(Box::new(it)))
+        simulate(scenario, seeds, &how, console)
+            .and_then(|it| {
+                if args.no_report { Ok(it) } else { it.compare_with_serf(scenario, &how, console) }
+            })
+            .map(|it| Finished::One(Box::new(it)))
     } else {
         Federation::simulate(scenario, seeds, &how, console)
             .map(|it| Finished::Several(Box::new(it)))

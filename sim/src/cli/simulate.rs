@@ -45,6 +45,8 @@ impl How<'_> {
 /// What came of the seeds that were finished.
 pub(super) struct Simulated {
     pub(super) results: Vec<SeedResult>,
+    /// The same seeds under Serf's rules, for the report.
+    pub(super) under_serf: Vec<SeedResult>,
     pub(super) outcome: Outcome,
     pub(super) aftermath: Aftermath,
     /// If there are servers.
@@ -82,7 +84,31 @@ impl Simulated {
         }
         let (outcome, aftermath) =
             (Outcome::judge(scenario, &results, timing), Aftermath::of(scenario, seen));
-        Self { results, outcome, aftermath, writes: WriteFigures::of(written), history }
+        Self {
+            results,
+            under_serf: Vec::new(),
+            outcome,
+            aftermath,
+            writes: WriteFigures::of(written),
+            history,
+        }
+    }
+
+    /// Runs the seeds again under Serf's rules, if the scenario asks for that.
+    pub(super) fn compare_with_serf(
+        mut self,
+        scenario: &Scenario,
+        how: &How<'_>,
+        console: &mut Console,
+    ) -> Result<Self, RunError> {
+        if let Some(scenario) = scenario.with_serf_rules() {
+            let seeds: Vec<u64> = self.results.iter().map(|it| it.seed).collect();
+            let jobs = how.jobs_for(&scenario, &seeds, console);
+            self.under_serf = progress::shown(&scenario, seeds.len(), how, |progress| {
+                runner::run(&scenario, &seeds, jobs, progress)
+            })?;
+        }
+        Ok(self)
     }
 
     pub(super) fn note_unfinished(
@@ -140,8 +166,17 @@ impl Simulated {
         scenario: &'a Scenario,
         configuration: &'a [(&'static str, String)],
     ) -> report::Run<'a> {
-        let Self { results, outcome, aftermath, writes, history } = self;
+        let Self { results, under_serf, outcome, aftermath, writes, history } = self;
         let (aftermath, writes, recorded) = (Some(aftermath), writes.as_ref(), history.as_ref());
-        report::Run { scenario, results, outcome, aftermath, writes, recorded, configuration }
+        report::Run {
+            scenario,
+            results,
+            under_serf,
+            outcome,
+            aftermath,
+            writes,
+            recorded,
+            configuration,
+        }
     }
 }

@@ -131,7 +131,10 @@ pub(super) fn why(args: &WhyArgs, console: &mut Console) -> Exit {
         }
     };
     let Some(text) = text else { return Exit::Input };
-    console.line(format!("{}, seed {}", document.scenario, document.seed));
+    console.line(match document.trace_hash.as_str() {
+        "" => format!("{}, a flight recording", document.scenario),
+        _ => format!("{}, seed {}", document.scenario, document.seed),
+    });
     console.lines(&text);
     Exit::Met
 }

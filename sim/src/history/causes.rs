@@ -82,7 +82,10 @@ impl Finder<'_> {
             What::Edge { to: Some(MemberState::Left), .. } if node == subject => {
                 self.latest(node, subject, &Before::Now, |it| matches!(it, What::LeaveIntent))
             }
-            What::ProbeFailed { .. } | What::Started { .. } | What::Ended(_) => None,
+            What::Rescheduled { .. }
+            | What::ProbeFailed { .. }
+            | What::Started { .. }
+            | What::Ended(_) => None,
             What::Edge { .. }
             | What::Confirmed { .. }
             | What::Refuted { .. }
@@ -127,8 +130,11 @@ impl Finder<'_> {
         let Some(all) = self.about.get(&(record.node, record.subject)) else { return Vec::new() };
         let since = suspected.unwrap_or(0);
         let recent = all.iter().rev().copied().take_while(|&it| it > since);
-        let mut found: Vec<u32> =
-            recent.filter(|&it| matches!(self.at(it).what, What::Confirmed { .. })).collect();
+        let mut found: Vec<u32> = recent
+            .filter(|&it| {
+                matches!(self.at(it).what, What::Confirmed { .. } | What::Rescheduled { .. })
+            })
+            .collect();
         found.reverse();
         found
     }
@@ -153,6 +159,7 @@ impl Finder<'_> {
             What::Confirmed { .. } => inherited(),
             What::Refuted { accuser, .. } => accuser.or_else(inherited),
             What::Edge { .. }
+            | What::Rescheduled { .. }
             | What::LeaveIntent
             | What::Status
             | What::ProbeFailed { .. }
@@ -169,11 +176,9 @@ const fn fits(told: &What, known: &What) -> bool {
         matches!(known, What::Confirmed { .. } | What::Edge { to: Some(MemberState::Suspect), .. });
     let dead = matches!(known, What::Edge { to: Some(MemberState::Dead), .. });
     match told {
-        // A push/pull turns "dead" into an accusation.
-        What::Edge { to: Some(MemberState::Suspect), cause: Cause::PushPull, .. } => {
-            accuses || dead
-        }
-        What::Edge { to: Some(MemberState::Suspect), .. } | What::Confirmed { .. } => accuses,
+        // A push/pull turns "dead" into an accusation, and so does `verify_deaths`.
+        What::Edge { to: Some(MemberState::Suspect), .. } => accuses || dead,
+        What::Confirmed { .. } => accuses,
         What::Refuted { accusation: Accusation::Dead, .. } => dead,
         What::Refuted { .. } => accuses || dead,
         What::Edge { to: Some(MemberState::Dead), .. } => dead,
@@ -188,6 +193,7 @@ const fn fits(told: &What, known: &What) -> bool {
         ),
         What::LeaveIntent | What::Status => matches!(known, What::LeaveIntent | What::Status),
         What::Edge { to: None, .. }
+        | What::Rescheduled { .. }
         | What::ProbeFailed { .. }
         | What::Told { .. }
         | What::Started { .. }

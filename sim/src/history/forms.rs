@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use uwasa_core::trace::{Accusation, Cause, EventPath, MemberState, MemberStatus};
+use uwasa_core::trace::{Cause, EventPath, MemberState, MemberStatus};
+use uwasa_core::why::{View, phrase};
 
 use super::causes::{self, Causes};
 use super::document::{Document, view};
@@ -224,6 +225,7 @@ impl Writer<'_> {
             }
             What::Edge { .. } | What::LeaveIntent | What::Status => {}
             What::Confirmed { .. }
+            | What::Rescheduled { .. }
             | What::Refuted { .. }
             | What::ProbeFailed { .. }
             | What::Told { .. } => return view::SAME,
@@ -247,32 +249,24 @@ impl Writer<'_> {
         if let Some(status) = record.status {
             held.status = status;
         }
-        match (held.status, held.state) {
-            (Some(MemberStatus::Left), _) | (None, Some(MemberState::Left)) => view::LEFT,
-            (Some(MemberStatus::Failed), _) | (None, Some(MemberState::Dead)) => view::FAILED,
-            (_, Some(MemberState::Suspect)) => view::SUSPECT,
-            (Some(MemberStatus::Leaving), _) => view::LEAVING,
-            (Some(MemberStatus::Alive), _) | (None, Some(MemberState::Alive)) => view::ALIVE,
-            (None, None) => view::NONE,
-        }
+        View::of(held.status, held.state) as u8
     }
 
     /// Pattern and text of a row.
     fn words(&self, index: u32, record: &Record) -> (usize, String) {
         let accuser = self.causes.accusers.get(&index).map(|it| self.name(*it));
+        let ahead = |deadline: Nanos| (deadline > record.at).then(|| seconds(deadline));
         match record.what {
+            What::Rescheduled { deadline } => {
+                (OWN, phrase::rescheduled(self.name(record.subject), ahead(deadline).as_deref()))
+            }
             What::Edge { to, incarnation, cause, .. } => {
                 self.edge_words(record, to, incarnation, cause, accuser)
             }
             What::Confirmed { count, deadline } => {
                 let subject = self.name(record.subject);
                 let who = accuser.unwrap_or("another node");
-                let end = if deadline <= record.at {
-                    "the suspicion expires at once".to_owned()
-                } else {
-                    format!("the suspicion now expires at {}", seconds(deadline))
-                };
-                let count = format!("confirmation {} of {}: {end}", count.0, count.1);
+                let count = phrase::confirmation(count, ahead(deadline).as_deref());
                 match record.source {
                     Source::Timer => {
                         (OWN, format!("suspects {subject} by its own probe too, {count}"))
@@ -286,26 +280,13 @@ impl Writer<'_> {
                 }
             }
             What::Refuted { accusation, incarnation, .. } => {
-                let claim = match accusation {
-                    Accusation::Suspect => "is suspected",
-                    Accusation::Dead => "was declared dead",
-                    Accusation::Alive => "is reported alive with outdated data",
-                };
-                let by = accuser.map_or_else(String::new, |it| format!(" by {it}"));
-                told(record, format!("it {claim}{by}, and refutes with incarnation {incarnation}"))
+                told(record, phrase::refutation(accusation, accuser, incarnation))
             }
             What::LeaveIntent => self.intent_words(record),
             What::Status => self.status_words(record),
-            What::ProbeFailed { nacks: (expected, received), .. } => (
-                PROBE,
-                match expected {
-                    0 => ": no ack before the timeout".to_owned(),
-                    _ => format!(
-                        ": no ack before the timeout; {received} of {} had arrived from the relays",
-                        counted(expected as usize, "nack")
-                    ),
-                },
-            ),
+            What::ProbeFailed { nacks: (expected, received), .. } => {
+                (PROBE, format!(": {}", phrase::probe_failure(expected, received)))
+            }
             What::Told { topic, path } => {
                 let what =
                     self.history.topics.get(topic as usize).map_or_else(String::new, Topic::words);
@@ -329,25 +310,10 @@ impl Writer<'_> {
         cause: Cause,
         accuser: Option<&str>,
     ) -> (usize, String) {
-        let timer = record.timer.map_or_else(String::new, |(needed, deadline)| {
-            let shorter = match needed {
-                0 => String::new(),
-                1 => "; one confirmation shortens it".to_owned(),
-                several => format!("; up to {several} confirmations shorten it"),
-            };
-            format!("; the suspicion expires at {}{shorter}", seconds(deadline))
-        });
-        let by = accuser.filter(|it| *it != self.name(record.node));
-        let by = by.map_or_else(String::new, |it| format!(" by {it}"));
-        let what = match to {
-            Some(MemberState::Suspect) => {
-                format!("is suspected{by}, incarnation {incarnation}{timer}")
-            }
-            Some(MemberState::Dead) => format!("was declared dead{by}, incarnation {incarnation}"),
-            Some(MemberState::Left) => "has left".to_owned(),
-            Some(MemberState::Alive) => format!("is alive, incarnation {incarnation}"),
-            None => "is gone".to_owned(),
-        };
+        let timer = |(needed, deadline)| phrase::timer(needed, &seconds(deadline));
+        let timer = record.timer.map_or_else(String::new, timer);
+        let accuser = accuser.filter(|it| *it != self.name(record.node));
+        let what = phrase::claim(to, incarnation, accuser) + &timer;
         match cause {
             Cause::Gossip { .. } | Cause::PushPull => about(record, what),
             Cause::Probe { .. } => (SUSPECTS, format!(", incarnation {incarnation}{timer}")),
@@ -372,12 +338,8 @@ impl Writer<'_> {
     }
 
     fn status_words(&self, record: &Record) -> (usize, String) {
-        let what = match record.status.flatten() {
-            Some(MemberStatus::Alive) => "has rejoined",
-            Some(MemberStatus::Leaving) => "is leaving",
-            Some(MemberStatus::Left) => "has left",
-            Some(MemberStatus::Failed) => "has failed",
-            None => return (HOLDS, "reaps".to_owned()),
+        let Some(what) = record.status.flatten().map(phrase::status) else {
+            return (HOLDS, "reaps".to_owned());
         };
         match record.source {
             Source::Datagram { .. } | Source::Stream { .. } => about(record, what.to_owned()),

@@ -98,6 +98,7 @@ fn key_of(record: &Record, topics: &[Topic]) -> Option<Key> {
         }
         What::Refuted { incarnation, .. } => Some((Kind::Refutation, record.node, incarnation)),
         What::Confirmed { .. }
+        | What::Rescheduled { .. }
         | What::LeaveIntent
         | What::Status
         | What::ProbeFailed { .. }

@@ -12,6 +12,7 @@ pub(crate) mod locks;
 mod messages;
 mod probes;
 mod record;
+mod replayed;
 mod servers;
 mod spans;
 
@@ -79,6 +80,8 @@ pub struct History {
     touched: BTreeMap<u32, usize>,
     /// Paths of what was accepted in the current input: Lamport time and way.
     accepted: Vec<(u64, EventPath)>,
+    /// By observer and subject: the confirmations of each running suspicion.
+    confirmations: BTreeMap<(u32, u32), u32>,
     servers: Option<servers::Recorder>,
 }
 
@@ -103,6 +106,7 @@ impl History {
             input: 0,
             touched: BTreeMap::new(),
             accepted: Vec::new(),
+            confirmations: BTreeMap::new(),
             servers: servers::Recorder::new(scenario, limit),
         }
     }
@@ -318,6 +322,7 @@ impl History {
     }
 
     fn on_edge(&mut self, moment: Moment, subject: u32, what: What) {
+        self.confirmations.remove(&(moment.node, subject));
         // A node's own record is of interest only where it says goodbye.
         let goodbye = matches!(what, What::Edge { to: Some(MemberState::Left), .. });
         if subject != moment.node || goodbye {
@@ -326,14 +331,21 @@ impl History {
     }
 
     fn on_suspicion(&mut self, moment: Moment, subject: u32, count: (u32, u32), deadline: Nanos) {
-        let confirmed = count.0 > 0;
         let input = self.input;
-        if confirmed {
-            self.add(moment, subject, What::Confirmed { count, deadline });
-        } else if let Some(record) = self.records.last_mut()
-            && record.is_of(moment.node, subject, input)
-        {
-            record.timer = Some((count.1, deadline));
+        match self.confirmations.insert((moment.node, subject), count.0) {
+            Some(before) if count.0 > before => {
+                self.add(moment, subject, What::Confirmed { count, deadline });
+            }
+            Some(_) => {
+                self.add(moment, subject, What::Rescheduled { deadline });
+            }
+            None => {
+                if let Some(record) =
+                    self.records.last_mut().filter(|it| it.is_of(moment.node, subject, input))
+                {
+                    record.timer = Some((count.1, deadline));
+                }
+            }
         }
     }
 

@@ -53,6 +53,8 @@ pub(crate) enum What {
     },
     /// One more accuser: how many there are, how many count, when the suspicion ends now.
     Confirmed { count: (u32, u32), deadline: Nanos },
+    /// The node has moved the deadline of a suspicion without a new accuser: for its own check, or for a member that has moved.
+    Rescheduled { deadline: Nanos },
     /// The node answered an accusation.
     Refuted { accusation: Accusation, accuser: Option<u32>, incarnation: u32 },
     /// It accepted the announcement that the subject leaves, or is forced out.

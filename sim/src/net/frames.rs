@@ -3,7 +3,7 @@
 use uwasa_core::rng::Rng;
 
 use super::fabric::{Fabric, LOOPBACK_DELAY};
-use super::streams::{DATA_RTO, segment_delay};
+use super::retransmit::{DATA_RTO, segment_delay};
 use crate::scenario::{Nanos, NodeIndex};
 
 impl Fabric {

@@ -2,6 +2,7 @@
 
 use uwasa_core::rng::Rng;
 
+use crate::base::prefetch;
 pub use crate::scenario::draw_latency;
 use crate::scenario::{Link, Nanos, NodeIndex};
 
@@ -90,6 +91,10 @@ impl Uplinks {
     /// The line of `from` has nothing to send any more; false: it had nothing at `now` anyway.
     pub(super) fn clear(&mut self, from: NodeIndex, now: Nanos) -> bool {
         std::mem::take(&mut self.busy_until[from as usize]) > now
+    }
+
+    pub(crate) fn prefetch(&self, node: NodeIndex) {
+        prefetch(&self.rngs[node as usize]);
     }
 }
 

@@ -13,6 +13,7 @@ mod link;
 mod packets;
 mod presence;
 pub mod queue;
+mod retransmit;
 mod step;
 pub mod streams;
 pub mod topology;

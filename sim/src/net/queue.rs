@@ -150,6 +150,11 @@ impl<T: Copy> EventQueue<T> {
         }
     }
 
+    /// A guess at the event after the next `skipped` ones.
+    pub(crate) fn upcoming(&self, skipped: usize) -> Option<T> {
+        self.current.iter().nth_back(skipped).map(|entry| entry.payload)
+    }
+
     fn pop_late(&mut self, limit: Nanos) -> Option<(Nanos, T)> {
         if self.late.peek().is_none_or(|Reverse(entry)| entry.at > limit) {
             return None;

@@ -7,34 +7,25 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use uwasa_core::io::{StreamAction, StreamFailure, StreamId};
-use uwasa_core::rng::Rng;
+use uwasa_core::wire::stream::abridged_len;
 
 use super::fabric::{Fabric, LOOPBACK_DELAY};
 use super::happening::Happening;
-use super::link::draw_delay;
 use super::presence::Power;
-use crate::scenario::{Link, Nanos, NodeIndex};
+use super::retransmit::{CONNECT_RTO, CONNECT_TRIES, DATA_RTO, DATA_TRIES, backoff, segment_delay};
+use crate::scenario::{Nanos, NodeIndex};
 
 pub use super::step::{Delivered, Delivery, Side, Step};
 
 /// Largest chunk carried by one event.
 const CHUNK_BYTES: usize = 64 * 1_024;
-/// First wait for an answer to a connection request.
-const CONNECT_RTO: Nanos = 1_000_000_000;
-/// First wait for an acknowledgement of data.
-pub(super) const DATA_RTO: Nanos = 200_000_000;
-/// Longest wait between two tries.
-const RTO_MAX: Nanos = 120_000_000_000;
-/// Tries before the kernel gives a connection request up, as Linux does (about two minutes).
-const CONNECT_TRIES: u32 = 6;
-/// Tries before the kernel gives data up, as Linux does (about a quarter of an hour).
-const DATA_TRIES: u32 = 15;
 /// Buffers kept for reuse.
 const SPARE_BUFFERS: usize = 64;
 
 #[derive(Debug)]
 enum Chunk {
-    Data(Vec<u8>),
+    /// Bytes, and how many they count for on the wire.
+    Data(Vec<u8>, usize),
     Finish,
     Reset,
 }
@@ -144,14 +135,7 @@ impl Streams {
         let (connection, side) = (handle.connection, handle.side);
         match action {
             StreamAction::Dial { .. } => {}
-            StreamAction::Send(bytes) => {
-                fabric.totals.stream_bytes += bytes.len() as u64;
-                for piece in bytes.chunks(CHUNK_BYTES) {
-                    let mut buffer = self.spare.pop().unwrap_or_default();
-                    buffer.extend_from_slice(piece);
-                    self.push(connection, side, Chunk::Data(buffer), fabric);
-                }
-            }
+            StreamAction::Send(bytes) => self.send(connection, side, bytes, fabric),
             StreamAction::Finish => {
                 let end = &mut self.connections[connection as usize].ends[side.index()];
                 if !end.finish_sent {
@@ -163,6 +147,26 @@ impl Streams {
             StreamAction::Reset => self.reset(connection, side, fabric),
         }
         self.free_if_done(connection);
+    }
+
+    /// An abridged state travels in as many chunks as the full one, and comes with the last of them.
+    fn send(&mut self, connection: u32, side: Side, bytes: &[u8], fabric: &mut Fabric) {
+        let full = abridged_len(bytes);
+        let len = full.unwrap_or(bytes.len());
+        fabric.totals.stream_bytes += len as u64;
+        for start in (0..len).step_by(CHUNK_BYTES) {
+            let end = len.min(start + CHUNK_BYTES);
+            let buffer = match full {
+                None => {
+                    let mut buffer = self.spare.pop().unwrap_or_default();
+                    buffer.extend_from_slice(&bytes[start..end]);
+                    buffer
+                }
+                Some(_) if end == len => bytes.to_vec(),
+                Some(_) => Vec::new(),
+            };
+            self.push(connection, side, Chunk::Data(buffer, end - start), fabric);
+        }
     }
 
     /// Something planned for a connection happens; what a node must hear of it is returned.
@@ -332,7 +336,7 @@ impl Streams {
             return None;
         }
         match chunk {
-            Chunk::Data(buffer) => {
+            Chunk::Data(buffer, _) => {
                 Some(self.delivery(connection, side.other(), Delivered::Data(buffer)))
             }
             Chunk::Finish => {
@@ -385,7 +389,7 @@ impl Streams {
 
     fn transmit(&mut self, connection: u32, side: Side, chunk: Chunk, fabric: &mut Fabric) {
         let bytes = match &chunk {
-            Chunk::Data(buffer) => buffer.len(),
+            Chunk::Data(_, len) => *len,
             Chunk::Finish | Chunk::Reset => 0,
         };
         let arrival = self.arrival(connection, side, bytes, DATA_RTO, fabric);
@@ -547,33 +551,10 @@ impl Streams {
     }
 
     fn drop_chunk(&mut self, chunk: Chunk) {
-        if let Chunk::Data(buffer) = chunk {
+        if let Chunk::Data(buffer, _) = chunk {
             self.recycle(buffer);
         }
     }
-}
-
-/// The delay of one segment: each loss costs one more timeout, doubling. Faster recovery by duplicate acknowledgements
-/// is left out, because a push/pull message is mostly one chunk and its loss is a loss at the tail.
-pub(super) fn segment_delay(
-    link: &Link,
-    rto: Nanos,
-    rng: &mut Rng,
-    mut in_burst: impl FnMut() -> bool,
-) -> Nanos {
-    let mut delay = draw_delay(link, rng);
-    if link.stream_loss {
-        let mut tries = 0;
-        while tries < DATA_TRIES && (rng.chance(link.loss_ppm) || in_burst()) {
-            delay = delay.saturating_add(backoff(rto, tries));
-            tries += 1;
-        }
-    }
-    delay
-}
-
-fn backoff(rto: Nanos, tries: u32) -> Nanos {
-    (rto << tries.min(16)).min(RTO_MAX)
 }
 
 #[cfg(test)]

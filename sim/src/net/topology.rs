@@ -6,6 +6,7 @@ mod masks;
 use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
 
+use crate::base::prefetch;
 use crate::scenario::{Degradation, Link, NodeIndex, Scenario, Transport};
 
 use degraded::Degraded;
@@ -115,6 +116,10 @@ impl Topology {
         }
     }
 
+    pub(crate) fn prefetch(&self, node: NodeIndex) {
+        prefetch(&self.places[node as usize]);
+    }
+
     /// The link from one node to another, with every degradation that covers it.
     #[must_use]
     pub fn link(&self, from: NodeIndex, to: NodeIndex) -> Cow<'_, Link> {
@@ -142,6 +147,9 @@ impl Topology {
     }
 
     fn class(&self, from: NodeIndex, to: NodeIndex) -> usize {
+        if self.regions == 1 {
+            return 0;
+        }
         let from = usize::from(self.places[from as usize].region);
         let to = usize::from(self.places[to as usize].region);
         from * self.regions + to
@@ -207,10 +215,6 @@ impl Topology {
 struct Addresses {
     /// Sorted, for everything the flat table does not cover.
     sorted: Vec<(SocketAddr, u32)>,
-    /// IPv4 key (address and port in 48 bits) of each address; `u64::MAX` for IPv6.
-    keys: Vec<u64>,
-    /// Whose each of them is.
-    nodes: Vec<u32>,
     base: u64,
     shift: u32,
     flat: Vec<u32>,
@@ -224,35 +228,34 @@ impl Addresses {
 
     fn new(addresses: impl Iterator<Item = (SocketAddr, u32)>) -> Self {
         let mut sorted: Vec<_> = addresses.collect();
-        let nodes = sorted.iter().map(|(_, node)| *node).collect();
-        let keys: Vec<_> =
-            sorted.iter().map(|(addr, _)| v4_key(*addr).unwrap_or(u64::MAX)).collect();
         sorted.sort_unstable();
-        let mut this = Self { sorted, keys, nodes, base: 0, shift: 0, flat: Vec::new() };
+        let mut this = Self { sorted, base: 0, shift: 0, flat: Vec::new() };
         this.flatten();
         this
     }
 
     fn flatten(&mut self) {
-        let (Some(&low), Some(&high)) = (self.keys.iter().min(), self.keys.iter().max()) else {
+        let keys: Vec<_> =
+            self.sorted.iter().map(|(addr, _)| v4_key(*addr).unwrap_or(u64::MAX)).collect();
+        let (Some(&low), Some(&high)) = (keys.iter().min(), keys.iter().max()) else {
             return;
         };
         if high == u64::MAX {
             return;
         }
         // Hosts that differ in address only are indexed by address, hosts that differ in port only by port.
-        let same_port = self.keys.iter().all(|key| key & 0xFFFF == low & 0xFFFF);
+        let same_port = keys.iter().all(|key| key & 0xFFFF == low & 0xFFFF);
         let shift = if same_port { 16 } else { 0 };
         let slots = ((high - low) >> shift) + 1;
-        if slots > FLAT_SLOTS_PER_NODE * self.keys.len() as u64 {
+        if slots > FLAT_SLOTS_PER_NODE * keys.len() as u64 {
             return;
         }
         let Ok(slots) = usize::try_from(slots) else { return };
         (self.base, self.shift) = (low, shift);
         self.flat = vec![NONE; slots];
-        for (key, index) in self.keys.iter().zip(0_u32..) {
+        for (key, (_, node)) in keys.iter().zip(&self.sorted) {
             if let Some(slot) = slot_of(*key, low, shift, slots) {
-                self.flat[slot] = index;
+                self.flat[slot] = *node;
             }
         }
     }
@@ -261,9 +264,8 @@ impl Addresses {
         if let Some(key) = v4_key(addr)
             && let Some(slot) = slot_of(key, self.base, self.shift, self.flat.len())
         {
-            let index = self.flat[slot];
-            let found = index != NONE && self.keys[index as usize] == key;
-            return found.then(|| self.nodes[index as usize]);
+            let is_exact = self.base + ((slot as u64) << self.shift) == key;
+            return Some(self.flat[slot]).filter(|node| is_exact && *node != NONE);
         }
         let index = self.sorted.binary_search_by_key(&addr, |(addr, _)| *addr).ok()?;
         Some(self.sorted[index].1)

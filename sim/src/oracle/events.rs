@@ -1,6 +1,6 @@
 //! How user events spread.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::event::UserEvent;
 use uwasa_core::trace::EventPath;
@@ -54,6 +54,8 @@ pub struct Events {
     twins: Vec<(u32, u32)>,
     /// Being sent right now: its Lamport time is not known yet.
     sending: Option<u32>,
+    /// Those that wait for room in the queue of their sender, which sends them in order.
+    delayed: BTreeSet<(NodeIndex, u32)>,
     /// Paths of events accepted in the current input.
     paths: Vec<(u64, EventPath)>,
 }
@@ -96,8 +98,20 @@ impl Events {
 
     /// One input was handled completely.
     pub fn end_input(&mut self) {
-        self.sending = None;
+        if let Some(event) = self.sending.take() {
+            self.delayed.insert((self.sent[event as usize].from, event));
+        }
         self.paths.clear();
+    }
+
+    /// The node has sent this event, or refused it.
+    pub(crate) fn answered(&mut self, node: NodeIndex, event: u32) {
+        self.delayed.remove(&(node, event));
+    }
+
+    /// A new process starts on this host, which knows nothing of delayed events.
+    pub(crate) fn restarted(&mut self, node: NodeIndex) {
+        self.delayed.retain(|(from, _)| *from != node);
     }
 
     /// A node accepted an event for the first time.
@@ -108,7 +122,13 @@ impl Events {
     /// A node delivered an event to its application. `packets`: datagrams sent by all nodes so far.
     pub fn delivered(&mut self, now: Nanos, node: NodeIndex, event: &UserEvent, packets: u64) {
         let key = key_of(event);
-        if let Some(sending) = self.sending
+        let oldest = self.delayed.range((node, 0)..=(node, u32::MAX)).next().copied();
+        if let Some(delayed) =
+            oldest.filter(|_| self.paths.contains(&(event.ltime, EventPath::Local)))
+        {
+            self.delayed.remove(&delayed);
+            self.file(key, delayed.1);
+        } else if let Some(sending) = self.sending
             && self.sent[sending as usize].from == node
             && *self.sent[sending as usize].name == *event.name
         {

@@ -110,6 +110,8 @@ fn measures_distances(scenario: &Scenario) -> bool {
 pub(crate) struct Run<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) results: &'a [SeedResult],
+    /// The same seeds under Serf's rules, if the scenario asks for the comparison.
+    pub(crate) under_serf: &'a [SeedResult],
     pub(crate) outcome: &'a Outcome,
     /// What stands beside the outcome.
     pub(crate) aftermath: Option<&'a Aftermath>,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::answers::Topic;
 use super::axis::{Axis, round_up};
 use super::canvas::Color;
-use super::chart::{BLUE, Band, Chart, Curve, GREEN, Mark, ORANGE, Stroke, VERMILLION};
+use super::chart::{BLUE, Band, Chart, Curve, GREEN, Mark, ORANGE, PURPLE, Stroke, VERMILLION};
 use super::facts::{Facts, counted};
 use super::stats::{Fan, fan, grid, number, quantile, reached, seconds, staircase};
 use super::{coordinates, departures, missing, queries, timeline};
@@ -39,9 +39,13 @@ impl Figure {
 }
 
 /// Every figure of a report, in the order of the page.
-pub(super) fn all(scenario: &Scenario, results: &[SeedResult]) -> Vec<Figure> {
+pub(super) fn all(
+    scenario: &Scenario,
+    results: &[SeedResult],
+    under_serf: &[SeedResult],
+) -> Vec<Figure> {
     let facts = Facts::new(scenario);
-    let mut figures = convergence(&facts, results);
+    let mut figures = convergence(&facts, results, under_serf);
     figures.extend(timeline::formation(&facts, scenario, results));
     figures.push(dissemination(&facts, results));
     figures.extend(queries::figure(&facts, results));
@@ -57,7 +61,7 @@ pub(super) fn all(scenario: &Scenario, results: &[SeedResult]) -> Vec<Figure> {
     figures
 }
 
-fn convergence(facts: &Facts, results: &[SeedResult]) -> Vec<Figure> {
+fn convergence(facts: &Facts, results: &[SeedResult], under_serf: &[SeedResult]) -> Vec<Figure> {
     let mut names: Vec<&str> = Vec::new();
     for event in results.iter().flat_map(|result| &result.events) {
         if !names.contains(&event.name.as_str()) && names.len() < EVENTS_MAX {
@@ -80,11 +84,10 @@ fn convergence(facts: &Facts, results: &[SeedResult]) -> Vec<Figure> {
                     stem.push('x');
                 }
             }
-            let spreads: Vec<&EventSpread> = results
-                .iter()
-                .flat_map(|result| &result.events)
-                .filter(|event| event.name == *name)
-                .collect();
+            let spreads = [results, under_serf].map(|results| {
+                let events = results.iter().flat_map(|result| &result.events);
+                events.filter(|event| event.name == *name).collect::<Vec<_>>()
+            });
             one_event(facts, results.len(), stem, name, &spreads)
         })
         .collect()
@@ -95,19 +98,18 @@ fn one_event(
     seeds: usize,
     stem: String,
     name: &str,
-    spreads: &[&EventSpread],
+    [spreads, under_serf]: &[Vec<&EventSpread>; 2],
 ) -> Figure {
     let nodes = median_of(spreads.iter().map(|spread| f64::from(spread.audience))).max(1.0);
     let end = spread_end(facts, nodes, spreads);
-    let mut fans = Vec::new();
-    for t in grid(end, POINTS) {
-        let mut shares: Vec<f64> = spreads.iter().map(|spread| share(spread, t)).collect();
-        if let Some(fan) = fan(&mut shares) {
-            fans.push((t, fan));
-        }
+    let (mut curves, mut bands) = spread_curves(spreads, end, BLUE);
+    if !under_serf.is_empty() {
+        let (mut serf, serf_bands) = spread_curves(under_serf, end, PURPLE);
+        curves[0].label.insert_str(0, "Uwasa's rules, ");
+        serf[0].label.insert_str(0, "Serf's rules, ");
+        curves.extend(serf);
+        bands.extend(serf_bands.into_iter().map(|band| Band { label: String::new(), ..band }));
     }
-    let several = spreads.len() > 1;
-    let (mut curves, bands) = fan_curves(&fans, spreads.len(), BLUE);
     if facts.gossips() && nodes > 1.0 {
         let (serf, push) = (facts.serf(nodes), facts.push(nodes));
         let model = |label: &str, share: &dyn Fn(f64) -> f64, color, stroke, width| Curve {
@@ -125,7 +127,7 @@ fn one_event(
             2.6,
         );
         let push =
-            model("model with random phases", &|t| push.share_at(t), GREEN, Stroke::Dotted, 3.6);
+            model("model of Serf's rules", &|t| push.share_at(t), GREEN, Stroke::Dotted, 3.6);
         curves.extend([serf, push]);
     }
     let chart = Chart {
@@ -144,26 +146,37 @@ fn one_event(
     Figure {
         stem,
         title: format!("Dissemination of the event “{}”", named(name)),
-        caption: convergence_caption(facts, spreads, several),
+        caption: convergence_caption(facts, spreads, !under_serf.is_empty()),
         chart: Some(chart),
     }
 }
 
-fn convergence_caption(facts: &Facts, spreads: &[&EventSpread], several: bool) -> String {
+fn spread_curves(spreads: &[&EventSpread], end: f64, color: Color) -> (Vec<Curve>, Vec<Band>) {
+    let at = |t| {
+        let mut shares: Vec<f64> = spreads.iter().map(|spread| share(spread, t)).collect();
+        Some((t, fan(&mut shares)?))
+    };
+    fan_curves(&grid(end, POINTS).filter_map(at).collect::<Vec<_>>(), spreads.len(), color)
+}
+
+fn convergence_caption(facts: &Facts, spreads: &[&EventSpread], is_compared: bool) -> String {
     let mut text = String::from(
         "The line is the share of nodes that have received the event, by the time since it was sent",
     );
-    if several {
+    if spreads.len() > 1 {
         text.push_str(&format!(
             "; it is the median of {}, and {} within the band",
             counted(spreads.len(), "event"),
             within_band(spreads.len())
         ));
     }
+    if is_compared {
+        text.push_str(". The second solid line shows the same seeds under Serf's rules");
+    }
     text.push_str(
         ". Dashed: Serf's convergence calculator for the same cluster size and loss; it assumes half the protocol's real \
-         contact rate. Dotted: the analytic model of a push epidemic with random timer phases. Neither includes network \
-         delay. The diamonds mark the claim “95 % of the nodes in one second, all in two”.",
+         contact rate. Dotted: the analytic model of Serf's rules, a push epidemic with random timer phases. Neither \
+         includes network delay. The diamonds mark the claim “95 % of the nodes in one second, all in two”.",
     );
     if facts.aligned {
         text.push_str(

@@ -24,7 +24,16 @@ fn answers(
     let seeds = vec![metrics::Aftermath::default(); results.len()];
     let aftermath = Some(&Aftermath::of(scenario, seeds));
     let (outcome, writes, configuration) = (&outcome, None, &[][..]);
-    answers::all(Run { scenario, results, outcome, aftermath, writes, recorded, configuration })
+    answers::all(Run {
+        scenario,
+        results,
+        under_serf: &[],
+        outcome,
+        aftermath,
+        writes,
+        recorded,
+        configuration,
+    })
 }
 
 /// Values and labels, to compare.

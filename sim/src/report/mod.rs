@@ -17,6 +17,7 @@ mod first;
 #[cfg(test)]
 mod first_tests;
 mod flags;
+pub(crate) mod flight;
 mod html;
 mod invariants;
 mod keys;
@@ -144,7 +145,19 @@ pub fn write_with_servers(
     out: &Path,
 ) -> Result<Vec<PathBuf>, ReportError> {
     let (recorded, configuration) = (history, &[][..]);
-    write_run(Run { scenario, results, outcome, aftermath, writes, recorded, configuration }, out)
+    write_run(
+        Run {
+            scenario,
+            results,
+            under_serf: &[],
+            outcome,
+            aftermath,
+            writes,
+            recorded,
+            configuration,
+        },
+        out,
+    )
 }
 
 /// Writes the report of `run`, as [`write()`] describes.
@@ -152,7 +165,7 @@ pub(crate) fn write_run(run: Run<'_>, out: &Path) -> Result<Vec<PathBuf>, Report
     let Run { scenario, results, writes, recorded: history, .. } = run;
     let mut files: Vec<(String, Vec<u8>)> = Vec::new();
     let mut page = Vec::new();
-    let mut figures = figures::all(scenario, results);
+    let mut figures = figures::all(scenario, results, run.under_serf);
     if let Some(writes) = writes {
         figures.insert(0, writes::figure(&facts::Facts::new(scenario), writes));
     }
@@ -212,5 +225,5 @@ fn is_ours(name: &str) -> bool {
         (STEMS.contains(&stem) || stem.starts_with("convergence-") || is_key(stem))
             && (ending == "svg" || ending == "png")
     });
-    picture || name == history::document::FILE || name == "federation.json"
+    picture || name == history::document::FILE || name == "federation.json" || name == flight::FILE
 }

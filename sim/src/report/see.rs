@@ -38,12 +38,14 @@ pub(super) fn section(recorded: &Recorded<'_>) -> String {
     let Recorded { document, packed } = recorded;
     let mut html = String::from("<details id=\"see\">\n<summary><h2>One run in detail</h2>\n");
     html.push_str("<span>member views, message paths and causes</span></summary>\n");
+    let run = match document.trace_hash.as_str() {
+        "" => "The recorded agent".to_owned(),
+        hash => format!("Seed {}, trace hash {}", document.seed, escape(hash)),
+    };
     let _ = writeln!(
         html,
-        "<p>Seed {}, trace hash {}: each node's view of the others, how messages spread, and the cause of each change. \
-         <code>sim why &lt;this directory&gt; OBSERVER SUBJECT</code> prints the same causes in a terminal.</p>",
-        document.seed,
-        escape(&document.trace_hash)
+        "<p>{run}: each node's view of the others, how messages spread, and the cause of each change. \
+         <code>sim why &lt;this directory&gt; OBSERVER SUBJECT</code> prints the same causes in a terminal.</p>"
     );
     if !document.omitted.is_empty() {
         let _ = writeln!(html, "<p class=\"none\">{}</p>", escape(&document.omitted));

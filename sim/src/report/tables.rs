@@ -86,7 +86,7 @@ fn event_numbers(page: &mut Page, outcome: &Outcome, facts: &Facts) {
     if facts.gossips() && facts.nodes > 1 {
         let serf = facts.serf(nodes);
         let push = facts.push(nodes);
-        rows.push(times("model with random phases".into(), push.milestones().map(Some)));
+        rows.push(times("model of Serf's rules".into(), push.milestones().map(Some)));
         if facts.probe > 0.0 {
             let probes = push.with_probes(facts.probe).milestones().map(Some);
             rows.push(times("the same, with piggybacking on probes".into(), probes));

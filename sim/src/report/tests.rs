@@ -263,6 +263,7 @@ fn summary_of(
     summary::text(Run {
         scenario,
         results,
+        under_serf: &[],
         outcome,
         aftermath,
         writes: None,

@@ -5,7 +5,7 @@ use std::fmt::{self, Write};
 use uwasa_core::config::{Options, StateRules};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::scenario::{FaultKind, RemoteClients, Scenario, Servers};
+use crate::scenario::{FaultKind, LATER_RULES, RemoteClients, Scenario, Servers};
 
 /// Hashes everything that decides how a run goes, in resolved form: defaults filled in, durations in nanoseconds, nodes
 /// by index. Title, comments, spelling, seeds and expectations leave it unchanged.
@@ -28,6 +28,16 @@ impl Write for Hasher {
 /// Version of the form below; a change of the form changes every hash, and this number says so.
 const FORM: u32 = 4;
 
+/// Writes the rules so that a scenario has the hash that it had before a rule existed if it runs as it did then.
+fn write_rules(rules: &StateRules, out: &mut Hasher) -> fmt::Result {
+    let text = format!("{rules:?}").replace(", ordered_events: true", "");
+    let text =
+        LATER_RULES.iter().fold(text, |text, rule| text.replace(&format!(", {rule}: false"), ""));
+    let is_first_default =
+        !text.contains("false") && !LATER_RULES.iter().any(|rule| text.contains(rule));
+    if is_first_default { Ok(()) } else { writeln!(out, "{text}") }
+}
+
 fn canonical(scenario: &Scenario, out: &mut Hasher) -> fmt::Result {
     writeln!(out, "form {FORM}")?;
     writeln!(out, "duration {} bucket {}", scenario.duration, scenario.series_bucket)?;
@@ -42,11 +52,7 @@ fn canonical(scenario: &Scenario, out: &mut Hasher) -> fmt::Result {
     // Where planted bugs can be had, a scenario with none of them hashes as it does elsewhere.
     let options: &Options = &scenario.config;
     writeln!(out, "config Config({})", format!("{options:?}").replace(", mutant: None", ""))?;
-    if *scenario.config.rules() != StateRules::default() {
-        // This rule counts only when it is off, so that scenarios which do not name it keep their hash.
-        let rules = format!("{:?}", scenario.config.rules());
-        writeln!(out, "{}", rules.replace(", ordered_events: true", ""))?;
-    }
+    write_rules(scenario.config.rules(), out)?;
     for key in scenario.config.keyring.keys() {
         // The text form of a key hides it, and two keys must not hash alike.
         writeln!(out, "key {:02x?}", key.as_bytes())?;

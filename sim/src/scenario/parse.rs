@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use uwasa_core::config::{Config, StateRules};
 use uwasa_core::text::shown;
 
 use super::document::{self, Item, Value};
@@ -123,6 +124,8 @@ fn build(part: &Part, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
         .required("duration", "duration = \"60s\", the virtual time to simulate", problems)
         .and_then(|field| field.positive(problems));
     let series_bucket = series_bucket(&mut table, duration, problems);
+    // `Scenario::with_serf_rules` reads it again.
+    table.field(COMPARE_WITH_SERF).and_then(|field| field.boolean(problems));
     let nodes::Nodes { specs, names, regions, takers, like_serf } =
         nodes::read(&mut table, duration, problems);
     let mut settings = settings::read(&mut table, problems);
@@ -177,6 +180,24 @@ fn build(part: &Part, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
     };
     scenario.config_hash = hash::config_hash(&scenario);
     Some(scenario)
+}
+
+const COMPARE_WITH_SERF: &str = "compare_with_serf";
+
+impl Scenario {
+    /// The same scenario under Serf's rules, if its report is to show that too.
+    pub(crate) fn with_serf_rules(&self) -> Option<Self> {
+        let is_serf = *self.config.rules() == StateRules::serf();
+        if is_serf || !self.text.contains(COMPARE_WITH_SERF) {
+            return None;
+        }
+        let (sets, text) = text::changes(&self.text);
+        let problems = &mut Problems::new(&self.file, &sets);
+        let root = document::read_with(text, &sets, problems)?;
+        let is_wanted = matches!(root.get(COMPARE_WITH_SERF)?.value, Value::Bool(true));
+        let config = Config::clone(&self.config).with_rules(StateRules::serf());
+        is_wanted.then(|| Self { config: config.into(), ..self.clone() })
+    }
 }
 
 /// Keys that people look for at the top and that live elsewhere.

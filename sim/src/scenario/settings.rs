@@ -150,6 +150,9 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
                 Some("local") => options = Options::local(),
                 _ => {}
             }
+            let sets = [("uwasa", StateRules::default()), ("serf", StateRules::serf())];
+            rules =
+                table.field("rules").and_then(|field| field.word(&sets, problems)).unwrap_or(rules);
             let mut reader = Reader { table: &mut table, problems, places: &mut places };
             reader.read(&mut options, &mut rules);
             table.finish(&HINTS, problems);

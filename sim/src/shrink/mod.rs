@@ -115,7 +115,7 @@ pub fn shrink_until(
     stop: &AtomicBool,
     heard: &mut dyn FnMut(Step),
 ) -> Result<Capsule, ShrinkError> {
-    let document = Document::parse(&capsule.scenario).map_err(ShrinkError::Scenario)?;
+    let document = Document::parse(&capsule.runnable_scenario()).map_err(ShrinkError::Scenario)?;
     let invariant = capsule.invariant.as_str();
     let broken = |text: &str| {
         run_text(text, capsule.seed, invariant).filter(|trial| trial.failure(invariant).is_some())

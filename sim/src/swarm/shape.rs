@@ -147,6 +147,11 @@ fn choices(dice: &mut Dice) -> Vec<Choice> {
         ("config push/pull", 75, "push_pull_interval", span(dice.time(4 * SECOND, 10 * SECOND))),
         ("config reconnect", 75, "reconnect_interval", span(dice.time(4 * SECOND, 10 * SECOND))),
         ("config buffers", 8, "event_buffer", whole(dice.number(32, 128))),
+        ("config rule off", 12, "eager_gossip", off()),
+        ("config rule off", 12, "ring_gossip", off()),
+        ("config rule off", 12, "verify_deaths", off()),
+        ("config rule off", 12, "heal_partitions", off()),
+        ("config rule off", 12, "pace_events", off()),
     ]
 }
 

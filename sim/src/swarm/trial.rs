@@ -106,7 +106,7 @@ thread_local! {
 }
 
 /// Runs `work`; a panic becomes its message with the place, and is not printed.
-fn caught<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+pub(crate) fn caught<T>(work: impl FnOnce() -> T) -> Result<T, String> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let before = std::panic::take_hook();

@@ -11,6 +11,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use uwasa_core::text::shown;
+use uwasa_core::why;
 
 use crate::history::document::{Document, view};
 
@@ -157,25 +158,15 @@ impl<'a> Why<'a> {
     #[must_use]
     pub fn text(&self, observer: u32, subject: u32, at: Option<u64>) -> String {
         let answer = self.answer(observer, subject, at);
-        let name = |number: u32| {
-            shown(self.document.names.get(number as usize).map_or("", String::as_str), "")
-        };
-        let (observer, subject) = (name(observer), name(subject));
-        let mut text = format!("{observer}’s view of {subject}:\n");
-        for (index, change) in answer.changes.iter().enumerate() {
-            let mark = if index == answer.explained { "   <- why?" } else { "" };
-            let word = word(change.view);
-            text.push_str(&format!("  {:>10}  {word}{mark}\n", seconds(change.at)));
-        }
-        text.push('\n');
-        match answer.lines.as_slice() {
-            [] => text.push_str(Self::nothing(&answer)),
-            lines => {
-                for line in lines {
-                    let words = shown(&line.text, "");
-                    text.push_str(&format!("  {:>10}  {words}\n", seconds(line.at)));
-                }
-            }
+        let name =
+            |number: u32| self.document.names.get(number as usize).map_or("", String::as_str);
+        let line = |at: u64, text: &str| why::Line { time: seconds(at), text: text.to_owned() };
+        let changes: Vec<_> = answer.changes.iter().map(|it| line(it.at, word(it.view))).collect();
+        let causes: Vec<_> = answer.lines.iter().map(|it| line(it.at, &it.text)).collect();
+        let mut text =
+            why::layout((name(observer), name(subject)), &changes, Some(answer.explained), &causes);
+        if causes.is_empty() {
+            text.push_str(Self::nothing(&answer));
         }
         if !self.document.omitted.is_empty() {
             text.push_str(&format!("\n{}\n", shown(&self.document.omitted, "")));

@@ -6,6 +6,7 @@ use uwasa_core::tags::Tags;
 use super::anomaly::{Held, Processor};
 use super::clock::Clock;
 use super::disk::Disk;
+use super::join::Joiner;
 use crate::net::Backlog;
 use crate::scenario::{Fault, FaultKind, Nanos, NodeSpec, RoleFault, Scenario};
 
@@ -34,6 +35,8 @@ pub(crate) struct Host {
     pub(crate) keyring: Keyring,
     /// The keyring that its processes are configured with.
     pub(crate) configured: Keyring,
+    /// When its process joins again.
+    pub(crate) joiner: Option<Box<Joiner>>,
 }
 
 impl Host {

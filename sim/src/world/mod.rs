@@ -11,6 +11,8 @@ mod fault;
 mod federation;
 mod finish;
 mod host;
+mod join;
+mod lookahead;
 mod notes;
 mod process;
 mod query;
@@ -29,6 +31,7 @@ use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
+use uwasa_core::wire::stream::abridged_len;
 
 use crate::digest::Digest;
 use crate::expect::{Checks, Evidence};
@@ -250,6 +253,7 @@ impl<'a> World<'a> {
             }
             return due <= limit;
         };
+        self.look_ahead();
         self.advance(at);
         match happening {
             Happening::Wake(node) => self.on_wake(node),
@@ -495,7 +499,7 @@ impl<'a> World<'a> {
                 }
                 Output::Stream { id, action } => {
                     if let uwasa_core::io::StreamAction::Send(bytes) = &action {
-                        self.oracle.bytes.add(now, bytes.len());
+                        self.oracle.bytes.add(now, abridged_len(bytes).unwrap_or(bytes.len()));
                     }
                     self.streams.act(node, id, &action, &mut self.fabric);
                 }

@@ -6,7 +6,6 @@ use uwasa_core::config::{Config, Identity, Options};
 use uwasa_core::event::ShutDownReason;
 use uwasa_core::io::Cx;
 use uwasa_core::node::{Node, WarmView};
-use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
 use uwasa_core::snapshot::Restored;
 use uwasa_core::tags::Tags;
@@ -23,6 +22,8 @@ use crate::net::streams::Delivered;
 use crate::net::{Power, Presence, Waiting};
 use crate::scenario::NodeIndex;
 
+/// Larger warm worlds abridge their push/pulls. That changes only the trace hash, which smaller ones keep for their capsules.
+const FULL_STATES_MAX: u32 = 1_000;
 /// Number of the first node stream.
 const NODE_STREAMS: u64 = 1 << 32;
 /// Number of the first stream of damage to snapshots; one per host follows. Link streams lie below.
@@ -34,6 +35,9 @@ impl World<'_> {
         let count = self.scenario.members_len();
         let identities: Vec<_> = (0..count).map(|node| self.identity(node)).collect();
         let view = WarmView::new(&self.scenario.config, &identities, &mut self.pool);
+        if count > FULL_STATES_MAX {
+            self.outbox.abridge_states(&view, &self.pool);
+        }
         self.oracle.start_warm();
         for node in 0..count {
             self.fabric.presence[node as usize] = Presence::running(1);
@@ -85,22 +89,6 @@ impl World<'_> {
         self.after_input(node);
         let own_name = self.scenario.protocol_name(node);
         restored.is_some_and(|it| it.seeds(own_name).next().is_some())
-    }
-
-    /// A node was to rejoin by itself. If it has not, because nobody whom it remembers is there any more, it joins by the
-    /// start plan.
-    pub(crate) fn on_lonely(&mut self, node: NodeIndex, life: u32) {
-        let presence = self.fabric.presence(node);
-        let Some(state) = &self.nodes[node as usize] else { return };
-        let me = state.id();
-        let is_alive = |other: u32| {
-            let state = state.member_state(NodeId(other));
-            other != me.0 && matches!(state, Some(MemberState::Alive | MemberState::Suspect))
-        };
-        let alone = !(0..self.scenario.members_len()).any(is_alive);
-        if presence.life == life && alone {
-            self.on_join(node, life);
-        }
     }
 
     /// A node has stopped itself: its process ends in good order, and others will find it dead.

@@ -1,6 +1,4 @@
-//! What the world does to nodes on purpose: boots, joins, leaves and user events.
-
-use std::net::SocketAddr;
+//! What the world does to nodes on purpose: boots, commands, leaves and user events.
 
 use bytes::Bytes;
 use uwasa_core::command::{Command, KeyOp, OpError, Reply};
@@ -10,12 +8,8 @@ use super::World;
 use crate::expect::seconds;
 use crate::fact::{End, Fact};
 use crate::net::{Happening, Power, Waiting};
-use crate::scenario::{Claim, Claimed, JoinPlan, KeyVerb, Nanos, NodeIndex, Start, WorkKind};
+use crate::scenario::{Claim, Claimed, KeyVerb, Nanos, NodeIndex, WorkKind};
 
-/// A node that restarts in a world without a start plan joins this many nodes of those that are up.
-const REJOIN_LIMIT: u32 = 3;
-/// And tries again after this long if nobody answered.
-const REJOIN_RETRY: Nanos = 5_000_000_000;
 /// Notes about refused answers to queries before they are only counted.
 const ANSWERS_TOLD: u32 = 4;
 
@@ -73,92 +67,6 @@ impl World<'_> {
         self.bring_up(node);
     }
 
-    /// Starts a process. It rejoins whom it remembers, which is looked after; or it joins by the start plan.
-    pub(crate) fn bring_up(&mut self, node: NodeIndex) {
-        let rejoins = self.start_node(node);
-        if self.scenario.is_stranger(node) {
-            return;
-        }
-        if !rejoins {
-            self.plan_join(node);
-            return;
-        }
-        let (retry, life) = (self.retry_pause(), self.fabric.presence(node).life);
-        if retry > 0 {
-            self.fabric.queue.push(self.fabric.now + retry, Happening::Lonely { node, life });
-        }
-    }
-
-    /// Plans the join of a node that was just started.
-    pub(crate) fn plan_join(&mut self, node: NodeIndex) {
-        let wait = match &self.scenario.start {
-            Start::Warm => 0,
-            Start::Cold { join_after, .. } => *join_after,
-        };
-        let life = self.fabric.presence(node).life;
-        self.fabric.queue.push(self.fabric.now + wait, Happening::Join { node, life });
-    }
-
-    /// A node joins by the start plan.
-    pub(crate) fn on_join(&mut self, node: NodeIndex, life: u32) {
-        let presence = self.fabric.presence(node);
-        if presence.life != life || !presence.is_up() {
-            return;
-        }
-        let seeds = self.planned_seeds(node);
-        if seeds.is_empty() {
-            self.retry_join(node, life);
-        } else {
-            self.issue_join(node, seeds, OperationKind::Join);
-        }
-    }
-
-    fn planned_seeds(&mut self, node: NodeIndex) -> Vec<SocketAddr> {
-        let scenario = self.scenario;
-        let limit = match &scenario.start {
-            Start::Cold { join: JoinPlan::Seeds(seeds), .. } => return self.addrs(node, seeds),
-            Start::Cold { join: JoinPlan::Discovered { limit }, .. } => *limit,
-            Start::Warm => REJOIN_LIMIT,
-        };
-        let mut found: Vec<_> = (0..self.node_count())
-            .filter(|&other| other != node && !self.scenario.is_stranger(other))
-            .filter(|&other| self.fabric.presence(other).power == Power::Up)
-            .filter(|&other| !self.fabric.topology.is_blocked(other, node))
-            .collect();
-        // The first `limit` of a shuffle, without shuffling the rest.
-        let kept = found.len().min(limit as usize);
-        for index in 0..kept {
-            let other = index + self.workload_rng.index(found.len() - index);
-            found.swap(index, other);
-        }
-        found.truncate(kept);
-        self.addrs(node, &found)
-    }
-
-    /// The real addresses of `nodes`: a seed list names what works, whatever its members announce.
-    fn addrs(&self, node: NodeIndex, nodes: &[NodeIndex]) -> Vec<SocketAddr> {
-        let others = nodes.iter().filter(|&&other| other != node);
-        others.map(|&other| self.fabric.topology.addr(other)).collect()
-    }
-
-    fn issue_join(&mut self, node: NodeIndex, seeds: Vec<SocketAddr>, kind: OperationKind) {
-        self.issue(node, kind, Command::Join { seeds, replay_events: false });
-    }
-
-    fn retry_join(&mut self, node: NodeIndex, life: u32) {
-        let retry = self.retry_pause();
-        if retry > 0 {
-            self.fabric.queue.push(self.fabric.now + retry, Happening::Join { node, life });
-        }
-    }
-
-    fn retry_pause(&self) -> Nanos {
-        match &self.scenario.start {
-            Start::Warm => REJOIN_RETRY,
-            Start::Cold { retry, .. } => *retry,
-        }
-    }
-
     /// Asks a node for something, at once or when it goes on.
     pub(crate) fn issue(&mut self, node: NodeIndex, kind: OperationKind, command: Command) {
         let presence = self.fabric.presence(node);
@@ -203,10 +111,10 @@ impl World<'_> {
             return;
         }
         match kind {
-            OperationKind::Join => {
-                if result.is_err() {
-                    self.retry_join(node, life);
-                }
+            OperationKind::Join => self.on_join_done(node, life, result.is_ok()),
+            OperationKind::Event { event } => {
+                self.oracle.events.answered(node, event);
+                self.note_refusal(node, result);
             }
             OperationKind::Query { query } => {
                 self.query_done(query, result.is_err());
@@ -222,10 +130,9 @@ impl World<'_> {
             }
             OperationKind::Unattended => {}
             OperationKind::Keys { verb } => self.note_keys(node, verb, result),
-            OperationKind::WorkJoin
-            | OperationKind::Event { .. }
-            | OperationKind::Stored
-            | OperationKind::Other => self.note_refusal(node, result),
+            OperationKind::WorkJoin | OperationKind::Stored | OperationKind::Other => {
+                self.note_refusal(node, result)
+            }
             OperationKind::AgentLeave => {
                 self.note_refusal(node, result);
                 if let Some(cluster) = &mut self.cluster {

@@ -11,7 +11,7 @@ use uwasa_sim::history::document::Document;
 const SMALL: &str = "title = \"Zwei – µ\"\nnodes = 2\nduration = \"5s\"\n";
 
 /// A fresh directory for one test.
-fn folder(test: &str) -> PathBuf {
+pub(crate) fn folder(test: &str) -> PathBuf {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("files-{test}"));
     if dir.exists() {
         fs::remove_dir_all(&dir).expect("an old directory can go");
@@ -20,17 +20,17 @@ fn folder(test: &str) -> PathBuf {
     dir
 }
 
-fn sim(dir: &Path, args: &[&str]) -> Output {
+pub(crate) fn sim(dir: &Path, args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
     command.current_dir(dir).args(args).output().expect("sim starts")
 }
 
-fn text(bytes: &[u8]) -> String {
+pub(crate) fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).expect("output is UTF-8")
 }
 
 /// What is said of wrong input, on standard error and nowhere else.
-fn refused(dir: &Path, args: &[&str]) -> String {
+pub(crate) fn refused(dir: &Path, args: &[&str]) -> String {
     let output = sim(dir, args);
     assert_eq!(output.status.code(), Some(2), "{args:?}: {}", text(&output.stderr));
     assert_eq!(text(&output.stdout), "", "{args:?}");
@@ -38,7 +38,7 @@ fn refused(dir: &Path, args: &[&str]) -> String {
 }
 
 /// The stored file of a format, from the version that wrote it.
-fn stored(name: &str) -> PathBuf {
+pub(crate) fn stored(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/formats").join(name)
 }
 

@@ -7,8 +7,9 @@ use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::collections::BTreeMap;
 
 use uwasa_core::coordinate::Coordinate;
+use uwasa_core::why::Explanation;
 use uwasa_core::wire::coordinate::decode_ping_payload;
-use uwasa_core::wire::msgpack::{DecodeError, Reader};
+use uwasa_core::wire::msgpack::{DecodeError, DecodeErrorKind, Reader};
 use uwasa_core::wire::serf::member::MEMBER;
 
 use crate::go;
@@ -168,6 +169,19 @@ pub(super) fn key_report(body: &[u8]) -> Result<KeyReport, DecodeError> {
         Ok(())
     })?;
     Ok(report)
+}
+
+pub(super) fn why(body: &[u8]) -> Result<Option<Explanation>, DecodeError> {
+    let mut explanation = None;
+    Reader::new(body).structure(&["Explanation"], |reader, key| {
+        if key != b"Explanation" {
+            return reader.skip();
+        }
+        let json = serde_json::from_str(reader.text()?);
+        explanation = json.map_err(|_| reader.error(DecodeErrorKind::Type))?;
+        Ok(())
+    })?;
+    Ok(explanation)
 }
 
 /// `None`: the agent has no coordinate of that node.

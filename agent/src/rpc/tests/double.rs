@@ -10,6 +10,7 @@ use uwasa_core::command::QueryParams;
 use uwasa_core::coordinate::Coordinate;
 use uwasa_core::pool::Vsn;
 use uwasa_core::tags::Tags;
+use uwasa_core::why::Explanation;
 
 use crate::agent::{AgentError, Joined, KeyOutcome, KeyRequest, QueryRecord, Stats, Subscription};
 use crate::event::{AgentEvent, Member, QueryId};
@@ -138,6 +139,11 @@ impl Backend for Double {
 
     async fn coordinate(&self, name: &str) -> Option<Coordinate> {
         self.call(format!("coordinate {name}")).coordinates.pop_front().unwrap_or_default()
+    }
+
+    async fn why(&self, name: &str) -> Option<Explanation> {
+        drop(self.call(format!("why {name}")));
+        None
     }
 
     async fn leave(&self) -> Done {

@@ -6,6 +6,7 @@
 mod addresses;
 mod commands;
 mod files;
+mod flight;
 mod hosts;
 mod identity;
 mod logs;
@@ -13,3 +14,4 @@ mod restarts;
 mod scripts;
 mod seeds;
 mod signals;
+mod why;

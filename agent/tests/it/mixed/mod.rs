@@ -14,5 +14,6 @@ mod keys;
 mod membership;
 mod monitors;
 mod queries;
+mod rules;
 mod serfclient;
 mod snapshots;

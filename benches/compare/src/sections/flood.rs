@@ -20,6 +20,8 @@ pub(super) fn measure(bench: &mut Bench, values: &mut Values) -> Result<(), Fail
     let count = bench.pace.flood;
     let hasty = Flood::throw(&cluster, 0..count, None)?;
     values.set("flood.accepted", f64::from(count) / hasty.took.as_secs_f64());
+    let deliveries = float(cluster.agents.len()) * f64::from(count);
+    values.set("flood.burst", 100.0 * float(hasty.delivered) / deliveries);
     if hasty.delivered > 0 {
         values.set("flood.cpu", hasty.cpu.as_secs_f64() * 1e6 / float(hasty.delivered));
     }

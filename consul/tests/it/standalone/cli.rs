@@ -18,7 +18,7 @@ fn command(agent: &Agent, line: &str) -> Command {
 }
 
 /// Returns whether a command succeeds, and all of its output.
-fn run(agent: &Agent, line: &str) -> (bool, String) {
+pub(super) fn run(agent: &Agent, line: &str) -> (bool, String) {
     let done = command(agent, line).output().unwrap();
     (done.status.success(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into())
 }

@@ -18,6 +18,7 @@ mod queries;
 mod service;
 mod sessions;
 mod tls;
+mod why;
 
 use serde_json::{Value, json};
 

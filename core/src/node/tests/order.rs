@@ -7,7 +7,7 @@ use crate::testing::like_serf;
 use crate::wire::packet::Unpacked;
 
 impl Wire {
-    fn send_event(&mut self, name: &str, bytes: usize, coalesce: bool) {
+    pub(super) fn send_event(&mut self, name: &str, bytes: usize, coalesce: bool) {
         let payload = vec![b'x'; bytes].into();
         self.command(0, Command::UserEvent { name: name.into(), payload, coalesce });
     }
@@ -142,7 +142,8 @@ fn coalesced_events_are_not_sorted_by_name() {
 
 #[test]
 fn a_new_event_does_not_wait_for_the_backlog_of_an_overloaded_queue() {
-    let mut wire = cluster(Options::lan(), 2);
+    let rules = StateRules { pace_events: false, ..StateRules::default() };
+    let mut wire = cluster(Config::from(Options::lan()).with_rules(rules), 2);
     for _ in 0..400 {
         wire.send_event("e", 400, false);
     }

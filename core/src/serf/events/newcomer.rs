@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::ids::QueryId;
 use crate::layer::SwimCx;
@@ -15,6 +16,7 @@ use crate::stats::{DropReason, Stats};
 use crate::swim::Swim;
 use crate::time::{Instant, SECOND};
 use crate::timers::{TimerKind, Timers};
+use crate::wire::redact::Redactor;
 use crate::wire::serf::decode_user_event;
 
 /// How long after its start a node holds events: longer than an application needs to ask for a join.
@@ -31,7 +33,7 @@ const HELD_BYTES_MAX: usize = 1_024 * 1_024;
 const HELD: TimerKind = TimerKind::QueryExpiry(QueryId { ltime: 0, id: 0 });
 
 /// What a node holds back that no state exchange has made a member of a cluster yet.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Newcomer {
     /// Until then events are held: nobody seems to answer.
     settles_at: Instant,
@@ -43,6 +45,11 @@ pub(crate) struct Newcomer {
 }
 
 impl Newcomer {
+    pub(in crate::serf) fn redact(&mut self, redactor: &Redactor) {
+        self.held =
+            self.held.iter().map(|(ltime, it)| (*ltime, redactor.serf_message(it))).collect();
+    }
+
     pub(crate) fn new(now: Instant) -> Self {
         Self { settles_at: now.plus_nanos(START), timer: None, held: BTreeSet::new(), bytes: 0 }
     }

@@ -7,6 +7,7 @@
 use core::net::SocketAddr;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::command::QueryParams;
 use crate::event::ShutDownReason;
@@ -32,7 +33,7 @@ const PINGS: u32 = 4;
 const FAREWELL_MULT: u32 = 5;
 
 /// The votes so far.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct Vote {
     responses: u32,
     /// Those that know this node, by its address, under the name.
@@ -68,7 +69,7 @@ impl Vote {
 }
 
 /// Where a contest stands.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 enum Step {
     /// The others are asked, and the rival's address is looked at.
     Asking,
@@ -81,7 +82,7 @@ enum Step {
 }
 
 /// A contest about the own name.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Contest {
     rival: Rival,
     step: Step,

@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use serde::{Deserialize, Serialize};
+
 use crate::command::{KeyOp, KeyReport, OpError, QueryParams, Reply};
 use crate::ids::OpId;
 use crate::layer::{Action, SwimCx};
@@ -12,6 +14,7 @@ use crate::serf::Serf;
 use crate::serf::query::Purpose;
 use crate::stats::{DropReason, Stats};
 use crate::swim::Swim;
+use crate::wire::redact::Redactor;
 use crate::wire::serf::{decode_key_response, encode_key_request};
 
 /// Most key operations that wait for others to end.
@@ -25,7 +28,7 @@ const KEY_TEXT_MAX: usize = 44;
 const MESSAGE_BYTES_MAX: usize = 1_024;
 
 /// Key operations that wait or run.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct KeyOps {
     /// In the order they were asked for.
     waiting: VecDeque<Waiting>,
@@ -33,7 +36,7 @@ pub(super) struct KeyOps {
     listings: u32,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Waiting {
     op: OpId,
     key_op: KeyOp,
@@ -41,7 +44,7 @@ struct Waiting {
 }
 
 /// A key operation under way.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::serf) struct KeyTask {
     op: OpId,
     listing: bool,
@@ -77,6 +80,14 @@ impl KeyTask {
             report.messages.insert(from.into(), message);
         }
         report.responses == report.nodes
+    }
+}
+
+impl KeyTask {
+    /// Removes the keys that members have listed so far.
+    pub(in crate::serf) fn redact(&mut self) {
+        self.report.keys.clear();
+        self.report.primary_keys.clear();
     }
 }
 
@@ -137,6 +148,10 @@ impl Serf {
 }
 
 impl KeyOps {
+    pub(super) fn redact(&mut self, redactor: &Redactor) {
+        self.waiting.iter_mut().for_each(|waiting| redactor.key_op(&mut waiting.key_op));
+    }
+
     /// The node stops: the commands that were not started.
     pub(super) fn abort(&mut self) -> impl Iterator<Item = OpId> {
         core::mem::take(&mut self.waiting).into_iter().map(|waiting| waiting.op)

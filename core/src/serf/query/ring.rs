@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::ids::QueryId;
@@ -10,7 +11,7 @@ use crate::ids::QueryId;
 const SLOT_IDS_MAX: usize = 256;
 
 /// The queries of one Lamport time.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Slot {
     ltime: u64,
     ids: SmallVec<[u32; 2]>,
@@ -28,7 +29,7 @@ pub(super) enum Place {
 }
 
 /// Slots by Lamport time modulo their number; most nodes use few of them.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Ring {
     slots: u32,
     used: BTreeMap<u64, Slot>,

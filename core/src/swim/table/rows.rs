@@ -5,13 +5,15 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use super::{Member, Record};
 use crate::idmap::IdMap;
 use crate::pool::{NodeId, ProfileId};
 use crate::trace::{MemberState, MemberStatus};
 
 /// What one observer keeps about one subject.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Row {
     /// [`ABSENT`] while the observer does not know the subject.
     profile: u32,
@@ -31,6 +33,17 @@ const _: () = assert!(size_of::<Row>() == 16, "ten thousand nodes may hold a hun
 impl Row {
     /// Nothing is known.
     pub(super) const NONE: Self = Self { profile: ABSENT, incarnation: 0, bits: NO_STATE };
+
+    pub(super) fn to_bytes(self) -> [u8; 16] {
+        let low = u64::from(self.profile) << 32 | u64::from(self.incarnation);
+        (u128::from(self.bits) << 64 | u128::from(low)).to_le_bytes()
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "it takes the fields apart")]
+    pub(super) fn from_bytes(bytes: [u8; 16]) -> Self {
+        let all = u128::from_le_bytes(bytes);
+        Self { profile: (all >> 32) as u32, incarnation: all as u32, bits: (all >> 64) as u64 }
+    }
 
     /// The SWIM part.
     #[inline]
@@ -105,7 +118,7 @@ impl Row {
 const ONE_DIFFERS_IN: usize = 8;
 
 /// Which ids may differ: a bit for every 64th. Mostly it says no, which spares a look at memory that is not at hand.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Traces(u64);
 
 impl Traces {
@@ -119,7 +132,7 @@ impl Traces {
 }
 
 /// The rows of one table, by id.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Rows {
     /// A list of its own.
     Own(Vec<Row>),
@@ -217,6 +230,20 @@ impl Rows {
             Some(_) | None => (id, *row),
         });
         merged.chain(beyond)
+    }
+
+    /// The rows that differ from those of `other`, by id. `other` has changed nothing since it was shared.
+    pub(super) fn differences(&self, other: &Self) -> Vec<(NodeId, Row)> {
+        if let (Self::Shared { base, differing, .. }, Self::Shared { base: theirs, .. }) =
+            (self, other)
+            && Arc::ptr_eq(base, theirs)
+        {
+            let mut rows: Vec<_> = differing.iter().map(|(&id, &row)| (id, row)).collect();
+            rows.sort_unstable_by_key(|(id, _)| *id);
+            return rows;
+        }
+        let ids = (0..).map(NodeId).take(self.len().max(other.len()));
+        ids.map(|id| (id, self.get(id))).filter(|(id, row)| *row != other.get(*id)).collect()
     }
 
     /// Turns an own list into one that clones share.

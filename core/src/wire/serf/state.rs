@@ -126,6 +126,11 @@ impl<'o> StateEncoder<'o> {
         self.writer.literal(bytes);
     }
 
+    /// Continues a state that `out` holds up to its query clock.
+    pub(crate) fn resume(out: &'o mut Vec<u8>) -> Self {
+        Self { writer: Writer::new(out, Dialect::Gossip), slots_left: 0, next: Piece::StatusLTimes }
+    }
+
     fn start_status_ltimes(&mut self, count: usize) {
         assert_eq!(self.next, Piece::StatusLTimes, "piece out of order");
         self.writer.literal(key!("StatusLTimes"));

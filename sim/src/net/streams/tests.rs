@@ -4,7 +4,7 @@ use uwasa_core::config::Options;
 
 use super::*;
 use crate::net::Presence;
-use crate::scenario::{Latency, Network, NodeSpec, Scenario, Start};
+use crate::scenario::{Latency, Link, Network, NodeSpec, Scenario, Start};
 
 const MS: Nanos = 1_000_000;
 

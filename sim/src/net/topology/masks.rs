@@ -114,7 +114,7 @@ impl Masks {
 
     /// Whether datagrams from `from` to `to` are stopped.
     pub(super) fn is_blocked(&self, from: usize, to: usize) -> bool {
-        self.nodes[from].datagrams & self.nodes[to].own != 0
+        !self.cuts.is_empty() && self.nodes[from].datagrams & self.nodes[to].own != 0
             || self.wide.iter().any(|&cut| self.cuts[cut].blocks(from, to, false))
     }
 

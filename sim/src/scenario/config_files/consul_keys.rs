@@ -67,7 +67,18 @@ const MEANINGS: [(Meaning, &[&str]); 16] = [
         ],
     ),
     (Nothing(JOINS), &["start_join", "retry_join", "retry_max"]),
-    (Nothing(FILES), &["data_dir", "pid_file", "disable_keyring_file", "unix_sockets.*"]),
+    (
+        Nothing(FILES),
+        &[
+            "data_dir",
+            "pid_file",
+            "disable_keyring_file",
+            "flight_recorder",
+            "flight_recorder_size",
+            "flight_recorder_secrets",
+            "unix_sockets.*",
+        ],
+    ),
     (
         Nothing("connections have no TLS"),
         &["ca_*", "cert_file", "key_file", "tls*", "verify_*", "enable_agent_tls_for_checks"],

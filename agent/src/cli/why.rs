@@ -1,0 +1,43 @@
+//! `why`: the evidence behind an agent's view of a member.
+
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Command};
+
+use super::call::Call;
+use super::output::encode;
+use super::rpc::{self, Outcome, Stop};
+use crate::go::flags;
+use crate::go::quote::quote;
+
+/// Its flags.
+pub(super) fn command() -> Command {
+    rpc::command("why").arg(flags::text("format").default_value("text"))
+}
+
+/// Runs the command.
+pub(super) fn run(call: &Call<'_>) -> ExitCode {
+    rpc::run(call, command(), why)
+}
+
+async fn why(matches: &ArgMatches) -> Outcome {
+    let mut words = flags::words(matches);
+    let (Some(node), None) = (words.next(), words.next()) else {
+        return Err(Stop::Usage("One node name must be specified, after the options"));
+    };
+    let mut client = rpc::connect(matches).await?;
+    let explanation = client.why(node).await.map_err(|error| {
+        if error.to_string().contains("Unsupported command") {
+            rpc::remark("That agent keeps no evidence: it is HashiCorp Serf, or an older version of this program");
+        }
+        rpc::failed("Error querying agent")(error)
+    })?;
+    let explanation = explanation.ok_or_else(|| {
+        Stop::Failed(format!(
+            "The agent has never heard of {}: the command \"members\" lists the names",
+            quote(node)
+        ))
+    })?;
+    rpc::say(encode(rpc::text(matches, "format"), &explanation, || explanation.text())?)?;
+    Ok(())
+}

@@ -1,0 +1,85 @@
+//! `serf why` names the cause of a staged failure.
+
+use nix::sys::signal::Signal;
+use serde_json::Value;
+
+use super::hosts::{Lan, Machine, on_own_network};
+use crate::world::{KEY, KEY_2, Kind, Terminal, Wire, World, wait_for};
+
+/// Three machines with an agent each; the third is `victim`.
+fn staged(test: &str, cause: &'static str, plant: fn(&Machine<'_>, &mut Terminal)) {
+    on_own_network(test, move |lan: &Lan| {
+        let names = ["observer", "bystander", "victim"];
+        let machines = [0, 1, 2].map(|it| lan.host(names[it], &format!("10.7.0.{}/24", it + 1)));
+        let mut agents = [0, 1, 2].map(|it| {
+            let (node, bind) = (format!("-node={}", names[it]), format!("-bind=10.7.0.{}", it + 1));
+            let rest =
+                [&node, &bind, "-retry-join=10.7.0.1", "-retry-interval=1s", "-encrypt", KEY];
+            machines[it].agent(Kind::Ours, &rest)
+        });
+        for agent in &agents {
+            agent.shows_times("serf: EventMemberJoin", 3);
+        }
+        plant(&machines[2], &mut agents[2]);
+        let why = |format| machines[0].serf(&["why", format, "victim"]).well();
+        wait_for(cause, || {
+            let found: Value = serde_json::from_str(&why("-format=json")).expect("JSON");
+            let is_settled = found["view"] == if cause == "udp_lost" { "alive" } else { "failed" };
+            if is_settled && found["cause"] == cause { Ok(()) } else { Err(found) }
+        });
+        let text = why("-format=text");
+        assert!(
+            text.contains("observer’s view of victim") && text.contains("Likely cause"),
+            "{text}"
+        );
+    });
+}
+
+#[test]
+fn a_cut_link() {
+    staged("a_cut_link", "unreachable", |victim, _| drop(victim.does("ip link set eth0 down")));
+}
+
+#[test]
+fn a_paused_process() {
+    staged("a_paused_process", "process_paused", |_, agent| agent.signal(Signal::SIGSTOP));
+}
+
+#[test]
+fn a_killed_process() {
+    staged("a_killed_process", "process_down", |_, agent| agent.kill());
+}
+
+#[test]
+fn lost_udp() {
+    staged("lost_udp", "udp_lost", |victim, _| {
+        victim.does(
+            "nft add table ip t; nft add chain ip t c '{ type filter hook input priority 0; }'
+             nft add rule ip t c udp dport 7946 drop",
+        );
+    });
+}
+
+#[test]
+fn a_wrong_key() {
+    staged("a_wrong_key", "wrong_key", |victim, agent| {
+        agent.kill();
+        *agent = victim.agent(Kind::Ours, &["-node=victim", "-bind=10.7.0.3", "-encrypt", KEY_2]);
+    });
+}
+
+#[test]
+fn a_name_that_is_unknown_or_missing_is_an_error() {
+    let world = World::new(Wire::Plain);
+    let agent = world.agent(Kind::Ours, "alone").start();
+    assert!(agent.does(&["why", "alone"]).contains("has no evidence against it"));
+    for (words, part) in
+        [(&["why", "nobody"][..], "never heard of \"nobody\""), (&["why"], "One node name")]
+    {
+        let said = agent.told(words);
+        assert!(
+            said.code == Some(1) && format!("{}{}", said.stdout, said.stderr).contains(part),
+            "{said:?}"
+        );
+    }
+}

@@ -1,0 +1,23 @@
+//! `why`: the evidence behind an agent's view of a member.
+
+use uwasa_core::why::Explanation;
+
+use super::api::path;
+use super::call::{Call, CommandResult};
+use super::error::{ArgumentError, Context as _, UsageError};
+use super::say;
+
+pub(super) fn run(call: &Call) -> CommandResult {
+    let (node, format) = (call.only(UsageError::WhyNode)?, call.text("format"));
+    if !matches!(format, "text" | "json") {
+        return Err(ArgumentError::WhyFormat(format.to_owned()).into());
+    }
+    let query: &[_] = if call.is("wan") { &[("wan", "1")] } else { &[] };
+    let explanation: Explanation =
+        call.api.get(&path("/v1/agent/why/", node), query).context("Error querying agent")?;
+    say(&match format {
+        "json" => format!("{:#}", serde_json::json!(explanation)),
+        _ => explanation.text().trim_end().to_owned(),
+    });
+    Ok(0)
+}

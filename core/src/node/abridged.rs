@@ -1,0 +1,81 @@
+//! Abridged states: a push/pull between simulated nodes that costs what differs. See `Outbox::abridge_states`.
+//!
+//! ```text
+//! ABRIDGED | u32 full length | u8 join | u32 length | Serf state without statuses | differences from the baseline
+//! ```
+//!
+//! The receiver makes an ordinary push/pull message of the rows that matter to it, and merges that.
+
+use super::Node;
+use crate::msg::swim::PushPullHeader;
+use crate::pool::Pool;
+use crate::swim::Baseline;
+use crate::wire::serf::StateEncoder;
+use crate::wire::stream::{ABRIDGED, StreamMessage};
+use crate::wire::swim::{encode_push_pull_header, usize_from};
+
+fn count(len: usize) -> u32 {
+    u32::try_from(len).expect("capped far below 2^32")
+}
+
+impl Node {
+    /// Appends the own state, abridged. Returns the length of the full one.
+    pub(super) fn encode_abridged(
+        &self,
+        join: bool,
+        baseline: &Baseline,
+        pool: &Pool,
+        out: &mut Vec<u8>,
+    ) -> usize {
+        let (mut serf_state, mut differences) = (Vec::new(), Vec::new());
+        self.serf.encode_up_to_statuses(pool, &mut serf_state);
+        let sizes = baseline.write_differences(&self.swim, pool, &mut differences);
+        let mut framing = Vec::new();
+        StateEncoder::resume(&mut framing).known_status_ltimes(self.swim.records_len(), &[]);
+        let user_state_bytes = count(serf_state.len() + framing.len() + sizes.statuses);
+        let nodes = count(self.swim.members_len());
+        encode_push_pull_header(&PushPullHeader { nodes, user_state_bytes, join }, &mut framing);
+        let len = framing.len() + sizes.entries + serf_state.len() + sizes.statuses;
+        out.extend_from_slice(ABRIDGED);
+        out.extend_from_slice(&count(len).to_le_bytes());
+        out.push(join.into());
+        out.extend_from_slice(&count(serf_state.len()).to_le_bytes());
+        out.extend_from_slice(&serf_state);
+        out.extend_from_slice(&differences);
+        len
+    }
+
+    /// The push/pull message that has the same effect on this node as the full state; `None` if `bytes` are not abridged.
+    pub(super) fn expand(
+        &self,
+        bytes: &[u8],
+        baseline: &Baseline,
+        pool: &Pool,
+    ) -> Option<StreamMessage> {
+        let (&[_, _, _, _, join, len @ ..], rest) =
+            bytes.strip_prefix(ABRIDGED)?.split_first_chunk::<9>()?;
+        let (serf_state, differences) =
+            rest.split_at_checked(usize_from(u32::from_le_bytes(len)))?;
+        let rows = baseline.relevant_rows(differences, &self.swim);
+        let members = rows.iter().filter_map(|(_, member, _)| *member);
+        let statuses =
+            rows.iter().filter_map(|(id, _, record)| Some((pool.name(*id), (*record)?.ltime)));
+        let mut user_state = serf_state.to_vec();
+        StateEncoder::resume(&mut user_state).status_ltimes(statuses.clone().count(), statuses);
+        let (nodes, user_state_bytes) = (count(members.clone().count()), count(user_state.len()));
+        let mut message = Vec::new();
+        encode_push_pull_header(
+            &PushPullHeader { nodes, user_state_bytes, join: join != 0 },
+            &mut message,
+        );
+        for member in members {
+            pool.template(member.profile).encode(
+                member.incarnation,
+                member.state as u8,
+                &mut message,
+            );
+        }
+        message.extend_from_slice(&user_state);
+        StreamMessage::from_sound(message)
+    }
+}

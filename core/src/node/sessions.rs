@@ -1,0 +1,133 @@
+//! The open streams of a node, and what each is for.
+
+use core::net::SocketAddr;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::io::{OpId, StreamId};
+use crate::note::Purpose;
+use crate::pool::{NodeId, ProfileId};
+use crate::time::Instant;
+use crate::wire::stream::StreamReader;
+
+/// What a session is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) enum Role {
+    /// We ping the member; its ack counts for the running probe.
+    Ping { target: ProfileId, seq_no: u32 },
+    /// We exchange state with one random member.
+    PushPull,
+    /// We join: exchange state with the seed at this place of the join's list.
+    Join { op: OpId, place: usize },
+    /// We try to reach a failed member: a join nobody asked for.
+    Reconnect,
+    /// We ping an absent member by name.
+    Seek { node: NodeId },
+    /// It has answered, and we join it. A second exchange follows if it is still absent: the first one made both sides refute
+    /// their deaths, and neither gossips to the other yet.
+    Heal { node: NodeId },
+    /// We try to reach a member that the snapshot remembers: a join nobody asked for.
+    Rejoin { to: SocketAddr },
+    /// A peer opened it.
+    Inbound,
+    /// A peer opened it and has its reply, but has not finished yet.
+    Closing { push_pull: bool },
+}
+
+impl Role {
+    /// Whether the exchange says that it is a join.
+    pub(super) fn is_join(self) -> bool {
+        self.purpose() == Some(Purpose::Join)
+    }
+
+    /// Whether this node opened the stream to exchange state.
+    pub(super) fn offers_state(self) -> bool {
+        self == Self::PushPull || self.is_join()
+    }
+
+    /// A reader at the start of the stream.
+    pub(super) fn reader(self) -> StreamReader {
+        if matches!(self, Self::Inbound | Self::Closing { .. }) {
+            StreamReader::inbound()
+        } else {
+            StreamReader::outbound()
+        }
+    }
+
+    /// What the stream is for; `None` when that is over.
+    pub(super) fn purpose(self) -> Option<Purpose> {
+        Some(match self {
+            Self::Ping { .. } | Self::Seek { .. } => Purpose::Ping,
+            Self::PushPull => Purpose::PushPull,
+            Self::Join { .. } | Self::Reconnect | Self::Heal { .. } | Self::Rejoin { .. } => {
+                Purpose::Join
+            }
+            Self::Inbound => Purpose::Inbound,
+            Self::Closing { .. } => return None,
+        })
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Session {
+    pub(super) role: Role,
+    /// Not in checkpoints: a flight recording holds whole messages.
+    #[serde(skip, default = "StreamReader::inbound")]
+    pub(super) reader: StreamReader,
+    pub(super) deadline: Instant,
+    /// Whether our dial has succeeded.
+    pub(super) is_connected: bool,
+}
+
+impl Session {
+    pub(super) fn new(role: Role, deadline: Instant) -> Self {
+        Self { role, reader: role.reader(), deadline, is_connected: false }
+    }
+}
+
+/// All open sessions of one node.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Streams {
+    pub(super) sessions: BTreeMap<StreamId, Session>,
+    pub(super) dialed: u64,
+    /// Bytes in the readers of all sessions.
+    #[serde(skip)]
+    pub(super) buffered: usize,
+}
+
+impl Streams {
+    /// The profiles of members that are being pinged.
+    pub(super) fn profiles(&self) -> impl Iterator<Item = ProfileId> {
+        self.sessions.values().filter_map(|session| match session.role {
+            Role::Ping { target, .. } => Some(target),
+            Role::PushPull
+            | Role::Join { .. }
+            | Role::Reconnect
+            | Role::Seek { .. }
+            | Role::Heal { .. }
+            | Role::Rejoin { .. }
+            | Role::Inbound
+            | Role::Closing { .. } => None,
+        })
+    }
+
+    /// Seeds that are waited for.
+    #[cfg(test)]
+    pub(super) fn seeds_len(&self) -> usize {
+        let seeds = |role| matches!(role, Role::Join { .. });
+        self.sessions.values().filter(|session| seeds(session.role)).count()
+    }
+
+    /// Sessions that peers opened.
+    pub(super) fn inbound_len(&self) -> usize {
+        let opened = |role| matches!(role, Role::Inbound | Role::Closing { .. });
+        self.sessions.values().filter(|session| opened(session.role)).count()
+    }
+
+    /// Push/pulls that were answered and are not over.
+    pub(super) fn push_pulls_len(&self) -> usize {
+        let closing = Role::Closing { push_pull: true };
+        self.sessions.values().filter(|session| session.role == closing).count()
+    }
+}

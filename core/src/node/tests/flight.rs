@@ -1,0 +1,132 @@
+//! A node's flight recording replays to the same effects.
+
+use super::*;
+use crate::command::{KeyOp, QueryParams};
+use crate::recording::{RING_BYTES_MIN, RecorderOptions, Recording, RecordingError, Replayed};
+use crate::why::Diagnosis;
+
+const KEY: &[u8; 16] = b"a-secret-key-123";
+const PAYLOAD: &[u8] = b"a-secret-payload";
+
+/// Six nodes with encryption; node 0 is recorded from its first input on.
+fn recorded(options: &RecorderOptions) -> Wire {
+    let keyring = Keyring::with_primary(Key::new(KEY).expect("16 bytes"));
+    let mut wire = Wire::new(Options { keyring, snapshot: true, ..Options::lan() }, 6);
+    wire.recorder = Some(Recorder::new(options, [9; 32]));
+    (1..6).for_each(|node| wire.join(node, &[0]));
+    wire.run(seconds(5));
+    wire
+}
+
+impl Wire {
+    /// The file of the recorder. To be called once.
+    fn file(&mut self) -> Vec<u8> {
+        let mut file = Vec::new();
+        let recorder = self.recorder.as_mut().expect("recorded");
+        for write in recorder.take_writes(Instant::MAX).expect("fits") {
+            let start = usize::try_from(write.offset).expect("small");
+            file.resize(file.len().max(start + write.bytes.len()), 0);
+            file[start..start + write.bytes.len()].copy_from_slice(&write.bytes);
+        }
+        file
+    }
+
+    /// Events, a query and a key rotation step from `node`, and a cut.
+    fn busy(&mut self, node: usize) {
+        let payload = Bytes::from_static(PAYLOAD);
+        let event =
+            Command::UserEvent { name: "e".into(), payload: payload.clone(), coalesce: false };
+        self.command(node, event);
+        let query = QueryParams { name: "q".into(), payload, ..QueryParams::default() };
+        self.command(node, Command::Query(query));
+        for op in [KeyOp::List, KeyOp::Install(Bytes::from_static(b"a-secret-key-456"))] {
+            self.command(node, Command::Keys { op, relay_factor: 1 });
+        }
+        self.run(seconds(10));
+        self.cut_at = 1 + node;
+        self.run(seconds(40));
+        self.cut_at = 0;
+        self.run(seconds(70));
+    }
+}
+
+fn replay(file: &[u8]) -> Replayed {
+    Recording::read(file).and_then(|recording| recording.replay()).expect("replays")
+}
+
+#[test]
+fn a_replay_reaches_the_verdict_and_names_its_cause() {
+    let mut wire = recorded(&RecorderOptions::default());
+    (0..2).for_each(|node| wire.busy(node));
+    wire.crash(5);
+    wire.run(seconds(60));
+    let run = replay(&wire.file());
+    assert_eq!((run.divergences.len(), run.gaps, run.checkpoints), (0, 0, 1));
+    let why = run.evidence.explain(&run.node, &run.pool, "n5", &|_| String::new()).expect("known");
+    assert_eq!((why.view.as_str(), why.cause), ("failed", Diagnosis::ProcessDown));
+}
+
+#[test]
+fn a_ring_that_has_wrapped_replays_from_any_checkpoint() {
+    for rounds in 20..28 {
+        let options = RecorderOptions { bytes: RING_BYTES_MIN, ..RecorderOptions::default() };
+        let mut wire = recorded(&options);
+        (0..rounds).for_each(|round| wire.busy(round % 5));
+        let file = wire.file();
+        assert!(file.len() <= RING_BYTES_MIN);
+        let run = replay(&file);
+        assert_eq!((&run.divergences[..], run.gaps), (&[][..], 0), "{rounds}");
+        assert!(run.start > Instant::ZERO && run.checkpoints >= 2, "{rounds}: {}", run.checkpoints);
+        assert_eq!(run.end, wire.node(0).now());
+    }
+}
+
+#[test]
+fn keys_and_payloads_are_recorded_only_on_request() {
+    for secrets in [false, true] {
+        let options = RecorderOptions { bytes: 4 * RING_BYTES_MIN, secrets, origin_unix_nanos: 0 };
+        let mut wire = recorded(&options);
+        (0..12).for_each(|round| wire.busy(round % 2));
+        let file = wire.file();
+        assert_eq!(replay(&file).divergences, []);
+        let text = Recording::read(&file).expect("a recording").bodies();
+        // Lists of keys are in base64.
+        for secret in [&KEY[..], PAYLOAD, b"a-secret-key-456", b"YS1zZWNyZXQta2V5"] {
+            let is_found = text.windows(secret.len()).any(|window| window == secret);
+            assert_eq!(is_found, secrets, "{}", String::from_utf8_lossy(secret));
+        }
+    }
+}
+
+#[test]
+fn a_divergence_names_its_input() {
+    let mut wire = recorded(&RecorderOptions::default());
+    let recorder = wire.recorder.take();
+    wire.send_event("unrecorded", 0, false);
+    wire.recorder = recorder;
+    wire.run(seconds(5));
+    let run = replay(&wire.file());
+    let [divergence] = &run.divergences[..] else { panic!("{:?}", run.divergences) };
+    assert_eq!((divergence.number, divergence.at), (run.inputs, Instant::ZERO + seconds(5)));
+    assert_eq!(divergence.input, "Timeout");
+}
+
+#[test]
+fn a_damaged_file_gives_an_error_or_its_intact_part() {
+    let mut wire = recorded(&RecorderOptions { bytes: RING_BYTES_MIN, ..Default::default() });
+    (0..8).for_each(|round| wire.busy(round % 5));
+    let file = wire.file();
+    let whole = replay(&file).inputs;
+    let mut partial = 0;
+    for place in (0..file.len()).step_by(file.len() / 40) {
+        let mut flipped = file.clone();
+        flipped[place] ^= 0x10;
+        for damaged in [&flipped[..], &file[..place]] {
+            let Ok(run) = Recording::read(damaged).and_then(|it| it.replay()) else { continue };
+            assert!(run.divergences.is_empty() && run.inputs <= whole, "{place}");
+            partial += usize::from(run.inputs < whole);
+        }
+    }
+    assert!(partial > 40, "{partial}");
+    assert!(matches!(Recording::read(b"{}"), Err(RecordingError::Header)));
+}

@@ -1,0 +1,156 @@
+//! Eager gossip, verified deaths, healing and back-pressure, each with its switch on and off.
+
+use super::*;
+
+fn config(options: Options, change: impl FnOnce(&mut StateRules)) -> Config {
+    let mut rules = StateRules::default();
+    change(&mut rules);
+    Config::from(options).with_rules(rules)
+}
+
+/// A cluster whose queues are empty.
+fn quiet(settings: impl Into<Config>, nodes: usize) -> Wire {
+    let mut wire = cluster(settings, nodes);
+    wire.run(seconds(70));
+    wire
+}
+
+impl Wire {
+    fn reached(&self, events: usize) -> usize {
+        (0..self.nodes.len()).filter(|node| self.user_events(*node) == events).count()
+    }
+
+    fn is_whole(&self) -> bool {
+        (0..self.nodes.len()).all(|node| self.everybody_shows(node, Some(MemberStatus::Alive)))
+    }
+
+    fn attempts(&self) -> u64 {
+        self.nodes.iter().flatten().map(|node| node.stats().reconnects).sum()
+    }
+}
+
+#[test]
+fn an_event_is_forwarded_before_the_next_tick_in_as_many_datagrams() {
+    let run = |is_on| {
+        let options = Options { probe_interval: seconds(36_000), ..Options::lan() };
+        let mut wire = quiet(config(options, |rules| rules.eager_gossip = is_on), 30);
+        let before = wire.datagrams;
+        wire.send_event("e", 0, false);
+        wire.run(Duration::from_millis(20));
+        let reached = wire.reached(1);
+        wire.run(seconds(3));
+        (reached, wire.datagrams - before)
+    };
+    let ((eager, sent), (ticked, sent_on_ticks)) = (run(true), run(false));
+    assert_eq!(eager, 30);
+    assert!(ticked < 10, "{ticked}");
+    assert_eq!(sent, sent_on_ticks);
+}
+
+#[test]
+fn the_ring_reaches_the_members_that_random_targets_miss() {
+    let missed = |is_on| {
+        // Two transmissions per node, and no push/pull to repair a miss.
+        let options = Options { retransmit_mult: 1, ..Options::lan() };
+        let mut wire = cluster(config(options, |rules| rules.ring_gossip = is_on), 20);
+        wire.run(seconds(600));
+        assert!(wire.is_whole());
+        wire.send_event("e", 0, false);
+        wire.run(seconds(1));
+        20 - wire.reached(1)
+    };
+    assert_eq!(missed(true), 0);
+    assert!(missed(false) > 0);
+}
+
+#[test]
+fn a_member_that_was_cut_off_gets_no_healthy_member_declared_failed() {
+    let innocents = |is_on| {
+        let mut count = 0;
+        for cut in 26..34 {
+            let mut wire = quiet(config(Options::lan(), |rules| rules.verify_deaths = is_on), 16);
+            wire.cut_at = 1;
+            wire.run(seconds(cut));
+            wire.cut_at = 0;
+            wire.run(seconds(60));
+            let is_accused =
+                |node: &usize| (1..16).any(|it| wire.heard(it, MemberEventKind::Failed, *node));
+            count += (1..16).filter(is_accused).count();
+        }
+        count
+    };
+    assert_eq!(innocents(true), 0);
+    assert!(innocents(false) > 0);
+}
+
+fn forgetful(is_on: bool) -> Config {
+    let options = Options { reconnect_timeout: seconds(120), ..Options::lan() };
+    config(options, |rules| rules.heal_partitions = is_on)
+}
+
+#[test]
+fn halves_that_have_reaped_each_other_merge() {
+    for is_on in [true, false] {
+        let mut wire = quiet(forgetful(is_on), 6);
+        wire.cut_at = 3;
+        wire.run(seconds(3_600));
+        assert_eq!(wire.status(0, 5), None);
+        assert!(wire.attempts() <= 6 * 60, "{} in an hour", wire.attempts());
+        wire.cut_at = 0;
+        wire.run(seconds(60));
+        assert_eq!(wire.is_whole(), is_on);
+    }
+}
+
+#[test]
+fn a_stranger_at_the_address_of_a_failed_member_is_not_joined() {
+    for is_on in [true, false] {
+        let mut wire = quiet(forgetful(is_on), 3);
+        wire.crash(2);
+        wire.run(seconds(45));
+        wire.nodes.pop();
+        wire.start_as(2, "stranger");
+        wire.run(seconds(600));
+        let stranger = wire.pool.find("stranger").expect("started");
+        assert_eq!(wire.node(0).member_status(stranger).is_none(), is_on);
+    }
+}
+
+#[test]
+fn force_leave_ends_the_search_for_a_reaped_member() {
+    let mut wire = quiet(forgetful(true), 3);
+    wire.crash(2);
+    wire.run(seconds(600));
+    wire.command(0, Command::ForceLeave { name: "n2".into(), prune: false });
+    wire.run(seconds(10));
+    let attempts = wire.attempts();
+    assert!(attempts > 0);
+    wire.run(seconds(600));
+    assert_eq!(wire.attempts(), attempts);
+}
+
+#[test]
+fn a_flood_waits_at_its_sender_and_reaches_everybody() {
+    let run = |is_on| {
+        let options = Options { event_buffer: 64, ..Options::lan() };
+        let mut wire = quiet(config(options, |rules| rules.pace_events = is_on), 12);
+        wire.done.clear();
+        (0..400).for_each(|_| wire.send_event("e", 30, false));
+        let answered = wire.done.len();
+        wire.run(seconds(60));
+        assert!(wire.done.len() == 400 && wire.results().iter().all(Result::is_ok));
+        (answered, wire.reached(400))
+    };
+    assert_eq!(run(true), (16, 12));
+    assert_eq!(run(false), (400, 1));
+}
+
+#[test]
+fn events_that_wait_are_answered_when_the_node_leaves() {
+    let mut wire = quiet(Options { event_buffer: 4, ..Options::lan() }, 3);
+    wire.done.clear();
+    (0..10).for_each(|_| wire.send_event("e", 0, false));
+    wire.command(0, Command::Leave);
+    wire.run(seconds(20));
+    assert_eq!(wire.done.len(), 11);
+}

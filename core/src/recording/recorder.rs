@@ -1,0 +1,322 @@
+//! Records the inputs of a node.
+
+use core::net::SocketAddr;
+
+use bytes::Bytes;
+use thiserror::Error;
+
+use super::batch::Batch;
+use super::entry::Recorded;
+use super::ring::{Header, Ring, Write};
+use crate::io::{Cx, Input, Outbox, Stored, StreamId, StreamInput};
+use crate::msg::swim::MessageType;
+use crate::node::Node;
+use crate::pool::Pool;
+use crate::stats::DropReason;
+use crate::time::{Instant, SECOND};
+use crate::trace::{ProbeOutcome, Trace};
+use crate::wire::redact::Redactor;
+use crate::wire::stream::KEY_ERRORS;
+use crate::wire::swim::{decode_alive, framed_push_pull};
+
+/// Longest time that an input waits for its write.
+const FLUSH_AFTER: u64 = 15 * SECOND;
+/// The same after a state change or a failed probe.
+const FLUSH_CHANGE_AFTER: u64 = SECOND / 2;
+/// Entries are written when they fill this fraction of the ring.
+const FRAME_DIVISOR: usize = 32;
+/// A checkpoint follows when entries have filled this fraction of the ring.
+const CHECKPOINT_DIVISOR: usize = 5;
+
+/// Settings of a [`Recorder`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RecorderOptions {
+    /// Largest size of the file. 2 MiB.
+    pub bytes: usize,
+    /// Record keys and payloads as they are. Off.
+    pub secrets: bool,
+    /// Unix time in nanoseconds at which the node's clock showed zero.
+    pub origin_unix_nanos: u64,
+}
+
+impl Default for RecorderOptions {
+    fn default() -> Self {
+        Self { bytes: 2 << 20, secrets: false, origin_unix_nanos: 0 }
+    }
+}
+
+/// The state of the node, or one message, does not fit the ring. The recorder has stopped.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
+#[error("a record of {bytes} bytes does not fit: the file needs at least {} MiB", (4 * bytes).div_ceil(1 << 20))]
+#[non_exhaustive]
+pub struct TooLarge {
+    /// Size of the record.
+    pub bytes: usize,
+}
+
+/// Records one node. Every call that changes the node goes through it, or is reported to it.
+#[derive(Debug)]
+pub struct Recorder {
+    ring: Ring,
+    redactor: Option<Redactor>,
+    /// Entries that are not in a frame yet, and when they are due.
+    entries: Vec<u8>,
+    due: Instant,
+    /// Bytes of frames since the last checkpoint; `None`: a checkpoint is needed first.
+    since_checkpoint: Option<usize>,
+    writes: Vec<Write>,
+    failure: Option<TooLarge>,
+    batch: Batch,
+}
+
+impl Recorder {
+    /// A recorder for an empty file. `seed` must be secret and random: it hides keys and payloads.
+    #[must_use]
+    pub fn new(options: &RecorderOptions, seed: [u8; 32]) -> Self {
+        let redactor = Redactor::new(seed);
+        let id = redactor.secret(&[0; 8]).iter().fold(0, |id, byte| id << 8 | u64::from(*byte));
+        let header = Header {
+            id,
+            origin_unix_nanos: options.origin_unix_nanos,
+            has_secrets: options.secrets,
+        };
+        let (ring, header) = Ring::new(header, options.bytes);
+        Self {
+            ring,
+            redactor: (!options.secrets).then_some(redactor),
+            entries: Vec::new(),
+            due: Instant::MAX,
+            since_checkpoint: None,
+            writes: vec![header],
+            failure: None,
+            batch: Batch::default(),
+        }
+    }
+
+    /// Calls [`Node::handle`] and records it. `peer` is the other end of a stream, if the driver knows it.
+    pub fn handle(
+        &mut self,
+        node: &mut Node,
+        input: Input<'_>,
+        peer: Option<SocketAddr>,
+        cx: &mut Cx<'_>,
+    ) {
+        if node.is_shut_down() || self.failure.is_some() {
+            return node.handle(input, cx);
+        }
+        self.checkpoint_if_due(node, cx.pool);
+        let dropped = |node: &Node| {
+            [DropReason::Decrypt, DropReason::NotAllowed].map(|it| node.stats().dropped(it))
+        };
+        let [undecryptable, refused] = dropped(node);
+        let datagram = if let Input::Datagram { bytes, .. } = input { bytes } else { &[] };
+        let (recorded, peer) = match input {
+            Input::Datagram { from, .. } => {
+                node.handle(input, cx);
+                let is_decrypted = dropped(node)[0] == undecryptable;
+                let empty = Recorded::Datagram(Vec::new());
+                (if is_decrypted { empty } else { Recorded::Undecryptable }, Some(from))
+            }
+            Input::Stream { id, event } => (self.handle_stream(node, id, event, cx), peer),
+            Input::Timeout => {
+                node.handle(input, cx);
+                (Recorded::Timeout, None)
+            }
+            Input::Command { op, ref command } => {
+                let mut command = Box::new(command.clone());
+                self.redactor.iter().for_each(|redactor| redactor.command(&mut command));
+                node.handle(input, cx);
+                (Recorded::Command(op, command), None)
+            }
+        };
+        let scratch = cx.out.take_scratch();
+        let count = if let Recorded::Datagram(_) = recorded { scratch.unpacked.len() } else { 0 };
+        let messages = (0..count).map(|index| scratch.unpacked.message(datagram, index));
+        if dropped(node)[1] != refused {
+            let whole = if let Recorded::Message(_, it) = &recorded { Some(&it[..]) } else { None };
+            for refusal in refusals(messages.clone().chain(whole), node) {
+                self.push(node, None, refusal, None);
+            }
+        }
+        messages.for_each(|message| self.batch.add_message(message));
+        cx.out.return_scratch(scratch);
+        self.push(node, peer, recorded, Some(cx.out));
+    }
+
+    /// To be called after [`Node::ping_unsent`].
+    pub fn ping_unsent(&mut self, node: &Node) {
+        self.push(node, None, Recorded::PingUnsent, None);
+    }
+
+    /// To be called after [`Node::move_to`], before the outbox is drained.
+    pub fn moved(&mut self, node: &Node, addr: SocketAddr, out: &Outbox) {
+        self.push(node, None, Recorded::Moved(addr), Some(out));
+    }
+
+    /// To be called after [`Node::forget_old_profiles`].
+    pub fn profiles_forgotten(&mut self, node: &Node) {
+        self.push(node, None, Recorded::ProfilesForgotten, None);
+    }
+
+    /// A write was lost. The recording continues with a new checkpoint.
+    pub fn write_failed(&mut self) {
+        self.since_checkpoint = None;
+        self.entries.clear();
+        self.batch = Batch::default();
+    }
+
+    /// When [`Recorder::take_writes`] has something without further input.
+    #[must_use]
+    pub fn deadline(&self) -> Instant {
+        self.due
+    }
+
+    /// What is to be written by `now`, in order. [`Instant::MAX`] takes everything.
+    ///
+    /// # Errors
+    /// [`TooLarge`], once everything before it was taken.
+    pub fn take_writes(&mut self, now: Instant) -> Result<Vec<Write>, TooLarge> {
+        if self.due <= now {
+            self.end_frame();
+        }
+        match self.failure {
+            Some(failure) if self.writes.is_empty() => Err(failure),
+            Some(_) | None => Ok(core::mem::take(&mut self.writes)),
+        }
+    }
+
+    fn handle_stream(
+        &self,
+        node: &mut Node,
+        id: StreamId,
+        event: StreamInput<'_>,
+        cx: &mut Cx<'_>,
+    ) -> Recorded {
+        let recorded = match event {
+            StreamInput::Accepted { .. } => Recorded::Accepted(id),
+            StreamInput::Connected => Recorded::Connected(id),
+            StreamInput::Data(_) => Recorded::Partial(id),
+            StreamInput::Finished => Recorded::Finished(id),
+            StreamInput::Failed(failure) => Recorded::Failed(id, failure),
+        };
+        let tap = |out: &mut Outbox, is_on| {
+            let mut scratch = out.take_scratch();
+            scratch.is_tapped = is_on;
+            let read = scratch.stream_read.take();
+            out.return_scratch(scratch);
+            read
+        };
+        tap(cx.out, true);
+        node.handle(Input::Stream { id, event }, cx);
+        match tap(cx.out, false) {
+            None => recorded,
+            Some(Ok(message)) => Recorded::Message(id, self.stream_message(&message.into_bytes())),
+            Some(Err(error)) => Recorded::Unreadable {
+                id,
+                is_key_error: KEY_ERRORS.contains(&error.text),
+                reply: error.reply,
+            },
+        }
+    }
+
+    fn stream_message(&self, message: &[u8]) -> Bytes {
+        match &self.redactor {
+            Some(redactor) => redactor.message(message, true),
+            None => Bytes::copy_from_slice(message),
+        }
+    }
+
+    fn push(
+        &mut self,
+        node: &Node,
+        peer: Option<SocketAddr>,
+        input: Recorded,
+        out: Option<&Outbox>,
+    ) {
+        if self.since_checkpoint.is_none() || self.failure.is_some() {
+            return;
+        }
+        let is_large = matches!(input, Recorded::Message(..));
+        self.batch.push(node, peer, input, out);
+        let is_change = |effect: &Stored| {
+            use Trace::{Edge, ProbeEnded, Refuted, Status};
+            matches!(
+                effect,
+                Stored::Trace(
+                    Edge { .. }
+                        | Status { .. }
+                        | Refuted { .. }
+                        | ProbeEnded { outcome: ProbeOutcome::Failed { .. }, .. }
+                )
+            )
+        };
+        let is_urgent = out.is_some_and(|out| out.effects().any(is_change));
+        self.due = self.due.min(node.now().plus_nanos(if is_urgent {
+            FLUSH_CHANGE_AFTER
+        } else {
+            FLUSH_AFTER
+        }));
+        if is_large || self.batch.is_full() {
+            self.batch.encode(self.redactor.as_ref(), &mut self.entries);
+        }
+        if self.entries.len() >= (self.ring.bytes / FRAME_DIVISOR).min(256 << 10) {
+            self.end_frame();
+        }
+    }
+
+    fn end_frame(&mut self) {
+        self.due = Instant::MAX;
+        self.batch.encode(self.redactor.as_ref(), &mut self.entries);
+        let entries = core::mem::take(&mut self.entries);
+        if !entries.is_empty() {
+            let len = self.write(false, &entries);
+            self.since_checkpoint = self.since_checkpoint.map(|bytes| bytes + len);
+        }
+    }
+
+    fn checkpoint_if_due(&mut self, node: &Node, pool: &Pool) {
+        if self.since_checkpoint.is_some_and(|bytes| bytes < self.ring.bytes / CHECKPOINT_DIVISOR) {
+            return;
+        }
+        self.end_frame();
+        let body = rmp_serde::to_vec_named(&node.checkpoint(pool, self.redactor.as_ref()));
+        self.write(true, &body.expect("plain data is written into memory"));
+        self.since_checkpoint = Some(0);
+    }
+
+    /// Returns the length of the frame.
+    fn write(&mut self, is_checkpoint: bool, body: &[u8]) -> usize {
+        match self.ring.frame(is_checkpoint, body) {
+            Ok(write) => {
+                let len = write.bytes.len();
+                self.writes.push(write);
+                len
+            }
+            Err(bytes) => {
+                self.failure = Some(TooLarge { bytes });
+                0
+            }
+        }
+    }
+}
+
+/// The members in an input that the admission rule refuses. The rule is code, so a replay needs its answers.
+fn refusals<'m>(messages: impl Iterator<Item = &'m [u8]>, node: &Node) -> Vec<Recorded> {
+    let mut claims = Vec::new();
+    for (&kind, body) in messages.filter_map(<[u8]>::split_first) {
+        if kind == MessageType::Alive as u8 {
+            claims.extend(decode_alive(body).ok().map(|it| (it.node, it.port, it.meta)));
+        } else if let Some(state) =
+            framed_push_pull(body).ok().filter(|_| kind == MessageType::PushPull as u8)
+        {
+            claims.extend(state.nodes().flatten().map(|it| (it.name, it.port, it.meta)));
+        }
+    }
+    let refusal = |(name, port, meta): (&str, u16, Option<&[u8]>)| {
+        let (port, meta) = (node.fix_port(port), meta.unwrap_or_default());
+        node.config().refusal(name, port, meta)?;
+        Some(Recorded::Refused(name.into(), port, Bytes::copy_from_slice(meta)))
+    };
+    claims.into_iter().filter_map(refusal).collect()
+}

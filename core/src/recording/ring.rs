@@ -1,0 +1,209 @@
+//! The file of a flight recording. Numbers are little-endian.
+//!
+//! ```text
+//! header  MAGIC | u32 version | u64 id | u64 Unix time of the node's clock origin, in ns | u8 has secrets | padding to 64
+//! frame   FRAME_MAGIC | u32 CRC-32 of id and the rest | u64 sequence number | u8 flags | u32 length | body
+//! ```
+//!
+//! Frames follow each other after the header. One that does not fit before the end of the ring starts over behind the header.
+//! A reader scans for frames with a valid checksum and sorts them, so a torn write costs only the frames that it touches. A
+//! body is a checkpoint or a series of entries in MessagePack, compressed with LZW if it is large.
+
+use thiserror::Error;
+
+use crate::wire::lzw::{Compressor, Decompressor};
+
+/// Version of the format.
+pub const VERSION: u32 = 1;
+/// Smallest file.
+pub const RING_BYTES_MIN: usize = 64 << 10;
+/// Largest file.
+pub const RING_BYTES_MAX: usize = 1 << 30;
+
+const MAGIC: &[u8; 16] = b"\x89uwasa-flight\r\n\0";
+const HEADER_BYTES: usize = 64;
+const FRAME_MAGIC: &[u8; 4] = b"\xf1rm\x0e";
+const FRAME_HEADER_BYTES: usize = 21;
+const CHECKPOINT: u8 = 1;
+const COMPRESSED: u8 = 2;
+/// Smaller bodies are not worth the CPU time of compression.
+const COMPRESS_BYTES_MIN: usize = 32 << 10;
+/// Most bytes of one body after decompression.
+const BODY_BYTES_MAX: usize = 256 << 20;
+
+/// Why a file cannot be replayed.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+#[non_exhaustive]
+pub enum RecordingError {
+    /// It does not begin with the header.
+    #[error(
+        "it is not a flight recording, or its header is cut short: copy the file in binary mode"
+    )]
+    Header,
+    /// It has another version.
+    #[error(
+        "it has format {0}, and this version reads format {VERSION}: use the version of the agent that wrote it"
+    )]
+    Version(u32),
+    /// No checkpoint is intact.
+    #[error("it has no intact checkpoint: the file is cut short or damaged, so copy it again")]
+    NoCheckpoint,
+    /// A frame has a valid checksum and invalid content.
+    #[error("frame {frame} is corrupt: {reason}")]
+    Corrupt {
+        /// Its sequence number.
+        frame: u64,
+        /// What is wrong with it.
+        reason: String,
+    },
+}
+
+/// Bytes for the file.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Write {
+    /// Where they go.
+    pub offset: u64,
+    /// The bytes.
+    pub bytes: Vec<u8>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Header {
+    /// Random, so that bytes from the network or from an earlier recording never pass for a frame.
+    pub(super) id: u64,
+    pub(super) origin_unix_nanos: u64,
+    pub(super) has_secrets: bool,
+}
+
+/// Whether a file begins like a flight recording.
+#[must_use]
+pub fn is_recording(start: &[u8]) -> bool {
+    start.starts_with(&MAGIC[..13])
+}
+
+fn checksum(id: u64, rest: &[u8]) -> [u8; 4] {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&id.to_le_bytes());
+    hasher.update(rest);
+    hasher.finalize().to_le_bytes()
+}
+
+/// Places frames in the file.
+#[derive(Debug)]
+pub(super) struct Ring {
+    id: u64,
+    pub(super) bytes: usize,
+    offset: usize,
+    sequence: u64,
+}
+
+impl Ring {
+    /// An empty ring, and its header.
+    pub(super) fn new(header: Header, bytes: usize) -> (Self, Write) {
+        let mut head = MAGIC.to_vec();
+        head.extend_from_slice(&VERSION.to_le_bytes());
+        head.extend_from_slice(&header.id.to_le_bytes());
+        head.extend_from_slice(&header.origin_unix_nanos.to_le_bytes());
+        head.push(header.has_secrets.into());
+        head.resize(HEADER_BYTES, 0);
+        let bytes = bytes.clamp(RING_BYTES_MIN, RING_BYTES_MAX);
+        (
+            Self { id: header.id, bytes, offset: HEADER_BYTES, sequence: 0 },
+            Write { offset: 0, bytes: head },
+        )
+    }
+
+    /// The next frame.
+    ///
+    /// # Errors
+    /// Its size, if it would take more than a quarter of the ring: it could overwrite the last checkpoint.
+    pub(super) fn frame(&mut self, is_checkpoint: bool, body: &[u8]) -> Result<Write, usize> {
+        let is_compressed = body.len() >= COMPRESS_BYTES_MIN;
+        let mut bytes = vec![0; FRAME_HEADER_BYTES];
+        if is_compressed {
+            Compressor::default().compress(body, &mut bytes);
+        } else {
+            bytes.extend_from_slice(body);
+        }
+        let len = u32::try_from(bytes.len() - FRAME_HEADER_BYTES).ok();
+        let len = len.filter(|_| bytes.len() <= self.bytes / 4).ok_or(bytes.len())?;
+        bytes[..4].copy_from_slice(FRAME_MAGIC);
+        bytes[8..16].copy_from_slice(&self.sequence.to_le_bytes());
+        bytes[16] = u8::from(is_checkpoint) * CHECKPOINT + u8::from(is_compressed) * COMPRESSED;
+        bytes[17..FRAME_HEADER_BYTES].copy_from_slice(&len.to_le_bytes());
+        let checksum = checksum(self.id, &bytes[8..]);
+        bytes[4..8].copy_from_slice(&checksum);
+        if self.offset + bytes.len() > self.bytes {
+            self.offset = HEADER_BYTES;
+        }
+        let offset = self.offset as u64;
+        (self.offset, self.sequence) = (self.offset + bytes.len(), self.sequence + 1);
+        Ok(Write { offset, bytes })
+    }
+}
+
+/// An intact frame of a file.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Frame<'a> {
+    pub(super) sequence: u64,
+    flags: u8,
+    body: &'a [u8],
+}
+
+impl<'a> Frame<'a> {
+    /// The frame with which `bytes` begin.
+    fn at(bytes: &'a [u8], id: u64) -> Option<Self> {
+        let (crc, rest) = bytes.strip_prefix(FRAME_MAGIC)?.split_first_chunk::<4>()?;
+        let (sequence, tail) = rest.split_first_chunk()?;
+        let (&flags, tail) = tail.split_first()?;
+        let (len, tail) = tail.split_first_chunk()?;
+        let body = tail.get(..usize::try_from(u32::from_le_bytes(*len)).ok()?)?;
+        let is_intact = checksum(id, &rest[..FRAME_HEADER_BYTES - 8 + body.len()]) == *crc;
+        is_intact.then_some(Self { sequence: u64::from_le_bytes(*sequence), flags, body })
+    }
+
+    pub(super) fn is_checkpoint(&self) -> bool {
+        self.flags & CHECKPOINT != 0
+    }
+
+    pub(super) fn body(&self) -> Result<Vec<u8>, RecordingError> {
+        if self.flags & COMPRESSED == 0 {
+            return Ok(self.body.to_vec());
+        }
+        let mut body = Vec::new();
+        let inflated = Decompressor::default().decompress(self.body, BODY_BYTES_MAX, &mut body);
+        inflated.map(|()| body).map_err(|error| self.corrupt(error))
+    }
+
+    pub(super) fn corrupt(&self, reason: impl ToString) -> RecordingError {
+        RecordingError::Corrupt { frame: self.sequence, reason: reason.to_string() }
+    }
+}
+
+/// The header of a file, and its intact frames in the order in which they were written.
+pub(super) fn read(file: &[u8]) -> Result<(Header, Vec<Frame<'_>>), RecordingError> {
+    let (head, mut rest) = file.split_at_checked(HEADER_BYTES).ok_or(RecordingError::Header)?;
+    let fields = || {
+        let (version, rest) = head.strip_prefix(MAGIC)?.split_first_chunk()?;
+        let (id, rest) = rest.split_first_chunk()?;
+        let (origin, rest) = rest.split_first_chunk()?;
+        let (id, origin_unix_nanos) = (u64::from_le_bytes(*id), u64::from_le_bytes(*origin));
+        Some((
+            u32::from_le_bytes(*version),
+            Header { id, origin_unix_nanos, has_secrets: *rest.first()? != 0 },
+        ))
+    };
+    let (version, header) = fields().ok_or(RecordingError::Header)?;
+    if version != VERSION {
+        return Err(RecordingError::Version(version));
+    }
+    let mut frames = Vec::new();
+    while !rest.is_empty() {
+        let frame = Frame::at(rest, header.id);
+        rest = &rest[frame.map_or(1, |frame| FRAME_HEADER_BYTES + frame.body.len())..];
+        frames.extend(frame);
+    }
+    frames.sort_by_key(|frame| frame.sequence);
+    Ok((header, frames))
+}

@@ -1,0 +1,214 @@
+//! Finds failed and reaped members again (`heal_partitions`).
+//!
+//! docs/protocol.md, "Healing". An attempt is a ping by name over a stream: one SYN while the address is unreachable, and no
+//! exchange of state with another node that has taken the address over.
+
+use core::net::SocketAddr;
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::Mutant;
+use crate::layer::{Action, SwimCx};
+use crate::pool::{NodeId, ring_position};
+use crate::serf::{Life, Serf};
+use crate::stats::bump;
+use crate::swim::Swim;
+use crate::time::{Instant, SECOND, duration_nanos, next_tick};
+use crate::timers::TimerKind;
+use crate::trace::{MemberStatus, Trace};
+
+/// Most reaped members that are remembered.
+const FORMER_MAX: usize = 128;
+/// How long a reaped member is remembered.
+const FORMER_AGE_MAX: u64 = 30 * 24 * 3_600 * SECOND;
+/// Attempts after a change. Their pauses double, up to `reconnect_interval`; the later pause is twice that.
+const EARLY_ATTEMPTS: u32 = 4;
+/// Members that make the early attempts for each failure or return.
+const EARLY_SEEKERS: usize = 64;
+/// Up to so many live members share the targets by rank. In a larger cluster random choices cover them.
+const RANKED_MAX: usize = 64;
+/// If there are not enough members for both, every so many periods go to the reaped instead of the failed.
+const FORMER_EVERY: u64 = 4;
+
+/// A member that was reaped while it was failed.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Former {
+    node: NodeId,
+    addr: SocketAddr,
+    reaped: Instant,
+}
+
+/// The search for absent members.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Heal {
+    /// Oldest first.
+    former: VecDeque<Former>,
+    /// Early attempts that are left.
+    early: u32,
+    /// Failures and returns since the early attempts began.
+    changes: usize,
+    /// The last change. The members of one side see it at about the same time, and count periods from it.
+    changed: Instant,
+    last_failed: Option<NodeId>,
+    /// No ping of an absent member starts an attempt before this time.
+    quiet_until: Instant,
+}
+
+impl Serf {
+    /// A member has failed, or an absent one has returned: the back-off starts anew.
+    pub(super) fn restart_healing(&mut self, failed: Option<NodeId>, cx: &mut SwimCx<'_>) {
+        let interval = duration_nanos(cx.config.reconnect_interval);
+        if interval == 0 || !cx.config.rules().heal_partitions {
+            return;
+        }
+        let heal = self.heal.get_or_insert_default();
+        heal.changes = if heal.early == 0 { 1 } else { heal.changes + 1 };
+        heal.last_failed = failed.or(heal.last_failed);
+        heal.changed = cx.now;
+        if core::mem::replace(&mut heal.early, EARLY_ATTEMPTS) < EARLY_ATTEMPTS {
+            let next = cx.now.plus_nanos(cx.rng.stagger(early_pause(interval, EARLY_ATTEMPTS)));
+            if !cx.timers.is_due(TimerKind::Reconnect, next) {
+                cx.timers.set(TimerKind::Reconnect, next);
+            }
+        }
+    }
+
+    /// A failed member is about to be reaped.
+    pub(super) fn remember_former(&mut self, node: NodeId, swim: &Swim, cx: &SwimCx<'_>) {
+        let Some((heal, record)) = self.heal.as_mut().zip(swim.record(node)) else { return };
+        if heal.former.len() == FORMER_MAX {
+            heal.former.pop_front();
+        }
+        let addr = cx.pool.profile(record.profile).socket_addr();
+        heal.former.push_back(Former { node, addr, reaped: cx.now });
+    }
+
+    /// Stops looking for a reaped member. Returns whether it was looked for.
+    pub(super) fn forget_former(&mut self, node: NodeId) -> bool {
+        let Some(heal) = &mut self.heal else { return false };
+        let place = heal.former.iter().position(|former| former.node == node);
+        place.and_then(|place| heal.former.remove(place)).is_some()
+    }
+
+    /// Whether any member has failed since the start, with healing on.
+    pub(crate) fn is_healing(&self) -> bool {
+        self.heal.is_some()
+    }
+
+    /// The address of a member that is failed, or was reaped as such.
+    pub(crate) fn absent_at(
+        &self,
+        node: NodeId,
+        swim: &Swim,
+        cx: &SwimCx<'_>,
+    ) -> Option<SocketAddr> {
+        let heal = self.heal.as_ref().filter(|_| self.life == Life::Alive)?;
+        match swim.record(node) {
+            Some(record) => (record.status == MemberStatus::Failed)
+                .then(|| cx.pool.profile(record.profile).socket_addr()),
+            None => heal.former.iter().find(|former| former.node == node).map(|it| it.addr),
+        }
+    }
+
+    /// `node` has pinged this one. If it is absent, the path to it may work again.
+    pub(crate) fn on_pinged_by(&mut self, node: NodeId, swim: &Swim, cx: &mut SwimCx<'_>) {
+        let is_absent = self.absent_at(node, swim, cx).is_some();
+        if let Some(heal) = self.heal.as_mut().filter(|it| is_absent && it.quiet_until <= cx.now) {
+            heal.quiet_until = cx.now.plus_nanos(SECOND);
+            self.seek(node, swim, cx);
+        }
+    }
+
+    /// The timer of the next attempt.
+    pub(super) fn on_heal_timer(&mut self, swim: &Swim, cx: &mut SwimCx<'_>) {
+        cx.timers.clear(TimerKind::Reconnect);
+        let Some(heal) = &mut self.heal else { return };
+        heal.former.retain(|former| cx.now.nanos_since(former.reaped) <= FORMER_AGE_MAX);
+        let is_over = heal.former.is_empty() && self.departed.failed_len() == 0;
+        if is_over || self.life != Life::Alive {
+            self.heal = None;
+            return;
+        }
+        let interval = duration_nanos(cx.config.reconnect_interval);
+        let is_early = heal.early > 0;
+        heal.early = heal.early.saturating_sub(1);
+        let next = match heal.early {
+            0 => next_tick(cx.now, 2 * interval, self.reconnect_phase.wrapping_mul(2)),
+            left => cx.now.plus_nanos(early_pause(interval, left)),
+        };
+        cx.timers.set(TimerKind::Reconnect, next);
+        let target = if is_early { self.early_target(swim, cx) } else { self.target(swim, cx) };
+        if let Some(node) = target {
+            self.seek(node, swim, cx);
+        }
+    }
+
+    fn early_target(&self, swim: &Swim, cx: &mut SwimCx<'_>) -> Option<NodeId> {
+        let heal = self.heal.as_ref()?;
+        if cx.rng.index(swim.alive_len().max(1)) >= heal.changes.saturating_mul(EARLY_SEEKERS) {
+            return None;
+        }
+        let last = heal.last_failed.filter(|node| self.absent_at(*node, swim, cx).is_some());
+        if last.is_some() && heal.early % 2 == 1 {
+            return last;
+        }
+        let index = cx.rng.index(self.departed.failed_len() + heal.former.len());
+        self.absent().nth(index)
+    }
+
+    /// Shares the absent members among the live ones, so that each is tried once per period if there are enough of those.
+    fn target(&self, swim: &Swim, cx: &mut SwimCx<'_>) -> Option<NodeId> {
+        let (heal, failed, alive) =
+            (self.heal.as_ref()?, self.departed.failed_len(), swim.alive_len());
+        let all = failed + heal.former.len();
+        // The rest keeps the cluster below one attempt per member and period, the early attempts included.
+        let seekers = all.min((3 * alive + 2) / 4);
+        let position = |id: NodeId| ring_position(cx.pool.name(id));
+        let (rank, period) = if alive > RANKED_MAX {
+            (cx.rng.index(alive), u64::from(cx.rng.next_u32()))
+        } else {
+            let is_before = |id| position(id) < position(swim.me());
+            let live = swim.records().filter(|(_, record)| record.status == MemberStatus::Alive);
+            let period = 2 * duration_nanos(cx.config.reconnect_interval);
+            (
+                live.filter(|(id, _)| is_before(*id)).count(),
+                cx.now.nanos_since(heal.changed) / period,
+            )
+        };
+        if rank >= seekers {
+            return None;
+        }
+        // A recent failure is more likely to be a partition than a member that was reaped long ago.
+        let (skipped, among, seekers, rank) = match seekers.checked_sub(failed) {
+            Some(0) | None if all > failed && period % FORMER_EVERY == FORMER_EVERY - 1 => {
+                (failed, all - failed, seekers, rank)
+            }
+            Some(spare) if rank >= failed => (failed, all - failed, spare, rank - failed),
+            _ => (0, failed, seekers.min(failed), rank),
+        };
+        let mut targets: Vec<NodeId> = self.absent().skip(skipped).take(among).collect();
+        targets.sort_by_cached_key(|id| position(*id));
+        let index = (period * seekers as u64 + rank as u64) % among as u64;
+        targets.get(usize::try_from(index).ok()?).copied()
+    }
+
+    /// The failed members, then the reaped ones.
+    fn absent(&self) -> impl Iterator<Item = NodeId> {
+        let former = self.heal.iter().flat_map(|heal| &heal.former);
+        self.departed.failed().chain(former.map(|former| former.node))
+    }
+
+    fn seek(&self, node: NodeId, swim: &Swim, cx: &mut SwimCx<'_>) {
+        let is_planted = cx.config.is_mutant(Mutant::ReconnectNever);
+        let Some(to) = self.absent_at(node, swim, cx).filter(|_| !is_planted) else { return };
+        bump(&mut cx.stats.reconnects);
+        cx.trace(Trace::Reconnecting { subject: node, to });
+        cx.actions.push(Action::Seek { node, to });
+    }
+}
+
+/// The pause before an early attempt, when `left` of them are left.
+fn early_pause(interval: u64, left: u32) -> u64 {
+    (interval >> left.saturating_sub(1)).max(1)
+}

@@ -1,0 +1,267 @@
+//! What a node has seen of the members that gave it trouble, within bounds.
+
+use core::net::SocketAddr;
+use std::collections::{BTreeMap, VecDeque};
+
+use super::View;
+use crate::io::{Outbox, Stored};
+use crate::node::Node;
+use crate::note::{Note, StreamPing};
+use crate::pool::{NodeId, Pool};
+use crate::time::{Instant, duration_nanos};
+use crate::trace::{Accusation, Cause, MemberState, MemberStatus, ProbeOutcome, Trace};
+
+/// Most members with evidence.
+const MEMBERS_MAX: usize = 256;
+/// Most entries for one member.
+const ENTRIES_MAX: usize = 48;
+/// Most unanswered pings whose late ack is recognized, and most addresses whose undecryptable datagrams are counted.
+const PENDING_MAX: usize = 64;
+
+/// Where an input came from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Source {
+    /// A timer or a command.
+    Own,
+    /// A datagram from this address.
+    Datagram(SocketAddr),
+    /// A stream with this address.
+    Stream(SocketAddr),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum What {
+    /// The view with which a replay begins.
+    Held,
+    Edge {
+        to: Option<MemberState>,
+        incarnation: u32,
+        cause: Cause,
+    },
+    /// The timer of a suspicion was set or moved.
+    Timer {
+        count: (u32, u32),
+        deadline: Instant,
+    },
+    Status(Option<MemberStatus>),
+    Refuted {
+        accusation: Accusation,
+        accuser: Option<NodeId>,
+        incarnation: u32,
+    },
+    /// A probe that was not acked directly and in time.
+    Probe(ProbeOutcome),
+    Verifying,
+    Deferred {
+        accuser: Option<NodeId>,
+    },
+    /// An ack came so many nanoseconds after its ping; `is_late`: after a whole probe interval.
+    Acked {
+        after: u64,
+        is_late: bool,
+    },
+    StreamPinged(StreamPing),
+    /// The observer handled its timers so many nanoseconds late.
+    Stalled(u64),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Entry {
+    pub(super) at: Instant,
+    pub(super) source: Source,
+    pub(super) what: What,
+    /// The view of the member after the input.
+    pub(super) view: View,
+    /// How often it has happened again, and when last.
+    pub(super) repeats: u32,
+    pub(super) last: Instant,
+}
+
+/// The evidence behind one node's verdicts: the last 48 observations each of up to 256 members. A cluster without trouble
+/// leaves none.
+#[derive(Debug, Default)]
+pub struct Evidence {
+    /// Keep everything, first contacts included.
+    is_unbounded: bool,
+    pub(super) members: BTreeMap<NodeId, VecDeque<Entry>>,
+    /// Pings without an ack: sequence number, member, time.
+    unanswered: VecDeque<(u32, NodeId, Instant)>,
+    /// By sender: how many datagrams no key decrypted, and when the last one came.
+    pub(super) undecryptable: VecDeque<(SocketAddr, u64, Instant)>,
+    probe_started: Instant,
+    /// The node's deadline after the last input.
+    deadline: Option<Instant>,
+}
+
+impl Evidence {
+    /// No evidence yet.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// For a replay, which its file bounds.
+    pub(crate) fn unbounded() -> Self {
+        Self { is_unbounded: true, ..Self::default() }
+    }
+
+    /// A replay continues at a checkpoint: notes the views that the evidence does not lead to.
+    pub(crate) fn resume(&mut self, node: &Node, pool: &Pool) {
+        self.deadline = node.deadline().map(|(at, _)| at);
+        for member in node.members(pool).filter(|member| member.id != node.id()) {
+            let known = self.members.get(&member.id).and_then(VecDeque::back);
+            if known.is_none_or(|entry| entry.view != view(node, member.id)) {
+                self.add(node, member.id, Source::Own, What::Held);
+            }
+        }
+    }
+
+    /// Takes in the input that `node` has just handled, before `out` is drained. That needs `Options::trace` and
+    /// [`Outbox::listen`].
+    pub fn observe(&mut self, node: &Node, source: Source, out: &Outbox) {
+        let due = core::mem::replace(&mut self.deadline, node.deadline().map(|(at, _)| at));
+        let late = due.map_or(0, |due| node.now().nanos_since(due));
+        if late > duration_nanos(node.config().probe_timeout) {
+            self.add(node, node.id(), Source::Own, What::Stalled(late));
+        }
+        for effect in out.effects() {
+            if let Stored::Trace(trace) = effect
+                && let Some((member, what)) = self.of_trace(trace, node)
+            {
+                self.add(node, member, source, what);
+            }
+        }
+        for note in out.notes() {
+            if let Some((member, what)) = self.of_note(note, source, node) {
+                self.add(node, member, source, what);
+            }
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most traces say nothing about a verdict")]
+    fn of_trace(&mut self, trace: &Trace, node: &Node) -> Option<(NodeId, What)> {
+        Some(match *trace {
+            Trace::Edge { cause: Cause::Reap, .. } => return None,
+            Trace::Edge { subject, from: None, .. }
+                if !self.is_unbounded && !self.members.contains_key(&subject) =>
+            {
+                return None;
+            }
+            Trace::Edge { subject, to, incarnation, cause, .. } => {
+                (subject, What::Edge { to, incarnation, cause })
+            }
+            Trace::Suspicion { subject, confirmations, confirmations_max, deadline } => {
+                (subject, What::Timer { count: (confirmations, confirmations_max), deadline })
+            }
+            // The other changes of the status follow from an edge.
+            Trace::Status { subject, from, to, .. } => {
+                use MemberStatus::{Alive, Failed, Leaving, Left};
+                let is_own_step = matches!(
+                    (from, to),
+                    (_, Some(Leaving) | None)
+                        | (Some(Leaving), Some(Alive))
+                        | (Some(Failed), Some(Left))
+                        | (None, Some(Failed))
+                );
+                is_own_step.then_some((subject, What::Status(to)))?
+            }
+            Trace::Refuted { accusation, from: accuser, incarnation, .. } => {
+                (node.id(), What::Refuted { accusation, accuser, incarnation })
+            }
+            Trace::ProbeStarted { .. } => {
+                self.probe_started = node.now();
+                return None;
+            }
+            Trace::ProbeEnded { outcome: ProbeOutcome::Direct { .. }, .. } => return None,
+            Trace::ProbeEnded { target, seq_no, outcome } => {
+                if matches!(outcome, ProbeOutcome::Failed { .. }) {
+                    push_bounded(&mut self.unanswered, (seq_no, target, self.probe_started));
+                }
+                (target, What::Probe(outcome))
+            }
+            _ => return None,
+        })
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most notes say nothing about a verdict")]
+    fn of_note(&mut self, note: &Note, source: Source, node: &Node) -> Option<(NodeId, What)> {
+        let now = node.now();
+        Some(match *note {
+            Note::Verifying { node, seq_no } => {
+                push_bounded(&mut self.unanswered, (seq_no, node, now));
+                (node, What::Verifying)
+            }
+            Note::DeathDeferred { node, from } => (node, What::Deferred { accuser: from }),
+            Note::Acked { seq_no } => {
+                let place = self.unanswered.iter().position(|ping| ping.0 == seq_no)?;
+                let (_, member, sent) = self.unanswered.remove(place)?;
+                // An ack that has waited for this node says nothing about its sender.
+                let is_late =
+                    now > sent + node.config().probe_interval && !self.has_stalled(node.id(), sent);
+                (member, What::Acked { after: now.nanos_since(sent), is_late })
+            }
+            // The outcome of the probe tells that.
+            Note::StreamPinged { node: member, outcome: StreamPing::Acked }
+                if !matches!(view(node, member), View::Failed | View::Unknown) =>
+            {
+                return None;
+            }
+            Note::StreamPinged { node, outcome } => (node, What::StreamPinged(outcome)),
+            Note::Undecryptable => {
+                let Source::Datagram(from) = source else { return None };
+                match self.undecryptable.iter_mut().find(|sender| sender.0 == from) {
+                    Some(sender) => *sender = (from, sender.1 + 1, now),
+                    None => push_bounded(&mut self.undecryptable, (from, 1, now)),
+                }
+                return None;
+            }
+            _ => return None,
+        })
+    }
+
+    fn has_stalled(&self, me: NodeId, since: Instant) -> bool {
+        let mut own = self.members.get(&me).into_iter().flatten();
+        own.any(|entry| matches!(entry.what, What::Stalled(_)) && entry.at >= since)
+    }
+
+    fn add(&mut self, node: &Node, member: NodeId, source: Source, what: What) {
+        if !self.is_unbounded
+            && self.members.len() >= MEMBERS_MAX
+            && !self.members.contains_key(&member)
+        {
+            // Members with a verdict outlast those that only lost a packet.
+            let worth = |entries: &VecDeque<Entry>| {
+                (entries.iter().any(|it| it.view.is_against()), entries.back().map(|it| it.last))
+            };
+            let others = self.members.iter().filter(|(id, _)| **id != node.id());
+            if let Some((&least, _)) = others.min_by_key(|(_, entries)| worth(entries)) {
+                self.members.remove(&least);
+            }
+        }
+        let (at, view) = (node.now(), view(node, member));
+        let entries = self.members.entry(member).or_default();
+        // Attempts to reach an absent member go on for days, and must not displace the verdict.
+        let repeats = |what: &What| matches!(what, What::StreamPinged(_) | What::Probe(_));
+        let mut recent =
+            entries.iter_mut().rev().take_while(|it| repeats(&it.what) && it.view == view);
+        if let Some(same) = recent.find(|entry| entry.what == what) {
+            (same.repeats, same.last) = (same.repeats.saturating_add(1), at);
+            return;
+        }
+        if !self.is_unbounded && entries.len() == ENTRIES_MAX {
+            entries.pop_front();
+        }
+        entries.push_back(Entry { at, source, what, view, repeats: 0, last: at });
+    }
+}
+
+pub(super) fn view(node: &Node, member: NodeId) -> View {
+    View::of(node.member_status(member), node.member_state(member))
+}
+
+fn push_bounded<T>(list: &mut VecDeque<T>, item: T) {
+    if list.len() == PENDING_MAX {
+        list.pop_front();
+    }
+    list.push_back(item);
+}

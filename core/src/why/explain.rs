@@ -1,0 +1,297 @@
+//! Puts evidence into words.
+
+use core::net::SocketAddr;
+use core::ops::Range;
+
+use super::evidence::{Entry, Evidence, Source, What, view};
+use super::{Diagnosis, Explanation, Line, View, phrase};
+use crate::node::Node;
+use crate::note::StreamPing;
+use crate::pool::{NodeId, Pool};
+use crate::time::{Instant, MILLISECOND, SECOND};
+use crate::trace::{Cause, MemberState, ProbeOutcome};
+
+/// Trouble that is closer than this to a verdict belongs to it.
+const EPISODE_MARGIN: u64 = 10 * SECOND;
+
+/// One piece of evidence.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Observation {
+    /// When.
+    pub at: Instant,
+    /// About whom.
+    pub subject: NodeId,
+    /// The observer's view of the subject afterwards.
+    pub view: View,
+    /// A sentence without its first word, the name of the observer.
+    pub text: String,
+}
+
+struct Writer<'a> {
+    node: &'a Node,
+    pool: &'a Pool,
+    clock: &'a dyn Fn(Instant) -> String,
+}
+
+impl Evidence {
+    /// Explains the latest verdict of `node` about the member `name`, or later trouble with it. `clock` formats times. `None`: the
+    /// node has never heard of that name.
+    #[must_use]
+    pub fn explain(
+        &self,
+        node: &Node,
+        pool: &Pool,
+        name: &str,
+        clock: &dyn Fn(Instant) -> String,
+    ) -> Option<Explanation> {
+        let (subject, observer) = (pool.find(name)?, pool.name(node.id()));
+        let of = |id| self.members.get(&id).into_iter().flatten().copied();
+        let entries: Vec<Entry> = of(subject).collect();
+        let range = if subject == node.id() { 0..entries.len() } else { latest_episode(&entries) };
+        let episode = &entries[range.clone()];
+        let start = episode.first().map_or(node.now(), |entry| entry.at);
+        let end = episode.iter().map(|entry| entry.last).max().unwrap_or(start);
+        let is_during = |at: Instant| {
+            at.plus_nanos(EPISODE_MARGIN) >= start && at <= end.plus_nanos(EPISODE_MARGIN)
+        };
+        let mut stalls =
+            of(node.id()).filter(|it| matches!(it.what, What::Stalled(_)) && is_during(it.at));
+        let stall = stalls.next_back().filter(|_| !episode.is_empty());
+        let addr = node.member(subject, pool).map(|member| member.profile.socket_addr());
+        let undecryptable = self
+            .undecryptable
+            .iter()
+            .find(|it| Some(it.0) == addr && it.2.plus_nanos(EPISODE_MARGIN) >= start);
+        let writer = Writer { node, pool, clock };
+        let mut lines: Vec<_> =
+            writer.observations(subject, episode).into_iter().map(|it| (it.at, it.text)).collect();
+        lines.extend(
+            stall
+                .filter(|_| subject != node.id())
+                .map(|it| (it.at, writer.words(subject, &it, None))),
+        );
+        lines.extend(undecryptable.map(|(_, count, at)| {
+            (*at, format!("cannot decrypt the datagrams of {name}: {count} so far"))
+        }));
+        lines.sort_by_key(|(at, _)| *at);
+        let is_accused = episode.iter().any(|it| matches!(it.what, What::Refuted { .. }));
+        let cause = match (subject == node.id(), stall.is_some()) {
+            (true, true) => Diagnosis::ObserverPaused,
+            (true, false) if is_accused => Diagnosis::Hearsay,
+            (_, is_stalled) => Diagnosis::of(episode, is_stalled, undecryptable.is_some()),
+        };
+        let changes = changes(&entries);
+        Some(Explanation {
+            observer: observer.to_owned(),
+            subject: name.to_owned(),
+            view: view(node, subject),
+            cause,
+            summary: cause.summary(observer, name),
+            explained: changes
+                .iter()
+                .rposition(|it| range.contains(it) && entries[*it].view.is_against()),
+            changes: changes
+                .iter()
+                .map(|it| Line {
+                    time: clock(entries[*it].at),
+                    text: entries[*it].view.as_str().to_owned(),
+                })
+                .collect(),
+            evidence: lines
+                .into_iter()
+                .map(|(at, text)| Line { time: clock(at), text: format!("{observer} {text}") })
+                .collect(),
+        })
+    }
+
+    /// All evidence, oldest first.
+    #[must_use]
+    pub fn observations(
+        &self,
+        node: &Node,
+        pool: &Pool,
+        clock: &dyn Fn(Instant) -> String,
+    ) -> Vec<Observation> {
+        let (writer, mut all) = (Writer { node, pool, clock }, Vec::new());
+        for (subject, entries) in &self.members {
+            all.extend(writer.observations(*subject, &entries.iter().copied().collect::<Vec<_>>()));
+        }
+        all.sort_by_key(|observation| observation.at);
+        all
+    }
+}
+
+/// The indexes of the entries that change the view.
+fn changes(entries: &[Entry]) -> Vec<usize> {
+    let before = |index: usize| index.checked_sub(1).map_or(View::Alive, |it| entries[it].view);
+    (0..entries.len()).filter(|it| entries[*it].view != before(*it)).collect()
+}
+
+/// The entries of the latest verdict, from the trouble before it to the return of the member. A failure takes precedence over
+/// the refuted suspicions that follow a return. Probes that succeed only over TCP are a later episode of their own.
+fn latest_episode(entries: &[Entry]) -> Range<usize> {
+    let is_against = |entry: &Entry| entry.view.is_against();
+    let Some(mut last) = entries.iter().rposition(is_against) else { return 0..entries.len() };
+    let is_recent_failure = |it: &Entry| {
+        it.view == View::Failed && it.last.plus_nanos(6 * EPISODE_MARGIN) >= entries[last].at
+    };
+    if entries[last].view == View::Suspect && last + 1 < entries.len() {
+        last = entries[..last].iter().rposition(is_recent_failure).unwrap_or(last);
+    }
+    let returned = entries.get(last + 1).map_or(Instant::MAX, |entry| entry.at);
+    let is_later = |it: &Entry| {
+        it.what == What::Probe(ProbeOutcome::Stream)
+            && it.last > returned.plus_nanos(EPISODE_MARGIN)
+    };
+    if let Some(later) = entries[last..]
+        .iter()
+        .position(is_later)
+        .filter(|it| !entries[last + it..].iter().any(is_against))
+    {
+        return last + later..entries.len();
+    }
+    let first = entries[..last].iter().rposition(|it| !is_against(it)).map_or(0, |it| it + 1);
+    let is_prelude = |it: &&Entry| {
+        matches!(it.what, What::Probe(_) | What::StreamPinged(_))
+            && it.at.plus_nanos(EPISODE_MARGIN) >= entries[first].at
+    };
+    // The late ack of a paused member may follow its refutation.
+    let is_postlude = |it: &&Entry| matches!(it.what, What::Acked { .. } | What::StreamPinged(_));
+    let after = entries.iter().skip(last + 2).take_while(is_postlude).count();
+    first - entries[..first].iter().rev().take_while(is_prelude).count()
+        ..entries.len().min(last + 2 + after)
+}
+
+impl Writer<'_> {
+    fn observations(&self, subject: NodeId, entries: &[Entry]) -> Vec<Observation> {
+        let (mut all, mut confirmations) = (Vec::<Observation>::new(), None);
+        for entry in entries {
+            let text = self.words(subject, entry, confirmations);
+            match (entry.what, all.last_mut()) {
+                // The first timer completes the sentence of its suspicion.
+                (What::Timer { count: (0, most), deadline }, Some(edge))
+                    if confirmations.is_none() =>
+                {
+                    edge.text.push_str(&phrase::timer(most, &(self.clock)(deadline)));
+                }
+                _ => all.push(Observation { at: entry.at, subject, view: entry.view, text }),
+            }
+            if let What::Timer { count, .. } = entry.what {
+                confirmations = Some(count.0);
+            } else if let What::Edge { .. } = entry.what {
+                confirmations = None;
+            }
+        }
+        all
+    }
+
+    /// The member at an address. A stream that a member has opened comes from any port.
+    fn name_at(&self, addr: SocketAddr) -> String {
+        let at_ip = self.node.members(self.pool).filter(|it| it.profile.addr.ip() == addr.ip());
+        let at_ip: Vec<_> = at_ip.collect();
+        match (at_ip.iter().find(|it| it.profile.port == addr.port()), &at_ip[..]) {
+            (Some(member), _) | (None, [member]) => member.name.to_owned(),
+            (None, _) => addr.to_string(),
+        }
+    }
+
+    fn told(&self, source: Source, what: &str) -> String {
+        match source {
+            Source::Datagram(from) => format!("hears from {} that {what}", self.name_at(from)),
+            Source::Stream(peer) => {
+                format!("learns from {} by push/pull that {what}", self.name_at(peer))
+            }
+            Source::Own => format!("notes that {what}"),
+        }
+    }
+
+    /// `confirmations`: those of the running suspicion before this entry.
+    fn words(&self, subject: NodeId, entry: &Entry, confirmations: Option<u32>) -> String {
+        let (name, source) = (self.pool.name(subject), entry.source);
+        let named = |id: Option<NodeId>| id.map(|id| self.pool.name(id));
+        let text = match entry.what {
+            What::Held => format!("sees {name} as {} at a checkpoint", entry.view.as_str()),
+            What::Edge { cause: Cause::Probe { .. }, incarnation, .. } => {
+                format!("suspects {name}, incarnation {incarnation}")
+            }
+            What::Edge { cause: Cause::SuspicionTimer, .. } => {
+                format!("declares {name} dead: its suspicion expired")
+            }
+            What::Edge { to, incarnation, cause } => {
+                let accuser = if let Cause::Gossip { from } = cause { named(from) } else { None };
+                let accuser = accuser.filter(|_| to != Some(MemberState::Left));
+                self.told(source, &format!("{name} {}", phrase::claim(to, incarnation, accuser)))
+            }
+            What::Timer { count, deadline } => {
+                let deadline = (deadline > entry.at).then(|| (self.clock)(deadline));
+                let confirmation = phrase::confirmation(count, deadline.as_deref());
+                match source {
+                    _ if count.0 <= confirmations.unwrap_or(0) => {
+                        phrase::rescheduled(name, deadline.as_deref())
+                    }
+                    Source::Own => format!("suspects {name} by its own probe too, {confirmation}"),
+                    Source::Datagram(_) | Source::Stream(_) => self
+                        .told(source, &format!("another node suspects {name} too, {confirmation}")),
+                }
+            }
+            What::Status(None) => format!("reaps {name}"),
+            What::Status(Some(status)) => {
+                self.told(source, &format!("{name} {}", phrase::status(status)))
+            }
+            What::Refuted { accusation, accuser, incarnation } => {
+                self.told(source, &phrase::refutation(accusation, named(accuser), incarnation))
+            }
+            What::Probe(ProbeOutcome::Failed { nacks_expected, nacks_received }) => {
+                format!(
+                    "probes {name} and fails: {}",
+                    phrase::probe_failure(nacks_expected, nacks_received)
+                )
+            }
+            What::Probe(ProbeOutcome::Stream) => format!(
+                "probes {name}: no ack over UDP, directly or through relays, but one over TCP"
+            ),
+            What::Probe(ProbeOutcome::Late | ProbeOutcome::Direct { .. }) => {
+                format!("probes {name}: the ack comes late, or through a relay")
+            }
+            What::Verifying => format!("pings {name} to verify the suspicion"),
+            What::Deferred { accuser } => {
+                let accuser = named(accuser).unwrap_or("another node");
+                self.told(
+                    source,
+                    &format!("{accuser} has declared {name} dead, and waits for its own ping"),
+                )
+            }
+            What::Acked { after, .. } => {
+                format!("receives the ack of {name} after {}", span(after))
+            }
+            What::StreamPinged(outcome) => {
+                format!("pings {name} over TCP: {}", stream_words(outcome))
+            }
+            What::Stalled(late) => format!("handles its timers {} late", span(late)),
+        };
+        match entry.repeats {
+            0 => text,
+            repeats => format!(
+                "{text} ({} times, until {})",
+                u64::from(repeats) + 1,
+                (self.clock)(entry.last)
+            ),
+        }
+    }
+}
+
+fn span(nanos: u64) -> String {
+    format!("{}.{:03} s", nanos / SECOND, nanos % SECOND / MILLISECOND)
+}
+
+const fn stream_words(outcome: StreamPing) -> &'static str {
+    match outcome {
+        StreamPing::Acked => "it answers",
+        StreamPing::Unreachable => "no connection",
+        StreamPing::Refused => "connection refused",
+        StreamPing::Silent => "its host accepts the connection, and no ack follows",
+        StreamPing::Closed => "the connection is closed without an ack",
+        StreamPing::WrongKey => "one side cannot decrypt the other",
+    }
+}

@@ -1,0 +1,125 @@
+//! Why a node holds its view of a member.
+//!
+//! An agent passes the effects of every input to its [`Evidence`], and asks that for an [`Explanation`]. The simulator knows
+//! every node and packet, and so has longer chains of causes; both use the same [`phrase`]s and [`layout`].
+
+mod diagnosis;
+mod evidence;
+mod explain;
+pub mod phrase;
+
+use serde::{Deserialize, Serialize};
+
+pub use diagnosis::Diagnosis;
+pub use evidence::{Evidence, Source};
+pub use explain::Observation;
+
+use crate::text::shown;
+use crate::trace::{MemberState, MemberStatus};
+
+/// A node's view of a member.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum View {
+    /// No record.
+    Unknown,
+    /// It answers.
+    Alive,
+    /// It is suspected.
+    Suspect,
+    /// It was declared dead.
+    Failed,
+    /// It has announced its leave.
+    Leaving,
+    /// It has left, or was forced out.
+    Left,
+}
+
+impl View {
+    /// The view that a Serf status and a SWIM state make together.
+    #[must_use]
+    pub const fn of(status: Option<MemberStatus>, state: Option<MemberState>) -> Self {
+        match (status, state) {
+            (Some(MemberStatus::Left), _) | (None, Some(MemberState::Left)) => Self::Left,
+            (Some(MemberStatus::Failed), _) | (None, Some(MemberState::Dead)) => Self::Failed,
+            (_, Some(MemberState::Suspect)) => Self::Suspect,
+            (Some(MemberStatus::Leaving), _) => Self::Leaving,
+            (Some(MemberStatus::Alive), _) | (None, Some(MemberState::Alive)) => Self::Alive,
+            (None, None) => Self::Unknown,
+        }
+    }
+
+    /// Its name in output.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        ["unknown", "alive", "suspect", "failed", "leaving", "left"][self as usize]
+    }
+
+    /// Whether it is a verdict against the member.
+    const fn is_against(self) -> bool {
+        !matches!(self, Self::Unknown | Self::Alive)
+    }
+}
+
+/// Something that happened, or a view, with its time.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Line {
+    /// When, as it is shown.
+    pub time: String,
+    /// What.
+    pub text: String,
+}
+
+/// A node's view of one member, and the evidence for it. Its JSON form is the output of `why -format=json`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Explanation {
+    /// The node.
+    pub observer: String,
+    /// The member.
+    pub subject: String,
+    /// The current view.
+    pub view: View,
+    /// The most likely cause of the latest verdict or trouble.
+    pub cause: Diagnosis,
+    /// That cause as a sentence.
+    pub summary: String,
+    /// The changes of the view that are remembered, oldest first.
+    pub changes: Vec<Line>,
+    /// Index of the change that is explained.
+    pub explained: Option<usize>,
+    /// The evidence, oldest first.
+    pub evidence: Vec<Line>,
+}
+
+impl Explanation {
+    /// The text for a terminal.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let text =
+            layout((&self.observer, &self.subject), &self.changes, self.explained, &self.evidence);
+        let gap = if self.evidence.is_empty() { "" } else { "\n" };
+        let (subject, summary) = (shown(&self.subject, ""), shown(&self.summary, ""));
+        format!("{text}{gap}{subject} is {} now. {summary}\n", self.view.as_str())
+    }
+}
+
+/// The views that an observer had of a subject, with a mark at the one that is explained, and then the causes of that.
+#[must_use]
+pub fn layout(
+    (observer, subject): (&str, &str),
+    changes: &[Line],
+    explained: Option<usize>,
+    causes: &[Line],
+) -> String {
+    let row = |line: &Line, mark: &str| {
+        format!("  {:>10}  {}{mark}\n", shown(&line.time, ""), shown(&line.text, ""))
+    };
+    let mut text = format!("{}’s view of {}:\n", shown(observer, ""), shown(subject, ""));
+    for (index, change) in changes.iter().enumerate() {
+        text.push_str(&row(change, if Some(index) == explained { "   <- why?" } else { "" }));
+    }
+    text.push('\n');
+    text.extend(causes.iter().map(|line| row(line, "")));
+    text
+}

@@ -1,0 +1,34 @@
+//! `sim replay` of a flight recording that a real agent has written.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::files::{folder, refused, sim, stored, text};
+
+#[test]
+fn a_recording_of_format_1_replays_and_makes_a_report() {
+    let (dir, file) = (folder("flight"), stored("recording-1.flight"));
+    let output = sim(&dir, &["replay", file.to_str().expect("UTF-8"), "--out", "out"]);
+    let said = text(&output.stdout);
+    assert!(output.status.success() && said.contains("no divergence"), "{said}");
+    let summary = fs::read(dir.join("out/recording-1/replay.json")).expect("a summary");
+    let summary: Value = serde_json::from_slice(&summary).expect("JSON");
+    let members = summary["members"].as_array().expect("a list");
+    let paused = members.iter().find(|it| it["subject"] == "web3").expect("web3");
+    assert_eq!((&summary["format"], &paused["cause"]), (&1.into(), &"process_paused".into()));
+    assert!(dir.join("out/recording-1/report.html").is_file());
+    let why = text(&sim(&dir, &["why", "out/recording-1", "web1", "web3"]).stdout);
+    assert!(why.contains("failed") && why.contains("its suspicion expired"), "{why}");
+}
+
+#[test]
+fn a_recording_that_is_cut_short_or_newer_is_refused_with_the_remedy() {
+    let dir = folder("flight-bad");
+    let mut file = fs::read(stored("recording-1.flight")).expect("a recording");
+    fs::write(dir.join("short"), &file[..100]).expect("a file");
+    assert!(refused(&dir, &["replay", "short"]).contains("copy it again"));
+    file[16] = 9;
+    fs::write(dir.join("newer"), &file).expect("a file");
+    assert!(refused(&dir, &["replay", "newer"]).contains("it has format 9"));
+}

@@ -1,0 +1,90 @@
+//! Each scenario about a rule meets its expectations with the rule, and misses them without.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::files::{folder, sim, text};
+
+#[test]
+fn each_rule_has_a_scenario_that_fails_without_it() {
+    let dir = folder("rules");
+    for (scenario, seeds, rule, sets) in [
+        ("one-event", "10", "eager_gossip", &[][..]),
+        ("one-event", "100", "ring_gossip", &["config.retransmit_mult=2"]),
+        ("one-cut-off", "3", "verify_deaths", &[]),
+        ("partition-long", "1", "heal_partitions", &[]),
+        ("event-flood", "1", "pace_events", &["nodes=8", "work[0].count=1500"]),
+    ] {
+        for (is_on, code) in [(true, 0), (false, 1)] {
+            let switch = format!("config.{rule}={is_on}");
+            let mut args = vec!["run", scenario, "--seeds", seeds, "--no-report", "--set", &switch];
+            args.extend(sets.iter().flat_map(|set| ["--set", set]));
+            let output = sim(&dir, &args);
+            assert_eq!(output.status.code(), Some(code), "{switch}: {}", text(&output.stdout));
+        }
+    }
+}
+
+#[test]
+fn the_chart_shows_both_rule_sets_on_request() {
+    let dir = folder("both-rules");
+    for is_on in [true, false] {
+        let set = format!("compare_with_serf={is_on}");
+        assert!(sim(&dir, &["run", "one-event", "--seeds", "3", "--set", &set]).status.success());
+        let chart = fs::read_to_string(dir.join("reports/one-event/convergence.svg"));
+        assert_eq!(chart.expect("a chart").contains("s rules, median of 3 runs"), is_on);
+    }
+}
+
+const LARGE: &str = r#"
+title = "Push/pulls between views that differ"
+nodes = 1001
+duration = "50s"
+start = "warm"
+network = { latency = { median = "500us", p99 = "3ms" }, loss = 0.03 }
+
+[config]
+compression = false
+coordinates = false
+push_pull_interval = "5s"
+eager_gossip = false
+ring_gossip = false
+verify_deaths = false
+heal_partitions = false
+
+[[work]]
+at = "1s"
+event = "deploy"
+
+[[work]]
+at = "3s"
+set_tags = { role = "db" }
+nodes = ["host10..host12"]
+
+[[work]]
+at = "5s"
+leave = ["host20"]
+
+[[fault]]
+at = "6s"
+crash = ["host30..host32"]
+
+[[fault]]
+at = "35s"
+restart = ["host30"]
+"#;
+
+#[test]
+fn abridged_states_have_the_bytes_and_outcome_of_full_ones() {
+    let dir = folder("abridged");
+    fs::write(dir.join("large.toml"), LARGE).expect("a scenario");
+    assert!(sim(&dir, &["run", "large.toml", "--history", "0"]).status.success());
+    let summary = fs::read(dir.join("reports/large/summary.json")).expect("a summary");
+    let summary: Value = serde_json::from_slice(&summary).expect("JSON");
+    let totals =
+        ["engine_events", "datagram_bytes", "stream_bytes", "push_pulls", "intents_accepted"]
+            .map(|key| summary["runs"][0]["totals"][key].as_u64());
+    // As counted by 5d9a8cd, which sends every state in full.
+    assert_eq!(totals, [490_575, 19_169_701, 264_362_548, 3_277, 3_929].map(Some));
+}
