@@ -270,6 +270,10 @@ impl Writer<'_> {
             }
             What::Stalled(late) => format!("handles its timers {} late", span(late)),
         };
+        self.with_repeats(text, entry)
+    }
+
+    fn with_repeats(&self, text: String, entry: &Entry) -> String {
         match entry.repeats {
             0 => text,
             repeats => format!(

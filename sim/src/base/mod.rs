@@ -9,5 +9,5 @@ mod prefetch;
 
 pub use nodes::{NodeIndex, NodeSet};
 pub use number::Nanos;
-pub(crate) use number::{PPM, count, quota, seconds};
+pub(crate) use number::{PPM, count, micros_text, quota, seconds};
 pub(crate) use prefetch::{prefetch, prefetch_span};

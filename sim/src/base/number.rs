@@ -22,3 +22,9 @@ pub(crate) fn seconds(nanos: Nanos) -> f64 {
 pub(crate) fn count(items: usize) -> f64 {
     items as f64
 }
+
+/// Microseconds as `53.912 s`.
+pub(crate) fn micros_text(micros: u64) -> String {
+    let millis = micros / 1_000;
+    format!("{}.{:03} s", millis / 1_000, millis % 1_000)
+}

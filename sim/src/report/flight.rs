@@ -11,8 +11,8 @@ use super::facts::counted;
 use super::markup::Page;
 use super::{ReportError, is_ours, see};
 use crate::base::folder;
+use crate::base::micros_text;
 use crate::history::document::{self, Document};
-use crate::why::seconds;
 
 /// Name of the summary in the directory of the report.
 pub(super) const FILE: &str = "replay.json";
@@ -40,7 +40,7 @@ pub(crate) struct Summary {
 impl Summary {
     pub(crate) fn new(recording: &Recording<'_>, replayed: &Replayed, history: &Document) -> Self {
         let Replayed { node, pool, evidence, start, .. } = replayed;
-        let clock = |at: Instant| seconds(at.nanos_since(*start) / 1_000);
+        let clock = |at: Instant| micros_text(at.nanos_since(*start) / 1_000);
         let explained =
             history.names.iter().filter_map(|name| evidence.explain(node, pool, name, &clock));
         let start_unix_ms =

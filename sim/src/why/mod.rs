@@ -193,8 +193,7 @@ pub fn word(number: u8) -> &'static str {
 /// `53.912 s`.
 #[must_use]
 pub fn seconds(micros: u64) -> String {
-    let millis = micros / 1_000;
-    format!("{}.{:03} s", millis / 1_000, millis % 1_000)
+    crate::base::micros_text(micros)
 }
 
 fn milliseconds(micros: u64) -> String {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::Why;
 use crate::history::{Document, History, LIMIT};
-use crate::scenario::parse;
+use crate::scenario::{LATER_RULES, parse};
 use crate::world;
 
 const CLUSTER: &str =
@@ -12,7 +12,9 @@ const CLUSTER: &str =
 
 fn recorded(text: &str, limit: usize) -> Document {
     let text = format!("title = \"T\"\n{CLUSTER}{text}");
-    let scenario = parse(&text, Path::new("test.toml"), &[]).expect("a scenario");
+    // Without these rules a few nodes already have chains of several hops.
+    let sets = LATER_RULES.map(|rule| format!("config.{rule}=false"));
+    let scenario = parse(&text, Path::new("test.toml"), &sets).expect("a scenario");
     let history = History::new(&scenario, limit);
     world::run_recorded(&scenario, 1, Some(history), &mut |_| {}).1.expect("a history")
 }

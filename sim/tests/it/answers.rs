@@ -159,7 +159,7 @@ expect = [
 
 #[test]
 fn the_terminal_and_the_report_count_false_positives_alike() {
-    let scenario = "nodes = 20\nseeds = 2\nduration = \"60s\"\n\
+    let scenario = "nodes = 20\nseeds = 2\nduration = \"60s\"\nconfig.rules = \"serf\"\n\
                     fault = [{ at = \"5s\", for = \"25s\", partition = \"host7\" }]";
     let case = Case::new("false-positives", scenario);
     let printed = case.sim(0, "run s.toml");

@@ -141,7 +141,12 @@ fn the_lock_of_a_dead_host_moves_after_serf_health_and_the_lock_delay() {
 #[test]
 fn a_host_that_is_cut_off_is_no_healthy_observer() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/questions/one-host-cut.toml");
-    let run = record(&load(&file, &[]).expect("it is valid"), 1, None, &mut |_| ());
+    let run = record(
+        &load(&file, &["config.rules=serf".into()]).expect("it is valid"),
+        1,
+        None,
+        &mut |_| (),
+    );
     let reports = run.result.false_failures.iter().zip(&run.aftermath.told_by_sick);
     let own: Vec<_> = reports.filter(|(report, _)| report.observer == "host7").collect();
     assert!(!own.is_empty() && own.iter().all(|(_, is_degraded)| **is_degraded), "{own:?}");

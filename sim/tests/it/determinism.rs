@@ -329,11 +329,11 @@ fn a_node_that_comes_back_with_an_empty_head_owes_nothing() {
 fn a_miss_tells_when_it_would_have_been_met() {
     let mut cluster = warm_deploy(Vec::new());
     if let ExpectKind::EventCoverage { within, .. } = &mut cluster.expects[0].kind {
-        *within = 10 * MS;
+        *within = MS / 2;
     }
     let result = go(&cluster, 1);
     assert!(!result.verdicts[0].held);
-    assert!(result.verdicts[0].at.is_some_and(|at| at > 10 * MS), "{:?}", result.verdicts);
+    assert!(result.verdicts[0].at.is_some_and(|at| at > MS / 2), "{:?}", result.verdicts);
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn spreading(model: Model, size: Size) -> String {
     let mut text = format!(
         "title = \"Dissemination\"\nnodes = {}\nduration = \"{}s\"\nstart = \"warm\"\nphase = \"{phase}\"\n\
          network = {{ latency = \"500us\" }}\n\
-         config = {{ compression = false, push_pull_interval = \"0s\", probe_interval = \"{probes}\" }}\n",
+         config = {{ rules = \"serf\", compression = false, push_pull_interval = \"0s\", probe_interval = \"{probes}\" }}\n",
         size.nodes,
         PAUSE * (size.events + 1),
     );

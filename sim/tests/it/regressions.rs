@@ -10,13 +10,27 @@ use uwasa_sim::metrics::{EventSpread, SeedResult};
 use uwasa_sim::scenario::load;
 use uwasa_sim::world;
 
+/// The seeds reach their cause without these rules, so that is the run that is pinned. With them no invariant may break.
+const LATER_RULES: [&str; 5] =
+    ["eager_gossip", "ring_gossip", "verify_deaths", "heal_partitions", "pace_events"];
+
 fn summary(name: &str, seeds: &[u64]) -> String {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/regressions/{name}.toml"));
-    let scenario = load(&file, &[]).unwrap_or_else(|problems| panic!("{problems}"));
+    let loaded =
+        |sets: &[String]| load(&file, sets).unwrap_or_else(|problems| panic!("{problems}"));
+    let (scenario, today) =
+        (loaded(&LATER_RULES.map(|it| format!("config.{it}=false"))), loaded(&[]));
     let mut text = format!("config {:016x}\n", scenario.config_hash);
     for &seed in seeds {
         let result = world::run(&scenario, seed, &mut |_| ());
         describe(&result, &mut text).expect("writing to a string never fails");
+        let is_broken = |result: &SeedResult| result.invariants.iter().any(|it| it.first.is_some());
+        let with_all_rules = world::run(&today, seed, &mut |_| ());
+        assert!(
+            is_broken(&result) || !is_broken(&with_all_rules),
+            "{:?}",
+            with_all_rules.invariants
+        );
     }
     text
 }

@@ -11,13 +11,14 @@ const ROOMS: [&str; 25] = [
     "compare", "tune", "swarm", "capsule", "shrink", "cli",
 ];
 /// Those of `sim/src/net`.
-const NETWORK: [&str; 13] = [
+const NETWORK: [&str; 14] = [
     "queue",
     "topology",
     "hazards",
     "packets",
     "presence",
     "link",
+    "retransmit",
     "step",
     "backlog",
     "happening",
