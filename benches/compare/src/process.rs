@@ -36,10 +36,13 @@ pub(crate) fn memory(id: u32) -> Result<Memory, Failure> {
 
 /// UDP datagrams that all processes of this network namespace have sent.
 pub(crate) fn datagrams_sent() -> Result<u64, Failure> {
-    let snmp = procfs::net::snmp();
-    Ok(snmp
-        .map_err(|error| Failure::Cluster(format!("/proc/net/snmp: {error}")))?
-        .udp_out_datagrams)
+    // The parser of `procfs` fails on kernels that lack one of the other counters.
+    let text = std::fs::read_to_string("/proc/net/snmp").unwrap_or_default();
+    let mut rows =
+        text.lines().filter_map(|line| line.strip_prefix("Udp: ")).map(|it| it.split(' '));
+    let columns = rows.next().zip(rows.next()).map(|(names, values)| names.zip(values));
+    let count = columns.and_then(|mut it| it.find(|it| it.0 == "OutDatagrams")?.1.parse().ok());
+    count.ok_or_else(|| Failure::Cluster("/proc/net/snmp has no Udp OutDatagrams".to_owned()))
 }
 
 /// Threads of the process now.
