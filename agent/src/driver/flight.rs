@@ -1,12 +1,11 @@
-//! The file of the flight recorder. A thread of its own writes it, so that a slow disk never stops the node.
+//! The file of the flight recorder. Another thread writes it, so that a slow disk never stops the node.
 
+use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use nix::fcntl::{Flock, FlockArg};
@@ -103,13 +102,11 @@ impl FlightSettings {
                 .open(path)
                 .map_err(failed)?,
         )?;
-        let (mut seed, (batches, inbox)) = ([0; 32], sync_channel(BATCHES));
+        let mut seed = [0; 32];
         getrandom::fill(&mut seed).map_err(|error| failed(io::Error::other(error)))?;
-        let has_failed = Arc::new(AtomicBool::new(false));
-        let (path, flag) = (path.clone(), Arc::clone(&has_failed));
-        let writer = std::thread::Builder::new().name("flight-recorder".into());
-        writer.spawn(move || write(&file, &path, &inbox, &flag)).map_err(failed)?;
-        Ok(FlightFile { settings: self.clone(), seed, batches, has_failed })
+        let disk = Disk { file, path: path.clone(), header: None, failed_at: None };
+        let queue = Queue { batches: VecDeque::new(), idle: Some(disk), has_gap: false };
+        Ok(FlightFile { settings: self.clone(), seed, queue: Arc::new(Mutex::new(queue)) })
     }
 }
 
@@ -127,8 +124,60 @@ type Batch = (Vec<Write>, Option<oneshot::Sender<()>>);
 pub struct FlightFile {
     settings: FlightSettings,
     seed: [u8; 32],
-    batches: SyncSender<Batch>,
-    has_failed: Arc<AtomicBool>,
+    queue: Arc<Mutex<Queue>>,
+}
+
+/// What waits for the disk.
+#[derive(Debug)]
+struct Queue {
+    batches: VecDeque<Batch>,
+    /// The file, unless a thread is writing it.
+    idle: Option<Disk>,
+    /// Writes were lost since the recorder last asked.
+    has_gap: bool,
+}
+
+#[derive(Debug)]
+struct Disk {
+    file: Flock<File>,
+    path: PathBuf,
+    header: Option<Write>,
+    failed_at: Option<std::time::Instant>,
+}
+
+fn locked(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
+    queue.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl FlightFile {
+    /// Queues a batch. Returns whether nothing was lost since the last one.
+    fn send(&self, batch: Batch) -> bool {
+        let mut queue = locked(&self.queue);
+        let has_room = queue.batches.len() < BATCHES;
+        if has_room {
+            queue.batches.push_back(batch);
+        }
+        // The thread ends with its work: while a second one exists, each system call of the process costs more.
+        if queue.idle.is_some() {
+            let shared = Arc::clone(&self.queue);
+            let writer = std::thread::Builder::new().name("flight-recorder".into());
+            // If it cannot start, the batches wait for the next try.
+            drop(writer.spawn(move || drain(&shared)));
+        }
+        has_room & !std::mem::take(&mut queue.has_gap)
+    }
+}
+
+fn drain(queue: &Mutex<Queue>) {
+    let mut guard = locked(queue);
+    let Some(mut disk) = guard.idle.take() else { return };
+    while let Some((writes, _done)) = guard.batches.pop_front() {
+        drop(guard);
+        let has_recovered = disk.write(&writes);
+        guard = locked(queue);
+        guard.has_gap |= has_recovered;
+    }
+    guard.idle = Some(disk);
 }
 
 /// A running flight recorder.
@@ -157,9 +206,7 @@ impl Flight {
                 return false;
             }
         };
-        if self.file.batches.try_send((writes, done)).is_err()
-            | self.file.has_failed.swap(false, Ordering::Relaxed)
-        {
+        if !self.file.send((writes, done)) {
             metrics::counter!("agent.flight_recorder.dropped").increment(1);
             self.recorder.write_failed();
         }
@@ -174,26 +221,28 @@ impl Flight {
     }
 }
 
-fn write(file: &File, path: &Path, inbox: &Receiver<Batch>, has_failed: &AtomicBool) {
-    let (mut header, mut failed_at) = (None, None::<std::time::Instant>);
-    for (writes, _done) in inbox {
-        header = header.or_else(|| writes.first().cloned());
-        if failed_at.is_some_and(|at| at.elapsed() < RETRY_AFTER) {
-            continue;
+impl Disk {
+    /// Returns whether this is the first success after a failure.
+    fn write(&mut self, writes: &[Write]) -> bool {
+        self.header = self.header.take().or_else(|| writes.first().cloned());
+        if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_AFTER) {
+            return false;
         }
+        let path = self.path.display();
         // The header may be what was lost.
-        let mut all = header.iter().filter(|_| failed_at.is_some()).chain(&writes);
-        match all.try_for_each(|write| file.write_all_at(&write.bytes, write.offset)) {
-            Ok(()) if failed_at.take().is_some() => {
-                tracing::info!(target: "agent", "The flight recorder writes {} again", path.display());
-                has_failed.store(true, Ordering::Relaxed);
+        let mut all = self.header.iter().filter(|_| self.failed_at.is_some()).chain(writes);
+        match all.try_for_each(|write| self.file.write_all_at(&write.bytes, write.offset)) {
+            Ok(()) if self.failed_at.take().is_some() => {
+                tracing::info!(target: "agent", "The flight recorder writes {path} again");
+                return true;
             }
             Ok(()) => {}
             Err(error) => {
-                if failed_at.replace(std::time::Instant::now()).is_none() {
-                    tracing::error!(target: "agent", "The flight recorder cannot write {}: {}", path.display(), os_text(&error));
+                if self.failed_at.replace(std::time::Instant::now()).is_none() {
+                    tracing::error!(target: "agent", "The flight recorder cannot write {path}: {}", os_text(&error));
                 }
             }
         }
+        false
     }
 }

@@ -23,6 +23,7 @@ const NOWHERE: SocketAddr = SocketAddr::new(core::net::IpAddr::V4(Ipv4Addr::UNSP
 pub struct Recording<'a> {
     header: Header,
     frames: Vec<Frame<'a>>,
+    is_truncated: bool,
 }
 
 /// An input to which the core reacts otherwise than it did when it was recorded.
@@ -67,7 +68,14 @@ impl<'a> Recording<'a> {
     /// # Errors
     /// [`RecordingError`] if it is no recording of this version.
     pub fn read(file: &'a [u8]) -> Result<Self, RecordingError> {
-        ring::read(file).map(|(header, frames)| Self { header, frames })
+        let (header, frames) = ring::read(file)?;
+        Ok(Self { header, frames, is_truncated: ring::is_truncated(file, header.id) })
+    }
+
+    /// Whether the file ends inside a frame: it was copied in part, or during a write.
+    #[must_use]
+    pub fn is_truncated(&self) -> bool {
+        self.is_truncated
     }
 
     /// Unix time in nanoseconds at which the node's clock showed zero.

@@ -207,3 +207,23 @@ pub(super) fn read(file: &[u8]) -> Result<(Header, Vec<Frame<'_>>), RecordingErr
     frames.sort_by_key(|frame| frame.sequence);
     Ok((header, frames))
 }
+
+/// Whether `file` ends inside a frame. A ring that has wrapped ends with an intact frame, or with the tail of an overwritten one.
+pub(super) fn is_truncated(file: &[u8], id: u64) -> bool {
+    let mut rest = file.get(HEADER_BYTES..).unwrap_or_default();
+    let mut is_aligned = true;
+    while !rest.is_empty() {
+        let frame = Frame::at(rest, id);
+        if frame.is_none() && is_aligned && rest.starts_with(FRAME_MAGIC) {
+            let len = rest.get(FRAME_HEADER_BYTES - 4..).and_then(<[u8]>::first_chunk);
+            if len.is_none_or(|len| {
+                u32::from_le_bytes(*len) as usize > rest.len() - FRAME_HEADER_BYTES
+            }) {
+                return true;
+            }
+        }
+        is_aligned = frame.is_some();
+        rest = &rest[frame.map_or(1, |frame| FRAME_HEADER_BYTES + frame.body.len())..];
+    }
+    false
+}

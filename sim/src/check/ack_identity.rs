@@ -17,11 +17,9 @@ use crate::scenario::{Nanos, NodeIndex, Scenario};
 /// How long after a restart an ack for the former process may still arrive.
 const STRAY: Nanos = 5 * SECOND;
 
-/// What one node handles, and its probe round.
+/// One node and its probe round.
 #[derive(Clone, Copy, Debug)]
 struct Host {
-    /// Who sent the datagram that it handles now.
-    sender: Option<NodeIndex>,
     /// The id that it had last.
     id: Option<NodeId>,
     /// When its running round began.
@@ -37,6 +35,8 @@ struct Host {
 #[derive(Debug)]
 pub(super) struct Checker {
     hosts: Vec<Host>,
+    /// The sender of the datagram that is being handled.
+    sender: Option<NodeIndex>,
     /// Every address has always been that of one host, who announces it.
     distinct: bool,
     /// Until when some host may take an ack for its former process for one that it is to relay.
@@ -49,12 +49,12 @@ impl Checker {
         let mut addresses: Vec<_> = scenario.nodes.iter().map(|spec| spec.addr).collect();
         addresses.sort_unstable();
         addresses.dedup();
-        let fresh =
-            Host { sender: None, id: None, began: 0, number: 0, spent: 0, ended: Nanos::MAX };
+        let fresh = Host { id: None, began: 0, number: 0, spent: 0, ended: Nanos::MAX };
         let honest = scenario.nodes.iter().all(|spec| spec.addr == spec.advertise);
         Self {
             distinct: honest && addresses.len() == count,
             hosts: vec![fresh; count],
+            sender: None,
             strays_until: 0,
         }
     }
@@ -100,7 +100,7 @@ impl super::Checker for Checker {
             }
             Fact::Ended(_) => self.hosts[node].ended = moment.at,
             Fact::Input(arrived) => {
-                self.hosts[node].sender = match arrived {
+                self.sender = match arrived {
                     Arrived::Datagram { from, .. } => Some(from),
                     Arrived::Timeout | Arrived::Stream { .. } | Arrived::Command { .. } => None,
                 };
@@ -115,8 +115,7 @@ impl super::Checker for Checker {
                 finding.exercise();
                 let by_another = match outcome {
                     ProbeOutcome::Direct { .. } => {
-                        let sender = self.hosts[node].sender;
-                        let sender = sender.and_then(|from| self.hosts[from as usize].id);
+                        let sender = self.sender.and_then(|from| self.hosts[from as usize].id);
                         self.distinct && sender.is_some_and(|sender| sender != target)
                     }
                     ProbeOutcome::Late if moment.at < self.strays_until => return,

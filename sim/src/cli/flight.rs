@@ -76,6 +76,9 @@ fn print(file: &Path, summary: &Summary, console: &mut Console) {
             &format!("{gaps} of lost or damaged frames, each up to the next checkpoint"),
         ));
     }
+    if summary.is_truncated {
+        console.line(row("truncated", "the file ends inside a frame: copy it again for the rest"));
+    }
     for divergence in &summary.divergences {
         console.line(row("DIVERGED", divergence));
     }

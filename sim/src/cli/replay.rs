@@ -54,6 +54,10 @@ pub(super) fn replay(args: &ReplayArgs, console: &mut Console) -> Exit {
             return Exit::Input;
         }
     };
+    if text.is_empty() {
+        console.error(format!("{}: is empty: copy it again", args.file.display()));
+        return Exit::Input;
+    }
     if args.out.is_some() {
         console.error("--out is for flight recordings: for the report of one seed, use sim run FILE --seeds S..S");
         return Exit::Input;

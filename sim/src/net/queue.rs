@@ -15,10 +15,12 @@ const SLOT_BITS: u32 = 18;
 const SLOTS: usize = 8_192;
 const WORDS: usize = SLOTS / 64;
 const SUMMARIES: usize = WORDS / 64;
+/// Events of one slot that lie side by side, so that a large world does not wait for memory at each one.
+const CHUNK: u32 = 4;
 /// End of a linked list.
 const NIL: u32 = u32::MAX;
 
-/// One pending event outside the wheel.
+/// One pending event.
 #[derive(Clone, Copy, Debug)]
 struct Entry<T> {
     at: Nanos,
@@ -49,21 +51,16 @@ impl<T> Ord for Entry<T> {
     }
 }
 
-/// One pending event inside the wheel: 32 bytes with a 12-byte payload.
-#[derive(Clone, Copy, Debug)]
-struct Cell<T> {
-    at: Nanos,
-    sequence: u64,
-    payload: T,
-    next: u32,
-}
-
 /// Pending events, popped in order of time and then of pushing.
 #[derive(Debug)]
 pub struct EventQueue<T> {
-    /// Storage of the wheel's lists; freed cells form the list that starts at `free`.
-    cells: Vec<Cell<T>>,
-    free: u32,
+    /// Storage of the wheel's lists, in chunks.
+    cells: Vec<Entry<T>>,
+    /// For each chunk, the last cell of the chunk before it in its slot.
+    before: Vec<u32>,
+    /// Unused chunks.
+    free: Vec<u32>,
+    /// The last cell of each slot.
     heads: Box<[u32]>,
     /// One bit per slot that is not empty, and one bit per word of those.
     occupied: [u64; WORDS],
@@ -92,7 +89,8 @@ impl<T: Copy> EventQueue<T> {
     pub fn new() -> Self {
         Self {
             cells: Vec::new(),
-            free: NIL,
+            before: Vec::new(),
+            free: Vec::new(),
             heads: vec![NIL; SLOTS].into_boxed_slice(),
             occupied: [0; WORDS],
             summary: [0; SUMMARIES],
@@ -126,7 +124,7 @@ impl<T: Copy> EventQueue<T> {
         if slot <= self.cursor {
             self.late.push(Reverse(Entry { at, sequence, payload }));
         } else if slot - self.cursor < SLOTS as u64 {
-            self.link(slot, Cell { at, sequence, payload, next: NIL });
+            self.link(slot, Entry { at, sequence, payload });
         } else {
             self.overflow.push(Reverse(Entry { at, sequence, payload }));
         }
@@ -205,25 +203,26 @@ impl<T: Copy> EventQueue<T> {
             if slot == self.cursor {
                 self.current.push(entry);
             } else {
-                let Entry { at, sequence, payload } = entry;
-                self.link(slot, Cell { at, sequence, payload, next: NIL });
+                self.link(slot, entry);
             }
         }
     }
 
-    fn link(&mut self, slot: u64, mut cell: Cell<T>) {
+    fn link(&mut self, slot: u64, entry: Entry<T>) {
         let slot = slot_index(slot);
-        cell.next = self.heads[slot];
-        let index = if self.free == NIL {
-            let index = u32::try_from(self.cells.len()).expect("fewer than 2^32 pending events");
-            self.cells.push(cell);
-            index
+        let last = self.heads[slot];
+        let index = if last != NIL && !(last + 1).is_multiple_of(CHUNK) {
+            last + 1
+        } else if let Some(chunk) = self.free.pop() {
+            self.before[chunk as usize] = last;
+            chunk * CHUNK
         } else {
-            let index = self.free;
-            self.free = self.cells[index as usize].next;
-            self.cells[index as usize] = cell;
+            let index = u32::try_from(self.cells.len()).expect("fewer than 2^32 pending events");
+            self.cells.extend([entry; CHUNK as usize]);
+            self.before.push(last);
             index
         };
+        self.cells[index as usize] = entry;
         self.heads[slot] = index;
         self.occupied[slot / 64] |= 1 << (slot % 64);
         self.summary[slot / 4_096] |= 1 << (slot / 64 % 64);
@@ -234,15 +233,10 @@ impl<T: Copy> EventQueue<T> {
         let slot = slot_index(slot);
         let mut index = self.heads[slot];
         while index != NIL {
-            let cell = self.cells[index as usize];
-            self.current.push(Entry {
-                at: cell.at,
-                sequence: cell.sequence,
-                payload: cell.payload,
-            });
-            self.cells[index as usize].next = self.free;
-            self.free = index;
-            index = cell.next;
+            let chunk = index / CHUNK;
+            self.current.extend_from_slice(&self.cells[(chunk * CHUNK) as usize..=index as usize]);
+            self.free.push(chunk);
+            index = self.before[chunk as usize];
         }
         self.heads[slot] = NIL;
         self.occupied[slot / 64] &= !(1 << (slot % 64));

@@ -218,6 +218,8 @@ struct Addresses {
     base: u64,
     shift: u32,
     flat: Vec<u32>,
+    /// Each slot of `flat` holds its own index, which saves the lookup.
+    is_identity: bool,
 }
 
 impl Addresses {
@@ -229,7 +231,7 @@ impl Addresses {
     fn new(addresses: impl Iterator<Item = (SocketAddr, u32)>) -> Self {
         let mut sorted: Vec<_> = addresses.collect();
         sorted.sort_unstable();
-        let mut this = Self { sorted, base: 0, shift: 0, flat: Vec::new() };
+        let mut this = Self { sorted, base: 0, shift: 0, flat: Vec::new(), is_identity: false };
         this.flatten();
         this
     }
@@ -258,6 +260,7 @@ impl Addresses {
                 self.flat[slot] = *node;
             }
         }
+        self.is_identity = self.flat.iter().copied().eq((0..).take(slots));
     }
 
     fn find(&self, addr: SocketAddr) -> Option<u32> {
@@ -265,7 +268,8 @@ impl Addresses {
             && let Some(slot) = slot_of(key, self.base, self.shift, self.flat.len())
         {
             let is_exact = self.base + ((slot as u64) << self.shift) == key;
-            return Some(self.flat[slot]).filter(|node| is_exact && *node != NONE);
+            let node = if self.is_identity { u32::try_from(slot).ok()? } else { self.flat[slot] };
+            return Some(node).filter(|node| is_exact && *node != NONE);
         }
         let index = self.sorted.binary_search_by_key(&addr, |(addr, _)| *addr).ok()?;
         Some(self.sorted[index].1)

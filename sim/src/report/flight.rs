@@ -32,6 +32,8 @@ pub(crate) struct Summary {
     pub(crate) inputs: u64,
     pub(crate) checkpoints: u32,
     pub(crate) gaps: u32,
+    /// The file ends inside a frame.
+    pub(crate) is_truncated: bool,
     pub(crate) divergences: Vec<String>,
     /// The members with a verdict or trouble.
     pub(crate) members: Vec<Explanation>,
@@ -56,6 +58,7 @@ impl Summary {
             inputs: replayed.inputs,
             checkpoints: replayed.checkpoints,
             gaps: replayed.gaps,
+            is_truncated: recording.is_truncated(),
             divergences: divergences
                 .map(|it| format!("input {} at {}: {}", it.number, clock(it.at), it.input))
                 .collect(),
@@ -96,6 +99,9 @@ pub(crate) fn write(
         "p",
         &format!("{duration} from {start}, {inputs} inputs. All times count from that start."),
     );
+    if summary.is_truncated {
+        page.element("p", "The file ends inside a frame, so its last inputs are missing.");
+    }
     if divergences.is_empty() {
         page.raw("<p><span class=\"tag pass\">PASS</span> The replay reaches the same verdicts as the agent did.</p>\n");
     }

@@ -28,6 +28,13 @@ fn a_recording_that_is_cut_short_or_newer_is_refused_with_the_remedy() {
     let mut file = fs::read(stored("recording-1.flight")).expect("a recording");
     fs::write(dir.join("short"), &file[..100]).expect("a file");
     assert!(refused(&dir, &["replay", "short"]).contains("copy it again"));
+    fs::write(dir.join("empty"), "").expect("a file");
+    assert!(refused(&dir, &["replay", "empty"]).contains("is empty"));
+    for (missing, is_truncated) in [(0, false), (10, true)] {
+        fs::write(dir.join("part"), &file[..file.len() - missing]).expect("a file");
+        let said = text(&sim(&dir, &["replay", "part"]).stdout);
+        assert_eq!(said.contains("ends inside a frame"), is_truncated, "{said}");
+    }
     file[16] = 9;
     fs::write(dir.join("newer"), &file).expect("a file");
     assert!(refused(&dir, &["replay", "newer"]).contains("it has format 9"));

@@ -26,6 +26,40 @@ fn each_rule_has_a_scenario_that_fails_without_it() {
     }
 }
 
+const SEED_RETURNS: &str = r#"
+title = "The only seed returns without its state, after the others have stopped looking for it"
+nodes = 4
+duration = "8m"
+start = { kind = "cold", join = ["host1"], retry = "10s" }
+config = { reconnect_interval = "0s", reconnect_timeout = "30s" }
+
+[[fault]]
+at = "20s"
+crash = ["host1"]
+
+[[fault]]
+at = "3m"
+restart = ["host1"]
+keep_state = false
+
+[[expect]]
+converged_by = "470s"
+
+[[expect]]
+state_at = { at = "470s", subject = "host1", state = "alive" }
+"#;
+
+#[test]
+fn simulated_nodes_retry_their_seeds_as_the_agents_do() {
+    let dir = folder("seed-returns");
+    fs::write(dir.join("seed.toml"), SEED_RETURNS).expect("a scenario");
+    for (retry, code) in [("start.retry=10s", 0), ("start.retry=0s", 1)] {
+        let output =
+            sim(&dir, &["run", "seed.toml", "--seeds", "5", "--no-report", "--set", retry]);
+        assert_eq!(output.status.code(), Some(code), "{retry}: {}", text(&output.stdout));
+    }
+}
+
 #[test]
 fn the_chart_shows_both_rule_sets_on_request() {
     let dir = folder("both-rules");
