@@ -30,6 +30,8 @@ const EARLY_SEEKERS: usize = 64;
 const RANKED_MAX: usize = 64;
 /// If there are not enough members for both, every so many periods go to the reaped instead of the failed.
 const FORMER_EVERY: u64 = 4;
+/// After so many returns in a row, gossip has probably missed one, and a push/pull follows.
+const MERGE_RETURNS: usize = 64;
 
 /// A member that was reaped while it was failed.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -48,6 +50,9 @@ pub(super) struct Heal {
     early: u32,
     /// Failures and returns since the early attempts began.
     changes: usize,
+    /// The returns among them.
+    #[serde(default)]
+    returns: usize,
     /// The last change. The members of one side see it at about the same time, and count periods from it.
     changed: Instant,
     last_failed: Option<NodeId>,
@@ -64,6 +69,15 @@ impl Serf {
         }
         let heal = self.heal.get_or_insert_default();
         heal.changes = if heal.early == 0 { 1 } else { heal.changes + 1 };
+        heal.returns =
+            usize::from(failed.is_none()) + if heal.early == 0 { 0 } else { heal.returns };
+        if failed.is_none() && heal.returns == MERGE_RETURNS {
+            let next = cx.now.plus_nanos(interval / 2 + cx.rng.stagger(interval / 4));
+            if cx.timers.is_set(TimerKind::PushPull) && !cx.timers.is_due(TimerKind::PushPull, next)
+            {
+                cx.timers.set(TimerKind::PushPull, next);
+            }
+        }
         heal.last_failed = failed.or(heal.last_failed);
         heal.changed = cx.now;
         if core::mem::replace(&mut heal.early, EARLY_ATTEMPTS) < EARLY_ATTEMPTS {
