@@ -7,11 +7,10 @@
 //!
 //! Frames follow each other after the header. One that does not fit before the end of the ring starts over behind the header.
 //! A reader scans for frames with a valid checksum and sorts them, so a torn write costs only the frames that it touches. A
-//! body is a checkpoint or a series of entries in MessagePack, compressed with LZW if it is large.
+//! body is a checkpoint or a series of entries in MessagePack, compressed as an LZ4 block if it is large.
 
+use lz4_flex::block::uncompressed_size;
 use thiserror::Error;
-
-use crate::wire::lzw::{Compressor, Decompressor};
 
 /// Version of the format.
 pub const VERSION: u32 = 1;
@@ -122,7 +121,7 @@ impl Ring {
         let is_compressed = body.len() >= COMPRESS_BYTES_MIN;
         let mut bytes = vec![0; FRAME_HEADER_BYTES];
         if is_compressed {
-            Compressor::default().compress(body, &mut bytes);
+            bytes.append(&mut lz4_flex::compress_prepend_size(body));
         } else {
             bytes.extend_from_slice(body);
         }
@@ -171,9 +170,11 @@ impl<'a> Frame<'a> {
         if self.flags & COMPRESSED == 0 {
             return Ok(self.body.to_vec());
         }
-        let mut body = Vec::new();
-        let inflated = Decompressor::default().decompress(self.body, BODY_BYTES_MAX, &mut body);
-        inflated.map(|()| body).map_err(|error| self.corrupt(error))
+        let (size, block) = uncompressed_size(self.body).map_err(|error| self.corrupt(error))?;
+        if size > BODY_BYTES_MAX {
+            return Err(self.corrupt(format!("it declares {size} bytes")));
+        }
+        lz4_flex::decompress(block, size).map_err(|error| self.corrupt(error))
     }
 
     pub(super) fn corrupt(&self, reason: impl ToString) -> RecordingError {
