@@ -1,5 +1,5 @@
-//! The sans-IO core of the `consul` agent: Raft, the state store (nodes, services, checks, KV, sessions and prepared
-//! queries), the agent's local state, and the HTTP and DNS interfaces to them.
+//! The sans-IO core of the `consul` agent: Raft, the state store (nodes, services, checks, KV, sessions, prepared
+//! queries and ACLs), the agent's local state, and the HTTP and DNS interfaces to them.
 //!
 //! An [`entry::Entry`] is one command in the Raft log; a [`store::Store`] is the state after applying the entries in
 //! order. Every server must reach the same state, so applying reads no clock and no RNG: the time and new ids come with
@@ -23,6 +23,7 @@
     reason = "most code picks one kind of JSON value, record or outcome, and treats the others alike"
 )]
 
+pub mod acl;
 pub mod agent;
 pub mod api;
 mod compat;
@@ -41,6 +42,7 @@ pub mod rpc;
 pub mod server;
 pub mod storage;
 pub mod store;
+pub mod syntax;
 
 // Former name; see `compat`.
 #[doc(hidden)]

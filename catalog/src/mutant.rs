@@ -28,6 +28,10 @@ pub enum Mutant {
     RetriesRemoteWrite,
     /// Whichever server answers at a WAN address is taken for one of the datacenter that gossip names.
     TrustsWanAddress,
+    /// A server remembers every token that it has seen.
+    ServerKeepsToken,
+    /// A client never refreshes a cached token.
+    ClientKeepsToken,
 }
 
 impl Mutant {
@@ -42,6 +46,12 @@ impl Mutant {
         (Self::ZeroedBlock, "zeroed_block"),
         (Self::RestoreNewClusterWatch, "restore_new_cluster_watch"),
         (Self::ClientOfCutServer, "client_of_cut_server"),
+    ];
+
+    /// Those in ACLs.
+    pub const ACL: &[(Self, &'static str)] = &[
+        (Self::ServerKeepsToken, "server_keeps_token"),
+        (Self::ClientKeepsToken, "client_keeps_token"),
     ];
 
     /// Those between datacenters.

@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 
 from queries import get
+from rights import PATRONI
 
 SCOPE = "orders"
 PORTS = [5432, 8008]
@@ -42,6 +43,7 @@ class Node:
             "name": self.directory.name,
             "consul": {
                 "host": f"{self.ip}:8500",
+                "token": PATRONI,
                 "register_service": True,
                 "service_check_interval": "1s",
             },

@@ -3,6 +3,7 @@
 from agents import Agent, network
 from cluster import PASSWORD, PORTS, SCOPE, Node
 from queries import addresses, get
+from rights import SETTINGS, grant
 from waiting import wait
 from wire import Postgres
 
@@ -24,11 +25,12 @@ class Scene:
         ips = [f"{begin}{last}" for last in range(1, 1 + len(names))]
         self.application = ips[5]
         for name, ip in zip(names, ips):
-            self.started.append(Agent(consul, self.folder / f"consul-{name}", ip, ips[:3]))
+            self.started.append(Agent(consul, self.folder / f"consul-{name}", ip, ips[:3], SETTINGS))
         self.servers, self.agents = self.started[:3], self.started[3:5]
         for agent in self.started:
             what = f"the agent on {agent.ip} knows a leader"
             wait(what, lambda: agent.runs() and self.leader(agent.ip))
+        grant(consul, ips[0], SCOPE)
         self.nodes = []
         for name, ip in zip(names[3:5], ips[3:5]):
             self.nodes.append(Node(patroni, postgres, self.folder / name, ip))

@@ -8,6 +8,8 @@ pub(crate) struct Fetched {
     pub(crate) status: u16,
     pub(crate) reason: String,
     pub(crate) index: Option<u64>,
+    /// ACLs have hidden rows. Only set for responses from the network.
+    pub(crate) is_filtered: bool,
     pub(crate) body: Bytes,
 }
 

@@ -23,7 +23,7 @@ pub use cluster::{
     Call, CallKind, CallResult, DiskDamage, Health, HostState, LockLoss, LockStep, Lookup,
     Registered, SessionEnd, Version, Watch,
 };
-pub use server::{Agreed, Answered, Claim, Deed, ServerFact, Sight};
+pub use server::{Agreed, Answered, Claim, Deed, ServerFact, Sight, TokenUse};
 pub(crate) use wan::{KeyAccess, RemoteCall, WanFact, WanPath, WriteId};
 
 /// Where and when a fact holds.

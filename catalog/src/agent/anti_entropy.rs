@@ -4,7 +4,7 @@
 //! leader is sure to read its own writes. Any other agent may find no difference in rows that lag, so it compares what it has
 //! written once more a little later. A follower that lags by more than that has the leader answer in its place.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,8 +14,11 @@ use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 use super::task::Purpose;
 use super::timers::Timer;
 use super::{Agent, ClusterError, Response};
+use crate::acl::Denied;
 use crate::entry::{Change, Deregistration, Registration};
-use crate::rpc::{RpcRequest, RpcResponse};
+use crate::http::TokenKind;
+use crate::local::{Item, Source, item_of};
+use crate::rpc::{Credential, RpcRequest, RpcResponse};
 use crate::store::{Snapshot, Store};
 
 /// How often the catalog's entries for this node are compared in full with the local state.
@@ -48,6 +51,8 @@ pub(super) struct AntiEntropy {
     verifies_all: bool,
     /// An entry of this server's log that is not applied yet, and when it was the last one.
     unapplied: Option<(u64, Instant)>,
+    /// What ACLs keep out of the catalog, and why. `None` is the node.
+    blocked: BTreeMap<Option<Item>, Denied>,
 }
 
 impl Default for AntiEntropy {
@@ -60,6 +65,7 @@ impl Default for AntiEntropy {
             written: VecDeque::new(),
             verifies_all: false,
             unapplied: None,
+            blocked: BTreeMap::new(),
         }
     }
 }
@@ -125,7 +131,12 @@ impl Agent {
     pub(super) fn on_nodes(&mut self, result: Result<Response, ClusterError>) {
         let snapshot = result.and_then(|response| match response.render() {
             RpcResponse::Nodes(bytes) => Ok(Snapshot::decode(&bytes)?),
-            _ => Err(ClusterError::UnexpectedResponse),
+            response => Err(ClusterError::of_response(response)),
+        });
+        // Services have tokens of their own, and are synced even if the agent's is refused.
+        let snapshot = snapshot.or_else(|error| match error {
+            ClusterError::Denied(_) => Ok(Snapshot::of(&Store::default())),
+            error => Err(error),
         });
         match snapshot {
             Ok(snapshot) => {
@@ -150,12 +161,14 @@ impl Agent {
     }
 
     pub(super) fn on_registered(&mut self, result: Result<(), ClusterError>) {
-        if let Err(error) = result {
-            return self.fail_sync(&error);
+        match result {
+            Err(ClusterError::Denied(denied)) => self.note_blocked(None, Some(denied)),
+            Err(error) => return self.fail_sync(&error),
+            Ok(()) => self.note_blocked(None, None),
         }
         let store = self.store();
         // With local changes pending, a difference cannot be attributed to an edit of the catalog.
-        let is_calm = !self.local.has_changes();
+        let is_calm = !self.local.has_changes() && self.anti_entropy.blocked.is_empty();
         self.mark_for_verification();
         let Some(round) = &mut self.anti_entropy.round else { return };
         let store = round.rows.take().unwrap_or(store);
@@ -163,6 +176,10 @@ impl Agent {
             self.local.compare_all(&store);
         }
         round.changes = self.local.take_changes(&store);
+        if round.is_full && !self.anti_entropy.blocked.is_empty() {
+            let sent: std::collections::BTreeSet<_> = round.changes.iter().map(item_of).collect();
+            self.anti_entropy.blocked.retain(|item, _| item.is_none() || sent.contains(item));
+        }
         round.changes.iter().filter(|_| is_calm).for_each(|change| log_reverted(change, &store));
         self.send_batch();
     }
@@ -173,18 +190,69 @@ impl Agent {
         let rest = &round.changes[round.batch.end..];
         let Some(first) = rest.first() else { return self.end_sync() };
         let is_alike = |change: &&Change| is_about_service(change) == is_about_service(first);
-        let batch: Vec<Change> =
-            rest.iter().take(IN_FLIGHT).take_while(is_alike).cloned().collect();
-        (round.batch, round.outstanding) =
-            (round.batch.end..round.batch.end + batch.len(), batch.len());
-        batch
-            .into_iter()
-            .for_each(|change| self.submit_own(Purpose::Sync, RpcRequest::Apply(change)));
+        let count = rest.iter().take(IN_FLIGHT).take_while(is_alike).count();
+        (round.batch, round.outstanding) = (round.batch.end..round.batch.end + count, count);
+        round.batch.clone().for_each(|at| self.send_change(at, false));
     }
 
-    pub(super) fn on_synced(&mut self, result: Result<(), ClusterError>) {
+    /// A registration goes with its own token. A removal goes with the agent's first, because its own may be gone.
+    fn send_change(&mut self, at: usize, is_repeated: bool) {
+        let Some(change) = self.anti_entropy.round.as_ref().map(|it| it.changes[at].clone()) else {
+            return;
+        };
+        let credential = match item_of(&change).map(|item| self.local.token_of(&item)) {
+            _ if matches!(change, Change::Deregister(_)) && !is_repeated => self.own_credential(),
+            Some((token, _)) if !token.is_empty() => Credential::Token(token),
+            Some((_, Source::File)) => self.credential(TokenKind::Registration),
+            _ => self.credential(TokenKind::Default),
+        };
+        self.submit_as(Purpose::Sync(at, is_repeated), RpcRequest::Apply(change), credential);
+    }
+
+    /// Notes whether ACLs refuse an item, and logs a new refusal.
+    fn note_blocked(&mut self, item: Option<Item>, denied: Option<Denied>) {
+        let Some(denied) = denied else { return drop(self.anti_entropy.blocked.remove(&item)) };
+        if self.anti_entropy.blocked.insert(item.clone(), denied.clone()).as_ref() != Some(&denied)
+        {
+            let remedy = if item.is_some() {
+                "register it with another token"
+            } else {
+                "set acl.tokens.agent"
+            };
+            tracing::warn!(target: "agent", "ACLs block the sync of {}: {denied}; {remedy}", describe(item.as_ref()));
+        }
+    }
+
+    /// What ACLs keep out of the catalog, and why.
+    pub fn blocked(&self) -> impl Iterator<Item = (String, &Denied)> {
+        self.anti_entropy.blocked.iter().map(|(item, denied)| (describe(item.as_ref()), denied))
+    }
+
+    pub(super) fn on_synced(
+        &mut self,
+        at: usize,
+        is_repeated: bool,
+        result: Result<(), ClusterError>,
+    ) {
+        let Some(change) = self.anti_entropy.round.as_ref().map(|round| &round.changes[at]) else {
+            return;
+        };
+        let (item, is_removal) = (item_of(change), matches!(change, Change::Deregister(_)));
+        let denied = if let Err(ClusterError::Denied(denied)) = &result {
+            Some(denied.clone())
+        } else {
+            None
+        };
+        if denied.is_some() && is_removal && !is_repeated {
+            return self.send_change(at, true);
+        }
+        if result.is_ok() || denied.is_some() {
+            item.iter().filter(|_| is_removal).for_each(|item| self.local.end_removal(item));
+            self.note_blocked(item, denied);
+        }
         let Some(round) = &mut self.anti_entropy.round else { return };
         match result {
+            Err(ClusterError::Denied(_)) => round.was_refused = true,
             Err(error) if !error.is_refusal() => round.error = Some(error),
             Err(error) => {
                 round.was_refused = true;
@@ -266,6 +334,14 @@ impl Agent {
             next = self.now;
         }
         self.timers.set(Timer::AntiEntropy, next.max(state.paused_until));
+    }
+}
+
+fn describe(item: Option<&Item>) -> String {
+    match item {
+        Some(Item::Service(id)) => format!("service {id:?}"),
+        Some(Item::Check(id)) => format!("check {id:?}"),
+        None => "this node".to_owned(),
     }
 }
 

@@ -151,8 +151,13 @@ impl Agent {
             self.outputs.push_back(Output::Close(link));
             return self.on_closed(link);
         }
-        dialled.open =
-            Some(Open { server: peer.id, level: peer.level, probed: None, leaderless: None });
+        dialled.open = Some(Open {
+            server: peer.id,
+            level: peer.level,
+            has_acls: peer.acl.is_some(),
+            probed: None,
+            leaderless: None,
+        });
         if *sent != self.hello {
             self.send(link, Message::Hello(self.hello.clone()));
         }
@@ -168,6 +173,7 @@ impl Agent {
         }
         let Some(addr) = self.links.dialled.get(&link).map(|link| link.addr) else { return };
         if self.discovery.pin.admits(addr, &hello) {
+            self.meet_acls(&hello);
             // The server may have lost its entries for this node.
             self.request_sync(true);
         } else {
@@ -202,6 +208,7 @@ impl Agent {
         match message {
             Message::Reply(number, response) => self.on_reply(link, number, response),
             Message::Hello(hello) if hello.id == open.server => self.meet(link, hello),
+            Message::Invalidate(invalidation) => self.invalidate(&invalidation),
             Message::Leaderless(_) if self.settings.mutant.is(Mutant::ClientOfCutServer) => {}
             Message::Leaderless(is_leaderless) => {
                 open.leaderless = is_leaderless.then_some(self.now);

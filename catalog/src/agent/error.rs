@@ -2,6 +2,7 @@
 
 use thiserror::Error;
 
+use crate::acl::Denied;
 use crate::api::{self, NO_PATH};
 use crate::entry::EncodingError;
 use crate::rpc::RpcResponse;
@@ -76,12 +77,21 @@ pub enum ClusterError {
     /// No server of the datacenter answers. The request had no effect.
     #[error("{UNREACHABLE}")]
     Unreachable,
+    /// ACLs refuse it.
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    /// A secondary datacenter has asked one that is not the primary either.
+    #[error(
+        "the primary datacenter names another one as its primary: give all the same primary_datacenter"
+    )]
+    NotPrimary,
 }
 
 impl From<&ClusterError> for api::Reply {
     fn from(error: &ClusterError) -> Self {
         match error {
             ClusterError::NoPath => Self::no_path(),
+            ClusterError::Denied(denied) => api::Error::from(denied.clone()).into(),
             _ => api::Error::Failed(error.to_string()).into(),
         }
     }
@@ -97,7 +107,7 @@ impl ClusterError {
     /// Whether the request itself is at fault, so that repeating it is of no use. Any other error may pass.
     pub(super) fn is_refusal(&self) -> bool {
         match self {
-            Self::Refused(_) | Self::TooLarge { .. } => true,
+            Self::Refused(_) | Self::TooLarge { .. } | Self::Denied(_) | Self::NotPrimary => true,
             Self::Remote(text) => !TRANSIENT.iter().any(|prefix| text.starts_with(prefix)),
             Self::NoLeader
             | Self::NoServer
@@ -138,7 +148,7 @@ impl ClusterError {
             NO_SERVER => Self::NoServer,
             NO_PATH => Self::NoPath,
             UNREACHABLE => Self::Unreachable,
-            _ => Self::Remote(text),
+            _ => Denied::recognize(&text).map_or(Self::Remote(text), Self::Denied),
         }
     }
 }

@@ -7,6 +7,7 @@ use uwasa_core::time::Instant;
 use super::response::{Content, Reading, Writing};
 use super::task::{Task, Wait};
 use super::{Agent, ClusterError, VERSION};
+use crate::acl::Authorizer;
 use crate::api::{self, Action, Consistency, Format, Mutation, Operation, Proposal, QueryMeta};
 use crate::entry::{Change, Details, KeyChange};
 use crate::mutant::Mutant;
@@ -19,15 +20,35 @@ use crate::store::{Applied, Topic};
 impl Agent {
     /// `needs_leader`: no follower could serve it.
     pub(super) fn execute(&mut self, task: Box<Task>, needs_leader: bool) {
+        let Some(task) = self.route_acl(task) else { return };
         let request = Arc::clone(&task.request);
-        match &*request {
-            RpcRequest::Api(request) => self.execute_api(task, request),
-            RpcRequest::Apply(change) => {
-                self.ask(
+        // A read is judged when it answers.
+        match (&*request, task.read()) {
+            (RpcRequest::Resolve(call), _) => return self.resolve(task, call),
+            (_, Some(&api::Read { consistency, .. })) => return self.read(task, consistency),
+            (
+                RpcRequest::Nodes(_)
+                | RpcRequest::Dns(_)
+                | RpcRequest::Backup(BackupCall::Open { .. }),
+                _,
+            ) => {
+                return self.read(
                     task,
-                    Request::Propose(change.clone(), Details::default()),
-                    Wait::Proposal(None),
+                    if needs_leader { Consistency::Leader } else { Consistency::Stale },
                 );
+            }
+            _ => {}
+        }
+        let Some((task, caller)) = self.admit(task) else { return };
+        match &*request {
+            RpcRequest::Api(request) => self.execute_api(task, request, &caller),
+            RpcRequest::Apply(change) => {
+                let details =
+                    Details { guard: self.guard(&caller, Some(change)), ..Details::default() };
+                self.ask(task, Request::Propose(change.clone(), details), Wait::Proposal(None));
+            }
+            RpcRequest::Acl(command) => {
+                self.ask(task, Request::Acl(command.clone()), Wait::Proposal(None))
             }
             RpcRequest::Backup(BackupCall::Restore(Step::Begin(_), bytes))
                 if *bytes > self.settings.memory / 2 =>
@@ -44,38 +65,43 @@ impl Agent {
                 let names = self.datacenters().into_iter().map(|datacenter| datacenter.name);
                 self.finish(task, Ok(RpcResponse::Datacenters(names.collect()).into()));
             }
-            RpcRequest::Gossip(_) => self.finish(task, Err(ClusterError::UnexpectedResponse)),
-            _ if needs_leader => self.read(task, Consistency::Leader),
-            _ => self.read(task, Consistency::Stale),
+            _ => self.finish(task, Err(ClusterError::UnexpectedResponse)),
         }
     }
 
-    fn execute_api(&mut self, task: Box<Task>, request: &api::Request) {
+    fn execute_api(&mut self, task: Box<Task>, request: &api::Request, caller: &Authorizer) {
+        let datacenter = Arc::clone(&self.datacenter);
+        let format = Format::new(&datacenter, request.pretty);
         match &request.operation {
             Operation::Read(read) => self.read(task, read.consistency),
             Operation::Write(write) => {
                 let store = Arc::clone(&self.view.store);
-                match write.prepare(&store, || self.new_id()) {
-                    Ok(Proposal { change, details, pending }) => {
+                match write.prepare_as(&store, caller, format, || self.new_id()) {
+                    Ok(Proposal { change, mut details, pending }) => {
+                        details.guard = self.guard(caller, Some(&change));
                         self.ask(
                             task,
                             Request::Propose(change, details),
                             Wait::Proposal(Some(pending)),
                         );
                     }
-                    Err(error) => self.finish(task, Ok(RpcResponse::Api(error.into()).into())),
+                    Err(reply) => self.finish(task, Ok(RpcResponse::Api(reply).into())),
                 }
+            }
+            Operation::Acl(write) => self.write_acl(task, write, caller),
+            Operation::Replication => {
+                let body = self.replication_status(format);
+                self.finish(task, Ok(RpcResponse::Api(body.into()).into()));
             }
             Operation::Renew(id) => {
                 self.ask(task, Request::Ask(Ask::Renew(*id)), Wait::Order(None))
             }
             Operation::Changes => {
-                let body = self.recent_changes(Format::new(&self.datacenter, request.pretty));
+                let body = self.recent_changes(caller, format);
                 self.finish(task, Ok(RpcResponse::Api(body.into()).into()));
             }
             Operation::Operator(operator) => {
                 let timestamp = |at| (self.settings.timestamp)(self.wall(at));
-                let format = Format::new(&self.datacenter, request.pretty);
                 let Action { ask, reply } =
                     operator.decide(&self.cluster(self.now), VERSION, timestamp, format);
                 let response = RpcResponse::Api(reply).into();
@@ -88,14 +114,15 @@ impl Agent {
     }
 
     /// Submits a request to this agent's server.
-    fn ask(&mut self, mut task: Box<Task>, request: Request, wait: Wait) {
+    pub(super) fn ask(&mut self, mut task: Box<Task>, request: Request, wait: Wait) {
         self.tell_server(server::Input::Request(task.next_number(), request));
         self.park(task, wait, self.now.plus_nanos(self.hold()));
     }
 
     pub(super) fn on_answer(&mut self, number: u64, result: Result<Answer, Failed>) {
-        let has_asked =
-            |task: &&Task| matches!(task.wait, Wait::Proposal(_) | Wait::Order(_) | Wait::Barrier);
+        let has_asked = |task: &&Task| {
+            matches!(task.wait, Wait::Proposal(_) | Wait::Acl(_) | Wait::Order(_) | Wait::Barrier)
+        };
         let id = self.tasks.by_number(number).filter(has_asked).map(|task| task.id);
         let Some((task, wait)) = id.and_then(|id| self.resume(id)) else { return };
         match (wait, result) {
@@ -103,8 +130,17 @@ impl Agent {
             (Wait::Proposal(pending), Ok(Answer::Applied(applied))) => {
                 self.on_applied(task, pending, applied);
             }
+            (Wait::Acl(pending), Ok(Answer::Applied(Applied::Change(applied)))) => {
+                let pretty = matches!(&*task.request, RpcRequest::Api(request) if request.pretty);
+                let reply = pending.reply(
+                    applied,
+                    self.view.store.acls(),
+                    Format::new(&self.datacenter, pretty),
+                );
+                self.finish(task, Ok(RpcResponse::Api(reply).into()));
+            }
             (Wait::Order(Some(response)), Ok(_)) => self.finish(task, Ok(response)),
-            (Wait::Order(None), Ok(_)) => self.answer_from_store(task),
+            (Wait::Order(None), Ok(_)) => self.answer_from_store(task, Authorizer::default()),
             (Wait::Barrier, Ok(Answer::Index(index))) if index > self.view.store.index() => {
                 self.tasks.barriers.insert((index, task.id));
                 self.park(task, Wait::Index(index), self.now.plus_nanos(self.hold()));
@@ -124,7 +160,9 @@ impl Agent {
                 Ok(Content::Written(Box::new(Writing { pending, applied, datacenter, pretty }))
                     .into())
             }
-            (_, _, Applied::Change(Err(refusal))) => Err(refusal.into()),
+            (_, _, Applied::Change(Err(refusal))) => {
+                Err(refusal.denied().map_or(refusal.into(), Into::into))
+            }
             (request, ..) => {
                 if let RpcRequest::Apply(Change::Register(registration)) = request {
                     self.after_registration(&registration.node.name);
@@ -162,12 +200,13 @@ impl Agent {
     }
 
     fn after_barrier(&mut self, task: Box<Task>) {
+        let Some((task, caller)) = self.admit(task) else { return };
         let Some(read) = task.read().filter(|read| read.index > 0 && !task.has_blocked) else {
-            return self.answer_from_store(task);
+            return self.answer_from_store(task, caller);
         };
         let topic = read.topic();
         if read.must_return(&self.view.store) {
-            return self.answer_from_store(task);
+            return self.answer_from_store(task, caller);
         }
         // Jitter keeps blocking queries with equal timeouts from returning together.
         let wait = read.wait.unsigned_abs();
@@ -214,19 +253,20 @@ impl Agent {
         }
     }
 
-    fn answer_from_store(&mut self, task: Box<Task>) {
+    fn answer_from_store(&mut self, task: Box<Task>, caller: Authorizer) {
         let is_stale = task.read().is_some_and(|read| read.consistency == Consistency::Stale);
-        let mut dns = (0, [0; 32]);
+        let mut seed = [0; 32];
         if matches!(*task.request, RpcRequest::Dns(_)) {
-            dns.0 = u32::try_from(self.wall(self.now).as_secs()).unwrap_or(u32::MAX);
-            self.rng.fill(&mut dns.1);
+            self.rng.fill(&mut seed);
         }
         let reading = Reading {
             request: Arc::clone(&task.request),
             store: Arc::clone(&self.view.store),
             meta: if is_stale { self.view.query_meta(self.now) } else { QueryMeta::LEADER },
             datacenter: Arc::clone(&self.datacenter),
-            dns,
+            caller,
+            wall: self.wall(self.now),
+            seed,
         };
         self.answer_or_fail_over(task, Box::new(reading));
     }

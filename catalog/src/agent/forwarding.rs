@@ -6,7 +6,7 @@ use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
 use super::links::{ELECTION_GRACE, PROBE_TIMEOUT};
 use super::response::Content;
-use super::task::{Remote, Task, Wait, Watch};
+use super::task::{Origin, Remote, Task, Wait, Watch};
 use super::timers::Timer;
 use super::{Agent, CallError, ClusterError, LinkId, Response};
 use crate::api::{self, Operation};
@@ -48,11 +48,15 @@ impl Agent {
             RpcRequest::Nodes(_) => view.has_state() && !self.lags(),
             RpcRequest::Backup(BackupCall::Open { stale: true }) => view.has_state(),
             RpcRequest::Datacenters | RpcRequest::Gossip(_) => self.is_server(),
+            // The agent's own lookups are for what it does not know itself.
+            RpcRequest::Resolve(call) => {
+                !call.needs_leader && !matches!(task.origin, Origin::Own(_))
+            }
             _ => false,
         }
     }
 
-    pub(super) fn attempt(&mut self, task: Box<Task>) {
+    pub(super) fn attempt(&mut self, mut task: Box<Task>) {
         if self.is_for_elsewhere(&task.request) {
             return self.send_to_datacenter(task);
         }
@@ -62,6 +66,8 @@ impl Agent {
         if self.is_leader() {
             return self.execute(task, true);
         }
+        // It was found for a verdict here.
+        task.identity = None;
         let link = match self.view.status.leader {
             _ if task.is_pinned => None,
             _ if !self.is_server() => self.links.any(self.now),
@@ -96,12 +102,17 @@ impl Agent {
         let Some(open) = self.links.open(link) else {
             return self.finish(task, Err(CallError::Broken.into()));
         };
+        let name = self.links.dialled.get(&link).map_or("", |link| &link.name);
+        if let Err(error) = self.check_enforcement(&task, open, name) {
+            return self.finish(task, Err(error));
+        }
         let (server, request) =
             (open.server, task.raw.clone().unwrap_or_else(|| self.remaining(&task)));
         if open.level < request.level() {
             return self.finish(task, Err(Failed::Outdated.into()));
         }
-        let is_forwarded = self.is_server() || task.is_pinned;
+        let (request, is_forwarded) =
+            (task.credential.clone().wrap(request), self.is_server() || task.is_pinned);
         self.send(link, Message::Call(task.next_number(), request, is_forwarded));
         let (watch, timeout) = if task.is_pinned {
             (Watch::Link, Instant::MAX)

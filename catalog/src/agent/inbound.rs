@@ -13,7 +13,7 @@ use crate::api::{self, RequestContext};
 use crate::entry::Change;
 use crate::http::{self, Parsed};
 use crate::mutant::Mutant;
-use crate::rpc::{BackupCall, Hello, Message, RpcRequest, RpcResponse};
+use crate::rpc::{BackupCall, Credential, Hello, Message, RpcRequest, RpcResponse};
 use crate::server;
 
 /// How often a server of another datacenter is sent a sign of life while its pings wait behind a long frame.
@@ -38,7 +38,15 @@ impl Agent {
             peer.id = 0;
         }
         let (link, can_fail_over) = (self.links.new_id(), peer.can_fail_over());
-        self.links.accepted.insert(link, Caller { server: peer.id, can_fail_over, foreign });
+        self.links.accepted.insert(
+            link,
+            Caller {
+                server: peer.id,
+                can_fail_over,
+                caches_tokens: peer.id == 0 && peer.knows_acls(),
+                foreign,
+            },
+        );
         if *sent != self.hello {
             self.send(link, Message::Hello(self.hello.clone()));
         }
@@ -54,7 +62,8 @@ impl Agent {
 
     /// Sends a new greeting to the other servers and to the clients, which learn the cluster id from it.
     pub(super) fn set_hello(&mut self, hello: Hello) {
-        let hello = Hello { datacenter: self.datacenter.to_string(), ..hello };
+        let hello =
+            Hello { datacenter: self.datacenter.to_string(), acl: self.acl.gate.policy(), ..hello };
         let clients = self.links.accepted.iter().filter(|(_, caller)| caller.server == 0);
         let links =
             self.links.all_open().map(|(link, _)| link).chain(clients.map(|(link, _)| *link));
@@ -95,7 +104,8 @@ impl Agent {
     }
 
     pub(super) fn on_inbound(&mut self, link: LinkId, message: Message) {
-        let Some(&Caller { server: from, can_fail_over, foreign }) = self.links.accepted.get(&link)
+        let Some(&Caller { server: from, can_fail_over, foreign, .. }) =
+            self.links.accepted.get(&link)
         else {
             return;
         };
@@ -110,6 +120,9 @@ impl Agent {
             Message::Call(number, request, is_forwarded) => {
                 let mut task = self.new_task(Origin::Link(link, number), request);
                 task.is_pinned = is_forwarded;
+                if from == 0 && task.credential == Credential::Server {
+                    task.credential = Credential::default();
+                }
                 if foreign.is_some() && !self.admits_foreign(&mut task) {
                     return self.finish(task, Err(ClusterError::NoPath));
                 }
@@ -170,6 +183,7 @@ impl Agent {
             RpcRequest::Apply(change) if !is_of_agents(change) => {
                 refuse("agents make no such change: use the HTTP API")
             }
+            RpcRequest::Acl(_) => refuse("agents make no such change: use the HTTP API"),
             RpcRequest::Gossip(_) => refuse("this server takes no calls for its gossip pools"),
             RpcRequest::Backup(BackupCall::Open { .. } | BackupCall::Read(_))
             | RpcRequest::RemoteBackup(_, BackupCall::Open { .. } | BackupCall::Read(_)) => {
@@ -183,6 +197,11 @@ impl Agent {
     pub(super) fn parse_raw(&mut self, mut task: Box<Task>) -> Option<Box<Task>> {
         let request = Arc::clone(&task.request);
         let RpcRequest::Http(raw) = &*request else { return Some(task) };
+        if let Some(token) =
+            http::tokens(&raw.target, |_| None).next().filter(|_| task.credential.is_none())
+        {
+            task.credential = Credential::Token(token);
+        }
         // The caller's node is the default for sessions and for `?near=_agent`.
         let (node, pretty) = (raw.context.node.clone(), raw.context.pretty);
         let context = RequestContext { node, pretty, ..self.settings.context.clone() };
@@ -223,7 +242,14 @@ impl Agent {
             _ if error.is_outdated() => RpcResponse::Outdated,
             RpcRequest::Api(_) if tries_elsewhere => RpcResponse::NotLeader,
             RpcRequest::Api(_) => RpcResponse::Api(error.into()),
-            _ if matches!(error, ClusterError::NoPath | ClusterError::Unreachable) => {
+            _ if matches!(
+                error,
+                ClusterError::NoPath
+                    | ClusterError::Unreachable
+                    | ClusterError::Denied(_)
+                    | ClusterError::NotPrimary
+            ) =>
+            {
                 RpcResponse::Done(Err(error.to_string()))
             }
             RpcRequest::Apply(_) if task.is_pinned && error.is_unavailable() => {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::{ClusterError, Member, Response, WanMember};
+use super::{AclSettings, ClusterError, Member, Response, WanMember};
 use crate::api::RequestContext;
 use crate::entry::Coordinate;
 use crate::mutant::Planted;
@@ -51,6 +51,8 @@ pub struct Settings {
     pub timestamp: fn(Duration) -> String,
     /// A planted bug.
     pub mutant: Planted,
+    /// ACLs.
+    pub acl: AclSettings,
 }
 
 impl Settings {
@@ -70,6 +72,7 @@ impl Settings {
             body_max: usize::MAX,
             timestamp: |time| time.as_secs().to_string(),
             mutant: Planted::default(),
+            acl: AclSettings::default(),
         }
     }
 }
@@ -114,6 +117,8 @@ pub enum Input {
     Server(server::Output),
     /// All members of the WAN pool, this server included; none if it is not in the pool.
     WanMembers(Vec<WanMember>),
+    /// The answer to [`Output::ReadBootstrapReset`]; 0 if there is no such file.
+    BootstrapReset(RequestId, u64),
 }
 
 /// An effect for the driver to carry out. The order of outputs matters.
@@ -147,4 +152,6 @@ pub enum Output {
     Server(server::Input),
     /// Joins the WAN pool through this gossip address. A failure needs no input: the agent asks again.
     JoinWan(SocketAddr),
+    /// Reads the index in `acl-bootstrap-reset` of the data directory, for this request.
+    ReadBootstrapReset(RequestId),
 }

@@ -26,6 +26,8 @@ pub(super) struct Open {
     pub(super) server: ServerId,
     /// The protocol level of the server.
     pub(super) level: u32,
+    /// It has ACLs on.
+    pub(super) has_acls: bool,
     /// When the server was probed, if it has sent nothing since. TCP cannot tell whether it runs: the kernel of a frozen
     /// process keeps acknowledging data.
     pub(super) probed: Option<Instant>,
@@ -50,6 +52,8 @@ pub(super) struct Caller {
     pub(super) server: ServerId,
     /// It asks another server when this one has no leader.
     pub(super) can_fail_over: bool,
+    /// It is told when tokens change.
+    pub(super) caches_tokens: bool,
     /// For a server of another datacenter: when it was last sent a sign of life.
     pub(super) foreign: Option<Instant>,
 }

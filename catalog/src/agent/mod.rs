@@ -5,6 +5,7 @@
 //! the [`Server`]. A driver passes it [`Input`]s and carries out its [`Output`]s; `consul` does so with sockets and files,
 //! and `sim` in virtual time.
 
+mod acl;
 mod anti_entropy;
 mod cluster_pin;
 mod discovery;
@@ -37,6 +38,7 @@ use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, duration_nanos};
 pub use uwasa_core::trace::MemberStatus;
 
+pub use acl::{AclSettings, AgentTokens, DownPolicy, Gate};
 pub use error::{CallError, ClusterError};
 pub use io::{Input, LinkId, Output, RequestId, Settings, VERSION};
 pub use members::Member;
@@ -76,6 +78,7 @@ pub struct Agent {
     /// On a client: the rows of its own node, and of those that its alias checks follow.
     fetched: Arc<Store>,
     local: Local,
+    acl: acl::AclState,
     links: Links,
     discovery: Discovery,
     wan: Wan,
@@ -96,7 +99,7 @@ impl Agent {
     /// The server's files cannot be read or written.
     pub fn open(
         settings: Settings,
-        local: Local,
+        mut local: Local,
         files: Option<Arc<dyn Files>>,
         seed: [u8; 32],
         now: Instant,
@@ -110,9 +113,21 @@ impl Agent {
         let server = settings.server.clone().map(open).transpose()?;
         let (name, node_id) = (settings.context.node.clone(), settings.node_id.clone());
         let datacenter = settings.context.datacenter.clone();
+        let acl = acl::AclState::new(&settings.acl, &datacenter);
+        if settings.acl.is_enabled {
+            local.expect_hidden_rows();
+        }
         let mut agent = Self {
             datacenter: datacenter.as_str().into(),
-            hello: Hello { name, node_id, level: LEVEL, datacenter, ..Hello::default() },
+            hello: Hello {
+                name,
+                node_id,
+                level: LEVEL,
+                datacenter,
+                acl: acl.gate.policy(),
+                ..Hello::default()
+            },
+            acl,
             members: Members::new(&settings),
             settings,
             rng,
@@ -145,6 +160,8 @@ impl Agent {
             self.timers.set(timer, now);
         }
         self.members.is_started = true;
+        self.begin_acl_duties();
+        self.settle();
     }
 
     /// Moves the server out, for a driver that runs Raft on a thread of its own. From then on the two talk through
@@ -240,6 +257,7 @@ impl Agent {
             Input::Closed(link) => self.on_closed(link),
             Input::Disk(done) => self.tell_server(server::Input::Disk(done)),
             Input::Cancel(id) => self.cancel(id),
+            Input::BootstrapReset(id, index) => self.on_bootstrap_reset(id, index),
             Input::Leave => self.begin_leave(),
             Input::GossipLeft => self.on_gossip_left(),
             Input::Server(output) => self.on_server_output(output),
@@ -307,6 +325,8 @@ impl Agent {
                 Timer::Reconcile => self.reconcile_periodically(),
                 Timer::RetryReconcile => self.request_reconcile(),
                 Timer::Coordinate => self.read_coordinate(),
+                Timer::AclDuties => self.run_acl_duties(),
+                Timer::Replicate => self.replicate(),
                 Timer::Leave | Timer::PollRemoval => self.on_leave_timeout(timer),
             }
         }
@@ -384,6 +404,7 @@ impl Agent {
         let before = std::mem::replace(&mut self.view, view);
         self.measure_lag();
         self.date_changes(before.store.modify_index());
+        self.on_acl_changes(&before.store);
         self.wake_readers(changes);
         if self.view.store.restored_at() != before.store.restored_at() {
             // The local state is newer than the backup.
@@ -394,6 +415,9 @@ impl Agent {
             return;
         }
         self.announce_leaderless();
+        if self.is_leader() && !before.status.leads {
+            self.begin_acl_duties();
+        }
         self.review_tasks();
         if self.is_leader() && !before.status.leads {
             // A new leader catches up on what the previous one left undone. It registers its own node by anti-entropy.

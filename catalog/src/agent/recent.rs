@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::Agent;
+use crate::acl::Authorizer;
 use crate::api::{Body, Format};
 use crate::store::{RECENT_MAX, RecentChange};
 
@@ -34,9 +35,12 @@ impl Agent {
         self.recent.truncate(RECENT_MAX);
     }
 
-    pub(super) fn recent_changes(&self, format: Format<'_>) -> Body {
-        let dated =
-            self.recent.iter().map(|(at, change)| Dated { unix_ms: at.as_millis(), change });
+    pub(super) fn recent_changes(&self, caller: &Authorizer, format: Format<'_>) -> Body {
+        let dated = self
+            .recent
+            .iter()
+            .filter(|(_, change)| change.is_visible(caller))
+            .map(|(at, change)| Dated { unix_ms: at.as_millis(), change });
         format.json(&dated.collect::<Vec<_>>())
     }
 }

@@ -1,11 +1,14 @@
 //! The response to a request. It is rendered by the driver, so that a large one holds up no other work of the agent.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use hickory_proto::op::Message;
 use uwasa_core::rng::Rng;
+use uwasa_core::time::duration_nanos;
 
+use crate::acl::Authorizer;
 use crate::api::{self, Format, Operation, Pending, QueryMeta};
 use crate::dns::{self, Answerer, Outcome, QueryContext, Source};
 use crate::entry::folded;
@@ -26,6 +29,8 @@ pub(super) enum Content {
     Remote(RpcResponse, super::LinkId),
     Read(Box<Reading>),
     Written(Box<Writing>),
+    /// The rights of the driver's caller.
+    Authorizer(Box<Authorizer>),
 }
 
 /// A request that this state answers.
@@ -34,8 +39,11 @@ pub(super) struct Reading {
     pub(super) store: Arc<Store>,
     pub(super) meta: QueryMeta,
     pub(super) datacenter: Arc<str>,
-    /// For DNS: the Unix time in seconds, and the seed that shuffles the answers.
-    pub(super) dns: (u32, [u8; 32]),
+    pub(super) caller: Authorizer,
+    /// The time since 1970.
+    pub(super) wall: Duration,
+    /// Shuffles the answers of DNS.
+    pub(super) seed: [u8; 32],
 }
 
 /// A write that was applied.
@@ -68,6 +76,12 @@ impl Response {
         }
     }
 
+    /// The rights of the caller, if the request was a [`RpcRequest::Resolve`].
+    #[must_use]
+    pub fn authorizer(self) -> Option<Authorizer> {
+        if let Content::Authorizer(caller) = self.content { Some(*caller) } else { None }
+    }
+
     /// The link to the server that has begun a backup.
     #[must_use]
     pub fn link(&self) -> Option<super::LinkId> {
@@ -85,7 +99,7 @@ impl Response {
                 matches!(&*reading.request, RpcRequest::Api(request) if request.is_point_read())
             }
             Content::Written(writing) => matches!(writing.applied, Applied::Change(_)),
-            Content::Rendered(_) | Content::Remote(..) => true,
+            Content::Rendered(_) | Content::Remote(..) | Content::Authorizer(_) => true,
         }
     }
 
@@ -95,6 +109,7 @@ impl Response {
         let response = match self.content {
             Content::Rendered(response) | Content::Remote(response, _) => response,
             Content::Read(reading) => reading.render(),
+            Content::Authorizer(caller) => RpcResponse::Identity(caller.identity.map(Box::new)),
             Content::Written(writing) => {
                 let Writing { pending, applied, datacenter, pretty } = *writing;
                 RpcResponse::Api(pending.reply(applied, Format::new(&datacenter, pretty)))
@@ -128,7 +143,9 @@ impl Reading {
                 let mut nodes: Vec<String> = nodes.iter().map(|name| folded(name)).collect();
                 nodes.sort_unstable();
                 nodes.dedup();
-                RpcResponse::Nodes(Snapshot::of_nodes(&self.store, &nodes).encode().into())
+                RpcResponse::Nodes(
+                    Snapshot::of_nodes_for(&self.store, &nodes, &self.caller).encode().into(),
+                )
             }
             RpcRequest::Dns(question) => RpcResponse::Dns(self.resolve(question)),
             // A backup is streamed from `Response::store`.
@@ -137,9 +154,10 @@ impl Reading {
     }
 
     fn reply(&self, request: &api::Request) -> api::Reply {
-        let format = Format::of(request, &self.datacenter);
+        let mut format = Format::of(request, &self.datacenter);
+        format.now = duration_nanos(self.wall);
         match &request.operation {
-            Operation::Read(read) => read.answer(&self.store, format, self.meta),
+            Operation::Read(read) => read.answer_as(&self.store, format, self.meta, &self.caller),
             Operation::Renew(id) => api::renewed(&self.store, *id, format),
             _ => api::Body::Empty.into(),
         }
@@ -163,12 +181,16 @@ impl Reading {
             datacenter: if is_local { &settings.datacenter } else { &self.datacenter },
             translate: *translate && !is_local,
             failover: failover.as_deref(),
+            caller: &self.caller,
         };
         // Here the name of another datacenter's agent would mean a namesake.
         let agent = if is_local { agent } else { "" };
         let request = Message::from_vec(question).ok()?;
-        let context = QueryContext { by_datagram: *by_datagram, at: self.dns.0 };
-        let (source, mut rng) = (Source::new(agent, *source_ip), Rng::from_seed(self.dns.1));
+        let context = QueryContext {
+            by_datagram: *by_datagram,
+            at: u32::try_from(self.wall.as_secs()).unwrap_or(u32::MAX),
+        };
+        let (source, mut rng) = (Source::new(agent, *source_ip), Rng::from_seed(self.seed));
         match dns::answer_in(answerer, settings, &request, context, source, &mut rng)? {
             Outcome::Answer(reply) => Some(reply.encode(&request, settings, context).into()),
             Outcome::Forward => None,

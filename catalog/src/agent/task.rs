@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use uwasa_core::time::Instant;
 
+use super::acl::Key;
 use super::timers::Timer;
 use super::wan::Search;
 use super::{Agent, ClusterError, LinkId, Output, RequestId, Response};
-use crate::api::{self, Operation, Pending, Read};
+use crate::acl::{Identity, Token};
+use crate::api::{self, AclReply, Operation, Pending, Read};
 use crate::entry::{Coordinate, ServerId};
-use crate::rpc::{Message, RpcRequest};
+use crate::rpc::{Credential, Message, RpcRequest};
 use crate::store::{Topic, Watchers};
 
 /// The low bits of a call number count the attempts of its task, so that a late answer is not taken for the next one.
@@ -30,11 +32,17 @@ pub(super) enum Origin {
 pub(super) enum Purpose {
     FetchNodes,
     RegisterSelf,
-    Sync,
+    /// The change at this position of the round, and whether it is the second try with another token.
+    Sync(usize, bool),
     Reconcile,
     Coordinate(Coordinate),
     Transfer,
     Removal,
+    Lookup(Key),
+    AclDuty,
+    /// The query and the log entries of this run of ACL replication.
+    Copy(u64),
+    Copied(u64),
 }
 
 /// What a task waits for.
@@ -45,6 +53,12 @@ pub(super) enum Wait {
     Remote(Remote),
     /// The answer of this agent's server to a proposal.
     Proposal(Option<Pending>),
+    /// The same for a change of ACL objects.
+    Acl(AclReply),
+    /// The lookup of its token.
+    Identity(Key),
+    /// The reset file, for a bootstrap with this token.
+    Reset(Box<Token>),
     /// Its answer to a request that changes no state; then this is the response.
     Order(Option<Response>),
     /// Its answer to a read barrier.
@@ -83,6 +97,9 @@ pub(super) struct Task {
     pub(super) id: RequestId,
     pub(super) origin: Origin,
     pub(super) request: Arc<RpcRequest>,
+    pub(super) credential: Credential,
+    /// What a lookup has found out about its token. It counts for one verdict.
+    pub(super) identity: Option<Identity>,
     /// The raw HTTP request that `request` was parsed from. It is forwarded in its place.
     pub(super) raw: Option<Arc<RpcRequest>>,
     /// It runs here or nowhere.
@@ -110,6 +127,11 @@ impl Task {
 
     pub(super) fn number(&self) -> u64 {
         self.id << ATTEMPT_BITS | u64::from(self.attempt)
+    }
+
+    /// The caller's token; empty if there is none.
+    pub(super) fn token(&self) -> &str {
+        if let Credential::Token(token) = &self.credential { token.expose() } else { "" }
     }
 
     /// Its read, if it is one of the API.
@@ -149,6 +171,10 @@ impl Tasks {
         self.waiting.values().filter(|task| is_wanted(task)).map(|task| task.id).collect()
     }
 
+    pub(super) fn get(&self, id: RequestId) -> Option<&Task> {
+        self.waiting.get(&id).map(Box::as_ref)
+    }
+
     /// The waiting task whose current attempt has this call number.
     pub(super) fn by_number(&self, number: u64) -> Option<&Task> {
         let task = self.waiting.get(&(number >> ATTEMPT_BITS))?;
@@ -164,6 +190,9 @@ impl Agent {
     pub fn submit(&mut self, request: impl Into<Arc<RpcRequest>>, now: Instant) -> RequestId {
         self.now = now;
         let mut task = self.new_task(Origin::Driver, request.into());
+        if task.credential.is_none() {
+            task.credential = self.default_credential(&task.request);
+        }
         if !self.knows_servers() {
             // It fails at once, unless this agent has just started and may be about to discover a server.
             task.until = self.started.plus_nanos(task.hold);
@@ -186,16 +215,32 @@ impl Agent {
 
     /// Makes a request of the agent's own. It waits for the full timeout even if no server is known.
     pub(super) fn submit_own(&mut self, purpose: Purpose, request: RpcRequest) {
-        let task = self.new_task(Origin::Own(purpose), Arc::new(request));
+        self.submit_as(purpose, request, self.own_credential());
+    }
+
+    /// The same with another credential than the agent's.
+    pub(super) fn submit_as(
+        &mut self,
+        purpose: Purpose,
+        request: RpcRequest,
+        credential: Credential,
+    ) {
+        let mut task = self.new_task(Origin::Own(purpose), Arc::new(request));
+        task.credential = credential;
         self.begin(task);
     }
 
     pub(super) fn new_task(&mut self, origin: Origin, request: Arc<RpcRequest>) -> Box<Task> {
         self.tasks.last += 1;
+        let (credential, request) = Credential::split(&request);
+        let credential =
+            if matches!(origin, Origin::Own(_)) { self.own_credential() } else { credential };
         Box::new(Task {
             id: self.tasks.last,
             origin,
-            request,
+            request: Arc::clone(request),
+            credential,
+            identity: None,
             raw: None,
             is_pinned: false,
             began: self.now,
@@ -248,7 +293,9 @@ impl Agent {
             Wait::Remote(remote) => self.watch_call(task, remote),
             Wait::Change { .. } => self.end_blocking(task),
             Wait::Index(_) => self.on_failure(task, crate::server::Failed::Unavailable),
-            Wait::Proposal(_) | Wait::Order(_) | Wait::Barrier => {
+            Wait::Identity(key) => self.on_lookup_timeout(task, key),
+            Wait::Reset(token) => self.bootstrap_again(task, *token, 0),
+            Wait::Proposal(_) | Wait::Acl(_) | Wait::Order(_) | Wait::Barrier => {
                 self.on_failure(task, crate::server::Failed::Unknown);
             }
         }
@@ -286,11 +333,17 @@ impl Agent {
         match purpose {
             Purpose::FetchNodes => self.on_nodes(result),
             Purpose::RegisterSelf => self.on_registered(super::outcome(result)),
-            Purpose::Sync => self.on_synced(super::outcome(result)),
+            Purpose::Sync(at, is_repeated) => {
+                self.on_synced(at, is_repeated, super::outcome(result))
+            }
             Purpose::Reconcile => self.on_reconciled(super::outcome(result)),
             Purpose::Coordinate(sent) => self.on_coordinate_sent(sent, super::outcome(result)),
             Purpose::Transfer => self.on_transfer(result),
             Purpose::Removal => self.on_configuration(result),
+            Purpose::Lookup(key) => self.on_lookup(key, result),
+            Purpose::AclDuty => self.on_acl_duty(super::outcome(result)),
+            Purpose::Copy(run) => self.on_copy(run, result),
+            Purpose::Copied(run) => self.on_copied(run, super::outcome(result)),
         }
     }
 }

@@ -23,6 +23,8 @@ pub(super) enum Timer {
     PollRemoval,
     Heartbeat,
     FloodJoin,
+    AclDuties,
+    Replicate,
     Task(RequestId),
 }
 

@@ -4,6 +4,7 @@
 //! be retried. A server executes it and returns a [`Reply`]. Both travel on the server port, so their serde field and
 //! variant names are the wire format.
 
+mod acl;
 mod catalog;
 mod health;
 mod kv;
@@ -12,6 +13,7 @@ mod query;
 mod read;
 mod repeats;
 mod reply;
+mod rights;
 mod selection;
 mod session;
 pub(crate) mod shape;
@@ -24,6 +26,8 @@ mod write;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+pub use acl::AclWrite;
+pub(crate) use acl::{AclCopy, AclMutation, AclRead, AclReply, Links, Reference, TokenDraft};
 pub use operator::{Action, Cluster, ClusterHealth, Operator, ServerInfo, lists_server};
 pub(crate) use query::{
     Execution, InvalidQuery, PREFIX_MATCH, check_query, resolve as resolve_query,
@@ -68,7 +72,7 @@ pub struct Request {
     /// The datacenter whose servers must answer; empty for the local one.
     #[serde(default, skip_serializing_if = "is_default")]
     pub datacenter: String,
-    /// Reserved for the caller's ACL token. Agents leave it empty, and servers ignore it.
+    /// The caller's ACL token, unless the call names one: see [`RpcRequest::with_token`](crate::rpc::RpcRequest::with_token).
     #[serde(default, skip_serializing_if = "is_default")]
     pub token: String,
     /// Indents the JSON of the reply.
@@ -80,6 +84,9 @@ pub struct Request {
     /// The datacenter of an agent with `translate_wan_addrs`: any other datacenter replies with its WAN addresses.
     #[serde(default, skip_serializing_if = "is_default")]
     pub translate_for: String,
+    /// A secondary datacenter has sent it to its primary, which must not pass it on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) is_for_primary: bool,
     /// What to do.
     pub operation: Operation,
 }
@@ -98,6 +105,10 @@ pub enum Operation {
     Operator(Operator),
     /// Lists the latest changes of the catalog, with the times at which the answering server applied them.
     Changes,
+    /// Proposes a change of ACL objects.
+    Acl(AclWrite),
+    /// Reports the state of ACL replication.
+    Replication,
 }
 
 /// Which server can answer a request.
@@ -135,19 +146,21 @@ pub struct Format<'a> {
     pretty: bool,
     /// Nodes and instances show their WAN addresses.
     translate: bool,
+    /// The time since 1970 in nanoseconds, by which expired tokens are left out.
+    pub(crate) now: u64,
 }
 
 impl<'a> Format<'a> {
     /// For a server of this datacenter.
     #[must_use]
     pub fn new(datacenter: &'a str, pretty: bool) -> Self {
-        Self { datacenter, pretty, translate: false }
+        Self { datacenter, pretty, translate: false, now: 0 }
     }
 
     /// As a request asks for it, on a server of this datacenter.
     pub(crate) fn of(request: &Request, datacenter: &'a str) -> Self {
         let translate = !is_local(&request.translate_for, datacenter);
-        Self { datacenter, pretty: request.pretty, translate }
+        Self { datacenter, pretty: request.pretty, translate, now: 0 }
     }
 
     pub(crate) fn json<T: Serialize>(self, value: &T) -> Body {
@@ -160,13 +173,31 @@ impl Request {
     #[must_use]
     pub fn new(operation: Operation) -> Self {
         let [datacenter, token, translate_for] = [const { String::new() }; 3];
-        Self { datacenter, token, pretty: false, body_bytes: 0, translate_for, operation }
+        Self {
+            datacenter,
+            token,
+            pretty: false,
+            body_bytes: 0,
+            translate_for,
+            is_for_primary: false,
+            operation,
+        }
     }
 
     /// Whether a server of datacenter `own` needs nothing but its own state for it. A prepared query may fail over.
     #[must_use]
     pub fn stays_in(&self, own: &str) -> bool {
-        is_local(&self.datacenter, own) && self.execution().is_none()
+        is_local(&self.datacenter, own) && self.execution().is_none() && !self.is_about_acls()
+    }
+
+    /// Whether it reads or writes ACL objects.
+    pub(crate) const fn is_about_acls(&self) -> bool {
+        matches!(
+            self.operation,
+            Operation::Acl(_)
+                | Operation::Replication
+                | Operation::Read(Read { query: Query::Acl(_), .. })
+        )
     }
 
     /// The prepared query that it runs.
@@ -180,6 +211,7 @@ impl Request {
     /// The lowest protocol level of a server that understands it.
     pub(crate) const fn level(&self) -> u32 {
         match self.operation {
+            _ if self.is_about_acls() => 4,
             Operation::Read(Read { query: Query::Summary(_), .. }) | Operation::Changes => 3,
             _ => 2,
         }
@@ -190,7 +222,10 @@ impl Request {
     pub fn placement(&self) -> Placement {
         match &self.operation {
             Operation::Read(read) => read.placement(),
-            Operation::Write(_) | Operation::Renew(_) => Placement::Leader,
+            Operation::Write(_)
+            | Operation::Renew(_)
+            | Operation::Acl(_)
+            | Operation::Replication => Placement::Leader,
             Operation::Operator(operator) => operator.placement(),
             Operation::Changes => Placement::Server,
         }
@@ -200,8 +235,11 @@ impl Request {
     #[must_use]
     pub fn is_idempotent(&self) -> bool {
         match &self.operation {
-            Operation::Read(_) | Operation::Renew(_) | Operation::Changes => true,
-            Operation::Write(_) => false,
+            Operation::Read(_)
+            | Operation::Renew(_)
+            | Operation::Changes
+            | Operation::Replication => true,
+            Operation::Write(_) | Operation::Acl(_) => false,
             Operation::Operator(operator) => operator.is_idempotent(),
         }
     }
@@ -226,7 +264,11 @@ impl Request {
         match &self.operation {
             Operation::Read(read) => read.validate(self.body_bytes, context),
             Operation::Write(write) => write.validate(self.body_bytes, context),
-            Operation::Renew(_) | Operation::Operator(_) | Operation::Changes => Ok(()),
+            Operation::Renew(_)
+            | Operation::Operator(_)
+            | Operation::Changes
+            | Operation::Acl(_)
+            | Operation::Replication => Ok(()),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Prepared queries: the rules for a definition, its JSON form, and its execution.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
@@ -9,13 +10,15 @@ use uwasa_core::duration;
 use uwasa_core::rng::Rng;
 
 use super::health::HealthShape;
+use super::read::Viewer;
 use super::repeats::Repeats;
 use super::shape::given;
 use super::{Body, Consistency, Error, Format, Selection};
+use crate::acl::{Authorizer, Denied, HIDDEN, Resource};
 use crate::entry::{PreparedQuery, QueryOptions};
 use crate::filter::schema;
 use crate::query::{self, Failover, Instance, ResolveError, Resolved, Source, TemplateError};
-use crate::store::{QueryRow, Store};
+use crate::store::{QueryRow, Scope, Store};
 
 /// The only type of template.
 pub(crate) const PREFIX_MATCH: &str = "name_prefix_match";
@@ -37,6 +40,10 @@ pub(crate) enum InvalidQuery {
     TemplateType(String),
     #[error("Template.Regexp and Template.RemoveEmptyTags need Template.Type {PREFIX_MATCH}")]
     NoTemplateType,
+    #[error(
+        "Bad Token '{HIDDEN}': the definition was read without acl = \"write\"; give the secret, or leave Token out"
+    )]
+    HiddenToken,
     #[error(transparent)]
     Template(#[from] TemplateError),
 }
@@ -54,6 +61,9 @@ pub(crate) fn check_query(
 ) -> Result<(), InvalidQuery> {
     if query.service.is_empty() {
         return Err(InvalidQuery::NoService);
+    }
+    if options.token == HIDDEN {
+        return Err(InvalidQuery::HiddenToken);
     }
     if query.nearest < 0 {
         return Err(InvalidQuery::Nearest(query.nearest));
@@ -74,13 +84,19 @@ pub(crate) fn check_query(
 }
 
 /// A query with the indexes of `row`.
-fn shape(row: &QueryRow, query: &PreparedQuery, options: &QueryOptions) -> Value {
+fn shape(
+    row: &QueryRow,
+    query: &PreparedQuery,
+    options: &QueryOptions,
+    caller: &Authorizer,
+) -> Value {
+    let shows_token = options.token.is_empty() || caller.allows(Resource::Acl.write(""));
     let listed = |texts: &[String]| if texts.is_empty() { Value::Null } else { json!(texts) };
     json!({
         "ID": query.id.to_string(),
         "Name": query.name,
         "Session": query.session,
-        "Token": options.token,
+        "Token": if shows_token { &options.token } else { HIDDEN },
         "Template": {
             "Type": if options.is_template { PREFIX_MATCH } else { "" },
             "Regexp": options.regexp,
@@ -103,9 +119,9 @@ fn shape(row: &QueryRow, query: &PreparedQuery, options: &QueryOptions) -> Value
     })
 }
 
-fn stored(store: &Store, row: &QueryRow) -> Value {
+fn stored(store: &Store, row: &QueryRow, caller: &Authorizer) -> Value {
     let none = QueryOptions::default();
-    shape(row, &row.query, store.queries().options(row.query.id).unwrap_or(&none))
+    shape(row, &row.query, store.queries().options(row.query.id).unwrap_or(&none), caller)
 }
 
 fn unresolved(error: ResolveError) -> Error {
@@ -115,13 +131,33 @@ fn unresolved(error: ResolveError) -> Error {
     }
 }
 
-pub(super) fn all(store: &Store, format: Format<'_>) -> Body {
-    format.json(&store.queries().all().map(|row| stored(store, row)).collect::<Vec<_>>())
+/// Judges a read of one query's definition.
+pub(super) fn require_read(store: &Store, id: Uuid, caller: &Authorizer) -> Result<(), Denied> {
+    let name = store.query_name(id).filter(|_| !caller.allows(Resource::Acl.write("")));
+    name.map_or(Ok(()), |name| caller.require_stored(Resource::Query.read(name)))
 }
 
-pub(super) fn one(store: &Store, id: Uuid, format: Format<'_>) -> Result<Body, Error> {
+pub(super) fn all(store: &Store, format: Format<'_>, (caller, is_filtered): Viewer<'_>) -> Body {
+    let sees_all = caller.allows(Resource::Acl.write(""));
+    let is_visible = |row: &&QueryRow| {
+        let name = store.query_name(row.query.id);
+        let is_visible =
+            sees_all || name.is_some_and(|name| caller.allows(Resource::Query.read(name)));
+        *is_filtered |= !is_visible && name.is_some();
+        is_visible
+    };
+    let rows = store.queries().all().filter(is_visible);
+    format.json(&rows.map(|row| stored(store, row, caller)).collect::<Vec<_>>())
+}
+
+pub(super) fn one(
+    store: &Store,
+    id: Uuid,
+    caller: &Authorizer,
+    format: Format<'_>,
+) -> Result<Body, Error> {
     let row = store.queries().get(id).ok_or_else(|| unresolved(ResolveError::NotFound))?;
-    Ok(format.json(&[stored(store, row)]))
+    Ok(format.json(&[stored(store, row, caller)]))
 }
 
 pub(crate) fn resolve<'a>(store: &'a Store, name: &str) -> Result<Resolved<'a>, Error> {
@@ -145,10 +181,11 @@ pub(super) fn explain(
     store: &Store,
     name: &str,
     consistency: Consistency,
+    caller: &Authorizer,
     format: Format<'_>,
 ) -> Result<Body, Error> {
     let Resolved { row, query, options } = resolve(store, name)?;
-    Ok(with_query_meta(json!({"Query": shape(row, &query, &options)}), consistency, format))
+    Ok(with_query_meta(json!({"Query": shape(row, &query, &options, caller)}), consistency, format))
 }
 
 /// A request to run a prepared query.
@@ -191,6 +228,7 @@ impl Execution {
         store: &Store,
         consistency: Consistency,
         format: Format<'_>,
+        (caller, is_filtered): Viewer<'_>,
     ) -> Result<Body, Error> {
         let Self { name, limit, selection, agent, source_ip, .. } = self;
         let Failover { query, options, count } = match &self.failover {
@@ -201,7 +239,9 @@ impl Execution {
                 count: 0,
             })?,
         };
-        let mut found = self.instances(store, &query, &options);
+        let view = store.visible([Scope::Service(&query.service)], caller);
+        *is_filtered |= matches!(view, Cow::Owned(_));
+        let (store, mut found) = (&*view, self.instances(&view, &query, &options));
         let mut seed = [0; 32];
         seed[..16].copy_from_slice(self.seed.as_bytes());
         Rng::from_seed(seed).shuffle(&mut found);

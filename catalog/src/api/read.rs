@@ -1,5 +1,6 @@
 //! Reads of the state store: what they ask for, their consistency mode, and the topic on which they block.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,9 +9,10 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{
-    Body, Error, Execution, Format, Placement, QueryMeta, Reply, RequestContext, Selection, Step,
-    Summary, catalog, health, is_default, kv, query, session, txn,
+    AclRead, Body, Error, Execution, Format, Placement, QueryMeta, Reply, RequestContext,
+    Selection, Step, Summary, catalog, health, is_default, kv, query, session, txn,
 };
+use crate::acl::Authorizer;
 use crate::entry::folded;
 use crate::store::{Store, Topic};
 
@@ -19,6 +21,9 @@ pub type Wait = i64;
 
 /// The upper limit of a [`Wait`].
 pub(crate) const WAIT_MAX: Wait = 600_000_000_000;
+
+/// The caller of a read that filters its own rows, and where it notes that it has hidden any.
+pub(super) type Viewer<'a> = (&'a Authorizer, &'a mut bool);
 
 /// The consistency mode of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -140,6 +145,7 @@ pub(crate) enum Query {
     Execute(Box<Execution>),
     /// One page of a view of the web UI.
     Summary(Box<Summary>),
+    Acl(Box<AclRead>),
 }
 
 impl Read {
@@ -186,6 +192,7 @@ impl Read {
             Query::Sessions => Topic::Sessions,
             Query::Prepared(_) | Query::AllPrepared => Topic::Queries,
             Query::Summary(summary) => summary.topic(),
+            Query::Acl(_) => Topic::ACLS,
             Query::Transaction(_)
             | Query::NodeSummary
             | Query::ServiceSummary
@@ -210,9 +217,27 @@ impl Read {
     /// Answers from a state store.
     #[must_use]
     pub fn answer(&self, store: &Store, format: Format<'_>, meta: QueryMeta) -> Reply {
-        let result = self.find(store, format);
+        self.answer_as(store, format, meta, Authorizer::open())
+    }
+
+    /// The same for a caller, who gets only what it may read.
+    #[must_use]
+    pub fn answer_as(
+        &self,
+        store: &Store,
+        format: Format<'_>,
+        meta: QueryMeta,
+        caller: &Authorizer,
+    ) -> Reply {
+        let view = match self.query.authorize(store, caller) {
+            Ok(scopes) => store.visible(scopes, caller),
+            Err(denied) => return Error::from(denied).into(),
+        };
+        let mut is_filtered = matches!(view, Cow::Owned(_));
+        let result = self.find(&view, format, (caller, &mut is_filtered));
         let is_refused = matches!(result, Err(Error::Invalid(_) | Error::TooLarge(_)));
-        Reply { result, read: (!is_refused).then(|| (self.index_in(store), meta)) }
+        let read = (!is_refused).then(|| (self.index_in(store), meta));
+        Reply { result, read, is_filtered: is_filtered && caller.has_token() }
     }
 
     /// The index of the reply. A server that has loaded a snapshot dates all earlier changes to it, so the caller may know a
@@ -223,13 +248,13 @@ impl Read {
         self.data_index(store).max(if is_of_this_state { self.index } else { 0 })
     }
 
-    fn find(&self, store: &Store, format: Format<'_>) -> Result<Body, Error> {
+    fn find(&self, store: &Store, format: Format<'_>, viewer: Viewer<'_>) -> Result<Body, Error> {
         Ok(match &self.query {
             Query::Key(key) => kv::entry(store, key, format),
             Query::Value(key) => kv::value(store, key),
             Query::Tree(prefix) => kv::tree(store, prefix, format),
             Query::Keys { prefix, separator } => kv::keys(store, prefix, separator, format),
-            Query::Transaction(steps) => txn::read(store, steps, format)?,
+            Query::Transaction(steps) => txn::read(store, steps, format, viewer)?,
             Query::Nodes(selection) => catalog::nodes(store, selection, format)?,
             Query::Services(selection) => catalog::services(store, selection, format)?,
             Query::Instances { service, selection } => {
@@ -261,11 +286,14 @@ impl Read {
             Query::Session(id) => session::list(store.sessions().get(*id), format),
             Query::NodeSessions(node) => session::list(store.sessions().of_node(node), format),
             Query::Sessions => session::list(store.sessions().all(), format),
-            Query::Prepared(id) => query::one(store, *id, format)?,
-            Query::AllPrepared => query::all(store, format),
-            Query::Explain(name) => query::explain(store, name, self.consistency, format)?,
-            Query::Execute(execution) => execution.run(store, self.consistency, format)?,
+            Query::Prepared(id) => query::one(store, *id, viewer.0, format)?,
+            Query::AllPrepared => query::all(store, format, viewer),
+            Query::Explain(name) => {
+                query::explain(store, name, self.consistency, viewer.0, format)?
+            }
+            Query::Execute(execution) => execution.run(store, self.consistency, format, viewer)?,
             Query::Summary(summary) => format.json(&summary.answer(store)),
+            Query::Acl(read) => read.answer(store, viewer.0, format)?,
         })
     }
 }

@@ -3,6 +3,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::acl::Denied;
+
 /// The error for a datacenter that is not in the WAN pool.
 pub(crate) const NO_PATH: &str = "No path to datacenter";
 
@@ -15,6 +17,9 @@ pub struct Reply {
     /// Of a read: the index for the next blocking query, and how stale the server may be.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read: Option<(u64, QueryMeta)>,
+    /// ACLs have hidden rows from a caller that has a token.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_filtered: bool,
 }
 
 /// What a request has found or done.
@@ -57,6 +62,15 @@ pub enum Error {
     /// The state store refused the change, or the cluster could not carry it out.
     #[error("{0}")]
     Failed(String),
+    /// The request is about ACLs, and they are off.
+    #[error("ACL support disabled")]
+    Disabled,
+}
+
+impl From<Denied> for Error {
+    fn from(denied: Denied) -> Self {
+        Self::Forbidden(denied.to_string())
+    }
 }
 
 /// How stale the answering server may be.
@@ -77,13 +91,17 @@ impl Reply {
     /// The reply for an unknown datacenter. As in Consul, it has the headers of a read.
     pub(crate) fn no_path() -> Self {
         let meta = QueryMeta { has_leader: false, last_contact: 0 };
-        Self { result: Err(Error::Failed(NO_PATH.to_owned())), read: Some((1, meta)) }
+        Self {
+            result: Err(Error::Failed(NO_PATH.to_owned())),
+            read: Some((1, meta)),
+            is_filtered: false,
+        }
     }
 }
 
 impl From<Result<Body, Error>> for Reply {
     fn from(result: Result<Body, Error>) -> Self {
-        Self { result, read: None }
+        Self { result, read: None, is_filtered: false }
     }
 }
 

@@ -115,6 +115,7 @@ fn requests_and_replies_keep_their_wire_format() {
         assert_eq!(json!(parse(line)), expected);
     }
     let reply = Reply {
+        is_filtered: false,
         result: Ok(Body::Json(Bytes::from_static(b"1"))),
         read: Some((7, QueryMeta::LEADER)),
     };

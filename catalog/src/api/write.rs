@@ -8,6 +8,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::{Body, Error, Format, Reply, RequestContext, Step, check_query, check_ttl, txn};
+use crate::acl::Authorizer;
 use crate::entry::{
     Change, CheckDefinition, Coordinate, Deregistration, Details, KeyChange, PreparedQuery,
     QueryOptions, Registration, Session,
@@ -119,13 +120,43 @@ impl Write {
     /// # Errors
     /// The write must not be proposed.
     pub fn prepare(&self, store: &Store, id: impl FnOnce() -> Uuid) -> Result<Proposal, Error> {
+        self.propose(store, Authorizer::open(), id)
+    }
+
+    /// The same for a caller. What it may not do never reaches the log.
+    pub(crate) fn prepare_as(
+        &self,
+        store: &Store,
+        caller: &Authorizer,
+        format: Format<'_>,
+        id: impl FnOnce() -> Uuid,
+    ) -> Result<Proposal, Reply> {
+        let proposal = self.propose(store, caller, id)?;
+        store.authorize(&proposal.change, &proposal.details, caller).map_err(Error::from)?;
+        if let Change::Transaction(steps) = &proposal.change
+            && !caller.is_open()
+            && let Err(failures) = store.read_as(steps, caller)
+            && failures.iter().any(|(_, error)| error.denied().is_some())
+        {
+            return Err(proposal.pending.reply(Applied::Transaction(Err(failures)), format));
+        }
+        Ok(proposal)
+    }
+
+    fn propose(
+        &self,
+        store: &Store,
+        caller: &Authorizer,
+        id: impl FnOnce() -> Uuid,
+    ) -> Result<Proposal, Error> {
         let mut details = Details::default();
         let (change, success) = match &*self.0 {
             Mutation::Key { key, change } => {
                 (Change::Key { key: key.clone(), change: change.clone() }, Success::Condition)
             }
             Mutation::Transaction(steps) => {
-                let (operations, context) = (txn::admit(steps, store)?, txn::Context::new(steps));
+                let (operations, context) =
+                    (txn::admit(steps, store, caller)?, txn::Context::new(steps));
                 details = with_definitions(context.definitions());
                 (
                     Change::Transaction(operations),
@@ -165,7 +196,9 @@ impl Pending {
     #[must_use]
     pub fn reply(self, applied: Applied, format: Format<'_>) -> Reply {
         let result = match (self.0, applied) {
-            (_, Applied::Change(Err(error))) => Err(Error::Failed(error.to_string())),
+            (_, Applied::Change(Err(error))) => {
+                Err(error.denied().map_or_else(|| Error::Failed(error.to_string()), Into::into))
+            }
             (Success::Empty, Applied::Change(Ok(_))) => Ok(Body::Empty),
             (Success::Condition, Applied::Change(Ok(done))) => Ok(format.json(&done)),
             (Success::Created(id), Applied::Change(Ok(_))) => {

@@ -23,14 +23,14 @@ const RECORDS_MAX: usize = 64;
 /// The length of the id with which a message begins.
 const ID_BYTES: usize = 2;
 
-/// Answers for one transport and one [`Settings`]. Any change of a node, service or check empties it.
+/// Answers for one transport, one [`Settings`] and one token. Any change of a node, service, check or ACL empties it.
 #[derive(Default, Debug)]
 pub struct AnswerCache {
     /// By the query without its id.
     entries: BTreeMap<Vec<u8>, Entry>,
     bytes: usize,
     /// The state of the catalog that the entries are of.
-    version: [u64; 4],
+    version: [u64; 5],
 }
 
 #[derive(Debug)]
@@ -42,11 +42,12 @@ struct Entry {
     addresses: Vec<IpAddr>,
 }
 
-fn version(store: &Store) -> [u64; 4] {
+fn version(store: &Store) -> [u64; 5] {
     [
         store.nodes().index(),
         store.services().index(),
         store.checks().index(),
+        store.acls().index,
         store.restored_at().unwrap_or(0),
     ]
 }
@@ -80,7 +81,7 @@ impl AnswerCache {
         answer
     }
 
-    fn insert(&mut self, version: [u64; 4], key: &[u8], entry: Entry) {
+    fn insert(&mut self, version: [u64; 5], key: &[u8], entry: Entry) {
         let bytes = ENTRY_BYTES
             + key.len()
             + entry.answer.len()

@@ -12,7 +12,7 @@ use super::zone::Zone;
 use super::{Settings, TTL_MAX};
 use crate::entry::{PreparedQuery, QueryOptions};
 use crate::query::{self, Failover, Instance, Resolved, Selection};
-use crate::store::NodeRow;
+use crate::store::{NodeRow, ServiceRow};
 
 /// A name that exists.
 pub(super) enum Subject<'a> {
@@ -46,10 +46,17 @@ impl<'a> Zone<'a> {
 
     /// Whether a name is that of a prepared query with a failover policy.
     pub(super) fn may_fail_over(&self, labels: &[String]) -> bool {
-        let Some((kind, name)) = split(labels).0.split_last() else { return false };
-        kind == "query"
-            && query::resolve(self.store, &name.join("."))
-                .is_ok_and(|it| query::may_fail_over(&it.query))
+        self.named_query(labels).is_some_and(|it| query::may_fail_over(&it.query))
+    }
+
+    /// Whether a name is that of a prepared query that runs with its own token.
+    pub(super) fn has_own_token(&self, labels: &[String]) -> bool {
+        self.named_query(labels).is_some_and(|it| !it.options.token.is_empty())
+    }
+
+    fn named_query(&self, labels: &[String]) -> Option<Resolved<'a>> {
+        let (_, name) = split(labels).0.split_last().filter(|(kind, _)| *kind == "query")?;
+        query::resolve(self.store, &name.join(".")).ok()
     }
 
     /// What the question itself names.
@@ -76,7 +83,12 @@ impl<'a> Zone<'a> {
         }
         let (word, name) = labels.split_last().filter(|(_, name)| !name.is_empty())?;
         match word.as_str() {
-            "node" => self.store.nodes().get(&name.join(".")).map(Subject::Node),
+            "node" => self
+                .store
+                .nodes()
+                .get(&name.join("."))
+                .filter(|row| self.shows(row, None))
+                .map(Subject::Node),
             "service" => self.service(name),
             "query" => {
                 let Resolved { query, options, .. } =
@@ -92,8 +104,12 @@ impl<'a> Zone<'a> {
     fn service(&mut self, labels: &[String]) -> Option<Subject<'a>> {
         let (store, settings) = (self.store, self.settings);
         let (last, before) = labels.split_last()?;
-        let is_tagged =
-            |name, tag| store.services().named(name).any(|row| query::has_tag(row, tag));
+        let shows = |row: &ServiceRow| {
+            store.nodes().get(&row.node).is_some_and(|it| self.shows(it, Some(row)))
+        };
+        let is_tagged = |name, tag| {
+            store.services().named(name).any(|row| query::has_tag(row, tag) && shows(row))
+        };
         let (name, tag) = match rfc2782(labels) {
             Some((name, "tcp")) => (name, String::new()),
             Some((name, "udp")) if !is_tagged(name, "udp") => (name, String::new()),
@@ -120,6 +136,7 @@ impl<'a> Zone<'a> {
     fn shuffled(&mut self, selection: Selection<'a>) -> Option<Vec<Instance<'a>>> {
         let Selection { mut instances, examined } = selection;
         self.cost += examined;
+        instances.retain(|one| self.shows(one.node, Some(one.row)));
         self.rng.shuffle(&mut instances);
         (!instances.is_empty()).then_some(instances)
     }

@@ -23,6 +23,7 @@ use hickory_proto::rr::{Name, Record, RecordType};
 use serde::{Deserialize, Serialize};
 use uwasa_core::rng::Rng;
 
+use crate::acl::Authorizer;
 use crate::query::Failover;
 pub use crate::query::Source;
 use crate::store::Store;
@@ -89,6 +90,7 @@ pub(crate) struct Answerer<'a> {
     pub(crate) translate: bool,
     /// The prepared query that the question names, if another datacenter stores it.
     pub(crate) failover: Option<&'a Failover>,
+    pub(crate) caller: &'a Authorizer,
 }
 
 /// The result of a query.
@@ -192,7 +194,7 @@ impl Reply {
         }));
     }
 
-    /// Whether another datacenter may have a better answer, so that the question must go through the agent.
+    /// Whether another datacenter, or the token of a prepared query, may give a better answer, so that the question must go through the agent.
     #[must_use]
     pub fn leads_elsewhere(&self) -> bool {
         self.leads_elsewhere
@@ -282,8 +284,26 @@ pub fn answer_from(
     source: Source<'_>,
     rng: &mut Rng,
 ) -> Option<Outcome> {
-    let answerer =
-        Answerer { store, datacenter: &settings.datacenter, translate: false, failover: None };
+    answer_as((store, Authorizer::open()), settings, request, context, source, rng)
+}
+
+/// [`answer_from`] with only the nodes and services that a caller may read.
+#[must_use]
+pub fn answer_as(
+    (store, caller): (&Store, &Authorizer),
+    settings: &Settings,
+    request: &Message,
+    context: QueryContext,
+    source: Source<'_>,
+    rng: &mut Rng,
+) -> Option<Outcome> {
+    let answerer = Answerer {
+        store,
+        datacenter: &settings.datacenter,
+        translate: false,
+        failover: None,
+        caller,
+    };
     answer_in(answerer, settings, request, context, source, rng)
 }
 
@@ -308,9 +328,10 @@ pub(crate) fn answer_in(
         source.ip = Some(subnet.addr());
     }
     let capacity = Budget::new(request, settings, context).capacity();
-    let (Answerer { store, datacenter, translate, failover }, at) = (answerer, context.at);
+    let (Answerer { store, datacenter, translate, failover, caller }, at) = (answerer, context.at);
     let zone = zone::Zone {
         store,
+        caller,
         datacenter,
         translate,
         settings,

@@ -12,12 +12,14 @@ use super::endpoint::{Endpoint, address_data};
 use super::lookup::{Subject, Targets};
 use super::name::parse;
 use super::{Answer, ExternalName, Reply, Settings, Source};
+use crate::acl::{Authorizer, Resource};
 use crate::query::Failover;
 use crate::store::{NodeRow, ServiceRow, Store};
 
 /// The state of one query while it is answered.
 pub(super) struct Zone<'a> {
     pub(super) store: &'a Store,
+    pub(super) caller: &'a Authorizer,
     /// The datacenter of `store`, and whether it answers with WAN addresses.
     pub(super) datacenter: &'a str,
     pub(super) translate: bool,
@@ -68,6 +70,13 @@ impl<'a> Zone<'a> {
         parse(&format!("{name}.{word}.{}.{}", self.datacenter, self.settings.domain))
     }
 
+    /// Whether the caller may see a node and an instance on it.
+    pub(super) fn shows(&self, node: &NodeRow, instance: Option<&ServiceRow>) -> bool {
+        instance
+            .is_none_or(|row| self.caller.allows_in_dns(Resource::Service.read(&row.service.name)))
+            && self.caller.allows_in_dns(Resource::Node.read(&node.node.name))
+    }
+
     fn kind(&self) -> RecordType {
         self.query.query_type()
     }
@@ -97,6 +106,7 @@ impl<'a> Zone<'a> {
                 }
             },
         }
+        reply.leads_elsewhere |= !self.caller.is_open() && self.has_own_token(labels);
         if reply.answers.is_empty() && reply.aliases.is_empty() {
             reply.authorities.extend(self.soa());
         }
@@ -188,7 +198,8 @@ impl<'a> Zone<'a> {
     fn name_servers(&self) -> Vec<Answer> {
         let (zone, ttl) = (parse(&self.settings.domain), self.settings.node_ttl);
         let server = |row: &ServiceRow| {
-            let node = self.store.nodes().get(&row.node)?;
+            let node =
+                self.store.nodes().get(&row.node).filter(|node| self.shows(node, Some(row)))?;
             let name = self.name(&node.node.name, "node")?;
             let addresses = Endpoint::of_node(node).addresses(RecordType::ANY);
             let extra = address_records(&name, ttl, addresses);
@@ -213,9 +224,13 @@ impl<'a> Zone<'a> {
     /// The name of the node, or else the service, that has this address.
     pub(super) fn reverse(&self, ip: Option<IpAddr>) -> Option<Reply> {
         let ip = ip?.to_canonical();
-        let nodes = self.store.nodes().all().filter(|row| Endpoint::of_node(row).has(ip));
-        let services = self.store.services().all().map(|row| &row.service);
-        let services = services.filter(|service| Endpoint::of_service(service).has(ip));
+        let nodes = self.store.nodes().all();
+        let nodes = nodes.filter(|row| Endpoint::of_node(row).has(ip) && self.shows(row, None));
+        let is_there = |row: &&ServiceRow| {
+            Endpoint::of_service(&row.service).has(ip)
+                && self.store.nodes().get(&row.node).is_some_and(|node| self.shows(node, Some(row)))
+        };
+        let services = self.store.services().all().filter(is_there).map(|row| &row.service);
         let name = nodes
             .filter_map(|row| self.name(&row.node.name, "node"))
             .chain(services.filter_map(|service| self.name(&service.name, "service")))

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Change, CheckDefinition, Entry, QueryOptions};
+use super::{Change, CheckDefinition, Entry, Guard, QueryOptions};
 
 /// Further fields of the rows that a change writes.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -17,6 +17,9 @@ pub struct Details {
     /// Check definitions, each with its node and check id.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub check_definitions: Vec<(String, String, CheckDefinition)>,
+    /// The caller, if ACLs apply to it. Set only when every server knows this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) guard: Option<Guard>,
 }
 
 impl Details {

@@ -4,6 +4,7 @@
 //! is the format version. All releases know the same variants of [`Change`], so any of them can lead the others. A new
 //! kind of entry may be proposed only after every server has announced support for it in its handshake.
 
+mod acl;
 mod catalog;
 mod check_definition;
 mod details;
@@ -17,6 +18,8 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use uuid::Uuid;
 
+pub use acl::AclCommand;
+pub(crate) use acl::{ACL_TAG, AclChange, Guard};
 pub use catalog::{
     Address, CRITICAL, Check, Deregistration, Node, PASSING, Registration, RowVerb, Service,
     WARNING, Weights, folded,

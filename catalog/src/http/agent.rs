@@ -7,6 +7,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{AgentRequest, Ask, Event, Outcome, Parsed, Response, boolean};
+use crate::acl::{Authorizer, Resource, Secret};
 use crate::api::shape::{AddressShape, CheckShape, WeightsShape, addresses};
 use crate::entry::{CRITICAL, PASSING, Service, WARNING};
 use crate::filter::schema;
@@ -27,6 +28,7 @@ fn edit(operation: Operation) -> Outcome {
     local(move |local, now| match local.submit(operation, now) {
         Ok(()) => Response::empty(200),
         Err(error @ EditError::UnknownService(_)) => Response::text(404, error.to_string()),
+        Err(EditError::Denied(denied)) => denied.into(),
         Err(error) => Response::text(500, error.to_string()),
     })
 }
@@ -96,6 +98,9 @@ pub fn service_with_hash(local: &Local, id: &str, pretty: bool) -> (Response, St
     let Some(service) = local.service(id) else {
         return (Response::text(404, format!("unknown service ID: {id}")), String::new());
     };
+    if let Err(denied) = local.authorizer().require_stored(Resource::Service.read(&service.name)) {
+        return (denied.into(), String::new());
+    }
     let mut hasher = DefaultHasher::new();
     super::json::write(&ServiceShape::new(local, service), false).hash(&mut hasher);
     let hash = format!("{:016x}", hasher.finish());
@@ -127,6 +132,16 @@ fn by_id<'a, T: Serialize>(
     Response::json(&passed, pretty)
 }
 
+/// The rows that a caller may see, and whether it is to be told that there are others.
+pub fn filtered<T>(
+    rows: impl IntoIterator<Item = T>,
+    caller: &Authorizer,
+    is_visible: impl Fn(&T) -> bool,
+) -> (Vec<T>, bool) {
+    let (shown, hidden): (Vec<T>, Vec<T>) = rows.into_iter().partition(is_visible);
+    (shown, !hidden.is_empty() && caller.has_token())
+}
+
 fn filter(ask: &Ask<'_>, kind: &schema::Kind) -> Result<Filter, Response> {
     let filter = Filter::parse(ask.params.get("filter").unwrap_or_default(), kind);
     filter.map_err(|error| Response::text(400, error))
@@ -135,11 +150,13 @@ fn filter(ask: &Ask<'_>, kind: &schema::Kind) -> Result<Filter, Response> {
 pub(super) fn services(ask: &mut Ask<'_>) -> Outcome {
     let (filter, pretty) = (filter(ask, &schema::AGENT_SERVICE)?, ask.pretty());
     local(move |local, _| {
-        by_id(
-            local.services().map(|service| (&*service.id, ServiceShape::new(local, service))),
-            &filter,
-            pretty,
-        )
+        let caller = local.authorizer();
+        let (rows, is_filtered) = filtered(local.services(), caller, |it| {
+            caller.allows(Resource::Service.read(&it.name))
+        });
+        let shapes =
+            rows.into_iter().map(|service| (&*service.id, ServiceShape::new(local, service)));
+        by_id(shapes, &filter, pretty).filtered(is_filtered)
     })
 }
 
@@ -148,7 +165,10 @@ pub(super) fn checks(ask: &mut Ask<'_>) -> Outcome {
     local(move |local, _| {
         let shape =
             |check| CheckShape::new(local.node(), check, local.service(&check.service_id), (0, 0));
-        by_id(local.checks().map(|check| (&*check.id, shape(check))), &filter, pretty)
+        let (rows, is_filtered) =
+            filtered(local.checks(), local.authorizer(), |it| local.shows_check(it));
+        by_id(rows.into_iter().map(|check| (&*check.id, shape(check))), &filter, pretty)
+            .filtered(is_filtered)
     })
 }
 
@@ -204,9 +224,12 @@ pub(super) fn deregister_check(ask: &mut Ask<'_>) -> Outcome {
 }
 
 fn report(id: String, status: &'static str, output: String) -> Outcome {
-    local(move |local, now| match local.report(&id, status, &output, now) {
-        Ok(()) => Response::empty(200),
-        Err(error) => Response::text(404, error),
+    local(move |local, now| {
+        if let Err(denied) = local.write_check(&id, local.authorizer()) {
+            return denied.into();
+        }
+        let reported = local.report(&id, status, &output, now);
+        reported.map_or_else(|error| Response::text(404, error), |()| Response::empty(200))
     })
 }
 
@@ -233,12 +256,12 @@ fn reason(ask: &Ask<'_>) -> Result<Option<String>, Response> {
 }
 
 pub(super) fn maintenance(ask: &mut Ask<'_>) -> Outcome {
-    edit(Operation::Maintenance { service: None, reason: reason(ask)? })
+    edit(Operation::Maintenance { service: None, reason: reason(ask)?, token: Secret::NONE })
 }
 
 pub(super) fn service_maintenance(ask: &mut Ask<'_>) -> Outcome {
     let service = Some(ask.name_or("Missing service ID")?);
-    edit(Operation::Maintenance { service, reason: reason(ask)? })
+    edit(Operation::Maintenance { service, reason: reason(ask)?, token: Secret::NONE })
 }
 
 /// The health of a service, with the status code that load balancers read.
@@ -284,6 +307,11 @@ pub(super) fn health_by_id(ask: &mut Ask<'_>) -> Outcome {
     let text = ask.params.get("format") == Some("text");
     local(move |local, _| match local.service(&id) {
         Some(service) => {
+            if let Err(denied) =
+                local.authorizer().require_stored(Resource::Service.read(&service.name))
+            {
+                return denied.into();
+            }
             let (code, status, value) = health(local, service);
             told(text, pretty, code, status, &value)
         }
@@ -298,6 +326,9 @@ pub(super) fn health_by_name(ask: &mut Ask<'_>) -> Outcome {
     let (name, pretty) = (ask.name_or("Bad request: Missing service Name")?, ask.pretty());
     let text = ask.params.get("format") == Some("text");
     local(move |local, _| {
+        if let Err(denied) = local.authorizer().require(Resource::Service.read(&name)) {
+            return denied.into();
+        }
         let named = local.services().filter(|service| service.name == name);
         let found: Vec<_> = named.map(|service| health(local, service)).collect();
         let Some((code, status, _)) =

@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use super::TokenKind;
+use crate::acl::Secret;
 use crate::api::Wait;
 
 /// A request to one agent. Strings are as the client sent them.
@@ -108,6 +110,10 @@ pub enum AgentRequest {
     },
     /// [`Self::Fire`], [`Self::Save`] or [`Self::Restore`] in the other datacenter of this name.
     In(String, Box<Self>),
+    /// Sets a token of this agent; an empty one clears it.
+    SetToken(TokenKind, Secret),
+    /// Lists what this agent would have refused under `default_policy = "deny"`.
+    AclReport,
 }
 
 /// A user event with its filters.

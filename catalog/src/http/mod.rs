@@ -1,6 +1,9 @@
 //! The sans-IO HTTP API. [`parse`] turns a request into a typed one, and [`respond`] turns a server's reply into a
 //! response.
 
+mod acl;
+#[cfg(test)]
+mod acl_tests;
 mod agent;
 mod agent_request;
 mod body;
@@ -12,6 +15,7 @@ mod query;
 mod read;
 mod registration;
 mod response;
+mod rights;
 mod route;
 mod session;
 mod summary;
@@ -21,6 +25,7 @@ mod tenancy;
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
+mod token;
 mod txn;
 
 /// JSON as Go writes it.
@@ -38,13 +43,15 @@ pub use crate::api::shape::{CoordShape, CoordinateShape};
 use crate::api::{self, Mutation, Operation, Operator};
 pub use crate::api::{Consistency, QueryMeta, RequestContext, Wait};
 use crate::local::Local;
-pub use agent::{listed, service_with_hash};
+pub use agent::{filtered, listed, service_with_hash};
 pub use agent_request::{AgentRequest, Event};
 pub use plan::{Plan, Program, Read, Write, execute_query, plan, renewed};
 pub use response::{Response, reply_of};
-pub use route::{metric_name, route_of};
+pub use rights::Need;
+pub use route::{metric_name, route_of, routes};
 use target::Params;
 pub use tenancy::foreign_tenancy;
+pub use token::{TokenKind, tokens};
 
 // Former names; see `crate::compat`.
 #[doc(hidden)]
@@ -89,7 +96,17 @@ pub fn parse(
     source_ip: Option<IpAddr>,
     id: &mut dyn FnMut() -> Uuid,
 ) -> Parsed {
-    route::parse(request, context, source_ip, id).unwrap_or_else(Parsed::Response)
+    route::parse(request, (context, false), source_ip, id).unwrap_or_else(Parsed::Response)
+}
+
+/// [`parse`] for an agent that has ACLs on, and so serves their endpoints.
+pub fn parse_with_acls(
+    request: &Request<'_>,
+    context: &RequestContext,
+    source_ip: Option<IpAddr>,
+    id: &mut dyn FnMut() -> Uuid,
+) -> Parsed {
+    route::parse(request, (context, true), source_ip, id).unwrap_or_else(Parsed::Response)
 }
 
 /// The HTTP response for a server's reply to a request.

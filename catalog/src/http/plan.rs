@@ -225,7 +225,9 @@ pub fn plan(request: &Request<'_>, context: &RequestContext, id: &mut dyn FnMut(
             Err(error) => Plan::Answer(error.into()),
         },
         Operation::Renew(id) => Plan::Renew { id, pretty },
-        Operation::Changes => Plan::Answer(Response::empty(404)),
+        Operation::Changes | Operation::Acl(_) | Operation::Replication => {
+            Plan::Answer(Response::empty(404))
+        }
         Operation::Operator(operator) => operator_program(operator, request)
             .map_or(Plan::Answer(Response::empty(404)), Plan::Program),
     }
@@ -242,7 +244,10 @@ fn program(
             return Plan::Answer(Response::json(&[&context.datacenter], pretty));
         }
         AgentRequest::In(..) => return Plan::Answer(api::Reply::no_path().into()),
-        AgentRequest::LeaveWan | AgentRequest::Why { .. } => {
+        AgentRequest::LeaveWan
+        | AgentRequest::Why { .. }
+        | AgentRequest::SetToken(..)
+        | AgentRequest::AclReport => {
             return Plan::Answer(Response::empty(404));
         }
         AgentRequest::ForceLeaveWan { .. } => {

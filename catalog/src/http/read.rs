@@ -24,6 +24,7 @@ pub(super) fn respond(read: &Read, reply: Reply) -> Response {
             | Query::Session(_)
             | Query::NodeSessions(_)
             | Query::Sessions
+            | Query::Acl(_)
     );
     if is_plain || reply.read.is_none() || matches!(reply.result, Err(Error::Failed(_))) {
         return reply.into();

@@ -3,11 +3,13 @@
 use bytes::Bytes;
 use serde::Serialize;
 
+use crate::acl::Denied;
 use crate::api::{Body, Error, QueryMeta, Reply};
 use crate::json;
 
 const INDEX: &str = "X-Consul-Index";
 const KNOWN_LEADER: &str = "X-Consul-Knownleader";
+const FILTERED: &str = "X-Consul-Results-Filtered-By-ACLs";
 const LAST_CONTACT: &str = "X-Consul-Lastcontact";
 
 /// An HTTP response.
@@ -54,6 +56,12 @@ impl Response {
         self
     }
 
+    /// Says that ACLs have hidden rows, if they have.
+    #[must_use]
+    pub fn filtered(self, is_filtered: bool) -> Self {
+        if is_filtered { self.with(FILTERED, "true") } else { self }
+    }
+
     /// Adds the headers of a read.
     #[must_use]
     pub fn with_index(self, index: u64, meta: QueryMeta) -> Self {
@@ -72,12 +80,19 @@ impl From<Error> for Response {
             Error::TooLarge(text) => Self::text(413, text),
             Error::Busy(text) => Self::text(429, text),
             Error::Failed(text) => Self::text(500, text),
+            Error::Disabled => Self::text(401, error.to_string()),
         }
     }
 }
 
+impl From<Denied> for Response {
+    fn from(denied: Denied) -> Self {
+        Error::from(denied).into()
+    }
+}
+
 impl From<Reply> for Response {
-    fn from(Reply { result, read }: Reply) -> Self {
+    fn from(Reply { result, read, is_filtered }: Reply) -> Self {
         // Room for the headers of a read.
         let start = |status, body| Self { status, headers: Vec::with_capacity(8), body };
         let json = |status, body| start(status, body).with("Content-Type", JSON);
@@ -93,6 +108,7 @@ impl From<Reply> for Response {
             Ok(Body::Unhealthy(body)) => json(429, body),
             Err(error) => error.into(),
         };
+        let response = response.filtered(is_filtered);
         match read {
             Some((index, meta)) => response.with_index(index, meta),
             None => response,
@@ -150,7 +166,7 @@ mod tests {
         ];
         for result in bodies.map(Ok).chain(errors.map(|error| Err(error(text())))) {
             for read in [None, Some((7, QueryMeta { has_leader: true, last_contact: 3 }))] {
-                let reply = Reply { result: result.clone(), read };
+                let reply = Reply { result: result.clone(), read, is_filtered: false };
                 let Response { status, headers, body } = reply.clone().into();
                 let headers: Vec<_> =
                     headers.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();

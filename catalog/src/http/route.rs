@@ -8,10 +8,10 @@ use uuid::Uuid;
 
 use super::target::{self, Params};
 use super::{
-    AgentRequest, Ask, Outcome, Request, RequestContext, Response, agent, catalog, coordinate, kv,
-    query, registration, session, summary, tenancy, txn,
+    AgentRequest, Ask, Outcome, Request, RequestContext, Response, acl, agent, catalog, coordinate,
+    kv, query, registration, session, summary, tenancy, txn,
 };
-use crate::api::{Operation, Operator, Query};
+use crate::api::{Error, Operation, Operator, Query};
 
 type Handler = fn(&mut Ask<'_>) -> Outcome;
 
@@ -79,7 +79,7 @@ const ROUTES: &[Route] = &[
     Route("/v1/agent/check/warn/", PUT, |ask| agent::say(ask, crate::entry::WARNING)),
     Route("/v1/agent/check/fail/", PUT, |ask| agent::say(ask, crate::entry::CRITICAL)),
     Route("/v1/agent/check/update/", PUT, agent::update_check),
-    Route("/v1/agent/token/", PUT, no_acl),
+    Route("/v1/agent/token/", PUT, acl::set_agent_token),
     Route("/v1/event/fire/", PUT, agent::fire),
     Route("/v1/event/list", GET, agent::events),
     Route("/v1/status/leader", GET, |ask| ask.operator(Operator::Leader)),
@@ -101,12 +101,28 @@ const ROUTES: &[Route] = &[
     Route("/v1/internal/ui/services", GET, |ask| ask.read(Query::ServiceSummary)),
     Route("/v1/internal/ui/summary/", GET, summary::handle),
     Route("/v1/internal/ui/changes", GET, |ask| ask.request(Operation::Changes)),
-    Route("/v1/acl/", "GET,PUT,POST,DELETE", no_acl),
+    Route("/v1/acl/bootstrap", PUT, acl::bootstrap),
+    Route("/v1/acl/replication", GET, |ask| ask.request(Operation::Replication)),
+    Route("/v1/acl/tokens", GET, acl::tokens),
+    Route("/v1/acl/token", PUT, acl::token),
+    Route("/v1/acl/token/", "GET,PUT,DELETE", acl::token),
+    Route("/v1/acl/policies", GET, acl::policies),
+    Route("/v1/acl/policy", PUT, acl::policy),
+    Route("/v1/acl/policy/name/", GET, acl::policy_by_name),
+    Route("/v1/acl/policy/", "GET,PUT,DELETE", acl::policy),
+    Route("/v1/acl/roles", GET, acl::roles),
+    Route("/v1/acl/role", PUT, acl::role),
+    Route("/v1/acl/role/name/", GET, acl::role_by_name),
+    Route("/v1/acl/role/", "GET,PUT,DELETE", acl::role),
+    Route("/v1/acl/explain", GET, acl::explain),
+    Route("/v1/acl/report", GET, |ask| ask.agent(AgentRequest::AclReport)),
+    Route("/v1/acl/", "GET,PUT,POST,DELETE", acl::other),
     Route("/ui/", GET, |ask| ask.agent(AgentRequest::Ui)),
 ];
 
-fn no_acl(_: &mut Ask<'_>) -> Outcome {
-    Err(Response::text(401, "ACL support disabled"))
+/// The path or prefix of every route, with its methods.
+pub fn routes() -> impl Iterator<Item = (&'static str, &'static str)> {
+    ROUTES.iter().map(|route| (route.0, route.1))
 }
 
 fn remove_peer(ask: &mut Ask<'_>) -> Outcome {
@@ -164,7 +180,7 @@ pub fn metric_name(method: &str, target: &str) -> Option<String> {
 
 pub(super) fn parse(
     request: &Request<'_>,
-    context: &RequestContext,
+    (context, has_acls): (&RequestContext, bool),
     source_ip: Option<IpAddr>,
     id: &mut dyn FnMut() -> Uuid,
 ) -> Outcome {
@@ -209,6 +225,10 @@ pub(super) fn parse(
             Response::empty(200)
         };
         return Err(response.with("Allow", allow()));
+    }
+    if !has_acls && ["/v1/acl/", "/v1/agent/token/"].iter().any(|start| route.0.starts_with(start))
+    {
+        return Err(Error::Disabled.into());
     }
     if !methods.split(',').any(|allowed| allowed == method) {
         return Err(

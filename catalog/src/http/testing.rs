@@ -5,6 +5,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+use crate::acl::Authorizer;
 use crate::api::{self, Format, Operation, Proposal, Reply};
 use crate::entry::{self, Command};
 use crate::http::{self, Parsed, QueryMeta, Request, RequestContext, Response};
@@ -24,6 +25,15 @@ pub(crate) fn answer(
     context: &RequestContext,
     id: &mut dyn FnMut() -> Uuid,
 ) -> Response {
+    answer_as((store, Authorizer::open()), request, context, id)
+}
+
+fn answer_as(
+    (store, caller): (&mut Store, &Authorizer),
+    request: &Request<'_>,
+    context: &RequestContext,
+    id: &mut dyn FnMut() -> Uuid,
+) -> Response {
     let typed = match http::parse(request, context, None, id) {
         Parsed::Response(response) => return response,
         Parsed::Servers(typed) if !api::is_local(&typed.datacenter, &context.datacenter) => {
@@ -36,16 +46,19 @@ pub(crate) fn answer(
     assert_eq!(received.validate(context), Ok(()), "a server with the same settings accepts it");
     let format = Format::new(&context.datacenter, received.pretty);
     let reply = match &received.operation {
-        Operation::Read(read) => read.answer(store, format, QueryMeta::LEADER),
+        Operation::Read(read) => read.answer_as(store, format, QueryMeta::LEADER, caller),
         Operation::Renew(id) => api::renewed(store, *id, format),
         Operation::Write(write) => match write.prepare(store, id) {
             Ok(Proposal { change, details, pending }) => {
+                if let Err(denied) = store.authorize(&change, &details, caller) {
+                    return denied.into();
+                }
                 let command = over_the_wire(&Command::new(0, change, details));
                 pending.reply(store.execute(store.index() + 1, &command), format)
             }
             Err(error) => Reply::from(error),
         },
-        Operation::Operator(_) | Operation::Changes => panic!("{} needs an agent", request.target),
+        _ => panic!("{} needs an agent", request.target),
     };
     http::respond(&typed, over_the_wire(&reply))
 }
@@ -54,6 +67,7 @@ pub(crate) fn answer(
 #[derive(Default)]
 pub(crate) struct Catalog {
     pub(crate) store: Store,
+    pub(crate) caller: Authorizer,
     ids: u128,
 }
 
@@ -71,7 +85,7 @@ impl Catalog {
             output_max: 100,
         };
         let request = Request { method, target, body: body.to_string().into() };
-        let response = answer(&mut self.store, &request, &context, &mut || {
+        let response = answer_as((&mut self.store, &self.caller), &request, &context, &mut || {
             self.ids += 1;
             Uuid::from_u128((0xabcd << 96) + self.ids)
         });

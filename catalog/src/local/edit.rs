@@ -9,6 +9,7 @@ use super::definition::{CheckKind, LocalCheckDefinition, OUTPUT_MAX};
 use super::record::Record;
 use super::spec::{CheckSpec, ServiceSpec};
 use super::{Item, Local, Source, maintenance_id};
+use crate::acl::{Authorizer, Denied, Secret};
 use crate::entry::CRITICAL;
 
 #[derive(Clone, Debug)]
@@ -25,12 +26,28 @@ pub(crate) enum Operation {
     Maintenance {
         service: Option<String>,
         reason: Option<String>,
+        token: Secret,
     },
 }
 
-/// A staged change of services or checks.
+impl Operation {
+    /// What a request registers is synced with its token, whatever its body says.
+    fn set_token(&mut self, token: &Secret) {
+        match self {
+            Self::RegisterService { spec, .. } => {
+                spec.options.token.clone_from(token);
+                spec.checks.iter_mut().for_each(|check| check.options.token = Secret::NONE);
+            }
+            Self::RegisterCheck(spec) => spec.options.token.clone_from(token),
+            Self::Maintenance { token: own, .. } => own.clone_from(token),
+            Self::DeregisterService(_) | Self::DeregisterCheck(_) => {}
+        }
+    }
+}
+
+/// A staged change of services or checks. It is judged again when its turn comes.
 #[derive(Clone, Debug)]
-pub struct Edit(Operation);
+pub struct Edit(Operation, Authorizer);
 
 /// Why a change cannot be made.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -42,6 +59,9 @@ pub enum EditError {
     /// Maintenance names a service that is not registered.
     #[error("No service registered with ID \"{0}\"")]
     UnknownService(String),
+    /// The caller lacks a right.
+    #[error(transparent)]
+    Denied(#[from] Denied),
 }
 
 impl Local {
@@ -55,12 +75,18 @@ impl Local {
     }
 
     /// Applies a request's change, or stages it.
-    pub(crate) fn submit(&mut self, operation: Operation, now: Instant) -> Result<(), EditError> {
+    pub(crate) fn submit(
+        &mut self,
+        mut operation: Operation,
+        now: Instant,
+    ) -> Result<(), EditError> {
+        self.authorize(&operation, self.authorizer())?;
+        operation.set_token(&self.caller.token);
         if !self.is_staging {
             return self.apply(operation, now);
         }
         self.validate(&operation)?;
-        self.staged = Some(Edit(operation));
+        self.staged = Some(Edit(operation, self.authorizer().clone()));
         Ok(())
     }
 
@@ -75,6 +101,7 @@ impl Local {
         now: Instant,
         wall: Duration,
     ) -> Result<Vec<(Item, Option<Record>)>, EditError> {
+        self.authorize(&edit.0, &edit.1)?;
         let mut copy = self.excerpt(&edit.0);
         copy.apply(edit.0.clone(), now)?;
         // An item that was just removed from memory may still be on disk.
@@ -152,14 +179,14 @@ impl Local {
             Operation::DeregisterService(id) => _ = self.deregister(&id),
             Operation::RegisterCheck(spec) => self.put_check(spec, Source::Request, now),
             Operation::DeregisterCheck(id) => _ = self.deregister_check(&id),
-            Operation::Maintenance { service, reason } => {
+            Operation::Maintenance { service, reason, token } => {
                 let id = maintenance_id(service.as_deref());
                 match reason {
                     None => _ = self.deregister_check(&id),
                     Some(_) if self.checks.get(&id).is_some() => {}
                     Some(reason) => {
                         let definition = maintenance_check(id, service.as_deref(), &reason);
-                        self.put_maintenance(definition, now);
+                        self.put_maintenance_with(definition, token, now);
                     }
                 }
             }

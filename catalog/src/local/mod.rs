@@ -5,6 +5,7 @@ mod alias;
 mod definition;
 mod edit;
 mod record;
+mod rights;
 mod schedule;
 mod spec;
 mod state;
@@ -18,12 +19,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
 
+use crate::acl::Secret;
 use crate::entry::{Check, Service};
 pub(crate) use definition::service_of;
 pub use definition::{CheckKind, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinition, check_meta};
 pub(crate) use edit::Operation;
 pub use edit::{Edit, EditError};
 pub use record::{Record, RecordError};
+pub use rights::Caller;
+pub(crate) use rights::item_of;
 pub use schedule::{Job, Notice, Run};
 pub use spec::{CheckOptions, CheckSpec, Protocol, ServiceOptions, ServiceSpec};
 pub use state::Source;
@@ -85,6 +89,10 @@ pub struct Local {
     jobs: u64,
     is_staging: bool,
     staged: Option<Edit>,
+    /// The caller of the request that is being handled.
+    caller: Caller,
+    /// With ACLs: the items whose removal is not synced yet, with their tokens.
+    removed: Option<BTreeMap<Item, (Secret, Source)>>,
 }
 
 /// The id of the maintenance check of a service, or of the node for `None`.
@@ -111,6 +119,8 @@ impl Local {
             jobs: 0,
             is_staging: false,
             staged: None,
+            caller: Caller::default(),
+            removed: None,
         }
     }
 
@@ -353,17 +363,27 @@ impl Local {
 
     /// Removes a service with its checks. Returns whether it existed.
     pub fn deregister(&mut self, id: &str) -> bool {
-        if self.services.remove(id).is_none() {
+        if !self.services.contains_key(id) {
             return false;
         }
+        self.note_removal(Item::Service(id.to_owned()));
+        self.services.remove(id);
         let checks: Vec<String> = self.checks_of(id).map(|check| check.id.clone()).collect();
-        checks.iter().for_each(|check| _ = self.deregister_check(check));
+        // In the catalog they go with their service.
+        checks.iter().for_each(|check| _ = self.remove_check(check));
         self.changed(Item::Service(id.to_owned()));
         true
     }
 
     /// Removes a check. Returns whether it existed.
     pub fn deregister_check(&mut self, id: &str) -> bool {
+        if self.checks.get(id).is_some() {
+            self.note_removal(Item::Check(id.to_owned()));
+        }
+        self.remove_check(id)
+    }
+
+    fn remove_check(&mut self, id: &str) -> bool {
         let was_there = self.checks.remove(id).is_some();
         if was_there {
             self.changed(Item::Check(id.to_owned()));
@@ -382,13 +402,24 @@ impl Local {
         now: Instant,
     ) -> Result<(), String> {
         let (service, reason) = (service.map(str::to_owned), reason.map(str::to_owned));
-        self.apply(Operation::Maintenance { service, reason }, now).map_err(|it| it.to_string())
+        self.apply(Operation::Maintenance { service, reason, token: Secret::NONE }, now)
+            .map_err(|it| it.to_string())
     }
 
     /// Adds a maintenance check. It never runs or expires, and stays until it is removed.
     pub fn put_maintenance(&mut self, definition: LocalCheckDefinition, now: Instant) {
+        self.put_maintenance_with(definition, Secret::NONE, now);
+    }
+
+    fn put_maintenance_with(
+        &mut self,
+        definition: LocalCheckDefinition,
+        token: Secret,
+        now: Instant,
+    ) {
         let id = definition.id.clone();
-        let spec = LocalCheckDefinition { way: CheckKind::Ttl, ..definition }.into();
+        let mut spec = CheckSpec::from(LocalCheckDefinition { way: CheckKind::Ttl, ..definition });
+        spec.options.token = token;
         let mut own = LocalCheck::new(spec, Source::Request, now, 0);
         own.due = Instant::MAX;
         MAINTENANCE.clone_into(&mut own.check.kind);

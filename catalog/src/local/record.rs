@@ -199,7 +199,7 @@ impl Local {
                     orphans.push(item);
                     continue;
                 } else if record.maintenance {
-                    self.put_maintenance(check, now);
+                    self.put_maintenance_with(check, record.check_options.token, now);
                 } else {
                     self.put_check(
                         CheckSpec::new(check, record.check_options),

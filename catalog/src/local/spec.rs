@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 use super::definition::{
     CheckKind, LocalCheckDefinition, ServiceDefinition, check_service, read_service,
 };
+use crate::acl::Secret;
 use crate::entry::Service;
 use crate::fields::{Fields, Style};
 
@@ -35,6 +36,9 @@ pub struct CheckOptions {
     pub tls_server_name: String,
     /// An HTTP check judges the first response, also if it is a redirect.
     pub disable_redirects: bool,
+    /// The ACL token with which it is synced; empty: that of its service, or the agent's default token.
+    #[serde(skip_serializing_if = "Secret::is_empty")]
+    pub token: Secret,
 }
 
 /// The complete definition of a check.
@@ -140,8 +144,9 @@ impl CheckSpec {
         }
         options.tls_skip_verify = options.use_tls && skip_verify;
         refuse_if_set(fields, &UNSUPPORTED_IN_CHECK);
-        // These only qualify kinds that are refused above; without ACLs a token means nothing.
-        for name in ["shell", "h2ping_use_tls", "token"] {
+        options.token = fields.text_or_empty("token").into();
+        // These only qualify kinds that are refused above.
+        for name in ["shell", "h2ping_use_tls"] {
             fields.take(name);
         }
         if !kinds.is_empty() && definition.ttl > 0 {
@@ -201,6 +206,9 @@ pub struct ServiceOptions {
     pub kind: String,
     /// `Proxy`, as a request gave it.
     pub proxy: Option<Map<String, Value>>,
+    /// The ACL token with which it is synced; empty: the agent's default token.
+    #[serde(skip_serializing_if = "Secret::is_empty")]
+    pub token: Secret,
 }
 
 /// The complete definition of a service and its checks.
@@ -225,7 +233,8 @@ impl From<ServiceDefinition> for ServiceSpec {
 impl ServiceSpec {
     /// Reads a service. Errors in single fields are collected in `fields`; [`Self::check`] validates the whole.
     pub fn read(fields: &mut Fields) -> Self {
-        let mut options = ServiceOptions { kind: fields.text_or_empty("kind"), proxy: None };
+        let (kind, token) = (fields.text_or_empty("kind"), fields.text_or_empty("token").into());
+        let mut options = ServiceOptions { kind, proxy: None, token };
         refuse_if_set(fields, &UNSUPPORTED_IN_SERVICE);
         if fields.style() == Style::Request {
             refuse_if_set(fields, &[("connect", "there is no service mesh")]);

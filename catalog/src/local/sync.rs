@@ -1,7 +1,7 @@
 //! Anti-entropy: brings the catalog in line with the agent's local state.
 
 use super::state::LocalCheck;
-use super::{Item, Local};
+use super::{Item, Local, Source};
 use crate::entry::{Change, Check, Deregistration, Node, Registration, Service};
 use crate::store::Store;
 
@@ -43,7 +43,8 @@ impl Local {
             let Item::Service(id) = item else { continue };
             let row = store.services().get(&self.node, id);
             let Some(own) = self.services.get_mut(id) else {
-                changes.extend(row.map(|_| self.deregistration(Some(id.clone()), None)));
+                let is_listed = row.is_some() || self.is_removed(item);
+                changes.extend(is_listed.then(|| self.deregistration(Some(id.clone()), None)));
                 continue;
             };
             if let Some(row) = row
@@ -58,34 +59,44 @@ impl Local {
             own.is_new = false;
             let service = own.service.clone();
             if row.is_none_or(|row| row.service != service) {
-                let checks: Vec<Check> = self.checks_of(id).cloned().collect();
+                let token = self.token_of(item).0;
+                let checks = self
+                    .checks_of(id)
+                    .filter(|it| self.token_of(&Item::Check(it.id.clone())).0 == token);
+                let checks: Vec<Check> = checks.cloned().collect();
                 sent.extend(checks.iter().map(|check| check.id.clone()));
                 changes.push(self.registration(Some(service), checks));
             }
         }
-        let mut of_node = Vec::new();
+        let mut of_node = std::collections::BTreeMap::<_, Vec<_>>::new();
         for item in unsynced {
-            let Item::Check(id) = item else { continue };
+            let Item::Check(id) = item.clone() else { continue };
             let row = store.checks().get(&self.node, &id);
             match self.checks.get(&id) {
                 Some(LocalCheck { check, .. })
                     if row.is_none_or(|row| row.check != *check) && !sent.contains(&id) =>
                 {
                     if check.service_id.is_empty() {
-                        of_node.push(check);
+                        let (token, source) = self.token_of(&item);
+                        of_node
+                            .entry((token, source == Source::File && self.removed.is_some()))
+                            .or_default()
+                            .push(check);
                     } else {
                         changes.push(self.registration(None, vec![check.clone()]));
                     }
                 }
                 Some(_) => {}
                 // Deregistering a service also removes its checks.
-                None => changes.extend(
-                    row.filter(|row| self.stays(&row.check))
-                        .map(|_| self.deregistration(None, Some(id))),
-                ),
+                None if row.map_or(self.is_removed(&item), |row| self.stays(&row.check)) => {
+                    changes.push(self.deregistration(None, Some(id)));
+                }
+                None => {}
             }
         }
-        changes.extend(batches(of_node).into_iter().map(|checks| self.registration(None, checks)));
+        changes.extend(
+            of_node.into_values().flat_map(batches).map(|checks| self.registration(None, checks)),
+        );
         changes
     }
 

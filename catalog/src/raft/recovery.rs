@@ -263,7 +263,10 @@ impl RecoveredState {
             return Err(LogCorruption::Missing { at, index: last + 1 });
         }
         let invalid = |why: String| LogCorruption::Senseless { at, why };
-        if content.first().is_some_and(|kind| ![wire::SERVERS, restore::TAG].contains(kind)) {
+        if content
+            .first()
+            .is_some_and(|kind| ![wire::SERVERS, restore::TAG, entry::ACL_TAG].contains(kind))
+        {
             entry::Entry::decode(&content).map_err(|error| invalid(error.to_string()))?;
         }
         let entry = wire::entry(index, term, content)
@@ -318,6 +321,9 @@ pub(crate) fn apply(
     if let Content::Entry(bytes) = decoded {
         if let Some((at, step)) = restore::Step::decode(bytes) {
             return Some(Applied::Change(store.restore(index, at, step, mutant).map(|()| true)));
+        }
+        if let Some((at, command)) = entry::AclCommand::decode(bytes) {
+            return Some(Applied::Change(store.change_acls(index, at, command).map(|()| true)));
         }
         if let Ok(command) = entry::decode::<Command>(bytes) {
             store.drop_abandoned_restore(command.at);

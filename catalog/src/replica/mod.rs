@@ -300,6 +300,11 @@ impl Replica {
         self.submit(id, now, |at| step.encode(at));
     }
 
+    /// Proposes a change of ACL objects, like [`Self::propose`]. Every server must know such entries.
+    pub(crate) fn propose_acl(&mut self, id: AskId, command: &entry::AclCommand, now: Instant) {
+        self.submit(id, now, |at| command.encode(at));
+    }
+
     /// [`Ask::Read`] without the lease: the answer waits for a ReadIndex round that begins after this call, so it does not
     /// depend on clocks. The outputs follow with the next [`Self::handle_all`].
     pub fn read_index(&mut self, id: AskId, now: Instant) {

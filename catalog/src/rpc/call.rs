@@ -1,14 +1,17 @@
 //! RPC requests and responses.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::{ACL_LEVEL, Credential, ResolveCall};
+use crate::acl::{Identity, Secret};
 use crate::api::{self, Body};
 use crate::dns;
-use crate::entry::Change;
+use crate::entry::{AclCommand, Change};
 use crate::http::{self, RequestContext, Response};
 use crate::query::Failover;
 use crate::store::restore::Step;
@@ -37,9 +40,39 @@ pub enum RpcRequest {
     Gossip(GossipCall),
     /// Lists the known datacenters; answered by [`RpcResponse::Datacenters`].
     Datacenters,
+    /// Looks up the caller's token; answered by [`RpcResponse::Identity`].
+    Resolve(ResolveCall),
+    /// A change of ACL objects that a leader makes by itself. It is never sent.
+    #[serde(skip)]
+    Acl(AclCommand),
+    /// A request with its caller. On the wire, the caller is a field of the call.
+    #[serde(skip)]
+    As(Credential, Arc<Self>),
 }
 
 impl RpcRequest {
+    /// The request of the caller with this token. Without one, the agent that takes it uses its default token.
+    #[must_use]
+    pub fn with_token(request: impl Into<Arc<Self>>, token: &Secret) -> Arc<Self> {
+        Credential::Token(token.clone()).wrap(request.into())
+    }
+
+    /// The request without its caller.
+    #[must_use]
+    pub fn bare(&self) -> &Self {
+        if let Self::As(_, request) = self { request.bare() } else { self }
+    }
+
+    /// The caller's token; empty if there is none.
+    #[must_use]
+    pub fn token(&self) -> &str {
+        match self {
+            Self::As(Credential::Token(token), _) => token.expose(),
+            Self::Api(request) => &request.token,
+            _ => "",
+        }
+    }
+
     /// The datacenter that it names; empty if it names none.
     #[must_use]
     pub fn datacenter(&self) -> &str {
@@ -47,11 +80,14 @@ impl RpcRequest {
             Self::Api(api::Request { datacenter, .. })
             | Self::Dns(DnsQuestion { datacenter, .. })
             | Self::Gossip(GossipCall { datacenter, .. })
+            | Self::Resolve(ResolveCall { datacenter, .. })
             | Self::RemoteBackup(datacenter, _) => datacenter,
+            Self::As(_, request) => request.datacenter(),
             Self::Http(_)
             | Self::Apply(_)
             | Self::Nodes(_)
             | Self::Backup(_)
+            | Self::Acl(_)
             | Self::Datacenters => "",
         }
     }
@@ -73,12 +109,14 @@ impl RpcRequest {
             Self::Backup(_) => 1,
             Self::Api(request) => request.level(),
             Self::RemoteBackup(..) | Self::Gossip(_) | Self::Datacenters => 3,
+            Self::Resolve(_) | Self::Acl(_) => ACL_LEVEL,
+            Self::As(_, request) => request.level(),
         }
     }
 
     /// The size of the HTTP body that it carries.
     pub(crate) fn body_bytes(&self) -> usize {
-        match self {
+        match self.bare() {
             Self::Api(request) => request.body_bytes,
             Self::Http(request) => request.body.len(),
             _ => 0,
@@ -265,6 +303,8 @@ pub enum RpcResponse {
     Datacenters(Vec<String>),
     /// A prepared query that has failed over finds no instance here.
     NoInstances,
+    /// The caller with its rules; `None` if the server has ACLs off.
+    Identity(Option<Box<Identity>>),
 }
 
 impl From<Response> for RpcResponse {

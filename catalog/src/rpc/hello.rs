@@ -2,11 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::acl::DefaultPolicy;
 use crate::entry::ServerId;
 use crate::replica::ClusterId;
 
 /// What this version adds to the protocol: see [`Hello::level`].
-pub const LEVEL: u32 = 3;
+pub const LEVEL: u32 = 4;
+/// The level from which a server knows ACLs.
+pub(crate) const ACL_LEVEL: u32 = 4;
 
 /// The sender's identity.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -24,11 +27,15 @@ pub struct Hello {
     pub expect: usize,
     /// The protocol extensions that the sender supports. 1: chunked backups and restores, and
     /// [`Message::Leaderless`](super::Message::Leaderless). 2: typed API requests. 3: requests for other datacenters.
+    /// 4: ACLs.
     #[serde(default)]
     pub level: u32,
     /// The sender's datacenter; empty below level 3.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub datacenter: String,
+    /// The sender's default policy; `None` if it has ACLs off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acl: Option<DefaultPolicy>,
 }
 
 impl Hello {
@@ -41,6 +48,11 @@ impl Hello {
     /// Whether the sender applies the log entries of a chunked restore.
     pub(crate) fn streams_backups(&self) -> bool {
         self.level >= 1
+    }
+
+    /// Whether the sender applies ACL entries, and knows the frames about them.
+    pub(crate) fn knows_acls(&self) -> bool {
+        self.level >= ACL_LEVEL
     }
 
     /// Whether the sender is a client that fails over to another server when this one has no leader.

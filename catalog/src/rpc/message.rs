@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::{Deserialize, Serialize};
 
-use super::{Hello, RpcRequest, RpcResponse};
+use super::{Credential, Hello, Invalidation, RpcRequest, RpcResponse};
 use crate::entry::{self, EncodingError};
 use crate::replica::bootstrap::BootstrapMessage;
 
@@ -18,6 +18,7 @@ const CANCEL: u8 = 6;
 const LEADERLESS: u8 = 7;
 const PING: u8 = 8;
 const PONG: u8 = 9;
+const INVALIDATE: u8 = 10;
 
 /// The estimated size of an encoded value, apart from its body.
 const VALUE_BYTES: usize = 128;
@@ -45,6 +46,8 @@ pub enum Message {
     Ping(u64),
     /// The answer to the ping with this time; with 0, a sign of life while a long frame arrives.
     Pong(u64),
+    /// To an agent that caches tokens: some have changed.
+    Invalidate(Invalidation),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -53,6 +56,9 @@ struct Call<Request> {
     request: Request,
     #[serde(rename = "is_last")]
     is_forwarded: bool,
+    /// Servers without ACLs skip this field.
+    #[serde(default, skip_serializing_if = "Credential::is_none")]
+    caller: Credential,
 }
 
 impl Message {
@@ -85,7 +91,11 @@ impl Message {
             }
             Self::Call(number, request, is_forwarded) => {
                 out.put_u64_le(*number);
-                entry::encode(&Call { request: &**request, is_forwarded: *is_forwarded }, out);
+                let (caller, request) = Credential::split(request);
+                entry::encode(
+                    &Call { request: request.bare(), is_forwarded: *is_forwarded, caller },
+                    out,
+                );
                 CALL
             }
             Self::Reply(number, response) => {
@@ -109,6 +119,10 @@ impl Message {
                 out.put_u64_le(*time);
                 PONG
             }
+            Self::Invalidate(invalidation) => {
+                entry::encode(invalidation, out);
+                INVALIDATE
+            }
         }
     }
 
@@ -122,10 +136,11 @@ impl Message {
             BOOTSTRAP => entry::decode(&payload).ok().map(Self::Bootstrap),
             HELLO => entry::decode(&payload).ok().map(Self::Hello),
             LEADERLESS => Some(Self::Leaderless(*payload == [1])),
+            INVALIDATE => Some(Self::Invalidate(entry::decode(&payload)?)),
             _ => match (kind, payload.try_get_u64_le()) {
                 (CALL, Ok(number)) => {
-                    let Call { request, is_forwarded } = entry::decode(&payload)?;
-                    Some(Self::Call(number, Arc::new(request), is_forwarded))
+                    let Call { request, is_forwarded, caller } = entry::decode(&payload)?;
+                    Some(Self::Call(number, caller.wrap(Arc::new(request)), is_forwarded))
                 }
                 (REPLY, Ok(number)) => Some(Self::Reply(number, entry::decode(&payload)?)),
                 (CANCEL, Ok(number)) => Some(Self::Cancel(number)),
@@ -142,7 +157,7 @@ impl Message {
         Self::HEADER_BYTES
             + match self {
                 Self::Raft(bytes) => bytes.len(),
-                Self::Bootstrap(_) | Self::Hello(_) => VALUE_BYTES,
+                Self::Bootstrap(_) | Self::Hello(_) | Self::Invalidate(_) => VALUE_BYTES,
                 Self::Call(_, request, _) => VALUE_BYTES + request.body_bytes(),
                 Self::Reply(_, response) => VALUE_BYTES + response.body_bytes(),
                 Self::Cancel(_) | Self::Ping(_) | Self::Pong(_) => 8,
@@ -167,6 +182,8 @@ mod tests {
             Message::Leaderless(true),
             Message::Ping(5),
             Message::Pong(5),
+            Message::Call(9, RpcRequest::with_token(RpcRequest::Datacenters, &"t".into()), false),
+            Message::Invalidate(Invalidation::default()),
         ] {
             let mut out = vec![0xff];
             message.encode(&mut out);

@@ -2,12 +2,15 @@
 //!
 //! The protocol is Uwasa's own, not Consul's. One connection carries Raft messages, bootstrap messages and RPCs.
 
+mod acl;
 mod call;
 mod hello;
 mod message;
 
+pub use acl::{Credential, Invalidation, ResolveCall};
 pub use call::{
     BackupCall, DnsQuestion, GossipCall, RpcRequest, RpcResponse, Staleness, Tunnelled,
 };
+pub(crate) use hello::ACL_LEVEL;
 pub use hello::{Hello, LEVEL};
 pub use message::Message;

@@ -38,6 +38,12 @@ pub enum Failed {
     /// Another server's version does not support this kind of entry. The request had no effect.
     #[error("not all servers run this version")]
     Outdated,
+    /// The server of this name does not take part in ACLs. The request had no effect.
+    #[error(
+        "ACLs cannot be enforced: server {0} runs a version without them, has them off, or is down: \
+         upgrade it and set acl.enabled, or remove it"
+    )]
+    LacksAcls(String),
 }
 
 impl From<Failure> for Failed {

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use uwasa_core::time::Instant;
 
 use super::Failed;
-use crate::entry::{Change, Details, Membership, Peer, ServerId};
+use crate::entry::{AclCommand, Change, Details, Membership, Peer, ServerId};
 use crate::mutant::Planted;
 use crate::raft::LogId;
 use crate::replica::bootstrap::BootstrapMessage;
@@ -16,7 +16,7 @@ use crate::replica::{Answer, Ask, AskId, Health, RaftStatus};
 use crate::rpc::Hello;
 use crate::storage::{Compaction, Done, Job};
 use crate::store::restore::Step;
-use crate::store::{Store, Topic};
+use crate::store::{Snapshot, Store, Topic};
 
 /// The settings of a server.
 #[derive(Clone, Debug)]
@@ -73,11 +73,26 @@ pub enum Request {
     Restore(Step),
     /// Returns a read index after a ReadIndex round that begins now.
     ReadIndex,
+    /// Commits and applies a change of ACL objects.
+    Acl(AclCommand),
 }
 
 impl Request {
     pub(super) fn is_read(&self) -> bool {
         matches!(self, Self::Ask(Ask::Read) | Self::ReadIndex)
+    }
+
+    /// Whether a server without ACLs would apply it otherwise.
+    pub(super) fn needs_acls(&self) -> bool {
+        match self {
+            Self::Propose(Change::Restore(rows), _) | Self::Restore(Step::Chunk(_, _, rows))
+                if Snapshot::decode(rows).is_ok_and(|rows| rows.has_acls()) =>
+            {
+                true
+            }
+            Self::Propose(_, details) => details.guard.is_some(),
+            _ => matches!(self, Self::Acl(_)),
+        }
     }
 }
 

@@ -207,7 +207,12 @@ impl Server {
         let name = hello.name.clone();
         let has_steps = self.replica().is_some_and(|replica| replica.store().has_restore_steps());
         let is_outdated = has_steps && !hello.streams_backups();
+        let lacks_acls =
+            !hello.knows_acls() && self.replica().is_some_and(|it| it.store().has_acls());
         let is_new = self.roster.meet(hello);
+        if is_new && lacks_acls {
+            tracing::error!(target: "agent", "server {name} runs a version without ACLs, and gets no entries: upgrade it");
+        }
         if is_new && is_outdated {
             tracing::warn!(target: "agent", "server {name} runs a version that cannot follow since a backup was restored, and gets no entries: upgrade it");
         }
@@ -239,6 +244,7 @@ impl Server {
             Request::Ask(ask) => replica.step(replica::Input::Ask { id, ask }, now),
             Request::Propose(change, details) => replica.propose(id, change, details, now),
             Request::Restore(step) => replica.propose_restore(id, &step, now),
+            Request::Acl(command) => replica.propose_acl(id, &command, now),
             Request::ReadIndex => replica.read_index(id, now),
         }
     }
@@ -248,6 +254,13 @@ impl Server {
         let Some(replica) = self.replica() else { return Some(Failed::Unavailable) };
         if request.is_read() {
             return None;
+        }
+        // From the first ACL entry on, such a server gets no entries at all.
+        let mut servers = replica.servers().all().filter(|_| !replica.store().has_acls());
+        if let Some((_, peer)) = servers.find(|(id, _)| self.roster.knows_acls(*id) != Some(true))
+            && request.needs_acls()
+        {
+            return Some(Failed::LacksAcls(peer.name.clone()));
         }
         let is_outdated = matches!(request, Request::Restore(Step::Begin(_)))
             && replica.servers().all().any(|(id, _)| self.roster.lacks_restore_steps(id));
@@ -318,6 +331,8 @@ impl Server {
                 replica::Output::Send { to, .. }
                     if replica.store().has_restore_steps()
                         && self.roster.lacks_restore_steps(to) => {}
+                replica::Output::Send { to, .. }
+                    if replica.store().has_acls() && self.roster.knows_acls(to) == Some(false) => {}
                 replica::Output::Send { to, bytes } => self.outputs.push(Output::Raft(to, bytes)),
                 replica::Output::Store { token, first, mut records } => {
                     if self.settings.mutant.is(Mutant::ForgetsVote) && first == 0 {

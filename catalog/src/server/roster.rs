@@ -49,6 +49,11 @@ impl Roster {
         self.met.values().any(|hello| hello.id == id && !hello.streams_backups())
     }
 
+    /// Whether a server knows ACL entries; `None` if it has not greeted.
+    pub(super) fn knows_acls(&self, id: ServerId) -> Option<bool> {
+        self.met.values().find(|hello| hello.id == id).map(Hello::knows_acls)
+    }
+
     fn is_alive(&self, name: &str) -> bool {
         self.members.iter().any(|member| member.name == name && member.health == Health::Alive)
     }

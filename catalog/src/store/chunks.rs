@@ -1,10 +1,12 @@
 //! Splits the state into snapshot chunks on demand, so that a transfer never waits for all of it to be encoded.
 
 use std::io;
+use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::Serialize;
 
+use super::acl::AclItem;
 use super::{Snapshot, Store};
 
 /// Encoded bytes in a chunk. Its last row may exceed this.
@@ -45,6 +47,14 @@ impl ChunkBudget {
         snapshot.coordinates = self.rows(&mut store.coordinates.rows);
         snapshot.queries = self.rows(&mut store.queries.rows);
         snapshot.query_options = self.pairs(&mut store.queries.options);
+        if let Some(acls) = store.acls.as_mut().map(Arc::make_mut) {
+            let (items, bootstrap) =
+                (&mut snapshot.acls, std::mem::take(&mut acls.bootstrap_index));
+            items.extend((bootstrap > 0).then_some(AclItem::Bootstrap(bootstrap)));
+            items.extend(self.rows(&mut acls.policies.rows).into_iter().map(AclItem::Policy));
+            items.extend(self.rows(&mut acls.roles.rows).into_iter().map(AclItem::Role));
+            items.extend(self.rows(&mut acls.tokens).into_iter().map(AclItem::Token));
+        }
         if let Some(staged) = &mut store.restores.staged {
             let rows = self.fill(&mut staged.rows);
             snapshot.staged = Some(staged.with(rows));

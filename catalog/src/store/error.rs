@@ -4,6 +4,7 @@ use bytes::Bytes;
 use thiserror::Error;
 use uuid::Uuid;
 
+use crate::acl::Denied;
 use crate::entry::{KeyChange, KeyTest};
 
 /// Why a change cannot be applied.
@@ -92,7 +93,19 @@ fn shown(key: &Bytes) -> String {
     String::from_utf8_lossy(key).into_owned()
 }
 
+/// [`ApplyError`] cannot grow, so a refusal is kept as its text.
+impl From<Denied> for ApplyError {
+    fn from(denied: Denied) -> Self {
+        Self::Other(denied.to_string())
+    }
+}
+
 impl ApplyError {
+    /// The refusal by ACLs that this error stands for.
+    pub(crate) fn denied(&self) -> Option<Denied> {
+        if let Self::Other(text) = self { Denied::recognize(text) } else { None }
+    }
+
     /// The error for a write whose condition was not met.
     pub(super) fn of(key: &Bytes, change: &KeyChange) -> Self {
         let key = key.clone();

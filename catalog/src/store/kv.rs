@@ -62,6 +62,11 @@ impl Keys {
         self.rows.range::<_, [u8]>(from(prefix)).take_while(move |(key, _)| key.starts_with(prefix))
     }
 
+    /// The entries whose lock is held.
+    pub(super) fn locked(&self) -> impl Iterator<Item = (&Bytes, &Row)> {
+        self.held.iter().filter_map(|(_, key)| self.rows.get_key_value(key))
+    }
+
     /// The first key that is not less than `start`.
     pub(crate) fn first_from(&self, start: &[u8]) -> Option<&Bytes> {
         self.rows.range::<_, [u8]>(from(start)).next().map(|(key, _)| key)

@@ -1,6 +1,7 @@
 //! The state store: Raft's replicated state machine. This module applies entries, including their effects across
 //! tables: deregistering a node invalidates its sessions, which releases their locks.
 
+mod acl;
 mod checks;
 mod chunks;
 mod coordinates;
@@ -25,11 +26,14 @@ mod topic;
 mod transaction;
 mod watchers;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use uuid::Uuid;
 
 use crate::entry::{Behavior, Change, Command, Details, Entry, KeyChange, Session, folded};
 
+pub(crate) use acl::{AclRow, Acls, Scope};
 pub use checks::{CheckRow, Checks};
 pub use chunks::Chunks;
 pub use coordinates::{CoordinateRow, Coordinates};
@@ -70,6 +74,8 @@ pub struct Store {
     checks: Checks,
     coordinates: Coordinates,
     queries: Queries,
+    /// `None` until the first ACL entry.
+    acls: Option<Arc<Acls>>,
     restores: restore::Restores,
     recent: recent::Recent,
     /// The topics changed since the last [`Self::take_changes`].
@@ -177,14 +183,16 @@ impl Store {
         let index = self.modify_index();
         let when = When { index, at };
         self.bound_changes();
+        let caller = self.guarded(details.guard.as_ref());
+        let caller = match caller.and_then(|it| self.authorize(change, details, &it).map(|()| it)) {
+            Ok(caller) => caller,
+            Err(denied) => return Applied::Change(Err(denied.into())),
+        };
         Applied::Change(match change {
             Change::Key { key, change } => self.change_key(when, key, change),
             Change::Transaction(steps) => {
-                return Applied::Transaction(self.transaction(
-                    when,
-                    steps,
-                    &Definitions::of(details),
-                ));
+                let done = self.transaction(when, steps, &Definitions::of(details), &caller);
+                return Applied::Transaction(done.map(|(rows, _)| rows));
             }
             Change::CreateSession(session) => self.create_session(when, session).map(|()| true),
             Change::DestroySession(id) => {

@@ -6,6 +6,7 @@ use imbl::Vector;
 use serde::Serialize;
 
 use super::Store;
+use crate::acl::{Authorizer, Resource};
 use crate::entry::{Check, PASSING};
 
 /// How many are kept.
@@ -41,6 +42,19 @@ pub(crate) struct RecentChange {
     check_id: String,
     from: String,
     to: String,
+}
+
+impl RecentChange {
+    /// Whether the caller may read its node and service.
+    pub(crate) fn is_visible(&self, caller: &Authorizer) -> bool {
+        let shows = |resource: Resource, name: &str| match name.chars().count() {
+            0 => true,
+            // The rest of the name may be what a rule denies.
+            NAME_CHARS_MAX => caller.sees_all(resource, b""),
+            _ => caller.allows(resource.read(name)),
+        };
+        shows(Resource::Node, &self.node) && shows(Resource::Service, &self.service)
+    }
 }
 
 pub(super) type Recent = Vector<Arc<RecentChange>>;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Store;
+use super::acl::AclItem;
 use super::checks::CheckRow;
 use super::coordinates::CoordinateRow;
 use super::kv::Row;
@@ -16,6 +17,7 @@ use super::queries::QueryRow;
 use super::restore::{Committed, Staged};
 use super::services::ServiceRow;
 use super::sessions::SessionRow;
+use crate::acl::{Authorizer, Resource};
 use crate::entry::{self, CheckDefinition, EncodingError, Membership, QueryOptions};
 
 /// Deepest accepted nesting. Real rows need a tenth of it.
@@ -47,6 +49,8 @@ pub struct Snapshot {
     pub(super) check_definitions: Vec<((String, String), CheckDefinition)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) query_options: Vec<(Uuid, QueryOptions)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) acls: Vec<AclItem>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) restored: Option<Committed>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,6 +85,7 @@ impl Snapshot {
         self.queries.append(&mut other.queries);
         self.check_definitions.append(&mut other.check_definitions);
         self.query_options.append(&mut other.query_options);
+        self.acls.append(&mut other.acls);
         match (&mut self.staged, other.staged) {
             (Some(staged), Some(more)) => staged.rows.join(*more.rows),
             (staged @ None, more) => *staged = more,
@@ -96,7 +101,13 @@ impl Snapshot {
             .chain(self.services.iter().map(|row| row.modify_index))
             .chain(self.checks.iter().map(|row| row.modify_index))
             .chain(self.queries.iter().map(|row| row.modify_index))
+            .chain(self.acls.iter().map(AclItem::modify_index))
             .fold(self.index, u64::max)
+    }
+
+    /// Whether it has ACL objects.
+    pub(crate) fn has_acls(&self) -> bool {
+        !self.acls.is_empty()
     }
 
     /// The empty snapshot from which all servers of a new cluster start.
@@ -128,6 +139,7 @@ impl Snapshot {
             queries: store.queries.all().cloned().collect(),
             check_definitions: store.checks.definitions.clone().into_iter().collect(),
             query_options: store.queries.options.clone().into_iter().collect(),
+            acls: store.acls.as_ref().map(|acls| acls.items()).unwrap_or_default(),
             restored: store.restores.last,
             staged: store
                 .restores
@@ -140,11 +152,28 @@ impl Snapshot {
     /// A partial snapshot: these nodes with their services and checks.
     #[must_use]
     pub fn of_nodes(store: &Store, names: &[String]) -> Self {
+        Self::of_nodes_for(store, names, Authorizer::open())
+    }
+
+    /// The same for a caller. An agent compares its node with the catalog, so the right to write a node shows what is on it.
+    pub(crate) fn of_nodes_for(store: &Store, names: &[String], caller: &Authorizer) -> Self {
         let mut snapshot = Self::none_of(store);
-        for name in names {
-            snapshot.nodes.extend(store.nodes.get(name).cloned());
-            snapshot.services.extend(store.services.of_node(name).cloned());
-            snapshot.checks.extend(store.checks.of_node(name).cloned());
+        for row in names.iter().filter_map(|name| store.nodes.get(name)) {
+            let name = &row.node.name;
+            if !caller.allows(Resource::Node.read(name)) {
+                continue;
+            }
+            let owns = caller.grants(Resource::Node.write(name));
+            let shows = |row: &&ServiceRow| {
+                let right = Resource::Service.read(&row.service.name);
+                owns && !caller.forbids(right) || caller.allows(right)
+            };
+            let checks = store.checks.of_node(name).filter(|row| {
+                store.services.get(name, &row.check.service_id).as_ref().is_none_or(shows)
+            });
+            snapshot.nodes.push(row.clone());
+            snapshot.services.extend(store.services.of_node(name).filter(shows).cloned());
+            snapshot.checks.extend(checks.cloned());
         }
         snapshot
     }
@@ -230,6 +259,7 @@ impl Store {
         self.checks.load(snapshot.checks, snapshot.check_definitions);
         self.coordinates.load(snapshot.coordinates);
         self.queries.load(snapshot.queries, snapshot.query_options);
+        self.load_acls(snapshot.acls);
         if let Some(more) = snapshot.staged {
             let staged = self.restores.staged.get_or_insert_with(|| more.with(Self::default()));
             staged.rows.load(*more.rows);
@@ -246,5 +276,6 @@ impl Store {
         self.checks.loaded_at(index);
         self.coordinates.loaded_at(index);
         self.queries.loaded_at(index);
+        self.acls_loaded_at(index);
     }
 }

@@ -36,6 +36,11 @@ pub enum Topic {
     All,
 }
 
+impl Topic {
+    /// The ACL objects. This enum cannot grow, and no service has the empty name.
+    pub(crate) const ACLS: Self = Self::Service(String::new());
+}
+
 impl Store {
     /// The modify index of a topic. It is at least 1, because a query with index 0 does not block.
     #[must_use]
@@ -46,6 +51,7 @@ impl Store {
             Topic::Nodes => self.nodes.index(),
             Topic::Node(name) => self.nodes.index_of(name),
             Topic::Services => self.services.index(),
+            Topic::Service(name) if name.is_empty() => self.acls().index,
             Topic::Service(name) => self.services.index_of(name),
             Topic::Checks => self.checks.index(),
             Topic::Sessions => self.sessions.index(),

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::{ApplyError, CheckRow, Definitions, NodeRow, Row, ServiceRow, Store, When};
+use crate::acl::Authorizer;
 use crate::entry::{Check, KeyChange, KeyTest, Node, Operation, Registration, RowVerb, Service};
 
 /// A row that a transaction's operation read or wrote.
@@ -18,14 +19,21 @@ pub enum Found {
     Check(CheckRow, Option<Service>),
 }
 
+type Outcome = Result<(Vec<Found>, bool), Vec<(usize, ApplyError)>>;
+
 impl Store {
     /// Runs a transaction without changing the store.
     ///
     /// # Errors
     /// The position and error of each failed operation.
     pub fn read(&self, steps: &[Operation]) -> Result<Vec<Found>, Vec<(usize, ApplyError)>> {
+        self.read_as(steps, Authorizer::open()).map(|(rows, _)| rows)
+    }
+
+    /// The same for a caller. The flag says that rows were left out.
+    pub(crate) fn read_as(&self, steps: &[Operation], caller: &Authorizer) -> Outcome {
         let when = When { index: self.modify_index(), at: self.at };
-        self.clone().transaction(when, steps, &Definitions::default())
+        self.clone().transaction(when, steps, &Definitions::default(), caller)
     }
 
     pub(super) fn transaction(
@@ -33,16 +41,29 @@ impl Store {
         when: When,
         steps: &[Operation],
         definitions: &Definitions<'_>,
-    ) -> Result<Vec<Found>, Vec<(usize, ApplyError)>> {
+        caller: &Authorizer,
+    ) -> Outcome {
         self.atomically(|store| {
-            let (mut rows, mut failed) = (Vec::new(), Vec::new());
+            let (mut rows, mut is_filtered) = (Vec::new(), false);
+            let (mut failed, mut denied) = (Vec::new(), Vec::new());
             for (place, step) in steps.iter().enumerate() {
-                match store.step(when, step, definitions) {
-                    Ok(found) => rows.extend(found),
-                    Err(error) => failed.push((place, error)),
+                match store.judge_step(step, caller) {
+                    Ok(true) => match store.step(when, step, definitions) {
+                        Ok(found) => rows.extend(found),
+                        Err(error) => failed.push((place, error)),
+                    },
+                    Ok(false) => is_filtered = true,
+                    Err(why) => denied.push((place, why.into())),
                 }
             }
-            if failed.is_empty() { Ok(rows) } else { Err(failed) }
+            let all = rows.len();
+            rows.retain(|row| Self::shows(row, caller));
+            is_filtered |= rows.len() < all;
+            match (denied.is_empty(), failed.is_empty()) {
+                (true, true) => Ok((rows, is_filtered)),
+                (true, false) => Err(failed),
+                (false, _) => Err(denied),
+            }
         })
     }
 

@@ -19,7 +19,6 @@ use super::RawConfig;
 use super::declare::Effect::{self, Ignored, Moot, Refused, Reload, Start};
 use super::declare::{Field, Flag, Type, keys, section};
 
-const NO_ACLS: Effect = Ignored("there are no ACLs; http_config.write_token protects writes");
 const NO_MESH: Effect = Ignored("there is no service mesh");
 const NO_CACHE: Effect = Ignored("there is no agent cache; answers come from the servers");
 const NO_DRAIN: Effect = Ignored("requests in flight are answered before the agent exits");
@@ -66,7 +65,7 @@ keys! {
     section _ {
         "autopilot", Block, Ignored("the autopilot configuration is fixed");
         "non_voting_server", Switch, Ignored("this server becomes a voter like any other"), flag "non-voting-server" @ 31;
-        "primary_datacenter", Text, Ignored("it only concerns ACLs and the service mesh");
+        "primary_datacenter", Text, Start;
         "protocol", Number, OWN_PROTOCOL, flag "protocol" @ 44;
         "raft_protocol", Number, OWN_PROTOCOL, flag "raft-protocol" @ 45;
         "ae_interval", Duration, FIXED_TIMER;
@@ -224,31 +223,40 @@ keys! {
         "audit.rpc_enabled", Switch, Moot;
     }
 
-    // ACLs. `protection` refuses the policies that deny anything.
+    // ACLs. `acl::AclConfig` reads these.
     section _ {
-        "acl.enabled", Switch, NO_ACLS;
-        "acl.default_policy", Text, NO_ACLS;
-        "acl.down_policy", Text, NO_ACLS;
-        "acl.tokens", Block, NO_ACLS;
-        "acl.token_ttl", Duration, NO_ACLS;
-        "acl.policy_ttl", Duration, NO_ACLS;
-        "acl.role_ttl", Duration, NO_ACLS;
-        "acl.disabled_ttl", Duration, NO_ACLS;
-        "acl.enable_key_list_policy", Switch, NO_ACLS;
-        "acl.enable_token_persistence", Switch, NO_ACLS;
-        "acl.enable_token_replication", Switch, NO_ACLS;
-        "acl_datacenter", Text, NO_ACLS;
-        "acl_default_policy", Text, NO_ACLS;
-        "acl_down_policy", Text, NO_ACLS;
-        "acl_ttl", Duration, NO_ACLS;
-        "acl_token", Text, NO_ACLS;
-        "acl_agent_token", Text, NO_ACLS;
-        "acl_master_token", Text, NO_ACLS;
-        "acl_agent_master_token", Text, NO_ACLS;
-        "acl_replication_token", Text, NO_ACLS;
-        "acl_enforce_version_8", Switch, NO_ACLS;
-        "acl_enable_key_list_policy", Switch, NO_ACLS;
-        "enable_acl_replication", Switch, NO_ACLS;
+        "acl.enabled", Switch, Start;
+        "acl.default_policy", Text, Start;
+        "acl.down_policy", Text, Start;
+        "acl.tokens.initial_management", Text, Start;
+        "acl.tokens.master", Text, Start;
+        "acl.tokens.default", Text, Reload;
+        "acl.tokens.agent", Text, Reload;
+        "acl.tokens.agent_recovery", Text, Reload;
+        "acl.tokens.agent_master", Text, Reload;
+        "acl.tokens.replication", Text, Reload;
+        "acl.tokens.dns", Text, Reload;
+        "acl.tokens.config_file_service_registration", Text, Reload;
+        "acl.tokens.managed_service_provider", Block, Ignored("there are no tokens for service providers");
+        "acl.token_ttl", Duration, Start;
+        "acl.policy_ttl", Duration, Start;
+        "acl.role_ttl", Duration, Start;
+        "acl.disabled_ttl", Duration, Ignored("servers announce whether they have ACLs on");
+        "acl.enable_key_list_policy", Switch, Start;
+        "acl.enable_token_persistence", Switch, Start;
+        "acl.enable_token_replication", Switch, Start;
+        "acl_datacenter", Text, Start;
+        "acl_default_policy", Text, Start;
+        "acl_down_policy", Text, Start;
+        "acl_ttl", Duration, Start;
+        "acl_token", Text, Reload;
+        "acl_agent_token", Text, Reload;
+        "acl_master_token", Text, Start;
+        "acl_agent_master_token", Text, Reload;
+        "acl_replication_token", Text, Reload;
+        "acl_enforce_version_8", On, Ignored("all rules are always enforced");
+        "acl_enable_key_list_policy", Switch, Start;
+        "enable_acl_replication", Switch, Start;
     }
 
     /// The DNS server.

@@ -1,5 +1,6 @@
 //! The configuration of `consul`: HCL and JSON files, merged so that later ones win.
 
+pub mod acl;
 pub mod declare;
 mod decode;
 pub mod definitions;

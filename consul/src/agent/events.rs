@@ -9,19 +9,19 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use uwasa_agent::event::AgentEvent;
 use uwasa_agent::go::base64;
-use uwasa_catalog::http::{Event, Response};
+use uwasa_catalog::acl::{Denied, Resource, Secret};
+use uwasa_catalog::api::Reply;
+use uwasa_catalog::http::{Event, Response, filtered};
 use uwasa_catalog::local::Local;
 use uwasa_core::pattern::TagPattern;
 
 use crate::agent::Agent;
-use crate::agent::relay::{self, Call};
+use crate::agent::relay::{self, Call, EVENT_PREFIX};
 
 /// The event that announces a command of `consul exec`.
 pub(crate) const EXEC_EVENT: &str = "_rexec";
 /// How many recent events are kept.
 const EVENTS_MAX: usize = 256;
-/// The prefix of a user event's name in gossip.
-const PREFIX: &str = "consul:event:";
 
 /// The payload of a user event in gossip.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -113,14 +113,14 @@ fn outgoing(event: &Event, id: String) -> (String, Bytes, Value) {
         tag: event.tag.clone(),
     };
     let bytes = serde_json::to_vec(&message).unwrap_or_default();
-    (format!("{PREFIX}{}", event.name), bytes.into(), shape(&event.name, &message, 0))
+    (format!("{EVENT_PREFIX}{}", event.name), bytes.into(), shape(&event.name, &message, 0))
 }
 
 impl Events {
     /// Records a gossip event if its filters match this agent. An exec event is not recorded; its payload is returned.
     pub(crate) fn receive(&self, event: &AgentEvent, local: &Local) -> Option<Vec<u8>> {
         let AgentEvent::User { ltime, name, payload, .. } = event else { return None };
-        let name = name.strip_prefix(PREFIX)?;
+        let name = name.strip_prefix(EVENT_PREFIX)?;
         let message = serde_json::from_slice::<Message>(payload).ok();
         let Some((index, message)) =
             message.and_then(|message| Some((index_of(&message.id)?, message)))
@@ -152,15 +152,24 @@ impl Events {
 }
 
 /// Answers `PUT /v1/event/fire`. An empty `datacenter` means the own one.
-pub(crate) async fn fire(agent: &Agent, datacenter: &str, event: &Event, pretty: bool) -> Response {
+pub(crate) async fn fire(
+    agent: &Agent,
+    datacenter: &str,
+    event: &Event,
+    token: &Secret,
+    pretty: bool,
+) -> Response {
     let (name, payload, shown) = outgoing(event, crate::rng::id().to_string());
     let fired = if datacenter.is_empty() {
         broadcast(agent, &name, payload).await
     } else {
-        let sent = relay::send(agent, datacenter, &Call::Fire { name, payload }).await;
+        let sent = relay::send(agent, datacenter, &Call::Fire { name, payload }, token).await;
         sent.unwrap_or_else(|error| Err(error.to_string()))
     };
-    fired.map_or_else(|error| Response::text(500, error), |()| Response::json(&shown, pretty))
+    let failed = |error: String| {
+        Denied::recognize(&error).map_or_else(|| Response::text(500, error), Response::from)
+    };
+    fired.map_or_else(failed, |()| Response::json(&shown, pretty))
 }
 
 /// Broadcasts an event in the LAN pool.
@@ -171,22 +180,29 @@ pub(crate) async fn broadcast(agent: &Agent, name: &str, payload: Bytes) -> Resu
     agent.gossip.lan.user_event(name, payload, false).await.map_err(|error| error.to_string())
 }
 
-/// Answers `GET /v1/event/list`.
+/// Answers `GET /v1/event/list`. The token is judged when the wait is over.
 pub(crate) async fn list(
     agent: &Agent,
     name: &str,
-    index: u64,
-    wait: Duration,
+    (index, wait): (u64, Duration),
+    token: &Secret,
     pretty: bool,
 ) -> Response {
     let mut received = agent.events.received.subscribe();
     let changed = received.wait_for(|received| list_index(received, name) != index);
     let _ = tokio::time::timeout(wait, changed).await;
+    let caller = match agent.driver.identify(token).await {
+        Ok(caller) => caller,
+        Err(error) => return Reply::from(&error).into(),
+    };
     let received = received.borrow();
-    let events: Vec<Value> = named(&received, name)
-        .map(|event| shape(&event.name, &event.message, event.ltime))
-        .collect();
-    Response::json(&events, pretty).with("X-Consul-Index", list_index(&received, name).to_string())
+    let (events, is_filtered) = filtered(named(&received, name), &caller, |event| {
+        caller.allows(Resource::Event.read(&event.name))
+    });
+    let events: Vec<Value> =
+        events.iter().map(|event| shape(&event.name, &event.message, event.ltime)).collect();
+    let response = Response::json(&events, pretty).filtered(is_filtered);
+    response.with("X-Consul-Index", list_index(&received, name).to_string())
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use futures_util::future::join_all;
 use uwasa_agent::agent::KeyRequest;
+use uwasa_catalog::acl::Secret;
 use uwasa_catalog::agent::keyring::{
     KeyOp, KeyringOperation, KeyringResult, Next, Pool, PoolReport,
 };
@@ -11,19 +12,24 @@ use super::{Agent, wan};
 use crate::gossip::GossipPool;
 
 /// Runs an operation in all pools. A client has a server do that; without one, it acts in its LAN pool alone.
-pub(crate) async fn run(agent: &Agent, op: KeyOp) -> KeyringResult {
+pub(crate) async fn run(agent: &Agent, op: KeyOp, token: &Secret) -> KeyringResult {
     if !agent.config.server {
-        match relay::send(agent, "", &Call::Keyring(op.clone())).await {
+        match relay::send(agent, "", &Call::Keyring(op.clone()), token).await {
             Ok(result) => return result,
             Err(error) if error.lacks_server() => {}
             Err(error) => return Err(vec![error.to_string()]),
         }
     }
-    drive(agent, op, false).await
+    drive(agent, op, false, token).await
 }
 
 /// Runs an operation in the pools that this agent knows, or in its LAN pool if `is_local`.
-pub(crate) async fn drive(agent: &Agent, op: KeyOp, is_local: bool) -> KeyringResult {
+pub(crate) async fn drive(
+    agent: &Agent,
+    op: KeyOp,
+    is_local: bool,
+    token: &Secret,
+) -> KeyringResult {
     let datacenters = agent.driver.with(|agent, _| agent.datacenters());
     let datacenters = if is_local { &datacenters[..1] } else { &datacenters };
     let has_wan = !is_local && agent.gossip.wan().is_some();
@@ -33,12 +39,13 @@ pub(crate) async fn drive(agent: &Agent, op: KeyOp, is_local: bool) -> KeyringRe
             Next::Run(op) => op,
             Next::Done(result) => return result,
         };
-        let reports = join_all(operation.pools().iter().map(|pool| run_in(agent, pool, &op))).await;
+        let reports =
+            join_all(operation.pools().iter().map(|pool| run_in(agent, pool, &op, token))).await;
         next = operation.on_reports(reports);
     }
 }
 
-async fn run_in(agent: &Agent, pool: &Pool, op: &KeyOp) -> PoolReport {
+async fn run_in(agent: &Agent, pool: &Pool, op: &KeyOp, token: &Secret) -> PoolReport {
     match pool {
         Pool::Wan => match wan::pool(agent) {
             Ok(pool) => ask(&pool, op).await,
@@ -48,7 +55,7 @@ async fn run_in(agent: &Agent, pool: &Pool, op: &KeyOp) -> PoolReport {
             ask(&agent.gossip.lan, op).await
         }
         Pool::Lan(datacenter) => {
-            let report = relay::send(agent, datacenter, &Call::LanKeys(op.clone())).await;
+            let report = relay::send(agent, datacenter, &Call::LanKeys(op.clone()), token).await;
             report.unwrap_or_else(|error| failed(error.to_string()))
         }
     }

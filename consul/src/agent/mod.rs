@@ -6,6 +6,7 @@ pub(crate) mod keyring;
 pub(crate) mod members;
 mod persist;
 pub(crate) mod relay;
+pub(crate) mod tokens;
 pub(crate) mod wan;
 
 use std::sync::{Arc, OnceLock};
@@ -17,7 +18,7 @@ use uwasa_agent::metrics::Telemetry;
 use uwasa_agent::task;
 use uwasa_catalog::agent::Input;
 use uwasa_catalog::http::{LocalCall, RequestContext, Response};
-use uwasa_catalog::local::Local;
+use uwasa_catalog::local::{Caller, EditError, Local};
 use uwasa_core::time::Instant;
 
 use crate::config::Config;
@@ -38,6 +39,7 @@ pub(crate) struct Agent {
     pub(crate) context: RequestContext,
     pub(crate) driver: Driver,
     pub(crate) tls: Tls,
+    pub(crate) tokens: tokens::Tokens,
     /// The DNS server, once it runs.
     pub(crate) dns: OnceLock<Arc<crate::dns::Dns>>,
     pub(crate) gossip: GossipPools,
@@ -66,7 +68,8 @@ impl Agent {
 
     /// Answers a request about the services and checks of this agent. A registration, a deregistration or a change of
     /// maintenance takes effect once it is on disk; a TTL report takes effect at once.
-    pub(crate) async fn answer_local(&self, call: LocalCall) -> Response {
+    pub(crate) async fn answer_local(&self, caller: Caller, call: LocalCall) -> Response {
+        let call = |local: &mut Local, now| local.as_caller(caller, |local| call(local, now));
         let Some(persistence) = &self.persistence else { return self.with_local(call) };
         let (response, edit, has_changed) = self.with_local(|local, now| {
             let before = local.revision();
@@ -74,8 +77,10 @@ impl Agent {
             (response, edit, local.revision() != before)
         });
         if let Some(edit) = edit {
-            if let Err(error) = persistence.commit(edit).await {
-                return Response::text(500, error.to_string());
+            match persistence.commit(edit).await {
+                Ok(()) => {}
+                Err(persist::Error::Edit(EditError::Denied(denied))) => return denied.into(),
+                Err(error) => return Response::text(500, error.to_string()),
             }
         } else if has_changed {
             persistence.flush().await;
@@ -107,6 +112,9 @@ impl Agent {
                                 async move { pool.try_join(&[addr.to_string()], false).await },
                             );
                         }
+                    }
+                    (Effect::ReadBootstrapReset(id), _) => {
+                        task::spawn(tokens::read_bootstrap_reset(Arc::clone(&agent), id));
                     }
                     (Effect::ReadMembers, _) => agent.scan_due.notify_one(),
                     (Effect::Unsaved, Some(persistence)) => persistence.wake(),

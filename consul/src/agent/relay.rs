@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use uwasa_catalog::acl::{Resource, Right, Secret};
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::agent::keyring::KeyOp;
 use uwasa_catalog::rpc::{GossipCall, RpcRequest, RpcResponse};
@@ -32,6 +33,24 @@ pub(crate) enum Call {
     LanKeys(KeyOp),
     /// Reads the coordinates of the WAN pool.
     Coordinates,
+}
+
+/// The prefix of a user event's name in gossip.
+pub(super) const EVENT_PREFIX: &str = "consul:event:";
+
+impl Call {
+    /// The right that it needs; `None` if it is public.
+    pub(crate) fn need(&self) -> Option<Right<'_>> {
+        Some(match self {
+            // Other names are no user events, and may be Serf's own.
+            Self::Fire { name, .. } => name
+                .strip_prefix(EVENT_PREFIX)
+                .map_or(Resource::Acl.write(""), |name| Resource::Event.write(name)),
+            Self::Keyring(KeyOp::List) | Self::LanKeys(KeyOp::List) => Resource::Keyring.read(""),
+            Self::Keyring(_) | Self::LanKeys(_) => Resource::Keyring.write(""),
+            Self::Coordinates => return None,
+        })
+    }
 }
 
 /// Why a call has no result.
@@ -129,11 +148,16 @@ pub(crate) async fn send<T: DeserializeOwned>(
     agent: &Agent,
     datacenter: &str,
     call: &Call,
+    token: &Secret,
 ) -> Result<T, RelayError> {
     let hop = Hop { agent, is_wan: agent.config.server };
     let payload = hop.seal([CALL, datacenter.as_bytes()], call).await?;
     let request = GossipCall::new(datacenter, !matches!(call, Call::Fire { .. }), payload.clone());
-    let response = agent.driver.submit(RpcRequest::Gossip(request)).await?.render();
+    let response = agent
+        .driver
+        .submit(RpcRequest::with_token(RpcRequest::Gossip(request), token))
+        .await?
+        .render();
     if let RpcResponse::Gossip(sealed) = response {
         return hop.open([RESPONSE, &payload], &sealed).await;
     }

@@ -7,9 +7,11 @@ use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
-use uwasa_catalog::agent::outcome;
+use uwasa_catalog::acl::{Denied, Secret};
 use uwasa_catalog::agent::restore::{Next, Restore, RestoreError};
+use uwasa_catalog::agent::{ClusterError, outcome};
 use uwasa_catalog::http::Response;
+use uwasa_catalog::rpc::RpcRequest;
 
 use super::archive::{self, ArchiveError};
 use super::{AT_ONCE, STALL_TIMEOUT};
@@ -24,6 +26,8 @@ enum Failure {
     Archive(#[from] ArchiveError),
     #[error(transparent)]
     Restore(#[from] RestoreError),
+    #[error(transparent)]
+    Denied(Denied),
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),
 }
@@ -53,19 +57,31 @@ pub(crate) async fn restore(
     agent: &Agent,
     datacenter: &str,
     body: mpsc::Receiver<Bytes>,
+    token: &Secret,
 ) -> Response {
     let Ok(_permit) = RESTORING.try_acquire() else {
         return Response::text(429, format!("{AT_ONCE} restores are under way: try again later"));
     };
-    match run(agent, datacenter, Upload { runtime: Handle::current(), body, rest: Bytes::new() })
-        .await
+    match run(
+        agent,
+        datacenter,
+        Upload { runtime: Handle::current(), body, rest: Bytes::new() },
+        token,
+    )
+    .await
     {
         Ok(()) => Response::empty(200),
+        Err(Failure::Denied(denied)) => denied.into(),
         Err(error) => Response::text(500, error.to_string()),
     }
 }
 
-async fn run(agent: &Agent, datacenter: &str, upload: Upload) -> Result<(), Failure> {
+async fn run(
+    agent: &Agent,
+    datacenter: &str,
+    upload: Upload,
+    token: &Secret,
+) -> Result<(), Failure> {
     let (sender, mut chunks) = mpsc::channel(2);
     let mut unpacking = tokio::task::spawn_blocking(move || {
         archive::read(upload, |bytes, chunk| sender.blocking_send((bytes, chunk)).is_ok())
@@ -82,7 +98,10 @@ async fn run(agent: &Agent, datacenter: &str, upload: Upload) -> Result<(), Fail
                 }
             },
             Next::Submit(request) => {
-                restore.on_outcome(outcome(agent.driver.submit(*request).await))
+                match outcome(agent.driver.submit(RpcRequest::with_token(*request, token)).await) {
+                    Err(ClusterError::Denied(denied)) => return Err(Failure::Denied(denied)),
+                    outcome => restore.on_outcome(outcome),
+                }
             }
             Next::Done(result) => {
                 unpacked??;

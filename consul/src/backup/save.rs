@@ -9,6 +9,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 use uwasa_agent::task;
+use uwasa_catalog::acl::{Denied, Secret};
 use uwasa_catalog::agent::{ClusterError, LinkId};
 use uwasa_catalog::api::{Body, Error, QueryMeta};
 use uwasa_catalog::http::Response;
@@ -128,15 +129,20 @@ fn from_whole(response: RpcResponse) -> Result<Download, Error> {
 ///
 /// # Errors
 /// No server can make one now.
-pub(crate) async fn save(agent: &Agent, datacenter: &str, stale: bool) -> Result<Download, Error> {
-    let mut result =
-        agent.driver.submit(RpcRequest::backup(datacenter, BackupCall::Open { stale })).await;
+pub(crate) async fn save(
+    agent: &Agent,
+    datacenter: &str,
+    stale: bool,
+    token: &Secret,
+) -> Result<Download, Error> {
+    let submit = |request| agent.driver.submit(RpcRequest::with_token(request, token));
+    let failed = |text: String| Denied::recognize(&text).map_or(Error::Failed(text), Error::from);
+    let mut result = submit(RpcRequest::backup(datacenter, BackupCall::Open { stale })).await;
     if datacenter.is_empty() && result.as_ref().is_err_and(ClusterError::is_outdated) {
         let target = if stale { "/v1/snapshot?stale" } else { "/v1/snapshot" };
-        result =
-            agent.driver.submit(RpcRequest::Http(Tunnelled::get(target, &agent.context))).await;
+        result = submit(RpcRequest::Http(Tunnelled::get(target, &agent.context))).await;
     }
-    let response = result.map_err(|error| Error::Failed(error.to_string()))?;
+    let response = result.map_err(|error| failed(error.to_string()))?;
     if let Some(store) = response.store() {
         return make(Arc::clone(store));
     }
@@ -144,7 +150,7 @@ pub(crate) async fn save(agent: &Agent, datacenter: &str, stale: bool) -> Result
         (Some(from), RpcResponse::Download { id, index }) => {
             Ok(relay(agent.driver.clone(), from, id, index))
         }
-        (_, RpcResponse::Done(Err(text))) => Err(Error::Failed(text)),
+        (_, RpcResponse::Done(Err(text))) => Err(failed(text)),
         (_, response) => from_whole(response),
     }
 }
@@ -159,9 +165,16 @@ impl Downloads {
     }
 
     /// Answers [`BackupCall::Open`].
-    pub(crate) async fn open(&self, agent: &Agent, datacenter: &str, stale: bool) -> RpcResponse {
-        let download = match save(agent, datacenter, stale).await {
+    pub(crate) async fn open(
+        &self,
+        agent: &Agent,
+        datacenter: &str,
+        stale: bool,
+        token: &Secret,
+    ) -> RpcResponse {
+        let download = match save(agent, datacenter, stale, token).await {
             Ok(download) => download,
+            Err(Error::Forbidden(text)) => return RpcResponse::Done(Err(text)),
             Err(error) => return Response::from(error).into(),
         };
         let (id, index) = (u64::from_le_bytes(rng::bytes()), download.index);

@@ -191,7 +191,18 @@ impl Api {
         let url = self.url(path, params);
         let (headers, tls) = (self.headers.clone(), &self.tls);
         let fetch = Fetch { method, url: &url, headers, body, follow: true, tls };
-        http_client::fetch(&fetch).await.map_err(|error| ApiError::send(method, &url, error))
+        let response = http_client::fetch(&fetch)
+            .await
+            .map_err(|error| ApiError::send(method, &url, error))?;
+        if response.is_filtered {
+            static WARNING: std::sync::Once = std::sync::Once::new();
+            WARNING.call_once(|| {
+                crate::console::warn(
+                    &"Results are filtered by ACLs: the token may not read everything",
+                )
+            });
+        }
+        Ok(response)
     }
 
     /// Sends a request that must succeed.

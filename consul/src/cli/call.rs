@@ -10,7 +10,9 @@ use super::table::{Command, Kind};
 use super::warn;
 
 /// Commands that only the agent of `-http-addr` answers, whatever datacenter is named.
-const AGENT_ONLY: [&str; 12] = [
+const AGENT_ONLY: [&str; 14] = [
+    "acl report",
+    "acl set-agent-token",
     "force-leave",
     "info",
     "join",

@@ -2,6 +2,7 @@
 
 use thiserror::Error;
 
+use super::acl::AclError;
 use super::api::{ApiError, SetupError};
 use super::env::EnvError;
 use super::exec::ExecError;
@@ -24,6 +25,8 @@ pub(super) enum CliError {
     Usage(#[from] UsageError),
     #[error(transparent)]
     Argument(#[from] ArgumentError),
+    #[error(transparent)]
+    Acl(#[from] AclError),
     #[error(transparent)]
     Setup(#[from] SetupError),
     /// A request failed; `context` says what it was for.

@@ -11,7 +11,7 @@ const MORE: &[(&str, &str)] = &[
     (
         "ENVIRONMENT",
         "CONSUL_HTTP_ADDR        the agent's address; default of -http-addr\n\
-         CONSUL_HTTP_TOKEN       the write token; default of -token\n\
+         CONSUL_HTTP_TOKEN       the ACL token, or the write token; default of -token\n\
          CONSUL_HTTP_TOKEN_FILE  a file with the token; default of -token-file\n\
          CONSUL_HTTP_SSL         true: connect with HTTPS\n\
          CONSUL_HTTP_SSL_VERIFY  false: do not verify the agent's certificate\n\
@@ -24,7 +24,7 @@ const MORE: &[(&str, &str)] = &[
     (
         "SEE ALSO",
         "consul.md, installed with the program: configuration, HTTP API and DNS.\n\
-         security.md: the security model, gossip encryption and the write token.",
+         security.md: the security model, gossip encryption, ACLs and the write token.",
     ),
 ];
 

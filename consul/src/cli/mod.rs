@@ -1,5 +1,6 @@
 //! The command line: a table of commands, and one file for each group of them.
 
+mod acl;
 mod agents;
 mod api;
 mod call;

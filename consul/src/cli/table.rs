@@ -1,5 +1,6 @@
 //! All commands, with their flags and help.
 
+mod acl;
 mod forms;
 
 use uwasa_agent::manual;
@@ -51,7 +52,7 @@ const CLIENT: &[Flag] = &[
         Text(""),
         "The agent's address: ip:port, http://…, https://… or unix://…; else CONSUL_HTTP_ADDR, else 127.0.0.1:8500",
     ),
-    Flag("token", Text(""), "The write token; else CONSUL_HTTP_TOKEN"),
+    Flag("token", Text(""), "The ACL token, or the write token; else CONSUL_HTTP_TOKEN"),
     Flag("token-file", Text(""), "A file with the token; else CONSUL_HTTP_TOKEN_FILE"),
     Flag("datacenter", Text(""), "The datacenter to query"),
     Flag("stale", Switch, "Allows a stale read from any server, also without a leader"),
@@ -548,32 +549,34 @@ static COMMANDS: [Command; 44] = [
     })),
 ];
 
+fn all() -> impl Iterator<Item = &'static Command> {
+    acl::COMMANDS.iter().chain(&COMMANDS)
+}
+
 /// The command that the arguments begin with, and the remaining arguments.
 pub(super) fn find(args: &[String]) -> Option<(&'static Command, &[String])> {
     let fits = |command: &&Command| {
         let depth = command.name.split(' ').count();
         args.len() >= depth && command.name.split(' ').eq(args[..depth].iter().map(String::as_str))
     };
-    let command = COMMANDS.iter().find(fits)?;
+    let command = all().find(fits)?;
     Some((command, &args[command.name.split(' ').count()..]))
 }
 
 /// All commands that are shown, for the manual.
 pub(super) fn described() -> Vec<manual::Command> {
-    COMMANDS.iter().filter(|command| !command.what.is_empty()).map(Command::described).collect()
+    all().filter(|command| !command.what.is_empty()).map(Command::described).collect()
 }
 
 /// Whether these words name a group of subcommands.
 pub(super) fn is_group(args: &str) -> bool {
-    COMMANDS
-        .iter()
-        .any(|command| command.name.strip_prefix(args).is_some_and(|rest| rest.starts_with(' ')))
+    all().any(|command| command.name.strip_prefix(args).is_some_and(|rest| rest.starts_with(' ')))
 }
 
 /// The commands, or those of a group.
 pub(super) fn overview(group: &str) -> String {
     let start = if group.is_empty() { String::new() } else { format!("{group} ") };
-    let known = COMMANDS.iter().filter(|command| !command.what.is_empty());
+    let known = all().filter(|command| !command.what.is_empty());
     let inside: Vec<_> = known
         .filter_map(|command| Some((command.name.strip_prefix(start.as_str())?, command.what)))
         .collect();

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use thiserror::Error;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::go::flags::FlagError;
+use uwasa_config::consul::acl::AclError;
 use uwasa_config::consul::error::{ParseError, listed};
 pub(super) use uwasa_config::consul::error::{SHOWN_MAX, Summary, ValueError};
 
@@ -41,6 +42,8 @@ pub(crate) enum ConfigError {
     Services { path: PathBuf, errors: Summary<DefinitionError> },
     #[error(transparent)]
     Value(#[from] ValueError),
+    #[error(transparent)]
+    Acl(#[from] AclError),
     #[error("{}", listed(.0))]
     Unenforced(Vec<ProtectionError>),
     #[error("{0}")]
@@ -52,11 +55,6 @@ pub(crate) enum ConfigError {
 pub(crate) enum ProtectionError {
     #[error("{key} cannot be enforced: {reason}")]
     Unsupported { key: &'static str, reason: &'static str },
-    #[error(
-        "{key} = {value:?} cannot be enforced: there are no ACLs, so every request would be allowed; \
-         set acl.enabled = false, and protect the agent with http_config.write_token and verify_incoming"
-    )]
-    AclPolicy { key: &'static str, value: String },
     #[error(
         "http_config.allow_write_http_from: \"{0}\" is not in CIDR notation: write a network as 10.0.0.0/8, and one address as 10.0.0.1/32"
     )]

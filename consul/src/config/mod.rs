@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use uwasa_config::consul::acl::AclConfig;
 use uwasa_config::consul::{RawConfig, declare, keys};
 
 pub(crate) use error::{ConfigError, LoadError, TlsConflict};
@@ -77,6 +78,7 @@ pub(crate) struct Config {
     pub(crate) tls: TlsConfig,
     pub(crate) gossip: GossipConfig,
     pub(crate) http: HttpConfig,
+    pub(crate) acl: AclConfig,
     pub(crate) dns: DnsConfig,
     pub(crate) checks: CheckConfig,
     pub(crate) log: LogConfig,
@@ -90,6 +92,10 @@ pub(crate) struct Config {
 }
 
 impl Config {
+    pub(crate) const fn has_acls(&self) -> bool {
+        self.acl.settings.is_enabled
+    }
+
     /// How many servers bootstrap the cluster together; 0: this server waits to be added to one.
     pub(crate) fn servers_expected(&self) -> usize {
         if self.dev { 1 } else { self.agent.servers_expected(&self.gossip) }

@@ -19,15 +19,53 @@ pub(super) fn notes(config: &Config) -> Vec<Warning> {
     let mut notes: Vec<_> =
         ignored.into_iter().map(|(setting, reason)| Warning::Ignored { setting, reason }).collect();
     notes.extend(of_services(raw));
+    notes.extend(of_acls(config));
     notes
 }
 
 /// The warnings about keys in service definitions.
 pub(super) fn of_services(raw: &super::RawConfig) -> impl Iterator<Item = Warning> {
-    raw.ignored.iter().map(|&key| {
-        let reason = if key == "token" { "there are no ACLs" } else { "there is no service mesh" };
-        Warning::IgnoredInService { key, reason }
-    })
+    raw.ignored
+        .iter()
+        .map(|&key| Warning::IgnoredInService { key, reason: "there is no service mesh" })
+}
+
+/// ACL settings that are void, and protections that ACLs depend on.
+fn of_acls(config: &Config) -> Vec<Warning> {
+    let (raw, acl) = (&config.raw, &config.acl);
+    // An agent with ACLs off still presents its own tokens.
+    let is_void = |name: &str| name.contains("acl") && name != key!("acl.enabled");
+    let void = KEYS.iter().filter(|&&(name, kind, effect)| {
+        !config.has_acls() && effect == Effect::Start && is_void(name) && raw.asks_for(name, kind)
+    });
+    let mut notes: Vec<_> = void
+        .map(|&(setting, ..)| Warning::Ignored { setting, reason: "acl.enabled is off" })
+        .collect();
+    if !config.has_acls() {
+        return notes;
+    }
+    if !config.server && !acl.settings.initial_management.is_empty() {
+        notes.push(Warning::Ignored {
+            setting: key!("acl.tokens.initial_management"),
+            reason: "only servers read it",
+        });
+    }
+    if acl.persists_tokens && config.data_dir.is_empty() {
+        notes.push(Warning::Ignored {
+            setting: key!("acl.enable_token_persistence"),
+            reason: "there is no data_dir",
+        });
+    }
+    let tls = &config.rpc_tls;
+    let missing = [
+        (config.gossip.encrypt.is_empty(), key!("encrypt")),
+        (config.server && tls.verify_incoming.is_none(), key!("verify_incoming")),
+        (tls.verify_server_hostname.is_none(), key!("verify_server_hostname")),
+    ];
+    let missing: Vec<_> =
+        missing.into_iter().filter_map(|(is_missing, key)| is_missing.then_some(key)).collect();
+    notes.extend((!config.dev && !missing.is_empty()).then_some(Warning::AclsWithout(missing)));
+    notes
 }
 
 /// Settings that another setting, or the lack of one, makes void, and flags without a key.

@@ -10,7 +10,7 @@ use super::{Config, RawConfig};
 /// All such settings. Those of TLS are in [`super::tls_conflicts`].
 pub(super) fn unenforced(config: &Config) -> Vec<ProtectionError> {
     let raw = &config.raw;
-    let mut found = acls(raw);
+    let mut found = Vec::new();
     for &(name, kind, effect) in KEYS {
         if let Effect::Refused(why) = effect
             && raw.asks_for(name, kind)
@@ -24,26 +24,6 @@ pub(super) fn unenforced(config: &Config) -> Vec<ProtectionError> {
     }
     found.extend(http(raw));
     found
-}
-
-/// There are no ACLs, so a policy that denies anything would leave it open. A file that switches ACLs off explicitly
-/// is accepted.
-fn acls(raw: &RawConfig) -> Vec<ProtectionError> {
-    if raw.switches.get(key!("acl.enabled")) == Some(&false) {
-        return Vec::new();
-    }
-    // The key in the block wins over the legacy key.
-    let policy = |names: [&'static str; 2]| {
-        names.into_iter().map(|name| (name, raw.text(name))).find(|(_, value)| !value.is_empty())
-    };
-    let default = policy([key!("acl.default_policy"), key!("acl_default_policy")]);
-    let down = policy([key!("acl.down_policy"), key!("acl_down_policy")]);
-    let default = default.filter(|(_, value)| *value != "allow");
-    let down =
-        down.filter(|(_, value)| !matches!(*value, "allow" | "extend-cache" | "async-cache"));
-    let problem =
-        |(key, value): (_, &str)| ProtectionError::AclPolicy { key, value: value.to_owned() };
-    default.into_iter().chain(down).map(problem).collect()
 }
 
 /// Entries of `http_config` that could never match, or never be sent.

@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use uwasa_agent::config::interface::Interfaces;
 use uwasa_catalog::local::check_meta;
+use uwasa_config::consul::acl::AclConfig;
 use uwasa_config::consul::values::{gossip_key, numbers, services};
 
 use super::declare::key;
@@ -76,6 +77,7 @@ pub(super) fn check(raw: RawConfig, warnings: &mut Vec<Warning>) -> Result<Confi
         tls: TlsConfig::read(&raw),
         gossip: GossipConfig::read(&raw),
         http: HttpConfig::read(&raw),
+        acl: AclConfig::read(&raw)?,
         dns: DnsConfig::read(&raw),
         checks: CheckConfig::read(&raw),
         log: LogConfig::read(&raw),

@@ -37,6 +37,10 @@ pub(crate) enum Warning {
         "The 'acl_datacenter' field is deprecated. Use the 'primary_datacenter' field instead."
     )]
     AclDatacenter,
+    #[error(
+        "ACLs are on without {}: anybody who reaches the gossip and server ports can bypass them; see docs/security.md", .0.join(", ")
+    )]
+    AclsWithout(Vec<&'static str>),
     #[error("{setting} has no effect: {reason}")]
     Ignored { setting: &'static str, reason: &'static str },
     #[error("{key} in a service definition has no effect: {reason}")]

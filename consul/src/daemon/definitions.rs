@@ -58,7 +58,7 @@ pub(super) fn restore(config: &Config) -> Result<(Local, Option<LocalStateDir>),
     Ok((local, dir))
 }
 
-/// Reloads services, checks, node metadata, watches, TLS, DNS options and the log level.
+/// Reloads services, checks, node metadata, watches, ACL tokens, TLS, DNS options and the log level.
 ///
 /// # Errors
 /// The configuration is invalid; nothing was changed.
@@ -81,6 +81,9 @@ pub(super) async fn reload(
     // Without a data directory, a reload forgets what requests have registered.
     agent.with_local(|local, now| replace(local, definitions, agent.persistence.is_some(), now))?;
     agent.driver.with(|agent, now| agent.set_node_meta(config.agent.node_meta.clone(), now));
+    let (tokens, driver, configured) =
+        (agent.tokens.clone(), agent.driver.clone(), config.acl.settings.tokens.clone());
+    tokio::task::spawn_blocking(move || tokens.reload(&driver, configured)).await?;
     agent.tls.replace(tls);
     if let Some(running) = agent.dns.get() {
         running.reload(dns);

@@ -48,6 +48,8 @@ pub(super) enum DaemonError {
     #[error(transparent)]
     LocalState(#[from] local_state::Error),
     #[error(transparent)]
+    Tokens(#[from] crate::agent::tokens::TokensError),
+    #[error(transparent)]
     Server(#[from] StartError),
     #[error(transparent)]
     Gossip(#[from] GossipError),

@@ -26,11 +26,12 @@ use uwasa_agent::metrics::{self, Sinks};
 use uwasa_catalog::agent::{Settings, outcome};
 use uwasa_catalog::entry::Peer;
 use uwasa_catalog::http::RequestContext;
-use uwasa_catalog::rpc::RpcRequest;
+use uwasa_catalog::rpc::{Credential, RpcRequest};
 use uwasa_catalog::server;
 use uwasa_catalog::storage::Files;
 
 use crate::agent::events::Events;
+use crate::agent::tokens::Tokens;
 use crate::agent::{Agent, Persistence, ReloadError, members, wan};
 use crate::config::{Config, LoadError, Loaded, load};
 use crate::driver::Driver;
@@ -102,7 +103,9 @@ async fn run_agent(
     let (local, kept) = definitions::restore(&config)?;
     let files = (!config.data_dir.is_empty())
         .then(|| Arc::new(Directory::new(Path::new(&config.data_dir))) as Arc<dyn Files>);
-    let (driver, effects) = Driver::open(settings(&config, &identity), local, files, tls.clone())?;
+    let tokens = Tokens::open(&config)?;
+    let (driver, effects) =
+        Driver::open(settings(&config, &identity, &tokens), local, files, tls.clone())?;
     let (persistence, writer) = kept.map(Persistence::new).unzip();
     let mut signals = Signals::install().map_err(DaemonError::Signals)?;
     let gossip = gossip::start(&config, &identity)?;
@@ -113,6 +116,7 @@ async fn run_agent(
         context: context(&config),
         driver,
         tls,
+        tokens,
         dns: OnceLock::new(),
         gossip,
         events: Events::default(),
@@ -133,13 +137,7 @@ async fn run_agent(
     rpc::listener::serve(RpcHandler(Arc::clone(&agent)), port);
     members::follow(&agent, exec::start).await;
     wan::follow(&agent).await;
-    if agent.driver.view().status.leads {
-        // The `consul` service is registered first, so it exists by the time the tagged addresses appear.
-        for whole in [false, true] {
-            let own = agent.driver.with(|agent, _| agent.own_registration(whole));
-            outcome(agent.driver.submit(RpcRequest::Apply(own)).await)?;
-        }
-    }
+    register_leader(&agent).await?;
     agent.start(effects);
     let _ = agent.dns.set(dns::serve(&agent.config, &agent.driver)?);
     http::serve(&agent, listeners);
@@ -155,6 +153,19 @@ async fn run_agent(
         error = join_and_serve(&agent, words, followed, hangup, asked) => return Err(error),
     };
     shut_down(&agent, graceful).await
+}
+
+/// A single server is in the catalog before it serves requests.
+async fn register_leader(agent: &Agent) -> Result<(), DaemonError> {
+    if agent.driver.view().status.leads {
+        // The `consul` service is registered first, so it exists by the time the tagged addresses appear.
+        for whole in [false, true] {
+            let own =
+                RpcRequest::Apply(agent.driver.with(|agent, _| agent.own_registration(whole)));
+            outcome(agent.driver.submit(Credential::Server.wrap(own.into())).await)?;
+        }
+    }
+    Ok(())
 }
 
 /// Feeds the service manager's watchdog while gossip responds and the local state can be locked.
@@ -271,12 +282,14 @@ fn identity(config: &Config) -> Result<NodeIdentity, DaemonError> {
 }
 
 /// The settings of the sans-IO agent.
-fn settings(config: &Config, identity: &NodeIdentity) -> Settings {
+fn settings(config: &Config, identity: &NodeIdentity, tokens: &Tokens) -> Settings {
     let mut settings = Settings::new(context(config), identity.id.clone(), identity.address);
     let peer = Peer { node_id: identity.id.clone(), name: config.node.clone(), votes: true };
     settings.server = config
         .server
         .then(|| server::Settings::new(peer, config.servers_expected(), config.raft.election()));
+    settings.acl = config.acl.settings.clone();
+    settings.acl.tokens = tokens.current();
     settings.node_meta = config.agent.node_meta.clone();
     settings.wan_address = config.addresses.advertise_wan;
     settings.hold = config.raft.rpc_hold_timeout;

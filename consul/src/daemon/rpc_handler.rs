@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
+use uwasa_catalog::acl::{ANONYMOUS_SECRET, Secret};
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::api::is_local;
 use uwasa_catalog::rpc::{BackupCall, GossipCall, Hello, RpcRequest, RpcResponse};
@@ -49,6 +50,7 @@ impl Handler for RpcHandler {
         let (downloads, own) = (Arc::default(), &self.0.config.datacenter);
         let is_foreign = greetings.1.is_foreign(own);
         let intercept = |request: &RpcRequest, is_forwarded| -> Option<Served> {
+            let (call, request) = (request, request.bare());
             if let RpcRequest::Backup(BackupCall::Read(id)) = *request {
                 return Some(read_backup(&downloads, id));
             }
@@ -56,13 +58,23 @@ impl Handler for RpcHandler {
                 // The agent refuses it.
                 return None;
             }
-            if let RpcRequest::Gossip(call) = request {
-                return Some(Box::pin(serve_gossip(Arc::clone(&self.0), call.clone(), is_foreign)));
+            if let RpcRequest::Gossip(sealed) = request {
+                return Some(Box::pin(serve_gossip(
+                    Arc::clone(&self.0),
+                    sealed.clone(),
+                    token_of(call),
+                    is_foreign,
+                )));
             }
-            begin_backup(&self.0, &downloads, request, is_forwarded)
+            begin_backup(&self.0, &downloads, call, is_forwarded)
         };
         self.0.driver.accept(stream, greetings, limit, &intercept).await
     }
+}
+
+/// The caller's token. This server's default token is not lent to other agents.
+fn token_of(call: &RpcRequest) -> Secret {
+    if call.token().is_empty() { ANONYMOUS_SECRET } else { call.token() }.into()
 }
 
 fn read_backup(downloads: &Arc<Downloads>, id: u64) -> Served {
@@ -76,39 +88,52 @@ fn read_backup(downloads: &Arc<Downloads>, id: u64) -> Served {
 fn begin_backup(
     agent: &Arc<Agent>,
     downloads: &Arc<Downloads>,
-    request: &RpcRequest,
+    call: &RpcRequest,
     is_forwarded: bool,
 ) -> Option<Served> {
+    let request = call.bare();
     let needs_leader = || is_forwarded && !agent.driver.view().status.leads;
     let response: Served = if let RpcRequest::Backup(BackupCall::Open { stale })
     | RpcRequest::RemoteBackup(_, BackupCall::Open { stale }) = *request
     {
         let (agent, downloads) = (Arc::clone(agent), Arc::clone(downloads));
-        let datacenter = request.datacenter().to_owned();
-        Box::pin(async move { downloads.open(&agent, &datacenter, stale).await })
+        let (datacenter, token) = (request.datacenter().to_owned(), token_of(call));
+        Box::pin(async move { downloads.open(&agent, &datacenter, stale, &token).await })
     } else if let RpcRequest::Http(raw) = request {
-        Box::pin(http::tunnelled_backup(agent, raw)?)
+        Box::pin(http::tunnelled_backup(agent, raw, token_of(call))?)
     } else {
         return None;
     };
     Some(if needs_leader() { Box::pin(async { RpcResponse::NotLeader }) } else { response })
 }
 
-async fn serve_gossip(agent: Arc<Agent>, call: GossipCall, is_wan: bool) -> RpcResponse {
-    let result = carry_out(Hop { agent: &agent, is_wan }, &call).await;
+async fn serve_gossip(
+    agent: Arc<Agent>,
+    call: GossipCall,
+    token: Secret,
+    is_wan: bool,
+) -> RpcResponse {
+    let result = carry_out(Hop { agent: &agent, is_wan }, &call, &token).await;
     result.map_or_else(|error| RpcResponse::Done(Err(error.to_string())), RpcResponse::Gossip)
 }
 
-async fn carry_out(hop: Hop<'_>, sealed: &GossipCall) -> Result<Bytes, RelayError> {
+async fn carry_out(hop: Hop<'_>, sealed: &GossipCall, token: &Secret) -> Result<Bytes, RelayError> {
     let (agent, call) = (hop.agent, hop.receive(sealed).await?);
+    let is_here = is_local(&sealed.datacenter, &agent.config.datacenter);
+    if let Some(right) = call.need().filter(|_| is_here) {
+        agent
+            .driver
+            .identify_for_cluster(token)
+            .await?
+            .require(right)
+            .map_err(ClusterError::from)?;
+    }
     let result: Value = match call {
-        call if !is_local(&sealed.datacenter, &agent.config.datacenter) => {
-            relay::send(agent, &sealed.datacenter, &call).await?
-        }
+        call if !is_here => relay::send(agent, &sealed.datacenter, &call, token).await?,
         Call::Fire { name, payload } => json!(events::broadcast(agent, &name, payload).await),
         // A request crosses the WAN once.
         Call::Keyring(_) if hop.is_wan => return Err(ClusterError::NoPath.into()),
-        Call::Keyring(op) => json!(keyring::run(agent, op).await),
+        Call::Keyring(op) => json!(keyring::run(agent, op, token).await),
         Call::LanKeys(op) => json!(keyring::ask(&agent.gossip.lan, &op).await),
         Call::Coordinates => wan::coordinates(agent).await,
     };

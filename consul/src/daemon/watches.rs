@@ -38,7 +38,10 @@ impl Watches {
     }
 }
 
-async fn follow(agent: &Agent, WatchDefinition { watch, handler, datacenter }: &WatchDefinition) {
+async fn follow(
+    agent: &Agent,
+    WatchDefinition { watch, handler, datacenter, token }: &WatchDefinition,
+) {
     let own = &agent.config.datacenter;
     if let Err(error) = watch.check_datacenter(datacenter.as_deref().unwrap_or(own), own) {
         tracing::error!(target: "agent", "a watch is not started: {error}");
@@ -47,7 +50,7 @@ async fn follow(agent: &Agent, WatchDefinition { watch, handler, datacenter }: &
     let mut watcher = Watcher::new(watch);
     loop {
         let target = watcher.target();
-        match watcher.update(Ok(http::ask(agent, "GET", &target, Bytes::new()).await)) {
+        match watcher.update(Ok(http::ask(agent, "GET", &target, Bytes::new(), token).await)) {
             Update::Change(change) => call(handler, agent, change).await,
             Update::Nothing => {}
             Update::Failure { error, pause } => {

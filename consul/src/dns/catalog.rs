@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hickory_proto::op::Message;
+use uwasa_catalog::acl::Authorizer;
 use uwasa_catalog::dns::{self, Outcome, QueryContext, Settings, Source};
 use uwasa_catalog::store::Store;
 use uwasa_core::rng::Rng;
@@ -21,13 +22,13 @@ pub(super) fn query_context(by_datagram: bool) -> QueryContext {
 
 /// Looks a question up in this agent's catalog.
 pub(super) fn look_up(
-    store: &Store,
+    view: (&Store, &Authorizer),
     settings: &Settings,
     request: &Message,
     query_context: QueryContext,
     source: Source<'_>,
 ) -> Option<Outcome> {
-    with_rng(|rng| dns::answer_from(store, settings, request, query_context, source, rng))
+    with_rng(|rng| dns::answer_as(view, settings, request, query_context, source, rng))
 }
 
 /// Lends this thread's RNG, which shuffles answers.

@@ -6,11 +6,15 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use hickory_proto::op::Message;
 use uwasa_agent::task;
+use uwasa_catalog::acl::Authorizer;
+use uwasa_catalog::agent::Gate;
 use uwasa_catalog::dns::{self, AnswerCache, Completion, Lookup, Outcome, Source};
+use uwasa_catalog::http::TokenKind;
 use uwasa_catalog::rpc::{DnsQuestion, RpcRequest, RpcResponse};
 
 use super::catalog::{self, Unavailable, query_context};
 use super::{Dns, Options};
+use crate::clock;
 
 /// Longest message that is read as a question. Real ones stay below 512 bytes.
 pub(super) const QUESTION_BYTES_MAX: usize = 4_096;
@@ -47,17 +51,24 @@ enum Next {
     Complete(Bytes),
 }
 
-/// The cached answers of one UDP thread, with the options by which they were made.
+/// The cached answers of one UDP thread, with the options and tokens by which they were made.
 #[derive(Default)]
 pub(super) struct Cache {
     answers: AnswerCache,
     options: Weak<Options>,
+    gate: Option<Arc<Gate>>,
 }
 
 impl Cache {
-    fn answers(&mut self, options: &Arc<Options>) -> &mut AnswerCache {
-        if self.options.as_ptr() != Arc::as_ptr(options) {
-            *self = Self { answers: AnswerCache::default(), options: Arc::downgrade(options) };
+    fn answers(&mut self, options: &Arc<Options>, gate: Option<&Arc<Gate>>) -> &mut AnswerCache {
+        if self.options.as_ptr() != Arc::as_ptr(options)
+            || self.gate.as_ref().map(Arc::as_ptr) != gate.map(Arc::as_ptr)
+        {
+            *self = Self {
+                answers: AnswerCache::default(),
+                options: Arc::downgrade(options),
+                gate: gate.cloned(),
+            };
         }
         &mut self.answers
     }
@@ -78,7 +89,15 @@ impl Dns {
         let (options, view, by_datagram) = (self.options(), self.driver.view(), cache.is_some());
         let (store, is_fresh) =
             (&*view.store, view.admits(options.staleness, || self.driver.now()));
-        let mut cache = cache.filter(|_| is_fresh).map(|cache| cache.answers(&options));
+        let gate = self.driver.gate();
+        // Also before a cached answer, because the token may have expired.
+        let caller = gate.as_ref().map_or_else(
+            || Some(Authorizer::default()),
+            |gate| gate.resolve(store, gate.token(TokenKind::Dns), clock::wall),
+        );
+        let is_fresh = is_fresh && caller.is_some();
+        let mut cache =
+            cache.filter(|_| is_fresh).map(|cache| cache.answers(&options, gate.as_ref()));
         if let Some(cache) = &mut cache
             && let Some(answer) = catalog::with_rng(|rng| cache.get(store, bytes, rng))
         {
@@ -91,7 +110,9 @@ impl Dns {
         } else {
             let (context, source) =
                 (query_context(by_datagram), Source::new(&self.node, Some(peer)));
-            match catalog::look_up(store, settings, &request, context, source) {
+            // Without a caller, the question needs no store.
+            let caller = caller.unwrap_or_default();
+            match catalog::look_up((store, &caller), settings, &request, context, source) {
                 None => return refuse(),
                 Some(Outcome::Forward) => Next::Forward,
                 Some(Outcome::Answer(reply)) if reply.leads_elsewhere() => Next::AskServer,

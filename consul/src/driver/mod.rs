@@ -3,6 +3,7 @@
 //! The agent lies behind one lock, and runs on whichever thread has an input for it. Under the lock, outputs are only
 //! queued: encoding, rendering and all I/O happen outside. Raft has a thread of its own.
 
+mod acl;
 mod dial;
 mod link;
 mod raft;
@@ -17,7 +18,7 @@ use std::time::{Duration, Instant as Clock};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use uwasa_agent::task;
 use uwasa_catalog::agent::{
-    Agent, ClusterError, Input, LinkId, Output, RequestId, Response, Settings,
+    Agent, ClusterError, Gate, Input, LinkId, Output, RequestId, Response, Settings,
 };
 use uwasa_catalog::local::{Job, Local, Revision};
 use uwasa_catalog::rpc::RpcRequest;
@@ -47,6 +48,7 @@ pub(crate) enum Effect {
     Check(Box<Job>),
     ReadCoordinate,
     ReadMembers,
+    ReadBootstrapReset(RequestId),
     JoinWan(SocketAddr),
     /// The local state has something to save.
     Unsaved,
@@ -68,6 +70,8 @@ struct Shared {
     state: Mutex<State>,
     /// The agent's view, for readers that do not need its lock.
     view: RwLock<Arc<View>>,
+    /// Its ACL settings and tokens, for the same readers; `None` if ACLs are off.
+    gate: Option<RwLock<Arc<Gate>>>,
     origin: Clock,
     /// Notified when the agent's deadline comes before the time for which the timer task sleeps.
     rearm: Notify,
@@ -119,6 +123,7 @@ impl Driver {
         tls: Tls,
     ) -> Result<(Self, mpsc::UnboundedReceiver<Effect>), StartError> {
         let (origin, revision) = (Clock::now(), local.revision());
+        let has_acls = settings.acl.is_enabled;
         let mut agent = Agent::open(settings, local, files, rng::bytes(), Instant::ZERO)?;
         let (server, view) = (agent.take_server(), Arc::clone(agent.view()));
         // Opening a server may begin a snapshot.
@@ -130,6 +135,7 @@ impl Driver {
         let (requests, links) = (BTreeMap::new(), BTreeMap::new());
         let driver = Self(Arc::new(Shared {
             view: RwLock::new(Arc::clone(&view)),
+            gate: has_acls.then(|| RwLock::new(Arc::clone(agent.gate()))),
             state: Mutex::new(State {
                 agent,
                 requests,
@@ -290,6 +296,7 @@ impl Driver {
             Output::Check(job) => self.pass_on(Effect::Check(Box::new(job))),
             Output::ReadCoordinate => self.pass_on(Effect::ReadCoordinate),
             Output::ReadMembers => self.pass_on(Effect::ReadMembers),
+            Output::ReadBootstrapReset(id) => self.pass_on(Effect::ReadBootstrapReset(id)),
             Output::JoinWan(addr) => self.pass_on(Effect::JoinWan(addr)),
             Output::LeaveGossip => _ = self.0.leaving.send_replace(Leaving::Gossip),
             Output::Left => _ = self.0.leaving.send_replace(Leaving::Done),

@@ -19,10 +19,9 @@ use uwasa_agent::task;
 use uwasa_catalog::http::target::encode;
 
 use crate::agent::Agent;
-use crate::http;
 use crate::process::shell::{self, Script};
 use crate::process::{self, Input, Job, Spec, StartError};
-use report::{Report, ReportError};
+use report::{Report, ReportError, ask};
 
 /// The default time for which the caller waits for further output.
 pub(crate) const DEFAULT_WAIT: Duration = Duration::from_secs(2);
@@ -98,7 +97,7 @@ pub(crate) fn start(agent: &Arc<Agent>, payload: &[u8]) {
 async fn run(agent: &Agent, location: &JobLocation) -> Result<(), Error> {
     let tree = format!("{}/{}", location.prefix, location.session);
     let tree = format!("/v1/kv/{}", encode(tree.as_bytes(), false));
-    let found = http::ask(agent, "GET", &format!("{tree}/job?raw"), Bytes::new()).await;
+    let found = ask(agent, "GET", &format!("{tree}/job?raw"), Bytes::new()).await;
     if found.status != 200 {
         return Err(Error::Fetch(found.status));
     }

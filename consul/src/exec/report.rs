@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use uwasa_catalog::http::TokenKind;
 use uwasa_catalog::http::target::encode;
 
 use crate::agent::Agent;
 use crate::http;
+use crate::http_client::Fetched;
 
 /// Largest chunk of output.
 const CHUNK_MAX: usize = 64 << 10;
@@ -109,7 +111,7 @@ impl<'a> Report<'a> {
         let mut index = 0;
         loop {
             let target = format!("{}/{key}?raw&index={index}", self.tree);
-            let response = http::ask(self.agent, "GET", &target, Bytes::new()).await;
+            let response = ask(self.agent, "GET", &target, Bytes::new()).await;
             match response.index {
                 Some(at) if response.status == 200 => index = at,
                 _ => return,
@@ -122,7 +124,7 @@ impl<'a> Report<'a> {
         let target = format!("{}/{key}?acquire={session}", self.tree);
         let (value, mut retries) = (Bytes::copy_from_slice(value), 0);
         loop {
-            let response = http::ask(self.agent, "PUT", &target, value.clone()).await;
+            let response = ask(self.agent, "PUT", &target, value.clone()).await;
             if response.status == 200 && response.body.trim_ascii() == b"true" {
                 return Ok(());
             }
@@ -134,4 +136,9 @@ impl<'a> Report<'a> {
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
+}
+
+/// Sends a request about a job's keys, with the agent token.
+pub(super) async fn ask(agent: &Agent, method: &str, target: &str, body: Bytes) -> Fetched {
+    http::ask(agent, method, target, body, &agent.driver.token(TokenKind::Agent)).await
 }

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 
 use subtle::ConstantTimeEq as _;
-use uwasa_catalog::http::target::{self, Params};
-use uwasa_catalog::http::{RequestContext, Response};
+use uwasa_catalog::acl::Secret;
+use uwasa_catalog::http::{self, RequestContext, Response, target};
 
 use crate::agent::Agent;
 
@@ -47,11 +47,11 @@ pub(super) fn refusal<'a>(
     header: impl Fn(&str) -> Option<&'a str>,
 ) -> Option<Response> {
     let blocked = &agent.config.http.block_endpoints;
-    let is_harmless = matches!(method, "GET" | "HEAD" | "OPTIONS");
+    let is_harmless = is_harmless(method);
     if is_harmless && blocked.is_empty() {
         return None;
     }
-    let (path, query) = wanted.split_once('?').unwrap_or((wanted, ""));
+    let path = wanted.split_once('?').map_or(wanted, |(path, _)| path);
     // Decode first: percent-encoding must not bypass a blocked prefix.
     let path = target::decode(path);
     if blocked.iter().any(|start| path.starts_with(start.as_bytes()) || repeats(&path, start)) {
@@ -82,16 +82,64 @@ pub(super) fn refusal<'a>(
         );
         return Some(Response::text(403, text));
     }
-    let token = agent.config.http.write_token.as_str();
-    if token.is_empty() {
-        return None;
+    None
+}
+
+fn is_harmless(method: &str) -> bool {
+    matches!(method, "GET" | "HEAD" | "OPTIONS")
+}
+
+/// What a request presents.
+pub(super) struct Presented {
+    /// Its ACL token; empty if it has none. The write token is never one.
+    pub(super) token: Secret,
+    has_write_token: bool,
+}
+
+impl Presented {
+    pub(super) fn of<'a>(
+        agent: &Agent,
+        target: &str,
+        header: impl Fn(&str) -> Option<&'a str>,
+    ) -> Self {
+        let mut presented = Self { token: Secret::NONE, has_write_token: false };
+        for token in http::tokens(target, header) {
+            if token.expose().as_bytes().ct_eq(agent.config.http.write_token.as_bytes()).into() {
+                presented.has_write_token = true;
+            } else if presented.token.is_empty() {
+                presented.token = token;
+            }
+        }
+        presented
     }
-    let bearer = header("authorization").and_then(|value| value.strip_prefix("Bearer "));
-    let parameters = Params::parse(query);
-    let given = header("x-consul-token").or(bearer).or_else(|| parameters.get("token"));
-    let text = "Permission denied: changes need the token of http_config.write_token, in the header X-Consul-Token";
-    let is_right = given.is_some_and(|given| given.as_bytes().ct_eq(token.as_bytes()).into());
-    (!is_right).then(|| Response::text(403, text))
+
+    /// The 403 response for a change that has neither the write token nor a valid ACL token.
+    pub(super) async fn refusal(&self, agent: &Agent, method: &str) -> Option<Response> {
+        if self.has_write_token || is_harmless(method) || agent.config.http.write_token.is_empty() {
+            return None;
+        }
+        let is_valid = !self.token.is_empty()
+            && Box::pin(agent.driver.identify(&self.token))
+                .await
+                .is_ok_and(|caller| caller.is_known());
+        let text = "Permission denied: changes need the token of http_config.write_token, in the header X-Consul-Token";
+        (!is_valid).then(|| Response::text(403, text))
+    }
+}
+
+/// Tells a caller without a token that the refusal is about the agent's default token.
+pub(super) fn explain_default(agent: &Agent, response: &mut Response) {
+    let is_by_acls = [&b"Permission denied: token"[..], b"ACL not found"]
+        .iter()
+        .any(|it| response.body.starts_with(it));
+    if is_by_acls && !agent.driver.token(http::TokenKind::Default).is_empty() {
+        response.body = [
+            &response.body,
+            &b" (the request had no token, so the agent's default token was used)"[..],
+        ]
+        .concat()
+        .into();
+    }
 }
 
 /// Whether a `Host` header names this agent in a way that no other site can. The owner of any other name can point it

@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
+use uwasa_catalog::acl::Secret;
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::api::{self, Format, Operation};
-use uwasa_catalog::http::{self, AgentRequest, Parsed, Request, RequestContext, Response};
+use uwasa_catalog::http::{
+    self, AgentRequest, LocalCall, Parsed, Request, RequestContext, Response,
+};
+use uwasa_catalog::local::Caller;
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse, Tunnelled};
 
 use super::{Reply, endpoints};
@@ -15,44 +19,63 @@ use crate::rng;
 pub(super) async fn answer(
     agent: &Agent,
     parsed: Parsed,
-    raw: &Request<'_>,
-    context: &RequestContext,
+    raw: (&Request<'_>, &RequestContext),
+    token: &Secret,
 ) -> Reply {
     match parsed {
         Parsed::Response(response) => response.into(),
-        Parsed::Servers(request) => match read_at_once(agent, &request) {
+        Parsed::Servers(request) => match read_at_once(agent, &request, token) {
             Some(reply) => http::respond(&request, reply).into(),
-            None => Box::pin(submit(agent, request, raw, context)).await.into(),
+            None => Box::pin(submit(agent, request, raw, token)).await.into(),
         },
         // Boxed to keep this future small: thousands of blocking queries may hold one.
-        Parsed::Local(call) => Box::pin(agent.answer_local(call)).await.into(),
-        Parsed::Agent { request, pretty } => Box::pin(endpoints::run(agent, request, pretty)).await,
+        Parsed::Local(call) => Box::pin(answer_local(agent, call, token)).await.into(),
+        Parsed::Agent { request, pretty } => {
+            Box::pin(endpoints::run(agent, request, token, pretty)).await
+        }
         _ => Response::empty(404).into(),
     }
 }
 
+async fn answer_local(agent: &Agent, call: LocalCall, token: &Secret) -> Response {
+    match agent.driver.identify(token).await {
+        Ok(authorizer) => agent.answer_local(Caller::new(authorizer, token.clone()), call).await,
+        Err(error) => api::Reply::from(&error).into(),
+    }
+}
+
 /// Answers the usual read on a server from its published state, without the lock of the agent.
-fn read_at_once(agent: &Agent, request: &api::Request) -> Option<api::Reply> {
+fn read_at_once(agent: &Agent, request: &api::Request, token: &Secret) -> Option<api::Reply> {
     let Operation::Read(read) = &request.operation else { return None };
     request.stays_in(&agent.context.datacenter).then_some(())?;
     let view = agent.driver.view();
     let meta = view.answers_at_once(read, agent.driver.now())?;
-    Some(read.answer(&view.store, Format::new(&agent.context.datacenter, request.pretty), meta))
+    let caller = agent.driver.identify_in(&view.store, token)?;
+    Some(read.answer_as(
+        &view.store,
+        Format::new(&agent.context.datacenter, request.pretty),
+        meta,
+        &caller,
+    ))
 }
 
 async fn submit(
     agent: &Agent,
     mut request: api::Request,
-    raw: &Request<'_>,
-    context: &RequestContext,
+    (raw, context): (&Request<'_>, &RequestContext),
+    token: &Secret,
 ) -> Response {
+    token.expose().clone_into(&mut request.token);
     if agent.config.addresses.translate_wan_addrs {
         request.translate_for.clone_from(&context.datacenter);
     }
     let typed = Arc::new(RpcRequest::Api(request));
     let mut result = agent.driver.submit(Arc::clone(&typed)).await;
     if result.as_ref().is_err_and(ClusterError::is_outdated) {
-        result = agent.driver.submit(RpcRequest::Http(Tunnelled::new(raw, context))).await;
+        result = agent
+            .driver
+            .submit(RpcRequest::with_token(RpcRequest::Http(Tunnelled::new(raw, context)), token))
+            .await;
     }
     let reply = result.and_then(|response| {
         response.render().into_reply().ok_or(ClusterError::UnexpectedResponse)
@@ -65,6 +88,7 @@ async fn submit(
 pub(crate) fn tunnelled_backup(
     agent: &Arc<Agent>,
     raw: &Tunnelled,
+    token: Secret,
 ) -> Option<impl Future<Output = RpcResponse> + Send + use<>> {
     raw.target.starts_with("/v1/snapshot").then_some(())?;
     let Parsed::Agent {
@@ -75,5 +99,5 @@ pub(crate) fn tunnelled_backup(
         return None;
     };
     let agent = Arc::clone(agent);
-    Some(async move { endpoints::run(&agent, request, pretty).await.whole().await.into() })
+    Some(async move { endpoints::run(&agent, request, &token, pretty).await.whole().await.into() })
 }

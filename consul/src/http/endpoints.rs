@@ -2,28 +2,24 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
 use uwasa_agent::agent::AgentError;
 use uwasa_agent::event::{Member, MemberStatus};
-use uwasa_agent::log::parse_level;
-use uwasa_agent::task;
+use uwasa_catalog::acl::{Authorizer, Resource, Secret};
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
-use uwasa_catalog::http::{AgentRequest, Response, Wait, listed, service_with_hash};
+use uwasa_catalog::http::{AgentRequest, Response, Wait, filtered, listed, service_with_hash};
+use uwasa_catalog::local::Caller;
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
 
-use super::{Reply, metrics};
+use super::{Reply, acl, metrics, monitor};
 use crate::agent::relay::{self, Call};
 use crate::agent::wan::{self, WanError, coordinate};
 use crate::agent::{Agent, ReloadError, events, keyring};
 use crate::backup;
 use crate::gossip::GossipPool;
 use crate::gossip::VERSION;
-
-/// Most log lines queued for a monitor client.
-const LINES: usize = 512;
 
 fn value(pretty: bool, value: &Value) -> Reply {
     Response::json(value, pretty).into()
@@ -53,7 +49,16 @@ fn done(result: Result<(), impl std::error::Error>) -> Reply {
 }
 
 /// Executes an endpoint.
-pub(super) async fn run(agent: &Agent, request: AgentRequest, pretty: bool) -> Reply {
+pub(super) async fn run(
+    agent: &Agent,
+    request: AgentRequest,
+    token: &Secret,
+    pretty: bool,
+) -> Reply {
+    let caller = match acl::admit(agent, &request, token).await {
+        Ok(caller) => caller,
+        Err(refusal) => return refusal.into(),
+    };
     let (datacenter, request) = if let AgentRequest::In(datacenter, request) = request {
         (datacenter, *request)
     } else {
@@ -61,10 +66,13 @@ pub(super) async fn run(agent: &Agent, request: AgentRequest, pretty: bool) -> R
     };
     match request {
         AgentRequest::Service { id, hash, wait } => {
-            service(agent, &id, &hash, wait, pretty).await.into()
+            service(agent, &id, (&hash, wait), token, pretty)
+                .await
+                .unwrap_or_else(|error| acl::refusal(&error))
+                .into()
         }
         AgentRequest::Describe => value(pretty, &describe(agent).await),
-        AgentRequest::Members { wan } => members(agent, wan, pretty).await,
+        AgentRequest::Members { wan } => members(agent, wan, &caller, pretty).await,
         AgentRequest::Join { address, wan: true } => done(wan::join(agent, address).await),
         AgentRequest::Join { address, .. } => {
             done(agent.gossip.lan.join(&[address], false).await.error.map_or(Ok(()), Err))
@@ -73,37 +81,45 @@ pub(super) async fn run(agent: &Agent, request: AgentRequest, pretty: bool) -> R
         AgentRequest::ForceLeaveWan { node, prune } => {
             done(force_leave_wan(agent, &node, prune).await)
         }
-        AgentRequest::Why { node, wan } => why(agent, &node, wan, pretty).await,
+        AgentRequest::Why { node, wan } => why(agent, &node, wan, &caller, pretty).await,
         AgentRequest::Leave => done(leave(agent).await),
         AgentRequest::ForceLeave { node, prune } => done(force_leave(agent, &node, prune).await),
         AgentRequest::Reload => done(reload(agent).await),
-        AgentRequest::Monitor { level, json } => monitor(agent, &level, json),
+        AgentRequest::Monitor { level, json } => monitor::stream(agent, &level, json, token),
         AgentRequest::Metrics { prometheus } => metrics::show(agent, prometheus, pretty).into(),
         AgentRequest::Host => value(pretty, &machine()),
-        AgentRequest::Fire(event) => events::fire(agent, &datacenter, &event, pretty).await.into(),
+        AgentRequest::Fire(event) => {
+            events::fire(agent, &datacenter, &event, token, pretty).await.into()
+        }
         AgentRequest::Events { name, index, wait } => {
-            events::list(agent, &name, index, time(wait), pretty).await.into()
+            events::list(agent, &name, (index, time(wait)), token, pretty).await.into()
         }
-        AgentRequest::ListKeys => list_keys(agent, keyring::run(agent, KeyOp::List).await, pretty),
+        AgentRequest::ListKeys => {
+            list_keys(agent, keyring::run(agent, KeyOp::List, token).await, pretty)
+        }
         AgentRequest::ListLocalKeys => {
-            list_keys(agent, keyring::drive(agent, KeyOp::List, true).await, pretty)
+            list_keys(agent, keyring::drive(agent, KeyOp::List, true, token).await, pretty)
         }
-        AgentRequest::InstallKey(key) => change_keys(agent, KeyOp::Install(key)).await,
-        AgentRequest::UseKey(key) => change_keys(agent, KeyOp::Use(key)).await,
-        AgentRequest::RemoveKey(key) => change_keys(agent, KeyOp::Remove(key)).await,
-        AgentRequest::Save { stale } => match backup::save(agent, &datacenter, stale).await {
-            Ok(download) => Reply::Backup(download),
-            Err(error) => Response::from(error).into(),
-        },
+        AgentRequest::InstallKey(key) => change_keys(agent, KeyOp::Install(key), token).await,
+        AgentRequest::UseKey(key) => change_keys(agent, KeyOp::Use(key), token).await,
+        AgentRequest::RemoveKey(key) => change_keys(agent, KeyOp::Remove(key), token).await,
+        AgentRequest::Save { stale } => {
+            match backup::save(agent, &datacenter, stale, token).await {
+                Ok(download) => Reply::Backup(download),
+                Err(error) => Response::from(error).into(),
+            }
+        }
         AgentRequest::Restore(archive) => {
             let (sender, upload) = mpsc::channel(1);
             // The channel has room for one chunk.
             let _ = sender.try_send(archive);
             drop(sender);
-            backup::restore(agent, &datacenter, upload).await.into()
+            backup::restore(agent, &datacenter, upload, token).await.into()
         }
         AgentRequest::WanCoordinates => wan_coordinates(agent, pretty).await,
         AgentRequest::Datacenters => datacenters(agent, pretty).await,
+        AgentRequest::SetToken(kind, token) => acl::set_token(agent, kind, token).await.into(),
+        AgentRequest::AclReport => value(pretty, &acl::report(agent)),
         AgentRequest::Ui | AgentRequest::In(..) | _ => Response::empty(404).into(),
     }
 }
@@ -120,22 +136,27 @@ fn time(wait: Wait) -> Duration {
     Duration::from_nanos(wait.unsigned_abs())
 }
 
-async fn service(agent: &Agent, id: &str, hash: &str, wait: Wait, pretty: bool) -> Response {
+/// The token is judged anew whenever the service is read.
+async fn service(
+    agent: &Agent,
+    id: &str,
+    (hash, wait): (&str, Wait),
+    token: &Secret,
+    pretty: bool,
+) -> Result<Response, ClusterError> {
     let mut version = agent.driver.watch_services();
-    let look = || agent.with_local(|local, _| service_with_hash(local, id, pretty));
-    let (response, found) = look();
-    if hash.is_empty() || found != hash {
-        return response;
-    }
-    let changed = async {
-        while version.changed().await.is_ok() {
-            if look().1 != hash {
-                return;
-            }
+    let deadline = tokio::time::Instant::now() + time(wait);
+    let mut is_over = hash.is_empty();
+    loop {
+        let caller = Caller::new(agent.driver.identify(token).await?, Secret::NONE);
+        let (response, found) = agent.with_local(|local, _| {
+            local.as_caller(caller, |local| service_with_hash(local, id, pretty))
+        });
+        if is_over || found != hash {
+            return Ok(response);
         }
-    };
-    let _ = tokio::time::timeout(time(wait), changed).await;
-    look().0
+        is_over = !matches!(tokio::time::timeout_at(deadline, version.changed()).await, Ok(Ok(())));
+    }
 }
 
 fn member(member: &Member) -> Value {
@@ -156,11 +177,14 @@ fn member(member: &Member) -> Value {
     })
 }
 
-async fn members(agent: &Agent, wan: bool, pretty: bool) -> Reply {
+async fn members(agent: &Agent, wan: bool, caller: &Authorizer, pretty: bool) -> Reply {
     let pool = if wan { agent.gossip.wan() } else { Some(agent.gossip.lan.clone()) };
     let Some(pool) = pool else { return value(pretty, &Value::Null) };
-    let members: Vec<Value> = pool.members().await.iter().map(member).collect();
-    value(pretty, &json!(members))
+    let (members, is_filtered) =
+        filtered(pool.members().await, caller, |it| caller.allows(Resource::Node.read(&*it.name)));
+    Response::json(&members.iter().map(member).collect::<Vec<_>>(), pretty)
+        .filtered(is_filtered)
+        .into()
 }
 
 /// `/v1/agent/self`.
@@ -177,9 +201,13 @@ async fn describe(agent: &Agent) -> Value {
     stats["agent"] = json!({"check_monitors": "0", "check_ttls": "0", "checks": local.1.to_string(), "services": local.0.to_string()});
     stats["build"] = json!({"prerelease": "", "revision": "", "version": VERSION});
     stats["consul"] = json!({
-        "acl": "disabled", "bootstrap": config.agent.bootstrap.to_string(), "known_datacenters": datacenters.to_string(),
+        "acl": if config.has_acls() { "enabled" } else { "disabled" }, "bootstrap": config.agent.bootstrap.to_string(), "known_datacenters": datacenters.to_string(),
         "leader": view.status.leads.to_string(), "leader_addr": cluster.leader_address(), "server": config.server.to_string(),
     });
+    if config.has_acls() {
+        stats["agent"]["blocked_by_acls"] =
+            json!(agent.driver.with(|agent, _| agent.blocked().count()).to_string());
+    }
     if config.server {
         stats["raft"] = cluster.raft_stats(view.last_snapshot);
     }
@@ -199,6 +227,7 @@ async fn describe(agent: &Agent) -> Value {
             "SerfAdvertiseAddrLAN": place(config.ports.serf_lan), "SerfBindAddrLAN": place(config.ports.serf_lan),
             "SerfAdvertiseAddrWAN": format!("tcp://{wan_addr}"), "SerfBindAddrWAN": place(config.ports.serf_wan),
             "DNSDomain": format!("{}.", domain.trim_end_matches('.')),
+            "ACLsEnabled": config.has_acls(), "ACLDefaultPolicy": config.acl.settings.default_policy,
             "DataDir": config.data_dir, "DevMode": config.dev, "DNSPort": config.ports.dns, "HTTPPort": config.ports.http,
             "HTTPSPort": config.ports.https, "ServerMode": config.server, "ServerPort": config.ports.server,
         },
@@ -242,7 +271,11 @@ async fn force_leave_wan(agent: &Agent, node: &str, prune: bool) -> Result<(), E
     if is_known { Ok(()) } else { Err(EndpointError::UnknownNode(node.to_owned())) }
 }
 
-async fn why(agent: &Agent, node: &str, is_wan: bool, pretty: bool) -> Reply {
+async fn why(agent: &Agent, node: &str, is_wan: bool, caller: &Authorizer, pretty: bool) -> Reply {
+    // The evidence names other members.
+    if let Err(denied) = caller.require_all(Resource::Node) {
+        return Response::from(denied).into();
+    }
     let pool = match if is_wan { wan::pool(agent) } else { Ok(agent.gossip.lan.clone()) } {
         Ok(pool) => pool,
         Err(error) => return done(Err(error)),
@@ -254,41 +287,6 @@ async fn why(agent: &Agent, node: &str, is_wan: bool, pretty: bool) -> Reply {
         return Response::text(404, text).into();
     };
     value(pretty, &json!(explanation))
-}
-
-fn monitor(agent: &Agent, level: &str, as_json: bool) -> Reply {
-    let Some(known) = parse_level(level) else {
-        return Response::text(400, format!("Bad request: Unknown log level: {level}")).into();
-    };
-    let mut monitor = agent.log.monitor(known);
-    let (sender, pieces) = mpsc::channel(LINES);
-    task::spawn(async move {
-        let mut backlog = std::mem::take(&mut monitor.backlog).into_iter();
-        loop {
-            let line = match backlog.next() {
-                Some(line) => Some(line),
-                None => tokio::select! {
-                    line = monitor.lines.recv() => line,
-                    () = sender.closed() => return,
-                },
-            };
-            let Some(line) = line else { return };
-            let line = if as_json { object(&line) } else { line.to_string() };
-            if sender.send(Bytes::from(format!("{line}\n"))).await.is_err() {
-                return;
-            }
-        }
-    });
-    Reply::Stream(pieces)
-}
-
-/// A line of the log, `DATE TIME [LEVEL] MODULE: TEXT`, as an object.
-fn object(line: &str) -> String {
-    let (at, rest) = line.split_once(" [").unwrap_or(("", line));
-    let (level, rest) = rest.split_once("] ").unwrap_or(("", rest));
-    let (module, text) = rest.split_once(": ").unwrap_or(("", rest));
-    json!({"@level": level.to_lowercase(), "@message": text, "@module": module, "@timestamp": at})
-        .to_string()
 }
 
 fn machine() -> Value {
@@ -309,8 +307,8 @@ fn machine() -> Value {
     })
 }
 
-async fn change_keys(agent: &Agent, op: KeyOp) -> Reply {
-    let result = keyring::run(agent, op).await;
+async fn change_keys(agent: &Agent, op: KeyOp, token: &Secret) -> Reply {
+    let result = keyring::run(agent, op, token).await;
     result
         .map_or_else(|errors| Response::text(500, listed(&errors)), |_| Response::empty(200))
         .into()
@@ -352,7 +350,7 @@ async fn datacenters(agent: &Agent, pretty: bool) -> Reply {
 
 async fn wan_coordinates(agent: &Agent, pretty: bool) -> Reply {
     if !agent.config.server {
-        match relay::send(agent, "", &Call::Coordinates).await {
+        match relay::send(agent, "", &Call::Coordinates, &Secret::NONE).await {
             Ok(areas) => return value(pretty, &areas),
             Err(error) if error.lacks_server() => {}
             Err(error) => return done(Err(error)),

@@ -1,12 +1,14 @@
 //! The HTTP server: connections, request bodies and their limits. `uwasa_catalog::http` decides the responses.
 
 mod access;
+mod acl;
 mod dispatch;
 mod endpoints;
 mod hangup;
 mod headers;
 mod listener;
 mod metrics;
+mod monitor;
 mod ui;
 
 use std::io::{self, Write as _};
@@ -21,6 +23,7 @@ use hyper::body::{Body, Frame, Incoming};
 use hyper::header::{CONNECTION, HeaderName, HeaderValue};
 use tokio::sync::mpsc;
 use uwasa_agent::task;
+use uwasa_catalog::acl::Secret;
 use uwasa_catalog::api::Operation;
 use uwasa_catalog::http::{self, AgentRequest, Parsed, Request, Response};
 
@@ -28,7 +31,7 @@ use crate::agent::Agent;
 use crate::backup::{self, Download};
 use crate::http_client::Fetched;
 use crate::rng;
-use access::Caller;
+use access::{Caller, Presented};
 pub(crate) use dispatch::tunnelled_backup;
 use hangup::{Hold, Holds};
 pub(crate) use listener::{listen, serve};
@@ -137,11 +140,17 @@ async fn restore(
     agent: &Arc<Agent>,
     datacenter: String,
     mut body: Incoming,
+    token: &Secret,
     holds: &Holds,
 ) -> Response {
-    let (agent, (sender, upload)) = (Arc::clone(agent), mpsc::channel(1));
+    if datacenter.is_empty()
+        && let Err(refusal) = acl::admit(agent, &AgentRequest::Restore(Bytes::new()), token).await
+    {
+        return refusal;
+    }
+    let (agent, token, (sender, upload)) = (Arc::clone(agent), token.clone(), mpsc::channel(1));
     let mut restored =
-        task::spawn(async move { backup::restore(&agent, &datacenter, upload).await });
+        task::spawn(async move { backup::restore(&agent, &datacenter, upload, &token).await });
     let forward = async move {
         while let Some(Ok(frame)) = body.frame().await {
             let _hold = holds.hold();
@@ -190,6 +199,11 @@ async fn respond(
     {
         return finish(refusal.into(), compress);
     }
+    let presented = Presented::of(agent, target, text);
+    if let Some(refusal) = presented.refusal(agent, method).await {
+        return finish(refusal.into(), compress);
+    }
+    let token = &presented.token;
     if let Some(file) = ui::respond(&agent.config, method, target) {
         let mut answer = finish(file.into(), compress);
         add_configured_headers(agent, &mut answer);
@@ -198,9 +212,9 @@ async fn respond(
     let began;
     let mut is_last = false;
     // Restores and bodies are boxed to keep this future small: hyper moves it for every request.
-    let reply = if let Some(datacenter) = restores_in(agent, method, target) {
+    let mut reply = if let Some(datacenter) = restores_in(agent, method, target) {
         began = Instant::now();
-        Box::pin(restore(agent, datacenter, body, holds)).await.into()
+        Box::pin(restore(agent, datacenter, body, token, holds)).await.into()
     } else {
         let body = if body.is_end_stream() {
             Ok(Bytes::new())
@@ -214,14 +228,22 @@ async fn respond(
         began = Instant::now();
         let (raw, context) = (Request { method, target, body }, access::context(agent, caller.ip));
         let source_ip = caller.source_ip(text("x-forwarded-for"));
-        let parsed = http::parse(&raw, &context, Some(source_ip), &mut rng::id);
+        let parse = if agent.config.has_acls() { http::parse_with_acls } else { http::parse };
+        let parsed = parse(&raw, &context, Some(source_ip), &mut rng::id);
         let _hold = (!is_blocking(&parsed)).then(|| holds.hold());
-        if matches!(parsed, Parsed::Agent { request: AgentRequest::Leave, .. }) {
+        if let Parsed::Agent { request: request @ AgentRequest::Leave, .. } = &parsed
+            && Box::pin(acl::admit(agent, request, token)).await.is_ok()
+        {
             holds.delay_exit(&agent.exit);
             is_last = true;
         }
-        dispatch::answer(agent, parsed, &raw, &context).await
+        dispatch::answer(agent, parsed, (&raw, &context), token).await
     };
+    if let Reply::Whole(response @ Response { status: 403, .. }) = &mut reply
+        && token.is_empty()
+    {
+        access::explain_default(agent, response);
+    }
     let mut answer = finish(reply, compress);
     if is_last {
         answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
@@ -250,13 +272,26 @@ fn add_configured_headers(agent: &Agent, answer: &mut Answer) {
 }
 
 /// Sends a request to this agent's own HTTP API, without a connection.
-pub(crate) async fn ask(agent: &Agent, method: &str, target: &str, body: Bytes) -> Fetched {
+pub(crate) async fn ask(
+    agent: &Agent,
+    method: &str,
+    target: &str,
+    body: Bytes,
+    token: &Secret,
+) -> Fetched {
     let request = Request { method, target, body };
     let parsed = http::parse(&request, &agent.context, None, &mut rng::id);
-    let response = dispatch::answer(agent, parsed, &request, &agent.context).await.whole().await;
+    let response =
+        dispatch::answer(agent, parsed, (&request, &agent.context), token).await.whole().await;
     let index = response.headers.iter().find(|(name, _)| *name == "X-Consul-Index");
     let index = index.and_then(|(_, index)| index.parse().ok());
-    Fetched { status: response.status, reason: String::new(), index, body: response.body }
+    Fetched {
+        status: response.status,
+        reason: String::new(),
+        index,
+        is_filtered: false,
+        body: response.body,
+    }
 }
 
 fn finish(reply: Reply, compress: bool) -> Answer {

@@ -23,7 +23,9 @@ pub(super) fn respond(config: &Config, method: &str, target: &str) -> Option<Res
     let (path, root) =
         (target.split_once('?').map_or(target, |(path, _)| path), config.ui_path.as_deref()?);
     if let Some(rest) = path.strip_prefix(root) {
-        return Some(rest.strip_prefix("assets/").map_or_else(|| page(path, rest), asset));
+        return Some(
+            rest.strip_prefix("assets/").map_or_else(|| page(path, rest, config.has_acls()), asset),
+        );
     }
     let is_entrance =
         root != UI_PATH && ["/", "/ui", UI_PATH, root.trim_end_matches('/')].contains(&path);
@@ -31,7 +33,7 @@ pub(super) fn respond(config: &Config, method: &str, target: &str) -> Option<Res
 }
 
 /// Every other path gives the page. Its links are relative, so a proxy may put any prefix before them.
-fn page(path: &str, rest: &str) -> Response {
+fn page(path: &str, rest: &str, has_acls: bool) -> Response {
     let up = |path: &str| format!("./{}", "../".repeat(path.matches('/').count()));
     let (assets, api) = (format!("{}assets/", up(rest)), format!("{}v1/", up(&path[1..])));
     let mut preloads = String::new();
@@ -41,6 +43,7 @@ fn page(path: &str, rest: &str) -> Response {
     }
     let page =
         PAGE.replace("{assets}", &assets).replace("{api}", &api).replace("{preloads}", &preloads);
+    let page = page.replace("{acl}", if has_acls { "on" } else { "off" });
     file("text/html; charset=utf-8", page.into())
 }
 

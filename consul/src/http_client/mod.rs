@@ -96,9 +96,10 @@ pub(crate) async fn fetch(fetch: &Fetch<'_>) -> Result<Fetched, Error> {
     let (status, reason) = (response.status().as_u16(), reason(&response));
     let index = response.headers().get("x-consul-index");
     let index = index.and_then(|index| index.to_str().ok()?.parse().ok());
+    let is_filtered = response.headers().contains_key("x-consul-results-filtered-by-acls");
     let body = Limited::new(response.into_body(), BODY_BYTES_MAX).collect().await;
     let body = body.map_err(Error::Body)?.to_bytes();
-    Ok(Fetched { status, reason, index, body })
+    Ok(Fetched { status, reason, index, is_filtered, body })
 }
 
 /// The response at the end of the redirects, with its body unread. `server_name`: the TLS name of the first host, if it is

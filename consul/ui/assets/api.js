@@ -2,6 +2,9 @@
 
 const ROOT = new URL(document.querySelector("meta[name=api]")?.getAttribute("content") ?? "/v1/", location.href);
 
+/** The key of the ACL token in `sessionStorage`. */
+export const ACL_TOKEN = "uwasa-acl-token";
+
 /** @typedef {Record<string, string | undefined>} Params */
 
 /** The agent has answered with an error. */
@@ -20,11 +23,13 @@ export class ApiError extends Error {
  * @param {string} method
  * @param {string} path Below /v1/. Only `isSafePath` names may go into it.
  * @param {Params} params Empty ones are left out.
- * @param {{body?: BodyInit, signal?: AbortSignal, token?: string, accept?: number}} [options] `accept`: another good status.
+ * @param {{body?: BodyInit, signal?: AbortSignal, token?: string, accept?: number}} [options] `token` replaces that of the
+ *   sign-in. `accept`: another good status.
  */
 export async function request(method, path, params, { body, signal, token, accept } = {}) {
   const url = new URL(path, ROOT);
   for (const [name, value] of Object.entries(params)) if (value) url.searchParams.set(name, value);
+  token ||= sessionStorage.getItem(ACL_TOKEN) ?? "";
   const headers = token ? { "X-Consul-Token": token } : undefined;
   // The agent redirects paths that it would clean, which could lead a write to another endpoint.
   const response = await fetch(url, { method, body, signal, headers, redirect: "error", cache: "no-store" });

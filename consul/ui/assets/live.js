@@ -31,11 +31,11 @@ export function sleep(ms, signal) {
  * @param {string} path
  * @param {import("./api.js").Params} params
  * @param {AbortSignal} signal Ends it.
- * @param {(data: any, ageMs: number) => void} onData `ageMs`: since the answering server heard from a leader.
+ * @param {(data: any, ageMs: number, isFiltered: boolean) => void} onData `ageMs`: since the answering server heard from a leader.
  * @param {(error: unknown) => void} onError
  */
 export async function follow(path, params, signal, onData, onError) {
-  let index = "";
+  let [index, wasFiltered] = ["", false];
   while (!signal.aborted) {
     const began = performance.now();
     try {
@@ -45,7 +45,10 @@ export async function follow(path, params, signal, onData, onError) {
       const data = await response.json();
       if (signal.aborted) return;
       const next = response.headers.get("X-Consul-Index") ?? "";
-      if (next !== index || !index) onData(data, Number(response.headers.get("X-Consul-LastContact")));
+      const isFiltered = response.headers.has("X-Consul-Results-Filtered-By-ACLs");
+      // Changed rights alter an answer without changing its index.
+      if (next !== index || !index || isFiltered || wasFiltered) onData(data, Number(response.headers.get("X-Consul-LastContact")), isFiltered);
+      wasFiltered = isFiltered;
       const wasFirst = !index && next;
       index = next;
       if (!wasFirst) await sleep(INTERVAL_MS - (performance.now() - began), signal);

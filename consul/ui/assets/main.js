@@ -1,12 +1,15 @@
 // Starts the page: shows the view of the address, and keeps it current while the tab is visible.
 
-import { ApiError, explain, get } from "./api.js";
+import { accessNote } from "./account.js";
+import { ApiError, explain, get, request } from "./api.js";
 import { watchConnection } from "./connection.js";
 import { h, render } from "./dom.js";
 import { follow } from "./live.js";
 import { currentRoute } from "./route.js";
 import { header, notice } from "./shell.js";
 import { datacenter, state } from "./state.js";
+import { policies, roles, tokens } from "./views/acl.js";
+import { policy, role, token } from "./views/acl-object.js";
 import { key, newKey } from "./views/key.js";
 import { kv } from "./views/kv.js";
 import { node, nodes } from "./views/nodes.js";
@@ -16,7 +19,9 @@ import { service, services } from "./views/services.js";
 import { sessions } from "./views/sessions.js";
 import { empty } from "./widgets.js";
 
-const VIEWS = new Map(Object.entries({ overview, services, service, nodes, node, kv, key, "new-key": newKey, sessions, servers }));
+const VIEWS = new Map(Object.entries({
+  overview, services, service, nodes, node, kv, key, "new-key": newKey, sessions, servers, tokens, policies, roles, token, policy, role,
+}));
 /** @type {import("./types.js").View} */
 const UNKNOWN = { section: "overview", title: () => "Not found", draw: () => empty("There is no view with this address.") };
 
@@ -27,10 +32,17 @@ const running = { connection: new AbortController(), view: new AbortController()
 /** @type {unknown} The summary; undefined until it has arrived. */
 let data;
 let failure = "";
+let [isFiltered, isDenied] = [false, false];
 /** @type {number | undefined} Where Back or a reload returns to, once the view is there. */
 let scrollTarget;
 
 const view = () => VIEWS.get(state.route.view) ?? UNKNOWN;
+
+/** The endpoint that the view follows, if any. */
+function source() {
+  const { summary, path } = view();
+  return summary ? `internal/ui/summary/${summary}` : path?.(state.route.params);
+}
 
 /** @param {import("./route.js").Route} route What the route shows, whatever its filters. */
 const subject = ({ view, params }) => JSON.stringify([view, params.dc, params.name, params.key]);
@@ -44,8 +56,8 @@ function restart(name) {
 }
 
 function draw() {
-  const [{ section, title, breadcrumbs, summary, draw }, { params }] = [view(), state.route];
-  const isReady = data !== undefined || !summary;
+  const [{ section, title, breadcrumbs, draw }, { params }] = [view(), state.route];
+  const isReady = data !== undefined || !source();
   const isLive = ["live", "connecting"].includes(state.connection.state);
   document.title = [title(params), datacenter(), "Uwasa"].filter(Boolean).join(" · ");
   render(app, header(section),
@@ -53,6 +65,7 @@ function draw() {
       breadcrumbs?.(params),
       h("h1", { tabindex: "-1" }, h("bdi", {}, title(params))),
       failure && (isLive || !isReady) && h("p", { key: "failure", class: "problem", role: "alert" }, failure),
+      accessNote(isFiltered, isDenied),
       isReady ? draw(data, params) : !failure && empty("Loading…"),
       notice()));
   if (isReady && scrollTarget !== undefined) scrollTo(0, scrollTarget);
@@ -61,16 +74,19 @@ function draw() {
 
 function followSummary() {
   const [{ summary, limit, onData }, signal] = [view(), restart("summary")];
-  if (!summary) return;
+  const path = source();
+  if (!path) return;
   const { dc, name, key, search, status, tag, offset } = state.route.params;
-  const params = { dc, name, key, search, status, tag, offset, limit: limit?.toString() };
-  follow(`internal/ui/summary/${summary}`, params, signal, (next, ageMs) => {
-    [data, failure] = [next, ""];
+  const params = summary ? { dc, name, key, search, status, tag, offset, limit: limit?.toString() } : { dc };
+  follow(path, params, signal, (next, ageMs, hides) => {
+    [data, failure, isFiltered, isDenied] = [next, "", hides, false];
     if (state.connection.state !== "no-agent") state.currentAt = Date.now() - ageMs;
     onData?.(next, running.view.signal);
     draw();
   }, error => {
-    const isOutdated = error instanceof ApiError && error.status === 404;
+    const isOutdated = summary && error instanceof ApiError && error.status === 404;
+    isDenied = error instanceof ApiError && error.status === 403;
+    if (isDenied) data = undefined;
     failure = isOutdated ? "The servers are too old for this page: upgrade them." : explain(error);
     draw();
   });
@@ -84,10 +100,15 @@ function startView() {
 
 /** @param {AbortSignal} signal */
 async function describeAgent(signal) {
-  const { Config, DebugConfig } = await get("agent/self", {}, { signal });
-  state.agent = { node: Config.NodeName, dc: Config.Datacenter, domain: DebugConfig.DNSDomain.replace(/\.$/, "") };
-  draw();
+  const response = await request("GET", "agent/self", {}, { signal, accept: 403 });
+  if (response.ok) {
+    const { Config, DebugConfig } = await response.json();
+    state.agent = { node: Config.NodeName, dc: Config.Datacenter, domain: DebugConfig.DNSDomain.replace(/\.$/, "") };
+    draw();
+  }
   state.datacenters = await get("catalog/datacenters", {}, { signal });
+  // The agent's own comes first.
+  state.agent.dc ||= state.datacenters[0] ?? "";
   draw();
 }
 
@@ -121,7 +142,7 @@ function navigate() {
     }
     return;
   }
-  [data, failure, scrollTarget] = [undefined, "", history.state?.scroll ?? 0];
+  [data, failure, isFiltered, isDenied, scrollTarget] = [undefined, "", false, false, history.state?.scroll ?? 0];
   // A notice may be about the action that has led here.
   if (state.notice?.isError) state.notice = null;
   if (before.params.dc !== state.route.params.dc) {

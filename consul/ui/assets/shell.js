@@ -1,5 +1,6 @@
 // What surrounds every view: navigation, the datacenter switch, and the state of the connection.
 
+import { HAS_ACLS, account } from "./account.js";
 import { h } from "./dom.js";
 import { age } from "./format.js";
 import { link } from "./route.js";
@@ -8,6 +9,7 @@ import { badge } from "./widgets.js";
 
 const SECTIONS = [
   ["overview", "Overview"], ["services", "Services"], ["nodes", "Nodes"], ["kv", "KV"], ["sessions", "Sessions"], ["servers", "Servers"],
+  ...(HAS_ACLS ? [["tokens", "ACLs"]] : []),
 ];
 
 const TROUBLE = new Map([
@@ -37,7 +39,8 @@ export function header(section) {
     h("div", { class: "bar" },
       h("a", { class: "brand", href: link("overview") }, "Uwasa"),
       h("nav", { "aria-label": "Main" }, SECTIONS.map(entry)),
-      h("div", { class: "place" }, datacenterSwitch(section), label ? badge("critical", label) : badge(how === "live" ? "alive" : "", how))),
+      h("div", { class: "place" }, datacenterSwitch(section), label ? badge("critical", label) : badge(how === "live" ? "alive" : "", how),
+        account())),
     banner());
 }
 

@@ -44,6 +44,7 @@
  * @property {(params: Record<string, string>) => string} title
  * @property {(params: Record<string, string>) => import("./dom.js").Child} [breadcrumbs]
  * @property {string} [summary] The summary that it follows, with the parameters of the route.
+ * @property {(params: Record<string, string>) => string} [path] The endpoint that it follows instead; empty for none.
  * @property {number} [limit] Rows on a page.
  * @property {(data: any, signal: AbortSignal) => void} [onData] Called before each new summary is drawn.
  * @property {(signal: AbortSignal) => void} [start] Fetches what no blocking query covers, until `signal` aborts.

@@ -1,6 +1,6 @@
 // Changes: sends them with the write token, asks for that when the agent wants one, and reports what came of them.
 
-import { ApiError, explain, request } from "./api.js";
+import { ACL_TOKEN, ApiError, explain, request } from "./api.js";
 import { ask } from "./dialog.js";
 import { notify, redraw, state } from "./state.js";
 
@@ -18,11 +18,11 @@ let isBusy = false;
  */
 export async function write(method, path, params, options = {}) {
   try {
-    const token = sessionStorage.getItem(TOKEN) ?? "";
+    const token = sessionStorage.getItem(ACL_TOKEN) ?? sessionStorage.getItem(TOKEN) ?? "";
     return await request(method, path, params, { ...options, token, signal: AbortSignal.timeout(TIMEOUT_MS) });
   } catch (error) {
     if (!(error instanceof ApiError)) throw new Error("The agent did not answer. The change may or may not have been made.");
-    if (error.status !== 403 || !error.message.includes("write_token")) throw error;
+    if (error.status !== 403 || !error.message.includes("write_token") || sessionStorage.getItem(ACL_TOKEN)) throw error;
     sessionStorage.removeItem(TOKEN);
     const text = "Changes through this agent need its write token. It is kept until you close this tab.";
     const token = await ask({ title: "Write token", text, field: "Token", secret: true, confirm: "Continue" });

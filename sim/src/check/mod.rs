@@ -244,10 +244,13 @@ pub fn names() -> Vec<&'static str> {
 /// The names of those that this scenario can put to the test, in the order of verdicts.
 #[must_use]
 pub fn names_of(scenario: &Scenario) -> Vec<&'static str> {
-    if scenario.servers().is_some() {
-        return INVARIANTS.into_iter().chain(server::names()).collect();
+    if scenario.servers().is_none() && scenario.datacenters().is_empty() {
+        return INVARIANTS.to_vec();
     }
-    if scenario.datacenters().is_empty() { INVARIANTS.to_vec() } else { names() }
+    let servers = scenario.servers();
+    let wan = if servers.is_some() { &[] } else { WAN_INVARIANTS };
+    let has_acls = servers.is_some_and(|it| !it.tokens.is_empty());
+    INVARIANTS.into_iter().chain(server::names_if(has_acls)).chain(wan.iter().copied()).collect()
 }
 
 /// All checkers of one run.

@@ -13,6 +13,7 @@ mod progress;
 mod quorum;
 mod replicas_equal;
 mod restarts;
+mod revocation;
 #[cfg(test)]
 mod testing;
 mod truth;
@@ -21,7 +22,7 @@ use uwasa_core::time::SECOND;
 
 use super::{Finding, Invariant, Stage};
 use crate::fact::{Fact, Moment, ServerFact};
-use crate::scenario::{CLUSTER_INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario};
+use crate::scenario::{ACL_INVARIANTS, CLUSTER_INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario};
 use truth::Truth;
 
 /// The time between two looks at the network and at the deadlines of liveness properties.
@@ -46,7 +47,8 @@ trait Checker: std::fmt::Debug + Send {
 }
 
 /// How the checker of each invariant is built, in the order of [`names`].
-const CHECKERS: [fn() -> Box<dyn Checker>; SERVER_INVARIANTS.len() + CLUSTER_INVARIANTS.len()] = [
+const CHECKERS: [fn() -> Box<dyn Checker>;
+    SERVER_INVARIANTS.len() + CLUSTER_INVARIANTS.len() + ACL_INVARIANTS.len()] = [
     || Box::<one_leader::Checker>::default(),
     || Box::<acknowledged::Checker>::default(),
     || Box::<linearizable::Checker>::default(),
@@ -57,11 +59,18 @@ const CHECKERS: [fn() -> Box<dyn Checker>; SERVER_INVARIANTS.len() + CLUSTER_INV
     || Box::<catalog_converges::Checker>::default(),
     || Box::<progress::Checker>::default(),
     || Box::<restarts::Checker>::default(),
+    || Box::<revocation::Checker>::default(),
 ];
 
 /// The invariants that need servers, in the order of verdicts.
 pub(super) fn names() -> impl Iterator<Item = &'static str> {
-    SERVER_INVARIANTS.into_iter().chain(CLUSTER_INVARIANTS.iter().copied())
+    names_if(true)
+}
+
+/// The same for a scenario with or without token clients.
+pub(super) fn names_if(has_acls: bool) -> impl Iterator<Item = &'static str> {
+    let acl = if has_acls { ACL_INVARIANTS } else { &[] };
+    SERVER_INVARIANTS.into_iter().chain(CLUSTER_INVARIANTS.iter().chain(acl).copied())
 }
 
 /// The cluster checkers of one run.
@@ -76,7 +85,8 @@ impl Checkers {
     /// The checkers whose names pass `wanted`; `None` if the scenario has no servers.
     pub(super) fn new(scenario: &Scenario, wanted: impl Fn(&str) -> bool) -> Option<Self> {
         let truth = Truth::new(scenario, scenario.servers()?);
-        let all = names().zip(CHECKERS).filter(|(name, _)| wanted(name));
+        let all =
+            names_if(!truth.plan.tokens.is_empty()).zip(CHECKERS).filter(|(name, _)| wanted(name));
         let all = all.map(|(_, build)| (build(), Finding::default())).collect();
         Some(Self { truth, all, next_tick: 0 })
     }

@@ -225,6 +225,36 @@ pub enum ServerFact {
         /// What the most advanced running server has for its node; `None`: the node is not registered, or no server runs.
         catalog: Option<Registered>,
     },
+    /// A request with or about an ACL token has its answer.
+    Token {
+        /// The token, by the order of creation.
+        token: u32,
+        /// When the request began.
+        began: Nanos,
+        /// What came of it.
+        used: TokenUse,
+    },
+}
+
+/// The outcome of a request with or about an ACL token.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum TokenUse {
+    /// It was deleted, or lost all its links.
+    Revoked,
+    /// It was refused.
+    Denied,
+    /// It has written a key.
+    Wrote,
+    /// It has read a key.
+    Read {
+        /// With `?stale`; otherwise with `?consistent`.
+        is_stale: bool,
+        /// When the write of the value began; 0 if there is none.
+        written: Nanos,
+    },
+    /// The agent has accepted it for one of its own endpoints.
+    Admitted,
 }
 
 /// What a server thinks of who leads.

@@ -309,7 +309,7 @@ mod tests {
 
     #[test]
     fn a_cell_with_a_small_payload_takes_32_bytes() {
-        assert_eq!(size_of::<Cell<[u32; 3]>>(), 32);
+        assert_eq!(size_of::<Entry<[u32; 3]>>(), 32);
     }
 
     #[derive(Clone, Debug)]

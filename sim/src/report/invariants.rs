@@ -7,7 +7,7 @@ use super::stats::seconds;
 use crate::outcome::{InvariantOutcome, Outcome};
 
 /// What each invariant says.
-const SAYS: [(&str, &str); 32] = [
+const SAYS: [(&str, &str); 33] = [
     ("incarnation", "A node's incarnation number for a member never decreases."),
     ("edges", "Member states make only the transitions that the protocols allow."),
     ("resurrection", "A stale message never revives a member that was declared dead."),
@@ -39,6 +39,10 @@ const SAYS: [(&str, &str); 32] = [
     ("catalog_converges", "The catalog converges to the services and checks that agents hold."),
     ("progress", "A healthy client that reaches a stable quorum gets answers."),
     ("restarts", "A server whose disk has lost nothing that was synced starts again."),
+    (
+        "revocation",
+        "A revoked token writes nothing, reads nothing newer, and leaves the caches in time.",
+    ),
     ("right_datacenter", "Writes land in the datacenter that they name, and answers come from it."),
     ("at_most_once", "No write is applied twice, even if its response is lost."),
     ("fails_fast", "A request to a datacenter that is cut off ends within 3 s."),

@@ -80,6 +80,9 @@ fn canonical(scenario: &Scenario, out: &mut Hasher) -> fmt::Result {
         writeln!(out, "{planted:?} {agent:?} {services:?} {keys:?} {clients:?} {lookups:?}")?;
         let Servers { actions, role_faults, new_servers, .. } = &servers;
         writeln!(out, "{actions:?} {role_faults:?} {new_servers:?}")?;
+        if !servers.tokens.is_empty() {
+            writeln!(out, "{:?}", servers.tokens)?;
+        }
         if let Some(federation) = &servers.federation {
             let remote = servers.remote.iter().map(|it| RemoteClients { line: 0, ..it.clone() });
             writeln!(out, "{federation:?} {:?}", remote.collect::<Vec<_>>())?;

@@ -30,6 +30,9 @@ pub const SERVER_INVARIANTS: [&str; 5] =
 pub const CLUSTER_INVARIANTS: &[&str] =
     &["replicas_equal", "blocking_queries", "catalog_converges", "progress", "restarts"];
 
+/// Those of clusters with token clients, which follow [`CLUSTER_INVARIANTS`].
+pub const ACL_INVARIANTS: &[&str] = &["revocation"];
+
 /// Those between datacenters, which come last.
 pub const WAN_INVARIANTS: &[&str] =
     &["right_datacenter", "at_most_once", "fails_fast", "wan_recovers"];

@@ -40,7 +40,9 @@ use uwasa_core::trace::{MemberState, MemberStatus};
 pub use crate::base::{Nanos, NodeIndex};
 pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
 pub(crate) use file::{FOLDER, read};
-pub use invariants::{CLUSTER_INVARIANTS, INVARIANTS, SERVER_INVARIANTS, WAN_INVARIANTS};
+pub use invariants::{
+    ACL_INVARIANTS, CLUSTER_INVARIANTS, INVARIANTS, SERVER_INVARIANTS, WAN_INVARIANTS,
+};
 pub use latency::draw_latency;
 pub(crate) use latency::normal_quantile;
 pub use objective::{Measure, Objective};
@@ -49,7 +51,7 @@ pub use problem::ScenarioErrors;
 pub use servers::{
     Action, ActionKind, AgentSettings, Check, Clients, Failure, Federation, Hang, LookupKind,
     Lookups, NewServer, ReadMode, RemoteClients, RemoteVerb, Role, RoleFault, ServerMutant,
-    Servers, Service, SessionSettings, Verb, Watched, WritesAgain,
+    Servers, Service, SessionSettings, TokenClients, Verb, Watched, WritesAgain,
 };
 pub(crate) use story::{Act, action_label, acts, fault_label, happenings, named, short};
 pub(crate) use units::parse_size;

@@ -14,8 +14,8 @@ use super::file::read;
 use super::problem::{Problems, ScenarioErrors};
 use super::{expect, hash, lives, network, nodes, servers, settings, start, text, work};
 use crate::scenario::{
-    CLUSTER_INVARIANTS, INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario, Servers, Start,
-    WAN_INVARIANTS,
+    ACL_INVARIANTS, CLUSTER_INVARIANTS, INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario, Servers,
+    Start, WAN_INVARIANTS,
 };
 
 /// Most seeds of one run.
@@ -250,6 +250,7 @@ fn unchecked(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Vec<String> 
         .iter()
         .chain(&SERVER_INVARIANTS)
         .chain(CLUSTER_INVARIANTS)
+        .chain(ACL_INVARIANTS)
         .chain(WAN_INVARIANTS)
         .map(|name| (*name, *name))
         .collect();

@@ -9,6 +9,7 @@ mod expect;
 mod plan;
 mod read;
 mod remote;
+mod tokens;
 
 use std::collections::BTreeMap;
 
@@ -30,6 +31,8 @@ pub use plan::{
 };
 pub(super) use read::{read, server_hosts};
 pub use remote::{Federation, RemoteClients, RemoteVerb};
+pub use tokens::TokenClients;
+pub(super) use tokens::VERB as TOKENS;
 
 /// The servers of a scenario, and who asks them for what.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -79,6 +82,8 @@ pub struct Servers {
     pub federation: Option<Federation>,
     /// Groups of clients that ask other datacenters, in the order of the file.
     pub remote: Vec<RemoteClients>,
+    /// Groups of clients that use ACL tokens, in the order of the file.
+    pub tokens: Vec<TokenClients>,
 }
 
 /// Disks of servers stand still: whatever is to be synced waits.

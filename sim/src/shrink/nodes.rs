@@ -9,7 +9,7 @@ use crate::scenario::{Scenario, parse};
 use crate::swarm::document::{Document, texts};
 
 /// Keys whose texts are no names of nodes, whatever they say.
-const NOT_NODES: [&str; 27] = [
+const NOT_NODES: [&str; 28] = [
     "event",
     "query",
     "payload",
@@ -31,6 +31,7 @@ const NOT_NODES: [&str; 27] = [
     "watch",
     "watch_prefix",
     "watch_service",
+    "tokens",
     "fail_service",
     "how",
     "check",

@@ -19,6 +19,7 @@ const SETTINGS: u64 = 5_002;
 const NETWORK: u64 = 5_003;
 const START: u64 = 5_004;
 const TIMES: u64 = 5_005;
+const TOKENS: u64 = 5_006;
 /// The chance of each kind of fault that gossip scenarios have too, in percent.
 const HOST_FAULTS: u32 = 4;
 
@@ -32,7 +33,7 @@ struct Size {
 
 /// Whether a planted bug is in `catalog`.
 pub(super) fn has_mutant(name: &str) -> bool {
-    Mutant::ALL.iter().chain(Mutant::WAN).any(|(_, known)| *known == name)
+    Mutant::ALL.iter().chain(Mutant::WAN).chain(Mutant::ACL).any(|(_, known)| *known == name)
 }
 
 /// Makes the scenario of a seed that has servers. It depends on nothing else but `bounds`, and the parser accepts it.
@@ -56,6 +57,7 @@ pub fn generate_cluster(seed: u64, bounds: &Bounds) -> Generated {
     super::faults::draw_for_agents(&draws, HOST_FAULTS, &shape, &mut draft);
     let end = (draft.calm + calm(&mut times, &mut draft.labels)).max(draft.last);
     clients::draw(&draws, (0, end), !services.is_empty(), &mut draft);
+    tokens(&mut draws.of(TOKENS), bounds, end, &mut draft);
     let mut document = Document(table([
         ("title", Value::String(format!("Swarm with servers, seed {seed}"))),
         ("description", Value::String(description(draft.calm))),
@@ -69,6 +71,25 @@ pub fn generate_cluster(seed: u64, bounds: &Bounds) -> Generated {
     document.set_blocks("fault", in_time(draft.faults));
     document.set_blocks("work", in_time(draft.works));
     Generated { seed, document, labels: draft.labels }
+}
+
+/// Token clients, which switch ACLs on. The search for a planted bug has them only if it is in ACLs.
+fn tokens(dice: &mut Dice, bounds: &Bounds, end: Nanos, draft: &mut Draft) {
+    let is_planted = |name: &str| Mutant::ACL.iter().any(|(_, known)| *known == name);
+    if !bounds.mutant.as_deref().map_or_else(|| dice.percent(15), is_planted) {
+        return;
+    }
+    draft.labels.insert("clients that revoke tokens");
+    let pace = end.max(30 * SECOND) / 30;
+    let block = table([
+        ("at", span(0)),
+        ("until", span(end)),
+        ("tokens", "t".into()),
+        ("clients", whole(dice.number(2, 4))),
+        ("every", span(dice.time(pace / 10, pace / 3))),
+        ("token_ttl", span(dice.time(SECOND, 5 * SECOND))),
+    ]);
+    draft.works.push((0, block));
 }
 
 fn size(dice: &mut Dice, bounds: &Bounds, labels: &mut BTreeSet<&'static str>) -> Size {

@@ -124,3 +124,17 @@ fn the_swarm_finds_every_bug_of_servers_and_it_becomes_small() {
     let wrong: Vec<String> = FOUND.par_iter().filter_map(of).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
+
+#[test]
+fn a_token_that_outlives_its_revocation_is_found() {
+    let text = include_str!("../../../scenarios/revoked-tokens.toml");
+    let failure = |servers: &str| {
+        let trial = run_text(&text.replace("servers = 3", servers), 1, "revocation")
+            .expect("a valid scenario");
+        (trial.failure("revocation").is_some(), trial.failures.len())
+    };
+    assert_eq!(failure("servers = 3"), (false, 0));
+    for (_, name) in Mutant::ACL {
+        assert!(failure(&format!("servers = {{ count = 3, mutant = \"{name}\" }}")).0, "{name}");
+    }
+}

@@ -30,7 +30,7 @@ fn every_fault_operation_and_client_of_clusters_comes_up() {
         (0..300).map(|seed| generate_cluster(seed, &Bounds::default()).document.render()).collect();
     let lines = texts.iter().flat_map(|text| text.lines());
     let keys: BTreeSet<&str> = lines.filter_map(|line| Some(line.split_once(" = ")?.0)).collect();
-    let wanted = "put swap read lock dns health watch watch_prefix watch_service hang_disk fill_disk zero_disk \
+    let wanted = "tokens put swap read lock dns health watch watch_prefix watch_service hang_disk fill_disk zero_disk \
                   truncate_disk tear_disk fail_service add_server replace_server remove_server terminate backup restore";
     let missing: Vec<_> = wanted.split_whitespace().filter(|key| !keys.contains(key)).collect();
     assert!(missing.is_empty(), "{missing:?}");

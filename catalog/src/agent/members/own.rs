@@ -113,6 +113,8 @@ impl Agent {
         self.members.is_sending_coordinate = false;
         match result {
             Ok(()) => self.members.coordinate = Some(sent),
+            // Anti-entropy reports it.
+            Err(ClusterError::Denied(_)) => {}
             Err(error) => {
                 tracing::warn!(target: "agent", "the catalog lags behind the members: {error}")
             }

@@ -11,7 +11,7 @@ use crate::api::{self, Operation, Query};
 use crate::entry::{PreparedQuery, QueryOptions};
 use crate::query::{self, Failover, Resolved};
 use crate::rpc::{RpcRequest, RpcResponse};
-use crate::store::Store;
+use crate::store::Scope;
 
 /// A failover in progress. Meanwhile its task holds the request for the datacenter that is being asked.
 pub(in crate::agent) struct Search {
@@ -26,7 +26,7 @@ pub(in crate::agent) struct Search {
 }
 
 /// The name of the prepared query that a request runs, and its definition if that has travelled with it.
-fn prepared(request: &RpcRequest) -> Option<(&str, Option<&Failover>)> {
+pub(in crate::agent) fn prepared(request: &RpcRequest) -> Option<(&str, Option<&Failover>)> {
     match request {
         RpcRequest::Api(request) => {
             request.execution().map(|it| (&*it.name, it.failover.as_deref()))
@@ -38,13 +38,9 @@ fn prepared(request: &RpcRequest) -> Option<(&str, Option<&Failover>)> {
     }
 }
 
-fn finds_none(
-    request: &RpcRequest,
-    store: &Store,
-    query: &PreparedQuery,
-    options: &QueryOptions,
-) -> bool {
-    if let RpcRequest::Api(request) = request
+fn finds_none(home: &Reading, query: &PreparedQuery, options: &QueryOptions) -> bool {
+    let store = &*home.store.visible([Scope::Service(&query.service)], &home.caller);
+    if let RpcRequest::Api(request) = &*home.request
         && let Some(execution) = request.execution()
     {
         return execution.instances(store, query, options).is_empty();
@@ -82,13 +78,13 @@ impl Agent {
     ) {
         let (request, store) = (&*home.request, &*home.store);
         match prepared(request) {
-            Some((_, Some(it))) if finds_none(request, store, &it.query, &it.options) => {
+            Some((_, Some(it))) if finds_none(&home, &it.query, &it.options) => {
                 return self.finish(task, Ok(RpcResponse::NoInstances.into()));
             }
             Some((name, None)) if !self.wan.links.is_empty() && !self.names_another(request) => {
                 if let Ok(Resolved { query, options, .. }) = api::resolve_query(store, name)
                     && query::may_fail_over(&query)
-                    && finds_none(request, store, &query, &options)
+                    && finds_none(&home, &query, &options)
                 {
                     let was_pinned = std::mem::take(&mut task.is_pinned);
                     let remaining = self.failover_targets(&query).into_iter();
@@ -149,7 +145,10 @@ impl Agent {
             }
             Ok(answer @ RpcResponse::Dns(_)) => Some(answer),
             Ok(RpcResponse::Api(mut reply))
-                if !matches!(reply.result, Err(api::Error::Failed(_))) =>
+                if !matches!(
+                    reply.result,
+                    Err(api::Error::Failed(_) | api::Error::Forbidden(_))
+                ) =>
             {
                 // The caller's next blocking query waits here.
                 reply.read = reply.read.and(search.home.index());

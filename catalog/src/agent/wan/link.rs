@@ -43,6 +43,8 @@ pub(super) struct WanLink {
     expected_until: Option<Instant>,
     /// Whether it was logged that another server answers at this address.
     pub(super) was_refused: bool,
+    /// The protocol level of the server.
+    pub(super) level: u32,
 }
 
 impl WanLink {
@@ -55,6 +57,7 @@ impl WanLink {
             round_trips: VecDeque::new(),
             expected_until: Some(now.plus_nanos(FIRST_DIAL_WAIT)),
             was_refused: false,
+            level: 0,
         }
     }
 

@@ -18,8 +18,8 @@ use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 use super::timers::Timer;
 use super::{Agent, CallError, LinkId, MemberStatus, Output};
 use crate::mutant::Mutant;
-use crate::rpc::{Hello, LEVEL, Message};
-pub(super) use failover::Search;
+use crate::rpc::{Hello, Invalidation, LEVEL, Message};
+pub(super) use failover::{Search, prepared};
 use link::{HEARTBEAT, Health, WanLink};
 
 /// The pause before a link is dialled again: after a failed dial, and after the end of an open link.
@@ -221,11 +221,16 @@ impl Agent {
             self.outputs.push_back(Output::Close(id));
             return self.on_wan_closed(id);
         }
+        link.level = peer.level;
         if link.open() {
             // The server may have restarted without knowing the pool.
             self.join_wan(&member.name, member.gossip);
         }
         self.send(id, Message::Ping(self.now.as_nanos()));
+        self.on_remote_invalidation(
+            id,
+            &Invalidation { is_total: true, ..Invalidation::default() },
+        );
         self.review_tasks();
     }
 
@@ -243,6 +248,7 @@ impl Agent {
         link.heard();
         match message {
             Message::Reply(number, response) => self.on_reply(id, number, response),
+            Message::Invalidate(invalidation) => self.on_remote_invalidation(id, &invalidation),
             Message::Pong(sent) if sent > 0 => {
                 link.measure(self.now.as_nanos().saturating_sub(sent))
             }

@@ -7,6 +7,7 @@ use crate::agent::task::{Remote, Task, Wait, Watch};
 use crate::agent::{Agent, CallError, ClusterError, LinkId};
 use crate::api;
 use crate::rpc::{Message, RpcRequest};
+use crate::server::Failed;
 
 impl Agent {
     /// Whether this server must pass a request on to another datacenter. In DNS an unknown one is a name that does not exist.
@@ -36,7 +37,11 @@ impl Agent {
         if !self.wan.links.get(&link).is_some_and(super::WanLink::is_usable) {
             return self.finish(task, Err(CallError::Broken.into()));
         }
-        let request = self.remaining(&task);
+        if let Some(old) = self.wan.links.get(&link).filter(|it| it.level < task.request.level()) {
+            let name = old.member.name.clone();
+            return self.finish(task, Err(Failed::LacksAcls(name).into()));
+        }
+        let request = self.credential_abroad(&task.credential).wrap(self.remaining(&task));
         self.send(link, Message::Call(task.next_number(), request, false));
         let remote = Remote { link, server: 0, sent: self.now, watch: Watch::Link };
         self.park(task, Wait::Remote(remote), Instant::MAX);

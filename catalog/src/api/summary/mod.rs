@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::Error;
 use crate::entry::folded;
-use crate::store::{Store, Topic};
+use crate::store::{Scope, Store, Topic};
 use search::Search;
 use status::Status;
 
@@ -80,6 +80,34 @@ impl Summary {
             Subject::Keys(prefix) => vec![Topic::Tree(prefix.clone())],
             Subject::Key(key) => vec![Topic::Key(key.clone())],
             Subject::Sessions => vec![Topic::Sessions, Topic::Tree(Bytes::new())],
+        }
+    }
+
+    /// The key that it is about, and whether that is a prefix.
+    pub(super) fn key(&self) -> Option<(&[u8], bool)> {
+        match &self.subject {
+            Subject::Keys(prefix) => Some((prefix, true)),
+            Subject::Key(key) => Some((key, false)),
+            _ => None,
+        }
+    }
+
+    /// The rows that it looks at.
+    pub(super) fn scopes(&self) -> Vec<Scope<'_>> {
+        match &self.subject {
+            Subject::Overview | Subject::Services | Subject::Nodes => vec![Scope::Catalog],
+            Subject::Service(name) => vec![Scope::Service(name)],
+            Subject::Node(name) => {
+                vec![
+                    Scope::Node(name),
+                    Scope::SessionsOn(name),
+                    Scope::Locks(b""),
+                    Scope::Coordinates,
+                ]
+            }
+            Subject::Keys(prefix) => vec![Scope::Keys(prefix), Scope::Sessions],
+            Subject::Key(key) => vec![Scope::Locks(key), Scope::Sessions],
+            Subject::Sessions => vec![Scope::Sessions, Scope::Locks(b"")],
         }
     }
 

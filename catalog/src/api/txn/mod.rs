@@ -4,7 +4,9 @@ mod response;
 
 use serde::{Deserialize, Serialize};
 
+use super::read::Viewer;
 use super::{Body, Error, Format, RequestContext, is_default};
+use crate::acl::{Authorizer, Resource};
 use crate::entry::{CheckDefinition, KeyChange, KeyTest, Operation, RowVerb};
 use crate::store::Store;
 pub(super) use response::Context;
@@ -91,14 +93,27 @@ pub(super) fn value_of(change: &KeyChange) -> Option<&[u8]> {
 }
 
 /// Runs a transaction that only reads.
-pub(super) fn read(store: &Store, steps: &[Step], format: Format<'_>) -> Result<Body, Error> {
-    let outcome = store.read(&admit(steps, store)?);
+pub(super) fn read(
+    store: &Store,
+    steps: &[Step],
+    format: Format<'_>,
+    (caller, is_filtered): Viewer<'_>,
+) -> Result<Body, Error> {
+    let outcome = store.read_as(&admit(steps, store, caller)?, caller).map(|(rows, has_hidden)| {
+        *is_filtered |= has_hidden;
+        rows
+    });
     Ok(Context::new(steps).reply(store, &outcome, true, format))
 }
 
 /// The operations for the log. It names the nodes that are asked for by id, and refuses a result above the limit before
 /// any of it is built.
-pub(super) fn admit(steps: &[Step], store: &Store) -> Result<Vec<Operation>, Error> {
+pub(super) fn admit(
+    steps: &[Step],
+    store: &Store,
+    caller: &Authorizer,
+) -> Result<Vec<Operation>, Error> {
+    let shows = |key: &[u8]| caller.explain(Resource::Key.read(key)).is_allowed;
     let mut operations: Vec<Operation> = steps.iter().map(|step| step.operation.clone()).collect();
     let mut room = RESULT_BYTES_MAX;
     for (place, step) in operations.iter_mut().enumerate() {
@@ -111,13 +126,17 @@ pub(super) fn admit(steps: &[Step], store: &Store) -> Result<Vec<Operation>, Err
                 store
                     .keys()
                     .all(key)
+                    .filter(|(key, _)| shows(key))
                     .try_for_each(|(key, row)| take(key.len() + row.value.len()))?;
             }
-            Operation::Test { key, test: KeyTest::Read } => {
+            Operation::Test { key, test: KeyTest::Read } if shows(key) => {
                 take(key.len() + store.keys().get(key).map_or(0, |row| row.value.len()))?;
             }
             Operation::Node { verb: RowVerb::Get, node } if node.name.is_empty() => {
-                let found = store.nodes().with_id(&node.id);
+                let found = store
+                    .nodes()
+                    .with_id(&node.id)
+                    .filter(|row| store.shows_node(&row.node.name, caller));
                 node.name = found.map_or(&node.id, |row| &row.node.name).clone();
             }
             _ => {}

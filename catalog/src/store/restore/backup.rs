@@ -107,6 +107,7 @@ impl<'de> Visitor<'de> for Chunker<'_> {
                 "coordinates" => self.table(fields, |snapshot| &mut snapshot.coordinates)?,
                 "queries" => self.table(fields, |snapshot| &mut snapshot.queries)?,
                 "query_options" => self.table(fields, |snapshot| &mut snapshot.query_options)?,
+                "acls" => self.table(fields, |snapshot| &mut snapshot.acls)?,
                 _ => {
                     let name: String = name.chars().take(64).collect();
                     let text = format!(

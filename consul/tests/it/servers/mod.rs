@@ -1,5 +1,6 @@
 //! Tests of clusters of server and client processes. One subject a file.
 
+mod acl;
 mod bootstrap;
 mod clients;
 mod damage;
@@ -31,6 +32,7 @@ fn run(agent: &Agent, words: &[&str]) -> String {
     let done = Command::new(program())
         .args(words)
         .env("CONSUL_HTTP_ADDR", format!("{}:8500", agent.ip))
+        .env("CONSUL_HTTP_TOKEN", agent.token)
         .current_dir(agent.dir.path())
         .output()
         .expect("it starts");

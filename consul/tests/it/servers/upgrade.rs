@@ -23,7 +23,7 @@ const CLIENT: usize = 3;
 
 /// Starts three servers and a client of the previous release, and returns them with its binary. Returns `None` without that
 /// binary.
-fn old_cluster() -> Option<(Cluster, PathBuf)> {
+pub(super) fn old_cluster() -> Option<(Cluster, PathBuf)> {
     let Some(old) = std::env::var_os("UWASA_PREVIOUS_CONSUL").map(PathBuf::from) else {
         let why = "UWASA_PREVIOUS_CONSUL is not set to what consul/tests/previous-release prints";
         assert!(

@@ -21,14 +21,11 @@ fn validate(name: &str, content: &str) -> (bool, String) {
 #[test]
 fn a_protection_that_is_not_enforced_is_refused_by_name() {
     for (hcl, message) in [
-        (
-            r#"acl { enabled = true default_policy = "deny" }"#,
-            "acl.default_policy = \"deny\" cannot",
-        ),
+        (r#"acl { default_policy = "deny" }"#, "acl.default_policy = \"deny\" cannot"),
         (r#"acl { default_policy = "Deny" } acl { enabled = true }"#, "acl.default_policy"),
-        (r#"acl { enabled = true down_policy = "deny" }"#, "acl.down_policy"),
+        (r#"acl { down_policy = "deny" }"#, "acl.down_policy"),
         (r#"acl { enable = true }"#, "invalid config key acl.enable"),
-        (r#"acl_datacenter = "dc1" acl_default_policy = "deny""#, "acl_default_policy"),
+        (r#"acl_default_policy = "deny""#, "acl_default_policy"),
         ("auto_encrypt { tls = true }", "auto_encrypt.tls cannot"),
         ("audit { enabled = true }", "audit.enabled cannot"),
         ("encrypt_verify_incoming = false", "encrypt_verify_incoming cannot"),
@@ -50,15 +47,15 @@ fn a_protection_that_is_not_enforced_is_refused_by_name() {
         let (is_valid, text) = validate("a.hcl", hcl);
         assert!(!is_valid && text.contains(message), "{hcl}: {text}");
     }
-    let mut agent = Agent::new(&json!({"acl": {"enabled": true, "default_policy": "deny"}}), true);
+    let mut agent = Agent::new(&json!({"acl": {"default_policy": "deny"}}), true);
     assert_eq!(agent.start().end().code(), Some(1));
-    assert!(agent.log().contains("there are no ACLs"), "{}", agent.log());
+    assert!(agent.log().contains("ACLs are off"), "{}", agent.log());
 }
 
 #[test]
 fn a_setting_without_effect_is_named() {
     for (hcl, name) in [
-        (r#"acl { enabled = true default_policy = "allow" }"#, "acl.enabled"),
+        (r#"acl { enable_key_list_policy = true }"#, "acl.enable_key_list_policy"),
         (r#"acl { enabled = false default_policy = "deny" }"#, "acl.default_policy"),
         ("server = true limits { rpc_rate = 100.5 }", "limits.rpc_rate"),
         ("disable_coordinates = true", "disable_coordinates"),

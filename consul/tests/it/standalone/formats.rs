@@ -88,3 +88,42 @@ fn format_3_opens_completely() {
         assert_eq!(check["Definition"]["HTTP"], "http://192.0.2.8/");
     });
 }
+
+#[test]
+fn format_4_opens_completely() {
+    const GLOBAL: &str = "11111111-1111-4111-8111-111111111111";
+    const LOCAL: &str = "22222222-2222-4222-8222-222222222222";
+    let start = |fixture: Option<&str>| {
+        let acl = json!({"enabled": true, "default_policy": "deny", "enable_token_persistence": true, "tokens": {"initial_management": "root"}});
+        let mut agent =
+            Agent::new(&json!({"server": true, "bootstrap_expect": 1, "acl": acl}), false);
+        fixture.into_iter().for_each(|name| copy_fixture(name, &agent.dir.path().join("data")));
+        // The fixture has it as its saved default token.
+        agent.token = if fixture.is_some() { "" } else { "root" };
+        agent.start().ready();
+        agent
+    };
+    let check = |agent: &Agent| {
+        assert_eq!(agent.get("/v1/acl/role/name/team")["NodeIdentities"][0]["NodeName"], "golden");
+        assert_eq!(agent.get("/v1/acl/policy/name/app")["Datacenters"], json!(["dc1"]));
+        for token in [GLOBAL, LOCAL] {
+            let read = |target| agent.send_as(token, "GET", target, &json!(null));
+            assert_eq!(
+                (&*read("/v1/kv/binary?raw").body, read("/v1/kv/lock").status),
+                (&b"\0\xff\r\n"[..], 403)
+            );
+        }
+    };
+    let opened = start(Some("format-4/single"));
+    check(&opened);
+    assert_eq!(opened.get("/v1/agent/services")["api"]["Service"], "api");
+    let backup =
+        fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/format-4/backup.tgz"))
+            .unwrap();
+    let empty = start(None);
+    assert_eq!(
+        call(empty.ip, ("PUT", "/v1/snapshot?token=root"), &[], Some(&backup)).unwrap().status,
+        200
+    );
+    check(&empty);
+}

@@ -153,6 +153,13 @@ pub(crate) fn call_within(
     Ok(Response { status, headers, body })
 }
 
+fn token_header(token: &str) -> Vec<(String, String)> {
+    (!token.is_empty())
+        .then(|| ("X-Consul-Token".to_owned(), token.to_owned()))
+        .into_iter()
+        .collect()
+}
+
 /// Decodes a chunked body.
 fn dechunk(mut rest: &[u8]) -> Option<Vec<u8>> {
     let mut body = Vec::new();
@@ -177,6 +184,8 @@ pub(crate) struct Agent {
     pub(crate) prefix: Vec<String>,
     /// The binary for the next start.
     pub(crate) program: PathBuf,
+    /// The ACL token of the test's own requests.
+    pub(crate) token: &'static str,
     dev: bool,
     process: Option<Child>,
 }
@@ -195,7 +204,16 @@ impl Agent {
         }
         let given = config.as_object().into_iter().flatten();
         given.for_each(|(key, value)| all[key] = value.clone());
-        Self { ip, dir, config: all, prefix: Vec::new(), program: program(), dev, process: None }
+        Self {
+            ip,
+            dir,
+            config: all,
+            prefix: Vec::new(),
+            program: program(),
+            token: "",
+            dev,
+            process: None,
+        }
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -284,7 +302,7 @@ impl Agent {
     }
 
     fn try_get(&self, target: &str) -> Option<Value> {
-        call(self.ip, ("GET", target), &[], None)
+        call(self.ip, ("GET", target), &token_header(self.token), None)
             .ok()
             .filter(|answer| answer.status == 200)
             .map(|answer| answer.json())
@@ -299,14 +317,26 @@ impl Agent {
     }
 
     pub(crate) fn send(&self, method: &str, target: &str, body: &Value) -> Response {
+        self.send_as(self.token, method, target, body)
+    }
+
+    pub(crate) fn send_as(
+        &self,
+        token: &str,
+        method: &str,
+        target: &str,
+        body: &Value,
+    ) -> Response {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        call(self.ip, (method, target), &[], Some(body.as_bytes())).expect("a response")
+        call(self.ip, (method, target), &token_header(token), Some(body.as_bytes()))
+            .expect("a response")
     }
 
     /// Sends a PUT with a raw body, which must succeed.
     pub(crate) fn write(&self, target: &str, text: &str) {
         let answer =
-            call(self.ip, ("PUT", target), &[], Some(text.as_bytes())).expect("a response");
+            call(self.ip, ("PUT", target), &token_header(self.token), Some(text.as_bytes()))
+                .expect("a response");
         assert_eq!(answer.status, 200, "{target}: {}", answer.text());
     }
 

@@ -21,7 +21,7 @@ enum May {
 
 /// The tolerances for all responses: the field, how it may differ, and why.
 const TOLERATED: [(&str, May, &str); 5] = [
-    ("acls", May::Miss, "there are no ACLs"),
+    ("acls", May::Miss, "servers say it to each other on their own port"),
     ("segment", May::Miss, "there are no network segments"),
     ("ft_fs", May::Miss, "it is about the service mesh, which is not there"),
     ("expect", May::Miss, "servers say it to each other on their own port"),

@@ -6,7 +6,7 @@ use super::chromium::skip;
 use super::filled;
 use super::page::Page;
 
-const VIOLATIONS: &str = "axe.run({preload: false}).then(({violations}) => violations
+pub(super) const VIOLATIONS: &str = "axe.run({preload: false}).then(({violations}) => violations
     .filter(it => ['serious', 'critical'].includes(it.impact)).map(it => `${it.id}: ${it.nodes[0].html}`))";
 
 #[test]

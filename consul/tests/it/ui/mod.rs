@@ -1,6 +1,7 @@
 //! The web UI in headless Chromium, against real agents.
 
 mod accessibility;
+mod acl;
 mod chromium;
 mod kv;
 mod losses;

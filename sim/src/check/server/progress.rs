@@ -8,9 +8,9 @@ use crate::fact::{Call, CallResult, Lookup, Moment, ServerFact};
 use crate::scenario::Nanos;
 
 /// The time for a cut link to break and for a dial to time out.
-const REROUTE: Nanos = 10 * SECOND;
+pub(super) const REROUTE: Nanos = 10 * SECOND;
 /// Election timeouts within which a leader is elected, even after several split votes.
-const ELECTIONS: u64 = 15;
+pub(super) const ELECTIONS: u64 = 15;
 /// Failures in a row that are no accident.
 const FAILURES: u32 = 3;
 

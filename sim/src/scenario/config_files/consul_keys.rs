@@ -25,7 +25,11 @@ pub(super) enum Meaning {
 use Meaning::{Cluster, Gossip, Join, Nothing};
 
 /// The first match counts. A final `*` matches any rest.
-const MEANINGS: [(Meaning, &[&str]); 16] = [
+const MEANINGS: [(Meaning, &[&str]); 17] = [
+    (
+        Nothing("the scenario's token clients switch ACLs on"),
+        &["acl*", "enable_acl_replication", "primary_datacenter"],
+    ),
     (Gossip, &["gossip_lan.*", "encrypt", "reconnect_timeout", "rejoin_after_leave"]),
     (Cluster, &["bootstrap_expect", "performance.*", "session_ttl_min", "leave_on_terminate"]),
     (

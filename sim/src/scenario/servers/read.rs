@@ -4,6 +4,7 @@ use uwasa_catalog::mutant::Mutant;
 
 use super::{
     AgentSettings, Around, Federation, ServerMutant, Servers, actions, agent, clients, remote,
+    tokens,
 };
 use crate::scenario::document::Value;
 use crate::scenario::fault::Placed;
@@ -71,6 +72,8 @@ pub(in crate::scenario) fn read(
     for block in &groups {
         if block.has_one_of(&remote::KEYS) {
             remote::read(block, &around, &mut servers, problems);
+        } else if block.has_one_of(&[tokens::VERB]) {
+            tokens::read(block, &around, &mut servers, problems);
         } else {
             clients::read(block, ttl_min, &around, &mut servers, problems);
         }
@@ -119,6 +122,7 @@ fn plain(count: u32) -> Servers {
         new_servers: Vec::new(),
         federation: None,
         remote: Vec::new(),
+        tokens: Vec::new(),
     }
 }
 
@@ -201,7 +205,7 @@ fn election_timeout(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Na
 
 #[cfg(feature = "mutants")]
 fn mutant(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<(Mutant, &'static str)> {
-    let all = Mutant::ALL.iter().chain(Mutant::WAN).map(|it| (it.1, *it));
+    let all = Mutant::ALL.iter().chain(Mutant::WAN).chain(Mutant::ACL).map(|it| (it.1, *it));
     field.word(&all.collect::<Vec<_>>(), problems)
 }
 

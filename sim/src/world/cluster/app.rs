@@ -6,9 +6,11 @@ mod keys;
 mod lock;
 mod lookup;
 mod remote;
+mod tokens;
 
 use bytes::Bytes;
 use uuid::Uuid;
+use uwasa_catalog::acl::{Authorizer, Resource};
 use uwasa_catalog::agent::{ClusterError, Input, RequestId, Response};
 use uwasa_catalog::api::{Body, RequestContext};
 use uwasa_catalog::http::{self, Parsed};
@@ -73,6 +75,10 @@ fn outcome(result: Result<Response, ClusterError>) -> Outcome {
     if let RpcResponse::Dns(body) = response {
         return Ok(Answer { body, index: 0 });
     }
+    if let RpcResponse::Identity(Some(identity)) = response {
+        let verdict = Authorizer::from(*identity).require(Resource::Operator.write(""));
+        return verdict.map(|()| Answer { body: None, index: 0 }).map_err(|error| failed(&error));
+    }
     if let RpcResponse::Done(Err(error)) = &response {
         return Err(failed(error));
     }
@@ -125,7 +131,8 @@ impl Io<'_> {
     /// Parses an HTTP request as the agent does.
     fn parse(&mut self, method: &str, target: &str, body: Bytes) -> Result<RpcRequest, CallResult> {
         let mut id = || Uuid::from_u64_pair(self.rng.next_u64(), self.rng.next_u64());
-        match http::parse(&http::Request { method, target, body }, self.context, None, &mut id) {
+        let parse = if self.plan.tokens.is_empty() { http::parse } else { http::parse_with_acls };
+        match parse(&http::Request { method, target, body }, self.context, None, &mut id) {
             Parsed::Servers(request) => Ok(RpcRequest::Api(request)),
             Parsed::Response(it) => {
                 Err(CallResult::Error(String::from_utf8_lossy(&it.body).into()))
@@ -209,7 +216,8 @@ pub(super) struct Client {
     effects: Vec<Effect>,
 }
 
-/// All clients of a plan: those of keys, then those that look up, then those that ask other datacenters.
+/// All clients of a plan: those of keys, then those that look up, then those that ask other datacenters,
+/// then those of tokens.
 pub(super) fn clients(plan: &Servers, key: [u8; 32]) -> Vec<Client> {
     let mut programs: Vec<(NodeIndex, Nanos, Box<dyn Program>)> = Vec::new();
     for (group, it) in plan.clients.iter().enumerate() {
@@ -234,6 +242,11 @@ pub(super) fn clients(plan: &Servers, key: [u8; 32]) -> Vec<Client> {
     for (group, it) in plan.remote.iter().enumerate() {
         for on in &it.on {
             programs.push((*on, it.at, Box::new(remote::RemoteClient::new(group))));
+        }
+    }
+    for (group, it) in plan.tokens.iter().enumerate() {
+        for on in &it.on {
+            programs.push((*on, it.at, Box::new(tokens::TokenClient::new(group))));
         }
     }
     let client = |(number, (on, starts, program))| Client {

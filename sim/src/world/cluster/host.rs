@@ -356,6 +356,9 @@ impl Cluster {
                 let (life, after) = (it.life, process.exit_after);
                 self.orders.push(Order::Exit { host, life, after });
             }
+            Output::ReadBootstrapReset(id) => {
+                self.give(host, Task::Input(Input::BootstrapReset(id, 0)))
+            }
             Output::Server(_) | _ => {
                 unreachable!("the agent keeps its server, and has no other output")
             }

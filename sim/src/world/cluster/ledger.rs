@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
+use uwasa_catalog::acl::Secret;
 use uwasa_catalog::entry::{Change, Entry, KeyChange, Membership, ServerId};
 use uwasa_catalog::http::target::clean;
 use uwasa_catalog::replica::{ClusterId, Replica};
@@ -61,6 +62,8 @@ pub(super) struct Ledger {
     last_value: u64,
     /// The position of the datacenter, if there are several.
     datacenter: Option<usize>,
+    /// The accessor and secret of each ACL token whose creation was acknowledged.
+    pub(super) tokens: Vec<(String, Secret)>,
 }
 
 /// The content of a key, for [`Version`].

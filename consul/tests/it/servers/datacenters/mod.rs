@@ -1,5 +1,6 @@
 //! Federations of datacenters. What depends on exact times is tested in the simulator.
 
+mod acl;
 mod cuts;
 mod frames;
 mod pools;
@@ -66,7 +67,7 @@ fn said(response: &Response) -> (u16, String) {
 }
 
 /// The response code, followed by the data of the answer records.
-fn dig(agent: &Agent, name: &str, kind: u16) -> String {
+pub(super) fn dig(agent: &Agent, name: &str, kind: u16) -> String {
     let answer = decode(&exchange(agent.ip, &question(name, kind), false).expect("an answer"));
     let records = answer["answer"].as_array().unwrap().iter().map(|record| &record["data"]);
     [&answer["rcode"]]

@@ -1,4 +1,4 @@
-//! The part of HCL 1 that configuration files use: assignments, blocks with labels, lists, heredocs, comments.
+//! The part of HCL 1 that configuration files and ACL rules use: assignments, blocks with labels, lists, heredocs, comments.
 
 use serde_json::Value;
 
@@ -11,6 +11,10 @@ const VALUES_MAX: usize = 1_000_000;
 /// Bytes of a wrong word that an error quotes.
 const QUOTED_MAX: usize = 40;
 const LINE_ENDS: [char; 2] = ['\n', '\r'];
+
+fn is_in_word(c: char) -> bool {
+    c.is_alphanumeric() || matches!(c, '_' | '-' | '.')
+}
 
 pub(super) struct Parser<'a> {
     text: &'a str,
@@ -134,7 +138,7 @@ impl<'a> Parser<'a> {
         let node =
             if self.rest().starts_with('{') || !is_label && (self.takes('=') || self.takes(':')) {
                 self.value(depth)?
-            } else if self.rest().starts_with('"') {
+            } else if self.rest().starts_with('"') || self.is_bare_label(at) {
                 self.admit(depth)?;
                 Node { at: self.at, kind: Kind::Object(vec![self.entry(depth + 1, true)?]) }
             } else {
@@ -149,11 +153,19 @@ impl<'a> Parser<'a> {
         Ok(Entry { key, at, node })
     }
 
+    /// Whether a word and a brace follow on the line of the key at `key_at`.
+    fn is_bare_label(&self, key_at: usize) -> bool {
+        let after = self.rest().trim_start_matches(is_in_word);
+        after.len() < self.rest().len()
+            && after.trim_start().starts_with('{')
+            && !self.text[key_at..self.at].contains(LINE_ENDS)
+    }
+
     fn key(&mut self) -> Result<String, SyntaxError> {
         if self.rest().starts_with('"') {
             return self.string();
         }
-        let key = self.take_until(|c| !c.is_alphanumeric() && !matches!(c, '_' | '-' | '.'));
+        let key = self.take_until(|c| !is_in_word(c));
         if key.is_empty() {
             let found = self.rest().chars().next().unwrap_or(' ');
             return Err(self.error(self.at, Cause::NoKey(found)));

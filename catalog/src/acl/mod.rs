@@ -1,0 +1,27 @@
+//! ACLs: rules, the objects that carry them, and the one [`Authorizer`] that judges every request.
+//!
+//! The state store judges changes when it applies them, so what a rule means is part of the log's format.
+
+mod audit;
+mod authorizer;
+mod object;
+mod parse;
+mod right;
+mod rule_set;
+mod secret;
+#[cfg(test)]
+pub(crate) mod tests;
+
+pub use audit::{Audit, Finding};
+pub use authorizer::{Authorizer, DefaultPolicy, Denied, Identity};
+pub(crate) use authorizer::{Explanation, Subject};
+pub use object::ANONYMOUS_SECRET;
+pub(crate) use object::{
+    ANONYMOUS, GLOBAL_MANAGEMENT, Grants, Kind, NodeIdentity, Object, Policy, Role,
+    ServiceIdentity, Token, format_time, parse_time,
+};
+pub use parse::{RuleError, parse_rules};
+pub use right::{Access, Resource, Right};
+pub use rule_set::Rule;
+pub(crate) use rule_set::{Level, RuleSet};
+pub use secret::{HIDDEN, Secret};

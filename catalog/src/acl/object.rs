@@ -1,0 +1,219 @@
+//! Policies, roles and tokens. Their serde names are the format of the log, of snapshots and of replication.
+
+use std::sync::{Arc, OnceLock};
+
+use serde::{Deserialize, Serialize};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+use uuid::Uuid;
+
+use super::{Level, Resource, Rule, RuleSet, Secret, parse_rules};
+
+/// The id of the built-in policy that allows everything.
+pub(crate) const GLOBAL_MANAGEMENT: Uuid = Uuid::from_u128(1);
+/// The accessor of the token of requests that have none.
+pub(crate) const ANONYMOUS: Uuid = Uuid::from_u128(2);
+/// The secret of the token of requests that have none.
+pub const ANONYMOUS_SECRET: &str = "anonymous";
+
+/// Named rules.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+pub(crate) struct Policy {
+    pub(crate) id: Uuid,
+    pub(crate) name: String,
+    pub(crate) description: String,
+    /// As they were written.
+    pub(crate) rules: String,
+    /// Where it applies; empty: everywhere.
+    pub(crate) datacenters: Vec<String>,
+    #[serde(skip)]
+    pub(crate) compiled: Compiled,
+}
+
+/// The rules of a policy, parsed at their first use.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct Compiled(OnceLock<Arc<RuleSet>>);
+
+impl PartialEq for Compiled {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for Compiled {}
+
+/// What a token or role links to. A link to a deleted object gives nothing.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Grants {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) policies: Vec<Uuid>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) roles: Vec<Uuid>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) services: Vec<ServiceIdentity>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) nodes: Vec<NodeIdentity>,
+}
+
+/// The rights that an instance of a service needs.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct ServiceIdentity {
+    pub(crate) service_name: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) datacenters: Vec<String>,
+}
+
+/// The rights that the agent of a node needs.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct NodeIdentity {
+    pub(crate) node_name: String,
+    pub(crate) datacenter: String,
+}
+
+/// Named grants.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Role {
+    pub(crate) id: Uuid,
+    pub(crate) name: String,
+    pub(crate) description: String,
+    pub(crate) grants: Grants,
+}
+
+/// A secret and its grants. Times are nanoseconds since 1970.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+pub(crate) struct Token {
+    pub(crate) accessor: Uuid,
+    pub(crate) secret: Secret,
+    pub(crate) description: String,
+    pub(crate) grants: Grants,
+    /// It is valid only in the datacenter that stores it, and is not replicated.
+    pub(crate) is_local: bool,
+    pub(crate) created: u64,
+    pub(crate) expires: Option<u64>,
+}
+
+/// Any of the three.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum Object {
+    Policy(Policy),
+    Role(Role),
+    Token(Token),
+}
+
+/// Which of the three.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub(crate) enum Kind {
+    Policy,
+    Role,
+    Token,
+}
+
+impl Object {
+    pub(crate) const fn key(&self) -> (Kind, Uuid) {
+        match self {
+            Self::Policy(policy) => (Kind::Policy, policy.id),
+            Self::Role(role) => (Kind::Role, role.id),
+            Self::Token(token) => (Kind::Token, token.accessor),
+        }
+    }
+}
+
+fn applies(datacenters: &[String], datacenter: &str) -> bool {
+    datacenters.is_empty() || datacenters.iter().any(|it| it.eq_ignore_ascii_case(datacenter))
+}
+
+impl Policy {
+    pub(crate) fn global_management() -> Self {
+        let rule =
+            |(resource, _): &(Resource, _)| format!("{}\n", Rule::all(*resource, Level::Write));
+        Self {
+            id: GLOBAL_MANAGEMENT,
+            name: "global-management".to_owned(),
+            description: "Builtin Policy that grants unlimited access".to_owned(),
+            rules: Resource::ALL.iter().map(rule).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Its rules, if it applies in this datacenter.
+    pub(crate) fn rule_set(&self, datacenter: &str) -> Option<Arc<RuleSet>> {
+        let compile = || {
+            // Only a backup or another version can bring rules that do not parse. They may have denied anything.
+            let deny = |_| Resource::ALL.map(|(it, _)| Rule::all(it, Level::Deny)).to_vec();
+            let rules = parse_rules(&self.rules).unwrap_or_else(deny);
+            Arc::new(RuleSet::new(format!("policy {:?}", self.name), &rules))
+        };
+        applies(&self.datacenters, datacenter)
+            .then(|| Arc::clone(self.compiled.0.get_or_init(compile)))
+    }
+}
+
+impl Grants {
+    /// The rules of the identities that apply in this datacenter.
+    pub(crate) fn identities(&self, datacenter: &str) -> impl Iterator<Item = Arc<RuleSet>> {
+        let services = self.services.iter().filter(move |it| applies(&it.datacenters, datacenter));
+        let services = services.map(|ServiceIdentity { service_name: name, .. }| {
+            let rules = [
+                Rule::exact(Resource::Service, name, Level::Write),
+                Rule::exact(Resource::Service, &format!("{name}-sidecar-proxy"), Level::Write),
+                Rule::all(Resource::Service, Level::Read),
+                Rule::all(Resource::Node, Level::Read),
+            ];
+            RuleSet::new(format!("service identity {name:?}"), &rules)
+        });
+        let nodes =
+            self.nodes.iter().filter(move |it| it.datacenter.eq_ignore_ascii_case(datacenter));
+        let nodes = nodes.map(|NodeIdentity { node_name: name, .. }| {
+            let rules = [
+                Rule::exact(Resource::Node, name, Level::Write),
+                Rule::all(Resource::Service, Level::Read),
+            ];
+            RuleSet::new(format!("node identity {name:?}"), &rules)
+        });
+        services.chain(nodes).map(Arc::new)
+    }
+}
+
+impl Token {
+    pub(crate) fn anonymous() -> Self {
+        let (secret, description) = (ANONYMOUS_SECRET.into(), "Anonymous Token".to_owned());
+        Self { accessor: ANONYMOUS, secret, description, ..Self::default() }
+    }
+
+    /// A token that may do everything.
+    pub(crate) fn management(
+        accessor: Uuid,
+        secret: Secret,
+        description: &str,
+        created: u64,
+    ) -> Self {
+        let grants = Grants { policies: vec![GLOBAL_MANAGEMENT], ..Grants::default() };
+        Self {
+            accessor,
+            secret,
+            description: description.to_owned(),
+            grants,
+            created,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn has_expired(&self, now: impl FnOnce() -> u64) -> bool {
+        self.expires.is_some_and(|expires| now() >= expires)
+    }
+}
+
+/// Nanoseconds since 1970 as in RFC 3339.
+pub(crate) fn format_time(nanos: u64) -> String {
+    let time = OffsetDateTime::from_unix_timestamp_nanos(nanos.into()).ok();
+    time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
+}
+
+/// The reverse. A time before 1970, as Go's zero time, is 0.
+pub(crate) fn parse_time(text: &str) -> Option<u64> {
+    let nanos = OffsetDateTime::parse(text, &Rfc3339).ok()?.unix_timestamp_nanos();
+    Some(u64::try_from(nanos.max(0)).unwrap_or(u64::MAX))
+}

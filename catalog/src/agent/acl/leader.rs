@@ -1,0 +1,203 @@
+//! What the leader does with ACL objects: writes for callers, the bootstrap, the initial management token and expiry.
+
+use std::sync::Arc;
+
+use uwasa_core::time::SECOND;
+
+use crate::acl::{Authorizer, Kind, Secret, Token};
+use crate::agent::task::{Origin, Purpose, Task, Wait};
+use crate::agent::timers::Timer;
+use crate::agent::{Agent, ClusterError, Output, RequestId};
+use crate::api::{self, AclRead, AclReply, AclWrite, Operation, Query};
+use crate::entry::{AclChange, AclCommand};
+use crate::rpc::{RpcRequest, RpcResponse};
+use crate::server::Request;
+
+/// How often expired tokens are deleted, and a failed duty is repeated. A token is refused from its expiry on.
+const INTERVAL: u64 = 5 * SECOND;
+/// Most tokens that one entry deletes.
+const EXPIRED_MAX: usize = 4_096;
+/// How long a bootstrap waits for the reset file.
+const RESET_TIMEOUT: u64 = 2 * SECOND;
+
+#[derive(Default)]
+pub(super) struct Duties {
+    is_waiting: bool,
+    /// This leader has seen the initial management token.
+    is_initialized: bool,
+    /// The last failure that was logged.
+    failure: String,
+}
+
+impl Agent {
+    /// This server has become the leader, or its state was replaced.
+    pub(in crate::agent) fn begin_acl_duties(&mut self) {
+        if self.acl.gate.settings.is_enabled && self.is_leader() && self.members.is_started {
+            self.acl.duties.is_initialized = false;
+            self.restart_replication();
+            self.run_acl_duties();
+        }
+    }
+
+    fn lacks_initial_token(&self) -> bool {
+        let (secret, acls) = (&self.acl.gate.settings.initial_management, self.view.store.acls());
+        !self.acl.duties.is_initialized
+            && !secret.is_empty()
+            && self.acl.gate.primary().is_none()
+            && acls.token_by_secret(secret.expose()).is_none()
+    }
+
+    /// Whether `token` is the initial management token, which is about to be created.
+    pub(super) fn awaits_initial_token(&self, token: &Secret) -> bool {
+        self.lacks_initial_token()
+            && token.digest() == self.acl.gate.settings.initial_management.digest()
+    }
+
+    pub(in crate::agent) fn run_acl_duties(&mut self) {
+        if !self.is_leader() {
+            return;
+        }
+        self.set_timer(Timer::AclDuties, INTERVAL);
+        if self.acl.duties.is_waiting {
+            return;
+        }
+        let now = self.wall_nanos();
+        let change = if self.lacks_initial_token() {
+            let secret = self.acl.gate.settings.initial_management.clone();
+            AclChange::Initialize(Token::management(
+                self.new_id(),
+                secret,
+                "Initial Management Token",
+                now,
+            ))
+        } else {
+            self.acl.duties.is_initialized = true;
+            let expired = self.view.store.acls().expired(now).take(EXPIRED_MAX);
+            let expired: Vec<_> = expired.map(|accessor| (Kind::Token, accessor)).collect();
+            if expired.is_empty() {
+                return;
+            }
+            AclChange::Replace(expired, Vec::new())
+        };
+        self.acl.duties.is_waiting = true;
+        self.propose_own(Purpose::AclDuty, change);
+    }
+
+    /// Proposes a change here or nowhere.
+    pub(super) fn propose_own(&mut self, purpose: Purpose, change: AclChange) {
+        let request = RpcRequest::Acl(AclCommand { change, guard: None });
+        let mut task = self.new_task(Origin::Own(purpose), Arc::new(request));
+        task.is_pinned = true;
+        self.begin(task);
+    }
+
+    pub(in crate::agent) fn on_acl_duty(&mut self, result: Result<(), ClusterError>) {
+        self.acl.duties.is_waiting = false;
+        let Err(error) = result else {
+            self.acl.duties.is_initialized |=
+                self.view.store.acls().bootstrap_index > 0 && !self.lacks_initial_token();
+            return self.review_tasks();
+        };
+        self.set_timer(Timer::AclDuties, SECOND);
+        if !error.is_unavailable()
+            && std::mem::replace(&mut self.acl.duties.failure, error.to_string())
+                != error.to_string()
+        {
+            tracing::error!(target: "agent", "the leader cannot write ACL tokens: {error}");
+        }
+    }
+
+    /// Passes on a request about ACL objects that this server must not answer. Returns any other.
+    pub(in crate::agent) fn route_acl(&mut self, mut task: Box<Task>) -> Option<Box<Task>> {
+        let RpcRequest::Api(request) = &*task.request else { return Some(task) };
+        if !request.is_about_acls() {
+            return Some(task);
+        }
+        let gate = Arc::clone(&self.acl.gate);
+        let refusal = match (gate.primary(), &request.operation) {
+            _ if !gate.settings.is_enabled => api::Error::Disabled,
+            (None, _) => return Some(task),
+            _ if request.is_for_primary => api::Error::Failed(ClusterError::NotPrimary.to_string()),
+            (Some(primary), Operation::Acl(write)) if write.is_bootstrap() => {
+                api::Error::Failed(format!("ACLs are bootstrapped in the primary datacenter: ask {primary}"))
+            }
+            (Some(primary), operation) if self.needs_primary(operation, &task) => {
+                let request = api::Request { datacenter: primary.to_owned(), is_for_primary: true, ..request.clone() };
+                (task.request, task.is_pinned) = (Arc::new(RpcRequest::Api(request)), false);
+                self.send_to_datacenter(task);
+                return None;
+            }
+            (_, Operation::Acl(_)) if !gate.settings.replicates_tokens => api::Error::Failed(
+                "Local tokens are disabled: set acl.enable_token_replication on the servers of this datacenter".to_owned(),
+            ),
+            _ => return Some(task),
+        };
+        self.finish(task, Ok(RpcResponse::Api(refusal.into()).into()));
+        None
+    }
+
+    /// In a secondary datacenter: whether only the primary has the object.
+    fn needs_primary(&self, operation: &Operation, task: &Task) -> bool {
+        let (acls, has_global) =
+            (self.view.store.acls(), self.acl.gate.has_global_tokens(&self.view.store));
+        let lacks = |token: Option<&crate::store::AclRow<Token>>| {
+            token.is_none_or(|row| !row.object.is_local && !has_global)
+        };
+        match operation {
+            Operation::Acl(write) => !write.is_local(acls),
+            Operation::Read(api::Read { query: Query::Acl(read), .. }) => match &**read {
+                AclRead::Token(id) => lacks(acls.token(*id)),
+                AclRead::OwnToken => lacks(acls.token_by_secret(task.token())),
+                AclRead::Tokens { .. } => !self.acl.gate.settings.replicates_tokens,
+                _ => false,
+            },
+            _ => false,
+        }
+    }
+
+    /// Proposes a caller's write.
+    pub(in crate::agent) fn write_acl(
+        &mut self,
+        task: Box<Task>,
+        write: &AclWrite,
+        caller: &Authorizer,
+    ) {
+        let (store, now) = (Arc::clone(&self.view.store), self.wall_nanos());
+        match write.prepare(store.acls(), (caller.accessor(), now), &mut || self.new_id()) {
+            Err(error) => self.finish(task, Ok(RpcResponse::Api(error.into()).into())),
+            // It would take the place of the configured token.
+            Ok(AclChange::Bootstrap(..))
+                if self.lacks_initial_token() && self.acl.duties.failure.is_empty() =>
+            {
+                self.retry(task)
+            }
+            Ok(AclChange::Bootstrap(token, _)) if store.acls().bootstrap_index > 0 => {
+                self.outputs.push_back(Output::ReadBootstrapReset(task.id));
+                self.park(task, Wait::Reset(Box::new(token)), self.now.plus_nanos(RESET_TIMEOUT));
+            }
+            Ok(change) => self.propose_acl(task, change, caller),
+        }
+    }
+
+    fn propose_acl(&mut self, task: Box<Task>, change: AclChange, caller: &Authorizer) {
+        let (reply, guard) = (AclReply::of(&change), self.guard(caller, None));
+        self.ask(task, Request::Acl(AclCommand { change, guard }), Wait::Acl(reply));
+    }
+
+    pub(in crate::agent) fn on_bootstrap_reset(&mut self, id: RequestId, index: u64) {
+        if self.tasks.get(id).is_some_and(|task| matches!(task.wait, Wait::Reset(_)))
+            && let Some((task, Wait::Reset(token))) = self.resume(id)
+        {
+            self.bootstrap_again(task, *token, index);
+        }
+    }
+
+    pub(in crate::agent) fn bootstrap_again(&mut self, task: Box<Task>, token: Token, reset: u64) {
+        match self.view.store.acls().check_bootstrap(reset) {
+            Ok(()) => {
+                self.propose_acl(task, AclChange::Bootstrap(token, reset), Authorizer::open())
+            }
+            Err(denied) => self.finish(task, Err(denied.into())),
+        }
+    }
+}

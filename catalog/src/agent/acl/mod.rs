@@ -1,0 +1,164 @@
+//! ACLs in an agent: whose request it is, what follows a change of tokens, and the leader's duties.
+
+mod cache;
+mod leader;
+mod replication;
+mod resolve;
+mod rights;
+mod settings;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use uwasa_core::time::{Instant, duration_nanos};
+
+use super::{Agent, LinkId, Output};
+use crate::acl::{DefaultPolicy, Secret};
+use crate::http::TokenKind;
+use crate::mutant::Mutant;
+use crate::rpc::{Credential, Hello, Invalidation, Message, RpcRequest};
+use crate::store::Store;
+pub(super) use cache::Key;
+pub use settings::{AclSettings, AgentTokens, DownPolicy, Gate};
+
+pub(super) struct AclState {
+    pub(super) gate: Arc<Gate>,
+    cache: cache::Cache,
+    lookups: BTreeMap<Key, resolve::Lookup>,
+    /// On a client: the default policy that a server with ACLs has announced last.
+    servers_policy: Option<DefaultPolicy>,
+    duties: leader::Duties,
+    replication: replication::Replication,
+}
+
+impl AclState {
+    pub(super) fn new(settings: &AclSettings, datacenter: &str) -> Self {
+        Self {
+            gate: Arc::new(Gate::new(settings.clone(), datacenter.into())),
+            cache: cache::Cache::default(),
+            lookups: BTreeMap::new(),
+            servers_policy: None,
+            duties: leader::Duties::default(),
+            replication: replication::Replication::default(),
+        }
+    }
+}
+
+impl Agent {
+    /// The ACL settings and the current tokens.
+    #[must_use]
+    pub fn gate(&self) -> &Arc<Gate> {
+        &self.acl.gate
+    }
+
+    /// Replaces the tokens of this agent. What ACLs have kept out of the catalog is tried again.
+    pub fn set_tokens(&mut self, tokens: AgentTokens, now: Instant) {
+        self.now = now;
+        if self.acl.gate.settings.tokens != tokens {
+            let mut gate = Gate::clone(&self.acl.gate);
+            gate.settings.tokens = tokens;
+            self.acl.gate = Arc::new(gate);
+            self.request_sync(true);
+            self.settle();
+        }
+    }
+
+    fn wall_nanos(&self) -> u64 {
+        duration_nanos(self.wall(self.now))
+    }
+
+    /// Who this agent is in requests about its own node.
+    pub(super) fn own_credential(&self) -> Credential {
+        if self.is_server() { Credential::Server } else { self.credential(TokenKind::Agent) }
+    }
+
+    pub(super) fn credential(&self, kind: TokenKind) -> Credential {
+        Credential::Token(self.acl.gate.token(kind).clone())
+    }
+
+    /// The caller of a request that has come to this agent without a token.
+    pub(super) fn default_credential(&self, request: &RpcRequest) -> Credential {
+        self.credential(if matches!(request, RpcRequest::Dns(_)) {
+            TokenKind::Dns
+        } else {
+            TokenKind::Default
+        })
+    }
+
+    /// A local token counts as none in another datacenter, and does not travel there.
+    pub(super) fn credential_abroad(&self, credential: &Credential) -> Credential {
+        let is_local = |token: &Secret| {
+            self.view
+                .store
+                .acls()
+                .token_by_secret(token.expose())
+                .is_some_and(|row| row.object.is_local)
+        };
+        match credential {
+            Credential::Token(token) if !is_local(token) => credential.clone(),
+            _ => Credential::default(),
+        }
+    }
+
+    /// A client has the greeting of a server. It may have missed invalidations while it had no link.
+    pub(super) fn meet_acls(&mut self, hello: &Hello) {
+        self.invalidate(&Invalidation { is_total: true, ..Invalidation::default() });
+        let Some(policy) = hello.acl else { return };
+        self.local.expect_hidden_rows();
+        if self.acl.servers_policy.replace(policy).is_none() && !self.acl.gate.settings.is_enabled {
+            tracing::warn!(target: "agent", "the servers have ACLs on, and this agent has them off: its own endpoints are open to anybody; set acl.enabled");
+        }
+    }
+
+    pub(super) fn invalidate(&mut self, invalidation: &Invalidation) {
+        if !self.keeps_tokens() {
+            self.acl.cache.invalidate(invalidation);
+        }
+    }
+
+    fn keeps_tokens(&self) -> bool {
+        self.settings.mutant.is(if self.is_server() {
+            Mutant::ServerKeepsToken
+        } else {
+            Mutant::ClientKeepsToken
+        })
+    }
+
+    /// Ends cached tokens here, and at the agents that ask this server.
+    fn broadcast(&mut self, invalidation: &Invalidation) {
+        self.invalidate(invalidation);
+        let is_primary = self.acl.gate.primary().is_none();
+        let callers = self.links.accepted.iter();
+        let callers =
+            callers.filter(|(_, it)| it.caches_tokens && (is_primary || it.foreign.is_none()));
+        self.outputs.extend(
+            callers.map(|(link, _)| Output::Send(*link, Message::Invalidate(invalidation.clone()))),
+        );
+    }
+
+    /// A server of another datacenter reports changed tokens, or has just been connected.
+    pub(super) fn on_remote_invalidation(&mut self, link: LinkId, invalidation: &Invalidation) {
+        if self.acl.gate.primary() == Some(self.peer_datacenter(link)) {
+            self.broadcast(invalidation);
+        }
+    }
+
+    /// Follows a new state of this server.
+    pub(super) fn on_acl_changes(&mut self, before: &Store) {
+        let store = &self.view.store;
+        let is_restored =
+            store.restored_at() != before.restored_at() || before.has_acls() && !store.has_acls();
+        if !self.acl.gate.settings.is_enabled
+            || !is_restored && store.acls().index == before.acls().index
+        {
+            return;
+        }
+        let (accessors, is_total) = store.acls().changed_after(before.acls().index);
+        if is_restored || is_total || !accessors.is_empty() {
+            self.broadcast(&Invalidation { accessors, is_total: is_total || is_restored });
+        }
+        if is_restored {
+            self.begin_acl_duties();
+        }
+    }
+}

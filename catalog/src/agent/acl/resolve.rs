@@ -1,0 +1,249 @@
+//! Finds the rights of a request's caller: in this server's state, in the cache, or by a lookup elsewhere.
+
+use std::sync::Arc;
+
+use uwasa_core::time::{Instant, duration_nanos};
+
+use super::{DownPolicy, Key};
+use crate::acl::{
+    ANONYMOUS, Authorizer, DefaultPolicy, Denied, Identity, Level, Resource, Rule, RuleSet, Secret,
+    Subject,
+};
+use crate::agent::links::ELECTION_GRACE;
+use crate::agent::response::Content;
+use crate::agent::task::{Origin, Purpose, Task, Wait};
+use crate::agent::{Agent, ClusterError, RequestId, Response};
+use crate::http::TokenKind;
+use crate::rpc::{Credential, ResolveCall, RpcRequest, RpcResponse};
+
+/// A lookup that is under way.
+pub(super) struct Lookup {
+    waiting: Vec<RequestId>,
+    /// That of the cache when it began.
+    generation: u64,
+}
+
+impl Agent {
+    /// The rights of a token. `None`: the task waits for a lookup and is then attempted again, or it has been refused.
+    pub(super) fn identify(
+        &mut self,
+        mut task: Box<Task>,
+        token: &Secret,
+    ) -> Option<(Box<Task>, Authorizer)> {
+        let gate = Arc::clone(&self.acl.gate);
+        if let Some(identity) = task.identity.take() {
+            return Some((task, gate.authorizer(identity, false)));
+        }
+        if self.is_server()
+            && let Some(caller) = gate.resolve(&self.view.store, token, || self.wall(self.now))
+        {
+            if let Some(identity) = caller.identity.as_ref().filter(|_| self.keeps_tokens()) {
+                self.acl.cache.insert(token.digest(), identity.clone(), Instant::MAX);
+            }
+            return Some((task, caller));
+        }
+        let key = token.digest();
+        let cached = self.cached(&key);
+        let is_async = gate.settings.down_policy == DownPolicy::AsyncCache;
+        match (cached, self.next_lookup()) {
+            (Some((identity, true)), _) => return Some((task, gate.authorizer(identity, false))),
+            (Some((identity, false)), Some(call)) if is_async => {
+                self.look_up(token, call);
+                return Some((task, gate.authorizer(identity, false)));
+            }
+            (cached, Some(call)) => {
+                let extends =
+                    cached.is_some() && gate.settings.down_policy == DownPolicy::ExtendCache;
+                let (id, timeout) = (
+                    task.id,
+                    if extends { self.now.plus_nanos(ELECTION_GRACE) } else { Instant::MAX },
+                );
+                self.park(task, Wait::Identity(key), timeout);
+                self.look_up(token, call).waiting.push(id);
+            }
+            (_, None) if self.awaits_initial_token(token) => self.retry(task),
+            (_, None) => self.finish(task, Err(Denied::UnknownToken.into())),
+        }
+        None
+    }
+
+    /// A cached identity whose token has not expired, and whether it is fresh.
+    fn cached(&self, key: &Key) -> Option<(Identity, bool)> {
+        let (identity, is_fresh) = self.acl.cache.get(key, self.now)?;
+        let is_valid = identity.expires.is_none_or(|expires| self.wall_nanos() < expires);
+        is_valid.then(|| (identity.clone(), is_fresh || self.keeps_tokens()))
+    }
+
+    /// Whom to ask about a token that this agent does not know; `None` if nobody knows better.
+    fn next_lookup(&self) -> Option<ResolveCall> {
+        let follows = self.view.status.leader.is_some_and(|leader| leader != self.view.status.id);
+        if !self.is_server() || follows {
+            return Some(ResolveCall { needs_leader: follows, ..ResolveCall::default() });
+        }
+        let (datacenter, valid_in) =
+            (self.acl.gate.primary()?.to_owned(), self.datacenter.to_string());
+        Some(ResolveCall { datacenter, valid_in, ..ResolveCall::default() })
+    }
+
+    /// The lookup of a token, which begins unless it is under way. Its result is handled in a later step.
+    fn look_up(&mut self, token: &Secret, call: ResolveCall) -> &mut Lookup {
+        let (key, generation) = (token.digest(), self.acl.cache.generation);
+        if !self.acl.lookups.contains_key(&key) {
+            let mut task = self
+                .new_task(Origin::Own(Purpose::Lookup(key)), Arc::new(RpcRequest::Resolve(call)));
+            task.credential = Credential::Token(token.clone());
+            if self.is_server() {
+                (task.hold, task.until) = (ELECTION_GRACE, self.now.plus_nanos(ELECTION_GRACE));
+            } else if !self.knows_servers() {
+                task.until = self.started.plus_nanos(task.hold);
+            }
+            self.begin(task);
+        }
+        self.acl.lookups.entry(key).or_insert(Lookup { waiting: Vec::new(), generation })
+    }
+
+    pub(in crate::agent) fn on_lookup(&mut self, key: Key, result: Result<Response, ClusterError>) {
+        let Some(Lookup { waiting, generation }) = self.acl.lookups.remove(&key) else { return };
+        let found = result.and_then(|response| match response.render() {
+            RpcResponse::Identity(identity) => Ok(identity),
+            response => Err(ClusterError::of_response(response)),
+        });
+        let verdict = match found {
+            Ok(Some(identity)) => Ok(self.remember(key, *identity, generation)),
+            Ok(None) => Ok(self.without_servers_acls()),
+            Err(error) if error.is_outdated() => Ok(self.without_servers_acls()),
+            Err(ClusterError::Denied(denied)) => {
+                self.acl.cache.remove(&key);
+                Err(denied)
+            }
+            Err(error) => self.when_down(key, &error),
+        };
+        for id in waiting {
+            if self
+                .tasks
+                .get(id)
+                .is_some_and(|task| matches!(task.wait, Wait::Identity(it) if it == key))
+                && let Some((task, _)) = self.resume(id)
+            {
+                self.continue_with(task, verdict.clone());
+            }
+        }
+    }
+
+    /// A task with a cached token has waited long enough for its refresh.
+    pub(in crate::agent) fn on_lookup_timeout(&mut self, task: Box<Task>, key: Key) {
+        let verdict = self.when_down(key, &crate::agent::CallError::Silent.into());
+        self.continue_with(task, verdict);
+    }
+
+    fn continue_with(&mut self, mut task: Box<Task>, verdict: Result<Identity, Denied>) {
+        match verdict {
+            Ok(identity) => {
+                task.identity = Some(identity);
+                self.attempt(task);
+            }
+            Err(denied) => self.finish(task, Err(denied.into())),
+        }
+    }
+
+    fn fresh_until(&self) -> Instant {
+        self.now.plus_nanos(duration_nanos(self.acl.gate.settings.ttl))
+    }
+
+    fn remember(&mut self, key: Key, mut identity: Identity, generation: u64) -> Identity {
+        let own = self.acl.gate.policy().unwrap_or_default();
+        if identity.subject == Subject::Unchecked {
+            return Identity { default: own.max(identity.default), ..identity };
+        }
+        identity.default = if self.is_server() { own } else { own.max(identity.default) };
+        // A follower in the primary datacenter is about to have the token in its state.
+        if generation == self.acl.cache.generation
+            && (!self.is_server() || self.acl.gate.primary().is_some())
+        {
+            self.acl.cache.insert(key, identity.clone(), self.fresh_until());
+        }
+        identity
+    }
+
+    /// The server that was asked knows no tokens, so the strictest default policy that is known decides.
+    fn without_servers_acls(&self) -> Identity {
+        let default = self.acl.gate.policy().max(self.acl.servers_policy).unwrap_or_default();
+        Identity::without_rules(Subject::Token(ANONYMOUS), default)
+    }
+
+    /// The verdict on a token that could not be looked up.
+    fn when_down(&mut self, key: Key, error: &ClusterError) -> Result<Identity, Denied> {
+        if self.is_server() && self.acl.gate.has_global_tokens(&self.view.store) {
+            return Err(Denied::UnknownToken);
+        }
+        match (self.acl.gate.settings.down_policy, self.cached(&key)) {
+            (DownPolicy::ExtendCache | DownPolicy::AsyncCache, Some((identity, _))) => {
+                self.acl.cache.insert(key, identity.clone(), self.fresh_until());
+                Ok(identity)
+            }
+            (DownPolicy::Allow, _) => {
+                Ok(Identity::without_rules(Subject::Unchecked, DefaultPolicy::Allow))
+            }
+            _ => Err(Denied::Permission(format!(
+                "the token cannot be checked ({error}): see acl.down_policy and acl.tokens.agent_recovery"
+            ))),
+        }
+    }
+
+    /// The rights of this agent's recovery token, if `token` is that.
+    fn recovery(&self, token: &Secret) -> Option<Authorizer> {
+        let own = self.acl.gate.token(TokenKind::Recovery);
+        (!own.is_empty() && own.digest() == token.digest()).then(|| {
+            let node = &self.settings.context.node;
+            let rules = [
+                Rule::exact(Resource::Agent, node, Level::Write),
+                Rule::all(Resource::Node, Level::Read),
+            ];
+            let sets = vec![Arc::new(RuleSet::new("agent recovery".to_owned(), &rules))];
+            Identity { sets, ..Identity::without_rules(Subject::Recovery, DefaultPolicy::Deny) }
+                .into()
+        })
+    }
+
+    /// Answers a lookup of the driver or of another agent.
+    pub(in crate::agent) fn resolve(&mut self, task: Box<Task>, call: &ResolveCall) {
+        let token = if let Credential::Token(token) = &task.credential {
+            token.clone()
+        } else {
+            Secret::default()
+        };
+        let is_for_driver = matches!(task.origin, Origin::Driver);
+        let is_enforced = self.acl.gate.settings.is_enabled
+            || call.is_for_cluster && self.acl.servers_policy.is_some();
+        let (task, caller) = if !is_enforced {
+            (task, Authorizer::default())
+        } else if let Some(caller) =
+            self.recovery(&token).filter(|_| is_for_driver && !call.is_for_cluster)
+        {
+            (task, caller)
+        } else if !call.valid_in.is_empty() && self.acl.gate.primary().is_some() {
+            return self.finish(task, Err(ClusterError::NotPrimary));
+        } else {
+            let Some(found) = self.identify(task, &token) else { return };
+            found
+        };
+        if is_for_driver {
+            return self.finish(task, Ok(Content::Authorizer(Box::new(caller)).into()));
+        }
+        let identity = match caller.identity {
+            Some(identity) if !call.valid_in.is_empty() => {
+                let acls = self.view.store.acls();
+                match acls.token_by_secret(token.expose()).map(|row| &row.object) {
+                    Some(token) if token.is_local => {
+                        return self.finish(task, Err(Denied::UnknownToken.into()));
+                    }
+                    Some(token) => Some(acls.identity(token, &call.valid_in, identity.default)),
+                    // The leader has it, so this follower is about to.
+                    None => return self.retry(task),
+                }
+            }
+            identity => identity,
+        };
+        self.finish(task, Ok(RpcResponse::Identity(identity.map(Box::new)).into()));
+    }
+}

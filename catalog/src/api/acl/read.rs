@@ -1,0 +1,174 @@
+//! Reads of ACL objects, explanations of verdicts, and the copy for a secondary datacenter.
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use uuid::Uuid;
+
+use super::shape::{PolicyShape, RoleShape, Secrecy, TokenShape};
+use crate::acl::{
+    ANONYMOUS, Access, Authorizer, DefaultPolicy, Denied, Explanation, Kind, Object, Resource,
+    Right, Token,
+};
+use crate::api::{Body, Error, Format};
+use crate::entry;
+use crate::store::{AclRow, Acls, Store};
+
+/// How a policy or role is named.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Reference {
+    Id(Uuid),
+    Name(String),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum AclRead {
+    Token(Uuid),
+    OwnToken,
+    /// Those with a direct link to this policy, role and service.
+    Tokens {
+        policy: Option<Uuid>,
+        role: Option<Uuid>,
+        service: Option<String>,
+    },
+    Policy(Reference),
+    Policies,
+    Role(Reference),
+    /// Those that link to this policy.
+    Roles(Option<Uuid>),
+    /// Which rule decides a right of this token, or of the caller.
+    Explain {
+        accessor: Option<Uuid>,
+        resource: Resource,
+        access: Access,
+        name: String,
+    },
+    /// An encoded [`AclCopy`].
+    Copy {
+        since: u64,
+        with_tokens: bool,
+    },
+}
+
+/// What the primary datacenter has: the objects that have changed since an index, and the ids of all.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct AclCopy {
+    pub(crate) changed: Vec<Object>,
+    pub(crate) all: Vec<(Kind, Uuid)>,
+}
+
+impl AclRead {
+    pub(in crate::api) fn authorize(&self, caller: &Authorizer) -> Result<(), Denied> {
+        match self {
+            Self::OwnToken => caller.accessor().map(drop).ok_or(Denied::UnknownToken),
+            Self::Explain { accessor: None, .. } => Ok(()),
+            Self::Copy { with_tokens: true, .. } => caller.require(Resource::Acl.write("")),
+            _ => caller.require(Resource::Acl.read("")),
+        }
+    }
+
+    pub(in crate::api) fn answer(
+        &self,
+        store: &Store,
+        caller: &Authorizer,
+        format: Format<'_>,
+    ) -> Result<Body, Error> {
+        let acls = store.acls();
+        let is_valid = |row: &&AclRow<Token>| !row.object.has_expired(|| format.now);
+        let token = |id| acls.token(id).filter(is_valid).ok_or(Denied::UnknownToken);
+        Ok(match self {
+            Self::Token(id) => {
+                let may_see = caller.allows(Resource::Acl.write(""));
+                let secrecy = if may_see { Secrecy::Shown } else { Secrecy::Hidden };
+                format.json(&TokenShape::new(acls, token(*id)?, secrecy))
+            }
+            Self::OwnToken => {
+                let row = token(caller.accessor().unwrap_or_default())?;
+                format.json(&TokenShape::new(acls, row, Secrecy::Shown))
+            }
+            Self::Tokens { policy, role, service } => {
+                let is_linked = |row: &&AclRow<Token>| {
+                    let grants = &row.object.grants;
+                    policy.is_none_or(|id| grants.policies.contains(&id))
+                        && role.is_none_or(|id| grants.roles.contains(&id))
+                        && service.as_ref().is_none_or(|name| {
+                            grants.services.iter().any(|it| it.service_name == *name)
+                        })
+                };
+                let rows = acls.all_tokens().filter(is_valid).filter(is_linked);
+                format.json(
+                    &rows
+                        .map(|row| TokenShape::new(acls, row, Secrecy::Omitted))
+                        .collect::<Vec<_>>(),
+                )
+            }
+            Self::Policy(reference) => {
+                let row = match reference {
+                    Reference::Id(id) => acls.policies.get(*id),
+                    Reference::Name(name) => acls.policies.named(name),
+                };
+                format.json(&PolicyShape::new(row.ok_or(Denied::UnknownToken)?, false))
+            }
+            Self::Policies => format.json(
+                &acls.policies.all().map(|row| PolicyShape::new(row, true)).collect::<Vec<_>>(),
+            ),
+            Self::Role(reference) => {
+                let row = match reference {
+                    Reference::Id(id) => acls.roles.get(*id),
+                    Reference::Name(name) => acls.roles.named(name),
+                };
+                row.map_or(Body::Absent, |row| format.json(&RoleShape::new(acls, row)))
+            }
+            Self::Roles(policy) => {
+                let rows = acls.roles.all();
+                let rows = rows
+                    .filter(|row| policy.is_none_or(|id| row.object.grants.policies.contains(&id)));
+                format.json(&rows.map(|row| RoleShape::new(acls, row)).collect::<Vec<_>>())
+            }
+            Self::Explain { accessor, resource, access, name } => {
+                let other = accessor.map(token).transpose()?.map(|row| &row.object);
+                explain(acls, (caller, other), resource.right(*access, name), format)
+            }
+            Self::Copy { since, with_tokens } => copy(store, *since, *with_tokens),
+        })
+    }
+}
+
+fn explain(
+    acls: &Acls,
+    (caller, other): (&Authorizer, Option<&Token>),
+    right: Right<'_>,
+    format: Format<'_>,
+) -> Body {
+    let default = caller.identity.as_ref().map_or(DefaultPolicy::Allow, |it| it.default);
+    let other =
+        other.map(|token| Authorizer::from(acls.identity(token, format.datacenter, default)));
+    let subject = other.as_ref().unwrap_or(caller);
+    let Explanation { is_allowed, rule } = subject.explain(right);
+    format.json(&json!({
+        "AccessorID": subject.accessor().unwrap_or(ANONYMOUS), "Allowed": is_allowed, "DefaultPolicy": default,
+        "Rule": rule.map(|(rule, _)| rule.to_string()), "Origin": rule.map(|(_, origin)| origin),
+    }))
+}
+
+fn copy(store: &Store, since: u64, with_tokens: bool) -> Body {
+    // Restored rows keep their indexes.
+    let is_of_this_state =
+        (store.restored_at().unwrap_or(0)..=store.modify_index()).contains(&since);
+    let (acls, since, mut copy) =
+        (store.acls(), if is_of_this_state { since } else { 0 }, AclCopy::default());
+    for row in acls.policies.all() {
+        copy.all.push((Kind::Policy, row.object.id));
+        copy.changed.extend((row.modify_index > since).then(|| Object::Policy(row.object.clone())));
+    }
+    for row in acls.roles.all() {
+        copy.all.push((Kind::Role, row.object.id));
+        copy.changed.extend((row.modify_index > since).then(|| Object::Role(row.object.clone())));
+    }
+    for row in acls.all_tokens().filter(|row| with_tokens && !row.object.is_local) {
+        copy.all.push((Kind::Token, row.object.accessor));
+        copy.changed.extend((row.modify_index > since).then(|| Object::Token(row.object.clone())));
+    }
+    let mut bytes = Vec::new();
+    entry::encode(&copy, &mut bytes);
+    Body::Value(bytes.into())
+}

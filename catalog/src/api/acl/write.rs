@@ -1,0 +1,380 @@
+//! Writes of ACL objects: what makes one valid, and the log entry that each becomes.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+use uuid::Uuid;
+use uwasa_core::time::SECOND;
+
+use super::Reference;
+use super::shape::{PolicyShape, RoleShape, Secrecy, TokenShape};
+use crate::acl::{
+    Grants, HIDDEN, Kind, NodeIdentity, Object, Policy, Role, RuleError, Secret, ServiceIdentity,
+    Token, parse_rules,
+};
+use crate::api::{self, Format, Reply};
+use crate::entry::AclChange;
+use crate::store::{Acls, ApplyError};
+
+const POLICY_NAME_MAX: usize = 128;
+const NAME_MAX: usize = 256;
+/// How far ahead a token may expire.
+const TTL_MIN: u64 = 60 * SECOND;
+const TTL_MAX: u64 = 24 * 3_600 * SECOND;
+/// Ids below this one are kept for built-in objects.
+const RESERVED_BELOW: u128 = 256;
+
+/// A change of ACL objects to propose through Raft.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct AclWrite(pub(crate) Box<AclMutation>);
+
+/// Without an id, the leader creates an object and chooses one.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum AclMutation {
+    /// With the secret that the caller has chosen.
+    Bootstrap(Secret),
+    Policy {
+        id: Option<Uuid>,
+        policy: Policy,
+    },
+    Role {
+        id: Option<Uuid>,
+        name: String,
+        description: String,
+        links: Links,
+    },
+    Token {
+        id: Option<Uuid>,
+        draft: TokenDraft,
+    },
+    CloneToken {
+        id: Uuid,
+        description: String,
+    },
+    Delete(Kind, Uuid),
+}
+
+/// Grants as a request gives them.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub(crate) struct Links {
+    pub(crate) policies: Vec<Reference>,
+    pub(crate) roles: Vec<Reference>,
+    pub(crate) services: Vec<ServiceIdentity>,
+    pub(crate) nodes: Vec<NodeIdentity>,
+}
+
+/// A token as a request gives it. What is empty is chosen for a new token, and kept in an existing one.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub(crate) struct TokenDraft {
+    pub(crate) accessor: String,
+    pub(crate) secret: Secret,
+    pub(crate) description: String,
+    pub(crate) links: Links,
+    pub(crate) is_local: Option<bool>,
+    pub(crate) expires: Option<u64>,
+    pub(crate) ttl: Option<i64>,
+}
+
+/// Why a write is refused. No text has a secret in it.
+#[derive(Debug, Error)]
+enum Invalid {
+    #[error("Invalid {0:?}: no Name is set")]
+    NoName(Kind),
+    #[error("Invalid {0:?}: invalid Name {1:?}: use at most {2} letters, digits, '-' and '_'")]
+    Name(Kind, String, usize),
+    #[error(transparent)]
+    Rules(#[from] RuleError),
+    #[error("No such ACL {0} with ID {1:?}")]
+    LinkId(&'static str, String),
+    #[error("No such ACL {0} with name {1:?}")]
+    LinkName(&'static str, String),
+    #[error(
+        "{0} identity {1:?} has an invalid name: use lowercase letters, digits, '-' and '_', with a letter or digit at both ends"
+    )]
+    Identity(&'static str, String),
+    #[error("Node identity {0:?} needs a Datacenter")]
+    NoDatacenter(String),
+    #[error("Service identity {0:?} cannot specify a list of datacenters on a local token")]
+    LocalDatacenters(String),
+    #[error("Invalid Token: {0} is not a valid UUID")]
+    NotUuid(&'static str),
+    #[error("Invalid Token: {0} begins like those of the builtin objects, which are reserved")]
+    Reserved(&'static str),
+    #[error("Token Expiration TTL and Expiration Time cannot both be set")]
+    BothExpiries,
+    #[error("ExpirationTime must be from 1m0s to 24h0m0s in the future")]
+    Expiry,
+    #[error("Changing a token's ExpirationTime is not permitted")]
+    NewTtl,
+    #[error("Cannot find token {0}")]
+    NoToken(Uuid),
+    #[error("Deletion of the request's authorization token is not permitted")]
+    OwnToken,
+}
+
+/// Whether a policy or role may have this name.
+fn is_valid_name(name: &str) -> bool {
+    !name.is_empty()
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+}
+
+fn shown(name: &str) -> String {
+    uwasa_core::text::start(name, NAME_MAX).to_owned()
+}
+
+fn check_name(kind: Kind, name: &str, most: usize) -> Result<(), Invalid> {
+    match name {
+        "" => Err(Invalid::NoName(kind)),
+        _ if is_valid_name(name) && name.len() <= most => Ok(()),
+        _ => Err(Invalid::Name(kind, shown(name), most)),
+    }
+}
+
+fn check_identity(kind: &'static str, name: &str) -> Result<(), Invalid> {
+    let is_valid = is_valid_name(name)
+        && name.len() <= NAME_MAX
+        && name == name.to_ascii_lowercase()
+        && name == name.trim_matches(['-', '_']);
+    if is_valid { Ok(()) } else { Err(Invalid::Identity(kind, shown(name))) }
+}
+
+/// The ids of links, each once and in their order.
+fn resolve(
+    links: &[Reference],
+    kind: &'static str,
+    find: impl Fn(&Reference) -> Option<Uuid>,
+) -> Result<Vec<Uuid>, Invalid> {
+    let (mut ids, mut seen) = (Vec::new(), BTreeSet::new());
+    for link in links {
+        let id = find(link).ok_or_else(|| match link {
+            Reference::Id(id) => Invalid::LinkId(kind, id.to_string()),
+            Reference::Name(name) => Invalid::LinkName(kind, shown(name)),
+        })?;
+        ids.extend(seen.insert(id).then_some(id));
+    }
+    Ok(ids)
+}
+
+impl Links {
+    fn grants(&self, acls: &Acls, is_local: bool) -> Result<Grants, Invalid> {
+        for ServiceIdentity { service_name, datacenters } in &self.services {
+            check_identity("Service", service_name)?;
+            if is_local && !datacenters.is_empty() {
+                return Err(Invalid::LocalDatacenters(service_name.clone()));
+            }
+        }
+        for NodeIdentity { node_name, datacenter } in &self.nodes {
+            check_identity("Node", node_name)?;
+            if datacenter.is_empty() {
+                return Err(Invalid::NoDatacenter(node_name.clone()));
+            }
+        }
+        let policy = |link: &Reference| match link {
+            Reference::Id(id) => acls.policies.get(*id).map(|row| row.object.id),
+            Reference::Name(name) => acls.policies.named(name).map(|row| row.object.id),
+        };
+        let role = |link: &Reference| match link {
+            Reference::Id(id) => acls.roles.get(*id).map(|row| row.object.id),
+            Reference::Name(name) => acls.roles.named(name).map(|row| row.object.id),
+        };
+        Ok(Grants {
+            policies: resolve(&self.policies, "policy", policy)?,
+            roles: resolve(&self.roles, "role", role)?,
+            services: BTreeSet::from_iter(self.services.clone()).into_iter().collect(),
+            nodes: BTreeSet::from_iter(self.nodes.clone()).into_iter().collect(),
+        })
+    }
+}
+
+/// The id that the caller has chosen, or a new one.
+fn chosen(
+    field: &'static str,
+    text: &str,
+    new_id: &mut dyn FnMut() -> Uuid,
+) -> Result<Uuid, Invalid> {
+    if text.is_empty() {
+        return Ok(new_id());
+    }
+    let id =
+        Uuid::try_parse(text).ok().filter(|_| text.len() == 36).ok_or(Invalid::NotUuid(field))?;
+    if id.as_u128() < RESERVED_BELOW { Err(Invalid::Reserved(field)) } else { Ok(id) }
+}
+
+/// A chosen secret keeps its spelling.
+fn secret(given: &Secret, new_id: &mut dyn FnMut() -> Uuid) -> Result<Secret, Invalid> {
+    let id = chosen("SecretID", given.expose(), new_id)?;
+    Ok(given.or(&id.to_string().into()).clone())
+}
+
+impl TokenDraft {
+    fn create(
+        &self,
+        acls: &Acls,
+        now: u64,
+        new_id: &mut dyn FnMut() -> Uuid,
+    ) -> Result<Token, Invalid> {
+        let expires = match (self.expires, self.ttl) {
+            (Some(_), Some(_)) => return Err(Invalid::BothExpiries),
+            (at, ttl) => at.or(ttl.map(|ttl| now.saturating_add_signed(ttl))),
+        };
+        if expires.is_some_and(|at| !(TTL_MIN..=TTL_MAX).contains(&at.saturating_sub(now))) {
+            return Err(Invalid::Expiry);
+        }
+        let is_local = self.is_local == Some(true);
+        Ok(Token {
+            accessor: chosen("AccessorID", &self.accessor, new_id)?,
+            secret: secret(&self.secret, new_id)?,
+            description: self.description.clone(),
+            grants: self.links.grants(acls, is_local)?,
+            is_local,
+            created: now,
+            expires,
+        })
+    }
+
+    /// The state store refuses a change of what is fixed.
+    fn update(&self, acls: &Acls, old: &Token) -> Result<Token, Invalid> {
+        if self.ttl.is_some() {
+            return Err(Invalid::NewTtl);
+        }
+        let secret =
+            if self.secret.expose() == HIDDEN { &old.secret } else { self.secret.or(&old.secret) };
+        Ok(Token {
+            secret: secret.clone(),
+            description: self.description.clone(),
+            grants: self.links.grants(acls, old.is_local)?,
+            is_local: self.is_local.unwrap_or(old.is_local),
+            expires: self.expires.or(old.expires),
+            ..old.clone()
+        })
+    }
+}
+
+impl AclWrite {
+    pub(crate) fn is_bootstrap(&self) -> bool {
+        matches!(*self.0, AclMutation::Bootstrap(_))
+    }
+
+    /// Whether it concerns a local token. Everything else is written in the primary datacenter.
+    pub(crate) fn is_local(&self, acls: &Acls) -> bool {
+        match &*self.0 {
+            AclMutation::Token { id: None, draft } => draft.is_local == Some(true),
+            AclMutation::Token { id: Some(id), .. }
+            | AclMutation::CloneToken { id, .. }
+            | AclMutation::Delete(Kind::Token, id) => {
+                acls.token(*id).is_some_and(|row| row.object.is_local)
+            }
+            _ => false,
+        }
+    }
+
+    /// Prepares the log entry on the leader. `caller` is the accessor of the request's token.
+    pub(crate) fn prepare(
+        &self,
+        acls: &Acls,
+        (caller, now): (Option<Uuid>, u64),
+        new_id: &mut dyn FnMut() -> Uuid,
+    ) -> Result<AclChange, api::Error> {
+        self.change(acls, (caller, now), new_id).map_err(|why| api::Error::Invalid(why.to_string()))
+    }
+
+    fn change(
+        &self,
+        acls: &Acls,
+        (caller, now): (Option<Uuid>, u64),
+        new_id: &mut dyn FnMut() -> Uuid,
+    ) -> Result<AclChange, Invalid> {
+        let put = |id: &Option<Uuid>, object| {
+            if id.is_some() { AclChange::Update(object) } else { AclChange::Create(object) }
+        };
+        let stored = |id: Uuid| {
+            let token = acls.token(id).map(|row| &row.object);
+            token.filter(|token| !token.has_expired(|| now)).ok_or(Invalid::NoToken(id))
+        };
+        Ok(match &*self.0 {
+            AclMutation::Bootstrap(given) => {
+                let (secret, description) =
+                    (secret(given, new_id)?, "Bootstrap Token (Global Management)");
+                AclChange::Bootstrap(Token::management(new_id(), secret, description, now), 0)
+            }
+            AclMutation::Policy { id, policy } => {
+                check_name(Kind::Policy, &policy.name, POLICY_NAME_MAX)?;
+                parse_rules(&policy.rules)?;
+                put(id, Object::Policy(Policy { id: id.unwrap_or_else(new_id), ..policy.clone() }))
+            }
+            AclMutation::Role { id, name, description, links } => {
+                check_name(Kind::Role, name, NAME_MAX)?;
+                let grants = Grants { roles: Vec::new(), ..links.grants(acls, false)? };
+                let (name, description) = (name.clone(), description.clone());
+                put(
+                    id,
+                    Object::Role(Role { id: id.unwrap_or_else(new_id), name, description, grants }),
+                )
+            }
+            AclMutation::Token { id: None, draft } => {
+                AclChange::Create(Object::Token(draft.create(acls, now, new_id)?))
+            }
+            AclMutation::Token { id: Some(id), draft } => {
+                AclChange::Update(Object::Token(draft.update(acls, stored(*id)?)?))
+            }
+            AclMutation::CloneToken { id, description } => {
+                let mut token = Token { created: now, ..stored(*id)?.clone() };
+                (token.accessor, token.secret) = (new_id(), new_id().to_string().into());
+                if !description.is_empty() {
+                    token.description.clone_from(description);
+                }
+                AclChange::Create(Object::Token(token))
+            }
+            AclMutation::Delete(Kind::Token, id) if caller == Some(*id) => {
+                return Err(Invalid::OwnToken);
+            }
+            AclMutation::Delete(kind, id) => AclChange::Delete(*kind, *id),
+        })
+    }
+}
+
+/// The object that the reply to a write shows; `None` for a deletion.
+pub(crate) struct AclReply(Option<(Kind, Uuid)>);
+
+impl AclReply {
+    pub(crate) const fn of(change: &AclChange) -> Self {
+        Self(match change {
+            AclChange::Create(object) | AclChange::Update(object) => Some(object.key()),
+            AclChange::Bootstrap(token, _) => Some((Kind::Token, token.accessor)),
+            AclChange::Delete(..) | AclChange::Initialize(_) | AclChange::Replace(..) => None,
+        })
+    }
+
+    /// `acls` are the tables after the entry.
+    pub(crate) fn reply(
+        self,
+        applied: Result<bool, ApplyError>,
+        acls: &Acls,
+        format: Format<'_>,
+    ) -> Reply {
+        if let Err(error) = applied {
+            return error
+                .denied()
+                .map_or_else(|| api::Error::Invalid(error.to_string()), Into::into)
+                .into();
+        }
+        let body = match self.0 {
+            None => Some(format.json(&true)),
+            Some((Kind::Policy, id)) => {
+                acls.policies.get(id).map(|row| format.json(&PolicyShape::new(row, false)))
+            }
+            Some((Kind::Role, id)) => {
+                acls.roles.get(id).map(|row| format.json(&RoleShape::new(acls, row)))
+            }
+            Some((Kind::Token, id)) => {
+                acls.token(id).map(|row| format.json(&TokenShape::new(acls, row, Secrecy::Shown)))
+            }
+        };
+        body.ok_or_else(|| {
+            api::Error::Failed("it was written, and another request has deleted it".to_owned())
+        })
+        .into()
+    }
+}

@@ -1,0 +1,65 @@
+//! Log entries that change ACL objects, and the caller that an entry is judged for.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::acl::{Authorizer, DefaultPolicy, Identity, Kind, Object, Subject, Token};
+
+/// The first byte of a log entry that holds an [`AclCommand`].
+pub(crate) const ACL_TAG: u8 = 0xf4;
+
+/// The caller of a change. Entries before it in the log may have revoked its token, or changed the rows that it touches, so
+/// every server judges the change again when it applies it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum Guard {
+    /// A token in the state store: its accessor, the datacenter, and the leader's default policy.
+    Stored(Uuid, String, DefaultPolicy),
+    /// A token that only the primary datacenter knows.
+    Fetched(Identity),
+}
+
+impl Guard {
+    /// `None` if the caller may do everything.
+    pub(crate) fn of(authorizer: &Authorizer, datacenter: &str) -> Option<Self> {
+        let identity = authorizer.identity.as_ref()?;
+        Some(match identity.subject {
+            Subject::Token(accessor) if authorizer.is_stored => {
+                Self::Stored(accessor, datacenter.to_owned(), identity.default)
+            }
+            _ => Self::Fetched(identity.clone()),
+        })
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum AclChange {
+    Create(Object),
+    Update(Object),
+    Delete(Kind, Uuid),
+    /// Creates the first management token, or another one if this is the index of the last bootstrap.
+    Bootstrap(Token, u64),
+    /// Creates the token of `initial_management`, unless its secret is in use.
+    Initialize(Token),
+    /// Removes and writes objects unchecked: for expiry and replication.
+    Replace(Vec<(Kind, Uuid)>, Vec<Object>),
+}
+
+/// A change of ACL objects. It may be proposed only when every server knows such entries.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AclCommand {
+    pub(crate) change: AclChange,
+    pub(crate) guard: Option<Guard>,
+}
+
+impl AclCommand {
+    /// Encodes the log entry, proposed at cluster time `at`.
+    pub(crate) fn encode(&self, at: u64) -> Vec<u8> {
+        let mut bytes = vec![ACL_TAG];
+        super::encode(&(at, self), &mut bytes);
+        bytes
+    }
+
+    pub(crate) fn decode(entry: &[u8]) -> Option<(u64, Self)> {
+        super::decode(entry.strip_prefix(&[ACL_TAG])?).ok()
+    }
+}

@@ -1,0 +1,252 @@
+//! `/v1/acl/` and `/v1/agent/token/`.
+
+use uuid::Uuid;
+
+use super::body::{default_tenancy, unsupported};
+use super::{AgentRequest, Ask, Outcome, Response, TokenKind};
+use crate::acl::{
+    Access, HIDDEN, Kind, NodeIdentity, Policy, Resource, ServiceIdentity, parse_time,
+};
+use crate::api::{AclMutation, AclRead, AclWrite, Links, Operation, Query, Reference, TokenDraft};
+use crate::fields::Fields;
+
+const NO_AUTH_METHODS: &str = "there are no auth methods; create tokens with PUT /v1/acl/token";
+const NO_LEGACY: &str = "there are no legacy tokens; link a policy to the token";
+
+fn bad(text: impl std::fmt::Display) -> Response {
+    Response::text(400, format!("Bad request: {text}"))
+}
+
+/// The text is not quoted, because a secret in the place of an accessor is a common mistake.
+fn id(what: &str, text: &str) -> Result<Uuid, Response> {
+    let id = Uuid::try_parse(text).ok().filter(|_| text.len() == 36);
+    id.ok_or_else(|| bad(format_args!("{what} must be a UUID of 36 characters")))
+}
+
+impl Ask<'_> {
+    fn read_acl(&self, read: AclRead) -> Outcome {
+        self.read(Query::Acl(Box::new(read)))
+    }
+
+    fn write_acl(&self, mutation: AclMutation) -> Outcome {
+        self.request(Operation::Acl(AclWrite(Box::new(mutation))))
+    }
+
+    fn id_param(&self, name: &str) -> Result<Option<Uuid>, Response> {
+        self.given(name).map(|text| id(&format!("?{name}"), &text)).transpose()
+    }
+
+    /// Reads an object, which may have been read from the API before.
+    fn object<T>(&self, read: impl FnOnce(&mut Fields) -> T) -> Result<T, Response> {
+        self.fields(true, |fields| {
+            for shown in ["hash", "create_index", "modify_index", "create_time"] {
+                fields.take(shown);
+            }
+            default_tenancy(fields);
+            read(fields)
+        })
+    }
+
+    /// The id of the object to update; `None` for a new one. `given` is the id in the body.
+    fn target(&self, kind: Kind, given: &str) -> Result<Option<Uuid>, Response> {
+        match (self.name().as_str(), given) {
+            ("", "") => Ok(None),
+            ("", _) if kind == Kind::Token => Ok(None),
+            ("", _) => Err(bad(format_args!("Cannot specify the ID when creating a new {kind:?}"))),
+            (path, given) if given.is_empty() || given.eq_ignore_ascii_case(path) => {
+                id("The ID", path).map(Some)
+            }
+            _ => Err(bad(format_args!("{kind:?} ID in URL and payload do not match"))),
+        }
+    }
+}
+
+fn references(fields: &mut Fields, name: &str) -> Vec<Reference> {
+    fields.inners(name, |link| {
+        let (id, name) = (link.text_or_empty("id"), link.text_or_empty("name"));
+        if id.is_empty() {
+            return Reference::Name(name);
+        }
+        Reference::Id(id.parse().unwrap_or_else(|_| {
+            link.wrong("ID", "is not a UUID: use Name for a name");
+            Uuid::nil()
+        }))
+    })
+}
+
+fn links(fields: &mut Fields) -> Links {
+    unsupported(fields, "TemplatedPolicies", "use ServiceIdentities, NodeIdentities or a policy");
+    Links {
+        policies: references(fields, "policies"),
+        roles: Vec::new(),
+        services: fields.inners("service_identities", |it| ServiceIdentity {
+            service_name: it.text_or_empty("service_name"),
+            datacenters: it.texts("datacenters"),
+        }),
+        nodes: fields.inners("node_identities", |it| NodeIdentity {
+            node_name: it.text_or_empty("node_name"),
+            datacenter: it.text_or_empty("datacenter"),
+        }),
+    }
+}
+
+fn draft(fields: &mut Fields) -> TokenDraft {
+    for (name, remedy) in
+        [("Rules", NO_LEGACY), ("Legacy", NO_LEGACY), ("AuthMethod", NO_AUTH_METHODS)]
+    {
+        unsupported(fields, name, remedy);
+    }
+    let expires = fields.text("expiration_time").and_then(|text| {
+        let time = parse_time(&text);
+        if time.is_none() {
+            fields.wrong("ExpirationTime", "is not a time as in 2030-01-31T12:00:00Z");
+        }
+        time
+    });
+    TokenDraft {
+        accessor: fields.text_or_empty("accessor_id"),
+        secret: fields.text_or_empty("secret_id").into(),
+        description: fields.text_or_empty("description"),
+        links: Links { roles: references(fields, "roles"), ..links(fields) },
+        is_local: fields.boolean("local"),
+        expires: expires.filter(|time| *time > 0),
+        ttl: fields.duration("expiration_ttl").filter(|ttl| *ttl != 0),
+    }
+}
+
+pub(super) fn bootstrap(ask: &mut Ask<'_>) -> Outcome {
+    let read = |fields: &mut Fields| fields.text_or_empty("bootstrap_secret");
+    let secret =
+        if ask.body.trim_ascii().is_empty() { String::new() } else { ask.fields(true, read)? };
+    ask.write_acl(AclMutation::Bootstrap(secret.into()))
+}
+
+pub(super) fn token(ask: &mut Ask<'_>) -> Outcome {
+    let name = ask.name();
+    if ask.params.has("expanded") {
+        return Err(bad("?expanded is not supported: read the policies and roles of the token"));
+    }
+    match (ask.method, name.strip_suffix("/clone")) {
+        ("PUT", Some(source)) => {
+            let description = if ask.body.trim_ascii().is_empty() {
+                String::new()
+            } else {
+                ask.object(draft)?.description
+            };
+            ask.write_acl(AclMutation::CloneToken {
+                id: id("The AccessorID", source)?,
+                description,
+            })
+        }
+        ("PUT", None) => {
+            let draft = ask.object(draft)?;
+            ask.write_acl(AclMutation::Token {
+                id: ask.target(Kind::Token, &draft.accessor)?,
+                draft,
+            })
+        }
+        ("GET", _) if name == "self" => ask.read_acl(AclRead::OwnToken),
+        ("GET", _) => ask.read_acl(AclRead::Token(id("The AccessorID", &name)?)),
+        _ => ask.write_acl(AclMutation::Delete(Kind::Token, id("The AccessorID", &name)?)),
+    }
+}
+
+pub(super) fn tokens(ask: &mut Ask<'_>) -> Outcome {
+    if ask.given("authmethod").is_some() {
+        return Err(bad(NO_AUTH_METHODS));
+    }
+    let (policy, role) = (ask.id_param("policy")?, ask.id_param("role")?);
+    ask.read_acl(AclRead::Tokens { policy, role, service: ask.given("servicename") })
+}
+
+pub(super) fn policy(ask: &mut Ask<'_>) -> Outcome {
+    match ask.method {
+        "GET" => ask.read_acl(AclRead::Policy(Reference::Id(id("The ID", &ask.name())?))),
+        "PUT" => {
+            let (given, policy) = ask.object(|fields| {
+                let [given, name, description, rules] =
+                    ["id", "name", "description", "rules"].map(|name| fields.text_or_empty(name));
+                let datacenters = fields.texts("datacenters");
+                (given, Policy { name, description, rules, datacenters, ..Policy::default() })
+            })?;
+            ask.write_acl(AclMutation::Policy { id: ask.target(Kind::Policy, &given)?, policy })
+        }
+        _ => ask.write_acl(AclMutation::Delete(Kind::Policy, id("The ID", &ask.name())?)),
+    }
+}
+
+pub(super) fn policy_by_name(ask: &mut Ask<'_>) -> Outcome {
+    ask.read_acl(AclRead::Policy(Reference::Name(ask.name_or("Missing policy Name")?)))
+}
+
+pub(super) fn policies(ask: &mut Ask<'_>) -> Outcome {
+    ask.read_acl(AclRead::Policies)
+}
+
+pub(super) fn role(ask: &mut Ask<'_>) -> Outcome {
+    match ask.method {
+        "GET" => ask.read_acl(AclRead::Role(Reference::Id(id("The ID", &ask.name())?))),
+        "PUT" => {
+            let ([given, name, description], links) = ask.object(|fields| {
+                (
+                    ["id", "name", "description"].map(|name| fields.text_or_empty(name)),
+                    links(fields),
+                )
+            })?;
+            ask.write_acl(AclMutation::Role {
+                id: ask.target(Kind::Role, &given)?,
+                name,
+                description,
+                links,
+            })
+        }
+        _ => ask.write_acl(AclMutation::Delete(Kind::Role, id("The ID", &ask.name())?)),
+    }
+}
+
+pub(super) fn role_by_name(ask: &mut Ask<'_>) -> Outcome {
+    ask.read_acl(AclRead::Role(Reference::Name(ask.name_or("Missing role Name")?)))
+}
+
+pub(super) fn roles(ask: &mut Ask<'_>) -> Outcome {
+    ask.read_acl(AclRead::Roles(ask.id_param("policy")?))
+}
+
+pub(super) fn explain(ask: &mut Ask<'_>) -> Outcome {
+    let [resource, access, name] =
+        ["resource", "access", "name"].map(|it| ask.given(it).unwrap_or_default());
+    let kinds = || Resource::ALL.map(|(_, name)| name).join(", ");
+    let resource = Resource::named(&resource)
+        .ok_or_else(|| bad(format_args!("{resource:?} is no resource: use one of {}", kinds())))?;
+    let access = Access::named(&access)
+        .ok_or_else(|| bad(format_args!("{access:?} is no access: use read, list or write")))?;
+    ask.read_acl(AclRead::Explain { accessor: ask.id_param("accessor")?, resource, access, name })
+}
+
+pub(super) fn set_agent_token(ask: &mut Ask<'_>) -> Outcome {
+    let token = ask.fields(true, |fields| fields.text_or_empty("token"))?;
+    let name = ask.name();
+    let kind = TokenKind::named(&name)
+        .ok_or_else(|| Response::text(404, format!("Token {name:?} is unknown")))?;
+    if token == HIDDEN {
+        return Err(bad(format_args!(
+            "{HIDDEN} is not a token: read the secret with acl = \"write\""
+        )));
+    }
+    ask.agent(AgentRequest::SetToken(kind, token.into()))
+}
+
+/// The rest of `/v1/acl/`, which is refused by name.
+pub(super) fn other(ask: &mut Ask<'_>) -> Outcome {
+    Err(match ask.name().split('/').next().unwrap_or_default() {
+        "create" | "update" | "destroy" | "info" | "clone" | "list" | "rules" => Response::text(
+            410,
+            "Legacy ACL tokens are not supported: use /v1/acl/token and /v1/acl/policy",
+        ),
+        "login" | "logout" | "auth-method" | "auth-methods" | "binding-rule" | "binding-rules"
+        | "oidc" => {
+            Response::text(501, format!("ACL auth methods are not supported: {NO_AUTH_METHODS}"))
+        }
+        _ => Response::empty(404),
+    })
+}

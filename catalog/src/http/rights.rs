@@ -1,0 +1,69 @@
+//! The right that each endpoint of an agent needs. The match has no wildcard, so an endpoint cannot be declared without one.
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use super::AgentRequest;
+use crate::acl::{Authorizer, Denied, Resource, Right};
+
+/// What an [`AgentRequest`] needs.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Need<'a> {
+    /// Nothing here: it is public, or the servers judge it.
+    Nothing,
+    /// A known token. The endpoint judges each row that it shows.
+    Rows,
+    /// A right to this agent.
+    Own(Right<'a>),
+    /// A right, if this agent has ACLs on.
+    Local(Right<'a>),
+    /// A right, if this agent or its servers have ACLs on.
+    Cluster(Right<'a>),
+}
+
+impl Need<'_> {
+    /// Judges a caller.
+    ///
+    /// # Errors
+    /// It lacks the right.
+    pub fn check(self, caller: &Authorizer) -> Result<(), Denied> {
+        match self {
+            Self::Nothing | Self::Rows => Ok(()),
+            Self::Own(right) => caller.require_own(right),
+            Self::Local(right) | Self::Cluster(right) => caller.require(right),
+        }
+    }
+}
+
+impl AgentRequest {
+    /// What it needs at the agent of `node`.
+    #[must_use]
+    pub fn need<'a>(&'a self, node: &'a str) -> Need<'a> {
+        match self {
+            Self::Ui
+            | Self::Datacenters
+            | Self::WanCoordinates
+            | Self::Save { .. }
+            | Self::In(..) => Need::Nothing,
+            Self::Service { .. } | Self::Members { .. } | Self::Events { .. } => Need::Rows,
+            Self::Describe | Self::Monitor { .. } | Self::Metrics { .. } | Self::Why { .. } => {
+                Need::Own(Resource::Agent.read(node))
+            }
+            Self::Join { .. }
+            | Self::Leave
+            | Self::LeaveWan
+            | Self::Reload
+            | Self::SetToken(..) => Need::Own(Resource::Agent.write(node)),
+            Self::Host => Need::Local(Resource::Operator.read("")),
+            Self::ForceLeave { .. } | Self::ForceLeaveWan { .. } => {
+                Need::Local(Resource::Operator.write(""))
+            }
+            Self::AclReport => Need::Local(Resource::Acl.read("")),
+            Self::Fire(event) => Need::Cluster(Resource::Event.write(&event.name)),
+            Self::ListKeys | Self::ListLocalKeys => Need::Cluster(Resource::Keyring.read("")),
+            Self::InstallKey(_) | Self::UseKey(_) | Self::RemoveKey(_) => {
+                Need::Cluster(Resource::Keyring.write(""))
+            }
+            Self::Restore(_) => Need::Cluster(Resource::Acl.write("")),
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! ACLs on the local state: who may change a service or check, and with which token it reaches the catalog.
+#![deny(clippy::wildcard_enum_match_arm, reason = "a new operation must name its right")]
+
+use super::definition::CheckKind;
+use super::{CheckSpec, Item, Local, Operation, Source};
+use crate::acl::Resource::{Node, Service};
+use crate::acl::{Authorizer, Denied, Secret};
+use crate::entry::{Change, Check, Deregistration, Registration, folded};
+
+/// The caller of a request about the local state.
+#[derive(Clone, Default, Debug)]
+pub struct Caller {
+    pub(super) authorizer: Authorizer,
+    /// What it registers is synced with this token; if it is empty, with the agent's default token.
+    pub(super) token: Secret,
+}
+
+impl Caller {
+    /// The holder of `token`, with its rights.
+    #[must_use]
+    pub fn new(authorizer: Authorizer, token: Secret) -> Self {
+        Self { authorizer, token }
+    }
+}
+
+/// The service or the first check of a change.
+pub(crate) fn item_of(change: &Change) -> Option<Item> {
+    if let Change::Register(Registration { service, checks, .. }) = change {
+        let service = service.as_ref().map(|it| Item::Service(it.id.clone()));
+        return service.or_else(|| checks.first().map(|it| Item::Check(it.id.clone())));
+    }
+    let Change::Deregister(Deregistration { service_id, check_id, .. }) = change else {
+        return None;
+    };
+    service_id.clone().map(Item::Service).or_else(|| check_id.clone().map(Item::Check))
+}
+
+impl Local {
+    /// Runs the handler of a request for its caller.
+    pub fn as_caller<T>(&mut self, caller: Caller, call: impl FnOnce(&mut Self) -> T) -> T {
+        self.caller = caller;
+        let result = call(self);
+        self.caller = Caller::default();
+        result
+    }
+
+    /// The rights of the current caller.
+    pub(crate) const fn authorizer(&self) -> &Authorizer {
+        &self.caller.authorizer
+    }
+
+    /// Whether the current caller may read a check: by its service, or else by the node.
+    pub(crate) fn shows_check(&self, check: &Check) -> bool {
+        let right = self
+            .service(&check.service_id)
+            .map_or(Node.read(&self.node), |it| Service.read(&it.name));
+        self.authorizer().allows(right)
+    }
+
+    /// The service with this id, or the node for the empty id. If there is no such service, nothing changes.
+    fn write_owner(&self, id: &str, caller: &Authorizer) -> Result<(), Denied> {
+        match self.service(id) {
+            _ if id.is_empty() => caller.require_own(Node.write(&self.node)),
+            Some(service) => caller.require_stored(Service.write(&service.name)),
+            None => Ok(()),
+        }
+    }
+
+    /// The check with this id, if there is one.
+    pub(crate) fn write_check(&self, id: &str, caller: &Authorizer) -> Result<(), Denied> {
+        self.checks.get(id).map_or(Ok(()), |own| self.write_owner(&own.check.service_id, caller))
+    }
+
+    /// An alias copies the output of checks on another node, which the agent reads with its own token.
+    fn write_spec(&self, spec: &CheckSpec, caller: &Authorizer) -> Result<(), Denied> {
+        if let CheckKind::Alias { node, service } = &spec.definition.way
+            && !node.is_empty()
+            && folded(node) != folded(&self.node)
+        {
+            caller.require(Node.read(node))?;
+            [service]
+                .into_iter()
+                .filter(|it| !it.is_empty())
+                .try_for_each(|it| caller.require(Service.read(it)))?;
+        }
+        self.write_check(&spec.definition.id, caller)
+    }
+
+    pub(super) fn authorize(
+        &self,
+        operation: &Operation,
+        caller: &Authorizer,
+    ) -> Result<(), Denied> {
+        match operation {
+            Operation::RegisterService { spec, .. } => {
+                caller.require(Service.write(&spec.service.name))?;
+                self.write_owner(&spec.service.id, caller)?;
+                spec.checks.iter().try_for_each(|check| self.write_spec(check, caller))
+            }
+            Operation::DeregisterService(id) => self.write_owner(id, caller),
+            Operation::RegisterCheck(spec) => {
+                self.write_owner(&spec.definition.service_id, caller)?;
+                self.write_spec(spec, caller)
+            }
+            Operation::DeregisterCheck(id) => self.write_check(id, caller),
+            Operation::Maintenance { service, .. } => {
+                self.write_owner(service.as_deref().unwrap_or_default(), caller)
+            }
+        }
+    }
+
+    /// The token with which an item was registered, also if it has been removed since; and where it was defined.
+    pub(crate) fn token_of(&self, item: &Item) -> (Secret, Source) {
+        let of_service =
+            |id: &str| self.services.get(id).map(|own| (&own.options.token, own.source));
+        let found = match item {
+            Item::Service(id) => of_service(id),
+            Item::Check(id) => self.checks.get(id).map(|own| {
+                let inherited =
+                    of_service(&own.check.service_id).filter(|_| own.spec.options.token.is_empty());
+                inherited.unwrap_or((&own.spec.options.token, own.source))
+            }),
+        };
+        let removed = || self.removed.as_ref()?.get(item).cloned();
+        found
+            .map(|(token, source)| (token.clone(), source))
+            .or_else(removed)
+            .unwrap_or((Secret::default(), Source::Request))
+    }
+
+    /// ACLs may hide this node's rows from its agent. From now on a removal is sent even if no row is seen.
+    pub(crate) fn expect_hidden_rows(&mut self) {
+        self.removed.get_or_insert_default();
+    }
+
+    /// To be called before an item is removed.
+    pub(super) fn note_removal(&mut self, item: Item) {
+        let token = self.token_of(&item);
+        self.removed
+            .iter_mut()
+            .for_each(|removed| drop(removed.insert(item.clone(), token.clone())));
+    }
+
+    /// The servers have taken or refused the removal of an item.
+    pub(crate) fn end_removal(&mut self, item: &Item) {
+        if let Some(removed) = self.removed.as_mut().filter(|_| !self.unsynced.contains(item)) {
+            removed.remove(item);
+        }
+    }
+
+    pub(super) fn is_removed(&self, item: &Item) -> bool {
+        self.removed.as_ref().is_some_and(|removed| removed.contains_key(item))
+    }
+}

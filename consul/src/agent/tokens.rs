@@ -1,0 +1,152 @@
+//! The ACL files of the data directory: the tokens that were set through the API, and the bootstrap reset.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use uwasa_agent::file::{ReadError, read_text, write_atomically};
+use uwasa_agent::go::errors::os_text;
+use uwasa_catalog::acl::Secret;
+use uwasa_catalog::agent::{AgentTokens, Input, RequestId};
+use uwasa_catalog::http::TokenKind;
+
+use super::Agent;
+use crate::config::Config;
+use crate::driver::Driver;
+
+/// A JSON object from the kind of token to its secret, as Consul writes it.
+const TOKENS_FILE: &str = "acl-tokens.json";
+const RESET_FILE: &str = "acl-bootstrap-reset";
+const MODE: u32 = 0o600;
+
+/// Why the file of tokens cannot be used. No message quotes its content.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TokensError {
+    #[error("cannot read {}: {why}: restore the file, or delete it and set the tokens again", path.display())]
+    Read { path: PathBuf, why: String },
+    #[error("the token cannot be saved and was not set: {}: {}", path.display(), os_text(error))]
+    Write { path: PathBuf, error: io::Error },
+}
+
+/// The tokens of an agent. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Tokens(Arc<Mutex<State>>);
+
+struct State {
+    configured: AgentTokens,
+    /// Set through the API. They win; an empty one hides the configured token until the next reload.
+    set: AgentTokens,
+    /// `None` without `enable_token_persistence`.
+    file: Option<PathBuf>,
+}
+
+/// The text of a file; `None` if it does not exist.
+fn read(path: &Path) -> io::Result<Option<String>> {
+    match read_text(path) {
+        Ok(text) => Ok(Some(text)),
+        Err(ReadError::Open(error)) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(ReadError::Open(error) | ReadError::Read(error)) => Err(error),
+    }
+}
+
+fn load(path: &Path) -> Result<AgentTokens, TokensError> {
+    let refused = |why| TokensError::Read { path: path.to_owned(), why };
+    let Some(text) = read(path).map_err(|error| refused(os_text(&error)))? else {
+        return Ok(AgentTokens::new());
+    };
+    let named: BTreeMap<String, Secret> = serde_json::from_str(&text).map_err(|error| {
+        refused(format!("it is not a JSON object of strings (line {})", error.line()))
+    })?;
+    let known = |(name, token): (String, Secret)| {
+        Ok((
+            TokenKind::named(&name)
+                .ok_or_else(|| refused("it has an unknown kind of token".to_owned()))?,
+            token,
+        ))
+    };
+    named.into_iter().filter(|(_, token)| !token.is_empty()).map(known).collect()
+}
+
+impl State {
+    fn current(&self) -> AgentTokens {
+        self.configured.clone().into_iter().chain(self.set.clone()).collect()
+    }
+}
+
+impl Tokens {
+    /// # Errors
+    /// The file of tokens cannot be read.
+    pub(crate) fn open(config: &Config) -> Result<Self, TokensError> {
+        let is_kept =
+            config.has_acls() && config.acl.persists_tokens && !config.data_dir.is_empty();
+        let file = is_kept.then(|| Path::new(&config.data_dir).join(TOKENS_FILE));
+        let set = file.as_deref().map(load).transpose()?.unwrap_or_default();
+        let configured = config.acl.settings.tokens.clone();
+        for (kind, _) in
+            set.iter().filter(|(kind, token)| configured.get(kind).is_some_and(|it| it != *token))
+        {
+            tracing::warn!(target: "agent", "the {} token of {TOKENS_FILE} overrides that of the configuration", kind.name());
+        }
+        Ok(Self(Arc::new(Mutex::new(State { configured, set, file }))))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn current(&self) -> AgentTokens {
+        self.lock().current()
+    }
+
+    /// Saves a token and then uses it. This blocks on the disk.
+    ///
+    /// # Errors
+    /// It cannot be saved.
+    pub(crate) fn set(
+        &self,
+        driver: &Driver,
+        kind: TokenKind,
+        token: Secret,
+    ) -> Result<(), TokensError> {
+        let mut state = self.lock();
+        let mut set = state.set.clone();
+        set.insert(kind, token);
+        if let Some(path) = &state.file {
+            let named: BTreeMap<_, _> =
+                set.iter().map(|(kind, token)| (kind.name(), token)).collect();
+            write_atomically(path, serde_json::json!(named).to_string().as_bytes(), MODE)
+                .map_err(|error| TokensError::Write { path: path.clone(), error })?;
+        }
+        state.set = set;
+        driver.set_tokens(state.current());
+        tracing::info!(target: "agent", "the {} token was updated", kind.name());
+        Ok(())
+    }
+
+    /// Takes the tokens of a reloaded configuration. Those of the API stay only if they are saved. This may block.
+    pub(crate) fn reload(&self, driver: &Driver, configured: AgentTokens) {
+        let mut state = self.lock();
+        let is_kept = state.file.is_some();
+        state.set.retain(|_, token| is_kept && !token.is_empty());
+        state.configured = configured;
+        driver.set_tokens(state.current());
+    }
+}
+
+/// Tells the agent the index that an operator has written to allow another bootstrap.
+pub(super) async fn read_bootstrap_reset(agent: Arc<Agent>, id: RequestId) {
+    let path = Path::new(&agent.config.data_dir).join(RESET_FILE);
+    let has_dir = !agent.config.data_dir.is_empty();
+    let index = tokio::task::spawn_blocking(move || match has_dir.then(|| read(&path))? {
+        Ok(text) => {
+            text?.trim().parse().map_err(|_| "it must hold the reset index alone".to_owned()).into()
+        }
+        Err(error) => Some(Err(os_text(&error))),
+    });
+    let index = index.await.ok().flatten().unwrap_or(Ok(0)).unwrap_or_else(|why| {
+        tracing::warn!(target: "agent", "{RESET_FILE} is ignored: {why}");
+        0
+    });
+    agent.driver.handle(Input::BootstrapReset(id, index));
+}

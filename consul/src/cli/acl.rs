@@ -1,0 +1,218 @@
+//! `acl`: finds, shows and deletes tokens, policies and roles.
+
+pub(super) mod edit;
+mod show;
+pub(super) mod verdicts;
+
+use serde_json::{Value, json};
+use uwasa_catalog::http::TokenKind;
+
+use super::api::{ApiError, parse, path};
+use super::call::{Call, CommandResult};
+use super::error::{CliError, Context as _};
+use super::{say, text};
+use crate::fetched::StatusError;
+use show::Printer;
+
+const ID_LENGTH: usize = 36;
+const ANONYMOUS: &str = "00000000-0000-0000-0000-000000000002";
+
+/// Why an `acl` command fails. No message quotes what may be a secret.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum AclError {
+    #[error("-format cannot be {0:?}: use pretty or json")]
+    Format(String),
+    #[error("Must specify the -id parameter")]
+    NoId,
+    #[error("Must specify the -id or -name parameter")]
+    NoIdOrName,
+    #[error("Missing require '-name' flag")]
+    NoName,
+    #[error("No such {} ID with this prefix: see acl {} list", .0.name(), .0.name())]
+    UnknownPrefix(Kind),
+    #[error("No such {}: see acl {} list", .0.name(), .0.name())]
+    NotFound(Kind),
+    #[error("Partial {} ID is not unique: give more of it", .0.name())]
+    AmbiguousPrefix(Kind),
+    #[error("Cannot create a {} without links: use -policy-name, -service-identity or -node-identity", .0.name())]
+    NoLinks(Kind),
+    #[error("Malformed -node-identity argument {0:?}: write it as NAME:DATACENTER")]
+    NodeIdentity(String),
+    #[error("{0} is not UTF-8")]
+    NotText(&'static str),
+    #[error("Must specify a token kind and a secret; an empty secret clears the token")]
+    AgentTokenArguments,
+    #[error(
+        "Unknown token kind: use default, agent, recovery, replication, dns or config_file_service_registration"
+    )]
+    AgentTokenKind,
+    #[error("Must specify a right and at most one name, as in: key:write app/a")]
+    Right,
+    #[error("Failed to {action} {}: {error}", kind.name())]
+    Request { action: &'static str, kind: Kind, error: ApiError },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Kind {
+    Token,
+    Policy,
+    Role,
+}
+
+impl Kind {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Token => "token",
+            Self::Policy => "policy",
+            Self::Role => "role",
+        }
+    }
+
+    const fn id_field(self) -> &'static str {
+        if matches!(self, Self::Token) { "AccessorID" } else { "ID" }
+    }
+
+    /// Sends a request to `/v1/acl/KIND` followed by `rest`.
+    fn request(
+        self,
+        call: &Call,
+        (action, method): (&'static str, &str),
+        rest: &str,
+        body: Option<&Value>,
+    ) -> Result<Value, AclError> {
+        let path = path(&format!("/v1/acl/{}", self.name()), rest);
+        let response = call.api.request_blocking(
+            method,
+            &path,
+            &[],
+            body.map(Value::to_string).unwrap_or_default(),
+        );
+        response.and_then(|response| parse(&path, &response)).map_err(|error| AclError::Request {
+            action,
+            kind: self,
+            error,
+        })
+    }
+
+    fn all(self, call: &Call) -> Result<Vec<Value>, AclError> {
+        let path = match self {
+            Self::Token => "/v1/acl/tokens",
+            Self::Policy => "/v1/acl/policies",
+            Self::Role => "/v1/acl/roles",
+        };
+        call.api.get(path, &[]).map_err(|error| AclError::Request {
+            action: "list every",
+            kind: self,
+            error,
+        })
+    }
+
+    /// The whole id that begins with `prefix`.
+    fn complete(self, call: &Call, prefix: &str) -> Result<String, AclError> {
+        if self == Self::Token && prefix == "anonymous" {
+            return Ok(ANONYMOUS.to_owned());
+        }
+        if prefix.len() == ID_LENGTH {
+            return Ok(prefix.to_owned());
+        }
+        let all = self.all(call)?;
+        let mut ids = all
+            .iter()
+            .filter_map(|it| it[self.id_field()].as_str())
+            .filter(|id| id.starts_with(prefix));
+        match (ids.next(), ids.next()) {
+            (Some(id), None) => Ok(id.to_owned()),
+            (None, _) => Err(AclError::UnknownPrefix(self)),
+            (Some(_), Some(_)) => Err(AclError::AmbiguousPrefix(self)),
+        }
+    }
+
+    /// The id that `-id` or `-accessor-id` names.
+    fn given_id(self, call: &Call) -> Result<Option<String>, AclError> {
+        let flags: &[&str] = if self == Self::Token { &["id", "accessor-id"] } else { &["id"] };
+        let prefix = flags.iter().map(|flag| call.text(flag)).find(|prefix| !prefix.is_empty());
+        prefix.map(|prefix| self.complete(call, prefix)).transpose()
+    }
+
+    /// The object that the flags name.
+    fn find(self, call: &Call) -> Result<Value, AclError> {
+        let rest = match self.given_id(call)? {
+            Some(id) => format!("/{id}"),
+            None if self == Self::Token => return Err(AclError::NoId),
+            None if call.text("name").is_empty() => return Err(AclError::NoIdOrName),
+            None => format!("/name/{}", call.text("name")),
+        };
+        // The API answers 403 for a token or policy that does not exist, and an empty 404 for a role.
+        self.request(call, ("read", "GET"), &rest, None).map_err(|error| {
+            let is_absent = matches!(
+                &error,
+                AclError::Request { error: ApiError::Status(StatusError { status: 404, .. }), .. }
+            );
+            if is_absent { AclError::NotFound(self) } else { error }
+        })
+    }
+}
+
+/// Text of the command line: itself, `@FILE`, or `-` for standard input.
+fn text_of(what: &'static str, arg: &str) -> Result<String, CliError> {
+    Ok(String::from_utf8(text::data(arg)?).map_err(|_| AclError::NotText(what))?)
+}
+
+pub(super) fn read(call: &Call, kind: Kind) -> CommandResult {
+    let printer = Printer::new(call, call.is("meta"))?;
+    let is_own = kind == Kind::Token && call.is("self");
+    let object =
+        if is_own { kind.request(call, ("read", "GET"), "/self", None)? } else { kind.find(call)? };
+    printer.one(kind, &object);
+    Ok(0)
+}
+
+pub(super) fn list(call: &Call, kind: Kind) -> CommandResult {
+    Printer::new(call, call.is("meta"))?.many(kind, &kind.all(call)?);
+    Ok(0)
+}
+
+pub(super) fn delete(call: &Call, kind: Kind) -> CommandResult {
+    let id = match kind.given_id(call)? {
+        Some(id) => id,
+        None => kind.find(call)?["ID"].as_str().unwrap_or_default().to_owned(),
+    };
+    kind.request(call, ("delete", "DELETE"), &format!("/{id}"), None)?;
+    say(&format!("{kind:?} {id:?} deleted successfully"));
+    Ok(0)
+}
+
+pub(super) fn bootstrap(call: &Call) -> CommandResult {
+    let printer = Printer::new(call, false)?;
+    let secret = match call.optional()? {
+        "" => String::new(),
+        "-" => text_of("The secret", "-")?,
+        file => text_of("The secret", &format!("@{file}"))?,
+    };
+    let (path, body) = (
+        "/v1/acl/bootstrap",
+        json!({"BootstrapSecret": secret.trim_start_matches('\u{feff}').trim()}).to_string(),
+    );
+    let response = call.api.request_blocking("PUT", path, &[], body);
+    printer.one(
+        Kind::Token,
+        &response.and_then(|it| parse(path, &it)).context("Failed ACL bootstrapping")?,
+    );
+    Ok(0)
+}
+
+pub(super) fn set_agent_token(call: &Call) -> CommandResult {
+    let [name, secret] = call.args.as_slice() else {
+        return Err(AclError::AgentTokenArguments.into());
+    };
+    let kind = if matches!(name.as_str(), "master" | "recovery") {
+        Some(TokenKind::Recovery)
+    } else {
+        TokenKind::named(name)
+    };
+    let path = path("/v1/agent/token/", kind.ok_or(AclError::AgentTokenKind)?.name());
+    let body = json!({"Token": text_of("The secret", secret)?.trim()}).to_string();
+    call.api.request_blocking("PUT", &path, &[], body).context("Error setting token")?;
+    say(&format!("ACL token {name:?} set successfully"));
+    Ok(0)
+}

@@ -1,0 +1,194 @@
+//! The `acl` commands.
+
+use super::Kind::{Duration, List, Switch, Text};
+use super::{Command, Flag, command};
+use crate::cli::acl::{self, Kind::Policy, Kind::Role, Kind::Token, edit};
+
+const FORMAT: Flag = Flag("format", Text("pretty"), "The output format: pretty or json");
+const META: Flag = Flag("meta", Switch, "Also shows the hash and the Raft indexes");
+const ID: Flag = Flag("id", Text(""), "The ID, or a unique prefix of it");
+const ACCESSOR: Flag = Flag("accessor-id", Text(""), "The same as -id");
+const NAME: Flag = Flag("name", Text(""), "The name");
+const DESCRIPTION: Flag = Flag("description", Text(""), "A description");
+const RULES: Flag =
+    Flag("rules", Text(""), "The rules in HCL or JSON: the text, @FILE, or - for standard input");
+const VALID: Flag =
+    Flag("valid-datacenter", List, "A datacenter in which it applies; may be given many times");
+const NO_MERGE: Flag =
+    Flag("no-merge", Switch, "Replaces the object: what is not given is removed");
+const POLICY_ID: Flag =
+    Flag("policy-id", List, "A policy to link, by ID or its prefix; may be given many times");
+const POLICY_NAME: Flag = Flag("policy-name", List, "A policy to link; may be given many times");
+const ROLE_ID: Flag =
+    Flag("role-id", List, "A role to link, by ID or its prefix; may be given many times");
+const ROLE_NAME: Flag = Flag("role-name", List, "A role to link; may be given many times");
+const SERVICE: Flag =
+    Flag("service-identity", List, "NAME or NAME:DC1,DC2; may be given many times");
+const NODE: Flag = Flag("node-identity", List, "NAME:DATACENTER; may be given many times");
+
+pub(super) static COMMANDS: [Command; 20] = [
+    command(
+        "acl bootstrap",
+        "[FILE]",
+        "Creates the first management token; FILE, or -, has its secret",
+        &[FORMAT],
+        acl::bootstrap,
+    ),
+    command(
+        "acl explain",
+        "RESOURCE:ACCESS [NAME]",
+        "Says which rule decides a right, such as key:write app/a; exits with 2 if it is denied",
+        &[
+            Flag(
+                "id",
+                Text(""),
+                "The AccessorID of the token, or its prefix; else the caller's token",
+            ),
+            ACCESSOR,
+            FORMAT,
+        ],
+        acl::verdicts::explain,
+    ),
+    command(
+        "acl policy create",
+        "",
+        "Creates a policy",
+        &[NAME, DESCRIPTION, RULES, VALID, FORMAT, META],
+        |call| edit::create(call, Policy),
+    ),
+    command("acl policy delete", "", "Deletes a policy", &[ID, NAME], |call| {
+        acl::delete(call, Policy)
+    }),
+    command("acl policy list", "", "Lists the policies", &[FORMAT, META], |call| {
+        acl::list(call, Policy)
+    }),
+    command("acl policy read", "", "Shows a policy", &[ID, NAME, FORMAT, META], |call| {
+        acl::read(call, Policy)
+    }),
+    command(
+        "acl policy update",
+        "",
+        "Updates a policy; with -id, -name renames it",
+        &[ID, NAME, DESCRIPTION, RULES, VALID, NO_MERGE, FORMAT, META],
+        |call| edit::update(call, Policy),
+    ),
+    command(
+        "acl report",
+        "",
+        "Lists what this agent would refuse under default_policy = \"deny\", and what ACLs keep out of the catalog",
+        &[FORMAT],
+        acl::verdicts::report,
+    ),
+    command(
+        "acl role create",
+        "",
+        "Creates a role",
+        &[NAME, DESCRIPTION, POLICY_ID, POLICY_NAME, SERVICE, NODE, FORMAT, META],
+        |call| edit::create(call, Role),
+    ),
+    command("acl role delete", "", "Deletes a role", &[ID, NAME], |call| acl::delete(call, Role)),
+    command("acl role list", "", "Lists the roles", &[FORMAT, META], |call| acl::list(call, Role)),
+    command("acl role read", "", "Shows a role", &[ID, NAME, FORMAT, META], |call| {
+        acl::read(call, Role)
+    }),
+    command(
+        "acl role update",
+        "",
+        "Adds links to a role; with -id, -name renames it",
+        &[ID, NAME, DESCRIPTION, POLICY_ID, POLICY_NAME, SERVICE, NODE, NO_MERGE, FORMAT, META],
+        |call| edit::update(call, Role),
+    ),
+    command(
+        "acl set-agent-token",
+        "KIND SECRET",
+        "Sets a token of this agent: default, agent, recovery, replication, dns or config_file_service_registration",
+        &[],
+        acl::set_agent_token,
+    ),
+    command(
+        "acl token clone",
+        "",
+        "Creates a token with the links and expiry of another",
+        &[ID, ACCESSOR, DESCRIPTION, FORMAT, META],
+        edit::clone,
+    ),
+    command(
+        "acl token create",
+        "",
+        "Creates a token",
+        &[
+            Flag("accessor", Text(""), "Its AccessorID, a UUID; else a random one"),
+            Flag("secret", Text(""), "Its SecretID, a UUID; else a random one"),
+            Flag("expires-ttl", Duration, "The time after which it expires: 1m to 24h"),
+            Flag("local", Switch, "It is valid only in this datacenter"),
+            DESCRIPTION,
+            POLICY_ID,
+            POLICY_NAME,
+            ROLE_ID,
+            ROLE_NAME,
+            SERVICE,
+            NODE,
+            FORMAT,
+            META,
+        ],
+        |call| edit::create(call, Token),
+    ),
+    command("acl token delete", "", "Deletes a token", &[ID, ACCESSOR], |call| {
+        acl::delete(call, Token)
+    }),
+    command(
+        "acl token list",
+        "",
+        "Lists the tokens, without their secrets",
+        &[FORMAT, META],
+        |call| acl::list(call, Token),
+    ),
+    command(
+        "acl token read",
+        "",
+        "Shows a token",
+        &[ID, ACCESSOR, Flag("self", Switch, "Shows the caller's token"), FORMAT, META],
+        |call| acl::read(call, Token),
+    ),
+    command(
+        "acl token update",
+        "",
+        "Replaces the links of a token",
+        &[
+            ID,
+            ACCESSOR,
+            DESCRIPTION,
+            POLICY_ID,
+            POLICY_NAME,
+            ROLE_ID,
+            ROLE_NAME,
+            SERVICE,
+            NODE,
+            Flag("merge-policies", Switch, "Keeps its policies"),
+            Flag("merge-roles", Switch, "Keeps its roles"),
+            Flag("merge-service-identities", Switch, "Keeps its service identities"),
+            Flag("merge-node-identities", Switch, "Keeps its node identities"),
+            Flag(
+                "append-policy-id",
+                List,
+                "Like -policy-id with -merge-policies, and keeps all other links",
+            ),
+            Flag("append-policy-name", List, "The same by name"),
+            Flag(
+                "append-role-id",
+                List,
+                "Like -role-id with -merge-roles, and keeps all other links",
+            ),
+            Flag("append-role-name", List, "The same by name"),
+            Flag(
+                "append-service-identity",
+                List,
+                "Adds a service identity, and keeps all other links",
+            ),
+            Flag("append-node-identity", List, "Adds a node identity, and keeps all other links"),
+            FORMAT,
+            META,
+        ],
+        |call| edit::update(call, Token),
+    ),
+];

@@ -1,0 +1,60 @@
+//! ACLs at the endpoints of an agent: who may call them, its tokens, and its report.
+
+use serde_json::{Value, json};
+use uwasa_catalog::acl::{Authorizer, Secret};
+use uwasa_catalog::agent::ClusterError;
+use uwasa_catalog::api;
+use uwasa_catalog::http::{AgentRequest, Need, Response, TokenKind};
+
+use crate::agent::Agent;
+
+pub(super) fn refusal(error: &ClusterError) -> Response {
+    api::Reply::from(error).into()
+}
+
+/// Judges a request, and returns the rights of its caller.
+///
+/// # Errors
+/// The response for a caller that may not make it.
+pub(super) async fn admit(
+    agent: &Agent,
+    request: &AgentRequest,
+    token: &Secret,
+) -> Result<Authorizer, Response> {
+    let need = request.need(&agent.config.node);
+    let caller = match need {
+        Need::Nothing => return Ok(Authorizer::default()),
+        Need::Cluster(_) => agent.driver.identify_for_cluster(token).await,
+        Need::Rows | Need::Own(_) | Need::Local(_) | _ => agent.driver.identify(token).await,
+    };
+    let caller = caller.map_err(|error| refusal(&error))?;
+    need.check(&caller)?;
+    Ok(caller)
+}
+
+/// Answers `PUT /v1/agent/token/`.
+pub(super) async fn set_token(agent: &Agent, kind: TokenKind, token: Secret) -> Response {
+    let (tokens, driver) = (agent.tokens.clone(), agent.driver.clone());
+    let dispatch = tracing::dispatcher::get_default(Clone::clone);
+    let set =
+        move || tracing::dispatcher::with_default(&dispatch, || tokens.set(&driver, kind, token));
+    match tokio::task::spawn_blocking(set).await {
+        Ok(Ok(())) => Response::empty(200),
+        Ok(Err(error)) => Response::text(500, error.to_string()),
+        Err(error) => Response::text(500, error.to_string()),
+    }
+}
+
+/// Answers `GET /v1/acl/report`.
+pub(super) fn report(agent: &Agent) -> Value {
+    let (gate, blocked) = agent.driver.with(|agent, _| {
+        let blocked = agent
+            .blocked()
+            .map(|(item, denied)| json!({"Item": item, "Error": denied.to_string()}));
+        (agent.gate().clone(), blocked.collect::<Vec<_>>())
+    });
+    json!({
+        "Node": agent.config.node, "DefaultPolicy": agent.config.acl.settings.default_policy,
+        "WouldDeny": gate.audit().findings(), "Blocked": blocked,
+    })
+}

@@ -1,0 +1,77 @@
+//! `consul acl`, and the least rights of other commands.
+
+use serde_json::{Value, json};
+
+use super::super::run;
+use super::{Token, cluster};
+use crate::support::agent::{Agent, wait_for};
+
+fn acl(agent: &Agent, line: &str) -> String {
+    run(agent, &["acl"].into_iter().chain(line.split('|')).collect::<Vec<_>>())
+}
+
+#[test]
+fn objects_are_created_merged_replaced_and_explained() {
+    let cluster = cluster(1, 0, |_| {});
+    let agent = &cluster.agents[0];
+    acl(agent, r#"policy|create|-name=app|-rules=key_prefix "app/" { policy = "write" }"#);
+    assert!(acl(agent, "policy|update|-name=app|-description=d").contains("Rules:\nkey_prefix"));
+    acl(agent, "role|create|-name=team|-policy-name=app");
+    assert!(
+        acl(agent, "role|update|-name=team|-service-identity=web:dc1")
+            .contains(" - app\nService Identities:\n   web (Datacenters: dc1)")
+    );
+    let token = acl(agent, "token|create|-role-name=team|-node-identity=n:dc1|-expires-ttl=5m");
+    let id = &token.strip_prefix("AccessorID:       ").unwrap()[..13];
+    assert!(
+        acl(agent, &format!("explain|-id={id}|key:write|app/a"))
+            .contains(r#"key_prefix "app/" { policy = "write" }, from"#)
+    );
+    let links = |flags: &str| {
+        let token: Value = serde_json::from_str(&acl(
+            agent,
+            &format!("token|update|-id={id}|-format=json|{flags}"),
+        ))
+        .unwrap();
+        assert!(token["ExpirationTime"].is_string());
+        ["Policies", "Roles", "NodeIdentities"].map(|field| token[field].is_array())
+    };
+    assert_eq!(links("-append-policy-name=app"), [true; 3]);
+    assert_eq!(links("-policy-name=app|-merge-roles"), [true, true, false]);
+    assert!(acl(agent, &format!("token|clone|-id={id}")).contains("Expiration Time:"));
+    acl(agent, &format!("token|delete|-id={id}"));
+    acl(agent, "policy|delete|-name=app");
+    let tokens = acl(agent, "token|list");
+    assert!(!tokens.contains(id) && !tokens.contains("app") && tokens.contains("team"), "{tokens}");
+    assert!(
+        !agent
+            .log()
+            .lines()
+            .any(|line| line.contains("WARN") && !line.contains("ACLs are on without")),
+        "{}",
+        agent.log()
+    );
+}
+
+#[test]
+fn lock_exec_env_and_watches_need_no_more_than_with_consul() {
+    let mut cluster = cluster(1, 1, |config| config["disable_remote_exec"] = json!(false));
+    let rules = r#"key_prefix "app/" { policy = "write" } key_prefix "_rexec" { policy = "write" } event "_rexec" { policy = "write" }
+        session "cli-1" { policy = "write" } agent "cli-1" { policy = "read" }"#;
+    let token = Token::new(&cluster.agents[0], "user", rules);
+    let client = &mut cluster.agents[1];
+    client.write("/v1/kv/app/GREETING", "hello");
+    let flag = format!("-token={}", token.secret);
+    assert_eq!(run(client, &["lock", &flag, "app/lock", "echo held"]), "held\n");
+    assert!(run(client, &["exec", &flag, "-node=cli-1", "echo ran"]).contains("cli-1: ran"));
+    assert!(
+        run(client, &["env", &flag, "-once", "-prefix=app/", "env"]).contains("GREETING=hello")
+    );
+    let seen = client.dir.path().join("seen");
+    client.config["watches"] = json!([{"type": "key", "key": "app/GREETING", "token": token.secret, "args": ["cp", "/dev/stdin", seen]}]);
+    client.save();
+    run(client, &["reload"]);
+    wait_for("the watch runs", || {
+        std::fs::read_to_string(&seen).ok().filter(|text| text.contains("GREETING"))
+    });
+}
