@@ -49,10 +49,14 @@ impl Query {
             Self::NodeSessions(node) => filter(Scope::SessionsOn(node)),
             Self::Sessions => filter(Scope::Sessions),
             Self::Prepared(id) => Need::Stored(query::require_read(store, *id, caller)),
-            Self::Explain(name) => Need::Stored(
-                query::resolve(store, name)
-                    .map_or(Ok(()), |it| query::require_read(store, it.row.query.id, caller)),
-            ),
+            Self::Explain(name) => Need::Stored(query::resolve(store, name).map_or(Ok(()), |it| {
+                let id = it.row.query.id;
+                // No rule covers a query without a name.
+                store.query_name(id).map_or_else(
+                    || caller.require(Resource::Acl.write("")),
+                    |_| query::require_read(store, id, caller),
+                )
+            })),
             Self::Transaction(_) | Self::AllPrepared | Self::Execute(_) => Need::FiltersItself,
             Self::Summary(summary) => match summary.key() {
                 Some((key, false)) if !caller.allows(Key.read(key)) => Need::Right(Key.read(key)),

@@ -226,11 +226,13 @@ pub(super) fn parse(
         };
         return Err(response.with("Allow", allow()));
     }
-    if !has_acls && ["/v1/acl/", "/v1/agent/token/"].iter().any(|start| route.0.starts_with(start))
-    {
+    let is_among = |methods: &str| methods.split(',').any(|allowed| allowed == method);
+    let needs_acls = route.0.starts_with("/v1/acl/") && is_among("GET,PUT,POST,DELETE")
+        || route.0.starts_with("/v1/agent/token/") && is_among(methods);
+    if needs_acls && !has_acls {
         return Err(Error::Disabled.into());
     }
-    if !methods.split(',').any(|allowed| allowed == method) {
+    if !is_among(methods) {
         return Err(
             Response::text(405, format!("method {method} not allowed")).with("Allow", allow())
         );

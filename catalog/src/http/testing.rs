@@ -49,7 +49,8 @@ fn answer_as(
         Operation::Read(read) => read.answer_as(store, format, QueryMeta::LEADER, caller),
         Operation::Renew(id) => api::renewed(store, *id, format),
         Operation::Write(write) => match write.prepare(store, id) {
-            Ok(Proposal { change, details, pending }) => {
+            Ok(Proposal { change, mut details, pending }) => {
+                details.guard = entry::Guard::of(caller, &context.datacenter);
                 if let Err(denied) = store.authorize(&change, &details, caller) {
                     return denied.into();
                 }

@@ -51,7 +51,7 @@ impl Store {
             Topic::Nodes => self.nodes.index(),
             Topic::Node(name) => self.nodes.index_of(name),
             Topic::Services => self.services.index(),
-            Topic::Service(name) if name.is_empty() => self.acls().index,
+            Topic::Service(name) if name.is_empty() && self.has_acls() => self.acls().index,
             Topic::Service(name) => self.services.index_of(name),
             Topic::Checks => self.checks.index(),
             Topic::Sessions => self.sessions.index(),

@@ -408,7 +408,10 @@ mod tests {
     /// The manual may name a key in full, or name its block and its last part.
     #[test]
     fn every_key_is_in_the_manual() {
-        let page = include_str!("../../../docs/consul/configuration.md");
+        let page = concat!(
+            include_str!("../../../docs/consul/configuration.md"),
+            include_str!("../../../docs/consul/acl.md")
+        );
         let has = |name: &str| page.contains(&format!("`{name}`"));
         for (name, ..) in KEYS.iter().filter(|(name, ..)| !name.starts_with("dns_config.")) {
             let in_parts = name.rsplit_once('.').is_some_and(|(block, key)| has(block) && has(key));

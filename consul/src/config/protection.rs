@@ -3,12 +3,12 @@
 use hyper::header::{HeaderName, HeaderValue};
 
 use super::declare::{Effect, key};
-use super::error::ProtectionError;
+use super::error::{ConfigError, ProtectionError};
 use super::keys::KEYS;
 use super::{Config, RawConfig};
 
-/// All such settings. Those of TLS are in [`super::tls_conflicts`].
-pub(super) fn unenforced(config: &Config) -> Vec<ProtectionError> {
+/// Refuses all such settings. Those of TLS are in [`super::tls_conflicts`].
+pub(super) fn check(config: &Config) -> Result<(), ConfigError> {
     let raw = &config.raw;
     let mut found = Vec::new();
     for &(name, kind, effect) in KEYS {
@@ -23,7 +23,7 @@ pub(super) fn unenforced(config: &Config) -> Vec<ProtectionError> {
         found.push(ProtectionError::Unsupported { key: key!("limits.rpc_rate"), reason });
     }
     found.extend(http(raw));
-    found
+    if found.is_empty() { Ok(()) } else { Err(ConfigError::Unenforced(found)) }
 }
 
 /// Entries of `http_config` that could never match, or never be sent.

@@ -88,10 +88,7 @@ pub(super) fn check(raw: RawConfig, warnings: &mut Vec<Warning>) -> Result<Confi
         raw,
         notes: Vec::new(),
     };
-    let problems = protection::unenforced(&config);
-    if !problems.is_empty() {
-        return Err(ConfigError::Unenforced(problems));
-    }
+    protection::check(&config)?;
     Ok(Config { notes: notes::notes(&config), ..config })
 }
 

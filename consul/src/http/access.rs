@@ -7,6 +7,7 @@ use subtle::ConstantTimeEq as _;
 use uwasa_catalog::acl::Secret;
 use uwasa_catalog::http::{self, RequestContext, Response, target};
 
+use super::Reply;
 use crate::agent::Agent;
 
 /// The other end of a connection.
@@ -125,20 +126,17 @@ impl Presented {
         let text = "Permission denied: changes need the token of http_config.write_token, in the header X-Consul-Token";
         (!is_valid).then(|| Response::text(403, text))
     }
-}
 
-/// Tells a caller without a token that the refusal is about the agent's default token.
-pub(super) fn explain_default(agent: &Agent, response: &mut Response) {
-    let is_by_acls = [&b"Permission denied: token"[..], b"ACL not found"]
-        .iter()
-        .any(|it| response.body.starts_with(it));
-    if is_by_acls && !agent.driver.token(http::TokenKind::Default).is_empty() {
-        response.body = [
-            &response.body,
-            &b" (the request had no token, so the agent's default token was used)"[..],
-        ]
-        .concat()
-        .into();
+    /// Tells a caller without a token that a refusal is about the agent's default token.
+    pub(super) fn explain(&self, agent: &Agent, reply: &mut Reply) {
+        const HINT: &[u8] = b" (the request had no token, so the agent's default token was used)";
+        if let Reply::Whole(Response { status: 403, body, .. }) = reply
+            && self.token.is_empty()
+            && (body.starts_with(b"Permission denied: token") || body.starts_with(b"ACL not found"))
+            && !agent.driver.token(http::TokenKind::Default).is_empty()
+        {
+            *body = [body, HINT].concat().into();
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
 use uwasa_agent::agent::AgentError;
@@ -66,10 +67,7 @@ pub(super) async fn run(
     };
     match request {
         AgentRequest::Service { id, hash, wait } => {
-            service(agent, &id, (&hash, wait), token, pretty)
-                .await
-                .unwrap_or_else(|error| acl::refusal(&error))
-                .into()
+            service(agent, &id, (&hash, wait), token, pretty).await.into()
         }
         AgentRequest::Describe => value(pretty, &describe(agent).await),
         AgentRequest::Members { wan } => members(agent, wan, &caller, pretty).await,
@@ -103,25 +101,27 @@ pub(super) async fn run(
         AgentRequest::InstallKey(key) => change_keys(agent, KeyOp::Install(key), token).await,
         AgentRequest::UseKey(key) => change_keys(agent, KeyOp::Use(key), token).await,
         AgentRequest::RemoveKey(key) => change_keys(agent, KeyOp::Remove(key), token).await,
-        AgentRequest::Save { stale } => {
-            match backup::save(agent, &datacenter, stale, token).await {
-                Ok(download) => Reply::Backup(download),
-                Err(error) => Response::from(error).into(),
-            }
-        }
-        AgentRequest::Restore(archive) => {
-            let (sender, upload) = mpsc::channel(1);
-            // The channel has room for one chunk.
-            let _ = sender.try_send(archive);
-            drop(sender);
-            backup::restore(agent, &datacenter, upload, token).await.into()
-        }
+        AgentRequest::Save { stale } => save(agent, &datacenter, stale, token).await,
+        AgentRequest::Restore(archive) => restore(agent, &datacenter, archive, token).await,
         AgentRequest::WanCoordinates => wan_coordinates(agent, pretty).await,
         AgentRequest::Datacenters => datacenters(agent, pretty).await,
         AgentRequest::SetToken(kind, token) => acl::set_token(agent, kind, token).await.into(),
         AgentRequest::AclReport => value(pretty, &acl::report(agent)),
         AgentRequest::Ui | AgentRequest::In(..) | _ => Response::empty(404).into(),
     }
+}
+
+async fn save(agent: &Agent, datacenter: &str, stale: bool, token: &Secret) -> Reply {
+    let saved = backup::save(agent, datacenter, stale, token).await;
+    saved.map_or_else(|error| Response::from(error).into(), Reply::Backup)
+}
+
+async fn restore(agent: &Agent, datacenter: &str, archive: Bytes, token: &Secret) -> Reply {
+    let (sender, upload) = mpsc::channel(1);
+    // The channel has room for one chunk.
+    let _ = sender.try_send(archive);
+    drop(sender);
+    backup::restore(agent, datacenter, upload, token).await.into()
 }
 
 async fn reload(agent: &Agent) -> Result<(), EndpointError> {
@@ -143,17 +143,20 @@ async fn service(
     (hash, wait): (&str, Wait),
     token: &Secret,
     pretty: bool,
-) -> Result<Response, ClusterError> {
+) -> Response {
     let mut version = agent.driver.watch_services();
     let deadline = tokio::time::Instant::now() + time(wait);
     let mut is_over = hash.is_empty();
     loop {
-        let caller = Caller::new(agent.driver.identify(token).await?, Secret::NONE);
+        let caller = match agent.driver.identify(token).await {
+            Ok(authorizer) => Caller::new(authorizer, Secret::NONE),
+            Err(error) => return acl::refusal(&error),
+        };
         let (response, found) = agent.with_local(|local, _| {
             local.as_caller(caller, |local| service_with_hash(local, id, pretty))
         });
         if is_over || found != hash {
-            return Ok(response);
+            return response;
         }
         is_over = !matches!(tokio::time::timeout_at(deadline, version.changed()).await, Ok(Ok(())));
     }

@@ -231,19 +231,13 @@ async fn respond(
         let parse = if agent.config.has_acls() { http::parse_with_acls } else { http::parse };
         let parsed = parse(&raw, &context, Some(source_ip), &mut rng::id);
         let _hold = (!is_blocking(&parsed)).then(|| holds.hold());
-        if let Parsed::Agent { request: request @ AgentRequest::Leave, .. } = &parsed
-            && Box::pin(acl::admit(agent, request, token)).await.is_ok()
-        {
+        if matches!(parsed, Parsed::Agent { request: AgentRequest::Leave, .. }) {
             holds.delay_exit(&agent.exit);
             is_last = true;
         }
         dispatch::answer(agent, parsed, (&raw, &context), token).await
     };
-    if let Reply::Whole(response @ Response { status: 403, .. }) = &mut reply
-        && token.is_empty()
-    {
-        access::explain_default(agent, response);
-    }
+    presented.explain(agent, &mut reply);
     let mut answer = finish(reply, compress);
     if is_last {
         answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));

@@ -24,6 +24,8 @@ fn is_public(request: &RpcRequest) -> bool {
 fn authorize(request: &RpcRequest, store: &Store, caller: &Authorizer) -> Result<(), Denied> {
     match request {
         RpcRequest::Api(request) => request.operation.authorize(store, caller),
+        // No agent sends this. Before the first ACL entry, nothing in the log would judge its operations.
+        RpcRequest::Apply(Change::Transaction(_)) => caller.require(Resource::Acl.write("")),
         RpcRequest::Apply(change) => store.authorize(change, &Details::default(), caller),
         RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) | RpcRequest::Acl(_) => {
             caller.require(Resource::Acl.write(""))
@@ -98,5 +100,28 @@ impl Agent {
             return Err(Failed::LacksAcls(name.to_owned()).into());
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::acl::tests::caller;
+    use crate::rpc::BackupCall;
+
+    #[test]
+    fn a_raw_call_that_bypasses_the_api_is_judged_before_the_first_acl_entry() {
+        let nobody = caller(&[], DefaultPolicy::Deny);
+        for call in [
+            RpcRequest::Apply(Change::Transaction(Vec::new())),
+            RpcRequest::Apply(Change::Restore(bytes::Bytes::new())),
+            RpcRequest::Backup(BackupCall::Open { stale: true }),
+            RpcRequest::RemoteBackup("dc2".into(), BackupCall::Open { stale: true }),
+        ] {
+            assert!(
+                !is_public(&call) && authorize(&call, &Store::default(), &nobody).is_err(),
+                "{call:?}"
+            );
+        }
     }
 }

@@ -1,5 +1,6 @@
 // What is failing now, the state of the cluster, and what has changed lately.
 
+import { HAS_ACLS } from "../account.js";
 import { get } from "../api.js";
 import { cluster, pollMembersWithoutLeader, pollServers, readMembers } from "../cluster.js";
 import { h } from "../dom.js";
@@ -30,7 +31,7 @@ let membersRead = "";
 
 /** @param {Overview} data */
 function failing({ FailingServices, Page }) {
-  if (!Page.Matching) return h("p", { class: "empty" }, badge("passing", "Every check is passing"));
+  if (!Page.Matching) return h("p", { class: "empty" }, badge("passing", `Every ${HAS_ACLS ? "visible " : ""}check is passing`));
   const tile = (/** @type {import("../types.js").Service} */ { Name, Status, Instances }) =>
     h("li", { key: Name }, h("strong", {}, serviceLink(Name)), badge(Status, passing(Instances)));
   return [

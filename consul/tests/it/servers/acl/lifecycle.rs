@@ -19,6 +19,7 @@ fn one_of_many_bootstraps_wins_and_a_reset_allows_one_more() {
     cluster.start();
     let agent = &cluster.agents[cluster.leader()];
     assert_eq!(agent.put("/v1/kv/a", &NONE).status, 403);
+    assert_eq!(agent.put("/v1/txn", &json!([{"KV": {"Verb": "set", "Key": "a"}}])).status, 409);
     let bootstrap = || agent.put("/v1/acl/bootstrap", &NONE);
     let answers =
         scope(|scope| [(); 8].map(|()| scope.spawn(bootstrap)).map(|racer| racer.join().unwrap()));

@@ -91,7 +91,9 @@ fn walk(agent: &Agent, ids: &[String], wanted: impl Fn(&str) -> bool) -> usize {
             {
                 let response =
                     agent.send_as("", method, &target, if method == "GET" { &NONE } else { &body });
-                let text = response.text();
+                // A caller that knows the ID of a query may run it, and is told which service it looks for.
+                let echo = if name.ends_with("/execute") { r#""Service":"planted""# } else { "" };
+                let text = response.text().replace(echo, "");
                 let shows = if name.starts_with(PLANTED) {
                     text.contains("planted-") || text.contains("planted/")
                 } else {

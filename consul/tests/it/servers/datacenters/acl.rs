@@ -39,6 +39,7 @@ fn a_secondary_copies_the_objects_of_the_primary_and_works_on_without_it() {
             (put(&revoked, agent, "/v1/kv/a") == 403).then_some(())
         });
     }
+    wait_for("the policy is copied", || dc2.get("/v1/acl/policy/name/keys").as_object().map(drop));
     let local = Token::of(dc2, &json!({"Local": true, "Policies": [{"Name": "keys"}]}));
     assert_eq!(
         [

@@ -1,4 +1,4 @@
-//! The bytes that a server of protocol level 3 exchanged with another datacenter stay readable.
+//! The bytes that agents of each protocol level have exchanged stay readable.
 
 use bytes::{Buf as _, Bytes};
 use uwasa_catalog::rpc::{Message, RpcRequest, RpcResponse};
@@ -43,4 +43,19 @@ fn the_frames_of_level_3_are_read() {
     }
     assert!(replies.iter().any(|it| matches!(it, Message::Reply(_, RpcResponse::Dns(Some(_))))));
     assert!(replies.iter().any(|it| matches!(it, Message::Pong(_))));
+}
+
+#[test]
+fn the_frames_of_level_4_are_read() {
+    let calls = messages(include_bytes!("../../../data/level-4/calls.bin"));
+    let replies = messages(include_bytes!("../../../data/level-4/replies.bin"));
+    assert!(matches!(&replies[0], Message::Hello(it) if it.level == 4));
+    let looks_up = |it: &RpcRequest| {
+        matches!(it.bare(), RpcRequest::Resolve(_)) && it.token().starts_with("11111111")
+    };
+    assert!(calls.iter().any(|it| matches!(it, Message::Call(_, request, _) if looks_up(request))));
+    assert!(
+        replies.iter().any(|it| matches!(it, Message::Reply(_, RpcResponse::Identity(Some(_)))))
+    );
+    assert!(replies.iter().any(|it| matches!(it, Message::Invalidate(_))));
 }
