@@ -151,6 +151,12 @@ impl Authorizer {
             && self.identity.as_ref().is_some_and(|it| it.subject != Subject::Unchecked)
     }
 
+    /// Whether the caller's token has an expiration time.
+    #[must_use]
+    pub fn can_expire(&self) -> bool {
+        self.identity.as_ref().is_some_and(|it| it.expires.is_some())
+    }
+
     fn sets(&self) -> &[Arc<RuleSet>] {
         self.identity.as_ref().map_or(&[], |identity| &identity.sets)
     }

@@ -90,12 +90,6 @@ impl Dns {
         let (store, is_fresh) =
             (&*view.store, view.admits(options.staleness, || self.driver.now()));
         let gate = self.driver.gate();
-        // Also before a cached answer, because the token may have expired.
-        let caller = gate.as_ref().map_or_else(
-            || Some(Authorizer::default()),
-            |gate| gate.resolve(store, gate.token(TokenKind::Dns), clock::wall),
-        );
-        let is_fresh = is_fresh && caller.is_some();
         let mut cache =
             cache.filter(|_| is_fresh).map(|cache| cache.answers(&options, gate.as_ref()));
         if let Some(cache) = &mut cache
@@ -105,7 +99,13 @@ impl Dns {
         }
         let Ok(request) = Message::from_vec(bytes) else { return refuse() };
         let settings = &options.settings;
-        let next = if !is_fresh && dns::needs_store(&request, settings) {
+        let caller = gate.map_or_else(
+            || Some(Authorizer::default()),
+            |gate| gate.resolve(store, gate.token(TokenKind::Dns), clock::wall),
+        );
+        // Nothing would empty the cache at the moment when the token expires.
+        let cache = cache.filter(|_| caller.as_ref().is_some_and(|it| !it.can_expire()));
+        let next = if !(is_fresh && caller.is_some()) && dns::needs_store(&request, settings) {
             Next::AskServer
         } else {
             let (context, source) =

@@ -90,7 +90,13 @@ fn datacenter(
 ) -> Datacenter {
     let Generated { mut document, labels: own, .. } =
         generate_cluster(u64::from_le_bytes(dice.bytes()), bounds);
-    labels.extend(own.into_iter().filter(|label| !label.starts_with("calm")));
+    labels.extend(
+        own.into_iter().filter(|label| !label.starts_with("calm") && !label.ends_with("tokens")),
+    );
+    // ACL replication is not simulated.
+    let work =
+        document.blocks("work").filter(|block| !block.contains_key("tokens")).cloned().collect();
+    document.set_blocks("work", work);
     let [_, _, length] = ["title", "description", "duration"].map(|key| document.0.remove(key));
     *duration = length.and_then(|it| parse_duration(it.as_str()?).ok()).unwrap_or(0).max(*duration);
     if dice.percent(40) {

@@ -1,10 +1,13 @@
 //! `consul acl`, and the least rights of other commands.
 
+use std::process::Command;
+
 use serde_json::{Value, json};
 
 use super::super::run;
 use super::{Token, cluster};
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::{Agent, program, wait_for};
+use crate::support::cluster::Cluster;
 
 fn acl(agent: &Agent, line: &str) -> String {
     run(agent, &["acl"].into_iter().chain(line.split('|')).collect::<Vec<_>>())
@@ -43,14 +46,6 @@ fn objects_are_created_merged_replaced_and_explained() {
     acl(agent, "policy|delete|-name=app");
     let tokens = acl(agent, "token|list");
     assert!(!tokens.contains(id) && !tokens.contains("app") && tokens.contains("team"), "{tokens}");
-    assert!(
-        !agent
-            .log()
-            .lines()
-            .any(|line| line.contains("WARN") && !line.contains("ACLs are on without")),
-        "{}",
-        agent.log()
-    );
 }
 
 #[test]
@@ -74,4 +69,29 @@ fn lock_exec_env_and_watches_need_no_more_than_with_consul() {
     wait_for("the watch runs", || {
         std::fs::read_to_string(&seen).ok().filter(|text| text.contains("GREETING"))
     });
+}
+
+#[test]
+fn a_setup_script_with_chosen_secrets_can_run_twice() {
+    const SCRIPT: &str = r#"set -e
+        export CONSUL_HTTP_TOKEN=11111111-1111-4111-8111-111111111111
+        APP=22222222-2222-4222-8222-222222222222
+        "$0" acl token read -self || echo "$CONSUL_HTTP_TOKEN" | "$0" acl bootstrap -
+        "$0" acl token read -self -token "$APP" || "$0" acl token create -secret "$APP" -service-identity web
+        "$0" acl set-agent-token dns "$APP"
+        "$0" acl token list > "tokens-$1""#;
+    let mut cluster = Cluster::prepared(1, 0);
+    cluster.agents[0].config["acl"] = json!({"enabled": true, "default_policy": "deny"});
+    cluster.start();
+    let agent = &cluster.agents[cluster.leader()];
+    let [first, second] = ["1", "2"].map(|turn| {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", SCRIPT]).arg(program()).arg(turn).current_dir(agent.dir.path());
+        let done = shell.env("CONSUL_HTTP_ADDR", format!("{}:8500", agent.ip)).output().unwrap();
+        assert!(done.status.success(), "{done:?}");
+        std::fs::read_to_string(agent.dir.path().join(format!("tokens-{turn}"))).unwrap()
+    });
+    assert!(first == second && first.matches("AccessorID").count() == 3, "{first}{second}");
+    let is_warning = |line: &str| line.contains("WARN") && !line.contains("ACLs are on without");
+    assert!(!agent.log().lines().any(is_warning), "{}", agent.log());
 }

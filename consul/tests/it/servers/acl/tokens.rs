@@ -10,7 +10,7 @@ use serde_json::json;
 use super::super::datacenters::dig;
 use super::super::logs;
 use super::{NONE, ROOT, Token, cluster, ok};
-use crate::support::agent::{DEADLINE, wait_for};
+use crate::support::agent::{Agent, DEADLINE, wait_for};
 
 const AGENT_READ: &str = r#"agent_prefix "" { policy = "read" } key_prefix "" { policy = "read" }"#;
 
@@ -215,4 +215,66 @@ fn the_write_token_keeps_working_beside_acls() {
         [403, 403, 403, 200, 200]
     );
     assert_eq!(put("shared", "/v1/acl/token"), 403);
+}
+
+/// A minute is the shortest lifetime of a token.
+#[test]
+fn a_token_expires_also_in_caches() {
+    let cluster = cluster(1, 1, |config| config["acl"]["token_ttl"] = json!("1h"));
+    let token = Token::of(
+        &cluster.agents[0],
+        &json!({"ExpirationTTL": "1m", "Policies": [{"Name": "global-management"}]}),
+    );
+    let answers = || {
+        let of = |agent| {
+            (token.get(agent, "/v1/agent/metrics").status, dig(agent, "consul.service.consul", 1))
+        };
+        cluster.agents.iter().map(of).collect::<Vec<_>>()
+    };
+    for agent in &cluster.agents {
+        ok(&agent.put("/v1/agent/token/dns", &json!({"Token": token.secret})));
+    }
+    assert_eq!(answers(), vec![(200, format!("NOERROR {}", cluster.agents[0].ip)); 2]);
+    std::thread::sleep(std::time::Duration::from_secs(60));
+    assert_eq!(answers(), vec![(403, "SERVFAIL".to_owned()); 2]);
+}
+
+#[test]
+fn the_down_policy_decides_while_the_servers_are_away() {
+    let mut cluster = cluster(1, 3, |config| {
+        let policies =
+            [("cli-1", "deny"), ("cli-2", "allow"), ("cli-3", "async-cache"), ("srv-1", "deny")];
+        config["acl"]["down_policy"] =
+            json!(policies.iter().find(|(name, _)| config["node_name"] == *name).unwrap().1);
+        config["acl"]["token_ttl"] = json!("0s");
+        config["performance"]["rpc_hold_timeout"] = json!("1s");
+    });
+    let statuses = |agents: &[Agent], token| {
+        agents[1..]
+            .iter()
+            .map(|it| it.send_as(token, "GET", "/v1/agent/metrics", &NONE).status)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(statuses(&cluster.agents, ROOT), [200; 3]);
+    cluster.kill(&[0]);
+    assert_eq!(statuses(&cluster.agents, ROOT), [403, 200, 200]);
+    assert_eq!(statuses(&cluster.agents, "made-up"), [403, 200, 403]);
+}
+
+#[test]
+fn listing_keys_needs_list_with_the_key_list_policy() {
+    let cluster = cluster(1, 0, |config| config["acl"]["enable_key_list_policy"] = json!(true));
+    let agent = &cluster.agents[0];
+    let token = Token::new(
+        agent,
+        "p",
+        r#"key_prefix "" { policy = "read" } key_prefix "a/" { policy = "list" }"#,
+    );
+    agent.write("/v1/kv/a/1", "");
+    assert_eq!(
+        ["/v1/kv/?keys", "/v1/kv/a/?keys", "/v1/kv/a/1"]
+            .map(|target| token.get(agent, target).status),
+        [403, 200, 200]
+    );
+    logs(agent, &["WARN", "ACLs are on without encrypt, verify_incoming, verify_server_hostname"]);
 }
