@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -73,7 +74,7 @@ impl fmt::Display for Subject {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Identity {
     pub(crate) subject: Subject,
-    pub(crate) sets: Vec<Arc<RuleSet>>,
+    pub(crate) sets: SmallVec<[Arc<RuleSet>; 4]>,
     pub(crate) default: DefaultPolicy,
     /// In nanoseconds since 1970.
     pub(crate) expires: Option<u64>,
@@ -81,8 +82,8 @@ pub struct Identity {
 
 impl Identity {
     /// A caller to whom only the default policy applies.
-    pub(crate) const fn without_rules(subject: Subject, default: DefaultPolicy) -> Self {
-        Self { subject, sets: Vec::new(), default, expires: None }
+    pub(crate) fn without_rules(subject: Subject, default: DefaultPolicy) -> Self {
+        Self { subject, sets: SmallVec::new(), default, expires: None }
     }
 }
 

@@ -1,5 +1,7 @@
 //! Log entries that change ACL objects, and the caller that an entry is judged for.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -13,18 +15,18 @@ pub(crate) const ACL_TAG: u8 = 0xf4;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum Guard {
     /// A token in the state store: its accessor, the datacenter, and the leader's default policy.
-    Stored(Uuid, String, DefaultPolicy),
+    Stored(Uuid, Arc<str>, DefaultPolicy),
     /// A token that only the primary datacenter knows.
     Fetched(Identity),
 }
 
 impl Guard {
     /// `None` if the caller may do everything.
-    pub(crate) fn of(authorizer: &Authorizer, datacenter: &str) -> Option<Self> {
+    pub(crate) fn of(authorizer: &Authorizer, datacenter: &Arc<str>) -> Option<Self> {
         let identity = authorizer.identity.as_ref()?;
         Some(match identity.subject {
             Subject::Token(accessor) if authorizer.is_stored => {
-                Self::Stored(accessor, datacenter.to_owned(), identity.default)
+                Self::Stored(accessor, Arc::clone(datacenter), identity.default)
             }
             _ => Self::Fetched(identity.clone()),
         })

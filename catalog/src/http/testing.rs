@@ -50,7 +50,7 @@ fn answer_as(
         Operation::Renew(id) => api::renewed(store, *id, format),
         Operation::Write(write) => match write.prepare(store, id) {
             Ok(Proposal { change, mut details, pending }) => {
-                details.guard = entry::Guard::of(caller, &context.datacenter);
+                details.guard = entry::Guard::of(caller, &context.datacenter.as_str().into());
                 if let Err(denied) = store.authorize(&change, &details, caller) {
                     return denied.into();
                 }

@@ -65,12 +65,11 @@ async fn submit(
     (raw, context): (&Request<'_>, &RequestContext),
     token: &Secret,
 ) -> Response {
-    token.expose().clone_into(&mut request.token);
     if agent.config.addresses.translate_wan_addrs {
         request.translate_for.clone_from(&context.datacenter);
     }
     let typed = Arc::new(RpcRequest::Api(request));
-    let mut result = agent.driver.submit(Arc::clone(&typed)).await;
+    let mut result = agent.driver.submit(RpcRequest::with_token(Arc::clone(&typed), token)).await;
     if result.as_ref().is_err_and(ClusterError::is_outdated) {
         result = agent
             .driver

@@ -199,7 +199,8 @@ impl Agent {
                 Rule::exact(Resource::Agent, node, Level::Write),
                 Rule::all(Resource::Node, Level::Read),
             ];
-            let sets = vec![Arc::new(RuleSet::new("agent recovery".to_owned(), &rules))];
+            let sets =
+                smallvec::smallvec![Arc::new(RuleSet::new("agent recovery".to_owned(), &rules))];
             Identity { sets, ..Identity::without_rules(Subject::Recovery, DefaultPolicy::Deny) }
                 .into()
         })

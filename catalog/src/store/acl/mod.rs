@@ -173,7 +173,7 @@ impl Acls {
         default: DefaultPolicy,
     ) -> Identity {
         let roles = token.grants.roles.iter().filter_map(|id| self.roles.get(*id));
-        let mut sets = Vec::new();
+        let mut sets = smallvec::SmallVec::new();
         for grants in roles.map(|row| &row.object.grants).chain([&token.grants]) {
             let policies = grants.policies.iter().filter_map(|id| self.policies.get(*id));
             sets.extend(policies.filter_map(|row| row.object.rule_set(datacenter)));
