@@ -1,5 +1,6 @@
 //! ACLs on real agents.
 
+mod calls;
 mod commands;
 mod lifecycle;
 mod tokens;
