@@ -118,3 +118,22 @@ fn no_way_to_a_change_alters_a_row_that_the_token_may_not_write() {
     }
     assert!(accepted > 100, "{accepted}");
 }
+
+#[test]
+fn a_service_with_an_empty_id_gives_no_right_to_the_checks_of_its_node() {
+    use crate::entry::{Change, Check, Details, Registration, Service};
+
+    let Catalog { store, caller, .. } = catalog(0);
+    let service = store.services().get("open", "web").unwrap().service.clone();
+    let check = store.checks().get("open", "web").unwrap().check.clone();
+    let is_allowed = |id: &str| {
+        let change = Change::Register(Registration {
+            node: store.nodes().get("open").unwrap().node.clone(),
+            skip_node_update: true,
+            service: Some(Service { id: id.into(), ..service.clone() }),
+            checks: vec![Check { id: "new".into(), service_id: id.into(), ..check.clone() }],
+        });
+        store.authorize(&change, &Details::default(), &caller).is_ok()
+    };
+    assert_eq!([is_allowed("web"), is_allowed("")], [true, false]);
+}

@@ -132,7 +132,10 @@ impl Store {
         }
         service.iter().try_for_each(|service| self.write_service(&node.name, service, caller))?;
         checks.iter().try_for_each(|check| {
-            if service.as_ref().is_some_and(|service| service.id == check.service_id) {
+            // The empty id stands for the node, also beside a service that claims it.
+            let is_of_service =
+                |it: &entry::Service| !it.id.is_empty() && it.id == check.service_id;
+            if service.as_ref().is_some_and(is_of_service) {
                 self.write_stored_check(&node.name, &check.id, caller)
             } else {
                 self.write_check(&node.name, check, caller)
