@@ -7,6 +7,7 @@ cost    runs one cluster in which every other agent is the baseline, and compare
 
 import argparse
 import base64
+import itertools
 import json
 import random
 import re
@@ -136,27 +137,43 @@ def replay(args: argparse.Namespace) -> None:
         sys.exit("\n".join(wrong))
 
 
-def cost(args: argparse.Namespace) -> None:
+def cost_round(args: argparse.Namespace, side: int) -> list[tuple[float, float, float]]:
+    """Hosts of parity `side` are under test. Per load: their relative CPU time, their memory, and the baseline's."""
     with tempfile.TemporaryDirectory() as home, ExitStack() as stack:
         agents = []
         for host in range(args.agents):
-            recorder = [f"-flight-recorder={home}/{host}"] if host % 2 and not args.baseline else []
-            program = args.serf if host % 2 else args.baseline or args.serf
+            is_tested = host % 2 == side
+            recorder = [f"-flight-recorder={home}/{host}"] if is_tested and not args.baseline else []
+            program = args.serf if is_tested else args.baseline or args.serf
             agents.append(Agent(stack, program, f"127.60.0.{host + 1}", ["-join=127.60.0.1", *recorder]))
         time.sleep(min(10, args.seconds))
-        for load, is_busy in [("idle", False), ("five events per second", True)]:
+        results = []
+        for is_busy in (False, True):
             before, end = [it.cpu_nanos() for it in agents], time.monotonic() + args.seconds
+            # Senders take turns: an RPC costs more than the gossip that it causes.
+            senders = itertools.cycle(agents)
             while time.monotonic() < end:
                 time.sleep(0.2)
                 if is_busy:
-                    random.choice(agents).tell("event", "-coalesce=false", "deploy", "x" * 64)
+                    next(senders).tell("event", "-coalesce=false", "deploy", "x" * 64)
             cpu = [it.cpu_nanos() - start for it, start in zip(agents, before)]
-            ratio = statistics.median(cpu[1::2]) / statistics.median(cpu[::2])
-            base, memory = (statistics.median(it.anonymous_kib() for it in agents[side::2]) for side in (0, 1))
-            print(f"{load}: CPU time {ratio:.3f} times the baseline's, anonymous memory {memory:.0f} KiB against {base:.0f}")
+            halves = (side, 1 - side)
+            tested, base = (statistics.median(it.anonymous_kib() for it in agents[half::2]) for half in halves)
+            results.append((statistics.mean(cpu[side::2]) / statistics.mean(cpu[1 - side :: 2]), tested, base))
         sizes = [it.stat().st_size for it in Path(home).iterdir()]
         if sizes:
             print(f"largest recording: {max(sizes) // 1024} KiB")
+        return results
+
+
+def cost(args: argparse.Namespace) -> None:
+    # The halves swap in each round, which cancels what depends on a host's position in the ring.
+    rounds = [cost_round(args, number % 2) for number in range(args.rounds)]
+    for load, results in zip(["idle", "five events per second"], zip(*rounds)):
+        ratios, tested, base = zip(*results)
+        each = ", ".join(f"{it:.3f}" for it in ratios)
+        print(f"{load}: CPU time {statistics.geometric_mean(ratios):.3f} times the baseline's ({each}), ", end="")
+        print(f"anonymous memory {statistics.mean(tested):.0f} KiB against {statistics.mean(base):.0f}")
 
 
 def main() -> None:
@@ -167,6 +184,7 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=200, help="replay: clusters of four agents")
     parser.add_argument("--agents", type=int, default=52, help="cost: agents of the cluster")
     parser.add_argument("--seconds", type=float, default=60, help="cost: length of each measurement")
+    parser.add_argument("--rounds", type=int, default=4, help="cost: clusters, with the halves swapped each time")
     parser.add_argument("--baseline", help="cost: compare with this program, and record nothing")
     args = parser.parse_args()
     (replay if args.check == "replay" else cost)(args)

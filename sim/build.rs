@@ -16,9 +16,14 @@ fn main() {
     fs::write(Path::new(&out).join("library.rs"), library()).expect("the folder can be written");
 }
 
+/// Read when the script runs: clones that share a build directory also share the compiled script.
+fn package() -> PathBuf {
+    std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo names the package's directory").into()
+}
+
 /// A list in Rust: the name of each scenario, and its text by the path of the file.
 fn library() -> String {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
+    let folder = package().join("../scenarios");
     println!("cargo:rerun-if-changed={}", folder.display());
     let entries = fs::read_dir(&folder).expect("the library stands beside the package");
     let files = entries.map(|entry| entry.expect("an entry of the library").path());
@@ -35,7 +40,7 @@ fn library() -> String {
 
 /// The commit that is checked out.
 fn head() -> Option<String> {
-    let git = git_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.git"))?;
+    let git = git_dir(&package().join("../.git"))?;
     let head = read(&git.join("HEAD"))?;
     let Some(name) = head.strip_prefix("ref: ") else { return Some(head) };
     // A second worktree has its own HEAD and shares the branches.
