@@ -9,12 +9,13 @@ use bytes::Bytes;
 
 use super::entry::{Effect, Entry, Recorded, digest};
 use crate::io::Outbox;
+use crate::msg::swim::MessageType;
 use crate::node::Node;
 use crate::time::Instant;
 use crate::timers::TimerKind;
 use crate::wire::redact::Redactor;
 
-const INPUTS_MAX: usize = 64;
+const INPUTS_MAX: usize = 128;
 const BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug)]
@@ -63,13 +64,25 @@ impl Batch {
     /// Appends the entries to `out`, and is empty afterwards.
     pub(super) fn encode(&mut self, redactor: Option<&Redactor>, out: &mut Vec<u8>) {
         let (mut starts, mut rest, mut buffer) = ((0, 0), &self.bytes[..], Vec::new());
+        // Gossip delivers an event about eight times, and redacting it takes a hash.
+        let mut recent: [Option<(&[u8], Bytes)>; 4] = Default::default();
         for Copied { at, peer, mut input, deadline, ends } in self.inputs.drain(..) {
             if let Recorded::Datagram(messages) = &mut input {
                 for len in &self.lens[starts.0..ends.0] {
                     let message;
                     (message, rest) = rest.split_at(*len);
-                    let copy = || Bytes::copy_from_slice(message);
-                    messages.push(redactor.map_or_else(copy, |it| it.message(message, false)));
+                    let known = recent.iter().flatten().find(|(original, _)| *original == message);
+                    messages.push(match (redactor, known) {
+                        (_, Some((_, redacted))) => redacted.clone(),
+                        (Some(redactor), None)
+                            if message.first() == Some(&(MessageType::User as u8)) =>
+                        {
+                            recent.rotate_right(1);
+                            recent[0].insert((message, redactor.message(message, false))).1.clone()
+                        }
+                        (Some(redactor), None) => redactor.message(message, false),
+                        (None, None) => Bytes::copy_from_slice(message),
+                    });
                 }
             }
             let effects = self.effects[starts.1..ends.1].iter().copied();
@@ -79,7 +92,7 @@ impl Batch {
         }
         // A push/pull of a large cluster has thousands of effects.
         self.effects.clear();
-        self.effects.shrink_to(8 * INPUTS_MAX);
+        self.effects.shrink_to(4 * INPUTS_MAX);
         self.bytes.clear();
         self.lens.clear();
     }
