@@ -21,7 +21,10 @@ use uwasa_core::tags::Tags;
 use uwasa_core::wire;
 
 use crate::config::Config;
+use crate::storage::takeover::shared_files;
 
+/// Uwasa's own version. [`VERSION`] is that of the API.
+pub(crate) const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The stem of the file names of the WAN pool.
 const WAN_FILE: &str = "remote";
 
@@ -154,7 +157,7 @@ fn keys(config: &Config, file: &str) -> Result<Keyring, GossipError> {
 /// The path of a pool's keyring file, if it is persisted.
 fn keyring_file(config: &Config, file: &str) -> Option<PathBuf> {
     let is_kept = !config.data_dir.is_empty() && !config.gossip.disable_keyring_file;
-    is_kept.then(|| Path::new(&config.data_dir).join("serf").join(format!("{file}.keyring")))
+    is_kept.then(|| shared_files(&config.data_dir).join("serf").join(format!("{file}.keyring")))
 }
 
 fn make_parent(file: &Path) -> Result<(), GossipError> {
@@ -214,7 +217,7 @@ impl PoolSpec {
         keyring: Keyring,
     ) -> Result<GossipPool, GossipError> {
         let folder =
-            (!config.data_dir.is_empty()).then(|| Path::new(&config.data_dir).join("serf"));
+            (!config.data_dir.is_empty()).then(|| shared_files(&config.data_dir).join("serf"));
         let snapshot = folder.map(|folder| folder.join(format!("{}.snapshot", self.file)));
         if let Some(snapshot) = &snapshot {
             make_parent(snapshot)?;

@@ -51,6 +51,11 @@ impl Interfaces {
         Self { all, default: default_interface(&routes) }
     }
 
+    /// Every interface, and whether it has the default route.
+    pub fn all(&self) -> impl Iterator<Item = (&Interface, bool)> {
+        self.all.iter().map(|interface| (interface, self.default.as_ref() == Some(&interface.name)))
+    }
+
     /// The interface with a name.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Interface> {
@@ -174,7 +179,9 @@ const fn v6([a, b]: [u16; 2], bits: u8) -> Ipv6Net {
     Ipv6Net::new_assert(Ipv6Addr::new(a, b, 0, 0, 0, 0, 0, 0), bits)
 }
 
-fn is_private(ip: IpAddr) -> bool {
+/// Whether an address is of a private network.
+#[must_use]
+pub fn is_private(ip: IpAddr) -> bool {
     match ip {
         IpAddr::V4(ip) => PRIVATE_V4.iter().any(|net| net.contains(&ip)),
         IpAddr::V6(ip) => {

@@ -46,6 +46,11 @@ impl Rule {
         Self { resource, name: name.to_owned(), is_prefix: false, level }
     }
 
+    /// What it meant in a legacy token, where every name was a prefix.
+    pub(crate) fn legacy(self) -> Self {
+        Self { is_prefix: self.resource.has_names(), ..self }
+    }
+
     /// The rule for all names.
     pub(crate) fn all(resource: Resource, level: Level) -> Self {
         Self { resource, name: String::new(), is_prefix: resource.has_names(), level }

@@ -15,6 +15,7 @@ use super::task::Purpose;
 use super::timers::Timer;
 use super::{Agent, ClusterError, Response};
 use crate::acl::Denied;
+use crate::api;
 use crate::entry::{Change, Deregistration, Registration};
 use crate::http::TokenKind;
 use crate::local::{Item, Source, item_of};
@@ -206,7 +207,20 @@ impl Agent {
             Some((_, Source::File)) => self.credential(TokenKind::Registration),
             _ => self.credential(TokenKind::Default),
         };
-        self.submit_as(Purpose::Sync(at, is_repeated), RpcRequest::Apply(change), credential);
+        self.submit_as(Purpose::Sync(at, is_repeated), self.request_for(change), credential);
+    }
+
+    /// A bare change has no room for the listeners of a service.
+    fn request_for(&self, change: Change) -> RpcRequest {
+        let Change::Register(registration) = change else { return RpcRequest::Apply(change) };
+        let options =
+            registration.service.as_ref().and_then(|it| self.local.service_options(&it.id));
+        let Some(options) = options.filter(|it| !it.listeners.is_empty()) else {
+            return RpcRequest::Apply(Change::Register(registration));
+        };
+        let mutation =
+            api::Mutation::register(registration, BTreeMap::new(), options.listeners.clone());
+        RpcRequest::Api(api::Request::new(api::Operation::Write(api::Write(Box::new(mutation)))))
     }
 
     /// Notes whether ACLs refuse an item, and logs a new refusal.

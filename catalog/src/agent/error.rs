@@ -85,6 +85,12 @@ pub enum ClusterError {
         "the primary datacenter names another one as its primary: give all the same primary_datacenter"
     )]
     NotPrimary,
+    /// See [`Settings::awaits_restore`](super::Settings::awaits_restore).
+    #[error(
+        "the server has found Consul's raft/raft.db, and has no data itself: run consul snapshot restore with a backup of \
+         Consul, or move raft/ away and restart the servers to begin empty"
+    )]
+    AwaitsRestore,
 }
 
 impl From<&ClusterError> for api::Reply {
@@ -107,7 +113,11 @@ impl ClusterError {
     /// Whether the request itself is at fault, so that repeating it is of no use. Any other error may pass.
     pub(super) fn is_refusal(&self) -> bool {
         match self {
-            Self::Refused(_) | Self::TooLarge { .. } | Self::Denied(_) | Self::NotPrimary => true,
+            Self::Refused(_)
+            | Self::TooLarge { .. }
+            | Self::Denied(_)
+            | Self::NotPrimary
+            | Self::AwaitsRestore => true,
             Self::Remote(text) => !TRANSIENT.iter().any(|prefix| text.starts_with(prefix)),
             Self::NoLeader
             | Self::NoServer

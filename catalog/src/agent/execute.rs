@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use uwasa_core::time::Instant;
+use uwasa_core::time::{Instant, duration_nanos};
 
 use super::response::{Content, Reading, Writing};
 use super::task::{Task, Wait};
@@ -22,6 +22,12 @@ impl Agent {
     pub(super) fn execute(&mut self, task: Box<Task>, needs_leader: bool) {
         let Some(task) = self.route_acl(task) else { return };
         let request = Arc::clone(&task.request);
+        if self.settings.awaits_restore
+            && self.view.store.is_blank()
+            && matches!(&*request, RpcRequest::Api(it) if it.is_about_keys())
+        {
+            return self.finish(task, Err(ClusterError::AwaitsRestore));
+        }
         // A read is judged when it answers.
         match (&*request, task.read()) {
             (RpcRequest::Resolve(call), _) => return self.resolve(task, call),
@@ -209,7 +215,12 @@ impl Agent {
             return self.answer_from_store(task, caller);
         }
         // Jitter keeps blocking queries with equal timeouts from returning together.
-        let wait = read.wait.unsigned_abs();
+        let wait = if read.has_default_wait {
+            duration_nanos(self.settings.default_query_time)
+        } else {
+            read.wait.unsigned_abs()
+        };
+        let wait = wait.min(duration_nanos(self.settings.max_query_time));
         let timeout = task.began.plus_nanos(wait + self.rng.below(wait / 16 + 1));
         self.block(task, topic, timeout);
     }

@@ -16,7 +16,7 @@ use crate::server::{self, SessionEnd};
 use crate::{local, storage};
 
 /// The Consul version that an agent reports to clients.
-pub const VERSION: &str = "1.8.7";
+pub const VERSION: &str = "1.22.0";
 
 /// A connection on the server port. Each dial gets a new id.
 pub type LinkId = u64;
@@ -53,6 +53,15 @@ pub struct Settings {
     pub mutant: Planted,
     /// ACLs.
     pub acl: AclSettings,
+    /// Tagged addresses of the node. They replace those that follow from its addresses.
+    pub tagged_addresses: BTreeMap<String, String>,
+    /// How long a server lets a query block that names no wait.
+    pub default_query_time: Duration,
+    /// How long it lets any query block.
+    pub max_query_time: Duration,
+    /// This server's data directory holds Consul's Raft log. While its own state is blank it refuses requests for keys and
+    /// sessions, which clients would take for lost.
+    pub awaits_restore: bool,
 }
 
 impl Settings {
@@ -73,6 +82,10 @@ impl Settings {
             timestamp: |time| time.as_secs().to_string(),
             mutant: Planted::default(),
             acl: AclSettings::default(),
+            tagged_addresses: BTreeMap::new(),
+            default_query_time: Duration::from_secs(300),
+            max_query_time: Duration::from_secs(600),
+            awaits_restore: false,
         }
     }
 }

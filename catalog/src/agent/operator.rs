@@ -7,6 +7,7 @@ use uwasa_core::time::Instant;
 use super::Agent;
 use crate::api::{Cluster, ServerInfo};
 use crate::entry::{Peer, ServerId};
+use crate::store::AutopilotRow;
 
 impl Agent {
     /// The servers as this agent sees them; none on a client.
@@ -29,6 +30,10 @@ impl Agent {
             )
         };
         let servers = status.servers.all().map(describe).collect();
-        Cluster::new(status.id, status.leader, servers, self.view.raft.clone(), now)
+        let mut cluster =
+            Cluster::new(status.id, status.leader, servers, self.view.raft.clone(), now);
+        let initial = self.settings.server.as_ref().and_then(|it| it.autopilot).unwrap_or_default();
+        cluster.autopilot = self.view.store.autopilot().unwrap_or(AutopilotRow::initial(initial));
+        cluster
     }
 }

@@ -29,6 +29,13 @@ fn is_wan_identity(name: &str, tags: &Tags) -> bool {
     tags.get("role") == Some("consul") && node.is_some_and(|node| node.ends_with('.'))
 }
 
+/// Whether a member is a server of HashiCorp's Consul. Those have tags that Uwasa's never had.
+#[must_use]
+pub fn is_consul_server(tags: &Tags) -> bool {
+    tags.get("role") == Some("consul")
+        && ["acls", "segment"].iter().any(|name| tags.get(name).is_some())
+}
+
 /// Checks a member of the LAN pool of `datacenter`. One without the tag `dc`, such as a Serf agent, is admitted.
 ///
 /// # Errors
@@ -55,6 +62,18 @@ pub fn admit_to_wan(name: &str, tags: &Tags) -> Result<(), WrongPool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_server_of_consul_is_known_by_its_tags() {
+        let tags = |role, more| Tags::from_iter([("role", role), (more, "")]);
+        let kinds = [
+            tags("consul", "segment"),
+            tags("consul", "acls"),
+            tags("consul", "port"),
+            tags("node", "segment"),
+        ];
+        assert_eq!(kinds.each_ref().map(is_consul_server), [true, true, false, false]);
+    }
 
     #[test]
     fn each_pool_admits_only_its_own_members() {

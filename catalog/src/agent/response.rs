@@ -204,7 +204,10 @@ impl Reading {
 /// The request has failed, here or on another server.
 pub fn outcome(result: Result<Response, super::ClusterError>) -> Result<(), super::ClusterError> {
     match result?.render() {
-        RpcResponse::Done(Ok(())) => Ok(()),
+        RpcResponse::Done(Ok(())) | RpcResponse::Api(api::Reply { result: Ok(_), .. }) => Ok(()),
+        RpcResponse::Api(api::Reply { result: Err(error), .. }) => {
+            Err(super::ClusterError::from_wire(error.to_string()))
+        }
         response => Err(super::ClusterError::of_response(response)),
     }
 }

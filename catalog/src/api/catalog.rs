@@ -38,7 +38,7 @@ pub(super) fn services(
         rows.iter().try_for_each(|(node, row)| repeats.instance(node, row))?;
     }
     let rows = selection.select(&schema::INSTANCE, rows, usize::MAX, |(node, row)| {
-        InstanceShape::new(node, row, format.datacenter)
+        InstanceShape::new(store, node, row, format.datacenter)
     })?;
     let mut tags: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
     for (_, row) in rows {
@@ -71,7 +71,9 @@ pub(super) fn instances(
     selection.list(
         &schema::INSTANCE,
         rows,
-        |(node, row)| InstanceShape::new(node, row, format.datacenter).translated(format.translate),
+        |(node, row)| {
+            InstanceShape::new(store, node, row, format.datacenter).translated(format.translate)
+        },
         format,
     )
 }
@@ -87,7 +89,7 @@ fn services_on<'a>(
     selection: &Selection,
 ) -> Result<Vec<&'a ServiceRow>, Error> {
     let rows = store.services().of_node(&node.node.name);
-    selection.select(&schema::AGENT_SERVICE, rows, usize::MAX, |row| ServiceShape::new(row))
+    selection.select(&schema::AGENT_SERVICE, rows, usize::MAX, |row| ServiceShape::new(store, row))
 }
 
 pub(super) fn node(
@@ -99,7 +101,7 @@ pub(super) fn node(
     let Some(node) = find_node(store, name) else { return Ok(format.json(&Value::Null)) };
     let services = services_on(store, node, selection)?.into_iter();
     let services: BTreeMap<_, _> = services
-        .map(|row| (&row.service.id, ServiceShape::new(row).translated(format.translate)))
+        .map(|row| (&row.service.id, ServiceShape::new(store, row).translated(format.translate)))
         .collect();
     Ok(format.json(&json!({"Node": node_shape(node, format), "Services": services})))
 }
@@ -115,7 +117,7 @@ pub(super) fn node_services(
     };
     let services: Vec<_> = services_on(store, node, selection)?
         .into_iter()
-        .map(|row| ServiceShape::new(row).translated(format.translate))
+        .map(|row| ServiceShape::new(store, row).translated(format.translate))
         .collect();
     Ok(format.json(&json!({"Node": node_shape(node, format), "Services": services})))
 }

@@ -57,7 +57,7 @@ impl<'a> HealthShape<'a> {
         let checks = checks_of(store, row).map(|row| CheckShape::of_row(store, row)).collect();
         Self {
             node: node_shape(node, format),
-            service: ServiceShape::new(row).translated(format.translate),
+            service: ServiceShape::new(store, row).translated(format.translate),
             checks: Some(checks),
         }
     }
@@ -70,7 +70,11 @@ impl<'a> HealthShape<'a> {
     ) -> Self {
         let shape = Self::new(store, (node, row), format);
         let checks = shape.checks.filter(|checks| !checks.is_empty());
-        Self { service: ServiceShape::bare(row).translated(format.translate), checks, ..shape }
+        Self {
+            service: ServiceShape::bare(store, row).translated(format.translate),
+            checks,
+            ..shape
+        }
     }
 }
 
@@ -136,7 +140,8 @@ pub(super) fn node_summary(store: &Store, format: Format<'_>) -> Result<Body, Er
     store.checks().all().try_for_each(|row| repeats.check(row))?;
     let shape = |row: &NodeRow| {
         let name = &row.node.name;
-        let services: Vec<_> = store.services().of_node(name).map(ServiceShape::new).collect();
+        let services: Vec<_> =
+            store.services().of_node(name).map(|row| ServiceShape::new(store, row)).collect();
         let checks: Vec<_> =
             store.checks().of_node(name).map(|row| CheckShape::of_row(store, row)).collect();
         let mut node = json!(NodeShape::new(row, format.datacenter));

@@ -5,6 +5,7 @@
 //! variant names are the wire format.
 
 mod acl;
+mod autopilot;
 mod catalog;
 mod health;
 mod kv;
@@ -21,6 +22,7 @@ mod summary;
 #[cfg(test)]
 mod tests;
 mod txn;
+mod usage;
 mod write;
 
 use serde::{Deserialize, Serialize};
@@ -28,7 +30,8 @@ use uuid::Uuid;
 
 pub use acl::AclWrite;
 pub(crate) use acl::{AclCopy, AclMutation, AclRead, AclReply, Links, Reference, TokenDraft};
-pub use operator::{Action, Cluster, ClusterHealth, Operator, ServerInfo, lists_server};
+pub use autopilot::ClusterHealth;
+pub use operator::{Action, Cluster, Operator, ServerInfo, lists_server};
 pub(crate) use query::{
     Execution, InvalidQuery, PREFIX_MATCH, check_query, resolve as resolve_query,
 };
@@ -200,6 +203,28 @@ impl Request {
         )
     }
 
+    /// Whether it reads or writes keys or sessions.
+    #[must_use]
+    pub fn is_about_keys(&self) -> bool {
+        match &self.operation {
+            Operation::Read(read) => matches!(
+                read.query,
+                Query::Key(_)
+                    | Query::Value(_)
+                    | Query::Tree(_)
+                    | Query::Keys { .. }
+                    | Query::Transaction(_)
+            ),
+            Operation::Write(write) => {
+                matches!(
+                    *write.0,
+                    Mutation::Key { .. } | Mutation::Transaction(_) | Mutation::CreateSession(_)
+                )
+            }
+            operation => matches!(operation, Operation::Renew(_)),
+        }
+    }
+
     /// The prepared query that it runs.
     pub(crate) fn execution(&self) -> Option<&Execution> {
         match &self.operation {
@@ -209,9 +234,17 @@ impl Request {
     }
 
     /// The lowest protocol level of a server that understands it.
-    pub(crate) const fn level(&self) -> u32 {
-        match self.operation {
+    pub(crate) fn level(&self) -> u32 {
+        match &self.operation {
             _ if self.is_about_acls() => 4,
+            Operation::Write(write) if write.is_extended() => 5,
+            Operation::Read(Read { query: Query::Transaction(steps), .. })
+                if steps.iter().any(Step::is_extended) =>
+            {
+                5
+            }
+            Operation::Read(Read { query: Query::Usage, .. })
+            | Operation::Operator(Operator::State) => 5,
             Operation::Read(Read { query: Query::Summary(_), .. }) | Operation::Changes => 3,
             _ => 2,
         }

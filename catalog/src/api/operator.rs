@@ -7,9 +7,10 @@ use serde_json::{Value, json};
 use uwasa_core::time::Instant;
 
 use super::{Body, Error, Format, Placement, Reply};
-use crate::entry::{Peer, ServerChange, ServerId};
+use crate::entry::{AutopilotConfig, Peer, ServerChange, ServerId};
 use crate::raft::LogId;
 use crate::replica::{Ask, RaftStatus, Role};
+use crate::store::AutopilotRow;
 
 /// A request about the servers themselves.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -32,10 +33,12 @@ pub enum Operator {
     Transfer(Option<String>),
     /// The autopilot configuration.
     Autopilot,
-    /// Changes the autopilot configuration, which is refused.
+    /// An older agent's request to change the autopilot configuration. It lacks the new one, and is refused.
     SetAutopilot,
     /// The health of all servers.
     Health,
+    /// The same in the form of later versions of Consul.
+    State,
 }
 
 /// What a server must do for an [`Operator`] request.
@@ -51,10 +54,10 @@ pub struct Action {
 /// A server of the Raft configuration, with what gossip knows of it.
 #[derive(Clone, Debug)]
 pub struct ServerInfo {
-    id: ServerId,
-    peer: Peer,
-    address: String,
-    status: &'static str,
+    pub(super) id: ServerId,
+    pub(super) peer: Peer,
+    pub(super) address: String,
+    pub(super) status: &'static str,
 }
 
 impl ServerInfo {
@@ -68,22 +71,13 @@ impl ServerInfo {
 /// The servers, as one of them sees them at a moment.
 #[derive(Clone, Debug)]
 pub struct Cluster {
-    own: ServerId,
-    leader: Option<ServerId>,
+    pub(super) own: ServerId,
+    pub(super) leader: Option<ServerId>,
     /// In the order of their names.
-    servers: Vec<ServerInfo>,
-    raft: RaftStatus,
+    pub(super) servers: Vec<ServerInfo>,
+    pub(super) raft: RaftStatus,
     now: Instant,
-}
-
-/// A summary of the servers' health, as the leader sees it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct ClusterHealth {
-    /// All voters are healthy.
-    pub is_healthy: bool,
-    /// How many voters may fail without losing the quorum.
-    pub failure_tolerance: usize,
+    pub(crate) autopilot: AutopilotRow,
 }
 
 impl Operator {
@@ -96,7 +90,8 @@ impl Operator {
             | Self::Transfer(_)
             | Self::Autopilot
             | Self::SetAutopilot
-            | Self::Health => Placement::Leader,
+            | Self::Health
+            | Self::State => Placement::Leader,
         }
     }
 
@@ -106,7 +101,8 @@ impl Operator {
             | Self::Peers
             | Self::Configuration { .. }
             | Self::Autopilot
-            | Self::Health => true,
+            | Self::Health
+            | Self::State => true,
             Self::RemoveById(_)
             | Self::RemoveByAddress(_)
             | Self::Transfer(_)
@@ -133,11 +129,12 @@ impl Operator {
             Self::Transfer(id) => cluster
                 .transfer(id.as_deref())
                 .map(|ask| (Some(ask), format.json(&json!({"Success": true})))),
-            Self::Autopilot => report(autopilot()),
+            Self::Autopilot => report(cluster.autopilot_config()),
             Self::SetAutopilot => Err(Error::Failed(
-                "the autopilot configuration is read-only: dead servers are removed when others have replaced them".to_owned(),
+                "this agent is too old to set the autopilot configuration: upgrade it, or ask a server".to_owned(),
             )),
             Self::Health => Ok((None, cluster.health_report(version, timestamp, format))),
+            Self::State => report(cluster.autopilot_state(version, timestamp)),
         };
         match decided {
             Ok((ask, body)) => Action { ask, reply: body.into() },
@@ -154,14 +151,6 @@ pub fn lists_server(reply: &Reply, node_id: &str) -> Option<bool> {
     Some(configuration["Servers"].as_array()?.iter().any(|server| server["ID"] == node_id))
 }
 
-fn autopilot() -> Value {
-    json!({
-        "CleanupDeadServers": true, "LastContactThreshold": "200ms", "MaxTrailingLogs": 250, "MinQuorum": 0,
-        "ServerStabilizationTime": "10s", "RedundancyZoneTag": "", "DisableUpgradeMigration": false,
-        "UpgradeVersionTag": "", "CreateIndex": 1, "ModifyIndex": 1,
-    })
-}
-
 impl Cluster {
     /// The view of the server `own`. `now` is on the clock of `raft`.
     #[must_use]
@@ -173,7 +162,14 @@ impl Cluster {
         now: Instant,
     ) -> Self {
         servers.sort_by(|one, other| one.peer.name.cmp(&other.peer.name));
-        Self { own, leader, servers, raft, now }
+        Self {
+            own,
+            leader,
+            servers,
+            raft,
+            now,
+            autopilot: AutopilotRow::initial(AutopilotConfig::default()),
+        }
     }
 
     /// The address of the leader; empty if there is none.
@@ -183,12 +179,12 @@ impl Cluster {
         leader.map_or("", |server| &server.address)
     }
 
-    fn voters(&self) -> impl Iterator<Item = &ServerInfo> {
+    pub(super) fn voters(&self) -> impl Iterator<Item = &ServerInfo> {
         self.servers.iter().filter(|server| server.peer.votes)
     }
 
     /// The time since an instant, as Go writes a duration.
-    fn age(&self, at: Instant) -> String {
+    pub(super) fn age(&self, at: Instant) -> String {
         uwasa_core::duration::format(i64::try_from(self.now.nanos_since(at)).unwrap_or(i64::MAX))
     }
 
@@ -232,56 +228,6 @@ impl Cluster {
                 .map(|server| Ask::Transfer(Some(server.id)))
                 .ok_or_else(|| Error::Failed(format!("id \"{id}\" is not another voter"))),
         }
-    }
-
-    fn is_healthy(&self, server: &ServerInfo) -> bool {
-        let keeps_up = self.raft.followers.get(&server.id).is_some_and(|it| it.keeps_up);
-        server.id == self.own || (server.status == "alive" && keeps_up)
-    }
-
-    /// The health of the voters. Only the leader knows it.
-    #[must_use]
-    pub fn health(&self) -> ClusterHealth {
-        let voters = self.voters().count();
-        let healthy = self.voters().filter(|server| self.is_healthy(server)).count();
-        ClusterHealth {
-            is_healthy: healthy == voters,
-            failure_tolerance: healthy.saturating_sub(voters / 2 + 1),
-        }
-    }
-
-    fn health_report(
-        &self,
-        version: &str,
-        timestamp: impl Fn(Instant) -> String,
-        format: Format<'_>,
-    ) -> Body {
-        let describe = |server: &ServerInfo| {
-            let (is_own, follower) = (server.id == self.own, self.raft.followers.get(&server.id));
-            let last = if is_own {
-                self.raft.last_log
-            } else {
-                follower.map(|it| it.matched).unwrap_or_default()
-            };
-            let contact = follower.and_then(|it| it.contact);
-            let last_contact = match contact {
-                Some(contact) => self.age(contact.last),
-                None if is_own => "0s".to_owned(),
-                None => "-1ns".to_owned(),
-            };
-            json!({
-                "ID": server.peer.node_id, "Name": server.peer.name, "Address": server.address,
-                "SerfStatus": if is_own { "alive" } else { server.status },
-                "Version": version, "Leader": self.leader == Some(server.id), "LastContact": last_contact,
-                "LastTerm": last.term, "LastIndex": last.index, "Healthy": self.is_healthy(server),
-                "Voter": server.peer.votes, "StableSince": timestamp(contact.map_or(Instant::ZERO, |it| it.since)),
-            })
-        };
-        let ClusterHealth { is_healthy, failure_tolerance } = self.health();
-        let servers: Vec<Value> = self.servers.iter().map(describe).collect();
-        let report = json!({"Healthy": is_healthy, "FailureTolerance": failure_tolerance, "Servers": servers});
-        let report = crate::json::write(&report, format.pretty).into();
-        if is_healthy { Body::Json(report) } else { Body::Unhealthy(report) }
     }
 
     /// The section `raft` of `consul info`. `snapshot` is the last entry in the newest snapshot.

@@ -65,6 +65,9 @@ pub struct Read {
     /// The client accepts a cached result.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) cached: bool,
+    /// A blocking query names no wait, so the server's `default_query_time` holds.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) has_default_wait: bool,
 }
 
 /// What a read asks for.
@@ -146,6 +149,8 @@ pub(crate) enum Query {
     /// One page of a view of the web UI.
     Summary(Box<Summary>),
     Acl(Box<AclRead>),
+    /// The numbers of nodes, services and instances.
+    Usage,
 }
 
 impl Read {
@@ -178,7 +183,9 @@ impl Read {
             Query::Key(key) | Query::Value(key) => Topic::Key(key.clone()),
             Query::Tree(prefix) | Query::Keys { prefix, .. } => Topic::Tree(prefix.clone()),
             Query::Nodes(_) => Topic::Nodes,
-            Query::Services(_) | Query::Proxies | Query::GatewayServices => Topic::Services,
+            Query::Services(_) | Query::Proxies | Query::GatewayServices | Query::Usage => {
+                Topic::Services
+            }
             Query::Instances { service, .. }
             | Query::ServiceChecks { service, .. }
             | Query::Health { service, .. } => Topic::Service(folded(service)),
@@ -293,6 +300,7 @@ impl Read {
             }
             Query::Execute(execution) => execution.run(store, self.consistency, format, viewer)?,
             Query::Summary(summary) => format.json(&summary.answer(store)),
+            Query::Usage => super::usage::report(store, format),
             Query::Acl(read) => read.answer(store, viewer.0, format)?,
         })
     }

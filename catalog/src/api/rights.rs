@@ -65,6 +65,7 @@ impl Query {
                 }
                 Some(_) | None => Need::Filter(summary.scopes()),
             },
+            Self::Usage => Need::Right(Resource::Operator.read("")),
             Self::Acl(read) => Need::Stored(read.authorize(caller)),
         }
     }
@@ -104,7 +105,9 @@ impl Operator {
     const fn access(&self) -> Option<Access> {
         match self {
             Self::Leader | Self::Peers => None,
-            Self::Configuration { .. } | Self::Autopilot | Self::Health => Some(Access::Read),
+            Self::Configuration { .. } | Self::Autopilot | Self::Health | Self::State => {
+                Some(Access::Read)
+            }
             Self::RemoveById(_)
             | Self::RemoveByAddress(_)
             | Self::Transfer(_)

@@ -1,10 +1,13 @@
 //! The JSON forms of the state store's rows, as Consul's API defines them.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
 
-use crate::entry::{Address, Check, CheckDefinition, Coordinate, Node, Service, Weights};
+use crate::entry::{
+    Address, Check, CheckDefinition, Coordinate, Listeners, NamedPort, Node, Service, Weights,
+};
 use crate::store::{CheckRow, NodeRow, ServiceRow, SessionRow, Store};
 
 type Texts = BTreeMap<String, String>;
@@ -98,6 +101,10 @@ impl NodeShape<'_> {
     }
 }
 
+fn parts(listeners: Option<&Listeners>) -> (&str, &[NamedPort]) {
+    listeners.map_or(("", &[]), |it| (&it.socket_path, &it.ports))
+}
+
 /// A service instance.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -111,6 +118,10 @@ pub(crate) struct ServiceShape<'a> {
     tagged_addresses: Option<BTreeMap<&'a str, AddressShape<'a>>>,
     meta: Option<&'a Texts>,
     port: i64,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    socket_path: &'a str,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    ports: &'a [NamedPort],
     weights: WeightsShape,
     enable_tag_override: bool,
     proxy: Proxy,
@@ -120,7 +131,7 @@ pub(crate) struct ServiceShape<'a> {
 }
 
 impl<'a> ServiceShape<'a> {
-    pub(crate) fn new(row: &'a ServiceRow) -> Self {
+    pub(crate) fn new(store: &'a Store, row: &'a ServiceRow) -> Self {
         let service = &row.service;
         Self {
             id: &service.id,
@@ -130,6 +141,8 @@ impl<'a> ServiceShape<'a> {
             tagged_addresses: addresses(&service.tagged_addresses),
             meta: given(&service.meta),
             port: service.port,
+            socket_path: "",
+            ports: &[],
             weights: service.weights.into(),
             enable_tag_override: service.enable_tag_override,
             proxy: PROXY,
@@ -137,6 +150,13 @@ impl<'a> ServiceShape<'a> {
             create_index: row.create_index,
             modify_index: row.modify_index,
         }
+        .listening(store.services().listeners(row))
+    }
+
+    /// The same with these listeners.
+    pub(crate) fn listening(self, listeners: Option<&'a Listeners>) -> Self {
+        let (socket_path, ports) = parts(listeners);
+        Self { socket_path, ports, ..self }
     }
 
     /// The same with its WAN address and port, if `translate` is set.
@@ -148,8 +168,8 @@ impl<'a> ServiceShape<'a> {
     }
 
     /// The same with `null` for no tags, as transactions and prepared queries show it.
-    pub(crate) fn bare(row: &'a ServiceRow) -> Self {
-        let shape = Self::new(row);
+    pub(crate) fn bare(store: &'a Store, row: &'a ServiceRow) -> Self {
+        let shape = Self::new(store, row);
         Self { tags: shape.tags.filter(|tags| !tags.is_empty()), ..shape }
     }
 }
@@ -176,6 +196,10 @@ pub(crate) struct InstanceShape<'a> {
     service_weights: WeightsShape,
     service_meta: &'a Texts,
     service_port: i64,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    service_socket_path: &'a str,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    service_ports: &'a [NamedPort],
     service_enable_tag_override: bool,
     service_proxy: Proxy,
     service_connect: Nothing,
@@ -184,7 +208,13 @@ pub(crate) struct InstanceShape<'a> {
 }
 
 impl<'a> InstanceShape<'a> {
-    pub(crate) fn new(node: &'a NodeRow, row: &'a ServiceRow, datacenter: &'a str) -> Self {
+    pub(crate) fn new(
+        store: &'a Store,
+        node: &'a NodeRow,
+        row: &'a ServiceRow,
+        datacenter: &'a str,
+    ) -> Self {
+        let (service_socket_path, service_ports) = parts(store.services().listeners(row));
         let (host, service) = (&node.node, &row.service);
         Self {
             id: &host.id,
@@ -202,6 +232,8 @@ impl<'a> InstanceShape<'a> {
             service_weights: service.weights.into(),
             service_meta: &service.meta,
             service_port: service.port,
+            service_socket_path,
+            service_ports,
             service_enable_tag_override: service.enable_tag_override,
             service_proxy: PROXY,
             service_connect: Nothing {},
@@ -257,6 +289,10 @@ pub(crate) struct CheckShape<'a> {
     service_tags: Option<&'a [String]>,
     #[serde(rename = "Type")]
     kind: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    interval: Cow<'a, str>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    timeout: Cow<'a, str>,
     #[serde(serialize_with = "or_nothing")]
     definition: Option<&'a CheckDefinition>,
     create_index: u64,
@@ -292,6 +328,8 @@ impl<'a> CheckShape<'a> {
             service_name: service.map_or("", |service| &service.name),
             service_tags: Some(service.map_or(&[], |service| &service.tags)),
             kind: &check.kind,
+            interval: "".into(),
+            timeout: "".into(),
             definition: None,
             create_index: indexes.0,
             modify_index: indexes.1,
@@ -308,7 +346,15 @@ impl<'a> CheckShape<'a> {
 
     /// The same with a definition.
     pub(crate) fn defined(self, definition: Option<&'a CheckDefinition>) -> Self {
-        Self { definition, ..self }
+        let (interval, timeout) = definition.map_or(("", ""), |it| (&it.interval, &it.timeout));
+        Self { definition, interval: interval.into(), timeout: timeout.into(), ..self }
+    }
+
+    /// The same with the interval and timeout, in nanoseconds, by which this agent runs it.
+    pub(crate) fn timed(self, interval: i64, timeout: i64) -> Self {
+        let text =
+            |nanos| if nanos > 0 { uwasa_core::duration::format(nanos).into() } else { "".into() };
+        Self { interval: text(interval), timeout: text(timeout), ..self }
     }
 
     /// The same with `null` for no tags.

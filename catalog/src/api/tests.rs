@@ -41,8 +41,15 @@ fn a_blocking_query_keeps_a_higher_index_from_another_server() {
     let index = |known| {
         let query = Query::Key(Bytes::from_static(b"a"));
         let consistency = Consistency::Leader;
-        let read =
-            Read { query, index: known, wait: 1, consistency, max_stale: None, cached: false };
+        let read = Read {
+            query,
+            index: known,
+            wait: 1,
+            consistency,
+            max_stale: None,
+            cached: false,
+            has_default_wait: false,
+        };
         read.answer(&store, Format::new("dc1", false), QueryMeta::LEADER)
             .read
             .map(|(index, _)| index)

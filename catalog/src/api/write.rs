@@ -10,8 +10,8 @@ use uuid::Uuid;
 use super::{Body, Error, Format, Reply, RequestContext, Step, check_query, check_ttl, txn};
 use crate::acl::Authorizer;
 use crate::entry::{
-    Change, CheckDefinition, Coordinate, Deregistration, Details, KeyChange, PreparedQuery,
-    QueryOptions, Registration, Session,
+    AutopilotConfig, Change, CheckDefinition, Coordinate, Deregistration, Details, Extensions,
+    KeyChange, Listeners, PreparedQuery, QueryOptions, Registration, Session, folded,
 };
 use crate::store::{Applied, Store};
 
@@ -42,6 +42,10 @@ pub(crate) enum Mutation {
     CreateQuery(PreparedQuery, QueryOptions),
     UpdateQuery(PreparedQuery, QueryOptions),
     DeleteQuery(Uuid),
+    /// A registration whose service has listeners.
+    RegisterListeners(Box<Registration>, Definitions, Listeners),
+    /// With the modify index for a compare-and-set.
+    SetAutopilot(AutopilotConfig, Option<u64>),
 }
 
 /// A write that is ready for the log.
@@ -89,7 +93,51 @@ fn with_options(options: &QueryOptions) -> Details {
     Details { query, ..Details::default() }
 }
 
+/// The log entry of a registration.
+fn register(
+    store: &Store,
+    wanted: &Registration,
+    definitions: &Definitions,
+    listeners: Option<&Listeners>,
+) -> (Change, Details) {
+    let node = &wanted.node;
+    let listeners = wanted
+        .service
+        .iter()
+        .zip(listeners)
+        .map(|(service, it)| (folded(&node.name), service.id.clone(), it.clone()));
+    let creates_node = wanted.skip_node_update
+        && node.address.is_empty()
+        && store.nodes().get(&node.name).is_none();
+    let extensions =
+        Extensions { listeners: listeners.collect(), creates_node, ..Extensions::default() };
+    (Change::Register(wanted.clone()), with_definitions(definitions).extended(extensions))
+}
+
+impl Mutation {
+    /// A registration in the oldest form that holds it.
+    pub(crate) fn register(
+        registration: Registration,
+        definitions: Definitions,
+        listeners: Listeners,
+    ) -> Self {
+        if listeners.is_empty() {
+            Self::Register(Box::new(registration), definitions)
+        } else {
+            Self::RegisterListeners(Box::new(registration), definitions, listeners)
+        }
+    }
+}
+
 impl Write {
+    /// Whether only servers of protocol level 5 understand it.
+    pub(super) fn is_extended(&self) -> bool {
+        match &*self.0 {
+            Mutation::Transaction(steps) => steps.iter().any(Step::is_extended),
+            other => matches!(other, Mutation::RegisterListeners(..) | Mutation::SetAutopilot(..)),
+        }
+    }
+
     pub(super) fn validate(
         &self,
         body_bytes: usize,
@@ -106,6 +154,8 @@ impl Write {
             }
             Mutation::DestroySession(_)
             | Mutation::Register(..)
+            | Mutation::RegisterListeners(..)
+            | Mutation::SetAutopilot(..)
             | Mutation::Deregister(_)
             | Mutation::Coordinate(..)
             | Mutation::DeleteQuery(_) => Ok(()),
@@ -135,7 +185,7 @@ impl Write {
         store.authorize(&proposal.change, &proposal.details, caller).map_err(Error::from)?;
         if let Change::Transaction(steps) = &proposal.change
             && !caller.is_open()
-            && let Err(failures) = store.read_as(steps, caller)
+            && let Err(failures) = store.read_as(steps, &proposal.details, caller)
             && failures.iter().any(|(_, error)| error.denied().is_some())
         {
             return Err(proposal.pending.reply(Applied::Transaction(Err(failures)), format));
@@ -157,7 +207,7 @@ impl Write {
             Mutation::Transaction(steps) => {
                 let (operations, context) =
                     (txn::admit(steps, store, caller)?, txn::Context::new(steps));
-                details = with_definitions(context.definitions());
+                details = with_definitions(context.definitions()).extended(txn::extensions(steps));
                 (
                     Change::Transaction(operations),
                     Success::Transaction(Box::new((context, store.clone()))),
@@ -169,8 +219,21 @@ impl Write {
             }
             Mutation::DestroySession(id) => (Change::DestroySession(*id), Success::Condition),
             Mutation::Register(registration, definitions) => {
-                details = with_definitions(definitions);
-                (Change::Register((**registration).clone()), Success::Condition)
+                let change;
+                (change, details) = register(store, registration, definitions, None);
+                (change, Success::Condition)
+            }
+            Mutation::RegisterListeners(registration, definitions, listeners) => {
+                let change;
+                (change, details) = register(store, registration, definitions, Some(listeners));
+                (change, Success::Condition)
+            }
+            Mutation::SetAutopilot(config, expected) => {
+                details = details.extended(Extensions {
+                    autopilot: Some((*config, *expected)),
+                    ..Extensions::default()
+                });
+                (Change::Transaction(Vec::new()), Success::Condition)
             }
             Mutation::Deregister(gone) => (Change::Deregister(gone.clone()), Success::Condition),
             Mutation::Coordinate(node, coordinate) => {

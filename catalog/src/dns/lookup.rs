@@ -7,7 +7,7 @@ use hickory_proto::rr::RecordType;
 use uwasa_core::duration;
 
 use super::endpoint::Endpoint;
-use super::route::{owner, rfc2782, split};
+use super::route::{named_port, owner, query_name, rfc2782, split};
 use super::zone::Zone;
 use super::{Settings, TTL_MAX};
 use crate::entry::{PreparedQuery, QueryOptions};
@@ -56,7 +56,7 @@ impl<'a> Zone<'a> {
 
     fn named_query(&self, labels: &[String]) -> Option<Resolved<'a>> {
         let (_, name) = split(labels).0.split_last().filter(|(kind, _)| *kind == "query")?;
-        query::resolve(self.store, &name.join(".")).ok()
+        query::resolve(self.store, &query_name(name)).ok()
     }
 
     /// What the question itself names.
@@ -79,7 +79,10 @@ impl<'a> Zone<'a> {
         }
         let (labels, _) = split(labels);
         if rfc2782(labels).is_some() {
-            return self.service(labels);
+            return self.service(labels, None);
+        }
+        if let Some((service, port)) = named_port(labels) {
+            return self.service(service, Some(port));
         }
         let (word, name) = labels.split_last().filter(|(_, name)| !name.is_empty())?;
         match word.as_str() {
@@ -89,10 +92,10 @@ impl<'a> Zone<'a> {
                 .get(&name.join("."))
                 .filter(|row| self.shows(row, None))
                 .map(Subject::Node),
-            "service" => self.service(name),
+            "service" => self.service(name, None),
             "query" => {
                 let Resolved { query, options, .. } =
-                    query::resolve(self.store, &name.join(".")).ok()?;
+                    query::resolve(self.store, &query_name(name)).ok()?;
                 self.prepared(&query, &options)
             }
             "addr" => Some(Subject::Address(hex_address(name))),
@@ -100,8 +103,8 @@ impl<'a> Zone<'a> {
         }
     }
 
-    /// `web`, `v1.web` or `_web._v1`.
-    fn service(&mut self, labels: &[String]) -> Option<Subject<'a>> {
+    /// `web`, `v1.web` or `_web._v1`; with `port`, only the instances that have a port of that name.
+    fn service(&mut self, labels: &[String], port: Option<&str>) -> Option<Subject<'a>> {
         let (store, settings) = (self.store, self.settings);
         let (last, before) = labels.split_last()?;
         let shows = |row: &ServiceRow| {
@@ -116,9 +119,15 @@ impl<'a> Zone<'a> {
             Some((name, tag)) => (name, tag.to_owned()),
             None => (last.as_str(), before.join(".")),
         };
-        let selection = query::select(store, name, settings.only_passing, &[], |row| {
+        let mut selection = query::select(store, name, settings.only_passing, &[], |row| {
             tag.is_empty() || query::has_tag(row, &tag)
         });
+        if let Some(port) = port {
+            selection.instances.retain_mut(|one| {
+                one.named_port = store.services().listeners(one.row).and_then(|it| it.port(port));
+                one.named_port.is_some()
+            });
+        }
         let instances = self.shuffled(selection)?;
         Some(Subject::Instances { instances, ttl: service_ttl(settings, name), is_service: true })
     }

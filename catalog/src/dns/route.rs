@@ -33,7 +33,7 @@ impl Route {
         let is_foreign = !owner.eq_ignore_ascii_case(&settings.datacenter);
         Some(Self {
             datacenter: if is_foreign { owner.to_owned() } else { String::new() },
-            prepared: (kind == "query").then(|| name.join(".")),
+            prepared: (kind == "query").then(|| query_name(name)),
         })
     }
 }
@@ -46,11 +46,34 @@ pub(super) fn rfc2782(labels: &[String]) -> Option<(&str, &str)> {
 
 /// Splits the datacenter, if there is one, off the labels before the domain.
 pub(super) fn split(labels: &[String]) -> (&[String], Option<&str>) {
-    match labels.split_last() {
-        Some((last, before)) if !KINDS.contains(&last.as_str()) && rfc2782(labels).is_none() => {
-            (before, Some(last))
+    let is_whole = |labels: &[String]| {
+        labels.last().is_some_and(|last| KINDS.contains(&last.as_str()))
+            || rfc2782(labels).is_some()
+            || named_port(labels).is_some()
+    };
+    match labels {
+        // `service.dc` names the datacenter `dc`.
+        [before @ .., datacenter, word]
+            if word == "dc" && is_whole(before) && !is_whole(&labels[..labels.len() - 1]) =>
+        {
+            (before, Some(datacenter))
         }
+        [before @ .., last] if !is_whole(labels) => (before, Some(last)),
         _ => (labels, None),
+    }
+}
+
+/// The labels of the service and the name of the port in `web.service.NAME.port`.
+pub(super) fn named_port(labels: &[String]) -> Option<(&[String], &str)> {
+    let [service @ .., kind, name, word] = labels else { return None };
+    (kind == "service" && word == "port").then_some((service, name))
+}
+
+/// The name of the prepared query in `NAME` or `_NAME._tcp`.
+pub(super) fn query_name(labels: &[String]) -> String {
+    match rfc2782(labels) {
+        Some((name, "tcp" | "udp")) => name.to_owned(),
+        _ => labels.join("."),
     }
 }
 
@@ -59,6 +82,7 @@ pub(super) fn split(labels: &[String]) -> (&[String], Option<&str>) {
 pub(super) fn owner<'a>(labels: &'a [String], settings: &'a Settings) -> Option<&'a str> {
     let (labels, datacenter) = split(labels);
     let is_stored = rfc2782(labels).is_some()
+        || named_port(labels).is_some()
         || matches!(labels, [_, .., kind] if matches!(&**kind, "service" | "node" | "query"));
     is_stored.then(|| datacenter.unwrap_or(&settings.datacenter))
 }

@@ -46,6 +46,7 @@ impl<'a> Zone<'a> {
             let weight = if instance.is_warning { weights.warning } else { weights.passing };
             let wan = self.translate.then(|| service.tagged_addresses.get("wan")).flatten();
             let port = wan.map(|wan| wan.port).filter(|port| *port != 0).unwrap_or(service.port);
+            let port = instance.named_port.unwrap_or(port);
             let data = RData::SRV(SRV::new(1, number(weight), number(port), target));
             let record = Record::from_rdata(self.query.name().clone(), ttl, data);
             reply.answers.push(Answer { record, extra });

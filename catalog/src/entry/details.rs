@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Change, CheckDefinition, Entry, Guard, QueryOptions};
+use super::{AutopilotConfig, Change, CheckDefinition, Entry, Guard, Listeners, QueryOptions};
 
 /// Further fields of the rows that a change writes.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -20,9 +20,34 @@ pub struct Details {
     /// The caller, if ACLs apply to it. Set only when every server knows this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) guard: Option<Guard>,
+    /// Set only when every server is at protocol level 5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) extensions: Option<Box<Extensions>>,
+}
+
+/// The details of protocol level 5.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Extensions {
+    /// The listeners of services, each with its folded node name and service id.
+    pub(crate) listeners: Vec<(String, String, Listeners)>,
+    /// A registration with `skip_node_update` creates its node even without an address.
+    pub(crate) creates_node: bool,
+    /// The positions of a transaction's reads for which an absent key is no error.
+    pub(crate) or_empty: Vec<usize>,
+    /// Replaces the change: sets the autopilot configuration, if its modify index is this one.
+    pub(crate) autopilot: Option<(AutopilotConfig, Option<u64>)>,
 }
 
 impl Details {
+    /// The same with extensions, unless they are empty.
+    pub(crate) fn extended(self, extensions: Extensions) -> Self {
+        Self {
+            extensions: (extensions != Extensions::default()).then(|| Box::new(extensions)),
+            ..self
+        }
+    }
+
     /// Whether there are no details.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -5,10 +5,13 @@
 //! kind of entry may be proposed only after every server has announced support for it in its handshake.
 
 mod acl;
+mod autopilot;
 mod catalog;
 mod check_definition;
 mod details;
 mod key;
+mod listeners;
+mod meta;
 mod query;
 mod servers;
 mod session;
@@ -20,13 +23,17 @@ use uuid::Uuid;
 
 pub use acl::AclCommand;
 pub(crate) use acl::{ACL_TAG, AclChange, Guard};
+pub use autopilot::AutopilotConfig;
 pub use catalog::{
     Address, CRITICAL, Check, Deregistration, Node, PASSING, Registration, RowVerb, Service,
     WARNING, Weights, folded,
 };
 pub use check_definition::CheckDefinition;
+pub(crate) use details::Extensions;
 pub use details::{Command, Details};
 pub use key::{KeyChange, KeyTest};
+pub(crate) use listeners::{Listeners, NamedPort};
+pub use meta::check_meta;
 pub use query::{PreparedQuery, QueryOptions};
 pub use servers::{Membership, Peer, ServerChange, ServerId};
 pub use session::{Behavior, Session};

@@ -22,6 +22,11 @@ const WORDS: Kind = Kind::List(&Kind::Text);
 const WEIGHTS: Kind = Kind::Object(&[("Passing", Kind::Number), ("Warning", Kind::Number)]);
 const ADDRESSES: Kind =
     Kind::Map(&Kind::Object(&[("Address", Kind::Text), ("Port", Kind::Number)]));
+const PORTS: Kind = Kind::List(&Kind::Object(&[
+    ("Name", Kind::Text),
+    ("Port", Kind::Number),
+    ("Default", Kind::Bool),
+]));
 /// The fields of the service mesh are empty in every service, and filters use that to select ordinary ones.
 const CONNECT: Kind = Kind::Object(&[("Native", Kind::Bool)]);
 const PROXY: Kind = Kind::Object(&[
@@ -43,6 +48,8 @@ pub const AGENT_SERVICE: Kind = Kind::Object(&[
     ("Port", Kind::Number),
     ("Address", Kind::Text),
     ("TaggedAddresses", ADDRESSES),
+    ("SocketPath", Kind::Text),
+    ("Ports", PORTS),
     ("Weights", WEIGHTS),
     ("EnableTagOverride", Kind::Bool),
     ("Proxy", PROXY),
@@ -63,6 +70,8 @@ pub const CHECK: Kind = Kind::Object(&[
     ("ServiceName", Kind::Text),
     ("ServiceTags", WORDS),
     ("Type", Kind::Text),
+    ("Interval", Kind::Text),
+    ("Timeout", Kind::Text),
     ("CreateIndex", Kind::Number),
     ("ModifyIndex", Kind::Number),
 ]);
@@ -96,6 +105,8 @@ pub const INSTANCE: Kind = Kind::Object(&[
     ("ServiceWeights", WEIGHTS),
     ("ServiceMeta", TEXTS),
     ("ServicePort", Kind::Number),
+    ("ServiceSocketPath", Kind::Text),
+    ("ServicePorts", PORTS),
     ("ServiceEnableTagOverride", Kind::Bool),
     ("ServiceProxy", PROXY),
     ("ServiceConnect", CONNECT),
@@ -106,3 +117,18 @@ pub const INSTANCE: Kind = Kind::Object(&[
 /// An instance of `/v1/health/service/`.
 pub const HEALTH: Kind =
     Kind::Object(&[("Node", NODE), ("Service", AGENT_SERVICE), ("Checks", Kind::List(&CHECK))]);
+
+/// A member of `/v1/agent/members`.
+pub const MEMBER: Kind = Kind::Object(&[
+    ("Name", Kind::Text),
+    ("Addr", Kind::Text),
+    ("Port", Kind::Number),
+    ("Tags", TEXTS),
+    ("Status", Kind::Number),
+    ("ProtocolMin", Kind::Number),
+    ("ProtocolMax", Kind::Number),
+    ("ProtocolCur", Kind::Number),
+    ("DelegateMin", Kind::Number),
+    ("DelegateMax", Kind::Number),
+    ("DelegateCur", Kind::Number),
+]);

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use super::{AgentRequest, Ask, Event, Outcome, Parsed, Response, boolean};
 use crate::acl::{Authorizer, Resource, Secret};
 use crate::api::shape::{AddressShape, CheckShape, WeightsShape, addresses};
-use crate::entry::{CRITICAL, PASSING, Service, WARNING};
+use crate::entry::{CRITICAL, Check, Listeners, PASSING, Service, WARNING};
 use crate::filter::schema;
 use crate::filter::{Budget, Filter};
 use crate::local::{CheckSpec, EditError, Local, Operation, ServiceSpec};
@@ -27,7 +27,9 @@ fn local(
 fn edit(operation: Operation) -> Outcome {
     local(move |local, now| match local.submit(operation, now) {
         Ok(()) => Response::empty(200),
-        Err(error @ EditError::UnknownService(_)) => Response::text(404, error.to_string()),
+        Err(error @ (EditError::UnknownService(_) | EditError::UnknownCheck(_))) => {
+            Response::text(404, error.to_string())
+        }
         Err(EditError::Denied(denied)) => denied.into(),
         Err(error) => Response::text(500, error.to_string()),
     })
@@ -36,11 +38,6 @@ fn edit(operation: Operation) -> Outcome {
 /// A parameter that is on by its presence, unless its value is false.
 fn switch(ask: &Ask<'_>, name: &str) -> bool {
     ask.params.get(name).is_some_and(|value| boolean(value) != Some(false))
-}
-
-/// Refuses a parameter that later versions of Consul know here.
-fn unsupported(name: &str, remedy: &str) -> Response {
-    Response::text(400, format!("Bad request: ?{name} is not supported here: {remedy}"))
 }
 
 /// A service as its own agent shows it.
@@ -58,6 +55,8 @@ struct ServiceShape<'a> {
     address: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     tagged_addresses: Option<BTreeMap<&'a str, AddressShape<'a>>>,
+    #[serde(flatten)]
+    listeners: Option<&'a Listeners>,
     weights: WeightsShape,
     enable_tag_override: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -85,6 +84,7 @@ impl<'a> ServiceShape<'a> {
             port: service.port,
             address: &service.address,
             tagged_addresses: addresses(&service.tagged_addresses),
+            listeners: options.map(|options| &options.listeners),
             weights: service.weights.into(),
             enable_tag_override: service.enable_tag_override,
             content_hash: None,
@@ -160,15 +160,24 @@ pub(super) fn services(ask: &mut Ask<'_>) -> Outcome {
     })
 }
 
+fn check_shape<'a>(local: &'a Local, check: &'a Check) -> CheckShape<'a> {
+    let (interval, timeout) =
+        local.definition(&check.id).map_or((0, 0), |(it, _)| (it.interval, it.timeout));
+    CheckShape::new(local.node(), check, local.service(&check.service_id), (0, 0))
+        .timed(interval, timeout)
+}
+
 pub(super) fn checks(ask: &mut Ask<'_>) -> Outcome {
     let (filter, pretty) = (filter(ask, &schema::CHECK)?, ask.pretty());
     local(move |local, _| {
-        let shape =
-            |check| CheckShape::new(local.node(), check, local.service(&check.service_id), (0, 0));
         let (rows, is_filtered) =
             filtered(local.checks(), local.authorizer(), |it| local.shows_check(it));
-        by_id(rows.into_iter().map(|check| (&*check.id, shape(check))), &filter, pretty)
-            .filtered(is_filtered)
+        by_id(
+            rows.into_iter().map(|check| (&*check.id, check_shape(local, check))),
+            &filter,
+            pretty,
+        )
+        .filtered(is_filtered)
     })
 }
 
@@ -267,7 +276,7 @@ pub(super) fn service_maintenance(ask: &mut Ask<'_>) -> Outcome {
 /// The health of a service, with the status code that load balancers read.
 fn health(local: &Local, service: &Service) -> (u16, &'static str, Value) {
     let status = local.aggregated(&service.id);
-    let check = |check: &crate::entry::Check| {
+    let check = |check: &Check| {
         let about = local.service(&check.service_id);
         let mut shape = json!(CheckShape::new(local.node(), check, about, (0, 0)).bare());
         shape["Type"] = json!("");
@@ -348,10 +357,29 @@ pub(super) fn members(ask: &mut Ask<'_>) -> Outcome {
             "Network segments are not supported in this version of Consul",
         ));
     }
-    if ask.params.get("filter").is_some_and(|filter| !filter.is_empty()) {
-        return Err(unsupported("filter", "filter the answer instead"));
-    }
-    ask.agent(AgentRequest::Members { wan: switch(ask, "wan") })
+    let wan = switch(ask, "wan");
+    filter(ask, &schema::MEMBER)?;
+    ask.agent(match ask.given("filter") {
+        Some(filter) => AgentRequest::FilteredMembers { wan, filter },
+        None => AgentRequest::Members { wan },
+    })
+}
+
+/// The members that pass the filter of [`AgentRequest::FilteredMembers`].
+///
+/// # Errors
+/// The filter is invalid, or costs too much.
+pub fn filter_members(members: Vec<Value>, filter: &str) -> Result<Vec<Value>, Response> {
+    let filter =
+        Filter::parse(filter, &schema::MEMBER).map_err(|error| Response::text(400, error))?;
+    let mut budget = Budget::default();
+    let passing = members
+        .into_iter()
+        .map(|it| filter.passes_within(&it, &mut budget).map(|passes| passes.then_some(it)));
+    passing
+        .filter_map(Result::transpose)
+        .collect::<Result<_, _>>()
+        .map_err(|error| Response::text(400, error.to_string()))
 }
 
 pub(super) fn join(ask: &mut Ask<'_>) -> Outcome {

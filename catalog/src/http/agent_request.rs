@@ -114,6 +114,15 @@ pub enum AgentRequest {
     SetToken(TokenKind, Secret),
     /// Lists what this agent would have refused under `default_policy = "deny"`.
     AclReport,
+    /// `/v1/agent/version`.
+    Version,
+    /// Lists the members that pass a filter.
+    FilteredMembers {
+        /// Selects the WAN pool.
+        wan: bool,
+        /// A valid expression for [`schema::MEMBER`](crate::filter::schema::MEMBER).
+        filter: String,
+    },
 }
 
 /// A user event with its filters.

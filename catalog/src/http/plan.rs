@@ -216,6 +216,9 @@ pub fn plan(request: &Request<'_>, context: &RequestContext, id: &mut dyn FnMut(
                 pretty,
             })
         }
+        Operation::Write(write) if matches!(*write.0, api::Mutation::SetAutopilot(..)) => {
+            Plan::Program(Program::SetAutopilot { settings: request.body.clone() })
+        }
         Operation::Write(write) => match write.prepare(&Store::default(), id) {
             Ok(Proposal { change, pending, .. }) => {
                 let answer =
@@ -228,8 +231,9 @@ pub fn plan(request: &Request<'_>, context: &RequestContext, id: &mut dyn FnMut(
         Operation::Changes | Operation::Acl(_) | Operation::Replication => {
             Plan::Answer(Response::empty(404))
         }
-        Operation::Operator(operator) => operator_program(operator, request)
-            .map_or(Plan::Answer(Response::empty(404)), Plan::Program),
+        Operation::Operator(operator) => {
+            operator_program(operator).map_or(Plan::Answer(Response::empty(404)), Plan::Program)
+        }
     }
 }
 
@@ -247,6 +251,8 @@ fn program(
         AgentRequest::LeaveWan
         | AgentRequest::Why { .. }
         | AgentRequest::SetToken(..)
+        | AgentRequest::Version
+        | AgentRequest::FilteredMembers { .. }
         | AgentRequest::AclReport => {
             return Plan::Answer(Response::empty(404));
         }
@@ -282,7 +288,7 @@ fn program(
 }
 
 /// `None` for an endpoint that is newer than [`Program`], which cannot grow.
-fn operator_program(operator: Operator, request: &Request<'_>) -> Option<Program> {
+fn operator_program(operator: Operator) -> Option<Program> {
     #[allow(unreachable_patterns, reason = "a new endpoint needs no change here")]
     Some(match operator {
         Operator::Leader => Program::Leader,
@@ -294,7 +300,6 @@ fn operator_program(operator: Operator, request: &Request<'_>) -> Option<Program
         }
         Operator::Transfer(id) => Program::Transfer { id },
         Operator::Autopilot => Program::Autopilot,
-        Operator::SetAutopilot => Program::SetAutopilot { settings: request.body.clone() },
         Operator::Health => Program::Health,
         _ => return None,
     })

@@ -10,10 +10,10 @@ use crate::api::{Consistency, Error, Operation, Query, Read, Reply, WAIT_MAX, Wa
 /// The default wait of a blocking query.
 const WAIT: Wait = WAIT_MAX / 2;
 
-/// The response to a read.
-pub(super) fn respond(read: &Read, reply: Reply) -> Response {
-    // As in Consul, only the catalog, health and prepared queries have the headers below.
-    let is_plain = matches!(
+/// Whether a read is of the catalog, of health or of prepared queries. As in Consul, only those are cached, and report their
+/// effective consistency.
+pub(super) fn is_discovery(read: &Read) -> bool {
+    !matches!(
         read.query,
         Query::Key(_)
             | Query::Value(_)
@@ -25,14 +25,16 @@ pub(super) fn respond(read: &Read, reply: Reply) -> Response {
             | Query::NodeSessions(_)
             | Query::Sessions
             | Query::Acl(_)
-    );
-    if is_plain || reply.read.is_none() || matches!(reply.result, Err(Error::Failed(_))) {
+    )
+}
+
+/// The response to a read.
+pub(super) fn respond(read: &Read, reply: Reply) -> Response {
+    if !is_discovery(read) || reply.read.is_none() || matches!(reply.result, Err(Error::Failed(_)))
+    {
         return reply.into();
     }
-    let response =
-        Response::from(reply).with("X-Consul-Effective-Consistency", read.consistency.as_str());
-    // Responses come from the state store, not from a cache, so their age is 0.
-    if read.cached { response.with("Age", "0").with("X-Cache", "HIT") } else { response }
+    Response::from(reply).with("X-Consul-Effective-Consistency", read.consistency.as_str())
 }
 
 impl Ask<'_> {
@@ -84,6 +86,15 @@ impl Ask<'_> {
         let (index, wait) = self.blocking()?;
         let (consistency, max_stale) = (self.consistency()?, self.max_stale()?);
         let cached = self.params.has("cached");
-        self.request(Operation::Read(Read { query, index, wait, consistency, max_stale, cached }))
+        let has_default_wait = index > 0 && self.given("wait").is_none();
+        self.request(Operation::Read(Read {
+            query,
+            index,
+            wait,
+            consistency,
+            max_stale,
+            cached,
+            has_default_wait,
+        }))
     }
 }

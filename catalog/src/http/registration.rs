@@ -6,10 +6,11 @@ use super::body::{default_tenancy, unsupported};
 use super::{Ask, Outcome, Response};
 use crate::api::{Definitions, Mutation};
 use crate::entry::{
-    CRITICAL, Check, CheckDefinition, Deregistration, Node, Registration, Service, Weights, folded,
+    CRITICAL, Check, CheckDefinition, Deregistration, Listeners, Node, Registration, Service,
+    Weights, folded,
 };
 use crate::fields::Fields;
-use crate::local::service_of;
+use crate::local::{read_listeners, service_of};
 
 const NO_MESH: &str = "there is no service mesh";
 
@@ -41,7 +42,7 @@ pub(super) fn bad_node_id(id: &str) -> Option<String> {
 }
 
 /// A service instance.
-pub(super) fn read_service(fields: &mut Fields) -> Service {
+pub(super) fn read_service(fields: &mut Fields) -> (Service, Listeners) {
     let (id, name) = (fields.text_or_empty("id"), fields.text_or_empty("service"));
     default_tenancy(fields);
     skip_computed(fields, &["content_hash", "datacenter", "locally_registered_as_sidecar"]);
@@ -52,8 +53,6 @@ pub(super) fn read_service(fields: &mut Fields) -> Service {
     for (name, remedy) in [
         ("Proxy", NO_MESH),
         ("Connect", NO_MESH),
-        ("SocketPath", "put the path into Meta"),
-        ("Ports", "register one service for each port"),
         ("Locality", "put the region and zone into Meta"),
     ] {
         unsupported(fields, name, remedy);
@@ -70,7 +69,8 @@ pub(super) fn read_service(fields: &mut Fields) -> Service {
     if passing == 0 {
         service.weights = Weights { passing: 1, warning: warning.max(1) };
     }
-    service
+    let listeners = read_listeners(fields, &mut service);
+    (service, listeners)
 }
 
 /// A check as a request writes it.
@@ -85,9 +85,6 @@ pub(super) fn read_check(fields: &mut Fields) -> CheckRequest {
     default_tenancy(fields);
     skip_computed(fields, &["service_name", "service_tags"]);
     unsupported(fields, "ExposedPort", NO_MESH);
-    for name in ["Interval", "Timeout"] {
-        unsupported(fields, name, "put it into Definition");
-    }
     let mut text = |name| fields.text_or_empty(name);
     let (id, name, status) = (text("check_id"), text("name"), text("status"));
     let check = Check {
@@ -100,7 +97,15 @@ pub(super) fn read_check(fields: &mut Fields) -> CheckRequest {
         kind: text("type"),
     };
     let node = text("node");
-    let definition = fields.inner("definition", read_definition).unwrap_or_default();
+    let mut definition = fields.inner("definition", read_definition).unwrap_or_default();
+    // Checks that are read have these twice.
+    for (name, stored) in
+        [("interval", &mut definition.interval), ("timeout", &mut definition.timeout)]
+    {
+        if let Some(time) = fields.duration(name).filter(|time| *time != 0 && stored.is_empty()) {
+            *stored = duration::format(time);
+        }
+    }
     CheckRequest { node, check, definition }
 }
 
@@ -168,8 +173,8 @@ fn read_check_on(node: &str, fields: &mut Fields) -> Option<(Check, CheckDefinit
 
 pub(super) fn register(ask: &mut Ask<'_>) -> Outcome {
     let mut definitions = Definitions::new();
-    let (datacenter, registration) = ask.fields(true, |fields| {
-        // There are no ACLs, so a token means nothing, as in the header.
+    let (datacenter, registration, listeners) = ask.fields(true, |fields| {
+        // Only the token of the request counts.
         fields.take("token");
         let node = read_node(fields, "node_meta");
         let read = |fields: &mut Fields| read_check_on(&node.name, fields);
@@ -179,18 +184,19 @@ pub(super) fn register(ask: &mut Ask<'_>) -> Outcome {
             definitions.insert((folded(&node.name), check.id.clone()), definition);
             checks.push(check);
         }
+        let (service, listeners) = fields.inner("service", read_service).unzip();
         let registration = Registration {
             node,
             skip_node_update: fields.boolean("skip_node_update").unwrap_or(false),
-            service: fields.inner("service", read_service),
+            service,
             checks,
         };
-        (fields.text_or_empty("datacenter"), registration)
+        (fields.text_or_empty("datacenter"), registration, listeners.unwrap_or_default())
     })?;
     if let Some(problem) = bad_node_id(&registration.node.id) {
         return Err(Response::text(400, problem));
     }
-    ask.write_in(datacenter, Mutation::Register(Box::new(registration), definitions))
+    ask.write_in(datacenter, Mutation::register(registration, definitions, listeners))
 }
 
 pub(super) fn deregister(ask: &mut Ask<'_>) -> Outcome {

@@ -40,11 +40,15 @@ impl AgentRequest {
     pub fn need<'a>(&'a self, node: &'a str) -> Need<'a> {
         match self {
             Self::Ui
+            | Self::Version
             | Self::Datacenters
             | Self::WanCoordinates
             | Self::Save { .. }
             | Self::In(..) => Need::Nothing,
-            Self::Service { .. } | Self::Members { .. } | Self::Events { .. } => Need::Rows,
+            Self::Service { .. }
+            | Self::Members { .. }
+            | Self::FilteredMembers { .. }
+            | Self::Events { .. } => Need::Rows,
             Self::Describe | Self::Monitor { .. } | Self::Metrics { .. } | Self::Why { .. } => {
                 Need::Own(Resource::Agent.read(node))
             }

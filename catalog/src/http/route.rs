@@ -8,8 +8,8 @@ use uuid::Uuid;
 
 use super::target::{self, Params};
 use super::{
-    AgentRequest, Ask, Outcome, Request, RequestContext, Response, acl, agent, catalog, coordinate,
-    kv, query, registration, session, summary, tenancy, txn,
+    AgentRequest, Ask, Outcome, Request, RequestContext, Response, acl, agent, autopilot, catalog,
+    coordinate, kv, query, registration, session, summary, tenancy, txn,
 };
 use crate::api::{Error, Operation, Operator, Query};
 
@@ -54,6 +54,7 @@ const ROUTES: &[Route] = &[
     Route("/v1/query/", "GET,PUT,DELETE", query::one),
     Route("/v1/agent/self", GET, |ask| ask.agent(AgentRequest::Describe)),
     Route("/v1/agent/host", GET, |ask| ask.agent(AgentRequest::Host)),
+    Route("/v1/agent/version", GET, |ask| ask.agent(AgentRequest::Version)),
     Route("/v1/agent/members", GET, agent::members),
     Route("/v1/agent/join/", PUT, agent::join),
     Route("/v1/agent/leave", PUT, |ask| ask.agent(AgentRequest::Leave)),
@@ -92,9 +93,9 @@ const ROUTES: &[Route] = &[
         ask.operator(Operator::Transfer(ask.given("id")))
     }),
     Route("/v1/operator/keyring", "GET,POST,PUT,DELETE", agent::keyring),
-    Route("/v1/operator/autopilot/configuration", "GET,PUT", |ask| {
-        ask.operator(if ask.method == GET { Operator::Autopilot } else { Operator::SetAutopilot })
-    }),
+    Route("/v1/operator/autopilot/configuration", "GET,PUT", autopilot::configuration),
+    Route("/v1/operator/autopilot/state", GET, |ask| ask.operator(Operator::State)),
+    Route("/v1/operator/usage", GET, |ask| ask.read(Query::Usage)),
     Route("/v1/operator/autopilot/health", GET, |ask| ask.operator(Operator::Health)),
     Route("/v1/snapshot", "GET,PUT", agent::snapshot),
     Route("/v1/internal/ui/nodes", GET, |ask| ask.read(Query::NodeSummary)),

@@ -189,10 +189,9 @@ fn unsupported_fields_of_a_registration_are_taken_empty_and_refused_set() {
         ("Service", "Kind", json!("connect-proxy")),
         ("Service", "Connect", json!({"Native": true})),
         ("Service", "Proxy", json!({"DestinationServiceName": "db"})),
-        ("Service", "SocketPath", json!("/s")),
+        ("Service", "Locality", json!({"Region": "r"})),
         ("Service", "Weights", json!({"Passing": 70_000})),
         ("Check", "ExposedPort", json!(1)),
-        ("Check", "Interval", json!("1s")),
         ("Check", "Node", json!("other")),
         ("Check", "CheckID", json!("")),
     ] {

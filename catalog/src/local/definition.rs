@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::spec::CheckSpec;
-use crate::entry::{Address, CRITICAL, PASSING, Service, WARNING, Weights};
+use crate::entry::{Address, CRITICAL, Listeners, PASSING, Service, WARNING, Weights, check_meta};
 use crate::fields::{Fields, Style};
 
 const SECOND: i64 = 1_000_000_000;
@@ -234,7 +234,7 @@ pub(crate) fn service_of(fields: &mut Fields, id: String, name: String) -> Servi
 pub(super) fn read_service(
     fields: &mut Fields,
     read_check: fn(&mut Fields) -> CheckSpec,
-) -> (Service, Vec<CheckSpec>) {
+) -> (Service, Listeners, Vec<CheckSpec>) {
     let (id, name) = (fields.text_or_empty("id"), fields.text_or_empty("name"));
     // Fields of the service mesh and of ACLs.
     for ignored in ["kind", "proxy", "connect", "token"] {
@@ -252,6 +252,7 @@ pub(super) fn read_service(
     checks.splice(at..at, one);
     checks.retain(|check| !check.is_empty());
     let mut service = service_of(fields, id, name);
+    let listeners = super::read_listeners(fields, &mut service);
     if let Ok(ip) = service.address.parse::<IpAddr>() {
         let tags = if ip.is_ipv4() { ["lan_ipv4", "wan_ipv4"] } else { ["lan_ipv6", "wan_ipv6"] };
         for tag in tags {
@@ -270,7 +271,7 @@ pub(super) fn read_service(
         }
         check.service_id.clone_from(&service.id);
     }
-    (service, checks)
+    (service, listeners, checks)
 }
 
 /// Validates a service and its checks.
@@ -295,7 +296,7 @@ pub(super) fn check_service<'a>(
 impl ServiceDefinition {
     /// Reads a service. Errors in single fields are collected in `fields`; [`Self::check`] validates the whole.
     pub fn read(fields: &mut Fields) -> Self {
-        let (service, checks) =
+        let (service, _, checks) =
             read_service(fields, |check| LocalCheckDefinition::read(check).into());
         Self { service, checks: checks.into_iter().map(|check| check.definition).collect() }
     }
@@ -307,40 +308,4 @@ impl ServiceDefinition {
     pub fn check(&mut self) -> Result<(), String> {
         check_service(&self.service, self.checks.iter_mut())
     }
-}
-
-/// Most pairs of metadata.
-const META_PAIRS_MAX: usize = 64;
-const META_KEY_BYTES_MAX: usize = 128;
-const META_VALUE_BYTES_MAX: usize = 512;
-
-/// Validates the metadata of a node or service.
-///
-/// # Errors
-/// A message that says what is invalid.
-pub fn check_meta(meta: &BTreeMap<String, String>) -> Result<(), String> {
-    if meta.len() > META_PAIRS_MAX {
-        return Err(format!(
-            "Node metadata cannot contain more than {META_PAIRS_MAX} key/value pairs"
-        ));
-    }
-    for (key, value) in meta {
-        let is_plain =
-            key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-        let why = if key.is_empty() {
-            "Key cannot be blank".to_owned()
-        } else if !is_plain {
-            "Key contains invalid characters".to_owned()
-        } else if key.len() > META_KEY_BYTES_MAX {
-            format!("Key is too long (limit: {META_KEY_BYTES_MAX} characters)")
-        } else if key.starts_with("consul-") {
-            "Key prefix 'consul-' is reserved for internal use".to_owned()
-        } else if value.len() > META_VALUE_BYTES_MAX {
-            format!("Value is too long (limit: {META_VALUE_BYTES_MAX} characters)")
-        } else {
-            continue;
-        };
-        return Err(format!("Couldn't load metadata pair ('{key}', '{value}'): {why}"));
-    }
-    Ok(())
 }

@@ -59,6 +59,9 @@ pub enum EditError {
     /// Maintenance names a service that is not registered.
     #[error("No service registered with ID \"{0}\"")]
     UnknownService(String),
+    /// A deregistration names a check that is not registered.
+    #[error("Unknown check ID {0:?}. Ensure that the check ID is passed, not the check name.")]
+    UnknownCheck(String),
     /// The caller lacks a right.
     #[error(transparent)]
     Denied(#[from] Denied),
@@ -81,6 +84,13 @@ impl Local {
         now: Instant,
     ) -> Result<(), EditError> {
         self.authorize(&operation, self.authorizer())?;
+        // Not in `validate`: a check that goes while its removal waits for the disk is no error.
+        if let Operation::DeregisterCheck(id) = &operation
+            && self.checks.get(id).is_none()
+            && !self.unsaved.contains(&Item::Check(id.clone()))
+        {
+            return Err(EditError::UnknownCheck(id.clone()));
+        }
         operation.set_token(&self.caller.token);
         if !self.is_staging {
             return self.apply(operation, now);

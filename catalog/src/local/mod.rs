@@ -4,6 +4,7 @@
 mod alias;
 mod definition;
 mod edit;
+mod listeners;
 mod record;
 mod rights;
 mod schedule;
@@ -11,6 +12,7 @@ mod spec;
 mod state;
 mod sync;
 mod table;
+pub mod takeover;
 #[cfg(test)]
 mod tests;
 
@@ -20,11 +22,13 @@ use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
 
 use crate::acl::Secret;
+pub use crate::entry::check_meta;
 use crate::entry::{Check, Service};
 pub(crate) use definition::service_of;
-pub use definition::{CheckKind, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinition, check_meta};
+pub use definition::{CheckKind, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinition};
 pub(crate) use edit::Operation;
 pub use edit::{Edit, EditError};
+pub(crate) use listeners::read_listeners;
 pub use record::{Record, RecordError};
 pub use rights::Caller;
 pub(crate) use rights::item_of;
@@ -87,6 +91,8 @@ pub struct Local {
     next_alias_round: Instant,
     /// The number of check runs started so far.
     jobs: u64,
+    /// `discard_check_output`.
+    discards_output: bool,
     is_staging: bool,
     staged: Option<Edit>,
     /// The caller of the request that is being handled.
@@ -117,6 +123,7 @@ impl Local {
             output_interval,
             next_alias_round: Instant::ZERO,
             jobs: 0,
+            discards_output: false,
             is_staging: false,
             staged: None,
             caller: Caller::default(),
@@ -127,6 +134,11 @@ impl Local {
     /// Ends loading. The services so far predate this start, so with `enable_tag_override` the catalog's tags win.
     pub fn begin(&mut self) {
         self.services.values_mut().for_each(|own| own.is_new = false);
+    }
+
+    /// From now on the output of checks is dropped, so that it causes no write to the catalog.
+    pub fn discard_output(&mut self) {
+        self.discards_output = true;
     }
 
     /// The node name.

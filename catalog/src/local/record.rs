@@ -77,6 +77,23 @@ fn checksum(blanked: &str) -> String {
 }
 
 impl Record {
+    pub(super) fn of_service(service: Service, service_options: ServiceOptions) -> Self {
+        Self { service: Some(service), service_options, ..Self::default() }
+    }
+
+    pub(super) fn of_check(
+        check: LocalCheckDefinition,
+        check_options: CheckOptions,
+        maintenance: bool,
+    ) -> Self {
+        Self { check: Some(check), check_options, maintenance, ..Self::default() }
+    }
+
+    /// Adds the last report of a TTL check, which holds `until` this Unix time in seconds.
+    pub(super) fn set_state(&mut self, id: String, status: String, output: String, until: u64) {
+        self.state = Some(TtlState { id, status, output, until, until_ms: None });
+    }
+
     /// The text to store.
     #[must_use]
     pub fn encode(self) -> String {

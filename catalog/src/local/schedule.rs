@@ -218,6 +218,7 @@ impl Local {
         now: Instant,
         apply: impl FnOnce(&mut LocalCheck, String) -> bool,
     ) {
+        let output = if self.discards_output { String::new() } else { output };
         let output_due = now.plus_nanos(self.output_interval);
         let outcome = self.checks.update(id, |own| {
             let is_new_output = own.check.output != output;

@@ -7,7 +7,7 @@ use super::definition::{
     CheckKind, LocalCheckDefinition, ServiceDefinition, check_service, read_service,
 };
 use crate::acl::Secret;
-use crate::entry::Service;
+use crate::entry::{Listeners, Service};
 use crate::fields::{Fields, Style};
 
 /// What a [`CheckKind::Tcp`] check speaks once it is connected.
@@ -19,6 +19,8 @@ pub enum Protocol {
     None,
     /// The gRPC health checking protocol. The address may end in `/SERVICE`.
     Grpc,
+    /// HTTP/2: the server must answer a ping.
+    H2Ping,
 }
 
 /// Options of HTTP, TCP and gRPC checks.
@@ -61,21 +63,13 @@ impl From<LocalCheckDefinition> for CheckSpec {
 }
 
 /// Keys that each select a kind of check, in order of precedence.
-const KINDS: [&str; 8] =
-    ["args", "script_args", "http", "tcp", "udp", "grpc", "alias_node", "alias_service"];
+const KINDS: [&str; 9] =
+    ["args", "script_args", "http", "tcp", "udp", "grpc", "h2ping", "alias_node", "alias_service"];
 
 /// Keys that clients send empty, and what to do instead of setting them.
-const UNSUPPORTED_IN_CHECK: [(&str, &str); 3] = [
+const UNSUPPORTED_IN_CHECK: [(&str, &str); 2] = [
     ("docker_container_id", "use 'args' with \"docker\", \"exec\""),
-    ("h2ping", "use a 'grpc', 'http' or 'tcp' check"),
     ("os_service", "use 'args' with \"systemctl\", \"is-active\""),
-];
-const UNSUPPORTED_IN_SERVICE: [(&str, &str); 5] = [
-    ("namespace", "there are no namespaces"),
-    ("partition", "there are no partitions"),
-    ("socket_path", "use 'address' and 'port'"),
-    ("ports", "use 'port', with one service per port"),
-    ("locality", "use 'meta'"),
 ];
 
 /// Whether a value is what clients write for a field that the user did not set.
@@ -94,6 +88,16 @@ fn refuse_if_set(fields: &mut Fields, unsupported: &[(&str, &str)]) {
     for (name, remedy) in unsupported {
         if fields.take(name).is_some_and(|value| !is_unset(&value)) {
             fields.wrong(name, &format!("is not supported: {remedy}"));
+        }
+    }
+}
+
+fn refuse_tenancy(fields: &mut Fields) {
+    for name in ["namespace", "partition"] {
+        let value = fields.text_or_empty(name);
+        // Consul refuses the default one in requests too.
+        if !value.is_empty() && (value != "default" || fields.style() == Style::Request) {
+            fields.wrong(name, &format!("is not supported: there are no {name}s"));
         }
     }
 }
@@ -130,6 +134,8 @@ impl CheckSpec {
         let mut switch = |name| fields.boolean(name).unwrap_or(false);
         let (grpc_tls, tcp_tls) = (switch("grpc_use_tls"), switch("tcp_use_tls"));
         let disable_redirects = switch("disable_redirects");
+        let (h2ping, h2ping_tls) =
+            (fields.text_or_empty("h2ping"), fields.boolean("h2ping_use_tls"));
         let tls_server_name = fields.text_or_empty("tls_server_name");
         let mut options = CheckOptions { tls_server_name, ..CheckOptions::default() };
         match kinds.first().copied() {
@@ -140,15 +146,19 @@ impl CheckSpec {
                 definition.way = CheckKind::Tcp(grpc);
                 (options.protocol, options.use_tls) = (Protocol::Grpc, grpc_tls);
             }
+            Some("h2ping") => {
+                definition.way = CheckKind::Tcp(h2ping);
+                (options.protocol, options.use_tls) =
+                    (Protocol::H2Ping, h2ping_tls.unwrap_or(true));
+            }
             _ => {}
         }
         options.tls_skip_verify = options.use_tls && skip_verify;
         refuse_if_set(fields, &UNSUPPORTED_IN_CHECK);
         options.token = fields.text_or_empty("token").into();
-        // These only qualify kinds that are refused above.
-        for name in ["shell", "h2ping_use_tls"] {
-            fields.take(name);
-        }
+        // It only qualifies Docker checks, which are refused above.
+        fields.take("shell");
+        refuse_tenancy(fields);
         if !kinds.is_empty() && definition.ttl > 0 {
             kinds.push("ttl");
         }
@@ -172,6 +182,7 @@ impl CheckSpec {
         match self.options.protocol {
             Protocol::None => self.definition.way.as_str(),
             Protocol::Grpc => "grpc",
+            Protocol::H2Ping => "h2ping",
         }
     }
 
@@ -197,7 +208,7 @@ impl CheckSpec {
     }
 }
 
-/// Fields of a service that its agent stores and returns, and the catalog does not.
+/// Further fields of a service. Of these, the catalog stores only the listeners.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -209,6 +220,8 @@ pub struct ServiceOptions {
     /// The ACL token with which it is synced; empty: the agent's default token.
     #[serde(skip_serializing_if = "Secret::is_empty")]
     pub token: Secret,
+    #[serde(skip_serializing_if = "Listeners::is_empty")]
+    pub(crate) listeners: Listeners,
 }
 
 /// The complete definition of a service and its checks.
@@ -234,14 +247,15 @@ impl ServiceSpec {
     /// Reads a service. Errors in single fields are collected in `fields`; [`Self::check`] validates the whole.
     pub fn read(fields: &mut Fields) -> Self {
         let (kind, token) = (fields.text_or_empty("kind"), fields.text_or_empty("token").into());
-        let mut options = ServiceOptions { kind, proxy: None, token };
-        refuse_if_set(fields, &UNSUPPORTED_IN_SERVICE);
+        let mut options = ServiceOptions { kind, token, ..ServiceOptions::default() };
+        refuse_tenancy(fields);
+        refuse_if_set(fields, &[("locality", "use 'meta'")]);
         if fields.style() == Style::Request {
             refuse_if_set(fields, &[("connect", "there is no service mesh")]);
             options.proxy = fields.object("proxy").filter(|proxy| !proxy.values().all(is_unset));
         }
-        let (service, checks) = read_service(fields, CheckSpec::read);
-        Self { service, options, checks }
+        let (service, listeners, checks) = read_service(fields, CheckSpec::read);
+        Self { service, options: ServiceOptions { listeners, ..options }, checks }
     }
 
     /// Validates the service, and raises the durations of its checks to their minimums.

@@ -58,7 +58,10 @@ impl Local {
             }
             own.is_new = false;
             let service = own.service.clone();
-            if row.is_none_or(|row| row.service != service) {
+            let listeners = Some(&own.options.listeners).filter(|it| !it.is_empty());
+            if row.is_none_or(|row| {
+                row.service != service || store.services().listeners(row) != listeners
+            }) {
                 let token = self.token_of(item).0;
                 let checks = self
                     .checks_of(id)

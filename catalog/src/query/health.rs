@@ -12,6 +12,8 @@ pub(crate) struct Instance<'a> {
     pub(crate) row: &'a ServiceRow,
     /// One of its checks, or of its node's, is not passing.
     pub(crate) is_warning: bool,
+    /// The port that was asked for by name.
+    pub(crate) named_port: Option<i64>,
 }
 
 /// The result of a lookup.
@@ -63,7 +65,12 @@ pub(crate) fn select<'a>(
         let Some((_, node, node_health)) = current else { continue };
         let health = node_health.max(worst(&row.node, &row.service.id));
         if health <= tolerated {
-            selection.instances.push(Instance { node, row, is_warning: health == Health::Warning });
+            selection.instances.push(Instance {
+                node,
+                row,
+                is_warning: health == Health::Warning,
+                named_port: None,
+            });
         }
     }
     selection

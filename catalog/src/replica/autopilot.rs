@@ -1,10 +1,9 @@
 //! Autopilot: adds, promotes and removes servers according to gossip, one membership change at a time.
 
-use crate::entry::{Membership, Peer, ServerChange, ServerId};
-use crate::raft::RaftNode;
+use uwasa_core::time::{Instant, duration_nanos};
 
-/// Most entries that a learner may lag and still be promoted.
-pub(super) const LAG_MAX: u64 = 250;
+use super::Replica;
+use crate::entry::{AutopilotConfig, Peer, ServerChange, ServerId};
 
 /// The gossip status of a server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,18 +29,31 @@ pub struct GossipMember {
     pub health: Health,
 }
 
+impl Replica {
+    /// The stored configuration, else that of this server's files, if there is either.
+    pub(super) fn autopilot(&self) -> Option<AutopilotConfig> {
+        self.store.autopilot().map(|row| row.config).or(self.initial_autopilot)
+    }
+}
+
 /// The next membership change, if one is needed. Failed voters are removed only while there are more than `voters_min`.
-pub(super) fn next(
-    servers: &Membership,
-    known: &[GossipMember],
-    voters_min: usize,
-    raft: &RaftNode,
-) -> Option<ServerChange> {
+pub(super) fn next(replica: &Replica, now: Instant) -> Option<ServerChange> {
+    let Replica { servers, known, raft, .. } = replica;
+    // Without any configuration, a learner votes as soon as it has caught up.
+    let wait = replica.autopilot().map_or(0, |it| duration_nanos(it.server_stabilization_time));
+    let config = replica.autopilot().unwrap_or_default();
+    let voters_min =
+        replica.settings.voters_min.max(usize::try_from(config.min_quorum).unwrap_or(usize::MAX));
     let health = |id| known.iter().find(|server| server.id == id).map(|server| server.health);
     let has_caught_up = |id| {
         raft.progress(id)
             // A new learner counts as active even if it is dead, so it must also have acknowledged an entry.
-            .is_some_and(|(has, is_heard)| is_heard && has > 0 && has + LAG_MAX >= raft.committed())
+            .is_some_and(|(has, is_heard)| {
+                is_heard
+                    && has > 0
+                    && has.saturating_add(config.max_trailing_logs) >= raft.committed()
+            })
+            && (wait == 0 || replica.in_contact_for(id, now) >= wait)
     };
     // Additions and promotions come before removals.
     for server in known.iter().filter(|server| server.health == Health::Alive) {
@@ -75,7 +87,7 @@ pub(super) fn next(
     let voters = servers.voters().count();
     let gone = servers.all().find(|(id, peer)| match health(*id) {
         Some(Health::Left) => !peer.votes || voters > 1,
-        Some(Health::Failed) => !peer.votes || voters > voters_min,
+        Some(Health::Failed) => config.cleanup_dead_servers && (!peer.votes || voters > voters_min),
         Some(Health::Alive) | None => false,
     });
     gone.map(|(id, _)| ServerChange::Remove(id))

@@ -49,6 +49,8 @@ pub struct Replica {
     store: Store,
     servers: Membership,
     known: Vec<GossipMember>,
+    /// Holds while the state store has no autopilot configuration.
+    pub(crate) initial_autopilot: Option<entry::AutopilotConfig>,
     /// The cluster time and the local time when this server became a ready leader; `None` in other roles.
     clock: Option<(u64, Instant)>,
     /// Pending proposals by log index, with their term and request id.
@@ -90,6 +92,7 @@ impl Replica {
             store,
             servers,
             known: Vec::new(),
+            initial_autopilot: None,
             clock: None,
             changes: BTreeMap::new(),
             contacts: Contacts::default(),
@@ -487,8 +490,7 @@ impl Replica {
             // If the proposal is dropped, the next scan repeats it.
             self.raft.propose(bytes);
         }
-        let voters_min = self.settings.voters_min;
-        if let Some(change) = autopilot::next(&self.servers, &self.known, voters_min, &self.raft) {
+        if let Some(change) = autopilot::next(self, now) {
             // If another change is pending, a later input repeats this one.
             self.raft.propose_change(&change);
         }

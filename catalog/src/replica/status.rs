@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_core::time::Instant;
+use uwasa_core::time::{Instant, duration_nanos};
 
 use super::Replica;
-use super::autopilot::LAG_MAX;
 use crate::entry::ServerId;
 use crate::raft::LogId;
 
@@ -40,7 +39,7 @@ pub struct Follower {
     pub matched: LogId,
     /// `None` if no message of it has arrived.
     pub contact: Option<Contact>,
-    /// It was heard within two election timeouts, and lacks few committed entries.
+    /// It was heard lately and lacks few committed entries, by the autopilot configuration.
     pub keeps_up: bool,
 }
 
@@ -89,21 +88,31 @@ impl Replica {
         now.nanos_since(contact.last) < self.stall_timeout()
     }
 
+    /// For how long a server has been heard without a gap.
+    pub(super) fn in_contact_for(&self, id: ServerId, now: Instant) -> u64 {
+        let contact = self.contacts.servers.get(&id).filter(|it| self.is_recent(it, now));
+        contact.map_or(0, |contact| now.nanos_since(contact.since))
+    }
+
     /// The Raft state of this server.
     #[must_use]
     pub fn status(&self, now: Instant) -> RaftStatus {
         let commit_index = self.raft.committed();
+        let config = self.autopilot().unwrap_or_default();
+        let silence_max = self.stall_timeout().max(duration_nanos(config.last_contact_threshold));
         let follower = |id: ServerId| {
             let (index, _) = self.raft.progress(id)?;
             let contact = self.contacts.servers.get(&id).copied();
-            let is_heard = contact.is_some_and(|contact| self.is_recent(&contact, now));
+            let is_heard =
+                contact.is_some_and(|contact| now.nanos_since(contact.last) < silence_max);
             let matched = LogId { index, term: self.raft.term_of(index) };
             Some((
                 id,
                 Follower {
                     matched,
                     contact,
-                    keeps_up: is_heard && index + LAG_MAX >= commit_index,
+                    keeps_up: is_heard
+                        && index.saturating_add(config.max_trailing_logs) >= commit_index,
                 },
             ))
         };

@@ -7,7 +7,7 @@ use crate::entry::ServerId;
 use crate::replica::ClusterId;
 
 /// What this version adds to the protocol: see [`Hello::level`].
-pub const LEVEL: u32 = 4;
+pub const LEVEL: u32 = 5;
 /// The level from which a server knows ACLs.
 pub(crate) const ACL_LEVEL: u32 = 4;
 
@@ -27,7 +27,7 @@ pub struct Hello {
     pub expect: usize,
     /// The protocol extensions that the sender supports. 1: chunked backups and restores, and
     /// [`Message::Leaderless`](super::Message::Leaderless). 2: typed API requests. 3: requests for other datacenters.
-    /// 4: ACLs.
+    /// 4: ACLs. 5: the autopilot configuration, named ports and socket paths, `get-or-empty`.
     #[serde(default)]
     pub level: u32,
     /// The sender's datacenter; empty below level 3.
@@ -53,6 +53,11 @@ impl Hello {
     /// Whether the sender applies ACL entries, and knows the frames about them.
     pub(crate) fn knows_acls(&self) -> bool {
         self.level >= ACL_LEVEL
+    }
+
+    /// Whether the sender applies the extensions of an entry.
+    pub(crate) fn knows_extensions(&self) -> bool {
+        self.level >= 5
     }
 
     /// Whether the sender is a client that fails over to another server when this one has no leader.

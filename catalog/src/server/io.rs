@@ -8,7 +8,7 @@ use uuid::Uuid;
 use uwasa_core::time::Instant;
 
 use super::Failed;
-use crate::entry::{AclCommand, Change, Details, Membership, Peer, ServerId};
+use crate::entry::{AclCommand, AutopilotConfig, Change, Details, Membership, Peer, ServerId};
 use crate::mutant::Planted;
 use crate::raft::LogId;
 use crate::replica::bootstrap::BootstrapMessage;
@@ -32,6 +32,8 @@ pub struct Settings {
     pub compaction: Compaction,
     /// The planted bug.
     pub mutant: Planted,
+    /// The autopilot configuration until one is set through the API.
+    pub autopilot: Option<AutopilotConfig>,
 }
 
 impl Settings {
@@ -39,7 +41,7 @@ impl Settings {
     #[must_use]
     pub fn new(peer: Peer, expect: usize, election: Duration) -> Self {
         let (compaction, mutant) = (Compaction::default(), Planted::default());
-        Self { peer, expect, election, compaction, mutant }
+        Self { peer, expect, election, compaction, mutant, autopilot: None }
     }
 }
 

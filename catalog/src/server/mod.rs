@@ -264,6 +264,9 @@ impl Server {
         }
         let is_outdated = matches!(request, Request::Restore(Step::Begin(_)))
             && replica.servers().all().any(|(id, _)| self.roster.lacks_restore_steps(id));
+        let is_outdated = is_outdated
+            || matches!(request, Request::Propose(_, details) if details.extensions.is_some())
+                && replica.servers().all().any(|(id, _)| self.roster.lacks_extensions(id));
         self.disk.refusal(replica).or(is_outdated.then_some(Failed::Outdated))
     }
 
@@ -295,8 +298,9 @@ impl Server {
             kept: self.settings.compaction.trailing_entries,
         };
         past.mutant = self.settings.mutant;
-        let replica = Replica::open(settings, past, draw_seed(&mut self.rng), now)
+        let mut replica = Replica::open(settings, past, draw_seed(&mut self.rng), now)
             .map_err(StartError::Replica)?;
+        replica.initial_autopilot = self.settings.autopilot;
         self.stage = Stage::Running(Box::new(replica));
         self.cluster = Some(cluster);
         self.announce();

@@ -49,6 +49,11 @@ impl Roster {
         self.met.values().any(|hello| hello.id == id && !hello.streams_backups())
     }
 
+    /// Whether a server has announced a version that would skip the extensions of an entry.
+    pub(super) fn lacks_extensions(&self, id: ServerId) -> bool {
+        self.met.values().any(|hello| hello.id == id && !hello.knows_extensions())
+    }
+
     /// Whether a server knows ACL entries; `None` if it has not greeted.
     pub(super) fn knows_acls(&self, id: ServerId) -> Option<bool> {
         self.met.values().find(|hello| hello.id == id).map(Hello::knows_acls)

@@ -42,6 +42,8 @@ impl ChunkBudget {
         snapshot.sessions = self.rows(&mut store.sessions.rows);
         snapshot.nodes = self.rows(&mut store.nodes.rows);
         snapshot.services = self.rows(&mut store.services.rows);
+        snapshot.listeners = self.pairs(&mut store.services.listeners);
+        snapshot.autopilot = store.autopilot.take().as_deref().copied();
         snapshot.checks = self.rows(&mut store.checks.rows);
         snapshot.check_definitions = self.pairs(&mut store.checks.definitions);
         snapshot.coordinates = self.rows(&mut store.coordinates.rows);

@@ -2,6 +2,7 @@
 //! tables: deregistering a node invalidates its sessions, which releases their locks.
 
 mod acl;
+mod autopilot;
 mod checks;
 mod chunks;
 mod coordinates;
@@ -34,6 +35,7 @@ use uuid::Uuid;
 use crate::entry::{Behavior, Change, Command, Details, Entry, KeyChange, Session, folded};
 
 pub(crate) use acl::{AclRow, Acls, Scope};
+pub(crate) use autopilot::AutopilotRow;
 pub use checks::{CheckRow, Checks};
 pub use chunks::Chunks;
 pub use coordinates::{CoordinateRow, Coordinates};
@@ -76,6 +78,7 @@ pub struct Store {
     queries: Queries,
     /// `None` until the first ACL entry.
     acls: Option<Arc<Acls>>,
+    autopilot: Option<Arc<AutopilotRow>>,
     restores: restore::Restores,
     recent: recent::Recent,
     /// The topics changed since the last [`Self::take_changes`].
@@ -153,6 +156,12 @@ impl Store {
         &self.queries
     }
 
+    /// Whether it has no keys, and no backup was ever restored into it.
+    #[must_use]
+    pub fn is_blank(&self) -> bool {
+        self.keys.is_empty() && self.restored_at().is_none()
+    }
+
     /// Takes the topics changed since the last call, to wake blocking queries.
     pub fn take_changes(&mut self) -> Vec<Topic> {
         std::mem::take(&mut self.changed)
@@ -188,6 +197,9 @@ impl Store {
             Ok(caller) => caller,
             Err(denied) => return Applied::Change(Err(denied.into())),
         };
+        if let Some((config, expected)) = details.extensions.as_ref().and_then(|it| it.autopilot) {
+            return Applied::Change(Ok(self.set_autopilot(index, config, expected)));
+        }
         Applied::Change(match change {
             Change::Key { key, change } => self.change_key(when, key, change),
             Change::Transaction(steps) => {

@@ -5,17 +5,31 @@ use std::collections::BTreeMap;
 use super::recent::ChangeKind;
 use super::{ApplyError, CheckRow, NodeRow, ServiceRow, Store, Topic, When};
 use crate::entry::{
-    Check, CheckDefinition, Deregistration, Details, Registration, Service, folded,
+    Check, CheckDefinition, Deregistration, Details, Listeners, Registration, Service, folded,
 };
 
-/// The check definitions of one log entry, by folded node name and check id.
+/// The details of one log entry. Rows are found by folded node name and id.
 #[derive(Default)]
-pub(super) struct Definitions<'a>(BTreeMap<(String, &'a str), &'a CheckDefinition>);
+pub(super) struct Definitions<'a> {
+    checks: BTreeMap<(String, &'a str), &'a CheckDefinition>,
+    listeners: BTreeMap<(String, &'a str), &'a Listeners>,
+    creates_node: bool,
+    pub(super) or_empty: &'a [usize],
+}
 
 impl<'a> Definitions<'a> {
     pub(super) fn of(details: &'a Details) -> Self {
-        let all = details.check_definitions.iter();
-        Self(all.map(|(node, id, definition)| ((folded(node), id.as_str()), definition)).collect())
+        fn by_row<T>(rows: &[(String, String, T)]) -> BTreeMap<(String, &str), &T> {
+            rows.iter().map(|(node, id, value)| ((folded(node), id.as_str()), value)).collect()
+        }
+        let checks = by_row(&details.check_definitions);
+        let Some(more) = &details.extensions else { return Self { checks, ..Self::default() } };
+        Self {
+            checks,
+            listeners: by_row(&more.listeners),
+            creates_node: more.creates_node,
+            or_empty: &more.or_empty,
+        }
     }
 }
 
@@ -48,7 +62,7 @@ impl Store {
             return Err(ApplyError::NoNodeName);
         }
         let stays = wanted.skip_node_update && self.nodes.get(&node.name).is_some();
-        if !stays && node.address.is_empty() {
+        if !stays && node.address.is_empty() && !definitions.creates_node {
             return Err(ApplyError::NoAddress);
         }
         if !stays {
@@ -65,7 +79,7 @@ impl Store {
             }
         }
         if let Some(service) = &wanted.service {
-            self.put_service(index, &node.name, service)?;
+            self.put_service(index, &node.name, service, definitions)?;
         }
         self.put_checks(when, &node.name, &wanted.checks, definitions)
     }
@@ -75,12 +89,14 @@ impl Store {
         index: u64,
         node: &str,
         service: &Service,
+        definitions: &Definitions<'_>,
     ) -> Result<(), ApplyError> {
         if service.name.is_empty() {
             return Err(ApplyError::NoServiceName);
         }
         let renamed = self.services.get(node, &service.id).map(|row| row.service.name.clone());
-        if self.services.put(index, node, service) {
+        let listeners = definitions.listeners.get(&(folded(node), service.id.as_str())).copied();
+        if self.services.put(index, node, service, listeners) {
             if renamed.is_none() {
                 self.note(ChangeKind::InstanceRegistered, node, &service.name);
             }
@@ -106,7 +122,7 @@ impl Store {
             if about.is_some_and(|id| self.services.get(node, id).is_none()) {
                 return Err(ApplyError::NoService(node.to_owned()));
             }
-            let definition = definitions.0.get(&(folded(node), check.id.as_str())).copied();
+            let definition = definitions.checks.get(&(folded(node), check.id.as_str())).copied();
             let before = self.checks.get(node, &check.id).map(|row| row.check.status.clone());
             if !self.checks.put(when.index, node, check, definition) {
                 continue;

@@ -4,6 +4,7 @@
 //! no entry is large, and the restore takes effect whole or not at all. Every step may be repeated.
 
 mod backup;
+pub mod consul;
 #[cfg(test)]
 mod tests;
 

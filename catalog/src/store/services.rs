@@ -4,7 +4,7 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::modify_indexes::ModifyIndexes;
-use crate::entry::{Service, folded};
+use crate::entry::{Listeners, Service, folded};
 
 /// A stored service instance.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -23,6 +23,8 @@ pub struct ServiceRow {
 #[derive(Clone, Default, Debug)]
 pub struct Services {
     pub(super) rows: OrdMap<(String, String), ServiceRow>,
+    /// Only of the instances that have any.
+    pub(super) listeners: OrdMap<(String, String), Listeners>,
     /// The index by name: folded service name, node and service id.
     names: OrdSet<(String, String, String)>,
     /// By folded service name: the last change to an instance, its checks or its node.
@@ -35,6 +37,13 @@ impl Services {
     #[must_use]
     pub fn get(&self, node: &str, id: &str) -> Option<&ServiceRow> {
         self.rows.get(&(folded(node), id.to_owned()))
+    }
+
+    /// The socket path and named ports of an instance, if it has any.
+    pub(crate) fn listeners(&self, row: &ServiceRow) -> Option<&Listeners> {
+        // Most catalogs have none, and then a read allocates no key.
+        (!self.listeners.is_empty())
+            .then(|| self.listeners.get(&(row.node.clone(), row.service.id.clone())))?
     }
 
     /// All instances, ordered by node and id.
@@ -70,7 +79,12 @@ impl Services {
     }
 
     /// Adds rows of a snapshot.
-    pub(super) fn load(&mut self, rows: Vec<ServiceRow>) {
+    pub(super) fn load(
+        &mut self,
+        rows: Vec<ServiceRow>,
+        listeners: Vec<((String, String), Listeners)>,
+    ) {
+        self.listeners.extend(listeners);
         for row in rows {
             let (node, id) = (row.node.clone(), row.service.id.clone());
             self.names.insert((folded(&row.service.name), node.clone(), id.clone()));
@@ -89,9 +103,15 @@ impl Services {
     }
 
     /// Inserts or updates an instance. Returns whether anything changed.
-    pub(super) fn put(&mut self, index: u64, node: &str, service: &Service) -> bool {
+    pub(super) fn put(
+        &mut self,
+        index: u64,
+        node: &str,
+        service: &Service,
+        listeners: Option<&Listeners>,
+    ) -> bool {
         let old = self.get(node, &service.id);
-        if old.is_some_and(|old| old.service == *service) {
+        if old.is_some_and(|old| old.service == *service && self.listeners(old) == listeners) {
             return false;
         }
         let create_index = old.map_or(index, |old| old.create_index);
@@ -100,13 +120,16 @@ impl Services {
         self.names.insert((folded(&service.name), node.clone(), service.id.clone()));
         let key = (node.clone(), service.id.clone());
         let row = ServiceRow { node, service: service.clone(), create_index, modify_index: index };
+        self.listeners.extend(listeners.map(|it| (key.clone(), it.clone())));
         self.rows.insert(key, row);
         self.modify_index = index;
         true
     }
 
     pub(super) fn remove(&mut self, index: u64, node: &str, id: &str) -> Option<Service> {
-        let row = self.rows.remove(&(folded(node), id.to_owned()))?;
+        let key = (folded(node), id.to_owned());
+        let row = self.rows.remove(&key)?;
+        self.listeners.remove(&key);
         self.names.remove(&(folded(&row.service.name), row.node, row.service.id.clone()));
         self.modify_index = index;
         Some(row.service)

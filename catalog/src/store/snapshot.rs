@@ -7,7 +7,6 @@ use rmp_serde::decode::ReadReader;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::Store;
 use super::acl::AclItem;
 use super::checks::CheckRow;
 use super::coordinates::CoordinateRow;
@@ -17,8 +16,9 @@ use super::queries::QueryRow;
 use super::restore::{Committed, Staged};
 use super::services::ServiceRow;
 use super::sessions::SessionRow;
+use super::{AutopilotRow, Store};
 use crate::acl::{Authorizer, Resource};
-use crate::entry::{self, CheckDefinition, EncodingError, Membership, QueryOptions};
+use crate::entry::{self, CheckDefinition, EncodingError, Listeners, Membership, QueryOptions};
 
 /// Deepest accepted nesting. Real rows need a tenth of it.
 const DEPTH_MAX: usize = 100;
@@ -51,6 +51,10 @@ pub struct Snapshot {
     pub(super) query_options: Vec<(Uuid, QueryOptions)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) acls: Vec<AclItem>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) listeners: Vec<((String, String), Listeners)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) autopilot: Option<AutopilotRow>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) restored: Option<Committed>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,6 +90,8 @@ impl Snapshot {
         self.check_definitions.append(&mut other.check_definitions);
         self.query_options.append(&mut other.query_options);
         self.acls.append(&mut other.acls);
+        self.listeners.append(&mut other.listeners);
+        self.autopilot = other.autopilot.or(self.autopilot);
         match (&mut self.staged, other.staged) {
             (Some(staged), Some(more)) => staged.rows.join(*more.rows),
             (staged @ None, more) => *staged = more,
@@ -102,6 +108,7 @@ impl Snapshot {
             .chain(self.checks.iter().map(|row| row.modify_index))
             .chain(self.queries.iter().map(|row| row.modify_index))
             .chain(self.acls.iter().map(AclItem::modify_index))
+            .chain(self.autopilot.map(|row| row.modify_index))
             .fold(self.index, u64::max)
     }
 
@@ -140,6 +147,8 @@ impl Snapshot {
             check_definitions: store.checks.definitions.clone().into_iter().collect(),
             query_options: store.queries.options.clone().into_iter().collect(),
             acls: store.acls.as_ref().map(|acls| acls.items()).unwrap_or_default(),
+            listeners: store.services.listeners.clone().into_iter().collect(),
+            autopilot: store.autopilot(),
             restored: store.restores.last,
             staged: store
                 .restores
@@ -172,7 +181,12 @@ impl Snapshot {
                 store.services.get(name, &row.check.service_id).as_ref().is_none_or(shows)
             });
             snapshot.nodes.push(row.clone());
-            snapshot.services.extend(store.services.of_node(name).filter(shows).cloned());
+            for row in store.services.of_node(name).filter(shows) {
+                let keyed =
+                    |it: &Listeners| ((row.node.clone(), row.service.id.clone()), it.clone());
+                snapshot.listeners.extend(store.services.listeners(row).map(keyed));
+                snapshot.services.push(row.clone());
+            }
             snapshot.checks.extend(checks.cloned());
         }
         snapshot
@@ -255,11 +269,12 @@ impl Store {
         self.keys.load(snapshot.keys);
         self.sessions.load(snapshot.sessions, snapshot.lock_delays);
         self.nodes.load(snapshot.nodes);
-        self.services.load(snapshot.services);
+        self.services.load(snapshot.services, snapshot.listeners);
         self.checks.load(snapshot.checks, snapshot.check_definitions);
         self.coordinates.load(snapshot.coordinates);
         self.queries.load(snapshot.queries, snapshot.query_options);
         self.load_acls(snapshot.acls);
+        self.autopilot = snapshot.autopilot.map(Into::into).or(self.autopilot.take());
         if let Some(more) = snapshot.staged {
             let staged = self.restores.staged.get_or_insert_with(|| more.with(Self::default()));
             staged.rows.load(*more.rows);

@@ -4,7 +4,9 @@ use bytes::Bytes;
 
 use super::{ApplyError, CheckRow, Definitions, NodeRow, Row, ServiceRow, Store, When};
 use crate::acl::Authorizer;
-use crate::entry::{Check, KeyChange, KeyTest, Node, Operation, Registration, RowVerb, Service};
+use crate::entry::{
+    Check, Details, KeyChange, KeyTest, Node, Operation, Registration, RowVerb, Service,
+};
 
 /// A row that a transaction's operation read or wrote.
 #[derive(Clone, PartialEq, Debug)]
@@ -21,19 +23,36 @@ pub enum Found {
 
 type Outcome = Result<(Vec<Found>, bool), Vec<(usize, ApplyError)>>;
 
+impl Row {
+    /// What `get-or-empty` reports of a key that does not exist.
+    const ABSENT: Self = Self {
+        value: Bytes::new(),
+        flags: 0,
+        session: None,
+        lock_index: 0,
+        create_index: 0,
+        modify_index: 0,
+    };
+}
+
 impl Store {
     /// Runs a transaction without changing the store.
     ///
     /// # Errors
     /// The position and error of each failed operation.
     pub fn read(&self, steps: &[Operation]) -> Result<Vec<Found>, Vec<(usize, ApplyError)>> {
-        self.read_as(steps, Authorizer::open()).map(|(rows, _)| rows)
+        self.read_as(steps, &Details::default(), Authorizer::open()).map(|(rows, _)| rows)
     }
 
-    /// The same for a caller. The flag says that rows were left out.
-    pub(crate) fn read_as(&self, steps: &[Operation], caller: &Authorizer) -> Outcome {
+    /// The same with details, and for a caller. The flag says that rows were left out.
+    pub(crate) fn read_as(
+        &self,
+        steps: &[Operation],
+        details: &Details,
+        caller: &Authorizer,
+    ) -> Outcome {
         let when = When { index: self.modify_index(), at: self.at };
-        self.clone().transaction(when, steps, &Definitions::default(), caller)
+        self.clone().transaction(when, steps, &Definitions::of(details), caller)
     }
 
     pub(super) fn transaction(
@@ -48,9 +67,14 @@ impl Store {
             let (mut failed, mut denied) = (Vec::new(), Vec::new());
             for (place, step) in steps.iter().enumerate() {
                 match store.judge_step(step, caller) {
-                    Ok(true) => match store.step(when, step, definitions) {
-                        Ok(found) => rows.extend(found),
-                        Err(error) => failed.push((place, error)),
+                    Ok(true) => match (store.step(when, step, definitions), step) {
+                        (Ok(found), _) => rows.extend(found),
+                        (Err(_), Operation::Test { key, .. })
+                            if !key.is_empty() && definitions.or_empty.contains(&place) =>
+                        {
+                            rows.push(Found::Key(key.clone(), Row::ABSENT, false));
+                        }
+                        (Err(error), _) => failed.push((place, error)),
                     },
                     Ok(false) => is_filtered = true,
                     Err(why) => denied.push((place, why.into())),
@@ -80,7 +104,7 @@ impl Store {
                 .node_step(when, *verb, node)
                 .map(|row| row.map(Found::Node).into_iter().collect()),
             Operation::Service { verb, node, service } => {
-                let row = self.service_step(when, *verb, node, service);
+                let row = self.service_step(when, *verb, node, service, definitions);
                 row.map(|row| row.map(Found::Service).into_iter().collect())
             }
             Operation::Check { verb, node, check } => {
@@ -167,13 +191,14 @@ impl Store {
         verb: RowVerb,
         node: &str,
         service: &Service,
+        definitions: &Definitions<'_>,
     ) -> Result<Option<ServiceRow>, ApplyError> {
         let found = self.services.get(node, &service.id);
         match meets(verb, found.map(|row| row.modify_index), ("service", &service.id))? {
             Step::Write if self.nodes.get(node).is_none() => {
                 return Err(ApplyError::NoRow("node", node.to_owned()));
             }
-            Step::Write => self.put_service(when.index, node, service)?,
+            Step::Write => self.put_service(when.index, node, service, definitions)?,
             Step::Delete => self.remove_service(when, node, &service.id),
             Step::Read => {}
         }

@@ -2,6 +2,7 @@
 #![doc(hidden)]
 #![allow(missing_docs, reason = "it is public only for `uwasa-config`")]
 
+mod literal;
 mod parser;
 
 use serde::de::IgnoredAny;

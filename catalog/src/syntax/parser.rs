@@ -1,8 +1,8 @@
-//! The part of HCL 1 that configuration files and ACL rules use: assignments, blocks with labels, lists, heredocs, comments.
+//! HCL 1: assignments, blocks with labels, lists, heredocs, comments.
 
 use serde_json::Value;
 
-use super::{Cause, Entry, Kind, Node, SyntaxError};
+use super::{Cause, Entry, Kind, Node, SyntaxError, literal};
 
 /// Deepest nesting of blocks and lists. Everything that walks the tree recurses this deep.
 const DEPTH_MAX: usize = 64;
@@ -20,19 +20,23 @@ pub(super) struct Parser<'a> {
     text: &'a str,
     at: usize,
     values: usize,
+    /// The text is HCL, whose strings have more escapes than those of JSON.
+    is_hcl: bool,
 }
 
 impl<'a> Parser<'a> {
     pub(super) fn new(text: &'a str) -> Self {
-        Self { text, at: 0, values: 0 }
+        Self { text, at: 0, values: 0, is_hcl: false }
     }
 
     /// A whole HCL file, which may also be one JSON object.
     pub(super) fn document(mut self) -> Result<Node, SyntaxError> {
         self.space()?;
         if !self.rest().starts_with('{') {
+            self.is_hcl = true;
             return Ok(Node { at: 0, kind: Kind::Object(self.entries(0, None)?) });
         }
+        self.is_hcl = serde_json::from_str::<serde::de::IgnoredAny>(self.text).is_err();
         let node = self.value(0)?;
         self.space()?;
         if self.rest().is_empty() {
@@ -209,19 +213,15 @@ impl<'a> Parser<'a> {
 
     fn string(&mut self) -> Result<String, SyntaxError> {
         let (at, rest) = (self.at, self.rest());
-        let mut escaped = false;
-        let end = rest.bytes().enumerate().skip(1).find(|&(_, byte)| {
-            let ends = byte == b'"' && !escaped || matches!(byte, b'\n' | b'\r');
-            escaped = byte == b'\\' && !escaped;
-            ends
-        });
-        let Some((end, b'"')) = end else {
-            return Err(self.error(at, Cause::UnclosedString));
-        };
+        let end = literal::string_end(rest, self.is_hcl)
+            .ok_or_else(|| self.error(at, Cause::UnclosedString))?;
         self.at += end + 1;
-        // HCL has the escapes of JSON, and allows tabs as they are.
-        serde_json::from_str(&rest[..=end].replace('\t', "\\t"))
-            .map_err(|error| self.error(at, Cause::InvalidString { reason: super::reason(&error) }))
+        serde_json::from_str(&rest[..=end]).or_else(|error| {
+            let unquoted = literal::unescape(&rest[1..end]).filter(|_| self.is_hcl);
+            unquoted.ok_or_else(|| {
+                self.error(at, Cause::InvalidString { reason: super::reason(&error) })
+            })
+        })
     }
 
     /// The lines between `<<END` and `END`, each with LF. `<<-END` removes the indentation of the last line.
@@ -249,7 +249,7 @@ impl<'a> Parser<'a> {
     fn word(&mut self) -> Result<Value, SyntaxError> {
         let at = self.at;
         let word = self.take_until(|c| c.is_ascii_whitespace() || ",]}#/".contains(c));
-        serde_json::from_str(word).map_err(|_| {
+        serde_json::from_str(word).ok().or_else(|| literal::number(word)).ok_or_else(|| {
             let cause = match uwasa_core::text::start(word, QUOTED_MAX) {
                 "" => Cause::NoValue,
                 word => Cause::BareWord(word.to_owned()),

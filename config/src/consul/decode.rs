@@ -120,7 +120,7 @@ fn check_port(fields: &mut Fields, field: &str, port: i64) {
 
 /// Reads a service; its keys without effect are added to `ignored`.
 fn service(fields: &mut Fields, ignored: &mut BTreeSet<&'static str>) -> ServiceSpec {
-    for key in ["proxy", "connect"] {
+    for key in ["proxy", "connect", "locality"] {
         ignored.extend(fields.take(key).filter(has_content).map(|_| key));
     }
     let spec = ServiceSpec::read(fields);

@@ -16,25 +16,9 @@ use uwasa_catalog::local::OUTPUT_MAX;
 use uwasa_core::config::Options;
 
 use super::RawConfig;
-use super::declare::Effect::{self, Ignored, Moot, Refused, Reload, Start};
-use super::declare::{Field, Flag, Type, keys, section};
-
-const NO_MESH: Effect = Ignored("there is no service mesh");
-const NO_CACHE: Effect = Ignored("there is no agent cache; answers come from the servers");
-const NO_DRAIN: Effect = Ignored("requests in flight are answered before the agent exits");
-const NO_CERTIFICATES: Effect =
-    Ignored("servers issue no certificates; give each agent cert_file and key_file");
-const OWN_PROTOCOL: Effect = Ignored("there is only one protocol version");
-const BUILT_IN_UI: Effect = Ignored("there is only the built-in web UI");
-const ALL_METRICS: Effect = Ignored("all metrics are kept, and their names begin with consul");
-const FIXED_TIMER: Effect = Ignored("this interval is fixed");
-const CIDRS: Effect =
-    Refused("gossip is not filtered by address; remove it, and use encrypt or a firewall");
-const CIPHERS: Effect = Refused(
-    "cipher suites cannot be chosen; remove it: only ECDHE with AES-GCM or ChaCha20 is offered",
-);
-const PLAIN_GOSSIP: Effect =
-    Refused("with a key, gossip is always encrypted in both directions; remove it");
+use super::declare::Effect::{Ignored, Moot, Refused, Reload, Start};
+use super::declare::{Effect, Field, Flag, Type, keys, section};
+use super::reasons::*;
 
 keys! {
     /// The node and its lifecycle. What a signal does by default depends on `server`.
@@ -59,11 +43,31 @@ keys! {
         "performance.rpc_hold_timeout", Duration, Start => rpc_hold_timeout: Duration = seconds(7);
         "performance.leave_drain_time", Duration, NO_DRAIN;
         "leave_drain_time", Duration, NO_DRAIN;
+        "performance.grpc_keepalive_interval", Duration, NO_GRPC;
+        "performance.grpc_keepalive_timeout", Duration, NO_GRPC;
+        "performance.enable_xds_load_balancing", Switch, NO_MESH;
+        "raft_boltdb", Block, OWN_WAL;
+        "raft_logstore", Block, OWN_WAL;
+        "raft_snapshot_interval", Duration, OWN_WAL;
+        "raft_snapshot_threshold", Number, OWN_WAL;
+        "raft_trailing_logs", Number, OWN_WAL;
+        "raft_prevote_disabled", Switch, Ignored("elections always begin with a pre-vote");
+    }
+
+    /// The autopilot configuration until one is set through the API.
+    section AutopilotKeys {
+        "autopilot.cleanup_dead_servers", On, Start => cleanup_dead_servers: bool;
+        "autopilot.last_contact_threshold", Duration, Start => last_contact_threshold: Option<Duration>;
+        "autopilot.max_trailing_logs", Number, Start => max_trailing_logs: Option<u64>;
+        "autopilot.min_quorum", Number, Start => min_quorum: u64;
+        "autopilot.server_stabilization_time", Duration, Start => server_stabilization_time: Option<Duration>;
+        "autopilot.redundancy_zone_tag", Text, ENTERPRISE;
+        "autopilot.upgrade_version_tag", Text, ENTERPRISE;
+        "autopilot.disable_upgrade_migration", Switch, ENTERPRISE;
     }
 
     // Other settings of the cluster.
     section _ {
-        "autopilot", Block, Ignored("the autopilot configuration is fixed");
         "non_voting_server", Switch, Ignored("this server becomes a voter like any other"), flag "non-voting-server" @ 31;
         "primary_datacenter", Text, Start;
         "protocol", Number, OWN_PROTOCOL, flag "protocol" @ 44;
@@ -76,6 +80,24 @@ keys! {
         // There is no update check that could carry a signature.
         "disable_anonymous_signature", Switch, Moot;
         "enable_debug", Switch, Ignored("there are no profiling endpoints");
+        "read_replica", Switch, Ignored("this server becomes a voter like any other"), flag "read-replica" @ 60;
+        "server_rejoin_age_max", Duration, Ignored("a server may rejoin however long it was away");
+        "auto_reload_config", Switch, Ignored("files are not watched; run consul reload after a change"), flag "auto-reload-config" @ 61;
+        "auto_reload_config_coalesce_interval", Duration, Ignored("files are not watched; run consul reload after a change");
+        "rpc.enable_streaming", Switch, NO_GRPC;
+        "use_streaming_backend", Switch, NO_GRPC;
+        "experiments", List, Ignored("there are no experimental features");
+        "locality", Block, NO_MESH;
+        "license_path", Text, ENTERPRISE;
+        "license_poll_base_time", Duration, ENTERPRISE;
+        "license_poll_max_time", Duration, ENTERPRISE;
+        "license_update_base_time", Duration, ENTERPRISE;
+        "license_update_max_time", Duration, ENTERPRISE;
+        "reporting", Block, ENTERPRISE;
+        "cloud", Block, ENTERPRISE;
+        "sentinel", Block, ENTERPRISE;
+        // `protection` refuses any but the default one.
+        "partition", Text, Moot;
     }
 
     /// The addresses of gossip, where they differ from `bind_addr`.
@@ -84,6 +106,11 @@ keys! {
         "client_addr", Text, Start, flag "client" @ 8;
         "advertise_addr", Text, Start, flag "advertise" @ 9 => advertise: Option<IpAddr>;
         "advertise_addr_wan", Text, Start, flag "advertise-wan" @ 10 => advertise_wan: Option<IpAddr>;
+        "advertise_addr_ipv4", Text, Start => lan_ipv4: String;
+        "advertise_addr_ipv6", Text, Start => lan_ipv6: String;
+        "advertise_addr_wan_ipv4", Text, Start => wan_ipv4: String;
+        "advertise_addr_wan_ipv6", Text, Start => wan_ipv6: String;
+        "tagged_addresses", Map, Start => tagged: BTreeMap<String, String>;
         "translate_wan_addrs", Switch, Start => translate_wan_addrs: bool;
         "serf_lan", Text, Start, flag "serf-lan-bind" @ 16 => serf_lan: Option<IpAddr>;
         "serf_wan", Text, Start, flag "serf-wan-bind" @ 17 => serf_wan: Option<IpAddr>;
@@ -116,7 +143,7 @@ keys! {
         "cert_file", Text, Reload;
         "key_file", Text, Reload;
         "tls_min_version", Text, Reload;
-        "tls_cipher_suites", Text, CIPHERS;
+        "tls_cipher_suites", Text, Reload;
         "tls_prefer_server_cipher_suites", Switch, Ignored("the client's order of cipher suites is used");
         "verify_incoming", Switch, Reload;
         "verify_incoming_https", Switch, Reload;
@@ -130,7 +157,7 @@ keys! {
         "tls.defaults.cert_file", Text, Reload;
         "tls.defaults.key_file", Text, Reload;
         "tls.defaults.tls_min_version", Text, Reload;
-        "tls.defaults.tls_cipher_suites", Text, CIPHERS;
+        "tls.defaults.tls_cipher_suites", Text, Reload;
         "tls.defaults.verify_incoming", Switch, Reload;
         "tls.defaults.verify_outgoing", Switch, Reload;
         "tls.defaults.verify_server_hostname", Switch, Reload;
@@ -139,7 +166,7 @@ keys! {
         "tls.internal_rpc.cert_file", Text, Reload;
         "tls.internal_rpc.key_file", Text, Reload;
         "tls.internal_rpc.tls_min_version", Text, Reload;
-        "tls.internal_rpc.tls_cipher_suites", Text, CIPHERS;
+        "tls.internal_rpc.tls_cipher_suites", Text, Reload;
         "tls.internal_rpc.verify_incoming", Switch, Reload;
         "tls.internal_rpc.verify_outgoing", Switch, Reload;
         "tls.internal_rpc.verify_server_hostname", Switch, Reload;
@@ -148,21 +175,29 @@ keys! {
         "tls.https.cert_file", Text, Reload;
         "tls.https.key_file", Text, Reload;
         "tls.https.tls_min_version", Text, Reload;
-        "tls.https.tls_cipher_suites", Text, CIPHERS;
+        "tls.https.tls_cipher_suites", Text, Reload;
         "tls.https.verify_incoming", Switch, Reload;
         "tls.https.verify_outgoing", Switch, Ignored("the agent never calls its own HTTPS port");
-        "auto_encrypt.tls", Switch,
-            Refused("servers issue no certificates; remove it, and set cert_file, key_file and verify_outgoing");
+        // `PortTls` keeps its protection: it switches verify_outgoing on.
+        "auto_encrypt.tls", Switch, NO_CERTIFICATES;
         "auto_encrypt.allow_tls", Switch, NO_CERTIFICATES;
         "auto_encrypt.dns_san", List, NO_CERTIFICATES;
         "auto_encrypt.ip_san", List, NO_CERTIFICATES;
+        "auto_config.enabled", Switch,
+            Refused("servers hand out no configuration; remove it, and set encrypt, the certificates and acl.tokens.agent");
+        "auto_config.authorization", Enabled, NO_AUTO_CONFIG;
+        "auto_config.intro_token", Text, NO_AUTO_CONFIG;
+        "auto_config.intro_token_file", Text, NO_AUTO_CONFIG;
+        "auto_config.server_addresses", List, NO_AUTO_CONFIG;
+        "auto_config.dns_sans", List, NO_AUTO_CONFIG;
+        "auto_config.ip_sans", List, NO_AUTO_CONFIG;
     }
 
     /// The LAN and WAN gossip pools.
     section GossipConfig {
         "encrypt", Text, Start, flag "encrypt" @ 11 => encrypt: String;
-        "encrypt_verify_incoming", On, PLAIN_GOSSIP;
-        "encrypt_verify_outgoing", On, PLAIN_GOSSIP;
+        "encrypt_verify_incoming", On, Start => verify_incoming: bool;
+        "encrypt_verify_outgoing", On, Start => verify_outgoing: bool;
         "disable_keyring_file", Switch, Start, flag "disable-keyring-file" @ 30 => disable_keyring_file: bool;
         "flight_recorder", Text, Start, flag "flight-recorder" @ 57 => flight_recorder: String;
         "flight_recorder_size", Number, Start, flag "flight-recorder-size" @ 58 => flight_recorder_size: u32;
@@ -193,11 +228,13 @@ keys! {
         "gossip_wan.probe_timeout", Duration, Start => wan_probe_timeout: Duration = Options::wan().probe_timeout;
         "gossip_wan.retransmit_mult", Number, Start => wan_retransmit_mult: u32 = Options::wan().retransmit_mult;
         "gossip_wan.suspicion_mult", Number, Start => wan_suspicion_mult: u32 = Options::wan().suspicion_mult;
-        "serf_lan_allowed_cidrs", List, CIDRS;
-        "serf_wan_allowed_cidrs", List, CIDRS;
+        "serf_lan_allowed_cidrs", List, CIDRS, flag "serf-lan-allowed-cidrs" @ 62;
+        "serf_wan_allowed_cidrs", List, CIDRS, flag "serf-wan-allowed-cidrs" @ 63;
         "serf_allowed_cidrs_lan", List, CIDRS;
         "serf_allowed_cidrs_wan", List, CIDRS;
         "segments", Block, Ignored("there are no network segments");
+        "segment", Text, Ignored("there are no network segments"), flag "segment" @ 64;
+        "advertise_reconnect_timeout", Duration, Ignored("set reconnect_timeout on the servers");
     }
 
     /// The HTTP API.
@@ -208,12 +245,22 @@ keys! {
         "ui_config.dir", Text, BUILT_IN_UI;
         "ui_content_path", Text, Start;
         "ui_config.content_path", Text, Start, flag "ui-content-path" @ 19;
+        "ui_config.metrics_provider", Text, UI_METRICS;
+        "ui_config.metrics_provider_files", List, UI_METRICS;
+        "ui_config.metrics_provider_options_json", Text, UI_METRICS;
+        "ui_config.metrics_proxy", Block, UI_METRICS;
+        "ui_config.dashboard_url_templates", Block, UI_METRICS;
+        "ui_config.hcp_enabled", Switch, ENTERPRISE;
+        "default_query_time", Duration, Start, flag "default-query-time" @ 65
+            => default_query_time: Duration = seconds(300), if is_not_zero;
+        "max_query_time", Duration, Start, flag "max-query-time" @ 66 => max_query_time: Duration = seconds(600), if is_not_zero;
+        "http_config.max_header_bytes", Number, Ignored("the limit of a request's head is fixed");
         "http_config.write_token", Text, Start => write_token: String;
         "http_config.allow_write_http_from", List, Start => allow_write_from: Vec<String>;
         "http_config.block_endpoints", List, Start => block_endpoints: Vec<String>;
         "http_config.response_headers", Map, Start => response_headers: BTreeMap<String, String>;
-        "http_config.use_cache", Switch, NO_CACHE;
-        "cache", Block, NO_CACHE;
+        "http_config.use_cache", On, Start => use_cache: bool;
+        "cache", Block, Ignored("the agent cache fetches nothing by itself");
         "discovery_max_stale", Duration, Ignored("a read is stale only with ?stale");
         "disable_http_unprintable_char_filter", Switch, Ignored("control characters in paths are always rejected");
         "disable_kv_key_validation", Switch, Ignored("key names are always checked");
@@ -242,6 +289,7 @@ keys! {
         "acl.policy_ttl", Duration, Start;
         "acl.role_ttl", Duration, Start;
         "acl.disabled_ttl", Duration, Ignored("servers announce whether they have ACLs on");
+        "acl.msp_disable_bootstrap", Switch, ENTERPRISE;
         "acl.enable_key_list_policy", Switch, Start;
         "acl.enable_token_persistence", Switch, Start;
         "acl.enable_token_replication", Switch, Start;
@@ -279,8 +327,10 @@ keys! {
         "dns_config.soa.retry", Number, Reload => soa_retry: u32 = 600;
         "dns_config.soa.expire", Number, Reload => soa_expire: u32 = 86_400;
         "dns_config.soa.min_ttl", Number, Reload => soa_min_ttl: u32;
-        "dns_config.use_cache", Switch, NO_CACHE;
-        "dns_config.cache_max_age", Duration, NO_CACHE;
+        "dns_config.use_cache", Switch, NO_DNS_CACHE;
+        "dns_config.cache_max_age", Duration, NO_DNS_CACHE;
+        "dns_config.recursor_strategy", Text, Ignored("recursors are asked in their order; vary it between hosts to spread the load");
+        "dns_config.prefer_namespace", Switch, ENTERPRISE;
     }
 
     /// Health checks.
@@ -288,7 +338,10 @@ keys! {
         "enable_script_checks", Switch, Start, flag "enable-script-checks" @ 24 => enable_scripts: bool;
         "enable_local_script_checks", Switch, Reload, flag "enable-local-script-checks" @ 25
             => enable_local_scripts: bool;
-        "check_output_max_size", Number, Start => output_max: usize = OUTPUT_MAX, if is_not_zero;
+        "check_output_max_size", Number, Start, flag "check_output_max_size" @ 67 => output_max: usize = OUTPUT_MAX, if is_not_zero;
+        "discard_check_output", Switch, Start => discard_output: bool;
+        "check_deregister_interval_min", Duration, FIXED_TIMER;
+        "check_reap_interval", Duration, FIXED_TIMER;
         "check_update_interval", Duration, Start => update_interval: Duration = seconds(300);
     }
 
@@ -316,6 +369,23 @@ keys! {
         "telemetry.prefix_filter", List, ALL_METRICS;
         "telemetry.filter_default", On, ALL_METRICS;
         "telemetry.disable_compat_1.9", Switch, ALL_METRICS;
+        "telemetry.dogstatsd_tags", List, Ignored("metrics have no tags; add them in the Datadog agent");
+        "telemetry.enable_host_metrics", Switch, Ignored("there are no host metrics; use a node exporter");
+        "telemetry.disable_per_tenancy_usage_metrics", Switch, ENTERPRISE;
+        "telemetry.retry_failed_connection", On, Ignored("the agent always starts without its metrics server");
+        "telemetry.circonus_api_app", Text, CIRCONUS;
+        "telemetry.circonus_api_token", Text, CIRCONUS;
+        "telemetry.circonus_api_url", Text, CIRCONUS;
+        "telemetry.circonus_broker_id", Text, CIRCONUS;
+        "telemetry.circonus_broker_select_tag", Text, CIRCONUS;
+        "telemetry.circonus_check_display_name", Text, CIRCONUS;
+        "telemetry.circonus_check_force_metric_activation", Text, CIRCONUS;
+        "telemetry.circonus_check_id", Text, CIRCONUS;
+        "telemetry.circonus_check_instance_id", Text, CIRCONUS;
+        "telemetry.circonus_check_search_tag", Text, CIRCONUS;
+        "telemetry.circonus_check_tags", Text, CIRCONUS;
+        "telemetry.circonus_submission_interval", Text, CIRCONUS;
+        "telemetry.circonus_submission_url", Text, CIRCONUS;
     }
 
     /// Limits of requests and connections.
@@ -328,14 +398,32 @@ keys! {
         "limits.rpc_handshake_timeout", Duration, Start
             => rpc_handshake_timeout: Duration = seconds(5), if is_not_zero;
         // `protection` refuses it on clients, the only agents that it limits in Consul.
-        "limits.rpc_rate", Rate, Ignored("requests to servers are not rate-limited");
-        "limits.rpc_max_burst", Number, Ignored("requests to servers are not rate-limited");
+        "limits.rpc_rate", Rate, NO_RATE_LIMIT;
+        "limits.rpc_max_burst", Number, NO_RATE_LIMIT;
+        "limits.rpc_client_timeout", Duration, Ignored("a client gives a request up when its server stops answering");
+        // `protection` refuses the mode that enforces them.
+        "limits.request_limits.mode", Text, Moot;
+        "limits.request_limits.read_rate", Rate, NO_RATE_LIMIT;
+        "limits.request_limits.write_rate", Rate, NO_RATE_LIMIT;
         "session_ttl_min", Duration, Start => session_ttl_min: Duration = seconds(10);
     }
 
     // Service mesh.
     section _ {
-        "connect", Enabled, NO_MESH;
+        "connect.enabled", Switch, NO_MESH;
+        "connect.enable_mesh_gateway_wan_federation", Switch, Ignored("datacenters call each other directly; set retry_join_wan");
+        // They count only with connect.enabled.
+        "connect.ca_provider", Text, Moot;
+        "connect.ca_config", Block, Moot;
+        "connect.enable_serverless_plugin", Switch, Moot;
+        "connect.test_ca_leaf_root_change_spread", Duration, Moot;
+        "connect.proxy", Block, Moot;
+        "connect.proxy_defaults", Block, Moot;
+        "default_intention_policy", Text, NO_MESH;
+        "enable_xds_load_balancing", Switch, NO_MESH;
+        "xds", Block, NO_MESH;
+        "primary_gateways", List, NO_MESH;
+        "primary_gateways_interval", Duration, NO_MESH;
         "peering", Enabled, NO_MESH;
         "config_entries", Block, NO_MESH;
         "enable_central_service_config", Switch, NO_MESH;
@@ -343,7 +431,9 @@ keys! {
         "addresses.grpc", Text, NO_MESH;
         "addresses.grpc_tls", Text, NO_MESH;
         "ports.grpc", Number, NO_MESH, flag "grpc-port" @ 43;
-        "ports.grpc_tls", Number, NO_MESH;
+        "ports.grpc_tls", Number, NO_MESH, flag "grpc-tls-port" @ 68;
+        "ports.expose_min_port", Number, NO_MESH;
+        "ports.expose_max_port", Number, NO_MESH;
         "ports.sidecar_min_port", Number, NO_MESH;
         "ports.sidecar_max_port", Number, NO_MESH;
         "ports.proxy_min_port", Number, NO_MESH;
@@ -374,31 +464,6 @@ fn is_not_zero<T: Default + PartialEq>(value: &T) -> bool {
 
 fn has_label(domain: &str) -> bool {
     !domain.trim_matches('.').is_empty()
-}
-
-impl RawConfig {
-    /// Whether a key has a value that asks for something: not absent, empty, zero or the default of a switch.
-    pub fn asks_for(&self, name: &str, kind: Type) -> bool {
-        match kind {
-            Type::Text => !self.text(name).is_empty(),
-            Type::Switch | Type::Block | Type::Enabled => self.is(name),
-            Type::On => self.switches.get(name) == Some(&false),
-            Type::Number | Type::Rate => self.number(name) > 0,
-            Type::Duration => self.duration(name) > 0,
-            Type::List => !self.list(name).is_empty(),
-            Type::Map => self.maps.contains_key(name),
-        }
-    }
-
-    /// Whether a key has the same value in both.
-    pub fn agrees_with(&self, other: &Self, name: &str) -> bool {
-        self.texts.get(name) == other.texts.get(name)
-            && self.switches.get(name) == other.switches.get(name)
-            && self.numbers.get(name) == other.numbers.get(name)
-            && self.durations.get(name) == other.durations.get(name)
-            && self.lists.get(name) == other.lists.get(name)
-            && self.maps.get(name) == other.maps.get(name)
-    }
 }
 
 #[cfg(test)]

@@ -7,14 +7,17 @@ pub mod definitions;
 pub mod error;
 pub mod file;
 pub mod keys;
+mod reasons;
 mod settings;
 pub mod syntax;
+pub mod template;
 pub mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_catalog::local::{CheckSpec, ServiceSpec};
 
+use declare::Type;
 pub use decode::DEFINITION_KEYS;
 
 /// The merged settings of files and flags, before validation. An absent key is unset.
@@ -89,5 +92,30 @@ impl RawConfig {
 
     pub fn list(&self, name: &str) -> &[String] {
         self.lists.get(name).map_or(&[], Vec::as_slice)
+    }
+}
+
+impl RawConfig {
+    /// Whether a key has a value that asks for something: not absent, empty, zero or the default of a switch.
+    pub fn asks_for(&self, name: &str, kind: Type) -> bool {
+        match kind {
+            Type::Text => !self.text(name).is_empty(),
+            Type::Switch | Type::Block | Type::Enabled => self.is(name),
+            Type::On => self.switches.get(name) == Some(&false),
+            Type::Number | Type::Rate => self.number(name) > 0,
+            Type::Duration => self.duration(name) > 0,
+            Type::List => !self.list(name).is_empty(),
+            Type::Map => self.maps.contains_key(name),
+        }
+    }
+
+    /// Whether a key has the same value in both.
+    pub fn agrees_with(&self, other: &Self, name: &str) -> bool {
+        self.texts.get(name) == other.texts.get(name)
+            && self.switches.get(name) == other.switches.get(name)
+            && self.numbers.get(name) == other.numbers.get(name)
+            && self.durations.get(name) == other.durations.get(name)
+            && self.lists.get(name) == other.lists.get(name)
+            && self.maps.get(name) == other.maps.get(name)
     }
 }

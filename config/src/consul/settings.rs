@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use uwasa_catalog::dns::Settings;
+use uwasa_catalog::entry::AutopilotConfig;
 use uwasa_core::config::Options;
 
-use super::keys::{AgentConfig, DnsConfig, GossipConfig, RaftConfig};
+use super::keys::{AddressConfig, AgentConfig, AutopilotKeys, DnsConfig, GossipConfig, RaftConfig};
 
 /// The shortest election timeout, in milliseconds: a slow disk must not look like a failed leader.
 const ELECTION_MIN: u64 = 500;
@@ -43,6 +44,8 @@ impl GossipConfig {
     fn common(&self, profile: Options) -> Options {
         Options {
             rejoin_after_leave: self.rejoin_after_leave,
+            verify_incoming: self.verify_incoming,
+            verify_outgoing: self.verify_outgoing,
             trace: true,
             // The HTTP API allows 512 bytes; this is for their envelope (JSON, base64), and still fits one packet.
             user_event_bytes_max: 1_200,
@@ -55,6 +58,39 @@ impl RaftConfig {
     /// The election timeout.
     pub fn election(&self) -> Duration {
         Duration::from_millis((200 * self.multiplier).max(ELECTION_MIN))
+    }
+}
+
+impl AutopilotKeys {
+    /// `None` if the keys ask for nothing.
+    pub fn config(&self) -> Option<AutopilotConfig> {
+        let mut config = AutopilotConfig::default();
+        (config.cleanup_dead_servers, config.min_quorum) =
+            (self.cleanup_dead_servers, self.min_quorum);
+        config.last_contact_threshold =
+            self.last_contact_threshold.unwrap_or(config.last_contact_threshold);
+        config.max_trailing_logs = self.max_trailing_logs.unwrap_or(config.max_trailing_logs);
+        config.server_stabilization_time =
+            self.server_stabilization_time.unwrap_or(config.server_stabilization_time);
+        (*self != Self::read(&super::RawConfig::default())).then_some(config)
+    }
+}
+
+impl AddressConfig {
+    /// The tagged addresses that the files give the node.
+    pub fn tagged_addresses(&self) -> BTreeMap<String, String> {
+        let named = [
+            ("lan_ipv4", &self.lan_ipv4),
+            ("lan_ipv6", &self.lan_ipv6),
+            ("wan_ipv4", &self.wan_ipv4),
+            ("wan_ipv6", &self.wan_ipv6),
+        ];
+        let named = named.into_iter().filter(|(_, address)| !address.is_empty());
+        self.tagged
+            .clone()
+            .into_iter()
+            .chain(named.map(|(tag, address)| (tag.to_owned(), address.clone())))
+            .collect()
     }
 }
 

@@ -20,6 +20,8 @@ pub fn numbers(raw: &RawConfig) -> Result<(), ValueError> {
             || [
                 key!("log_rotate_max_files"),
                 key!("limits.rpc_rate"),
+                key!("limits.request_limits.read_rate"),
+                key!("limits.request_limits.write_rate"),
                 key!("telemetry.prometheus_retention_time"),
             ]
             .contains(&name)

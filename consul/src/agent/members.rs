@@ -6,6 +6,7 @@ use std::sync::Arc;
 use uwasa_agent::event::{self, AgentEvent, MemberEventKind};
 use uwasa_agent::filter::Filter;
 use uwasa_agent::task;
+use uwasa_catalog::agent::pools::is_consul_server;
 use uwasa_catalog::agent::{Input, Member};
 use uwasa_catalog::entry::Coordinate;
 
@@ -16,11 +17,26 @@ const EVENTS: usize = 4_096;
 pub(super) const MEMBER_EVENTS: &str =
     "member-join,member-leave,member-failed,member-update,member-reap";
 
+/// Whether a member is a server of HashiCorp's Consul, which this agent cannot call. It says so while that one is alive.
+pub(super) fn is_foreign_server(found: &event::Member) -> bool {
+    let is_foreign = is_consul_server(&found.tags);
+    if is_foreign && found.status == Some(event::MemberStatus::Alive) {
+        tracing::error!(
+            target: "agent",
+            "server {} runs HashiCorp Consul: it shares gossip with Uwasa, but not Raft or RPC on port 8300, and cannot be used. \
+             Move all agents together: see docs/consul/migration.md",
+            found.name
+        );
+    }
+    is_foreign
+}
+
 /// The member, if it belongs to this datacenter. A server must say so in its tags.
 fn member(found: &event::Member, datacenter: &str) -> Option<Arc<Member>> {
     let tag = |name| found.tags.get(name);
     tag("dc").is_none_or(|dc| dc == datacenter).then_some(())?;
-    let is_server = tag("role") == Some("consul") && tag("dc").is_some();
+    let is_server =
+        tag("role") == Some("consul") && tag("dc").is_some() && !is_foreign_server(found);
     let port = tag("port").filter(|_| is_server).and_then(|port| port.parse().ok());
     let member =
         Member::new(&found.name, found.addr?, found.status?, tag("id").unwrap_or_default(), port);

@@ -14,6 +14,7 @@ use uwasa_catalog::http::TokenKind;
 use super::Agent;
 use crate::config::Config;
 use crate::driver::Driver;
+use crate::storage::takeover::shared_files;
 
 /// A JSON object from the kind of token to its secret, as Consul writes it.
 const TOKENS_FILE: &str = "acl-tokens.json";
@@ -80,7 +81,7 @@ impl Tokens {
     pub(crate) fn open(config: &Config) -> Result<Self, TokensError> {
         let is_kept =
             config.has_acls() && config.acl.persists_tokens && !config.data_dir.is_empty();
-        let file = is_kept.then(|| Path::new(&config.data_dir).join(TOKENS_FILE));
+        let file = is_kept.then(|| shared_files(&config.data_dir).join(TOKENS_FILE));
         let set = file.as_deref().map(load).transpose()?.unwrap_or_default();
         let configured = config.acl.settings.tokens.clone();
         for (kind, _) in

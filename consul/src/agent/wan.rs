@@ -48,6 +48,7 @@ pub(crate) fn pool(agent: &Agent) -> Result<GossipPool, WanError> {
 }
 
 fn member(found: &event::Member) -> Option<WanMember> {
+    (!super::members::is_foreign_server(found)).then_some(())?;
     let (datacenter, port) = (found.tags.get("dc")?, found.tags.get("port")?.parse().ok()?);
     let gossip = SocketAddr::new(found.addr?, found.port);
     Some(WanMember::new(&found.name, datacenter, gossip, port, found.status?))

@@ -1,12 +1,13 @@
 //! The backup file: a gzipped tar of `meta.json`, `state.bin` and `SHA256SUMS`.
 
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 use uwasa_catalog::entry::EncodingError;
+use uwasa_catalog::store::restore::consul::{self, Inventory, StateError};
 use uwasa_catalog::store::restore::{Backup, read_backup};
 use uwasa_catalog::store::{Snapshot, Store};
 
@@ -36,6 +37,17 @@ pub(crate) enum ArchiveError {
     Meta(#[from] serde_json::Error),
     #[error("the snapshot cannot be read: {0}")]
     State(#[from] EncodingError),
+    #[error("the snapshot cannot be read: {0}")]
+    ConsulState(#[from] StateError),
+}
+
+/// What a backup holds beside its rows.
+#[derive(Debug)]
+pub(crate) struct Contents {
+    /// `meta.json`.
+    pub(crate) meta: Value,
+    /// Of a backup in Consul's format: what was read, and what was left out.
+    pub(crate) inventory: Option<Inventory>,
 }
 
 fn cause(error: &io::Error) -> String {
@@ -97,10 +109,36 @@ impl<R: Read> Read for Tally<R> {
 /// # Errors
 /// Those of the writer.
 pub(crate) fn write(store: &Store, out: impl Write) -> io::Result<()> {
-    let (state, index) = (Backup::of(store), store.modify_index());
+    let state = Backup::of(store);
+    pack(store.modify_index(), &|out| state.write(out), out)
+}
+
+/// Writes a backup that HashiCorp's Consul restores.
+///
+/// # Errors
+/// Those of the writer.
+pub(crate) fn write_for_consul(
+    store: &Store,
+    datacenter: &str,
+    out: impl Write,
+) -> io::Result<Inventory> {
+    let inventory = std::cell::Cell::default();
+    pack(
+        store.modify_index(),
+        &|out| consul::write(store, datacenter, out).map(|written| inventory.set(written)),
+        out,
+    )?;
+    Ok(inventory.take())
+}
+
+fn pack(
+    index: u64,
+    state: &dyn Fn(&mut dyn Write) -> io::Result<()>,
+    out: impl Write,
+) -> io::Result<()> {
     // Tar names the size of a file before its content.
     let mut counted = Tally { hash: None, ..Tally::new(io::sink()) };
-    state.write(&mut counted)?;
+    state(&mut counted)?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let id = format!("1-{index}-{}", now.as_millis());
     let meta = json!({"Version": 1, "ID": id, "Index": index, "Term": 1, "Size": counted.bytes});
@@ -121,13 +159,13 @@ pub(crate) fn write(store: &Store, out: impl Write) -> io::Result<()> {
     };
     let meta = format!("{meta}\n");
     let sums = add(META, meta.len() as u64, &|file| file.write_all(meta.as_bytes()))?
-        + &add(STATE, counted.bytes, &|file| state.write(file))?;
+        + &add(STATE, counted.bytes, state)?;
     add(SUMS, sums.len() as u64, &|file| file.write_all(sums.as_bytes()))?;
     io::copy(&mut io::repeat(0).take(2 * BLOCK), &mut gzip)?;
     gzip.finish()?.flush()
 }
 
-/// Reads a backup to its end, and returns its `meta.json`. `sink` gets the size of the state and its rows, chunk by chunk,
+/// Reads a backup of Uwasa or of Consul to its end. `sink` gets the size of the state and its rows, chunk by chunk,
 /// while it returns `true`.
 ///
 /// # Errors
@@ -135,9 +173,9 @@ pub(crate) fn write(store: &Store, out: impl Write) -> io::Result<()> {
 pub(crate) fn read(
     input: impl Read,
     mut sink: impl FnMut(u64, Snapshot) -> bool,
-) -> Result<Value, ArchiveError> {
+) -> Result<Contents, ArchiveError> {
     let mut tar = tar::Archive::new(flate2::read::GzDecoder::new(input));
-    let (mut meta, mut state, mut sums) = (None, None, None);
+    let (mut meta, mut state, mut sums, mut inventory) = (None, None, None, None);
     // Raw: the library would read long names and sparse maps of any size into memory.
     for (count, entry) in tar.entries()?.raw(true).enumerate() {
         let entry = entry?;
@@ -153,14 +191,9 @@ pub(crate) fn read(
         }
         let mut file = Tally::new(entry);
         if name == STATE && state.is_none() {
-            let mut buffered = BufReader::with_capacity(BUFFER_BYTES, &mut file);
-            let decoded = read_backup(&mut buffered, &mut |chunk| sink(size, chunk));
+            let decoded = read_state(&mut file, &mut |chunk| sink(size, chunk));
             file.error.take().map_or(Ok(()), Err)?;
-            // Consul's state begins with a MessagePack map, where ours has the number of its format.
-            if matches!(decoded, Err(EncodingError::Format(0x80..))) {
-                return Err(ArchiveError::Foreign("it was made by HashiCorp's Consul: move KV data with `consul kv export` and `import`".to_owned()));
-            }
-            decoded?;
+            inventory = decoded?;
             if file.bytes < size {
                 return Err(ArchiveError::Checksum(STATE));
             }
@@ -184,7 +217,19 @@ pub(crate) fn read(
             return Err(ArchiveError::Checksum(name));
         }
     }
-    Ok(serde_json::from_slice(&meta)?)
+    Ok(Contents { meta: serde_json::from_slice(&meta)?, inventory })
+}
+
+fn read_state(
+    file: impl Read,
+    sink: &mut dyn FnMut(Snapshot) -> bool,
+) -> Result<Option<Inventory>, ArchiveError> {
+    let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
+    if file.fill_buf()?.first().copied().is_some_and(consul::is_consul) {
+        return Ok(Some(consul::read(file, sink)?));
+    }
+    read_backup(file, sink)?;
+    Ok(None)
 }
 
 #[cfg(test)]
@@ -223,7 +268,7 @@ mod tests {
     fn a_backup_that_is_cut_off_anywhere_is_refused() {
         let mut archive = Vec::new();
         write(&Store::default(), &mut archive).unwrap();
-        assert_eq!(read(&archive[..], |_, _| true).unwrap()["Version"], 1);
+        assert_eq!(read(&archive[..], |_, _| true).unwrap().meta["Version"], 1);
         for end in 0..archive.len() {
             assert!(read(&archive[..end], |_, _| true).is_err(), "{end}");
         }

@@ -70,31 +70,38 @@ pub(crate) async fn restore(
     )
     .await
     {
-        Ok(()) => Response::empty(200),
+        Ok(losses) if losses.is_empty() => Response::empty(200),
+        Ok(losses) => {
+            losses.iter().for_each(
+                |line| tracing::warn!(target: "agent", "restored a backup of Consul. {line}"),
+            );
+            Response::text(200, losses.join("\n") + "\n")
+        }
         Err(Failure::Denied(denied)) => denied.into(),
         Err(error) => Response::text(500, error.to_string()),
     }
 }
 
+/// Returns a line for each kind of record that was left out.
 async fn run(
     agent: &Agent,
     datacenter: &str,
     upload: Upload,
     token: &Secret,
-) -> Result<(), Failure> {
+) -> Result<Vec<String>, Failure> {
     let (sender, mut chunks) = mpsc::channel(2);
     let mut unpacking = tokio::task::spawn_blocking(move || {
         archive::read(upload, |bytes, chunk| sender.blocking_send((bytes, chunk)).is_ok())
     });
     let mut restore = Restore::new(rng::id()).in_datacenter(datacenter);
-    let (mut next, mut unpacked) = (Next::Read, Ok(Ok(())));
+    let (mut next, mut unpacked) = (Next::Read, Ok(Ok(None)));
     loop {
         next = match next {
             Next::Read => match chunks.recv().await {
                 Some((bytes, chunk)) => restore.on_chunk(chunk, bytes),
                 None => {
-                    unpacked = (&mut unpacking).await.map(|read| read.map(drop));
-                    restore.on_end(matches!(unpacked, Ok(Ok(()))))
+                    unpacked = (&mut unpacking).await.map(|read| read.map(|it| it.inventory));
+                    restore.on_end(matches!(unpacked, Ok(Ok(_))))
                 }
             },
             Next::Submit(request) => {
@@ -104,8 +111,9 @@ async fn run(
                 }
             }
             Next::Done(result) => {
-                unpacked??;
-                return Ok(result?);
+                let inventory = unpacked??;
+                result?;
+                return Ok(inventory.iter().flat_map(|it| it.losses()).collect());
             }
         };
     }

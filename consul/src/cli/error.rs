@@ -28,6 +28,8 @@ pub(super) enum CliError {
     #[error(transparent)]
     Acl(#[from] AclError),
     #[error(transparent)]
+    Debug(#[from] super::debug::DebugError),
+    #[error(transparent)]
     Setup(#[from] SetupError),
     /// A request failed; `context` says what it was for.
     #[error("{context}: {error}")]

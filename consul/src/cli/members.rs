@@ -80,6 +80,7 @@ pub(super) fn list(call: &Call) -> CommandResult {
         call.warn_unused(&["segment"], "the WAN pool has no segments");
         params = vec![("wan", "1")];
     }
+    params.extend(Some(("filter", call.text("filter"))).filter(|(_, filter)| !filter.is_empty()));
     let mut members: Vec<Member> =
         call.api.get("/v1/agent/members", &params).context("Error retrieving members")?;
     members.retain(|member| pattern.is_match(status(member.status)));

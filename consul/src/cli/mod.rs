@@ -5,6 +5,8 @@ mod agents;
 mod api;
 mod call;
 mod catalog;
+mod container;
+mod debug;
 mod env;
 mod error;
 mod event;
@@ -17,6 +19,7 @@ mod kv;
 mod lock;
 mod manual;
 mod members;
+mod migrate;
 mod operator;
 mod services;
 mod session;
@@ -60,6 +63,7 @@ pub(crate) fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
             say(&table::overview(""));
             ExitCode::SUCCESS
         }
+        container::NAME => fail(&container::run(&args[1..])),
         _ => match table::find(&args) {
             Some((command, rest)) => run(command, rest),
             None => unknown(&args),
@@ -72,8 +76,8 @@ fn version() {
     say(
         "Protocol 2 spoken by default, understands 2 to 3 (agent will automatically use protocol >2 when speaking to compatible agents)",
     );
-    // Scripts count its lines.
-    say("");
+    // Scripts count its lines, so this one takes the place of Consul's blank line.
+    say(&format!("Uwasa v{}, with the API of the Consul version above", gossip::OWN_VERSION));
 }
 
 /// `consul version`. Consul's Go test helper reads the JSON form.
@@ -83,7 +87,7 @@ fn version_command(call: &Call) -> call::CommandResult {
         "json" => {
             let protocol = serde_json::json!({"Default": 2, "Min": 2, "Max": 3});
             let all = serde_json::json!({
-                "Version": gossip::VERSION, "Revision": "", "Prerelease": "", "RPC": protocol,
+                "Version": gossip::VERSION, "Revision": "", "Prerelease": "", "RPC": protocol, "Uwasa": gossip::OWN_VERSION,
             });
             say(&format!("{all:#}"));
         }

@@ -11,9 +11,11 @@ use uwasa_agent::go::columns;
 use super::call::{Call, CommandResult};
 use super::error::{ArgumentError, Context as _};
 use super::{say, warn};
+use crate::console::one_line;
 use crate::storage;
 
 const AUTOPILOT: &str = "/v1/operator/autopilot/configuration";
+const STATE: &str = "/v1/operator/autopilot/state";
 
 pub(super) fn peers(call: &Call) -> CommandResult {
     #[derive(Deserialize)]
@@ -44,6 +46,94 @@ pub(super) fn peers(call: &Call) -> CommandResult {
             server.node, server.id, server.address, server.voter, server.protocol_version
         )
     }));
+    if let Some(indexes) =
+        (found.servers.len() > 1 && !call.is("stale")).then(|| last_indexes(call)).flatten()
+    {
+        let newest = indexes.values().copied().max().unwrap_or(0);
+        lines[0] += "|Commit Index|Trails Leader By";
+        for (line, server) in lines[1..].iter_mut().zip(&found.servers) {
+            let index = indexes.get(&server.id).copied().unwrap_or(0);
+            *line += &if server.leader {
+                format!("|{index}|-")
+            } else {
+                format!("|{index}|{} commits", newest - index)
+            };
+        }
+    }
+    say(&columns::format(&lines));
+    Ok(0)
+}
+
+/// The last index of each server, by id; `None` if the leader does not tell.
+fn last_indexes(call: &Call) -> Option<BTreeMap<String, u64>> {
+    let state: Value = call.api.get(STATE, &[]).ok()?;
+    state["Servers"]
+        .as_object()?
+        .iter()
+        .map(|(id, server)| Some((id.clone(), server["LastIndex"].as_u64()?)))
+        .collect()
+}
+
+fn plain(value: &Value) -> String {
+    one_line(&value.as_str().map_or_else(|| value.to_string(), str::to_owned)).to_string()
+}
+
+pub(super) fn state(call: &Call) -> CommandResult {
+    let format = call.text("format");
+    if !["pretty", "json"].contains(&format) {
+        return Err(ArgumentError::VersionFormat(format.to_owned()).into());
+    }
+    let state: Value = call.api.get(STATE, &[]).context("Error querying Autopilot state")?;
+    if format == "json" {
+        say(&format!("{state:#}"));
+        return Ok(0);
+    }
+    for (label, field) in
+        [("Healthy:", "Healthy"), ("Failure Tolerance:", "FailureTolerance"), ("Leader:", "Leader")]
+    {
+        say(&format!("{label:<30}{}", plain(&state[field])));
+    }
+    say("Voters:");
+    state["Voters"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .for_each(|id| say(&format!("   {}", plain(id))));
+    say("Servers:");
+    for server in state["Servers"].as_object().into_iter().flat_map(Map::values) {
+        say(&format!("   {}", plain(&server["ID"])));
+        for label in [
+            "Name",
+            "Address",
+            "Version",
+            "Status",
+            "Node Type",
+            "Node Status",
+            "Healthy",
+            "Last Contact",
+            "Last Term",
+            "Last Index",
+        ] {
+            say(&format!(
+                "      {:<17}{}",
+                format!("{label}:"),
+                plain(&server[label.replace(' ', "")])
+            ));
+        }
+    }
+    Ok(0)
+}
+
+pub(super) fn usage(call: &Call) -> CommandResult {
+    let found: Value =
+        call.api.get("/v1/operator/usage", &[]).context("Error fetching usage information")?;
+    let mut lines =
+        vec!["Datacenter|Nodes|Services|Service Instances|Billable Service Instances".to_owned()];
+    for (datacenter, usage) in found["Usage"].as_object().into_iter().flatten() {
+        let counts = ["Nodes", "Services", "ServiceInstances", "BillableServiceInstances"]
+            .map(|name| plain(&usage[name]));
+        lines.push(format!("{datacenter}|{}", counts.join("|")));
+    }
     say(&columns::format(&lines));
     Ok(0)
 }
@@ -110,10 +200,7 @@ pub(super) fn settings(call: &Call) -> CommandResult {
     let found: BTreeMap<String, Value> =
         call.api.get(AUTOPILOT, &[]).context("Error querying Autopilot configuration")?;
     for (name, _) in SETTINGS {
-        let value = found
-            .get(name)
-            .map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
-        say(&format!("{name} = {}", value.unwrap_or_default()));
+        say(&format!("{name} = {}", found.get(name).map(plain).unwrap_or_default()));
     }
     Ok(0)
 }
@@ -129,10 +216,17 @@ pub(super) fn set(call: &Call) -> CommandResult {
             found.insert(name.to_owned(), value);
         }
     }
-    let body = Value::Object(found).to_string();
-    call.api
-        .request_blocking("PUT", AUTOPILOT, &[], body)
-        .context("Error setting Autopilot configuration")?;
+    let index = found.get("ModifyIndex").map(plain).unwrap_or_default();
+    let response = call.api.request_blocking(
+        "PUT",
+        AUTOPILOT,
+        &[("cas", &index)],
+        Value::Object(found).to_string(),
+    );
+    if response.context("Error setting Autopilot configuration")?.body.trim_ascii() != b"true" {
+        warn(&"Configuration could not be atomically updated, please try again");
+        return Ok(1);
+    }
     say("Configuration updated!");
     Ok(0)
 }

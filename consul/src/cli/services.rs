@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
+use uwasa_agent::go::address::split_host_port;
 
 use super::api::{ApiError, path};
 use super::call::{Call, CommandResult};
+use super::error::CliError;
 use super::{say, warn};
 use crate::config::{self, ConfigError};
 use crate::console::one_line;
@@ -27,6 +29,8 @@ pub(super) enum ServiceError {
     FlagWithoutName { flag: &'static str },
     #[error("-port cannot be {0}: use 0 to 65535")]
     Port(i64),
+    #[error("-tagged-address cannot be {0:?}: use name=host:port, with a port up to 65535")]
+    TaggedPort(String),
     #[error("Error: {0}")]
     Files(ConfigError),
     #[error("Error registering service \"{name}\": {error}")]
@@ -68,13 +72,24 @@ fn text(service: &Map<String, Value>, name: &str) -> String {
     found.and_then(|(_, value)| value.as_str()).unwrap_or_default().to_owned()
 }
 
+/// `-tagged-address`. Its port may be left out.
+fn tagged_addresses(call: &Call) -> Result<Map<String, Value>, CliError> {
+    let mut addresses = Map::new();
+    for (tag, text) in call.pairs("tagged-address")? {
+        let (host, port) = split_host_port(text).unwrap_or((text, "0"));
+        let port: u16 = port.parse().map_err(|_| ServiceError::TaggedPort(text.to_owned()))?;
+        addresses.insert(tag.to_owned(), json!({"Address": host, "Port": port}));
+    }
+    Ok(addresses)
+}
+
 pub(super) fn register(call: &Call) -> CommandResult {
     let name = call.text("name");
     let definitions = match (name.is_empty(), call.args.is_empty()) {
         (true, true) => return Err(ServiceError::NothingToRegister.into()),
         (false, false) => return Err(ServiceError::FilesAndName.into()),
         (true, false) => {
-            let flags = ["id", "address", "port", "tag", "meta"];
+            let flags = ["id", "address", "port", "tag", "meta", "kind", "tagged-address"];
             if let Some(flag) = flags.into_iter().find(|flag| call.has(flag)) {
                 return Err(ServiceError::FlagWithoutName { flag }.into());
             }
@@ -93,6 +108,7 @@ pub(super) fn register(call: &Call) -> CommandResult {
             let service = json!({
                 "name": name, "id": call.text("id"), "address": call.text("address"),
                 "port": port, "tags": call.list("tag"), "meta": meta,
+                "kind": call.text("kind"), "tagged_addresses": tagged_addresses(call)?,
             });
             service.as_object().into_iter().cloned().collect()
         }

@@ -14,13 +14,14 @@ use serde_json::Value;
 use tempfile::NamedTempFile;
 use uwasa_agent::file::sync;
 use uwasa_agent::go::errors::os_text;
+use uwasa_catalog::store::{Snapshot, Store};
 
 use super::api::ApiError;
 use super::call::{Call, CommandResult};
-use super::error::{CliError, Context as _};
-use super::say;
+use super::error::{CliError, Context as _, QUERYING};
 use super::text::pairs;
-use crate::backup::archive::{self, ArchiveError};
+use super::{say, warn};
+use crate::backup::archive::{self, ArchiveError, Contents};
 use crate::{http_client, storage};
 
 const PATH: &str = "/v1/snapshot";
@@ -32,6 +33,12 @@ const CHUNK_BYTES: u64 = 256 << 10;
 pub(super) enum SnapshotError {
     #[error("Missing FILE argument")]
     NoFile,
+    #[error("-format cannot be {0:?}: use uwasa or consul")]
+    Format(String),
+    #[error(
+        "-append-filename cannot have {0:?}: use version, dc, node or status, with commas between them"
+    )]
+    Part(String),
     #[error("Error opening snapshot file: open {path}: {}", os_text(error))]
     Open { path: String, error: io::Error },
     #[error("Error writing unverified snapshot file: open {path}: {}", write_text(error))]
@@ -48,8 +55,8 @@ fn write_text(error: &io::Error) -> String {
     os_text(error)
 }
 
-/// The `meta.json` of an archive whose checksums match.
-fn verify(file: &File) -> Result<Value, SnapshotError> {
+/// The contents of an archive whose checksums match.
+pub(super) fn verify(file: &File) -> Result<Contents, SnapshotError> {
     Ok(archive::read(file, |_, _| true)?)
 }
 
@@ -86,32 +93,103 @@ fn install(mut spool: NamedTempFile, target: &Path) -> io::Result<()> {
     sync(&file)
 }
 
-pub(super) fn save(call: &Call) -> CommandResult {
-    let name = call.only(SnapshotError::NoFile)?;
-    let target = fs::canonicalize(name).unwrap_or_else(|_| name.into());
+/// Downloads a backup into a file that `create` makes once the agent has answered, and rewinds it.
+pub(super) fn download(
+    call: &Call,
+    create: impl FnOnce() -> io::Result<NamedTempFile>,
+    unwritten: impl Fn(io::Error) -> SnapshotError,
+) -> Result<NamedTempFile, CliError> {
     let context = "Error saving snapshot";
-    let unwritten = |error| SnapshotError::Write { path: name.to_owned(), error };
-    let mut spool = call.api.runtime.block_on(async {
+    call.api.runtime.block_on(async {
         let mut body = call
             .api
             .transfer("GET", PATH, http_client::whole(Bytes::new()))
             .await
             .context(context)?;
-        let mut spool = spool(&target).map_err(unwritten)?;
+        let mut spool = create().map_err(&unwritten)?;
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(ApiError::Body).context(context)?;
             spool
                 .as_file_mut()
                 .write_all(&frame.into_data().unwrap_or_default())
-                .map_err(unwritten)?;
+                .map_err(&unwritten)?;
         }
-        Ok::<_, CliError>(spool)
+        spool.rewind().map_err(&unwritten)?;
+        Ok(spool)
+    })
+}
+
+/// The state of a backup, in memory.
+fn load(file: &File) -> Result<Store, SnapshotError> {
+    let mut whole = Snapshot::of(&Store::default());
+    archive::read(file, |_, chunk| {
+        whole.index = chunk.index;
+        whole.join(chunk);
+        true
     })?;
+    let index = whole.index;
+    Ok(whole.store(index))
+}
+
+/// The datacenter that the backup is of.
+fn datacenter(call: &Call) -> Result<String, CliError> {
+    if let Some(name) = call.api.datacenter() {
+        return Ok(name.to_owned());
+    }
+    // The own one is first, and unlike `agent/self` this needs no right.
+    let all: Vec<String> = call.api.get("/v1/catalog/datacenters", &[]).context(QUERYING)?;
+    Ok(all.into_iter().next().unwrap_or_default())
+}
+
+/// The name with the parts that `-append-filename` asks for before its extension.
+fn appended(call: &Call, name: &str) -> Result<String, CliError> {
+    let parts = call.text("append-filename");
+    if parts.is_empty() {
+        return Ok(name.to_owned());
+    }
+    let agent: Value = call.api.get("/v1/agent/self", &[]).context(QUERYING)?;
+    let extension = Path::new(name).extension().map_or(0, |it| it.len() + 1);
+    let (stem, extension) = name.split_at_checked(name.len() - extension).unwrap_or((name, ""));
+    let mut name = stem.to_owned();
+    for part in parts.split(',').map(str::trim) {
+        let config = |field: &str| agent["Config"][field].as_str().unwrap_or_default();
+        let text = match part {
+            "version" => config("Version"),
+            "dc" => &datacenter(call)?,
+            "node" => config("NodeName"),
+            "status" if agent["Stats"]["consul"]["leader"] == "true" => "leader",
+            "status" => "follower",
+            other => return Err(SnapshotError::Part(other.to_owned()).into()),
+        };
+        name = format!("{name}-{}", text.replace('/', "_"));
+    }
+    Ok(name + extension)
+}
+
+pub(super) fn save(call: &Call) -> CommandResult {
+    let format = call.text("format");
+    if !["uwasa", "consul"].contains(&format) {
+        return Err(SnapshotError::Format(format.to_owned()).into());
+    }
+    let name = appended(call, call.only(SnapshotError::NoFile)?)?;
+    let target = fs::canonicalize(&name).unwrap_or_else(|_| name.clone().into());
+    let unwritten = |error| SnapshotError::Write { path: name.clone(), error };
+    let mut file = download(call, || spool(&target), unwritten)?;
     // Nothing replaces an older backup unless it can be read back.
-    spool.rewind().map_err(unwritten)?;
-    let meta = verify(spool.as_file())?;
-    install(spool, &target).map_err(unwritten)?;
-    say(&format!("Saved and verified snapshot to index {}", meta["Index"]));
+    let contents = verify(file.as_file())?;
+    if format == "consul" && contents.inventory.is_none() {
+        file.rewind().map_err(unwritten)?;
+        let store = load(file.as_file())?;
+        file = spool(&target).map_err(unwritten)?;
+        archive::write_for_consul(&store, &datacenter(call)?, file.as_file())
+            .map_err(unwritten)?
+            .losses()
+            .for_each(|line| warn(&line));
+        file.rewind().map_err(unwritten)?;
+        verify(file.as_file())?;
+    }
+    install(file, &target).map_err(unwritten)?;
+    say(&format!("Saved and verified snapshot to index {}", contents.meta["Index"]));
     Ok(0)
 }
 
@@ -145,17 +223,28 @@ impl Body for FileBody {
 
 pub(super) fn restore(call: &Call) -> CommandResult {
     let sent = call.api.transfer("PUT", PATH, FileBody(open(call)?).boxed());
-    call.api.runtime.block_on(sent).map(drop).context("Error restoring snapshot")?;
+    let losses =
+        call.api.runtime.block_on(async { sent.await?.collect().await.map_err(ApiError::Body) });
+    let losses = losses.context("Error restoring snapshot")?.to_bytes();
     say("Restored snapshot");
+    String::from_utf8_lossy(&losses).lines().for_each(say);
     Ok(0)
 }
 
 pub(super) fn inspect(call: &Call) -> CommandResult {
-    let meta = verify(&open(call)?)?;
+    let Contents { meta, inventory } = verify(&open(call)?)?;
     let rows = ["ID", "Size", "Index", "Term", "Version"].map(|name| {
         let value: &Value = &meta[name];
         (name, value.as_str().map_or_else(|| value.to_string(), str::to_owned))
     });
     say(&format!("{}\n", pairs(&rows)));
+    if let Some(inventory) = inventory {
+        say("It is in the format of HashiCorp's Consul.");
+        inventory
+            .kept
+            .iter()
+            .for_each(|(what, count)| say(&format!("Restorable: {what} ({count})")));
+        inventory.losses().for_each(|line| say(&line));
+    }
     Ok(0)
 }

@@ -2,14 +2,15 @@
 
 mod acl;
 mod forms;
+mod operations;
 
 use uwasa_agent::manual;
 
 use super::call::{Call, CommandResult};
 use super::error::ArgumentError;
 use super::{
-    agents, catalog, env, event, exec, export, import, keyring, kv, lock, manual as pages, members,
-    operator, services, snapshot, tls, watch, why,
+    agents, catalog, debug, env, event, exec, export, import, keyring, kv, lock, manual as pages,
+    members, services, tls, watch, why,
 };
 
 /// The value type of a flag.
@@ -91,7 +92,7 @@ const fn local(command: Command) -> Command {
 
 use Kind::{Duration, List, Number, On, Switch, Text};
 
-static COMMANDS: [Command; 44] = [
+static COMMANDS: [Command; 36] = [
     // Its flags are those of the configuration: see `config/flags.rs`.
     local(command(
         "agent",
@@ -104,6 +105,11 @@ static COMMANDS: [Command; 44] = [
             Flag("data-dir", Text(""), "The data directory"),
             Flag("config-file", List, "A configuration file, JSON or HCL; may be given many times"),
             Flag("config-dir", List, "A directory of configuration files; may be given many times"),
+            Flag(
+                "hcl",
+                List,
+                "Configuration in HCL, which overrides the files; may be given many times",
+            ),
             Flag("node", Text(""), "The name of this node; else the name of the machine"),
             Flag("datacenter", Text("dc1"), "The datacenter of this agent"),
             Flag("bind", Text(""), "The address for gossip"),
@@ -164,6 +170,19 @@ static COMMANDS: [Command; 44] = [
             Flag("tags", Switch, "Shows the tags of each service"),
         ],
         catalog::services,
+    ),
+    command(
+        "debug",
+        "",
+        "Collects an agent's state, metrics and log in an archive",
+        &[
+            Flag("archive", On, "Writes OUTPUT.tar.gz; with false, the directory OUTPUT"),
+            Flag("capture", List, "agent, host, members, metrics or logs; by default all"),
+            Flag("duration", Duration, "How long to collect metrics and the log: 2m"),
+            Flag("interval", Duration, "The time between samples of the metrics: 30s"),
+            Flag("output", Text(""), "The name of the output: consul-debug-TIME"),
+        ],
+        debug::run,
     ),
     command(
         "env",
@@ -339,6 +358,7 @@ static COMMANDS: [Command; 44] = [
         "Lists the members of the cluster",
         &[
             Flag("detailed", Switch, "Shows the tags of each member"),
+            Flag("filter", Text(""), "A filter expression"),
             Flag("segment", Text("_all"), "Lists only members of this network segment"),
             Flag("status", Text(".*"), "A regular expression for the member status"),
             Flag("wan", Switch, "Lists the WAN gossip pool"),
@@ -354,59 +374,6 @@ static COMMANDS: [Command; 44] = [
             Flag("log-level", Text("INFO"), "The minimum log level"),
         ],
         agents::monitor,
-    ),
-    command(
-        "operator autopilot get-config",
-        "",
-        "Shows the autopilot configuration",
-        &[],
-        operator::settings,
-    ),
-    command(
-        "operator autopilot set-config",
-        "",
-        "Fails: the autopilot configuration is read-only",
-        &[
-            Flag("cleanup-dead-servers", Text(""), "Removes dead servers: true or false"),
-            Flag(
-                "last-contact-threshold",
-                Text(""),
-                "Time without contact after which a server is unhealthy",
-            ),
-            Flag("max-trailing-logs", Text(""), "Entries that a healthy server may be behind"),
-            Flag("min-quorum", Text(""), "The minimum number of voters to keep"),
-            Flag(
-                "server-stabilization-time",
-                Text(""),
-                "How long a new server must be healthy before it votes",
-            ),
-        ],
-        operator::set,
-    ),
-    local(command(
-        "operator raft inspect",
-        "DATA_DIR...",
-        "Shows which data directory has the newest Raft log, to recover from a lost quorum",
-        &[],
-        operator::inspect,
-    )),
-    command("operator raft list-peers", "", "Lists the Raft peers", &[], operator::peers),
-    command(
-        "operator raft remove-peer",
-        "",
-        "Removes a server from the Raft configuration",
-        &[
-            Flag("address", Text(""), "The server's address, ip:port"),
-            Flag("id", Text(""), "The server's ID"),
-        ],
-        operator::remove,
-    ),
-    command(
-        "operator raft transfer-leader",
-        "",
-        "Transfers Raft leadership to another server",
-        &[Flag("id", Text(""), "The new leader's id; by default the most up-to-date voter")],
-        operator::transfer,
     ),
     command("reload", "", "Reloads the agent's configuration", &[], agents::reload),
     command(
@@ -430,33 +397,14 @@ static COMMANDS: [Command; 44] = [
         &[
             Flag("address", Text(""), "The service's address; else the node's"),
             Flag("id", Text(""), "The service's ID; else its name"),
+            Flag("kind", Text(""), "The service's kind"),
+            Flag("tagged-address", List, "An address as name=host:port; may be given many times"),
             Flag("meta", List, "Metadata as key=value; may be given many times"),
             Flag("name", Text(""), "The name of a service"),
             Flag("port", Number, "The service's port"),
             Flag("tag", List, "A tag; may be given many times"),
         ],
         services::register,
-    ),
-    local(command(
-        "snapshot inspect",
-        "FILE",
-        "Verifies a snapshot file and shows its metadata",
-        &[],
-        snapshot::inspect,
-    )),
-    command(
-        "snapshot restore",
-        "FILE",
-        "Restores the cluster's state from a snapshot file",
-        &[],
-        snapshot::restore,
-    ),
-    command(
-        "snapshot save",
-        "FILE",
-        "Saves a snapshot of the cluster's state and verifies it",
-        &[],
-        snapshot::save,
     ),
     local(command(
         "tls ca create",
@@ -515,6 +463,11 @@ static COMMANDS: [Command; 44] = [
         "[COMMAND…]",
         "Prints the result of a query, or runs a command whenever it changes",
         &[
+            Flag(
+                "filter",
+                Text(""),
+                "For -type=services, nodes, service and checks: a filter expression",
+            ),
             Flag("key", Text(""), "For -type=key: the key to watch"),
             Flag("name", Text(""), "For -type=event: only events of this name"),
             Flag(
@@ -550,7 +503,11 @@ static COMMANDS: [Command; 44] = [
 ];
 
 fn all() -> impl Iterator<Item = &'static Command> {
-    acl::COMMANDS.iter().chain(&COMMANDS)
+    let mut all: Vec<_> =
+        acl::COMMANDS.iter().chain(&COMMANDS).chain(&operations::COMMANDS).collect();
+    // The subcommands of a group keep their order.
+    all.sort_by_key(|command| command.name.split(' ').next());
+    all.into_iter()
 }
 
 /// The command that the arguments begin with, and the remaining arguments.

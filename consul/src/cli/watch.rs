@@ -19,7 +19,7 @@ const FINISH_TIMEOUT: Duration = Duration::from_millis(500);
 /// The flags as the keys of a watch definition.
 fn parameters(call: &Call) -> Result<Map<String, Value>, CliError> {
     let mut definition = Map::new();
-    for name in ["type", "key", "prefix", "service", "state", "name"] {
+    for name in ["type", "key", "prefix", "service", "state", "name", "filter"] {
         if !call.text(name).is_empty() {
             definition.insert(name.to_owned(), json!(call.text(name)));
         }

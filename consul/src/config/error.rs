@@ -9,6 +9,7 @@ use uwasa_agent::go::flags::FlagError;
 use uwasa_config::consul::acl::AclError;
 use uwasa_config::consul::error::{ParseError, listed};
 pub(super) use uwasa_config::consul::error::{SHOWN_MAX, Summary, ValueError};
+use uwasa_config::consul::template::TemplateError;
 
 use crate::watch::WatchError;
 
@@ -44,6 +45,8 @@ pub(crate) enum ConfigError {
     Value(#[from] ValueError),
     #[error(transparent)]
     Acl(#[from] AclError),
+    #[error(transparent)]
+    Template(#[from] TemplateError),
     #[error("{}", listed(.0))]
     Unenforced(Vec<ProtectionError>),
     #[error("{0}")]
@@ -76,6 +79,10 @@ pub(crate) enum TlsConflict {
     NoCa { key: &'static str },
     #[error("{key} needs {missing}: set both the certificate and its private key")]
     HalfPair { key: &'static str, missing: &'static str },
+    #[error(
+        "{key} cannot be {value:?}: it must list a suite with ECDHE and AES-GCM or ChaCha20, since no other is offered"
+    )]
+    Ciphers { key: &'static str, value: String },
     #[error("{key} cannot be \"{value}\": use tls12 or tls13")]
     Version { key: &'static str, value: String },
     #[error(

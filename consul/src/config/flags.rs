@@ -28,6 +28,8 @@ pub(super) struct CommandLine {
     pub(super) raw: RawConfig,
     /// Files and directories.
     pub(super) paths: Vec<String>,
+    /// The texts of `-hcl`.
+    pub(super) fragments: Vec<String>,
 }
 
 /// Parses the arguments of `consul agent`.
@@ -36,7 +38,8 @@ pub(super) struct CommandLine {
 /// Go's text for the first invalid argument.
 pub(super) fn read(args: &[String]) -> Result<CommandLine, FlagError> {
     let flags = all();
-    let command = Command::new("agent").args([list("config-file"), list("config-dir")]);
+    let command =
+        Command::new("agent").args([list("config-file"), list("config-dir"), list("hcl")]);
     let command = command.args(flags.iter().map(argument));
     let matches = parse(command, args)?;
     let extra: Vec<&str> = words(&matches).collect();
@@ -45,8 +48,9 @@ pub(super) fn read(args: &[String]) -> Result<CommandLine, FlagError> {
     }
     let mut raw = RawConfig::default();
     flags.iter().for_each(|flag| take(flag, &matches, &mut raw));
-    let paths = [many(&matches, "config-file"), many(&matches, "config-dir")].concat();
-    Ok(CommandLine { raw, paths })
+    let placed = |name| matches.indices_of(name).unwrap_or_default().zip(many(&matches, name));
+    let paths: BTreeMap<_, _> = placed("config-file").chain(placed("config-dir")).collect();
+    Ok(CommandLine { raw, paths: paths.into_values().collect(), fragments: many(&matches, "hcl") })
 }
 
 fn argument(flag: &Flag) -> Arg {

@@ -27,6 +27,11 @@ pub(crate) fn load(args: &[String]) -> Result<Loaded, LoadError> {
     let format = line.raw.text(key!("config_format")).to_owned();
     check_format(&format)?;
     let (mut raw, mut warnings) = read_all(&line.paths, &format)?;
+    for text in &line.fragments {
+        let file = file::parse(text, true)
+            .map_err(|error| ConfigError::Parse { path: "-hcl".into(), error })?;
+        raw.merge(file.raw);
+    }
     raw.merge(line.raw);
     let config = rules::check(raw, &mut warnings)?;
     Ok(Loaded { config, warnings })
@@ -43,12 +48,17 @@ pub(crate) fn check_format(format: &str) -> Result<(), ConfigError> {
     Err(ConfigError::Format)
 }
 
-/// Loads only files, as `validate` does. A non-empty `format` overrides their extensions.
+/// Loads only files, as `validate` does. A non-empty `format` overrides their extensions. `data_dir` holds if they have none.
 ///
 /// # Errors
 /// A file or a value is invalid.
-pub(crate) fn load_files(paths: &[String], format: &str) -> Result<Loaded, ConfigError> {
-    let (raw, mut warnings) = read_all(paths, format)?;
+pub(crate) fn load_files(
+    paths: &[String],
+    format: &str,
+    data_dir: &str,
+) -> Result<Loaded, ConfigError> {
+    let (mut raw, mut warnings) = read_all(paths, format)?;
+    raw.texts.entry(key!("data_dir")).or_insert_with(|| data_dir.to_owned());
     let config = rules::check(raw, &mut warnings)?;
     // Consul's `validate` accepts these, and scripts go by its exit status.
     let definitions = rules::definition_errors(&config.raw).take(SHOWN_MAX);

@@ -55,6 +55,11 @@ pub(crate) enum ListenAddress {
 /// The path of the web UI unless the configuration names another.
 pub(crate) const UI_PATH: &str = "/ui/";
 
+/// Whether an entry of `retry_join` asks a cloud provider for addresses. It may hold credentials, and is never resolved.
+pub(crate) fn is_cloud_join(seed: &str) -> bool {
+    seed.contains("provider=")
+}
+
 /// A validated configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Config {
@@ -107,6 +112,11 @@ impl Config {
     /// The first definition that is not valid.
     pub(crate) fn definitions(&self) -> Result<Definitions, InvalidDefinition> {
         Definitions::of(&self.raw, &self.checks)
+    }
+
+    /// The autopilot configuration of the files, if they have one.
+    pub(crate) fn autopilot(&self) -> Option<uwasa_catalog::entry::AutopilotConfig> {
+        keys::AutopilotKeys::read(&self.raw).config()
     }
 
     pub(crate) fn watch_definitions(&self) -> &[serde_json::Value] {

@@ -20,6 +20,13 @@ pub(super) fn notes(config: &Config) -> Vec<Warning> {
         ignored.into_iter().map(|(setting, reason)| Warning::Ignored { setting, reason }).collect();
     notes.extend(of_services(raw));
     notes.extend(of_acls(config));
+    let lenient = [key!("encrypt_verify_incoming"), key!("encrypt_verify_outgoing")];
+    notes.extend(
+        lenient
+            .into_iter()
+            .filter(|key| raw.switches.get(key) == Some(&false))
+            .map(|key| Warning::PlainGossip { key }),
+    );
     notes
 }
 
@@ -116,9 +123,15 @@ fn situational(config: &Config) -> impl Iterator<Item = (&'static str, &'static 
             "telemetry.statsd_address is set and takes precedence",
         ),
         (
-            seeds.iter().any(|name| raw.list(name).iter().any(|it| it.contains("provider="))),
+            seeds.iter().any(|name| raw.list(name).iter().any(|it| super::is_cloud_join(it))),
             "provider= in retry_join",
             "there is no cloud auto-join; list addresses or DNS names",
+        ),
+        (!config.server && any("autopilot."), "autopilot", "only servers read it"),
+        (
+            config.http.max_query_time.as_secs() > 600,
+            "max_query_time above 10m",
+            "a wait is cut to 10m",
         ),
         (has(key!("primary_gateway")), "-primary-gateway", "there is no service mesh"),
         (

@@ -2,9 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use uwasa_agent::config::interface::Interfaces;
+use uwasa_agent::config::interface::{Interfaces, is_private};
 use uwasa_catalog::local::check_meta;
 use uwasa_config::consul::acl::AclConfig;
+use uwasa_config::consul::template;
 use uwasa_config::consul::values::{gossip_key, numbers, services};
 
 use super::declare::key;
@@ -23,7 +24,11 @@ const LEVELS: [&str; 6] = ["trace", "debug", "info", "warn", "err", "error"];
 ///
 /// # Errors
 /// A value is invalid, or settings contradict each other.
-pub(super) fn check(raw: RawConfig, warnings: &mut Vec<Warning>) -> Result<Config, ConfigError> {
+pub(super) fn check(
+    mut raw: RawConfig,
+    warnings: &mut Vec<Warning>,
+) -> Result<Config, ConfigError> {
+    template::expand(&mut raw, machine)?;
     let dev = raw.is(key!("dev"));
     let server = dev || raw.is(key!("server"));
     let data_dir = if dev { String::new() } else { raw.text(key!("data_dir")).to_owned() };
@@ -55,8 +60,6 @@ pub(super) fn check(raw: RawConfig, warnings: &mut Vec<Warning>) -> Result<Confi
         Vec::new()
     };
     let dns = addresses(&raw, key!("addresses.dns"), &clients)?;
-    let ui_path = has_ui(&raw, dev).then(|| ui_path(&raw)).transpose()?;
-    let unix_sockets = UnixSockets::read(&raw)?;
     let config = Config {
         dev,
         server,
@@ -69,8 +72,8 @@ pub(super) fn check(raw: RawConfig, warnings: &mut Vec<Warning>) -> Result<Confi
         https_addresses: https,
         dns_addresses: dns,
         ports,
-        unix_sockets,
-        ui_path,
+        ui_path: has_ui(&raw, dev).then(|| ui_path(&raw)).transpose()?,
+        unix_sockets: UnixSockets::read(&raw)?,
         agent,
         raft: RaftConfig::read(&raw),
         addresses: AddressConfig::read(&raw),
@@ -92,11 +95,28 @@ pub(super) fn check(raw: RawConfig, warnings: &mut Vec<Warning>) -> Result<Confi
     Ok(Config { notes: notes::notes(&config), ..config })
 }
 
+/// The addresses that templates select from.
+fn machine() -> Vec<template::Address> {
+    let mut found = Vec::new();
+    for (it, is_default) in Interfaces::read().all() {
+        found.extend(it.addrs.iter().map(|&network| template::Address {
+            interface: it.name.clone(),
+            network,
+            is_up: it.up,
+            is_default,
+            is_private: is_private(network.addr()),
+        }));
+    }
+    found
+}
+
 fn bind(raw: &RawConfig, dev: bool) -> Result<IpAddr, ValueError> {
     Ok(match raw.text(key!("bind_addr")) {
         "" if dev => Ipv4Addr::LOCALHOST.into(),
         "" => Ipv4Addr::UNSPECIFIED.into(),
+        // Consul's manual writes the IPv6 wildcard in brackets.
         text => text
+            .trim_matches(['[', ']'])
             .parse()
             .map_err(|_| ValueError::Address { key: key!("bind_addr"), value: text.to_owned() })?,
     })
@@ -194,9 +214,16 @@ fn strings(raw: &RawConfig, warnings: &mut Vec<Warning>) -> Result<(), ValueErro
     if let Some(meta) = raw.maps.get(key!("node_meta")) {
         check_meta(meta).map_err(|reason| ValueError::NodeMeta { reason })?;
     }
-    for name in
-        [key!("advertise_addr"), key!("advertise_addr_wan"), key!("serf_lan"), key!("serf_wan")]
-    {
+    for name in [
+        key!("advertise_addr"),
+        key!("advertise_addr_wan"),
+        key!("advertise_addr_ipv4"),
+        key!("advertise_addr_ipv6"),
+        key!("advertise_addr_wan_ipv4"),
+        key!("advertise_addr_wan_ipv6"),
+        key!("serf_lan"),
+        key!("serf_wan"),
+    ] {
         let text = raw.text(name);
         if !text.is_empty() && text.parse::<IpAddr>().is_err() {
             return Err(ValueError::Address { key: name, value: text.to_owned() });
@@ -285,7 +312,9 @@ fn addresses(
         return Ok(default.to_vec());
     }
     let parse = |word: &str| {
-        word.parse().map_err(|_| ValueError::ListenAddress { key, value: word.to_owned() })
+        word.trim_matches(['[', ']'])
+            .parse()
+            .map_err(|_| ValueError::ListenAddress { key, value: word.to_owned() })
     };
     text.split_whitespace().map(parse).collect()
 }
@@ -303,6 +332,7 @@ fn listen_addresses(
     let parse = |word: &str| match word.strip_prefix("unix://") {
         Some(path) => Ok(ListenAddress::Path(path.into())),
         None => word
+            .trim_matches(['[', ']'])
             .parse()
             .map(ListenAddress::Ip)
             .map_err(|_| ValueError::ListenAddress { key, value: word.to_owned() }),

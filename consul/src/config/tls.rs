@@ -14,6 +14,7 @@ pub(crate) struct PortTls {
     pub(crate) cert_file: Setting,
     pub(crate) key_file: Setting,
     min_version: Setting,
+    pub(crate) cipher_suites: Setting,
     /// Each holds the key that switches it on.
     pub(crate) verify_incoming: Option<&'static str>,
     pub(crate) verify_outgoing: Option<&'static str>,
@@ -63,8 +64,10 @@ impl PortTls {
             cert_file: text(key!("cert_file")),
             key_file: text(key!("key_file")),
             min_version: text(key!("tls_min_version")),
+            cipher_suites: text(key!("tls_cipher_suites")),
             verify_incoming: switch(key!("verify_incoming")).or_else(|| flat(own_switch)),
-            verify_outgoing: switch(key!("verify_outgoing")),
+            verify_outgoing: switch(key!("verify_outgoing"))
+                .or_else(|| flat(key!("auto_encrypt.tls"))),
             verify_server_hostname: switch(key!("verify_server_hostname")),
         }
     }
@@ -87,6 +90,14 @@ impl PortTls {
         let (key, version) = &self.min_version;
         if !self.tls13_only() && !TLS12.contains(&version.as_str()) {
             found.push(TlsConflict::Version { key, value: version.clone() });
+        }
+        let (key, suites) = &self.cipher_suites;
+        let is_offered = |name: &str| {
+            name.trim().starts_with("TLS_ECDHE_")
+                && (name.contains("_GCM_") || name.contains("_CHACHA20_"))
+        };
+        if !suites.is_empty() && !suites.split(',').any(is_offered) {
+            found.push(TlsConflict::Ciphers { key, value: suites.clone() });
         }
         found
     }

@@ -41,6 +41,8 @@ pub(crate) enum Warning {
         "ACLs are on without {}: anybody who reaches the gossip and server ports can bypass them; see docs/security.md", .0.join(", ")
     )]
     AclsWithout(Vec<&'static str>),
+    #[error("{key} is off, so gossip is not protected: switch it on once all agents have the key")]
+    PlainGossip { key: &'static str },
     #[error("{setting} has no effect: {reason}")]
     Ignored { setting: &'static str, reason: &'static str },
     #[error("{key} in a service definition has no effect: {reason}")]

@@ -2,7 +2,7 @@
 
 use crate::agent::Agent;
 use crate::console;
-use crate::gossip::VERSION;
+use crate::gossip::{OWN_VERSION, VERSION};
 
 pub(super) fn show(agent: &Agent) {
     let (config, ports) = (&agent.config, agent.config.ports);
@@ -49,4 +49,5 @@ pub(super) fn show(agent: &Agent) {
     }
     console::say("\n==> Log data will now stream in as it occurs:\n");
     console::say("==> Consul agent running!");
+    tracing::info!(target: "agent", "Uwasa {OWN_VERSION} serves the API of Consul {VERSION}");
 }

@@ -11,6 +11,7 @@ use super::watches::Watches;
 use crate::agent::Agent;
 use crate::config::{Config, Definitions, InvalidDefinition, load};
 use crate::storage::local_state::LocalStateDir;
+use crate::storage::takeover;
 use crate::watch;
 use crate::{clock, rng, tls};
 
@@ -46,8 +47,12 @@ fn replace(
 pub(super) fn restore(config: &Config) -> Result<(Local, Option<LocalStateDir>), DaemonError> {
     let interval = u64::try_from(config.checks.update_interval.as_nanos()).unwrap_or(u64::MAX);
     let mut local = Local::new(&config.node, rng::bytes(), interval);
+    if config.checks.discard_output {
+        local.discard_output();
+    }
     replace(&mut local, definitions(config)?, true, Instant::ZERO)?;
     let mut from_disk = || {
+        takeover::run(Path::new(&config.data_dir))?;
         let dir = LocalStateDir::open(Path::new(&config.data_dir))?;
         let wall = clock::wall();
         let orphans = local.restore(dir.load()?, Instant::ZERO, wall);

@@ -10,6 +10,7 @@ use uwasa_catalog::agent::join::JoinSchedule;
 
 use super::DaemonError;
 use crate::agent::Agent;
+use crate::config::is_cloud_join;
 use crate::gossip::GossipPool;
 
 /// One of the two pools of an agent.
@@ -35,7 +36,9 @@ pub(super) async fn all(
         config.retry_max_wan,
     );
     for (is_wan, (now, seeds, pause, max)) in [(false, lan), (true, wan)] {
-        let (seeds, all) = (seeds.clone(), [&now[..], seeds].concat());
+        let seeds: Vec<String> =
+            seeds.iter().filter(|seed| !is_cloud_join(seed)).cloned().collect();
+        let all = [&now[..], &seeds].concat();
         if all.is_empty() {
             continue;
         }

@@ -11,7 +11,7 @@ mod watches;
 
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, UNIX_EPOCH};
 
 use tokio::signal::unix::Signal;
@@ -23,7 +23,7 @@ use uwasa_agent::file::{ReadError, read_text, write_atomically};
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::life::service;
 use uwasa_agent::metrics::{self, Sinks};
-use uwasa_catalog::agent::{Settings, outcome};
+use uwasa_catalog::agent::{ClusterError, Settings, outcome};
 use uwasa_catalog::entry::Peer;
 use uwasa_catalog::http::RequestContext;
 use uwasa_catalog::rpc::{Credential, RpcRequest};
@@ -37,7 +37,7 @@ use crate::config::{Config, LoadError, Loaded, load};
 use crate::driver::Driver;
 use crate::gossip::{self, NodeIdentity};
 use crate::logging::{self, LogQueue, Output};
-use crate::storage::{DataDirLock, Directory};
+use crate::storage::{DataDirLock, Directory, takeover};
 use crate::tls::{self, Tls};
 use crate::watch::definition::{self, WatchDefinition};
 use crate::{backup, clock, console, dns, exec, http, rng, rpc};
@@ -104,8 +104,9 @@ async fn run_agent(
     let files = (!config.data_dir.is_empty())
         .then(|| Arc::new(Directory::new(Path::new(&config.data_dir))) as Arc<dyn Files>);
     let tokens = Tokens::open(&config)?;
-    let (driver, effects) =
-        Driver::open(settings(&config, &identity, &tokens), local, files, tls.clone())?;
+    let settings = settings(&config, &identity, &tokens);
+    let awaits_restore = settings.awaits_restore;
+    let (driver, effects) = Driver::open(settings, local, files, tls.clone())?;
     let (persistence, writer) = kept.map(Persistence::new).unzip();
     let mut signals = Signals::install().map_err(DaemonError::Signals)?;
     let gossip = gossip::start(&config, &identity)?;
@@ -120,6 +121,8 @@ async fn run_agent(
         dns: OnceLock::new(),
         gossip,
         events: Events::default(),
+        cache: Mutex::default(),
+        awaits_restore,
         log: output.log.clone(),
         log_file: output.file,
         telemetry,
@@ -143,7 +146,7 @@ async fn run_agent(
     http::serve(&agent, listeners);
     banner::show(&agent);
     output.log.release();
-    agent.config.notes.iter().for_each(|note| tracing::warn!(target: "agent", "{note}"));
+    log_warnings(&agent);
     let Signals { interrupt, terminate, hangup } = &mut signals;
     let (settings, is_server) = (&agent.config.agent, agent.config.server);
     let graceful = tokio::select! {
@@ -153,6 +156,13 @@ async fn run_agent(
         error = join_and_serve(&agent, words, followed, hangup, asked) => return Err(error),
     };
     shut_down(&agent, graceful).await
+}
+
+fn log_warnings(agent: &Agent) {
+    agent.config.notes.iter().for_each(|note| tracing::warn!(target: "agent", "{note}"));
+    if agent.awaits_restore && agent.driver.view().store.is_blank() {
+        tracing::error!(target: "agent", "{}; see docs/consul/migration.md", ClusterError::AwaitsRestore);
+    }
 }
 
 /// A single server is in the catalog before it serves requests.
@@ -288,6 +298,11 @@ fn settings(config: &Config, identity: &NodeIdentity, tokens: &Tokens) -> Settin
     settings.server = config
         .server
         .then(|| server::Settings::new(peer, config.servers_expected(), config.raft.election()));
+    settings.server.iter_mut().for_each(|server| server.autopilot = config.autopilot());
+    settings.awaits_restore = config.server && takeover::consul_log(&config.data_dir).is_some();
+    settings.tagged_addresses = config.addresses.tagged_addresses();
+    (settings.default_query_time, settings.max_query_time) =
+        (config.http.default_query_time, config.http.max_query_time);
     settings.acl = config.acl.settings.clone();
     settings.acl.tokens = tokens.current();
     settings.node_meta = config.agent.node_meta.clone();

@@ -9,6 +9,7 @@ mod link;
 mod raft;
 #[cfg(test)]
 mod tests;
+pub(crate) mod timings;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -9,17 +9,21 @@ use std::time::{Duration, Instant as Clock};
 use std::{io, thread};
 
 use uwasa_catalog::agent;
+use uwasa_catalog::entry::Change;
 use uwasa_catalog::replica::{AskId, Role};
 use uwasa_catalog::server::{Failed, Input, Output, Request, Server, View};
 use uwasa_catalog::storage::{Job, Lane};
 use uwasa_catalog::store::Topic;
 
-use super::Driver;
+use super::{Driver, timings};
 
 /// Most inputs queued for the Raft thread; further requests are refused and Raft messages dropped.
 const QUEUED_MAX: usize = 16_384;
 /// Most inputs in one batch.
 const BATCH_MAX: usize = 1_024;
+
+/// The pause between samples of the last contact with the followers.
+const CONTACT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// An input, or the panic of a thread that has run a disk job.
 type Event = Result<Input, Box<dyn Any + Send>>;
@@ -108,13 +112,14 @@ struct RaftThread {
     background: mpsc::Sender<Job>,
     /// The view that was published last. It is kept, so that a large state is freed here and not under the agent's lock.
     view: Arc<View>,
-    /// When the pending proposals arrived.
-    proposals: BTreeMap<AskId, Clock>,
+    /// When the pending proposals arrived, and whether they write a key.
+    proposals: BTreeMap<AskId, (Clock, bool)>,
 }
 
 impl RaftThread {
     fn run(mut self, inbox: &Inbox) {
         count_role(self.view.raft.role);
+        let mut sampled = Clock::now();
         loop {
             let due = self.server.deadline();
             let first =
@@ -127,9 +132,13 @@ impl RaftThread {
                 events.map(|event| event.unwrap_or_else(|panic| resume_unwind(panic))).collect();
             inbox.queue.length.fetch_sub(inputs.len(), Ordering::Relaxed);
             let arrived = Clock::now();
+            if arrived - sampled >= CONTACT_INTERVAL {
+                sampled = arrived;
+                self.sample_contacts(arrived);
+            }
             for input in &inputs {
-                if let Input::Request(id, Request::Propose(..)) = input {
-                    self.proposals.insert(*id, arrived);
+                if let Input::Request(id, Request::Propose(change, _)) = input {
+                    self.proposals.insert(*id, (arrived, matches!(change, Change::Key { .. })));
                 }
             }
             self.handle(inputs);
@@ -165,14 +174,27 @@ impl RaftThread {
         }
     }
 
+    /// A follower that has failed shows in `autopilot.healthy` instead.
+    fn sample_contacts(&self, at: Clock) {
+        for contact in
+            self.view.raft.followers.values().filter(|it| it.keeps_up).filter_map(|it| it.contact)
+        {
+            timings::LAST_CONTACT
+                .record(Duration::from_nanos(self.driver.now().nanos_since(contact.last)), at);
+        }
+    }
+
     /// Records the metrics of an output. Returns the view that it replaces.
     fn observe(&mut self, output: &Output) -> Option<Arc<View>> {
         if let Output::Answer(id, result) = output
-            && let Some(arrived) = self.proposals.remove(id).filter(|_| result.is_ok())
+            && let Some((arrived, is_key)) = self.proposals.remove(id).filter(|_| result.is_ok())
         {
             metrics::counter!("raft.apply").increment(1);
-            metrics::histogram!("raft.commitTime")
-                .record(arrived.elapsed().as_secs_f64() * 1_000.0);
+            let now = Clock::now();
+            timings::COMMIT.record(now - arrived, now);
+            if is_key {
+                timings::KV_APPLY.record(now - arrived, now);
+            }
         }
         let Output::Publish(view, _) = output else { return None };
         if view.raft.role != self.view.raft.role {

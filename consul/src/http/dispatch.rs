@@ -5,13 +5,14 @@ use std::sync::Arc;
 use uwasa_catalog::acl::Secret;
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::api::{self, Format, Operation};
+use uwasa_catalog::http::cache::Lookup;
 use uwasa_catalog::http::{
     self, AgentRequest, LocalCall, Parsed, Request, RequestContext, Response,
 };
 use uwasa_catalog::local::Caller;
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse, Tunnelled};
 
-use super::{Reply, endpoints};
+use super::{Reply, cached, endpoints, metrics};
 use crate::agent::Agent;
 use crate::rng;
 
@@ -21,19 +22,38 @@ pub(super) async fn answer(
     parsed: Parsed,
     raw: (&Request<'_>, &RequestContext),
     token: &Secret,
+    cache_control: &str,
 ) -> Reply {
     match parsed {
         Parsed::Response(response) => response.into(),
-        Parsed::Servers(request) => match read_at_once(agent, &request, token) {
-            Some(reply) => http::respond(&request, reply).into(),
-            None => Box::pin(submit(agent, request, raw, token)).await.into(),
-        },
+        Parsed::Servers(request) => {
+            let lookup =
+                agent.config.http.use_cache.then(|| Lookup::of(&request, token, cache_control));
+            let fresh = ask_servers(agent, request, raw, token);
+            match lookup.flatten() {
+                Some(lookup) => Box::pin(cached::answer(agent, &lookup, token, fresh)).await.into(),
+                None => fresh.await.into(),
+            }
+        }
         // Boxed to keep this future small: thousands of blocking queries may hold one.
         Parsed::Local(call) => Box::pin(answer_local(agent, call, token)).await.into(),
         Parsed::Agent { request, pretty } => {
             Box::pin(endpoints::run(agent, request, token, pretty)).await
         }
         _ => Response::empty(404).into(),
+    }
+}
+
+async fn ask_servers(
+    agent: &Agent,
+    request: api::Request,
+    raw: (&Request<'_>, &RequestContext),
+    token: &Secret,
+) -> Response {
+    metrics::count_rpc();
+    match read_at_once(agent, &request, token) {
+        Some(reply) => http::respond(&request, reply),
+        None => Box::pin(submit(agent, request, raw, token)).await,
     }
 }
 
@@ -49,6 +69,7 @@ fn read_at_once(agent: &Agent, request: &api::Request, token: &Secret) -> Option
     let Operation::Read(read) = &request.operation else { return None };
     request.stays_in(&agent.context.datacenter).then_some(())?;
     let view = agent.driver.view();
+    (!agent.awaits_restore || !view.store.is_blank()).then_some(())?;
     let meta = view.answers_at_once(read, agent.driver.now())?;
     let caller = agent.driver.identify_in(&view.store, token)?;
     Some(read.answer_as(

@@ -10,17 +10,19 @@ use uwasa_agent::event::{Member, MemberStatus};
 use uwasa_catalog::acl::{Authorizer, Resource, Secret};
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
-use uwasa_catalog::http::{AgentRequest, Response, Wait, filtered, listed, service_with_hash};
+use uwasa_catalog::http::{
+    AgentRequest, Response, Wait, filter_members, filtered, listed, service_with_hash,
+};
 use uwasa_catalog::local::Caller;
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
 
-use super::{Reply, acl, metrics, monitor};
+use super::{Reply, acl, host, metrics, monitor};
 use crate::agent::relay::{self, Call};
 use crate::agent::wan::{self, WanError, coordinate};
 use crate::agent::{Agent, ReloadError, events, keyring};
 use crate::backup;
 use crate::gossip::GossipPool;
-use crate::gossip::VERSION;
+use crate::gossip::{OWN_VERSION, VERSION};
 
 fn value(pretty: bool, value: &Value) -> Reply {
     Response::json(value, pretty).into()
@@ -70,7 +72,10 @@ pub(super) async fn run(
             service(agent, &id, (&hash, wait), token, pretty).await.into()
         }
         AgentRequest::Describe => value(pretty, &describe(agent).await),
-        AgentRequest::Members { wan } => members(agent, wan, &caller, pretty).await,
+        AgentRequest::Members { wan } => members(agent, wan, "", &caller, pretty).await,
+        AgentRequest::FilteredMembers { wan, filter } => {
+            members(agent, wan, &filter, &caller, pretty).await
+        }
         AgentRequest::Join { address, wan: true } => done(wan::join(agent, address).await),
         AgentRequest::Join { address, .. } => {
             done(agent.gossip.lan.join(&[address], false).await.error.map_or(Ok(()), Err))
@@ -85,7 +90,11 @@ pub(super) async fn run(
         AgentRequest::Reload => done(reload(agent).await),
         AgentRequest::Monitor { level, json } => monitor::stream(agent, &level, json, token),
         AgentRequest::Metrics { prometheus } => metrics::show(agent, prometheus, pretty).into(),
-        AgentRequest::Host => value(pretty, &machine()),
+        AgentRequest::Host => value(pretty, &host::describe()),
+        AgentRequest::Version => value(
+            pretty,
+            &json!({"SHA": "", "BuildDate": "", "HumanVersion": VERSION, "FIPS": "", "Uwasa": OWN_VERSION}),
+        ),
         AgentRequest::Fire(event) => {
             events::fire(agent, &datacenter, &event, token, pretty).await.into()
         }
@@ -180,14 +189,21 @@ fn member(member: &Member) -> Value {
     })
 }
 
-async fn members(agent: &Agent, wan: bool, caller: &Authorizer, pretty: bool) -> Reply {
+async fn members(
+    agent: &Agent,
+    wan: bool,
+    filter: &str,
+    caller: &Authorizer,
+    pretty: bool,
+) -> Reply {
     let pool = if wan { agent.gossip.wan() } else { Some(agent.gossip.lan.clone()) };
     let Some(pool) = pool else { return value(pretty, &Value::Null) };
     let (members, is_filtered) =
         filtered(pool.members().await, caller, |it| caller.allows(Resource::Node.read(&*it.name)));
-    Response::json(&members.iter().map(member).collect::<Vec<_>>(), pretty)
-        .filtered(is_filtered)
-        .into()
+    let members = filter_members(members.iter().map(member).collect(), filter);
+    members.map_or_else(Into::into, |members| {
+        Response::json(&members, pretty).filtered(is_filtered).into()
+    })
 }
 
 /// `/v1/agent/self`.
@@ -215,6 +231,14 @@ async fn describe(agent: &Agent) -> Value {
         stats["raft"] = cluster.raft_stats(view.last_snapshot);
     }
     let domain = agent.dns.get().map_or_else(|| config.dns.domain.clone(), |dns| dns.domain());
+    let dns = config
+        .dns_addresses
+        .iter()
+        .filter(|_| config.ports.dns > 0)
+        .map(|ip| std::net::SocketAddr::new(*ip, config.ports.dns));
+    let dns: Vec<_> = dns
+        .flat_map(|addr| ["tcp", "udp"].map(|protocol| format!("{protocol}://{addr}")))
+        .collect();
     let figures = lan.stats().await;
     stats["runtime"] = json!(figures.get("runtime"));
     stats["serf_lan"] = json!(figures.get("serf"));
@@ -233,6 +257,7 @@ async fn describe(agent: &Agent) -> Value {
             "ACLsEnabled": config.has_acls(), "ACLDefaultPolicy": config.acl.settings.default_policy,
             "DataDir": config.data_dir, "DevMode": config.dev, "DNSPort": config.ports.dns, "HTTPPort": config.ports.http,
             "HTTPSPort": config.ports.https, "ServerMode": config.server, "ServerPort": config.ports.server,
+            "ConnectEnabled": false, "GRPCPort": -1, "GRPCTLSPort": -1, "DNSAddrs": dns,
         },
         "Coord": coordinate(lan.coordinate(&config.node).await),
         "Member": member(&lan.local().await),
@@ -290,24 +315,6 @@ async fn why(agent: &Agent, node: &str, is_wan: bool, caller: &Authorizer, prett
         return Response::text(404, text).into();
     };
     value(pretty, &json!(explanation))
-}
-
-fn machine() -> Value {
-    let memory = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let kilobytes = |name: &str| -> u64 {
-        let line = memory.lines().find_map(|line| line.strip_prefix(name));
-        line.and_then(|line| line.split_whitespace().next())
-            .and_then(|number| number.parse().ok())
-            .unwrap_or(0)
-    };
-    let name = nix::unistd::gethostname()
-        .map(|name| name.to_string_lossy().into_owned())
-        .unwrap_or_default();
-    json!({
-        "Memory": {"total": 1_024 * kilobytes("MemTotal:"), "available": 1_024 * kilobytes("MemAvailable:"), "free": 1_024 * kilobytes("MemFree:")},
-        "Host": {"hostname": name, "os": std::env::consts::OS, "kernelArch": std::env::consts::ARCH},
-        "CPU": std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
-    })
 }
 
 async fn change_keys(agent: &Agent, op: KeyOp, token: &Secret) -> Reply {

@@ -1,16 +1,18 @@
 //! The latency of HTTP requests, and `/v1/agent/metrics` as JSON or in the Prometheus format.
 
 use std::cell::RefCell;
+use std::sync::LazyLock;
 use std::time::{Duration, UNIX_EPOCH};
 
 use hyper::Method;
 use metrics::Histogram;
 use serde_json::{Value, json};
 use uwasa_agent::metrics::{Figure, Kind};
-use uwasa_catalog::http::{self, Response};
+use uwasa_catalog::http::{self, AgentRequest, Parsed, Response};
 
 use crate::agent::Agent;
 use crate::clock;
+use crate::driver::timings;
 
 /// The aggregation interval, in seconds.
 const INTERVAL: f64 = 10.0;
@@ -36,6 +38,51 @@ pub(super) fn record_latency(method: &Method, target: &str, time: Duration) {
     });
 }
 
+/// Counts a request for the servers.
+pub(super) fn count_rpc() {
+    static COUNTER: LazyLock<metrics::Counter> = LazyLock::new(|| metrics::counter!("client.rpc"));
+    COUNTER.increment(1);
+}
+
+/// Prometheus asks for its format in `Accept`.
+pub(super) fn negotiate<'a>(
+    mut parsed: Parsed,
+    header: impl Fn(&str) -> Option<&'a str>,
+) -> Parsed {
+    if let Parsed::Agent { request: AgentRequest::Metrics { prometheus }, .. } = &mut parsed {
+        *prometheus |= header("accept").is_some_and(|it| {
+            it.contains("application/openmetrics-text") || it.contains("version=0.0.4")
+        });
+    }
+    parsed
+}
+
+/// Adds what alerts on Consul read: counters without `_total`, and quantiles. They exist from the start.
+fn with_consuls_series(mut page: String, is_server: bool) -> String {
+    let of_servers =
+        ["raft_apply", "raft_state_leader", "raft_state_candidate", "raft_state_follower"];
+    for name in of_servers.into_iter().filter(|_| is_server).chain(["client_rpc"]) {
+        let total = format!("consul_{name}_total ");
+        let count = page.lines().find_map(|line| line.strip_prefix(&total)).unwrap_or("0");
+        page += &format!("# TYPE consul_{name} counter\nconsul_{name} {count}\n");
+    }
+    for timing in [&timings::COMMIT, &timings::LAST_CONTACT, &timings::KV_APPLY]
+        .into_iter()
+        .filter(|_| is_server)
+    {
+        let name = format!("consul_{}", timing.name.replace('.', "_"));
+        let head = format!("# TYPE {name} summary\n");
+        if !page.contains(&head) {
+            page += &format!("{head}{name}_sum 0\n{name}_count 0\n");
+        }
+        let lines = timing
+            .quantiles()
+            .map(|(quantile, time)| format!("{name}{{quantile=\"{quantile}\"}} {time}\n"));
+        page = page.replacen(&head, &(head.clone() + &lines.concat()), 1);
+    }
+    page
+}
+
 /// Gauges that are computed for each request.
 fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
     let view = agent.driver.view();
@@ -57,8 +104,6 @@ fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
             ("raft.peers", view.status.servers.voters().count() as u64),
             ("server.isLeader", view.status.leads.into()),
         ]);
-    }
-    if view.status.leads {
         let health = agent.driver.with(|agent, now| agent.cluster(now)).health();
         gauges.push(("autopilot.healthy", health.is_healthy.into()));
         gauges.push(("autopilot.failure_tolerance", health.failure_tolerance as u64));
@@ -79,7 +124,8 @@ pub(super) fn show(agent: &Agent, prometheus: bool, pretty: bool) -> Response {
             let name = name.replace('.', "_");
             format!("# TYPE consul_{name} gauge\nconsul_{name} {size}\n")
         });
-        let page = agent.telemetry.page() + &sizes.collect::<String>();
+        let page = with_consuls_series(agent.telemetry.page(), agent.config.server)
+            + &sizes.collect::<String>();
         let mut response = Response::text(200, page);
         response.headers =
             vec![("Content-Type", "text/plain; version=0.0.4; charset=utf-8".to_owned())];

@@ -2,10 +2,12 @@
 
 mod access;
 mod acl;
+mod cached;
 mod dispatch;
 mod endpoints;
 mod hangup;
 mod headers;
+mod host;
 mod listener;
 mod metrics;
 mod monitor;
@@ -229,13 +231,20 @@ async fn respond(
         let (raw, context) = (Request { method, target, body }, access::context(agent, caller.ip));
         let source_ip = caller.source_ip(text("x-forwarded-for"));
         let parse = if agent.config.has_acls() { http::parse_with_acls } else { http::parse };
-        let parsed = parse(&raw, &context, Some(source_ip), &mut rng::id);
+        let parsed = metrics::negotiate(parse(&raw, &context, Some(source_ip), &mut rng::id), text);
         let _hold = (!is_blocking(&parsed)).then(|| holds.hold());
         if matches!(parsed, Parsed::Agent { request: AgentRequest::Leave, .. }) {
             holds.delay_exit(&agent.exit);
             is_last = true;
         }
-        dispatch::answer(agent, parsed, (&raw, &context), token).await
+        dispatch::answer(
+            agent,
+            parsed,
+            (&raw, &context),
+            token,
+            text("cache-control").unwrap_or_default(),
+        )
+        .await
     };
     presented.explain(agent, &mut reply);
     let mut answer = finish(reply, compress);
@@ -276,7 +285,7 @@ pub(crate) async fn ask(
     let request = Request { method, target, body };
     let parsed = http::parse(&request, &agent.context, None, &mut rng::id);
     let response =
-        dispatch::answer(agent, parsed, (&request, &agent.context), token).await.whole().await;
+        dispatch::answer(agent, parsed, (&request, &agent.context), token, "").await.whole().await;
     let index = response.headers.iter().find(|(name, _)| *name == "X-Consul-Index");
     let index = index.and_then(|(_, index)| index.parse().ok());
     Fetched {

@@ -10,6 +10,7 @@ use uwasa_agent::file::sync;
 use uwasa_agent::go::errors::os_text;
 use uwasa_catalog::local::{Item, Record, RecordError};
 
+pub(super) const NAME: &str = "local";
 /// Extensions of files that are set aside: damaged ones, and checks whose service is gone.
 const BROKEN: &str = "broken";
 const ORPHANED: &str = "orphaned";
@@ -23,7 +24,7 @@ pub(crate) enum Error {
     Newer { path: PathBuf, error: RecordError },
 }
 
-fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+pub(super) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
     move |error| Error::Io { action, path: path.to_owned(), error }
 }
 
@@ -40,12 +41,26 @@ pub(crate) struct LocalStateDir {
 impl LocalStateDir {
     /// Creates the directory if it is missing. The caller holds the lock of the data directory.
     pub(crate) fn open(data_dir: &Path) -> Result<Self, Error> {
-        let dir = data_dir.join("local");
+        let dir = data_dir.join(NAME);
         if !dir.is_dir() {
             fs::create_dir_all(&dir).map_err(failed("create", &dir))?;
             sync_dir(data_dir)?;
         }
         Ok(Self { dir })
+    }
+
+    /// Creates the directory with these records, whole or not at all.
+    pub(super) fn create(
+        data_dir: &Path,
+        records: Vec<(Item, Option<Record>)>,
+    ) -> Result<(), Error> {
+        let new = Self { dir: data_dir.join("local.new") };
+        // A start that has crashed may have left it.
+        let _ = fs::remove_dir_all(&new.dir);
+        fs::create_dir(&new.dir).map_err(failed("create", &new.dir))?;
+        new.write(records)?;
+        fs::rename(&new.dir, data_dir.join(NAME)).map_err(failed("rename", &new.dir))?;
+        sync_dir(data_dir)
     }
 
     /// The file of an item. Its name is a hash, because ids may be long and contain any character.

@@ -3,6 +3,7 @@
 mod directory;
 pub(crate) mod local_state;
 mod lock;
+pub(crate) mod takeover;
 
 pub(crate) use directory::{Directory, last_entry, sync_dir};
 pub(crate) use lock::DataDirLock;

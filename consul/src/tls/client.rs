@@ -91,7 +91,7 @@ impl ClientOptions {
             Arc::new(Trusted::new(known.map_or_else(system, Ok)?)?)
         };
         let versions: &[_] = if self.tls13_only { &[&TLS13] } else { &[&TLS13, &TLS12] };
-        Ok(Arc::new(settings::client_config(versions, verifier, own)?))
+        Ok(Arc::new(settings::client_config(versions, "", verifier, own)?))
     }
 }
 

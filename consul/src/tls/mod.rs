@@ -35,6 +35,23 @@ fn provider() -> CryptoProvider {
     ring::default_provider()
 }
 
+/// The same with only these suites of TLS 1.2, separated by commas; empty: all.
+fn provider_with(suites: &str) -> CryptoProvider {
+    let mut provider = provider();
+    provider.cipher_suites.retain(|suite| {
+        let name = suite.suite().as_str().unwrap_or_default();
+        // Go also names the ChaCha20 suites without their hash.
+        let is_named = |given: &str| {
+            given == name
+                || name.contains("CHACHA20") && name.strip_suffix("_SHA256") == Some(given)
+        };
+        suites.is_empty()
+            || suite.tls13().is_some()
+            || suites.split(',').map(str::trim).any(is_named)
+    });
+    provider
+}
+
 /// The current TLS settings. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tls {

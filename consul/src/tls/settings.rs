@@ -16,7 +16,7 @@ use super::client::{ClientOptions, TlsClient};
 use super::error::SettingError;
 use super::peer::{Handshake, Peer, Role};
 use super::verify::ServerVerifier;
-use super::{TlsError, files, provider};
+use super::{TlsError, files, provider, provider_with};
 use crate::config::{self, Config, PortTls};
 
 /// The TLS settings of all connections. The default is no TLS.
@@ -47,6 +47,7 @@ struct ClientPolicy {
     /// Checks their certificates, if they must show one.
     verifier: Option<Arc<dyn ClientCertVerifier>>,
     tls13_only: bool,
+    cipher_suites: String,
 }
 
 /// The contents of the files of a port.
@@ -71,11 +72,16 @@ impl ClientPolicy {
             WebPkiClientVerifier::builder_with_provider(Arc::new(known), Arc::new(provider()))
                 .build()
         });
-        Ok(Self { verifier: verifier.transpose()?, tls13_only: port.tls13_only() })
+        Ok(Self {
+            verifier: verifier.transpose()?,
+            tls13_only: port.tls13_only(),
+            cipher_suites: port.cipher_suites.1.clone(),
+        })
     }
 
     fn serve(&self, own: CertifiedKey) -> Result<Arc<ServerConfig>, Error> {
-        let builder = ServerConfig::builder_with_provider(Arc::new(provider()));
+        let builder =
+            ServerConfig::builder_with_provider(Arc::new(provider_with(&self.cipher_suites)));
         let builder = builder.with_protocol_versions(&versions(self.tls13_only))?;
         let builder = match &self.verifier {
             Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
@@ -127,7 +133,8 @@ impl Settings {
         let servers = authorities.filter(|_| dials_with_tls);
         let servers = servers.map(|known| Arc::new(ServerVerifier::new(known, server.clone())));
         let outgoing = servers.clone().map(|check| {
-            let mut config = client_config(&versions(rpc.tls13_only()), check, own)?;
+            let mut config =
+                client_config(&versions(rpc.tls13_only()), &rpc.cipher_suites.1, check, own)?;
             // Connections are long-lived, and each must present its certificates, so resumption is off.
             config.resumption = Resumption::disabled();
             Ok::<_, Error>(Arc::new(config))
@@ -255,10 +262,11 @@ fn versions(tls13_only: bool) -> Vec<&'static SupportedProtocolVersion> {
 
 pub(super) fn client_config(
     versions: &[&'static SupportedProtocolVersion],
+    cipher_suites: &str,
     verifier: Arc<dyn ServerCertVerifier>,
     own: Option<CertifiedKey>,
 ) -> Result<ClientConfig, Error> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider_with(cipher_suites)));
     let builder = builder.with_protocol_versions(versions)?.dangerous();
     let builder = builder.with_custom_certificate_verifier(verifier);
     Ok(match own {

@@ -107,6 +107,9 @@ impl Watch {
         if kind != Kind::Event && switch(&mut keys, "stale")? {
             params.push(("stale", String::new()));
         }
+        if !matches!(kind, Kind::Key | Kind::KeyPrefix | Kind::Event) {
+            params.extend(text(&mut keys, "filter")?.map(|filter| ("filter", filter)));
+        }
         refuse_rest(&keys)?;
         let query: Vec<String> = params
             .iter()

@@ -99,7 +99,15 @@ impl Agent {
         let read =
             AclRead::Copy { since: index, with_tokens: self.acl.gate.settings.replicates_tokens };
         let (query, consistency) = (Query::Acl(Box::new(read)), Consistency::Leader);
-        let read = Read { query, index, wait: WAIT, consistency, max_stale: None, cached: false };
+        let read = Read {
+            query,
+            index,
+            wait: WAIT,
+            consistency,
+            max_stale: None,
+            cached: false,
+            has_default_wait: false,
+        };
         let mut request = api::Request::new(Operation::Read(read));
         (request.datacenter, request.is_for_primary) = (primary.to_owned(), true);
         self.submit_as(

@@ -31,7 +31,12 @@ impl Agent {
         ];
         let mut meta = settings.node_meta.clone();
         meta.insert("consul-network-segment".to_owned(), String::new());
-        let tagged_addresses = tags.into_iter().flatten().filter(|_| whole).collect();
+        let tagged_addresses = tags
+            .into_iter()
+            .flatten()
+            .chain(settings.tagged_addresses.clone())
+            .filter(|_| whole)
+            .collect();
         let node = Node {
             name: settings.context.node.clone(),
             id: settings.node_id.clone(),

@@ -7,12 +7,14 @@ use serde::{Deserialize, Serialize};
 use super::read::Viewer;
 use super::{Body, Error, Format, RequestContext, is_default};
 use crate::acl::{Authorizer, Resource};
-use crate::entry::{CheckDefinition, KeyChange, KeyTest, Operation, RowVerb};
+use crate::entry::{
+    CheckDefinition, Details, Extensions, KeyChange, KeyTest, Listeners, Operation, RowVerb, folded,
+};
 use crate::store::Store;
 pub(super) use response::Context;
 
 /// Most operations of one transaction.
-const OPERATIONS_MAX: usize = 64;
+const OPERATIONS_MAX: usize = 128;
 /// Most bytes of keys and values that one transaction may read.
 const RESULT_BYTES_MAX: usize = 128 << 20;
 /// What each row of a result counts beside its key and value.
@@ -28,11 +30,51 @@ pub(crate) struct Step {
     /// The definition of a check.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) definition: CheckDefinition,
+    /// The listeners of a service.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) listeners: Listeners,
+    /// For this read, an absent key is no error.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) or_empty: bool,
+}
+
+impl Step {
+    pub(super) fn is_extended(&self) -> bool {
+        self.or_empty || !self.listeners.is_empty()
+    }
+}
+
+pub(super) fn extensions(steps: &[Step]) -> Extensions {
+    let mut extensions = Extensions::default();
+    for (place, step) in steps.iter().enumerate() {
+        match &step.operation {
+            Operation::Test { test: KeyTest::Read, .. } if step.or_empty => {
+                extensions.or_empty.push(place)
+            }
+            Operation::Service { verb: RowVerb::Set | RowVerb::SetIf(_), node, service }
+                if !step.listeners.is_empty() =>
+            {
+                extensions.listeners.push((
+                    folded(node),
+                    service.id.clone(),
+                    step.listeners.clone(),
+                ));
+            }
+            _ => {}
+        }
+    }
+    extensions
 }
 
 impl From<Operation> for Step {
     fn from(operation: Operation) -> Self {
-        Self { operation, session: String::new(), definition: CheckDefinition::default() }
+        Self {
+            operation,
+            session: String::new(),
+            definition: CheckDefinition::default(),
+            listeners: Listeners::default(),
+            or_empty: false,
+        }
     }
 }
 
@@ -99,10 +141,12 @@ pub(super) fn read(
     format: Format<'_>,
     (caller, is_filtered): Viewer<'_>,
 ) -> Result<Body, Error> {
-    let outcome = store.read_as(&admit(steps, store, caller)?, caller).map(|(rows, has_hidden)| {
-        *is_filtered |= has_hidden;
-        rows
-    });
+    let details = Details::default().extended(extensions(steps));
+    let outcome =
+        store.read_as(&admit(steps, store, caller)?, &details, caller).map(|(rows, has_hidden)| {
+            *is_filtered |= has_hidden;
+            rows
+        });
     Ok(Context::new(steps).reply(store, &outcome, true, format))
 }
 

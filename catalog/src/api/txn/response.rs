@@ -8,7 +8,7 @@ use super::Step;
 use crate::api::kv::KeyShape;
 use crate::api::shape::{CheckShape, NodeShape, ServiceShape};
 use crate::api::{Body, Definitions, Format};
-use crate::entry::{Operation, RowVerb, Service, folded};
+use crate::entry::{Listeners, Operation, RowVerb, Service, folded};
 use crate::json;
 use crate::store::{ApplyError, CheckRow, Found, Store};
 
@@ -54,6 +54,7 @@ pub(crate) struct Context {
     /// The spelling of each node that an operation on a check names, by its folded name.
     nodes: BTreeMap<String, String>,
     written: Definitions,
+    listeners: Vec<(String, String, Listeners)>,
 }
 
 impl Context {
@@ -68,7 +69,7 @@ impl Context {
             }
         }
         let sessions = steps.iter().map(|step| step.session.clone()).collect();
-        Self { sessions, nodes, written }
+        Self { sessions, nodes, written, listeners: super::extensions(steps).listeners }
     }
 
     /// The check definitions that the transaction writes.
@@ -111,7 +112,17 @@ impl Context {
         match found {
             Found::Key(key, row, with_value) => Row::Key(KeyShape::new(key, row, *with_value)),
             Found::Node(row) => Row::Node(NodeShape::new(row, datacenter)),
-            Found::Service(row) => Row::Service(ServiceShape::bare(row)),
+            Found::Service(row) => {
+                let shape = ServiceShape::bare(store, row);
+                if store.services().get(&row.node, &row.service.id) == Some(row) {
+                    return Row::Service(shape);
+                }
+                let written = self
+                    .listeners
+                    .iter()
+                    .rfind(|(node, id, _)| (node, id) == (&row.node, &row.service.id));
+                Row::Service(shape.listening(written.map(|(.., it)| it)))
+            }
             Found::Check(row, service) => Row::Check(self.check(store, row, service.as_ref())),
         }
     }

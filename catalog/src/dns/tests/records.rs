@@ -150,3 +150,21 @@ fn near_puts_the_instance_of_the_agent_the_client_or_its_subnet_first() {
         assert_eq!(data(&server.send(&proxied, UDP).answers)[0], "10.0.0.3");
     }
 }
+
+#[test]
+fn names_of_later_versions_are_understood() {
+    let mut server = Server::new();
+    let ports = serde_json::json!([{"Name": "http", "Port": 80, "Default": true}, {"Name": "admin", "Port": 81}]);
+    server.catalog.register(&serde_json::json!({"Node": "n", "Address": "10.0.0.1", "Service": {"Service": "web", "Ports": ports}}));
+    server.catalog.prepare(&serde_json::json!({"Name": "best", "Service": {"Service": "web"}}));
+    for (name, port) in [
+        ("web.service.dc1.dc.consul", Some(80)),
+        ("_best._tcp.query.consul", Some(80)),
+        ("web.service.Admin.port.consul", Some(81)),
+        ("web.service.admin.port.dc1.dc.consul", Some(81)),
+        ("web.service.other.port.consul", None),
+    ] {
+        let answer = server.ask(name, SRV).answers.first().map(|record| record.data.to_string());
+        assert_eq!(answer, port.map(|port| format!("1 1 {port} n.node.dc1.consul.")), "{name}");
+    }
+}

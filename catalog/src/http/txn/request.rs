@@ -28,7 +28,7 @@ pub(super) fn read(step: Value, datacenter: &str) -> Result<Option<Step>, String
     let found = fields
         .inner("kv", key)
         .or_else(|| fields.inner("node", |fields| node(fields, datacenter).map(Step::from)))
-        .or_else(|| fields.inner("service", |fields| service(fields).map(Step::from)))
+        .or_else(|| fields.inner("service", service))
         .or_else(|| fields.inner("check", check));
     fields.finish().map_err(|problems| problems.join("; "))?;
     if let (None, Some(name)) = (&found, unknown.first()) {
@@ -60,7 +60,7 @@ fn key(kv: &mut Fields) -> Result<Step, String> {
         ("unlock", id) => {
             change(KeyChange::Release { value, flags, session: id.unwrap_or(Uuid::nil()) })
         }
-        ("get", _) => test(KeyTest::Read),
+        ("get" | "get-or-empty", _) => test(KeyTest::Read),
         ("get-tree", _) => test(KeyTest::ReadAll),
         ("check-index", _) => test(KeyTest::Index(index)),
         // The store treats any string that is not a UUID as "no holder".
@@ -74,7 +74,7 @@ fn key(kv: &mut Fields) -> Result<Step, String> {
         ("delete-tree", _) => change(KeyChange::DeleteAll),
         _ => Operation::Wrong(format!("unknown KV verb \"{verb}\"")),
     };
-    Ok(Step { session: text, ..operation.into() })
+    Ok(Step { session: text, or_empty: verb == "get-or-empty", ..operation.into() })
 }
 
 /// The verb of an operation on the catalog; `index`: that of the row as the client knows it.
@@ -124,11 +124,11 @@ fn unnamed(node: &str, id: &str, fields: &str) -> Option<Operation> {
     id.is_empty().then(|| Operation::Wrong(format!("Must provide {fields}")))
 }
 
-fn service(fields: &mut Fields) -> Result<Operation, String> {
+fn service(fields: &mut Fields) -> Result<Step, String> {
     let node = fields.text_or_empty("node");
-    let (verb, service) = row(fields, "service", read_service)?;
+    let (verb, (service, listeners)) = row(fields, "service", read_service)?;
     let wrong = unnamed(&node, &service.id, "service name or ID");
-    Ok(wrong.unwrap_or(Operation::Service { verb, node, service }))
+    Ok(Step { listeners, ..wrong.unwrap_or(Operation::Service { verb, node, service }).into() })
 }
 
 fn check(fields: &mut Fields) -> Result<Step, String> {

@@ -28,9 +28,18 @@ fn what_cannot_take_effect_is_refused_by_name() {
             json!({"Check": {"DockerContainerID": "x"}}),
             "'check.docker_container_id' is not supported",
         ),
-        (json!({"Checks": [{"H2PING": "a:1"}]}), "'checks.h2ping' is not supported"),
+        (json!({"Checks": [{"OSService": "a"}]}), "'checks.os_service' is not supported"),
         (json!({"Connect": {"SidecarService": {}}}), "'connect' is not supported"),
-        (json!({"SocketPath": "/s"}), "'socket_path' is not supported"),
+        (json!({"SocketPath": "/s", "Port": 1}), "'socket_path' stands in place"),
+        (json!({"Ports": [{"Name": "a", "Port": 1}]}), "has 0 default ports"),
+        (
+            json!({"Ports": [{"Name": "a", "Port": 1}, {"Name": "A", "Port": 1}]}),
+            "a name of its own",
+        ),
+        (
+            json!({"Port": 2, "Ports": [{"Name": "a", "Port": 1, "Default": true}]}),
+            "in place of port",
+        ),
     ] {
         let problems = problems(definition);
         assert!(problems.contains(name), "{problems}");

@@ -39,6 +39,9 @@ impl Store {
     ) -> Result<(), Denied> {
         match change {
             _ if caller.is_open() => Ok(()),
+            _ if details.extensions.as_ref().is_some_and(|it| it.autopilot.is_some()) => {
+                caller.require(Resource::Operator.write(""))
+            }
             Change::Key { key, change } => key_change(key, change, caller),
             Change::Transaction(_) => Ok(()),
             Change::CreateSession(session) => self.write_on(Session, &session.node, caller),

@@ -115,7 +115,8 @@ impl<'a> Filter<'a> {
         if let Some(kept) = without_hidden(rows, is_visible) {
             let table = &mut self.view.to_mut().services;
             *table = Services::default();
-            table.load(kept.into_iter().cloned().collect());
+            table.load(kept.into_iter().cloned().collect(), Vec::new());
+            table.listeners = store.services.listeners.clone();
         }
     }
 

@@ -107,6 +107,8 @@ impl<'de> Visitor<'de> for Chunker<'_> {
                 "coordinates" => self.table(fields, |snapshot| &mut snapshot.coordinates)?,
                 "queries" => self.table(fields, |snapshot| &mut snapshot.queries)?,
                 "query_options" => self.table(fields, |snapshot| &mut snapshot.query_options)?,
+                "listeners" => self.table(fields, |snapshot| &mut snapshot.listeners)?,
+                "autopilot" => self.chunk.autopilot = fields.next_value()?,
                 "acls" => self.table(fields, |snapshot| &mut snapshot.acls)?,
                 _ => {
                     let name: String = name.chars().take(64).collect();

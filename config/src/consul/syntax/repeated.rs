@@ -14,6 +14,53 @@ const DEFINITIONS: [(&str, &str); 3] =
 const USER_MAPS: [&str; 6] =
     ["node_meta", "meta", "header", "response_headers", "service_ttl", "tagged_addresses"];
 
+/// Keys whose lists of objects stay lists.
+const LISTS: [&str; 4] = ["services", "check", "checks", "watches"];
+/// Keys of services and checks that may also be spelled as in the HTTP API.
+const API_SPELLED: [&str; 21] = [
+    "alias_node",
+    "alias_service",
+    "check_id",
+    "deregister_critical_service_after",
+    "disable_redirects",
+    "docker_container_id",
+    "failures_before_critical",
+    "failures_before_warning",
+    "grpc_use_tls",
+    "h2ping_use_tls",
+    "os_service",
+    "output_max_size",
+    "script_args",
+    "service_id",
+    "sidecar_service",
+    "socket_path",
+    "success_before_passing",
+    "tagged_addresses",
+    "tcp_use_tls",
+    "tls_server_name",
+    "tls_skip_verify",
+];
+
+/// Gives a key its usual spelling, and replaces a list of one object by the object.
+fn normalize(entry: &mut Entry, is_user_map: bool) {
+    let is_named = |name: &&str| name.eq_ignore_ascii_case(&entry.key);
+    let is_list = !is_user_map && LISTS.iter().any(is_named);
+    let is_joined = |name: &&str| {
+        name.bytes()
+            .filter(|byte| *byte != b'_')
+            .eq(entry.key.bytes().map(|byte| byte.to_ascii_lowercase()))
+    };
+    if let Some(name) = API_SPELLED.into_iter().find(is_joined).filter(|_| !is_user_map) {
+        name.clone_into(&mut entry.key);
+    }
+    if let Kind::List(items) = &mut entry.node.kind
+        && matches!(items[..], [Node { kind: Kind::Object(_), .. }])
+        && !is_list
+    {
+        entry.node = items.remove(0);
+    }
+}
+
 /// Leaves each key once: blocks and lists are joined, and of single values the last wins.
 /// Returns the keys whose earlier value was replaced, with the offsets of the later ones.
 pub(in crate::consul) fn join_repeated(node: &mut Node, is_hcl: bool) -> Vec<(String, usize)> {
@@ -30,6 +77,11 @@ fn join(node: &mut Node, is_hcl: bool, is_user_map: bool, replaced: &mut Vec<(St
         }
         Kind::Object(entries) => entries,
     };
+    entries.iter_mut().for_each(|entry| normalize(entry, is_user_map));
+    // The agent's own `ports` is a block, and those of a service are a list.
+    if entries.iter().any(|entry| entry.key.eq_ignore_ascii_case("name")) && !is_user_map {
+        gather(entries, is_hcl, "ports", "ports");
+    }
     if !is_user_map {
         DEFINITIONS.into_iter().for_each(|(one, all)| gather(entries, is_hcl, one, all));
     }

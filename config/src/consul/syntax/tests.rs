@@ -106,3 +106,14 @@ fn nesting_and_size_are_limited() {
     let long = joined(hcl(&format!("a = [{}]", "[]".repeat(1_000_000))));
     assert!(long.is_err_and(|error| error.starts_with("more than 1000000 values")));
 }
+
+#[test]
+fn a_list_of_one_object_is_the_object_but_a_service_has_a_list_of_ports() {
+    let text = r#"{"ports": [{"dns": 1}], "node_meta": [{"a": "b"}], "service": [{"name": "w", "ports": [{"port": 1}],
+        "check": {"TLSSkipVerify": true}, "meta": {"ServiceID": "x"}}]}"#;
+    let value = json!({
+        "ports": {"dns": 1}, "node_meta": {"a": "b"},
+        "service": {"name": "w", "ports": [{"port": 1}], "check": {"tls_skip_verify": true}, "meta": {"ServiceID": "x"}},
+    });
+    assert_eq!(joined(json(text)), Ok(value));
+}

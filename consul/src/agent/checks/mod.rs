@@ -1,6 +1,7 @@
-//! Running checks: scripts, HTTP, gRPC, TCP and UDP.
+//! Running checks: scripts, HTTP, gRPC, H2PING, TCP and UDP.
 
 mod grpc;
+mod h2ping;
 mod http;
 mod script;
 
@@ -95,6 +96,9 @@ async fn run(agent: &Agent, job: &Job) -> Outcome {
         }
         CheckKind::Tcp(target) if options.protocol == Protocol::Grpc => {
             grpc::run(target, tls, limit).await
+        }
+        CheckKind::Tcp(address) if options.protocol == Protocol::H2Ping => {
+            h2ping::run(address, tls, limit).await
         }
         CheckKind::Tcp(address) => tcp(address, tls, limit).await,
         CheckKind::Udp(address) => udp(address, limit).await,

@@ -15,6 +15,7 @@ use std::sync::Mutex;
 use std::thread::scope;
 
 use serde_json::Value;
+use uwasa_catalog::agent::VERSION;
 
 use checks::Stage;
 
@@ -22,7 +23,9 @@ use checks::Stage;
 pub(crate) type Wrong = Vec<String>;
 
 /// Cases whose response differs from the recording, and why.
-const DIFFERENT: [(&str, &str); 6] = [
+const DIFFERENT: [(&str, &str); 8] = [
+    ("base/node-dcdc", "later versions know `.DC.dc`"),
+    ("txn/65-ops", "128 are allowed, as from Consul 1.14 on"),
     ("base/rfc-udp", "`_udp` stands for every tag, as `_tcp` does"),
     ("definition/alias", "the original's alias without a service counts itself and never passes"),
     ("definition/bom", "a byte-order mark is no part of a file's text: the original refuses it"),
@@ -66,7 +69,8 @@ fn judge(units: &[Unit<'_>], expected: usize) {
 }
 
 fn read(text: &str) -> (Value, Vec<Value>) {
-    let mut all: Value = serde_json::from_str(text).expect("recorded answers");
+    let mut all: Value =
+        serde_json::from_str(&text.replace("1.8.7", VERSION)).expect("recorded answers");
     let cases = all["cases"].take();
     (all, serde_json::from_value(cases).expect("cases"))
 }

@@ -88,7 +88,10 @@ fn peers(agent: &Agent) -> Vec<Vec<String>> {
     let text = run(agent, &["operator", "raft", "list-peers"]);
     let mut lines = text.lines().map(|line| line.split_whitespace().map(str::to_owned).collect());
     let head: Vec<String> = lines.next().expect("a head");
-    assert_eq!(head.join(" "), "Node ID Address State Voter RaftProtocol");
+    assert_eq!(
+        head.join(" "),
+        "Node ID Address State Voter RaftProtocol Commit Index Trails Leader By"
+    );
     let mut rows: Vec<Vec<String>> = lines.collect();
     rows.sort();
     rows

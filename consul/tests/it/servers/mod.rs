@@ -1,7 +1,9 @@
 //! Tests of clusters of server and client processes. One subject a file.
 
 mod acl;
+mod autopilot;
 mod bootstrap;
+mod cache;
 mod clients;
 mod damage;
 mod datacenters;

@@ -26,9 +26,11 @@ fn a_protection_that_is_not_enforced_is_refused_by_name() {
         (r#"acl { down_policy = "deny" }"#, "acl.down_policy"),
         (r#"acl { enable = true }"#, "invalid config key acl.enable"),
         (r#"acl_default_policy = "deny""#, "acl_default_policy"),
-        ("auto_encrypt { tls = true }", "auto_encrypt.tls cannot"),
+        ("auto_encrypt { tls = true }", "auto_encrypt.tls needs ca_file"),
         ("audit { enabled = true }", "audit.enabled cannot"),
-        ("encrypt_verify_incoming = false", "encrypt_verify_incoming cannot"),
+        ("auto_config { enabled = true }", "auto_config.enabled cannot"),
+        (r#"limits { request_limits { mode = "enforcing" } }"#, "request_limits.mode cannot"),
+        (r#"partition = "team""#, "partition cannot"),
         ("limits { rpc_rate = 0.5 }", "limits.rpc_rate cannot"),
         ("limits { rpc_max_conns_per_client = -1 }", "limits.rpc_max_conns_per_client cannot"),
         (r#"serf_lan_allowed_cidrs = ["10.0.0.0/8"]"#, "serf_lan_allowed_cidrs cannot"),
@@ -58,6 +60,9 @@ fn a_setting_without_effect_is_named() {
         (r#"acl { enable_key_list_policy = true }"#, "acl.enable_key_list_policy"),
         (r#"acl { enabled = false default_policy = "deny" }"#, "acl.default_policy"),
         ("server = true limits { rpc_rate = 100.5 }", "limits.rpc_rate"),
+        (r#"connect { enabled = true ca_provider = "vault" }"#, "connect.enabled"),
+        (r#"ca_file = "x" auto_encrypt { tls = true }"#, "auto_encrypt.tls"),
+        (r#"retry_join = ["provider=aws tag_key=a"]"#, "provider= in retry_join"),
         ("disable_coordinates = true", "disable_coordinates"),
         ("telemetry { filter_default = false }", "telemetry.filter_default"),
         (r#"telemetry { "disable_compat_1.9" = true }"#, "telemetry.disable_compat_1.9"),
@@ -125,7 +130,7 @@ fn the_configuration_of_the_go_test_helper_starts_an_agent() {
     wait_for("the warning", || agent.log().contains("ports.https has no effect").then_some(()));
     assert!(std::net::TcpStream::connect((agent.ip, 8501)).is_err());
     let version = Command::new(program()).args(["version", "-format=json"]).output().unwrap();
-    assert_eq!(serde_json::from_slice::<Value>(&version.stdout).unwrap()["Version"], "1.8.7");
+    assert_eq!(serde_json::from_slice::<Value>(&version.stdout).unwrap()["Version"], "1.22.0");
 }
 
 #[test]
@@ -154,4 +159,39 @@ fn a_reload_names_what_needs_a_restart() {
     assert_eq!(agent.put("/v1/agent/reload", &Value::Null).status, 200);
     let line = "http_config.write_token has changed, but takes effect only after a restart";
     wait_for("the warning", || agent.log().contains(line).then_some(()));
+}
+
+#[test]
+fn files_directories_and_hcl_flags_count_in_the_order_of_the_command_line() {
+    let mut agent = Agent::new(
+        &json!({"node_meta": {"a": "file", "b": "file"}, "discard_check_output": true}),
+        true,
+    );
+    fs::create_dir(agent.dir.path().join("base")).unwrap();
+    let template =
+        r#"{{ GetAllInterfaces | include \"network\" \"127.0.0.1/32\" | attr \"address\" }}"#;
+    let base = format!(
+        r#"node_meta {{ a = "base" }} advertise_addr_wan_ipv4 = "{template}" check {{ name = "c" ttl = "1h" }}"#
+    );
+    fs::write(agent.dir.path().join("base/a.hcl"), base).unwrap();
+    let words = [
+        "-dev",
+        r#"-hcl=node_meta { b = "flag" }"#,
+        "-config-dir=base",
+        &format!("-config-file={}", agent.save().display()),
+    ];
+    agent.start_with_words(&words.map(str::to_owned)).ready();
+    assert_eq!(agent.get("/v1/agent/self")["Meta"], json!({"a": "file", "b": "flag"}));
+    assert_eq!(agent.get("/v1/catalog/nodes")[0]["TaggedAddresses"]["wan_ipv4"], "127.0.0.1");
+    agent.write("/v1/agent/check/pass/c?note=private", "");
+    assert_eq!(agent.get("/v1/agent/checks")["c"]["Output"], "");
+}
+
+#[test]
+fn a_server_cuts_blocking_queries_to_its_query_times() {
+    // Without the keys, either query would outlast the test's deadline.
+    for (key, wait) in [("default_query_time", ""), ("max_query_time", "&wait=10m")] {
+        let agent = dev(&json!({key: "100ms"}));
+        assert!(agent.get(&format!("/v1/catalog/nodes?index=99999{wait}")).is_array(), "{key}");
+    }
 }

@@ -127,3 +127,15 @@ fn format_4_opens_completely() {
     );
     check(&empty);
 }
+
+#[test]
+fn format_5_opens_completely() {
+    assert_opens("format-5", |agent| {
+        assert_eq!(agent.get("/v1/operator/autopilot/configuration")["MinQuorum"], 5);
+        let instance = agent.get("/v1/catalog/service/ports")[0].clone();
+        assert_eq!(
+            (&instance["Address"], &instance["ServicePorts"][0]["Name"]),
+            (&json!(""), &json!("http"))
+        );
+    });
+}

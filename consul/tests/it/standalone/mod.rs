@@ -13,6 +13,8 @@ mod formats;
 mod http;
 mod input;
 mod local;
+mod migration;
+mod operations;
 mod processes;
 mod queries;
 mod service;
@@ -36,6 +38,20 @@ fn server() -> Agent {
     let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1}), false);
     agent.start().ready();
     agent
+}
+
+/// Runs a command in the agent's directory and against it. Returns its exit code, and all that it has printed.
+fn command(agent: &Agent, words: &[&str]) -> (Option<i32>, String) {
+    let mut command = std::process::Command::new(crate::support::agent::program());
+    command.args(words).current_dir(agent.dir.path()).env("CONSUL_HTTP_TOKEN", agent.token);
+    let done = command
+        .env(
+            "CONSUL_HTTP_ADDR",
+            if agent.runs() { format!("{}:8500", agent.ip) } else { String::new() },
+        )
+        .output()
+        .unwrap();
+    (done.status.code(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned())
 }
 
 fn put(agent: &Agent, target: &str, body: &Value) {

@@ -20,7 +20,9 @@ enum May {
 }
 
 /// The tolerances for all responses: the field, how it may differ, and why.
-const TOLERATED: [(&str, May, &str); 5] = [
+const TOLERATED: [(&str, May, &str); 7] = [
+    ("Interval", May::Add, "checks have it from Consul 1.10 on"),
+    ("Timeout", May::Add, "checks have it from Consul 1.10 on"),
     ("acls", May::Miss, "servers say it to each other on their own port"),
     ("segment", May::Miss, "there are no network segments"),
     ("ft_fs", May::Miss, "it is about the service mesh, which is not there"),

@@ -25,7 +25,7 @@ pub(super) enum Meaning {
 use Meaning::{Cluster, Gossip, Join, Nothing};
 
 /// The first match counts. A final `*` matches any rest.
-const MEANINGS: [(Meaning, &[&str]); 17] = [
+const MEANINGS: [(Meaning, &[&str]); 19] = [
     (
         Nothing("the scenario's token clients switch ACLs on"),
         &["acl*", "enable_acl_replication", "primary_datacenter"],
@@ -42,6 +42,8 @@ const MEANINGS: [(Meaning, &[&str]); 17] = [
         ],
     ),
     (Join, &["retry_interval"]),
+    (Nothing("autopilot runs with its defaults"), &["autopilot.*"]),
+    (Nothing("all simulated gossip is encrypted, or none"), &["encrypt_verify_*"]),
     (Nothing(ROLES), &["server", "bootstrap"]),
     (
         Nothing("the scenario sets the datacenters and their WAN pool"),
@@ -64,7 +66,8 @@ const MEANINGS: [(Meaning, &[&str]); 17] = [
             "node_*",
             "bind_addr",
             "client_addr",
-            "advertise_addr",
+            "advertise_addr*",
+            "tagged_addresses",
             "serf_lan",
             "addresses.*",
             "ports.*",
@@ -87,13 +90,13 @@ const MEANINGS: [(Meaning, &[&str]); 17] = [
         Nothing("connections have no TLS"),
         &["ca_*", "cert_file", "key_file", "tls*", "verify_*", "enable_agent_tls_for_checks"],
     ),
-    (Nothing(API), &["ui*", "http_config.*", "limits.*"]),
+    (Nothing(API), &["ui*", "http_config.*", "limits.*", "default_query_time", "max_query_time"]),
     (Nothing(ANSWERS), &["domain", "alt_domain", "recursors", "dns_config.*"]),
     (
         Nothing(PROGRAMS),
         &["disable_remote_exec", "enable_script_checks", "enable_local_script_checks"],
     ),
-    (Nothing(RESULTS), &["check_*"]),
+    (Nothing(RESULTS), &["check_*", "discard_check_output"]),
     (Nothing(SIGNALS), &["skip_leave_on_interrupt"]),
     (Nothing(LOGS), &["log_*", "enable_syslog", "syslog_facility", "telemetry.*"]),
 ];

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::thread::scope;
 
 use serde_json::Value;
+use uwasa_catalog::agent::VERSION;
 
 use scene::Scene;
 
@@ -49,8 +50,14 @@ fn judge(case: &Value) -> Vec<String> {
 
 #[test]
 fn commands_print_what_is_recorded() {
-    let all: Value = serde_json::from_str(include_str!("../../../data/commands.json"))
-        .expect("recorded commands");
+    let own = format!(
+        r"agents)\nUwasa v{}, with the API of the Consul version above\n",
+        env!("CARGO_PKG_VERSION")
+    );
+    let text = include_str!("../../../data/commands.json")
+        .replace("1.8.7", VERSION)
+        .replace(r"agents)\n\n", &own);
+    let all: Value = serde_json::from_str(&text).expect("recorded commands");
     let cases = all["cases"].as_array().expect("cases");
     let wrong: Vec<String> = scope(|scope| {
         let played: Vec<_> = cases.iter().map(|case| scope.spawn(|| judge(case))).collect();

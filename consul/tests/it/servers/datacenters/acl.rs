@@ -51,6 +51,8 @@ fn a_secondary_copies_the_objects_of_the_primary_and_works_on_without_it() {
     );
     let status = ok(&dc2.send_as("", "GET", "/v1/acl/replication", &NONE));
     assert_eq!((&status["Running"], &status["SourceDatacenter"]), (&json!(true), &json!("dc1")));
+    // The first lookup may have overlapped an invalidation, and is then not cached.
+    assert_eq!(put(&global, dc3, "/v1/kv/a"), 200);
     primary.kill(&[0]);
     assert_eq!(
         [

@@ -59,3 +59,20 @@ fn the_frames_of_level_4_are_read() {
     );
     assert!(replies.iter().any(|it| matches!(it, Message::Invalidate(_))));
 }
+
+#[test]
+fn the_frames_of_level_5_are_read() {
+    let calls = format!("{:?}", messages(include_bytes!("../../../data/level-5/calls.bin")));
+    for part in [
+        "level: 5",
+        "RegisterListeners",
+        "SetAutopilot",
+        "or_empty: true",
+        "Usage",
+        "Operator(State)",
+        "has_default_wait: true",
+    ] {
+        assert!(calls.contains(part), "{part}");
+    }
+    assert!(messages(include_bytes!("../../../data/level-5/replies.bin")).len() > 6);
+}

@@ -233,3 +233,27 @@ fn grpc_checks_ask_the_health_service() {
         (check["Status"] == "passing" && check["Type"] == "grpc").then_some(())
     });
 }
+
+#[test]
+fn h2ping_checks_use_tls_unless_it_is_switched_off() {
+    let mut config = tls(&self_signed("localhost", 2200), &TLS13);
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    let [plain, secure, web] = [grpc(None), grpc(Some(Arc::new(config))), listen(page)]
+        .map(|port| format!("127.0.0.1:{port}"));
+    let agent = dev(&json!({}));
+    let found = results(
+        &agent,
+        [
+            json!({"H2PING": plain, "H2PingUseTLS": false}),
+            json!({"H2PING": secure, "TLSSkipVerify": true}),
+            json!({"H2PING": secure}),
+            json!({"H2PING": web, "H2PingUseTLS": false}),
+        ],
+    );
+    found
+        .iter()
+        .zip(["passing", "passing", "critical", "critical"])
+        .for_each(|(result, status)| assert_has(result, status, &["HTTP2 ping"]));
+    let check = agent.get("/v1/agent/checks")["0"].clone();
+    assert_eq!((&check["Type"], &check["Interval"]), (&json!("h2ping"), &json!("1s")));
+}

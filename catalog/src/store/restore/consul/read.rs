@@ -1,0 +1,204 @@
+//! Reads Consul's state as a stream, into the chunks of a restore.
+
+use std::collections::BTreeSet;
+use std::io::{self, Read};
+
+use rmpv::Value;
+
+use super::object::{Cause, Object, decode};
+use super::{
+    AUTOPILOT, BOOTSTRAP_INDEX, CA_RECORDS, COORDINATES, INDEX, Inventory, KEY, LEGACY_TOKEN,
+    POLICY, QUERY, REGISTRATION, ROLE, SESSION, StateError, TOKEN, acl, rows,
+};
+use crate::entry::{QueryOptions, folded};
+use crate::store::acl::AclItem;
+use crate::store::{CheckRow, ServiceRow, Snapshot, Store};
+
+/// Bytes of records after which a chunk is complete.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// What a record that has no place here holds; `None` for Consul's own bookkeeping: tombstones, Raft chunks, federation state
+/// and system metadata.
+fn unsupported(kind: u8) -> Option<String> {
+    let known = match kind {
+        5 | 29..=31 => return None,
+        12 => "intentions",
+        13..=15 | 21 => CA_RECORDS,
+        22 => "config entries",
+        25 => "ACL binding rules",
+        27 => "ACL auth methods",
+        _ => return Some(format!("records of type {kind}, which Consul 1.8 does not have")),
+    };
+    Some(known.to_owned())
+}
+
+struct Reader {
+    chunk: Snapshot,
+    inventory: Inventory,
+    /// The ids of the mesh's services on the current node, whose checks follow them.
+    mesh: BTreeSet<String>,
+}
+
+fn empty_chunk(index: u64) -> Snapshot {
+    Snapshot { index, ..Snapshot::none_of(&Store::default()) }
+}
+
+/// Reads Consul's state, and hands its rows to `sink` in chunks of about 1 MiB while that returns `true`.
+///
+/// # Errors
+/// [`StateError`]. The chunks passed so far are then incomplete.
+pub fn read(
+    mut input: impl Read,
+    sink: &mut dyn FnMut(Snapshot) -> bool,
+) -> Result<Inventory, StateError> {
+    let header = decode(&mut input).and_then(|(value, _)| {
+        Object::read(&value, |it| {
+            it.require("LastIndex", Some(it.natural("LastIndex")).filter(|index| *index > 0))
+        })
+    });
+    let index = header.map_err(|cause| StateError { record: 0, cause })?.unwrap_or_default();
+    let mut reader = Reader {
+        chunk: empty_chunk(index),
+        inventory: Inventory::default(),
+        mesh: BTreeSet::new(),
+    };
+    let (mut record, mut bytes) = (0, 0);
+    loop {
+        record += 1;
+        let failed = |cause| StateError { record, cause };
+        let size = reader.next(&mut input).map_err(failed)?;
+        bytes += size;
+        if size == 0 || bytes >= CHUNK_BYTES {
+            bytes = 0;
+            if !sink(std::mem::replace(&mut reader.chunk, empty_chunk(index))) {
+                return Err(failed(Cause::Stopped));
+            }
+        }
+        if size == 0 {
+            return Ok(reader.inventory);
+        }
+    }
+}
+
+impl Reader {
+    /// Reads a record, and returns its size; 0 at the end.
+    fn next(&mut self, mut input: impl Read) -> Result<usize, Cause> {
+        let mut kind = [0];
+        match input.read_exact(&mut kind) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(0),
+            read => read.map_err(|error| Cause::Undecodable(error.to_string()))?,
+        }
+        let (value, size) = decode(input)?;
+        match (kind[0], &value) {
+            (COORDINATES, Value::Array(all)) => {
+                for one in all {
+                    self.chunk.coordinates.push(Object::read(one, rows::coordinate)?);
+                }
+            }
+            (COORDINATES, Value::Nil) => {}
+            (
+                kind @ (REGISTRATION | KEY | SESSION | LEGACY_TOKEN | QUERY | AUTOPILOT | INDEX
+                | TOKEN | POLICY | ROLE),
+                _,
+            ) => {
+                Object::read(&value, |row| self.row(kind, row))?;
+            }
+            (kind, _) => unsupported(kind).iter().for_each(|what| self.inventory.leave_out(what)),
+        }
+        Ok(size + 1)
+    }
+
+    fn row(&mut self, kind: u8, row: Object<'_>) {
+        let (index, chunk, inventory) = (self.chunk.index, &mut self.chunk, &mut self.inventory);
+        match kind {
+            _ if row.is_foreign() => {
+                inventory.leave_out("rows of other namespaces, partitions or cluster peers")
+            }
+            REGISTRATION => self.registration(row),
+            KEY => {
+                chunk.keys.push(rows::key(row, index));
+                inventory.keep("keys");
+            }
+            SESSION => {
+                chunk.sessions.push(rows::session(row, index));
+                inventory.keep("sessions");
+            }
+            QUERY => self.query(row),
+            AUTOPILOT => chunk.autopilot = Some(rows::autopilot(row, index)),
+            INDEX if row.text("Key") == BOOTSTRAP_INDEX => {
+                chunk.acls.push(AclItem::Bootstrap(row.natural("Value")))
+            }
+            LEGACY_TOKEN => inventory.leave_out("ACL tokens of Consul before 1.4"),
+            TOKEN => chunk.acls.extend(acl::read_token(row, index, inventory)),
+            POLICY => chunk.acls.push(acl::read_policy(row, index, inventory)),
+            ROLE => chunk.acls.push(acl::read_role(row, index, inventory)),
+            _ => {}
+        }
+    }
+
+    /// A node has one record, and then one for each service and check, which repeat it.
+    fn registration(&mut self, row: Object<'_>) {
+        let (index, chunk, inventory) = (self.chunk.index, &mut self.chunk, &mut self.inventory);
+        let (node, service, check) =
+            (folded(&row.text("Node")), row.object("Service"), row.object("Check"));
+        if service.is_none() && check.is_none() {
+            self.mesh.clear();
+            chunk.nodes.push(rows::node(row, index));
+            inventory.keep("nodes");
+        }
+        if let Some(found) = service {
+            let ((service, listeners), (create_index, modify_index)) =
+                (rows::service(found), rows::indexes(found, index));
+            if rows::is_mesh(found) || found.is_foreign() {
+                self.mesh.insert(service.id);
+                inventory.leave_out(
+                    "proxies, gateways and services of other namespaces, with their checks",
+                );
+            } else {
+                chunk.listeners.extend(
+                    (!listeners.is_empty())
+                        .then(|| ((node.clone(), service.id.clone()), listeners)),
+                );
+                chunk.services.push(ServiceRow {
+                    node: node.clone(),
+                    service,
+                    create_index,
+                    modify_index,
+                });
+                inventory.keep("service instances");
+            }
+        }
+        if let Some(found) = check.filter(|it| !self.mesh.contains(&it.text("ServiceID"))) {
+            let (check, (create_index, modify_index)) =
+                (rows::check(found), rows::indexes(found, index));
+            let definition = Some(rows::definition(found.object_or_empty("Definition")))
+                .filter(|it| !it.is_empty());
+            chunk
+                .check_definitions
+                .extend(definition.map(|it| ((node.clone(), check.id.clone()), it)));
+            chunk.checks.push(CheckRow { node, check, create_index, modify_index });
+            inventory.keep("checks");
+        }
+    }
+
+    fn query(&mut self, row: Object<'_>) {
+        let service = row.object_or_empty("Service");
+        let has_targets = !service.object_or_empty("Failover").objects("Targets").is_empty();
+        // Without these fields it would answer with other instances than its author meant.
+        if service.is("Connect")
+            || service.is_foreign()
+            || has_targets
+            || !service.text("Peer").is_empty()
+        {
+            return self.inventory.leave_out(
+                "prepared queries for the mesh, for cluster peers or with failover targets",
+            );
+        }
+        let (row, options) = rows::query(row, self.chunk.index);
+        self.chunk
+            .query_options
+            .extend((options != QueryOptions::default()).then_some((row.query.id, options)));
+        self.chunk.queries.push(row);
+        self.inventory.keep("prepared queries");
+    }
+}

@@ -1,0 +1,119 @@
+use proptest::prelude::*;
+use rmpv::Value;
+
+use super::object::{map, time};
+use super::*;
+use crate::acl::{Authorizer, DefaultPolicy, Resource};
+use crate::store::{Snapshot, Store};
+
+/// `state.bin` of a backup that Consul 1.8.7 made.
+const RECORDED: &[u8] = include_bytes!("../../../../tests/data/consul-state.bin");
+
+fn load(state: &[u8]) -> Result<(Store, Inventory), StateError> {
+    let mut chunks = Vec::new();
+    let inventory = read(state, &mut |chunk| {
+        chunks.push(chunk);
+        true
+    })?;
+    let mut whole = chunks.remove(0);
+    chunks.into_iter().for_each(|chunk| whole.join(chunk));
+    let index = whole.index;
+    Ok((whole.store(index), inventory))
+}
+
+fn state(records: &[(u8, Value)]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    rmpv::encode::write_value(&mut bytes, &map([("LastIndex", 9.into())])).unwrap();
+    for (kind, value) in records {
+        bytes.push(*kind);
+        rmpv::encode::write_value(&mut bytes, value).unwrap();
+    }
+    bytes
+}
+
+#[test]
+fn a_recorded_state_is_the_same_after_the_way_back() {
+    let (store, inventory) = load(RECORDED).unwrap();
+    assert_eq!(inventory.losses().collect::<Vec<_>>(), ["Left out: config entries (1)"]);
+    assert_eq!(
+        (inventory.kept["keys"], inventory.kept["ACL tokens"], store.acls().bootstrap_index),
+        (5, 3, 5)
+    );
+    let mut written = Vec::new();
+    assert_eq!(write(&store, "dc1", &mut written).unwrap().kept, inventory.kept);
+    assert_eq!(Snapshot::of(&load(&written).unwrap().0), Snapshot::of(&store));
+}
+
+#[test]
+fn a_legacy_token_keeps_its_prefix_rules_and_an_expiry_its_time() {
+    let rules = r#"key "" { policy = "read" } key "secret/" { policy = "deny" }"#;
+    let token = map([
+        ("SecretID", "old".into()),
+        ("Type", "client".into()),
+        ("Rules", rules.into()),
+        ("ExpirationTime", time(1_500_000_123)),
+    ]);
+    let (store, _) = load(&state(&[(TOKEN, token)])).unwrap();
+    let token = &store.acls().token_by_secret("old").unwrap().object;
+    let caller = Authorizer::from(store.acls().identity(token, "dc1", DefaultPolicy::Deny));
+    assert_eq!(
+        ["a/b", "secret/a"].map(|key| caller.allows(Resource::Key.read(key))),
+        [true, false]
+    );
+    assert_eq!(token.expires, Some(1_500_000_123));
+}
+
+#[test]
+fn a_proxy_is_left_out_with_its_checks_and_unknown_records_are_named() {
+    let on_node = |more: Option<(&str, Value)>| {
+        (REGISTRATION, map([("Node", "n".into())].into_iter().chain(more)))
+    };
+    let proxy =
+        map([("ID", "p".into()), ("Service", "p".into()), ("Kind", "connect-proxy".into())]);
+    let check = map([("CheckID", "c".into()), ("ServiceID", "p".into())]);
+    let records = [
+        on_node(None),
+        on_node(Some(("Service", proxy))),
+        on_node(Some(("Check", check))),
+        (77, "?".into()),
+    ];
+    let (store, inventory) = load(&state(&records)).unwrap();
+    assert_eq!(
+        (store.nodes().all().count(), store.services().all().count(), store.checks().all().count()),
+        (1, 0, 0)
+    );
+    assert!(
+        inventory.left_out.len() == 2 && inventory.losses().any(|line| line.contains("type 77"))
+    );
+}
+
+#[test]
+fn errors_name_the_record_and_the_field_and_sizes_are_limited() {
+    let error = |state: &[u8]| load(state).unwrap_err().to_string();
+    assert_eq!(
+        error(&state(&[(KEY, map([("Flags", "x".into())]))])),
+        "record 1 of Consul's state: its field Flags is invalid"
+    );
+    for (rest, cause) in [
+        (vec![0x91; 100_000], "depth"),
+        ([&b"\xdd\xff\xff\xff\xff"[..], &vec![0xc0; 5 << 20]].concat(), "more than"),
+    ] {
+        let error = error(&[&state(&[])[..], &[KEY], &rest].concat());
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_damaged_state_is_refused_or_can_be_written_and_read_again(edits in prop::collection::vec((0..RECORDED.len(), any::<u8>()), 1..4)) {
+        let mut bytes = RECORDED.to_vec();
+        edits.into_iter().for_each(|(at, byte)| bytes[at] = byte);
+        if let Ok((store, _)) = load(&bytes) {
+            let mut written = Vec::new();
+            write(&store, "dc1", &mut written).unwrap();
+            prop_assert_eq!(load(&written).unwrap().0.keys().len(), store.keys().len());
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The entry point of the container image. It takes the arguments and variables of Consul's image, and needs no shell.
+
+use std::convert::Infallible;
+use std::os::unix::fs::{MetadataExt as _, lchown};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs, io};
+
+use uwasa_agent::config::interface::Interfaces;
+use uwasa_agent::go::errors::os_text;
+
+use super::table;
+
+pub(super) const NAME: &str = "container-entrypoint";
+/// The user and group `consul` of Consul's image, and the user of Uwasa's first image.
+const CONSUL: (u32, u32) = (100, 1_000);
+const NOBODY: (u32, u32) = (65_534, 65_534);
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ContainerError {
+    #[error("{variable} is {name:?}, but no interface of that name has an IPv4 address")]
+    Interface { variable: &'static str, name: String },
+    #[error("cannot {action} {}: {}", path.display(), os_text(error))]
+    Io { action: &'static str, path: PathBuf, error: io::Error },
+}
+
+fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ContainerError {
+    move |error| ContainerError::Io { action, path: path.to_owned(), error }
+}
+
+fn variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// The flag for the first IPv4 address of the interface that a variable names.
+fn address_flag(variable_name: &'static str, flag: &str) -> Result<Option<String>, ContainerError> {
+    let Some(name) = variable(variable_name) else { return Ok(None) };
+    let interfaces = Interfaces::read();
+    let found =
+        interfaces.get(&name).and_then(|it| it.addrs.iter().find(|net| net.addr().is_ipv4()));
+    found
+        .map(|net| Some(format!("-{flag}={}", net.addr())))
+        .ok_or(ContainerError::Interface { variable: variable_name, name })
+}
+
+/// Hands a tree to the user `consul`, without following links. What cannot be changed, such as a read-only mount, stays:
+/// the agent reports a file that it cannot use.
+fn hand_over(path: &Path) {
+    let Ok(metadata) = fs::symlink_metadata(path) else { return };
+    if metadata.uid() != CONSUL.0 {
+        let _ = lchown(path, Some(CONSUL.0), Some(CONSUL.1));
+    }
+    if metadata.is_dir() {
+        fs::read_dir(path)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .for_each(|entry| hand_over(&entry.path()));
+    }
+}
+
+/// Replaces this process. It returns only why it cannot.
+pub(super) fn run(args: &[String]) -> ContainerError {
+    let Err(error) = exec(args);
+    error
+}
+
+fn exec(args: &[String]) -> Result<Infallible, ContainerError> {
+    let is_root = fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
+    let own = env::current_exe().unwrap_or_else(|_| "consul".into());
+    let mut command = Command::new(&own);
+    let user = match args {
+        [flag, ..]
+            if flag.starts_with('-')
+                && !matches!(flag.trim_start_matches('-'), "v" | "version" | "h" | "help") =>
+        {
+            command.arg("agent").args(args);
+            Some(NOBODY)
+        }
+        [first, rest @ ..] if first == "agent" => {
+            let [data, config] = prepare(is_root)?;
+            command.args(["agent", &format!("-data-dir={data}"), &format!("-config-dir={config}")]);
+            command
+                .args(address_flag("CONSUL_BIND_INTERFACE", "bind")?)
+                .args(address_flag("CONSUL_CLIENT_INTERFACE", "client")?);
+            command.args(rest);
+            Some(CONSUL)
+        }
+        [first, rest @ ..] if first == "consul" => {
+            prepare(is_root)?;
+            command.args(rest);
+            Some(CONSUL)
+        }
+        [first, rest @ ..]
+            if !first.starts_with('-')
+                && table::find(args).is_none()
+                && !table::is_group(first) =>
+        {
+            command = Command::new(first);
+            command.args(rest);
+            None
+        }
+        _ => {
+            command.args(args);
+            Some(CONSUL)
+        }
+    };
+    if let Some((user, group)) =
+        user.filter(|_| is_root && variable("CONSUL_DISABLE_PERM_MGMT").is_none())
+    {
+        command.uid(user).gid(group);
+    }
+    let error = command.exec();
+    Err(failed("run", Path::new(command.get_program()))(error))
+}
+
+/// Creates the data and configuration directories, and returns them.
+fn prepare(is_root: bool) -> Result<[String; 2], ContainerError> {
+    let directories =
+        [("CONSUL_DATA_DIR", "/consul/data"), ("CONSUL_CONFIG_DIR", "/consul/config")];
+    let directories =
+        directories.map(|(name, default)| variable(name).unwrap_or_else(|| default.to_owned()));
+    let [data, config] = directories.each_ref().map(Path::new);
+    [data, config]
+        .into_iter()
+        .try_for_each(|path| fs::create_dir_all(path).map_err(failed("create", path)))?;
+    if let Some(json) = variable("CONSUL_LOCAL_CONFIG") {
+        let path = config.join("local.json");
+        fs::write(&path, json).map_err(failed("write CONSUL_LOCAL_CONFIG to", &path))?;
+    }
+    if is_root && variable("CONSUL_DISABLE_PERM_MGMT").is_none() {
+        [data, config].into_iter().for_each(hand_over);
+    }
+    Ok(directories)
+}

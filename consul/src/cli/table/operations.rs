@@ -1,0 +1,118 @@
+//! The commands for operating servers: `migrate`, `operator` and `snapshot`.
+
+use super::Kind::{List, Text};
+use super::{Command, Flag, command, local};
+use crate::cli::{migrate, operator, snapshot};
+
+pub(super) static COMMANDS: [Command; 12] = [
+    command(
+        "migrate check",
+        "[FILE…]",
+        "Reports what of a Consul installation works here, has no effect, or blocks the move; with -http-addr also of its data",
+        &[
+            Flag("config-dir", List, "A directory of configuration files, like FILE"),
+            Flag("config-file", List, "A configuration file, like FILE"),
+            Flag("data-dir", Text(""), "Consul's data directory, if the files name none"),
+        ],
+        migrate::check,
+    ),
+    command(
+        "operator autopilot state",
+        "",
+        "Shows the health of the servers, as autopilot sees it",
+        &[Flag("format", Text("pretty"), "pretty or json")],
+        operator::state,
+    ),
+    command(
+        "operator usage instances",
+        "",
+        "Counts the services and their instances",
+        &[],
+        operator::usage,
+    ),
+    command(
+        "operator autopilot get-config",
+        "",
+        "Shows the autopilot configuration",
+        &[],
+        operator::settings,
+    ),
+    command(
+        "operator autopilot set-config",
+        "",
+        "Changes the autopilot configuration",
+        &[
+            Flag("cleanup-dead-servers", Text(""), "Removes dead servers: true or false"),
+            Flag(
+                "last-contact-threshold",
+                Text(""),
+                "Time without contact after which a server is unhealthy",
+            ),
+            Flag("max-trailing-logs", Text(""), "Entries that a healthy server may be behind"),
+            Flag("min-quorum", Text(""), "The minimum number of voters to keep"),
+            Flag(
+                "server-stabilization-time",
+                Text(""),
+                "How long a new server must be healthy before it votes",
+            ),
+        ],
+        operator::set,
+    ),
+    local(command(
+        "operator raft inspect",
+        "DATA_DIR...",
+        "Shows which data directory has the newest Raft log, to recover from a lost quorum",
+        &[],
+        operator::inspect,
+    )),
+    command("operator raft list-peers", "", "Lists the Raft peers", &[], operator::peers),
+    command(
+        "operator raft remove-peer",
+        "",
+        "Removes a server from the Raft configuration",
+        &[
+            Flag("address", Text(""), "The server's address, ip:port"),
+            Flag("id", Text(""), "The server's ID"),
+        ],
+        operator::remove,
+    ),
+    command(
+        "operator raft transfer-leader",
+        "",
+        "Transfers Raft leadership to another server",
+        &[Flag("id", Text(""), "The new leader's id; by default the most up-to-date voter")],
+        operator::transfer,
+    ),
+    local(command(
+        "snapshot inspect",
+        "FILE",
+        "Verifies a snapshot file and shows its metadata",
+        &[],
+        snapshot::inspect,
+    )),
+    command(
+        "snapshot restore",
+        "FILE",
+        "Restores the cluster's state from a snapshot file of Uwasa or of Consul",
+        &[],
+        snapshot::restore,
+    ),
+    command(
+        "snapshot save",
+        "FILE",
+        "Saves a snapshot of the cluster's state and verifies it",
+        &[
+            Flag(
+                "format",
+                Text("uwasa"),
+                "uwasa, or consul for a file that HashiCorp's Consul restores",
+            ),
+            Flag(
+                "append-filename",
+                Text(""),
+                "Adds these to the name, separated by commas: version, dc, node, status",
+            ),
+        ],
+        snapshot::save,
+    ),
+];

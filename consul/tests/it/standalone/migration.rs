@@ -1,0 +1,226 @@
+//! A backup and a data directory that Consul 1.8.7 has written.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
+
+use super::{command, put, server};
+use crate::support::agent::{Agent, copy_fixture, wait_for};
+
+const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/from-consul/shop.snap");
+/// The management token of the backup and of the data directory.
+const ROOT: &str = "00000000-0000-4000-8000-000000000001";
+
+/// Further fields do not matter, nor how an empty one is spelled.
+fn fits(want: &Value, got: &Value) -> bool {
+    let is_empty = |value: &Value| {
+        [json!(null), json!([]), json!({}), json!(""), json!(false)].contains(value)
+    };
+    match (want, got) {
+        (Value::Object(fields), _) => {
+            fields.iter().all(|(name, want)| name == "Hash" || fits(want, &got[name]))
+        }
+        (Value::Array(want), Value::Array(got)) => {
+            want.len() == got.len() && want.iter().zip(got).all(|(a, b)| fits(a, b))
+        }
+        (Value::Number(want), Value::Number(got)) if want.is_f64() || got.is_f64() => {
+            want.as_f64() == got.as_f64()
+        }
+        _ => want == got || is_empty(want) && is_empty(got),
+    }
+}
+
+fn with_acls() -> Agent {
+    let acl = json!({"enabled": true, "default_policy": "deny", "enable_token_persistence": true, "tokens": {"master": ROOT}});
+    let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1, "acl": acl}), false);
+    agent.token = ROOT;
+    agent
+}
+
+fn assert_answers_as_consul(agent: &Agent) {
+    let expected: Value =
+        serde_json::from_str(include_str!("../../data/from-consul/expected.json")).unwrap();
+    let mut answers = expected["answers"].as_object().unwrap().clone();
+    for (kinds, kind, id) in
+        [("tokens", "token", "AccessorID"), ("policies", "policy", "ID"), ("roles", "role", "ID")]
+    {
+        let all = expected["acl"][kinds].as_array().unwrap();
+        answers.extend(
+            all.iter().map(|it| (format!("acl/{kind}/{}", it[id].as_str().unwrap()), it.clone())),
+        );
+    }
+    for (path, want) in answers {
+        let got = agent.get(&format!("/v1/{path}"));
+        assert!(fits(&want, &got), "{path}: {got}\nwant {want}");
+    }
+}
+
+#[test]
+fn a_backup_of_consul_is_restored_and_saved_again_in_its_format() {
+    let (mut agent, mut other) = (with_acls(), with_acls());
+    let restored = command(agent.start().ready(), &["snapshot", "restore", BACKUP]);
+    assert_eq!(restored, (Some(0), "Restored snapshot\nLeft out: config entries (1)\n".to_owned()));
+    agent.stop(Signal::SIGKILL);
+    assert_answers_as_consul(agent.start().ready());
+    let as_app = |target| {
+        agent.send_as("00000000-0000-4000-8000-000000000002", "GET", target, &Value::Null).status
+    };
+    assert_eq!(
+        [
+            as_app("/v1/kv/shop/bytes"),
+            as_app("/v1/kv/count"),
+            agent.put("/v1/acl/bootstrap", &Value::Null).status
+        ],
+        [200, 403, 403]
+    );
+    assert_eq!(
+        command(
+            &agent,
+            &["snapshot", "save", "-format=consul", "-append-filename=dc,status", "b.snap"]
+        )
+        .0,
+        Some(0)
+    );
+    let saved = agent.dir.path().join("b-dc1-leader.snap").display().to_string();
+    assert!(command(&agent, &["snapshot", "inspect", &saved]).1.contains("Restorable: keys (5)"));
+    assert_eq!(command(other.start().ready(), &["snapshot", "restore", &saved]).0, Some(0));
+    assert_answers_as_consul(&other);
+}
+
+#[test]
+fn a_backup_of_consul_that_is_cut_off_changes_nothing() {
+    let (agent, backup) = (server(), fs::read(BACKUP).unwrap());
+    put(&agent, "/v1/kv/own", &json!(1));
+    for end in [100, backup.len() / 2, backup.len() - 1] {
+        fs::write(agent.dir.path().join("cut"), &backup[..end]).unwrap();
+        assert_eq!(command(&agent, &["snapshot", "restore", "cut"]).0, Some(1), "{end}");
+    }
+    assert_eq!(agent.get("/v1/kv/?keys"), json!(["own"]));
+}
+
+fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths
+        .flat_map(|path| {
+            if path.is_dir() {
+                files(&path)
+            } else {
+                [(path.clone(), fs::read(path).unwrap())].into()
+            }
+        })
+        .collect()
+}
+
+/// A server that is about to start on Consul's data directory, and the files there.
+fn on_consuls_directory() -> (Agent, BTreeMap<PathBuf, Vec<u8>>) {
+    let mut agent = with_acls();
+    let data = agent.dir.path().join("data");
+    copy_fixture("from-consul/data", &data);
+    agent.config["node_id"] = Value::Null;
+    (agent, files(&data))
+}
+
+#[test]
+fn a_data_directory_of_consul_is_taken_over_once_and_never_changed() {
+    let (mut agent, before) = on_consuls_directory();
+    agent.start().ready();
+    let own = agent.get("/v1/agent/self");
+    assert_eq!(
+        own["Config"]["NodeID"],
+        fs::read_to_string(agent.dir.path().join("data/node-id")).unwrap()
+    );
+    assert_eq!(own["Stats"]["serf_lan"]["encrypted"], "true");
+    assert_eq!(
+        agent.send_as("", "GET", "/v1/acl/tokens", &Value::Null).status,
+        200,
+        "the saved default token"
+    );
+    let (services, checks) = (agent.get("/v1/agent/services"), agent.get("/v1/agent/checks"));
+    assert_eq!(services.as_object().unwrap().keys().collect::<Vec<_>>(), ["idle", "web"]);
+    assert!(fits(
+        &json!({"Port": 80, "Tags": ["a"], "Meta": {"k": "v"}, "Weights": {"Passing": 3}}),
+        &services["web"]
+    ));
+    let wanted = json!({
+        "beat": {"Type": "ttl", "Status": "warning", "Output": "slow", "ServiceID": "web"},
+        "page": {"Type": "http", "Interval": "1h0m0s"},
+        "rpc": {"Type": "grpc"},
+        "docker": {"Type": "ttl", "Status": "critical"},
+        "_service_maintenance:idle": {"Type": "maintenance", "Notes": "why"},
+    });
+    assert!(fits(&wanted, &checks), "{checks}");
+    assert!(
+        agent.log().contains("\"web-sidecar-proxy\" is left out")
+            && agent.log().contains("\"docker\" is of a kind")
+    );
+    agent.write("/v1/agent/service/deregister/idle", "");
+    put(&agent, "/v1/agent/token/agent", &json!({"Token": ROOT}));
+    assert_eq!(
+        agent
+            .send("POST", "/v1/operator/keyring", &json!({"Key": "AQEBAQEBAQEBAQEBAQEBAQ=="}))
+            .status,
+        200
+    );
+    agent.stop(Signal::SIGTERM);
+    assert!(agent.start().ready().get("/v1/agent/services")["idle"].is_null());
+    assert!(agent.get("/v1/operator/keyring").to_string().contains("AQEBAQEB"));
+    before.iter().for_each(|(path, bytes)| assert!(fs::read(path).unwrap() == *bytes, "{path:?}"));
+}
+
+#[test]
+fn a_server_beside_raft_db_serves_no_empty_store_until_a_restore() {
+    let (mut agent, _) = on_consuls_directory();
+    agent.start().ready();
+    wait_for("the log names the file", || agent.log().contains("raft/raft.db").then_some(()));
+    for (method, target) in
+        [("GET", "/v1/kv/count"), ("PUT", "/v1/kv/a"), ("PUT", "/v1/session/create")]
+    {
+        let answer = agent.send(method, target, &Value::Null);
+        assert!(
+            answer.status == 500 && answer.text().contains("consul snapshot restore"),
+            "{target}: {}",
+            answer.text()
+        );
+    }
+    assert_eq!(command(&agent, &["snapshot", "restore", BACKUP]).0, Some(0));
+    assert_eq!(agent.get("/v1/kv/count?raw"), 2);
+}
+
+#[test]
+fn migrate_check_sorts_its_findings_and_changes_nothing() {
+    let (mut agent, before) = on_consuls_directory();
+    agent.config["connect"] = json!({"enabled": true});
+    agent.config["retry_join"] = json!(["provider=aws secret_access_key=hush"]);
+    agent.save();
+    let (code, text) = command(&agent, &["migrate", "check", "agent.json"]);
+    let (works, rest) = text.split_once("Has no effect:").unwrap();
+    let (no_effect, blocks) = rest.split_once("Blocks the move:").unwrap();
+    assert!(
+        works.contains("services (2)")
+            && no_effect.contains("connect.enabled")
+            && no_effect.contains("raft.db"),
+        "{text}"
+    );
+    assert!(
+        ["only cloud auto-join", "\"docker\"", "web-sidecar-proxy"]
+            .iter()
+            .all(|it| blocks.contains(it)),
+        "{text}"
+    );
+    assert!(
+        code == Some(1)
+            && !text.contains("hush")
+            && files(&agent.dir.path().join("data")) == before
+    );
+    let running = server();
+    let (code, text) = command(&running, &["migrate", "check", "agent.json"]);
+    assert!(
+        code == Some(0)
+            && text.contains("Uwasa already")
+            && text.ends_with("Blocks the move: nothing\n"),
+        "{text}"
+    );
+}
