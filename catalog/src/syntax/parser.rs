@@ -90,10 +90,10 @@ impl<'a> Parser<'a> {
         line
     }
 
-    /// Skips blanks, line ends, commas and comments.
+    /// Skips blanks, line ends, commas and comments. Text that was copied from a web page has no-break spaces.
     fn space(&mut self) -> Result<(), SyntaxError> {
         loop {
-            self.take_until(|c| !matches!(c, ' ' | '\t' | '\r' | '\n' | ','));
+            self.take_until(|c| !matches!(c, ' ' | '\u{a0}' | '\t' | '\r' | '\n' | ','));
             let rest = self.rest();
             if rest.starts_with('#') || rest.starts_with("//") {
                 self.line();
@@ -248,7 +248,7 @@ impl<'a> Parser<'a> {
     /// A number, `true`, `false` or `null`.
     fn word(&mut self) -> Result<Value, SyntaxError> {
         let at = self.at;
-        let word = self.take_until(|c| c.is_ascii_whitespace() || ",]}#/".contains(c));
+        let word = self.take_until(|c| c.is_ascii_whitespace() || ",]}#/\u{a0}".contains(c));
         serde_json::from_str(word).ok().or_else(|| literal::number(word)).ok_or_else(|| {
             let cause = match uwasa_core::text::start(word, QUOTED_MAX) {
                 "" => Cause::NoValue,

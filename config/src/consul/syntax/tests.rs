@@ -117,3 +117,9 @@ fn a_list_of_one_object_is_the_object_but_a_service_has_a_list_of_ports() {
     });
     assert_eq!(joined(json(text)), Ok(value));
 }
+
+#[test]
+fn no_break_spaces_separate_words_and_stay_in_strings() {
+    let text = "a\u{a0}{\u{a0}b\u{a0}=\u{a0}1\u{a0}c = \"\u{a0}\" }";
+    assert_eq!(joined(hcl(text)), Ok(json!({"a": {"b": 1, "c": "\u{a0}"}})));
+}
