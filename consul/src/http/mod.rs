@@ -237,14 +237,8 @@ async fn respond(
             holds.delay_exit(&agent.exit);
             is_last = true;
         }
-        dispatch::answer(
-            agent,
-            parsed,
-            (&raw, &context),
-            token,
-            text("cache-control").unwrap_or_default(),
-        )
-        .await
+        let cache_control = text("cache-control").unwrap_or_default();
+        dispatch::answer(agent, parsed, (&raw, &context), token, cache_control).await
     };
     presented.explain(agent, &mut reply);
     let mut answer = finish(reply, compress);

@@ -70,7 +70,7 @@ fn errors_name_cause_line_and_column() {
         ("\r\na {\r\nb = 1", "the file ends before this block is closed (line 2, column 3)"),
         ("a = [1", "the file ends before this list is closed (line 1, column 5)"),
         ("a = <<E\nb", "the file ends before this heredoc is closed (line 1, column 5)"),
-        ("\u{a0}a = 1", "expected a key, found '\\u{a0}' (line 1, column 1)"),
+        ("\u{200b}a = 1", "expected a key, found '\\u{200b}' (line 1, column 1)"),
         ("a = \"x\nb = \"y\"", "this string is not closed on its line (line 1, column 5)"),
         ("a = \"C:\\data\"", "invalid escape in this string (line 1, column 5)"),
         (
