@@ -77,7 +77,7 @@ fn every_key_of_consul_changes_the_run_or_is_listed() {
             path.rsplit('.').fold(value, |inner, name| json!({ name.replace(',', "."): inner }));
         let set = check_key(CLUSTER, key, &written);
         let mut raw = file::parse(&written.to_string(), false).expect("a valid file").raw;
-        raw.retain(|key| !key.starts_with("gossip_wan"));
+        raw.retain(|key| !key.starts_with("gossip_wan") && !key.starts_with("encrypt_verify"));
         let real = Options { snapshot: true, ..GossipConfig::read(&raw).lan_options() };
         assert_eq!(comparable(&set.scenario.config), real, "{key}");
     }
