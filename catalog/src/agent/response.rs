@@ -204,10 +204,7 @@ impl Reading {
 /// The request has failed, here or on another server.
 pub fn outcome(result: Result<Response, super::ClusterError>) -> Result<(), super::ClusterError> {
     match result?.render() {
-        RpcResponse::Done(Ok(())) | RpcResponse::Api(api::Reply { result: Ok(_), .. }) => Ok(()),
-        RpcResponse::Api(api::Reply { result: Err(error), .. }) => {
-            Err(super::ClusterError::from_wire(error.to_string()))
-        }
+        RpcResponse::Done(Ok(())) => Ok(()),
         response => Err(super::ClusterError::of_response(response)),
     }
 }

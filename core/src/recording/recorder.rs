@@ -287,17 +287,10 @@ impl Recorder {
 
     /// Returns the length of the frame.
     fn write(&mut self, is_checkpoint: bool, body: &[u8]) -> usize {
-        match self.ring.frame(is_checkpoint, body) {
-            Ok(write) => {
-                let len = write.bytes.len();
-                self.writes.push(write);
-                len
-            }
-            Err(bytes) => {
-                self.failure = Some(TooLarge { bytes });
-                0
-            }
-        }
+        self.ring.frame(is_checkpoint, body, &mut self.writes).unwrap_or_else(|bytes| {
+            self.failure = Some(TooLarge { bytes });
+            0
+        })
     }
 }
 

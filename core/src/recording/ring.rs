@@ -5,9 +5,10 @@
 //! frame   FRAME_MAGIC | u32 CRC-32 of id and the rest | u64 sequence number | u8 flags | u32 length | body
 //! ```
 //!
-//! Frames follow each other after the header. One that does not fit before the end of the ring starts over behind the header.
-//! A reader scans for frames with a valid checksum and sorts them, so a torn write costs only the frames that it touches. A
-//! body is a checkpoint or a series of entries in MessagePack, compressed as an LZ4 block if it is large.
+//! Frames follow each other after the header. One that does not fit before the end of the ring starts over behind the header,
+//! and the unused end is zeroed. A reader scans for frames with a valid checksum and sorts them, so a torn write costs only the
+//! frames that it touches. A body is a checkpoint or a series of entries in MessagePack, compressed as an LZ4 block if it is
+//! large.
 
 use lz4_flex::block::uncompressed_size;
 use thiserror::Error;
@@ -94,6 +95,8 @@ pub(super) struct Ring {
     id: u64,
     pub(super) bytes: usize,
     offset: usize,
+    /// Where the previous lap ended.
+    lap_end: usize,
     sequence: u64,
 }
 
@@ -108,16 +111,21 @@ impl Ring {
         head.resize(HEADER_BYTES, 0);
         let bytes = bytes.clamp(RING_BYTES_MIN, RING_BYTES_MAX);
         (
-            Self { id: header.id, bytes, offset: HEADER_BYTES, sequence: 0 },
+            Self { id: header.id, bytes, offset: HEADER_BYTES, lap_end: 0, sequence: 0 },
             Write { offset: 0, bytes: head },
         )
     }
 
-    /// The next frame.
+    /// Adds the next frame to `writes`, and returns its size.
     ///
     /// # Errors
     /// Its size, if it would take more than a quarter of the ring: it could overwrite the last checkpoint.
-    pub(super) fn frame(&mut self, is_checkpoint: bool, body: &[u8]) -> Result<Write, usize> {
+    pub(super) fn frame(
+        &mut self,
+        is_checkpoint: bool,
+        body: &[u8],
+        writes: &mut Vec<Write>,
+    ) -> Result<usize, usize> {
         let is_compressed = body.len() >= COMPRESS_BYTES_MIN;
         let mut bytes = vec![0; FRAME_HEADER_BYTES];
         if is_compressed {
@@ -134,11 +142,17 @@ impl Ring {
         let checksum = checksum(self.id, &bytes[8..]);
         bytes[4..8].copy_from_slice(&checksum);
         if self.offset + bytes.len() > self.bytes {
-            self.offset = HEADER_BYTES;
+            // Frames that this lap did not reach would outlive their successors, and read as a gap.
+            if self.lap_end > self.offset {
+                let bytes = vec![0; self.lap_end - self.offset];
+                writes.push(Write { offset: self.offset as u64, bytes });
+            }
+            (self.lap_end, self.offset) = (self.offset, HEADER_BYTES);
         }
-        let offset = self.offset as u64;
-        (self.offset, self.sequence) = (self.offset + bytes.len(), self.sequence + 1);
-        Ok(Write { offset, bytes })
+        let (offset, size) = (self.offset as u64, bytes.len());
+        (self.offset, self.sequence) = (self.offset + size, self.sequence + 1);
+        writes.push(Write { offset, bytes });
+        Ok(size)
     }
 }
 
@@ -209,7 +223,8 @@ pub(super) fn read(file: &[u8]) -> Result<(Header, Vec<Frame<'_>>), RecordingErr
     Ok((header, frames))
 }
 
-/// Whether `file` ends inside a frame. A ring that has wrapped ends with an intact frame, or with the tail of an overwritten one.
+/// Whether `file` ends inside a frame. A ring that has wrapped ends with an intact frame, with the tail of an overwritten one, or with
+/// zeros.
 pub(super) fn is_truncated(file: &[u8], id: u64) -> bool {
     let mut rest = file.get(HEADER_BYTES..).unwrap_or_default();
     let mut is_aligned = true;
@@ -227,4 +242,33 @@ pub(super) fn is_truncated(file: &[u8], id: u64) -> bool {
         rest = &rest[frame.map_or(1, |frame| FRAME_HEADER_BYTES + frame.body.len())..];
     }
     false
+}
+
+#[cfg(test)]
+mod tests {
+    use rand_chacha::ChaCha8Rng;
+    use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+
+    use super::*;
+
+    #[test]
+    fn frames_behind_the_end_of_a_shorter_lap_do_not_read_as_a_gap() {
+        let header = Header { id: 7, origin_unix_nanos: 0, has_secrets: false };
+        let (mut ring, head) = Ring::new(header, RING_BYTES_MIN);
+        let (mut file, mut rng) = (head.bytes, ChaCha8Rng::seed_from_u64(1));
+        for sequence in 0..300 {
+            let limit = if rng.next_u32() % 4 == 0 { 15_000 } else { 500 };
+            let mut writes = Vec::new();
+            ring.frame(false, &vec![1; (rng.next_u32() % limit) as usize], &mut writes)
+                .expect("fits");
+            for Write { offset, bytes } in writes {
+                let start = usize::try_from(offset).expect("small");
+                file.resize(file.len().max(start + bytes.len()), 0);
+                file[start..start + bytes.len()].copy_from_slice(&bytes);
+            }
+            let (_, frames) = read(&file).expect("a recording");
+            assert_eq!(frames[0].sequence + frames.len() as u64, sequence + 1);
+            assert!(!is_truncated(&file, header.id));
+        }
+    }
 }
