@@ -204,8 +204,9 @@ impl World {
 
     /// Writes a file of this world and tells where it is.
     pub(crate) fn write(&self, file: &str, text: &str) -> PathBuf {
-        let path = self.path(file);
-        std::fs::write(&path, text).expect("a file");
+        // Running agents may be reading the file, such as the handler that they share.
+        let (path, new) = (self.path(file), self.path(&format!("{file}.new")));
+        std::fs::write(&new, text).and_then(|()| std::fs::rename(&new, &path)).expect("a file");
         path
     }
 
