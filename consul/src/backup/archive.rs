@@ -20,6 +20,7 @@ const SMALL_MAX: u64 = 1 << 20;
 const FILES_MAX: usize = 32;
 /// Tar pads its files to this size.
 const BLOCK: u64 = 512;
+const GZIP_HEADER_BYTES: u64 = 10;
 const BUFFER_BYTES: usize = 256 << 10;
 
 /// Why an archive is refused.
@@ -27,6 +28,10 @@ const BUFFER_BYTES: usize = 256 << 10;
 pub(crate) enum ArchiveError {
     #[error("failed to decompress snapshot: {}", cause(.0))]
     Unpack(#[from] io::Error),
+    #[error(
+        "failed to decompress snapshot: unexpected EOF after {0} bytes: the file is cut short, so copy or save it again"
+    )]
+    Truncated(u64),
     #[error("the snapshot lacks {0}")]
     Missing(&'static str),
     #[error("the snapshot is damaged: the checksum of {0} is another one")]
@@ -172,6 +177,23 @@ fn pack(
 /// [`ArchiveError`]. Checksums come last, so chunks may have been given by then.
 pub(crate) fn read(
     input: impl Read,
+    sink: impl FnMut(u64, Snapshot) -> bool,
+) -> Result<Contents, ArchiveError> {
+    let mut input = Tally { hash: None, ..Tally::new(input) };
+    match unpack(&mut input, sink) {
+        // Shorter input is no archive at all, and gets Consul's message.
+        Err(ArchiveError::Unpack(error))
+            if error.kind() == io::ErrorKind::UnexpectedEof && input.bytes >= GZIP_HEADER_BYTES =>
+        {
+            Err(ArchiveError::Truncated(input.bytes))
+        }
+        // The tally passes on only the kind of an error.
+        result => input.error.map_or(result, |error| Err(error.into())),
+    }
+}
+
+fn unpack(
+    input: impl Read,
     mut sink: impl FnMut(u64, Snapshot) -> bool,
 ) -> Result<Contents, ArchiveError> {
     let mut tar = tar::Archive::new(flate2::read::GzDecoder::new(input));
@@ -270,7 +292,8 @@ mod tests {
         write(&Store::default(), &mut archive).unwrap();
         assert_eq!(read(&archive[..], |_, _| true).unwrap().meta["Version"], 1);
         for end in 0..archive.len() {
-            assert!(read(&archive[..end], |_, _| true).is_err(), "{end}");
+            let error = read(&archive[..end], |_, _| true).unwrap_err().to_string();
+            assert_eq!(error.contains("copy or save it again"), end >= 10, "{end}: {error}");
         }
     }
 }
