@@ -340,6 +340,12 @@ impl Fields {
         read
     }
 
+    /// Takes the remaining fields of this object, so that they are no errors. Returns their paths.
+    pub fn take_rest(&mut self) -> Vec<String> {
+        let rest = std::mem::take(&mut self.rest);
+        rest.iter().take(PROBLEMS_MAX).map(|(key, _)| self.at(&brief(key))).collect()
+    }
+
     /// The fields not taken, here and in nested objects.
     fn unknown_fields(&self) -> impl Iterator<Item = FieldError> {
         let own = self.rest.iter().map(|(key, _)| FieldError::new(self.at(&brief(key)), None));

@@ -13,6 +13,10 @@ use super::keys::KEYS;
 const SECOND: i64 = 1_000_000_000;
 /// The one key with a dot in its own name.
 const DOTTED: &str = "disable_compat_1.9";
+/// Earlier releases took any content in these blocks, so an unknown key in them gets only a warning.
+const LENIENT: [&str; 2] = ["autopilot.", "connect."];
+/// The name of the list of those keys.
+const UNKNOWN: &str = "unknown keys";
 
 /// The top-level keys that hold definitions, and so are not in `KEYS`.
 pub const DEFINITION_KEYS: [&str; 5] = ["service", "services", "check", "checks", "watches"];
@@ -55,6 +59,19 @@ fn block(fields: &mut Fields, prefix: &str, raw: &mut RawConfig) {
     }
     for name in inner {
         fields.inner(name, |fields| block(fields, &format!("{prefix}{name}."), raw));
+    }
+    if LENIENT.contains(&prefix) {
+        fields
+            .take_rest()
+            .into_iter()
+            .for_each(|key| raw.lists.entry(UNKNOWN).or_default().push(key));
+    }
+}
+
+impl RawConfig {
+    /// The unknown keys that were skipped.
+    pub fn unknown_keys(&self) -> &[String] {
+        self.list(UNKNOWN)
     }
 }
 

@@ -57,6 +57,7 @@ impl Report {
                 warning,
                 Warning::Ignored { .. }
                     | Warning::IgnoredInService { .. }
+                    | Warning::UnknownKey(_)
                     | Warning::SkippedFile(_)
             ) {
                 self.no_effect.push(warning.to_string());

@@ -18,6 +18,7 @@ pub(super) fn notes(config: &Config) -> Vec<Warning> {
     ignored.extend(situational(config));
     let mut notes: Vec<_> =
         ignored.into_iter().map(|(setting, reason)| Warning::Ignored { setting, reason }).collect();
+    notes.extend(raw.unknown_keys().iter().cloned().map(Warning::UnknownKey));
     notes.extend(of_services(raw));
     notes.extend(of_acls(config));
     let lenient = [key!("encrypt_verify_incoming"), key!("encrypt_verify_outgoing")];

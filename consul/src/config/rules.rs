@@ -214,16 +214,8 @@ fn strings(raw: &RawConfig, warnings: &mut Vec<Warning>) -> Result<(), ValueErro
     if let Some(meta) = raw.maps.get(key!("node_meta")) {
         check_meta(meta).map_err(|reason| ValueError::NodeMeta { reason })?;
     }
-    for name in [
-        key!("advertise_addr"),
-        key!("advertise_addr_wan"),
-        key!("advertise_addr_ipv4"),
-        key!("advertise_addr_ipv6"),
-        key!("advertise_addr_wan_ipv4"),
-        key!("advertise_addr_wan_ipv6"),
-        key!("serf_lan"),
-        key!("serf_wan"),
-    ] {
+    // `bind_addr` has its own rule and message.
+    for name in template::SINGLE.into_iter().filter(|name| *name != key!("bind_addr")) {
         let text = raw.text(name);
         if !text.is_empty() && text.parse::<IpAddr>().is_err() {
             return Err(ValueError::Address { key: name, value: text.to_owned() });

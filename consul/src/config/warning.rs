@@ -45,6 +45,8 @@ pub(crate) enum Warning {
     PlainGossip { key: &'static str },
     #[error("{setting} has no effect: {reason}")]
     Ignored { setting: &'static str, reason: &'static str },
+    #[error("{0:?} has no effect: the key is unknown; correct or remove it")]
+    UnknownKey(String),
     #[error("{key} in a service definition has no effect: {reason}")]
     IgnoredInService { key: &'static str, reason: &'static str },
     #[error("{key} has changed, but takes effect only after a restart")]

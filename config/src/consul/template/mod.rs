@@ -15,8 +15,8 @@ use super::declare::key;
 /// Longest value with templates.
 const BYTES_MAX: usize = 4_096;
 
-/// Keys that take one address, several with blanks between them, and lists of them.
-const SINGLE: [&str; 9] = [
+/// The keys that take one address.
+pub const SINGLE: [&str; 9] = [
     key!("bind_addr"),
     key!("advertise_addr"),
     key!("advertise_addr_wan"),
@@ -27,6 +27,7 @@ const SINGLE: [&str; 9] = [
     key!("serf_lan"),
     key!("serf_wan"),
 ];
+/// Those that take several with blanks between them, and lists of them.
 const SEVERAL: [&str; 4] =
     [key!("client_addr"), key!("addresses.dns"), key!("addresses.http"), key!("addresses.https")];
 const LISTS: [&str; 5] = [

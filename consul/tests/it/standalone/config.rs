@@ -19,6 +19,14 @@ fn validate(name: &str, content: &str) -> (bool, String) {
 }
 
 #[test]
+fn an_unknown_key_in_a_block_that_earlier_releases_skipped_gets_a_warning() {
+    for block in ["autopilot", "connect"] {
+        let (is_valid, said) = validate("a.hcl", &format!("{block} {{ odd = 1 }}"));
+        assert!(is_valid && said.contains(&format!("\"{block}.odd\" has no effect")), "{said}");
+    }
+}
+
+#[test]
 fn a_protection_that_is_not_enforced_is_refused_by_name() {
     for (hcl, message) in [
         (r#"acl { default_policy = "deny" }"#, "acl.default_policy = \"deny\" cannot"),
