@@ -15,7 +15,6 @@ use super::task::Purpose;
 use super::timers::Timer;
 use super::{Agent, ClusterError, Response};
 use crate::acl::Denied;
-use crate::api;
 use crate::entry::{Change, Deregistration, Registration};
 use crate::http::TokenKind;
 use crate::local::{Item, Source, item_of};
@@ -120,6 +119,7 @@ impl Agent {
         let is_full = self.now >= state.next_full;
         if is_full {
             state.next_full = self.now.plus_nanos(FULL_SYNC_INTERVAL);
+            self.local.omits_timings = false;
         }
         (state.round, state.is_requested) = (Some(Round { is_full, ..Round::default() }), false);
         if self.is_server() && !self.lags() {
@@ -207,20 +207,11 @@ impl Agent {
             Some((_, Source::File)) => self.credential(TokenKind::Registration),
             _ => self.credential(TokenKind::Default),
         };
-        self.submit_as(Purpose::Sync(at, is_repeated), self.request_for(change), credential);
-    }
-
-    /// A bare change has no room for the listeners of a service.
-    fn request_for(&self, change: Change) -> RpcRequest {
-        let Change::Register(registration) = change else { return RpcRequest::Apply(change) };
-        let options =
-            registration.service.as_ref().and_then(|it| self.local.service_options(&it.id));
-        let Some(options) = options.filter(|it| !it.listeners.is_empty()) else {
-            return RpcRequest::Apply(Change::Register(registration));
+        let request = match self.local.details_of(&change) {
+            Some(details) => RpcRequest::Sync(change, Box::new(details)),
+            None => RpcRequest::Apply(change),
         };
-        let mutation =
-            api::Mutation::register(registration, BTreeMap::new(), options.listeners.clone());
-        RpcRequest::Api(api::Request::new(api::Operation::Write(api::Write(Box::new(mutation)))))
+        self.submit_as(Purpose::Sync(at, is_repeated), request, credential);
     }
 
     /// Notes whether ACLs refuse an item, and logs a new refusal.
@@ -258,6 +249,10 @@ impl Agent {
             None
         };
         if denied.is_some() && is_removal && !is_repeated {
+            return self.send_change(at, true);
+        }
+        if result.as_ref().is_err_and(ClusterError::is_outdated) && !is_repeated {
+            self.local.omits_timings = true;
             return self.send_change(at, true);
         }
         if result.is_ok() || denied.is_some() {

@@ -48,9 +48,12 @@ impl Agent {
         let Some((task, caller)) = self.admit(task) else { return };
         match &*request {
             RpcRequest::Api(request) => self.execute_api(task, request, &caller),
-            RpcRequest::Apply(change) => {
-                let details =
-                    Details { guard: self.guard(&caller, Some(change)), ..Details::default() };
+            RpcRequest::Apply(change) | RpcRequest::Sync(change, _) => {
+                let mut details = match &*request {
+                    RpcRequest::Sync(_, local) => local.of(change),
+                    _ => Details::default(),
+                };
+                details.guard = self.guard(&caller, Some(change));
                 self.ask(task, Request::Propose(change.clone(), details), Wait::Proposal(None));
             }
             RpcRequest::Acl(command) => {
@@ -170,7 +173,7 @@ impl Agent {
                 Err(refusal.denied().map_or(refusal.into(), Into::into))
             }
             (request, ..) => {
-                if let RpcRequest::Apply(Change::Register(registration)) = request {
+                if let Some(Change::Register(registration)) = request.change() {
                     self.after_registration(&registration.node.name);
                 }
                 if let RpcRequest::Backup(BackupCall::Restore(Step::Commit(..), bytes)) = request {

@@ -180,7 +180,7 @@ impl Agent {
             RpcRequest::Http(raw) if raw.body.len() > limit => {
                 Some(http::Response::from(too_large()).into())
             }
-            RpcRequest::Apply(change) if !is_of_agents(change) => {
+            RpcRequest::Apply(change) | RpcRequest::Sync(change, _) if !is_of_agents(change) => {
                 refuse("agents make no such change: use the HTTP API")
             }
             RpcRequest::Acl(_) => refuse("agents make no such change: use the HTTP API"),
@@ -252,15 +252,18 @@ impl Agent {
             {
                 RpcResponse::Done(Err(error.to_string()))
             }
-            RpcRequest::Apply(_) if task.is_pinned && error.is_unavailable() => {
+            RpcRequest::Apply(_) | RpcRequest::Sync(..)
+                if task.is_pinned && error.is_unavailable() =>
+            {
                 RpcResponse::NotLeader
             }
             RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) if error.is_unavailable() => {
                 RpcResponse::NotLeader
             }
-            RpcRequest::Apply(_) | RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) => {
-                RpcResponse::Done(Err(error.to_string()))
-            }
+            RpcRequest::Apply(_)
+            | RpcRequest::Sync(..)
+            | RpcRequest::Backup(_)
+            | RpcRequest::RemoteBackup(..) => RpcResponse::Done(Err(error.to_string())),
             _ => RpcResponse::NotLeader,
         }
     }

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use serde::{Serialize, Serializer};
 
 use crate::entry::{
-    Address, Check, CheckDefinition, Coordinate, Listeners, NamedPort, Node, Service, Weights,
+    Address, Check, CheckDefinition, Coordinate, Listeners, NamedPort, Node, Service, Timing,
+    Weights,
 };
 use crate::store::{CheckRow, NodeRow, ServiceRow, SessionRow, Store};
 
@@ -342,6 +343,7 @@ impl<'a> CheckShape<'a> {
             store.services().get(&row.node, &row.check.service_id).map(|row| &row.service);
         Self::new(node, &row.check, service, (row.create_index, row.modify_index))
             .defined(store.checks().definition(&row.node, &row.check.id))
+            .timed(store.checks().timing(row))
     }
 
     /// The same with a definition.
@@ -350,8 +352,9 @@ impl<'a> CheckShape<'a> {
         Self { definition, interval: interval.into(), timeout: timeout.into(), ..self }
     }
 
-    /// The same with the interval and timeout, in nanoseconds, by which this agent runs it.
-    pub(crate) fn timed(self, interval: i64, timeout: i64) -> Self {
+    /// The same with the timing by which an agent runs it, if one does.
+    pub(crate) fn timed(self, timing: Option<Timing>) -> Self {
+        let Some(Timing { interval, timeout }) = timing else { return self };
         let text =
             |nanos| if nanos > 0 { uwasa_core::duration::format(nanos).into() } else { "".into() };
         Self { interval: text(interval), timeout: text(timeout), ..self }

@@ -4,7 +4,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AutopilotConfig, Change, CheckDefinition, Entry, Guard, Listeners, QueryOptions};
+use super::{
+    AutopilotConfig, Change, CheckDefinition, Entry, Guard, Listeners, QueryOptions, Registration,
+    folded,
+};
 
 /// Further fields of the rows that a change writes.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -23,6 +26,41 @@ pub struct Details {
     /// Set only when every server is at protocol level 5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) extensions: Option<Box<Extensions>>,
+    /// The timings of a registration's checks, by check id. They change no index, so older servers may skip them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) timings: Vec<(String, Timing)>,
+}
+
+/// How an agent runs a check, in nanoseconds. Zero: not set.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+pub(crate) struct Timing {
+    pub(crate) interval: i64,
+    pub(crate) timeout: i64,
+}
+
+/// What an agent registers beside a [`Registration`].
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LocalDetails {
+    /// Those of its service.
+    #[serde(skip_serializing_if = "Listeners::is_empty")]
+    pub(crate) listeners: Listeners,
+    /// By check id.
+    pub(crate) timings: Vec<(String, Timing)>,
+}
+
+impl LocalDetails {
+    /// The details of the log entry for `change`.
+    pub(crate) fn of(&self, change: &Change) -> Details {
+        let mut extensions = Extensions::default();
+        if let Change::Register(Registration { node, service: Some(service), .. }) = change
+            && !self.listeners.is_empty()
+        {
+            let row = (folded(&node.name), service.id.clone(), self.listeners.clone());
+            extensions.listeners.push(row);
+        }
+        Details { timings: self.timings.clone(), ..Details::default() }.extended(extensions)
+    }
 }
 
 /// The details of protocol level 5.

@@ -30,6 +30,8 @@ pub use catalog::{
 };
 pub use check_definition::CheckDefinition;
 pub(crate) use details::Extensions;
+pub use details::LocalDetails;
+pub(crate) use details::Timing;
 pub use details::{Command, Details};
 pub use key::{KeyChange, KeyTest};
 pub(crate) use listeners::{Listeners, NamedPort};

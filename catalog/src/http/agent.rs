@@ -161,10 +161,8 @@ pub(super) fn services(ask: &mut Ask<'_>) -> Outcome {
 }
 
 fn check_shape<'a>(local: &'a Local, check: &'a Check) -> CheckShape<'a> {
-    let (interval, timeout) =
-        local.definition(&check.id).map_or((0, 0), |(it, _)| (it.interval, it.timeout));
     CheckShape::new(local.node(), check, local.service(&check.service_id), (0, 0))
-        .timed(interval, timeout)
+        .timed(local.timing(&check.id))
 }
 
 pub(super) fn checks(ask: &mut Ask<'_>) -> Outcome {

@@ -93,6 +93,8 @@ pub struct Local {
     jobs: u64,
     /// `discard_check_output`.
     discards_output: bool,
+    /// A server is too old for the timings of checks, so they are neither sent nor compared.
+    pub(crate) omits_timings: bool,
     is_staging: bool,
     staged: Option<Edit>,
     /// The caller of the request that is being handled.
@@ -124,6 +126,7 @@ impl Local {
             next_alias_round: Instant::ZERO,
             jobs: 0,
             discards_output: false,
+            omits_timings: false,
             is_staging: false,
             staged: None,
             caller: Caller::default(),

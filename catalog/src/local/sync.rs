@@ -2,7 +2,9 @@
 
 use super::state::LocalCheck;
 use super::{Item, Local, Source};
-use crate::entry::{Change, Check, Deregistration, Node, Registration, Service};
+use crate::entry::{
+    Change, Check, Deregistration, LocalDetails, Node, Registration, Service, Timing,
+};
 use crate::store::Store;
 
 /// The check and the service that the servers register for a node themselves.
@@ -77,7 +79,7 @@ impl Local {
             let row = store.checks().get(&self.node, &id);
             match self.checks.get(&id) {
                 Some(LocalCheck { check, .. })
-                    if row.is_none_or(|row| row.check != *check) && !sent.contains(&id) =>
+                    if !self.is_synced(check, store) && !sent.contains(&id) =>
                 {
                     if check.service_id.is_empty() {
                         let (token, source) = self.token_of(&item);
@@ -101,6 +103,32 @@ impl Local {
             of_node.into_values().flat_map(batches).map(|checks| self.registration(None, checks)),
         );
         changes
+    }
+
+    fn is_synced(&self, check: &Check, store: &Store) -> bool {
+        store.checks().get(&self.node, &check.id).is_some_and(|row| {
+            row.check == *check
+                && (self.omits_timings || store.checks().timing(row) == self.timing(&check.id))
+        })
+    }
+
+    /// The interval and timeout of a check, if it has either.
+    pub(crate) fn timing(&self, id: &str) -> Option<Timing> {
+        let (definition, _) = self.definition(id)?;
+        let timing = Timing { interval: definition.interval, timeout: definition.timeout };
+        (timing != Timing::default()).then_some(timing)
+    }
+
+    /// What a change of [`Local::take_changes`] has no room for.
+    pub(crate) fn details_of(&self, change: &Change) -> Option<LocalDetails> {
+        let Change::Register(Registration { service, checks, .. }) = change else { return None };
+        let options = service.as_ref().and_then(|it| self.service_options(&it.id));
+        let checks = checks.iter().filter(|_| !self.omits_timings);
+        let details = LocalDetails {
+            listeners: options.map(|it| it.listeners.clone()).unwrap_or_default(),
+            timings: checks.filter_map(|it| Some((it.id.clone(), self.timing(&it.id)?))).collect(),
+        };
+        (details != LocalDetails::default()).then_some(details)
     }
 
     /// Schedules the items of a failed change to be synced again.

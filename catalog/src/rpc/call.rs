@@ -11,7 +11,7 @@ use super::{ACL_LEVEL, Credential, ResolveCall};
 use crate::acl::{Identity, Secret};
 use crate::api::{self, Body};
 use crate::dns;
-use crate::entry::{AclCommand, Change};
+use crate::entry::{AclCommand, Change, LocalDetails};
 use crate::http::{self, RequestContext, Response};
 use crate::query::Failover;
 use crate::store::restore::Step;
@@ -27,6 +27,8 @@ pub enum RpcRequest {
     /// A change that originates in an agent, such as an anti-entropy registration.
     #[serde(rename = "Tell")]
     Apply(Change),
+    /// The same for a registration with details. Sent only to servers of protocol level 5.
+    Sync(Change, Box<LocalDetails>),
     /// Fetches the catalog entries of these nodes.
     Nodes(Vec<String>),
     /// A DNS query.
@@ -85,6 +87,7 @@ impl RpcRequest {
             Self::As(_, request) => request.datacenter(),
             Self::Http(_)
             | Self::Apply(_)
+            | Self::Sync(..)
             | Self::Nodes(_)
             | Self::Backup(_)
             | Self::Acl(_)
@@ -110,7 +113,16 @@ impl RpcRequest {
             Self::Api(request) => request.level(),
             Self::RemoteBackup(..) | Self::Gossip(_) | Self::Datacenters => 3,
             Self::Resolve(_) | Self::Acl(_) => ACL_LEVEL,
+            Self::Sync(..) => 5,
             Self::As(_, request) => request.level(),
+        }
+    }
+
+    /// The change that an agent makes with it.
+    pub(crate) const fn change(&self) -> Option<&Change> {
+        match self {
+            Self::Apply(change) | Self::Sync(change, _) => Some(change),
+            _ => None,
         }
     }
 

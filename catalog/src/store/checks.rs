@@ -3,7 +3,7 @@
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use crate::entry::{CRITICAL, Check, CheckDefinition, folded};
+use crate::entry::{CRITICAL, Check, CheckDefinition, Timing, folded};
 
 /// A stored check.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -32,6 +32,8 @@ pub struct Checks {
     pub(super) rows: OrdMap<(String, String), CheckRow>,
     /// The definitions of the checks that have one, keyed like `rows`.
     pub(super) definitions: OrdMap<(String, String), CheckDefinition>,
+    /// The timings of the checks that agents run, keyed like `rows`.
+    pub(super) timings: OrdMap<(String, String), Timing>,
     /// The keys of the rows by service id, which is empty for checks of the node.
     by_service: OrdSet<(String, (String, String))>,
     modify_index: u64,
@@ -78,6 +80,13 @@ impl Checks {
         self.definitions.get(&(folded(node), id.to_owned()))
     }
 
+    pub(crate) fn timing(&self, row: &CheckRow) -> Option<Timing> {
+        if self.timings.is_empty() {
+            return None;
+        }
+        self.timings.get(&(row.node.clone(), row.check.id.clone())).copied()
+    }
+
     /// The index of the last change to any check.
     #[must_use]
     pub fn index(&self) -> u64 {
@@ -110,15 +119,22 @@ impl Checks {
         self.modify_index = index;
     }
 
-    /// Inserts or updates a check. Returns whether anything changed.
+    /// Inserts or updates a check. Returns whether anything but its timing changed.
     pub(super) fn put(
         &mut self,
         index: u64,
         node: &str,
         check: &Check,
         definition: Option<&CheckDefinition>,
+        timing: Option<Timing>,
     ) -> bool {
         let key = (folded(node), check.id.clone());
+        if self.timings.get(&key) != timing.as_ref() {
+            match timing {
+                Some(timing) => self.timings.insert(key.clone(), timing),
+                None => self.timings.remove(&key),
+            };
+        }
         let old = self.rows.get(&key);
         if old.is_some_and(|old| old.check == *check) && self.definitions.get(&key) == definition {
             return false;
@@ -138,6 +154,7 @@ impl Checks {
         let key = (folded(node), id.to_owned());
         let row = self.rows.remove(&key)?;
         self.definitions.remove(&key);
+        self.timings.remove(&key);
         self.by_service.remove(&(row.check.service_id.clone(), key));
         self.modify_index = index;
         Some(row)

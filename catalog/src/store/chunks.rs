@@ -46,6 +46,7 @@ impl ChunkBudget {
         snapshot.autopilot = store.autopilot.take().as_deref().copied();
         snapshot.checks = self.rows(&mut store.checks.rows);
         snapshot.check_definitions = self.pairs(&mut store.checks.definitions);
+        snapshot.check_timings = self.pairs(&mut store.checks.timings);
         snapshot.coordinates = self.rows(&mut store.coordinates.rows);
         snapshot.queries = self.rows(&mut store.queries.rows);
         snapshot.query_options = self.pairs(&mut store.queries.options);

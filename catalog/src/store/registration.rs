@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::recent::ChangeKind;
 use super::{ApplyError, CheckRow, NodeRow, ServiceRow, Store, Topic, When};
 use crate::entry::{
-    Check, CheckDefinition, Deregistration, Details, Listeners, Registration, Service, folded,
+    Check, CheckDefinition, Deregistration, Details, Listeners, Registration, Service, Timing,
+    folded,
 };
 
 /// The details of one log entry. Rows are found by folded node name and id.
@@ -13,6 +14,7 @@ use crate::entry::{
 pub(super) struct Definitions<'a> {
     checks: BTreeMap<(String, &'a str), &'a CheckDefinition>,
     listeners: BTreeMap<(String, &'a str), &'a Listeners>,
+    timings: BTreeMap<&'a str, Timing>,
     creates_node: bool,
     pub(super) or_empty: &'a [usize],
 }
@@ -23,9 +25,13 @@ impl<'a> Definitions<'a> {
             rows.iter().map(|(node, id, value)| ((folded(node), id.as_str()), value)).collect()
         }
         let checks = by_row(&details.check_definitions);
-        let Some(more) = &details.extensions else { return Self { checks, ..Self::default() } };
+        let timings = details.timings.iter().map(|(id, timing)| (id.as_str(), *timing)).collect();
+        let Some(more) = &details.extensions else {
+            return Self { checks, timings, ..Self::default() };
+        };
         Self {
             checks,
+            timings,
             listeners: by_row(&more.listeners),
             creates_node: more.creates_node,
             or_empty: &more.or_empty,
@@ -124,7 +130,8 @@ impl Store {
             }
             let definition = definitions.checks.get(&(folded(node), check.id.as_str())).copied();
             let before = self.checks.get(node, &check.id).map(|row| row.check.status.clone());
-            if !self.checks.put(when.index, node, check, definition) {
+            let timing = definitions.timings.get(check.id.as_str()).copied();
+            if !self.checks.put(when.index, node, check, definition, timing) {
                 continue;
             }
             self.note_check(node, check, (&before.unwrap_or_default(), &check.status));

@@ -18,7 +18,9 @@ use super::services::ServiceRow;
 use super::sessions::SessionRow;
 use super::{AutopilotRow, Store};
 use crate::acl::{Authorizer, Resource};
-use crate::entry::{self, CheckDefinition, EncodingError, Listeners, Membership, QueryOptions};
+use crate::entry::{
+    self, CheckDefinition, EncodingError, Listeners, Membership, QueryOptions, Timing,
+};
 
 /// Deepest accepted nesting. Real rows need a tenth of it.
 const DEPTH_MAX: usize = 100;
@@ -53,6 +55,8 @@ pub struct Snapshot {
     pub(super) acls: Vec<AclItem>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) listeners: Vec<((String, String), Listeners)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) check_timings: Vec<((String, String), Timing)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) autopilot: Option<AutopilotRow>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -91,6 +95,7 @@ impl Snapshot {
         self.query_options.append(&mut other.query_options);
         self.acls.append(&mut other.acls);
         self.listeners.append(&mut other.listeners);
+        self.check_timings.append(&mut other.check_timings);
         self.autopilot = other.autopilot.or(self.autopilot);
         match (&mut self.staged, other.staged) {
             (Some(staged), Some(more)) => staged.rows.join(*more.rows),
@@ -148,6 +153,7 @@ impl Snapshot {
             query_options: store.queries.options.clone().into_iter().collect(),
             acls: store.acls.as_ref().map(|acls| acls.items()).unwrap_or_default(),
             listeners: store.services.listeners.clone().into_iter().collect(),
+            check_timings: store.checks.timings.clone().into_iter().collect(),
             autopilot: store.autopilot(),
             restored: store.restores.last,
             staged: store
@@ -187,7 +193,11 @@ impl Snapshot {
                 snapshot.listeners.extend(store.services.listeners(row).map(keyed));
                 snapshot.services.push(row.clone());
             }
-            snapshot.checks.extend(checks.cloned());
+            for row in checks {
+                let keyed = |it| ((row.node.clone(), row.check.id.clone()), it);
+                snapshot.check_timings.extend(store.checks.timing(row).map(keyed));
+                snapshot.checks.push(row.clone());
+            }
         }
         snapshot
     }
@@ -271,6 +281,7 @@ impl Store {
         self.nodes.load(snapshot.nodes);
         self.services.load(snapshot.services, snapshot.listeners);
         self.checks.load(snapshot.checks, snapshot.check_definitions);
+        self.checks.timings.extend(snapshot.check_timings);
         self.coordinates.load(snapshot.coordinates);
         self.queries.load(snapshot.queries, snapshot.query_options);
         self.load_acls(snapshot.acls);

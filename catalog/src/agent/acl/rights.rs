@@ -25,8 +25,12 @@ fn authorize(request: &RpcRequest, store: &Store, caller: &Authorizer) -> Result
     match request {
         RpcRequest::Api(request) => request.operation.authorize(store, caller),
         // No agent sends this. Before the first ACL entry, nothing in the log would judge its operations.
-        RpcRequest::Apply(Change::Transaction(_)) => caller.require(Resource::Acl.write("")),
-        RpcRequest::Apply(change) => store.authorize(change, &Details::default(), caller),
+        RpcRequest::Apply(Change::Transaction(_)) | RpcRequest::Sync(Change::Transaction(_), _) => {
+            caller.require(Resource::Acl.write(""))
+        }
+        RpcRequest::Apply(change) | RpcRequest::Sync(change, _) => {
+            store.authorize(change, &Details::default(), caller)
+        }
         RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) | RpcRequest::Acl(_) => {
             caller.require(Resource::Acl.write(""))
         }

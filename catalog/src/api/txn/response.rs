@@ -140,6 +140,9 @@ impl Context {
         let name = store.nodes().get(node).map(|row| &row.node.name);
         let name = name.or_else(|| self.nodes.get(node)).unwrap_or(node);
         let indexes = (row.create_index, row.modify_index);
-        CheckShape::new(name, &row.check, service, indexes).defined(definition).bare()
+        CheckShape::new(name, &row.check, service, indexes)
+            .defined(definition)
+            .timed(store.checks().timing(row).filter(|_| is_as_before))
+            .bare()
     }
 }

@@ -130,6 +130,7 @@ impl<'a> Filter<'a> {
             *table = Checks::default();
             table.load(kept.into_iter().cloned().collect(), Vec::new());
             table.definitions = store.checks.definitions.clone();
+            table.timings = store.checks.timings.clone();
         }
     }
 

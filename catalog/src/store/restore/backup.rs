@@ -104,6 +104,7 @@ impl<'de> Visitor<'de> for Chunker<'_> {
                 "check_definitions" => {
                     self.table(fields, |snapshot| &mut snapshot.check_definitions)?
                 }
+                "check_timings" => self.table(fields, |snapshot| &mut snapshot.check_timings)?,
                 "coordinates" => self.table(fields, |snapshot| &mut snapshot.coordinates)?,
                 "queries" => self.table(fields, |snapshot| &mut snapshot.queries)?,
                 "query_options" => self.table(fields, |snapshot| &mut snapshot.query_options)?,

@@ -120,6 +120,23 @@ fn a_rolling_upgrade_under_writes_loses_nothing_whichever_version_leads() {
 }
 
 #[test]
+fn checks_are_synced_without_their_timing_until_a_server_knows_it() {
+    let Some((mut cluster, _)) = old_cluster() else { return };
+    restart(&mut cluster, CLIENT, &program());
+    let check = json!({"TCP": "127.0.0.1:9", "Interval": "1h", "Timeout": "2s"});
+    let service = json!({"Name": "web", "Check": check});
+    assert_eq!(cluster.agents[CLIENT].put("/v1/agent/service/register", &service).status, 200);
+    let row = |cluster: &Cluster| cluster.agents[0].get("/v1/health/checks/web")[0].clone();
+    wait_for("the check is synced", || (row(&cluster)["Type"] == "tcp").then_some(()));
+    assert_eq!(row(&cluster)["Interval"], Value::Null);
+
+    (0..=CLIENT).for_each(|at| restart(&mut cluster, at, &program()));
+    wait_for("its timing is synced", || (row(&cluster)["Interval"] == "1h0m0s").then_some(()));
+    let row = row(&cluster);
+    assert_eq!((&row["Timeout"], &row["Definition"]), (&json!("2s"), &json!({})));
+}
+
+#[test]
 fn a_restore_leaves_no_server_of_the_previous_release_with_another_state() {
     let Some((mut cluster, old)) = old_cluster() else { return };
     let keys = some_keys(&cluster.agents[0], "k/");

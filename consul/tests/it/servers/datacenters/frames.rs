@@ -67,6 +67,7 @@ fn the_frames_of_level_5_are_read() {
         "level: 5",
         "RegisterListeners",
         "SetAutopilot",
+        "Timing { interval: 3600000000000",
         "or_empty: true",
         "Usage",
         "Operator(State)",

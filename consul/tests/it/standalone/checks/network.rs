@@ -257,3 +257,16 @@ fn h2ping_checks_use_tls_unless_it_is_switched_off() {
     let check = agent.get("/v1/agent/checks")["0"].clone();
     assert_eq!((&check["Type"], &check["Interval"]), (&json!("h2ping"), &json!("1s")));
 }
+
+#[test]
+fn the_catalog_shows_the_interval_and_timeout_of_an_agents_check() {
+    let agent = dev(&json!({}));
+    for (interval, timeout) in [("1h0m0s", json!("2s")), ("2h0m0s", Value::Null)] {
+        let check =
+            json!({"Name": "c", "TCP": "127.0.0.1:9", "Interval": interval, "Timeout": timeout});
+        put(&agent, "/v1/agent/check/register", &check);
+        let target = format!("/v1/health/state/any?filter=Interval==%22{interval}%22");
+        let row = wait_for("the check", || agent.get(&target).get(0).cloned());
+        assert_eq!((&row["Timeout"], &row["Definition"]), (&timeout, &json!({})));
+    }
+}
