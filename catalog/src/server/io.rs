@@ -66,6 +66,7 @@ impl Member {
 /// A request that only the leader can serve.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "nearly all are proposals")]
 pub enum Request {
     /// A request to the replica.
     Ask(Ask),
