@@ -17,6 +17,8 @@ use crate::wire::redact::Redactor;
 
 const INPUTS_MAX: usize = 128;
 const BYTES_MAX: usize = 16 << 10;
+/// About the size of an entry without its messages.
+const ENTRY_BYTES: usize = 64;
 
 #[derive(Debug)]
 struct Copied {
@@ -57,8 +59,10 @@ impl Batch {
         self.inputs.push(Copied { at: node.now(), peer, input, deadline: node.deadline(), ends });
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        self.inputs.len() >= INPUTS_MAX || self.bytes.len() >= BYTES_MAX
+    /// Whether it is time to encode. A batch goes into one frame, which in a small ring should have only `frame_bytes`.
+    pub(super) fn is_full(&self, frame_bytes: usize) -> bool {
+        let (inputs, bytes) = (self.inputs.len(), self.bytes.len());
+        inputs >= INPUTS_MAX || bytes >= BYTES_MAX || bytes + inputs * ENTRY_BYTES >= frame_bytes
     }
 
     /// Appends the entries to `out`, and is empty afterwards.

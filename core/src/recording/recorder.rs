@@ -257,10 +257,11 @@ impl Recorder {
         } else {
             FLUSH_AFTER
         }));
-        if is_large || self.batch.is_full() {
+        let frame_bytes = (self.ring.bytes / FRAME_DIVISOR).min(256 << 10);
+        if is_large || self.batch.is_full(frame_bytes) {
             self.batch.encode(self.redactor.as_ref(), &mut self.entries);
         }
-        if self.entries.len() >= (self.ring.bytes / FRAME_DIVISOR).min(256 << 10) {
+        if self.entries.len() >= frame_bytes {
             self.end_frame();
         }
     }

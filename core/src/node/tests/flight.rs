@@ -28,6 +28,7 @@ impl Wire {
             file.resize(file.len().max(start + write.bytes.len()), 0);
             file[start..start + write.bytes.len()].copy_from_slice(&write.bytes);
         }
+        assert_eq!(recorder.take_writes(Instant::MAX), Ok(Vec::new()), "the recorder has stopped");
         file
     }
 
@@ -79,6 +80,19 @@ fn a_ring_that_has_wrapped_replays_from_any_checkpoint() {
         assert!(run.start > Instant::ZERO && run.checkpoints >= 2, "{rounds}: {}", run.checkpoints);
         assert_eq!(run.end, wire.node(0).now());
     }
+}
+
+#[test]
+fn a_batch_of_inputs_does_not_outgrow_a_small_ring() {
+    let mut wire = recorded(&RecorderOptions { bytes: RING_BYTES_MIN, ..Default::default() });
+    let event = |number: u8| Command::UserEvent {
+        name: "e".into(),
+        payload: vec![number; 400].into(),
+        coalesce: false,
+    };
+    (0..9).for_each(|number| wire.command(1, event(number)));
+    wire.run(seconds(10));
+    assert_eq!(replay(&wire.file()).end, wire.node(0).now());
 }
 
 #[test]
