@@ -30,8 +30,9 @@ const EARLY_SEEKERS: usize = 64;
 const RANKED_MAX: usize = 64;
 /// If there are not enough members for both, every so many periods go to the reaped instead of the failed.
 const FORMER_EVERY: u64 = 4;
-/// After so many returns in a row, gossip has probably missed one, and a push/pull follows.
-const MERGE_RETURNS: usize = 64;
+/// After so many returns in a row, gossip may have missed one, and a push/pull follows. It is half of the cluster size above
+/// which the push/pull interval grows.
+const MERGE_RETURNS: usize = 16;
 
 /// A member that was reaped while it was failed.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -73,8 +74,8 @@ impl Serf {
             usize::from(failed.is_none()) + if heal.early == 0 { 0 } else { heal.returns };
         if failed.is_none() && heal.returns == MERGE_RETURNS {
             let next = cx.now.plus_nanos(interval / 2 + cx.rng.stagger(interval / 4));
-            if cx.timers.is_set(TimerKind::PushPull) && !cx.timers.is_due(TimerKind::PushPull, next)
-            {
+            // An earlier one is postponed: it would run before the gossip has ended, and the next is a whole interval later.
+            if cx.timers.is_set(TimerKind::PushPull) {
                 cx.timers.set(TimerKind::PushPull, next);
             }
         }

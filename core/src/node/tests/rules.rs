@@ -103,6 +103,22 @@ fn halves_that_have_reaped_each_other_merge() {
 }
 
 #[test]
+fn a_merge_is_followed_by_a_push_pull_after_its_gossip() {
+    let mut wire = quiet(forgetful(true), 40);
+    wire.cut_at = 20;
+    wire.run(seconds(600));
+    wire.cut_at = 0;
+    let repaired = wire.now;
+    wire.run(seconds(14));
+    assert!(wire.is_whole());
+    for node in 0..40 {
+        let (at, _) = wire.node(node).timers.next_of(TimerKind::PushPull).expect("armed");
+        let wait = Duration::from_nanos(at.nanos_since(repaired));
+        assert!((seconds(15)..seconds(37)).contains(&wait), "n{node}: {wait:?}");
+    }
+}
+
+#[test]
 fn a_stranger_at_the_address_of_a_failed_member_is_not_joined() {
     for is_on in [true, false] {
         let mut wire = quiet(forgetful(is_on), 3);
