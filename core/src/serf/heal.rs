@@ -30,7 +30,7 @@ const EARLY_SEEKERS: usize = 64;
 const RANKED_MAX: usize = 64;
 /// If there are not enough members for both, every so many periods go to the reaped instead of the failed.
 const FORMER_EVERY: u64 = 4;
-/// After so many returns in a row, gossip may have missed one, and a push/pull follows. It is half of the cluster size above
+/// After so many returns in a row, gossip may have missed one, and two push/pulls follow. It is half of the cluster size above
 /// which the push/pull interval grows.
 const MERGE_RETURNS: usize = 16;
 
@@ -73,11 +73,7 @@ impl Serf {
         heal.returns =
             usize::from(failed.is_none()) + if heal.early == 0 { 0 } else { heal.returns };
         if failed.is_none() && heal.returns == MERGE_RETURNS {
-            let next = cx.now.plus_nanos(interval / 2 + cx.rng.stagger(interval / 4));
-            // An earlier one is postponed: it would run before the gossip has ended, and the next is a whole interval later.
-            if cx.timers.is_set(TimerKind::PushPull) {
-                cx.timers.set(TimerKind::PushPull, next);
-            }
+            move_push_pull(interval / 2, interval / 4, cx);
         }
         heal.last_failed = failed.or(heal.last_failed);
         heal.changed = cx.now;
@@ -141,7 +137,8 @@ impl Serf {
         let Some(heal) = &mut self.heal else { return };
         heal.former.retain(|former| cx.now.nanos_since(former.reaped) <= FORMER_AGE_MAX);
         let is_over = heal.former.is_empty() && self.departed.failed_len() == 0;
-        if is_over || self.life != Life::Alive {
+        let is_merging = heal.early > 0 && heal.returns >= MERGE_RETURNS;
+        if (is_over && !is_merging) || self.life != Life::Alive {
             self.heal = None;
             return;
         }
@@ -153,6 +150,14 @@ impl Serf {
             left => cx.now.plus_nanos(early_pause(interval, left)),
         };
         cx.timers.set(TimerKind::Reconnect, next);
+        // The peer of the first push/pull may have missed the same member.
+        if is_merging && heal.early == 1 {
+            heal.returns = 0;
+            move_push_pull(interval / 8, interval / 4, cx);
+        }
+        if is_over {
+            return;
+        }
         let target = if is_early { self.early_target(swim, cx) } else { self.target(swim, cx) };
         if let Some(node) = target {
             self.seek(node, swim, cx);
@@ -220,6 +225,15 @@ impl Serf {
         bump(&mut cx.stats.reconnects);
         cx.trace(Trace::Reconnecting { subject: node, to });
         cx.actions.push(Action::Seek { node, to });
+    }
+}
+
+/// Moves the next push/pull to within `spread` after `delay`, unless one is running. An earlier one is postponed: it would run before
+/// the gossip of a merge has ended.
+fn move_push_pull(delay: u64, spread: u64, cx: &mut SwimCx<'_>) {
+    let next = cx.now.plus_nanos(delay + cx.rng.stagger(spread));
+    if cx.timers.is_set(TimerKind::PushPull) {
+        cx.timers.set(TimerKind::PushPull, next);
     }
 }
 

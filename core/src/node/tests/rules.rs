@@ -103,19 +103,23 @@ fn halves_that_have_reaped_each_other_merge() {
 }
 
 #[test]
-fn a_merge_is_followed_by_a_push_pull_after_its_gossip() {
+fn a_merge_is_followed_by_two_push_pulls_after_its_gossip() {
     let mut wire = quiet(forgetful(true), 40);
     wire.cut_at = 20;
     wire.run(seconds(600));
     wire.cut_at = 0;
-    let repaired = wire.now;
     wire.run(seconds(14));
     assert!(wire.is_whole());
-    for node in 0..40 {
-        let (at, _) = wire.node(node).timers.next_of(TimerKind::PushPull).expect("armed");
-        let wait = Duration::from_nanos(at.nanos_since(repaired));
-        assert!((seconds(15)..seconds(37)).contains(&wait), "n{node}: {wait:?}");
+    let next = |wire: &Wire, node| wire.node(node).timers.next_of(TimerKind::PushPull);
+    let mut started = [0; 40];
+    for _ in 14..50 {
+        let before: Vec<_> = (0..40).map(|node| next(&wire, node)).collect();
+        wire.run(seconds(1));
+        for (count, timer) in started.iter_mut().zip(before) {
+            *count += u32::from(timer.is_some_and(|(at, _)| at <= wire.now));
+        }
     }
+    assert_eq!(started, [2; 40]);
 }
 
 #[test]
