@@ -9,6 +9,7 @@ pub(crate) use uwasa_agent::agent::Agent as GossipPool;
 use uwasa_agent::agent::Settings;
 use uwasa_agent::config::address::Endpoint;
 use uwasa_agent::driver::{FlightError, FlightSettings, Start};
+use uwasa_agent::file::remove_leftovers;
 use uwasa_agent::go::base64;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::keyring_file;
@@ -222,7 +223,14 @@ impl PoolSpec {
         if let Some(snapshot) = &snapshot {
             make_parent(snapshot)?;
         }
-        let options = Options { keyring, snapshot: snapshot.is_some(), ..profile };
+        let keyring_file = keyring_file(config, self.file);
+        snapshot.iter().chain(&keyring_file).for_each(|path| remove_leftovers(path));
+        let options = Options {
+            keyring,
+            keyring_file: keyring_file.is_some(),
+            snapshot: snapshot.is_some(),
+            ..profile
+        };
         let (is_wan, datacenter) = (self.file == WAN_FILE, config.datacenter.clone());
         let options = options.validate()?.with_admission(move |member| {
             let tags = wire::tags::decode(member.meta);
@@ -248,7 +256,7 @@ impl PoolSpec {
             udp: bound.udp,
             tcp: bound.tcp,
             snapshot,
-            keyring_file: keyring_file(config, self.file),
+            keyring_file,
         };
         GossipPool::start(start, Settings::default()).map_err(GossipError::Start)
     }

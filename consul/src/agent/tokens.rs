@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use uwasa_agent::file::{ReadError, read_text, write_atomically};
+use uwasa_agent::file::{ReadError, read_text, remove_leftovers, write_atomically};
 use uwasa_agent::go::errors::os_text;
 use uwasa_catalog::acl::Secret;
 use uwasa_catalog::agent::{AgentTokens, Input, RequestId};
@@ -82,6 +82,7 @@ impl Tokens {
         let is_kept =
             config.has_acls() && config.acl.persists_tokens && !config.data_dir.is_empty();
         let file = is_kept.then(|| shared_files(&config.data_dir).join(TOKENS_FILE));
+        file.iter().for_each(|path| remove_leftovers(path));
         let set = file.as_deref().map(load).transpose()?.unwrap_or_default();
         let configured = config.acl.settings.tokens.clone();
         for (kind, _) in

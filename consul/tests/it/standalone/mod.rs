@@ -12,6 +12,7 @@ mod events;
 mod formats;
 mod http;
 mod input;
+mod keyring;
 mod local;
 mod migration;
 mod operations;
