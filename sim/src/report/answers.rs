@@ -185,7 +185,9 @@ fn spread(it: &Quantiles, decimals: usize, unit: &str, things: &str) -> (String,
 }
 
 fn timed(it: &Quantiles, label: String, things: &str) -> Answer {
-    let (value, note) = spread(it, 2, " s", things);
+    // Eager gossip takes a few milliseconds, which two decimals would show as zero.
+    let is_short = it.median.is_some_and(|median| median > 0.0 && median < 0.1);
+    let (value, note) = spread(it, if is_short { 3 } else { 2 }, " s", things);
     Answer { value, label, note }
 }
 
@@ -320,4 +322,15 @@ fn unseen(run: Run<'_>) -> Answer {
     let label = "live members missing from the average member list, at worst".to_owned();
     let (value, note) = spread(&Quantiles::of(worst), 1, "", "runs");
     Answer { value: value.trim_end_matches(".0").to_owned(), label, note }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_few_milliseconds_are_not_rounded_to_zero() {
+        let shown = |time| timed(&Quantiles::of([Some(time)]), String::new(), "").value;
+        assert_eq!([0.003, 0.0, 8.981].map(shown), ["0.003 s", "0.00 s", "8.98 s"]);
+    }
 }
