@@ -175,16 +175,22 @@ impl Capsule {
     }
 }
 
-/// The scenario with each of [`LATER_RULES`] that it does not name set to `is_on`, in every gossip pool.
+/// The scenario with each rule that is newer than the format, and that it does not name, set to `is_on`, in every gossip pool.
 fn with_later_rules(scenario: &str, is_on: bool) -> String {
     let Ok(written) = Document::parse(scenario) else { return scenario.into() };
     let mut document = written.clone();
     let set = |pool: &mut Table| {
         let config = pool.entry("config").or_insert_with(|| Table::new().into()).as_table_mut();
-        // `rules` is as new as these.
-        let Some(config) = config.filter(|config| !config.contains_key("rules")) else { return };
-        for rule in LATER_RULES {
-            config.entry(rule).or_insert(is_on.into());
+        let Some(config) = config else { return };
+        // `rules` is as new as `LATER_RULES`, and older than `heal_in_turns`.
+        let named = config.get("rules").map(|rules| rules.as_str() == Some("serf"));
+        if named.is_none() {
+            for rule in LATER_RULES {
+                config.entry(rule).or_insert(is_on.into());
+            }
+        }
+        if named != Some(true) {
+            config.entry("heal_in_turns").or_insert(is_on.into());
         }
     };
     set(&mut document.0);
@@ -219,6 +225,27 @@ mod tests {
             let capsule = capsule(scenario);
             assert!(Capsule::is_one(&capsule.render()));
             assert_eq!(Capsule::parse(&capsule.render()), Ok(capsule));
+        }
+    }
+
+    #[test]
+    fn a_capsule_runs_with_the_rules_of_the_build_that_wrote_it() {
+        let in_turns = |capsule: &Capsule| {
+            let text = capsule.runnable_scenario();
+            let scenario = crate::scenario::parse(&text, Path::new("capsule.toml"), &[]);
+            scenario.expect("a scenario").config.rules().heal_in_turns
+        };
+        for (config, is_on) in [
+            ("heal_partitions = true", true),
+            ("rules = \"uwasa\"", true),
+            ("rules = \"serf\", heal_partitions = true", false),
+        ] {
+            let scenario = format!(
+                "title = \"T\"\nnodes = 3\nduration = \"1s\"\nstart = \"warm\"\nconfig = {{ {config} }}\n"
+            );
+            let today = capsule(&scenario);
+            assert_eq!(in_turns(&today), is_on, "{config}");
+            assert!(!in_turns(&Capsule { scenario, ..today }), "{config}");
         }
     }
 

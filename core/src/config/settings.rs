@@ -184,6 +184,7 @@ pub const SETTINGS: &[Setting] = &[
     setting("verify_deaths", Slot::Rule(|r| &mut r.verify_deaths)),
     setting("heal_partitions", Slot::Rule(|r| &mut r.heal_partitions)),
     setting("pace_events", Slot::Rule(|r| &mut r.pace_events)),
+    setting("heal_in_turns", Slot::Rule(|r| &mut r.heal_in_turns)),
 ];
 
 #[cfg(test)]
@@ -322,6 +323,7 @@ mod tests {
             verify_deaths: _,
             heal_partitions: _,
             pace_events: _,
+            heal_in_turns: _,
         } = StateRules::default();
     }
 }

@@ -38,6 +38,9 @@ pub struct StateRules {
     /// Delay own user events while the event queue is deep. Off: they are sent at once, and a flood outruns the receivers'
     /// Lamport window.
     pub pace_events: bool,
+    /// With `heal_partitions`: two members of a cluster of three that are both alone alternate their attempts for each other.
+    /// Off: both may spend a period on the third.
+    pub heal_in_turns: bool,
 }
 
 impl StateRules {
@@ -55,6 +58,7 @@ impl StateRules {
             verify_deaths: false,
             heal_partitions: false,
             pace_events: false,
+            heal_in_turns: false,
         }
     }
 }
@@ -72,6 +76,7 @@ impl Default for StateRules {
             verify_deaths: true,
             heal_partitions: true,
             pace_events: true,
+            heal_in_turns: true,
         }
     }
 }

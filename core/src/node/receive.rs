@@ -11,6 +11,7 @@ use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::{Alive, IndirectPing, MessageType, Ping, PushPullNode, Source};
 use crate::note::{Fault, Note};
 use crate::pool::{Vsn, WireAddr};
+use crate::serf::Serf;
 use crate::serf::order::{Rank, rank};
 use crate::stats::DropReason;
 use crate::swim::{AliveClaim, RelayRequest};
@@ -121,6 +122,10 @@ impl Node {
             let payload = payload.unwrap_or_default();
             coordinates.on_ping_complete(node, rtt, payload, &mut self.rng, &mut self.stats);
         }
+        if Serf::keeps_contacts(&self.swim) {
+            let (serf, swim, cx) = self.serf(turn);
+            serf.on_contact(node, swim, &cx);
+        }
     }
 
     fn on_ping(&mut self, from: SocketAddr, ping: &Ping<'_>, turn: &mut Turn<'_>) {
@@ -138,10 +143,14 @@ impl Node {
             seq_no: ping.seq_no,
             coordinate: true,
         }));
-        if self.serf.is_healing()
+        let keeps_contacts = Serf::keeps_contacts(&self.swim);
+        if (keeps_contacts || self.serf.is_healing())
             && let Some(source) = turn.pool.find(ping.source.node)
         {
             let (serf, swim, mut cx) = self.serf(turn);
+            if keeps_contacts {
+                serf.on_contact(source, swim, &cx);
+            }
             serf.on_pinged_by(source, swim, &mut cx);
         }
         // Pings never wait: the ack leaves before the rest of the packet is read, so it does not carry back to the

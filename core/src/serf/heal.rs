@@ -59,6 +59,9 @@ pub(super) struct Heal {
     last_failed: Option<NodeId>,
     /// No ping of an absent member starts an attempt before this time.
     quiet_until: Instant,
+    /// When the timer last fired. A timer that is late takes all turns since then.
+    #[serde(default)]
+    fired: Instant,
 }
 
 impl Serf {
@@ -149,17 +152,28 @@ impl Serf {
             0 => next_tick(cx.now, 2 * interval, self.reconnect_phase.wrapping_mul(2)),
             left => cx.now.plus_nanos(early_pause(interval, left)),
         };
-        cx.timers.set(TimerKind::Reconnect, next);
         // The peer of the first push/pull may have missed the same member.
         if is_merging && heal.early == 1 {
             heal.returns = 0;
             move_push_pull(interval / 8, interval / 4, cx);
         }
-        if is_over {
-            return;
+        let (is_steady, fired) = (heal.early == 0, core::mem::replace(&mut heal.fired, cx.now));
+        let turns = self.turns(cx.now, swim, cx).filter(|_| is_steady);
+        let next_turn = turns.into_iter().flatten().map(|(_, at)| at).min();
+        cx.timers.set(TimerKind::Reconnect, next_turn.unwrap_or(next));
+        if !is_over {
+            self.attempt(is_early, fired, swim, cx);
         }
-        let target = if is_early { self.early_target(swim, cx) } else { self.target(swim, cx) };
-        if let Some(node) = target {
+    }
+
+    /// Makes the attempts that have become due since the timer `fired`.
+    fn attempt(&self, is_early: bool, fired: Instant, swim: &Swim, cx: &mut SwimCx<'_>) {
+        let targets = match self.turns(fired, swim, cx) {
+            _ if is_early => [self.early_target(swim, cx), None],
+            Some(turns) => turns.map(|(peer, at)| (at <= cx.now).then_some(peer)),
+            None => [self.target(swim, cx), None],
+        };
+        for node in targets.into_iter().flatten() {
             self.seek(node, swim, cx);
         }
     }
@@ -173,7 +187,7 @@ impl Serf {
         if last.is_some() && heal.early % 2 == 1 {
             return last;
         }
-        let index = cx.rng.index(self.departed.failed_len() + heal.former.len());
+        let index = cx.rng.index(self.absent_len());
         self.absent().nth(index)
     }
 
@@ -211,6 +225,10 @@ impl Serf {
         targets.sort_by_cached_key(|id| position(*id));
         let index = (period * seekers as u64 + rank as u64) % among as u64;
         targets.get(usize::try_from(index).ok()?).copied()
+    }
+
+    pub(super) fn absent_len(&self) -> usize {
+        self.departed.failed_len() + self.heal.as_ref().map_or(0, |heal| heal.former.len())
     }
 
     /// The failed members, then the reaped ones.

@@ -21,6 +21,7 @@ mod pace;
 mod pipeline;
 pub(crate) mod query;
 mod state;
+mod turns;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -84,6 +85,8 @@ pub(crate) struct Serf {
     reconnect_phase: u64,
     /// While members are absent.
     heal: Option<Box<heal::Heal>>,
+    #[serde(default)]
+    contacts: turns::Contacts,
     pace: pace::Pace,
 }
 
@@ -126,6 +129,7 @@ impl Serf {
             pipeline: Pipeline::new(config, recorded),
             waiting: Waiting::default(),
             heal: None,
+            contacts: turns::Contacts::default(),
             pace: pace::Pace::default(),
             reconnect_phase: match config.timer_phase {
                 TimerPhase::Random => rng.stagger(reconnect),

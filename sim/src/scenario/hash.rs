@@ -30,7 +30,10 @@ const FORM: u32 = 4;
 
 /// Writes the rules so that a scenario has the hash that it had before a rule existed if it runs as it did then.
 fn write_rules(rules: &StateRules, out: &mut Hasher) -> fmt::Result {
-    let text = format!("{rules:?}").replace(", ordered_events: true", "");
+    let mut text = format!("{rules:?}").replace(", ordered_events: true", "");
+    if rules.heal_in_turns || !rules.heal_partitions {
+        text = text.replace(&format!(", heal_in_turns: {}", rules.heal_in_turns), "");
+    }
     let text =
         LATER_RULES.iter().fold(text, |text, rule| text.replace(&format!(", {rule}: false"), ""));
     let is_first_default =

@@ -102,6 +102,53 @@ fn halves_that_have_reaped_each_other_merge() {
     }
 }
 
+/// A cluster of three, `cut` seconds after it was split and one of the two on the larger side crashed.
+fn two_alone(is_on: bool, cut: u64) -> Wire {
+    let options = Options { reconnect_timeout: seconds(120), ..Options::lan() };
+    let mut wire = quiet(config(options, |rules| rules.heal_in_turns = is_on), 3);
+    wire.cut_at = 1;
+    wire.run(seconds(45));
+    wire.crash(2);
+    wire.run(seconds(cut));
+    wire
+}
+
+#[test]
+fn two_members_that_are_alone_never_both_spend_a_minute_on_the_dead_third() {
+    let slow = |is_on| {
+        let is_slow = |cut: &u64| {
+            let mut wire = two_alone(is_on, *cut);
+            wire.cut_at = 0;
+            wire.run(seconds(60));
+            wire.status(0, 1) != Some(MemberStatus::Alive)
+        };
+        (600..720).step_by(7).filter(is_slow).count()
+    };
+    assert_eq!(slow(true), 0);
+    assert!(slow(false) > 0);
+}
+
+#[test]
+fn a_member_that_takes_turns_makes_one_attempt_per_minute() {
+    let mut wire = two_alone(true, 600);
+    let before = wire.attempts();
+    wire.run(seconds(3_600));
+    assert_eq!(wire.attempts() - before, 2 * 60);
+}
+
+#[test]
+fn a_member_that_takes_turns_finds_either_peer_after_it_lost_its_state() {
+    for back in [0, 2] {
+        let mut wire = quiet(forgetful(true), 3);
+        wire.crash(0);
+        wire.crash(2);
+        wire.run(seconds(600));
+        wire.start(back, 1);
+        wire.run(seconds(120));
+        assert_eq!(wire.status(back, 1), Some(MemberStatus::Alive), "n{back}");
+    }
+}
+
 #[test]
 fn a_merge_is_followed_by_two_push_pulls_after_its_gossip() {
     let mut wire = quiet(forgetful(true), 40);
