@@ -24,6 +24,11 @@ pub(super) fn is_one(path: &Path) -> bool {
         && is_recording(&start)
 }
 
+/// Whether a file that is no recording is no text either.
+pub(super) fn is_other_binary(path: &Path) -> bool {
+    path.is_file() && matches!(input::text(path), Err(input::InputError::Binary(_)))
+}
+
 /// Replays the recording, and writes its report into a directory in `out`.
 pub(super) fn replay(file: &Path, out: &Path, console: &mut Console) -> Exit {
     let name = file.file_stem().unwrap_or_default().to_string_lossy();

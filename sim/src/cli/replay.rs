@@ -49,6 +49,13 @@ pub(super) fn replay(args: &ReplayArgs, console: &mut Console) -> Exit {
     // Read once: a pipe has no second time.
     let text = match read(&args.file) {
         Ok(text) => text,
+        Err(_) if flight::is_other_binary(&args.file) => {
+            console.error(format!(
+                "{}: is neither text nor a flight recording: specify a scenario, a capsule or the file of -flight-recorder, uncompressed",
+                args.file.display()
+            ));
+            return Exit::Input;
+        }
         Err(errors) => {
             console.errors(&errors.to_string());
             return Exit::Input;

@@ -30,6 +30,8 @@ fn a_recording_that_is_cut_short_or_newer_is_refused_with_the_remedy() {
     assert!(refused(&dir, &["replay", "short"]).contains("copy it again"));
     fs::write(dir.join("empty"), "").expect("a file");
     assert!(refused(&dir, &["replay", "empty"]).contains("is empty"));
+    fs::write(dir.join("headless"), &file[20..]).expect("a file");
+    assert!(refused(&dir, &["replay", "headless"]).contains("neither text nor a flight recording"));
     for (missing, is_truncated) in [(0, false), (10, true)] {
         fs::write(dir.join("part"), &file[..file.len() - missing]).expect("a file");
         let said = text(&sim(&dir, &["replay", "part"]).stdout);
