@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 pub(crate) use uwasa_agent::agent::Agent as GossipPool;
 use uwasa_agent::agent::Settings;
 use uwasa_agent::config::address::Endpoint;
-use uwasa_agent::driver::{FlightError, FlightSettings, Start};
+use uwasa_agent::driver::{FlightError, FlightGuard, FlightSettings, Start};
 use uwasa_agent::file::remove_leftovers;
 use uwasa_agent::go::base64;
 use uwasa_agent::go::errors::os_text;
@@ -81,11 +81,14 @@ pub(crate) struct NodeIdentity {
     pub(crate) address: IpAddr,
 }
 
-/// Starts gossip.
+/// Starts gossip, and the flight recorder if there is one.
 ///
 /// # Errors
 /// An address or a file cannot be used.
-pub(crate) fn start(config: &Config, identity: &NodeIdentity) -> Result<GossipPools, GossipError> {
+pub(crate) fn start(
+    config: &Config,
+    identity: &NodeIdentity,
+) -> Result<(GossipPools, Option<FlightGuard>), GossipError> {
     let gossip = &config.gossip;
     let flight = FlightSettings::new(
         &gossip.flight_recorder,
@@ -102,12 +105,15 @@ pub(crate) fn start(config: &Config, identity: &NodeIdentity) -> Result<GossipPo
         file: "local",
     };
     let lan = lan.start(config, identity, config.gossip.lan_options(), keys)?;
-    if let Some(flight) = flight {
-        lan.record(flight.create()?);
-    }
+    let flight = flight.as_ref().map(FlightSettings::create).transpose()?.map(|file| {
+        let guard = file.guard();
+        lan.record(file);
+        guard
+    });
     let wan = (config.server && config.ports.serf_wan > 0)
         .then(|| start_wan(config, identity, self::keys(config, WAN_FILE)?));
-    Ok(GossipPools { encrypted, lan, wan: RwLock::new(wan.transpose()?), left_wan: None.into() })
+    let wan = RwLock::new(wan.transpose()?);
+    Ok((GossipPools { encrypted, lan, wan, left_wan: None.into() }, flight))
 }
 
 /// Starts the WAN pool of a server.

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use nix::fcntl::{Flock, FlockArg};
 use tokio::sync::oneshot;
-use uwasa_core::recording::{RING_BYTES_MAX, Recorder, RecorderOptions, Write, is_recording};
+use uwasa_core::recording::{
+    RING_BYTES_MAX, Recorder, RecorderOptions, START_BYTES, Write, is_blank, is_recording,
+};
 use uwasa_core::time::Instant;
 
 use crate::go::errors::os_text;
@@ -71,6 +73,7 @@ impl FlightSettings {
     }
 
     /// Creates the file. A recording that is there becomes `FILE.previous`: a restart must not erase the incident that caused it.
+    /// One that has nothing to replay is dropped instead.
     ///
     /// # Errors
     /// [`FlightError`].
@@ -85,11 +88,11 @@ impl FlightSettings {
             let mut start = Vec::new();
             let old = found.is_file().then(|| File::open(path)).transpose().map_err(failed)?;
             let old = lock(old.ok_or_else(|| FlightError::Foreign(path.clone()))?)?;
-            (&*old).take(16).read_to_end(&mut start).map_err(failed)?;
-            if is_recording(&start) {
-                std::fs::rename(path, previous(path)).map_err(failed)?;
-            } else if start.is_empty() {
+            (&*old).take(START_BYTES as u64).read_to_end(&mut start).map_err(failed)?;
+            if start.is_empty() || is_blank(&start, found.len()) {
                 std::fs::remove_file(path).map_err(failed)?;
+            } else if is_recording(&start) {
+                std::fs::rename(path, previous(path)).map_err(failed)?;
             } else {
                 return Err(FlightError::Foreign(path.clone()));
             }
@@ -127,6 +130,28 @@ pub struct FlightFile {
     queue: Arc<Mutex<Queue>>,
 }
 
+/// Removes the recording when it is dropped, unless the agent has started. Otherwise the next try of a failed start would
+/// make it `FILE.previous`, in place of the last real run.
+#[derive(Debug)]
+#[must_use]
+pub struct FlightGuard(Option<PathBuf>);
+
+impl FlightGuard {
+    /// The agent has started.
+    pub fn keep(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for FlightGuard {
+    fn drop(&mut self) {
+        if let Some(path) = &self.0 {
+            // The error of the start is the one to report.
+            drop(std::fs::remove_file(path));
+        }
+    }
+}
+
 /// What waits for the disk.
 #[derive(Debug)]
 struct Queue {
@@ -150,6 +175,11 @@ fn locked(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
 }
 
 impl FlightFile {
+    /// A guard to hold for the rest of the agent's start.
+    pub fn guard(&self) -> FlightGuard {
+        FlightGuard(Some(self.settings.path.clone()))
+    }
+
     /// Queues a batch. Returns whether nothing was lost since the last one.
     fn send(&self, batch: Batch) -> bool {
         let mut queue = locked(&self.queue);

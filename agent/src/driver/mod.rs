@@ -46,7 +46,7 @@ use crate::task;
 use disk::Disk;
 pub use disk::open as open_snapshot;
 use flight::Flight;
-pub use flight::{FlightError, FlightFile, FlightSettings};
+pub use flight::{FlightError, FlightFile, FlightGuard, FlightSettings};
 use keys::KeyringFile;
 use narrate::{Narrator, milliseconds};
 use requests::{Call, Pending};

@@ -315,7 +315,10 @@ impl Driver {
                 Flow::On
             }
             Call::Record(file) => {
-                self.flight = Some(Box::new(Flight::new(file, self.unix_origin())));
+                // The checkpoint records which RNG nonces come from.
+                super::renew_nonces(&mut self.node);
+                let flight = Box::new(Flight::new(file, self.unix_origin()));
+                self.flight.insert(flight).recorder.begin(&self.node, &self.pool);
                 Flow::On
             }
             Call::TimeToAnswer { query, reply } => {

@@ -23,6 +23,7 @@ use crate::config::interface::Interfaces;
 use crate::config::resolve::{Resolved, resolve};
 use crate::config::{Config, LoadError, Loaded, changed, level, load, log_format};
 use crate::descriptors;
+use crate::driver::{FlightGuard, FlightSettings};
 use crate::go::flags::FlagError;
 use crate::handlers::{Runner, Settings as HandlerSettings};
 use crate::log::{Format, Log, Syslog};
@@ -164,10 +165,12 @@ impl Life<'_> {
         let handlers = self.loaded.handlers.clone();
         let started =
             start::start(&config, resolved.clone(), &handlers, self.interfaces).map_err(one)?;
-        // Only now: an agent that fails to start must not displace the last recording.
-        if let Some(flight) = &self.loaded.flight {
-            started.agent.record(flight.create().map_err(|error| one(format!("Error: {error}")))?);
-        }
+        let flight = self.loaded.flight.as_ref().map(FlightSettings::create).transpose();
+        let flight = flight.map_err(|error| one(format!("Error: {error}")))?.map(|file| {
+            let guard = file.guard();
+            started.agent.record(file);
+            guard
+        });
         let agent = started.agent.clone();
         telemetry.show(&agent);
         let runner = Runner::start(&agent, handlers, handler_settings(&config)).await;
@@ -184,6 +187,7 @@ impl Life<'_> {
         ui.step("Starting Serf agent RPC...");
         ui.banner("Serf agent running!", facts(&config, &resolved, &started));
         start_join(&agent, &config, ui).await.map_err(one)?;
+        flight.into_iter().for_each(FlightGuard::keep);
         ui.started();
         self.log.release();
         let end = Running {

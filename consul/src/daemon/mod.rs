@@ -19,6 +19,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tracing::dispatcher;
 use uwasa_agent::config::interface::Interfaces;
 use uwasa_agent::descriptors;
+use uwasa_agent::driver::FlightGuard;
 use uwasa_agent::file::{ReadError, read_text, write_atomically};
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::life::service;
@@ -109,7 +110,7 @@ async fn run_agent(
     let (driver, effects) = Driver::open(settings, local, files, tls.clone())?;
     let (persistence, writer) = kept.map(Persistence::new).unzip();
     let mut signals = Signals::install().map_err(DaemonError::Signals)?;
-    let gossip = gossip::start(&config, &identity)?;
+    let (gossip, flight) = gossip::start(&config, &identity)?;
     let listeners = http::listen(&config)?;
     let port = rpc::listener::listen(&config)?;
     let (reloads, asked) = mpsc::channel(1);
@@ -153,7 +154,7 @@ async fn run_agent(
         _ = interrupt.recv() => !settings.skip_leave_on_interrupt.unwrap_or(is_server),
         _ = terminate.recv() => settings.leave_on_terminate.unwrap_or(!is_server),
         () = agent.shutdown.notified() => true,
-        error = join_and_serve(&agent, words, followed, hangup, asked) => return Err(error),
+        error = join_and_serve(&agent, words, followed, flight, hangup, asked) => return Err(error),
     };
     shut_down(&agent, graceful).await
 }
@@ -192,6 +193,7 @@ async fn join_and_serve(
     agent: &Arc<Agent>,
     words: &[String],
     followed: Vec<WatchDefinition>,
+    flight: Option<FlightGuard>,
     hangup: &mut Signal,
     mut asked: mpsc::Receiver<oneshot::Sender<Result<(), ReloadError>>>,
 ) -> DaemonError {
@@ -199,6 +201,7 @@ async fn join_and_serve(
     if let Err(error) = join::all(agent, &fails).await {
         return error;
     }
+    flight.into_iter().for_each(FlightGuard::keep);
     let mut watches = Watches::default();
     watches.follow(agent, followed);
     keep_alive(agent);

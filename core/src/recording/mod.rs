@@ -11,4 +11,7 @@ mod ring;
 
 pub use recorder::{Recorder, RecorderOptions, TooLarge};
 pub use replay::{Divergence, Recording, Replayed};
-pub use ring::{RING_BYTES_MAX, RING_BYTES_MIN, RecordingError, VERSION, Write, is_recording};
+pub use ring::{
+    RING_BYTES_MAX, RING_BYTES_MIN, RecordingError, START_BYTES, VERSION, Write, is_blank,
+    is_recording,
+};

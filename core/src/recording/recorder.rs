@@ -94,6 +94,12 @@ impl Recorder {
         }
     }
 
+    /// Takes the first checkpoint now instead of at the first input, so that the first write can already be replayed.
+    /// A driver that uses [`Node::renew_nonces`] must have called it once before.
+    pub fn begin(&mut self, node: &Node, pool: &Pool) {
+        self.checkpoint_if_due(node, pool);
+    }
+
     /// Calls [`Node::handle`] and records it. `peer` is the other end of a stream, if the driver knows it.
     pub fn handle(
         &mut self,

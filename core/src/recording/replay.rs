@@ -24,6 +24,7 @@ pub struct Recording<'a> {
     header: Header,
     frames: Vec<Frame<'a>>,
     is_truncated: bool,
+    is_blank: bool,
 }
 
 /// An input to which the core reacts otherwise than it did when it was recorded.
@@ -69,7 +70,8 @@ impl<'a> Recording<'a> {
     /// [`RecordingError`] if it is no recording of this version.
     pub fn read(file: &'a [u8]) -> Result<Self, RecordingError> {
         let (header, frames) = ring::read(file)?;
-        Ok(Self { header, frames, is_truncated: ring::is_truncated(file, header.id) })
+        let is_blank = ring::is_blank(file, file.len() as u64);
+        Ok(Self { header, frames, is_truncated: ring::is_truncated(file, header.id), is_blank })
     }
 
     /// Whether the file ends inside a frame: it was copied in part, or during a write.
@@ -123,7 +125,11 @@ impl<'a> Recording<'a> {
             run.play(&entries);
             replayed = Some(run);
         }
-        replayed.ok_or(RecordingError::NoCheckpoint)
+        replayed.ok_or(if self.is_blank {
+            RecordingError::Blank
+        } else {
+            RecordingError::NoCheckpoint
+        })
     }
 }
 

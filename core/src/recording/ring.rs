@@ -19,6 +19,8 @@ pub const VERSION: u32 = 1;
 pub const RING_BYTES_MIN: usize = 64 << 10;
 /// Largest file.
 pub const RING_BYTES_MAX: usize = 1 << 30;
+/// How much of a file [`is_recording`] and [`is_blank`] look at.
+pub const START_BYTES: usize = HEADER_BYTES + FRAME_HEADER_BYTES;
 
 const MAGIC: &[u8; 16] = b"\x89uwasa-flight\r\n\0";
 const HEADER_BYTES: usize = 64;
@@ -48,6 +50,12 @@ pub enum RecordingError {
     /// No checkpoint is intact.
     #[error("it has no intact checkpoint: the file is cut short or damaged, so copy it again")]
     NoCheckpoint,
+    /// The file ends before its first checkpoint does.
+    #[error(
+        "it ends before its first checkpoint: if it is a partial copy, copy it again; otherwise the agent was killed \
+         as it started or its disk was full, and the run before is in FILE.previous"
+    )]
+    Blank,
     /// A frame has a valid checksum and invalid content.
     #[error("frame {frame} is corrupt: {reason}")]
     Corrupt {
@@ -80,6 +88,16 @@ pub(super) struct Header {
 #[must_use]
 pub fn is_recording(start: &[u8]) -> bool {
     start.starts_with(&MAGIC[..13])
+}
+
+/// Whether a recording of `len` bytes ends before its first frame does. `start` is its first [`START_BYTES`], or all of it.
+#[must_use]
+pub fn is_blank(start: &[u8], len: u64) -> bool {
+    let is_known =
+        start.strip_prefix(MAGIC).is_some_and(|it| it.starts_with(&VERSION.to_le_bytes()));
+    let frame = start.get(HEADER_BYTES..).filter(|it| it.starts_with(FRAME_MAGIC));
+    let body = frame.and_then(|it| it.get(FRAME_HEADER_BYTES - 4..)?.first_chunk().copied());
+    is_known && len < START_BYTES as u64 + u64::from(body.map_or(0, u32::from_le_bytes))
 }
 
 fn checksum(id: u64, rest: &[u8]) -> [u8; 4] {

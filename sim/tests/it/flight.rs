@@ -28,6 +28,8 @@ fn a_recording_that_is_cut_short_or_newer_is_refused_with_the_remedy() {
     let mut file = fs::read(stored("recording-1.flight")).expect("a recording");
     fs::write(dir.join("short"), &file[..100]).expect("a file");
     assert!(refused(&dir, &["replay", "short"]).contains("copy it again"));
+    fs::write(dir.join("header"), &file[..64]).expect("a file");
+    assert!(refused(&dir, &["replay", "header"]).contains("killed as it started"));
     fs::write(dir.join("empty"), "").expect("a file");
     assert!(refused(&dir, &["replay", "empty"]).contains("is empty"));
     fs::write(dir.join("headless"), &file[20..]).expect("a file");

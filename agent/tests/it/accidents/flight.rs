@@ -59,3 +59,57 @@ fn a_path_that_cannot_be_recorded_to_stops_the_start_and_loses_nothing() {
     }
     assert_eq!(world.read("notes"), "mine");
 }
+
+#[test]
+fn an_agent_that_is_killed_before_its_first_input_leaves_a_checkpoint() {
+    let world = World::new(Wire::Plain);
+    let timers = r#"{"reconnect_interval": "1h", "gossip": {"probe_interval": "1h",
+        "gossip_interval": "1h", "push_pull_interval": "1h", "reap_interval": "1h"}}"#;
+    let (config, path) = (world.write("slow.json", timers), world.path("a.flight"));
+    let flags = [("config-file", &config), ("flight-recorder", &path)];
+    let mut agent = flags
+        .iter()
+        .fold(world.agent(Ours, "a"), |it, (flag, path)| {
+            it.with(format!("-{flag}={}", path.display()))
+        })
+        .start();
+    agent.does(&["why", "a"]);
+    agent.halt();
+    let file = std::fs::read(&path).expect("a recording");
+    let run = Recording::read(&file).and_then(|it| it.replay()).expect("it replays");
+    assert_eq!((run.checkpoints, run.inputs), (1, 0));
+}
+
+#[test]
+fn a_restart_loop_does_not_replace_the_last_real_run() {
+    let world = World::new(Wire::Plain);
+    let (path, previous) = (world.path("a.flight"), world.path("a.flight.previous"));
+    let agent = || world.agent(Ours, "a").with(format!("-flight-recorder={}", path.display()));
+    agent().start().interrupt();
+    let incident = std::fs::read(&path).expect("a recording");
+    for _ in 0..3 {
+        let said = agent().with(format!("-join={}", world.empty_ip())).run();
+        assert_eq!(said.code, Some(1), "{said:?}");
+        assert!(std::fs::read(&previous).expect("a recording") == incident && !path.exists());
+    }
+    // What a kill or a full disk leaves of the header and the first checkpoint.
+    for len in [0, 64, 70, 200] {
+        std::fs::write(&path, &incident[..len]).expect("a file");
+        agent().start().interrupt();
+        assert!(std::fs::read(&previous).expect("a recording") == incident, "{len}");
+    }
+}
+
+#[test]
+fn the_first_checkpoint_knows_that_nonces_have_their_own_rng() {
+    let world = World::new(Wire::Encrypted);
+    let path = world.path("a.flight");
+    let first = world.agent(Ours, "a").with(format!("-flight-recorder={}", path.display())).start();
+    // With enough members, a shifted RNG shows in the targets of gossip.
+    let _others = ["b", "c", "d", "e", "f"].map(|it| world.agent(Ours, it).joining(&first).start());
+    for _ in 0..5 {
+        first.does(&["event", "deploy"]);
+    }
+    first.does(&["why", "b"]);
+    assert_eq!(replayed(&path, "b"), "alive");
+}

@@ -7,7 +7,7 @@ use uwasa_core::why::Diagnosis;
 
 use super::cli::run;
 use super::dev;
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::{Agent, address, wait_for};
 
 #[test]
 fn the_agent_and_its_recording_name_a_paused_client() {
@@ -40,5 +40,19 @@ fn the_agent_and_its_recording_name_a_paused_client() {
     for (line, part) in [("why nobody", "never heard of"), ("why -format=xml web", "xml")] {
         let (is_ok, text) = run(&server, line);
         assert!(!is_ok && text.contains(part), "{line}: {text}");
+    }
+}
+
+#[test]
+fn failed_starts_do_not_replace_the_last_real_recording() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("lan.flight");
+    dev(&json!({"flight_recorder": path})).stop(Signal::SIGINT);
+    let incident = std::fs::read(&path).unwrap();
+    for _ in 0..2 {
+        let config = json!({"flight_recorder": path, "start_join": [address()]});
+        assert_eq!(Agent::new(&config, true).start().end().code(), Some(1));
+        assert!(std::fs::read(dir.path().join("lan.flight.previous")).unwrap() == incident);
+        assert!(!path.exists());
     }
 }
