@@ -47,7 +47,10 @@ fn the_agent_and_its_recording_name_a_paused_client() {
 fn failed_starts_do_not_replace_the_last_real_recording() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("lan.flight");
-    dev(&json!({"flight_recorder": path})).stop(Signal::SIGINT);
+    let mut agent = dev(&json!({"flight_recorder": path}));
+    // Reloads are served only once the start is complete.
+    assert!(run(&agent, "reload").0);
+    agent.stop(Signal::SIGINT);
     let incident = std::fs::read(&path).unwrap();
     for _ in 0..2 {
         let config = json!({"flight_recorder": path, "start_join": [address()]});
