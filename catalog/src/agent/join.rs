@@ -8,6 +8,8 @@ use core::time::Duration;
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// How often an agent checks whether it has lost the cluster.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// The shortest time between two warnings about failed attempts.
+const WARNING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The pauses between the attempts to join one pool.
 #[derive(Clone, Debug)]
@@ -16,13 +18,30 @@ pub struct JoinSchedule {
     attempts_max: u64,
     retry: Duration,
     check: Duration,
+    next_warning: Duration,
 }
 
 impl JoinSchedule {
     /// The schedule for `retry_interval` and `retry_max`; 0 attempts mean no limit.
     #[must_use]
     pub fn new(interval: Duration, attempts_max: u64) -> Self {
-        Self { interval, attempts_max, retry: FIRST_PAUSE.min(interval), check: CHECK_INTERVAL }
+        Self {
+            interval,
+            attempts_max,
+            retry: FIRST_PAUSE.min(interval),
+            check: CHECK_INTERVAL,
+            next_warning: Duration::ZERO,
+        }
+    }
+
+    /// Whether to log an attempt that has failed `elapsed` after the start.
+    #[doc(hidden)]
+    pub fn should_warn(&mut self, elapsed: Duration) -> bool {
+        let is_due = elapsed >= self.next_warning;
+        if is_due {
+            self.next_warning = elapsed.saturating_add(WARNING_INTERVAL);
+        }
+        is_due
     }
 
     /// The pause after a failed attempt to join for the first time, `elapsed` after the start. `None`: the agent gives up,
@@ -53,6 +72,13 @@ mod tests {
     use super::*;
 
     const INTERVAL: Duration = Duration::from_secs(10);
+
+    #[test]
+    fn the_first_failure_is_logged_and_later_ones_are_rate_limited() {
+        let mut schedule = JoinSchedule::new(INTERVAL, 0);
+        let logged = [0, 1, 19, 20, 21].map(|at| schedule.should_warn(Duration::from_secs(at)));
+        assert_eq!(logged, [true, false, false, true, false]);
+    }
 
     #[test]
     fn pauses_double_up_to_the_interval_and_end_with_the_time_of_the_last_attempt() {

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use futures_util::future::join_all;
 use tokio::sync::mpsc;
+use uwasa_agent::agent::AgentError;
 use uwasa_agent::task;
 use uwasa_catalog::agent::join::JoinSchedule;
 
@@ -17,6 +19,7 @@ use crate::gossip::GossipPool;
 struct Joiner {
     agent: Arc<Agent>,
     is_wan: bool,
+    started: Instant,
 }
 
 /// Joins as configured. `fails` gets the error if `retry_max` attempts fail.
@@ -42,7 +45,8 @@ pub(super) async fn all(
         if all.is_empty() {
             continue;
         }
-        let (joiner, fails) = (Joiner { agent: Arc::clone(agent), is_wan }, fails.clone());
+        let (joiner, fails) =
+            (Joiner { agent: Arc::clone(agent), is_wan, started: Instant::now() }, fails.clone());
         let pool = joiner.pool().ok_or(DaemonError::WanOnClient)?;
         if !now.is_empty()
             && let Some(error) = pool.join(now, false).await.error
@@ -76,20 +80,59 @@ impl Joiner {
 
     /// Makes one attempt. The seeds may include this agent's own address, so a successful join is not enough. In the WAN pool
     /// company is not enough either: the servers of one datacenter meet there by themselves.
-    async fn has_joined(&self, seeds: &[String]) -> bool {
+    async fn has_joined(&self, seeds: &[String], schedule: &mut JoinSchedule) -> bool {
         let Some(pool) = self.pool() else { return true };
         if !self.is_wan && !pool.is_alone().await {
             return true;
         }
-        let contacted = pool.try_join(seeds, false).await.contacted;
-        !pool.is_alone().await && (!self.is_wan || contacted > 0)
+        let joined = pool.try_join(seeds, false).await;
+        let has_joined = !pool.is_alone().await && (!self.is_wan || joined.contacted > 0);
+        // Each WAN seed may be the only way to its datacenter.
+        if !has_joined || self.is_wan {
+            self.warn(pool, seeds, joined.error, schedule);
+        }
+        has_joined
+    }
+
+    /// Logs which seeds have failed and why, if a warning is due.
+    fn warn(
+        &self,
+        pool: GossipPool,
+        seeds: &[String],
+        error: Option<AgentError>,
+        schedule: &mut JoinSchedule,
+    ) {
+        if !schedule.should_warn(self.started.elapsed()) {
+            return;
+        }
+        let (name, key) =
+            if self.is_wan { ("WAN", "retry_join_wan") } else { ("LAN", "retry_join") };
+        let seeds = seeds.to_vec();
+        // A silent seed must not delay the next attempt.
+        task::spawn(async move {
+            let errors = match error {
+                Some(error) => vec![error],
+                None => hidden_errors(&pool, &seeds).await,
+            };
+            let text: String = errors.iter().map(|error| format!("{error}\n")).collect();
+            let causes =
+                text.lines().filter(|line| !line.is_empty() && !line.ends_with("occurred:"));
+            let causes: Vec<_> = causes.map(|line| line.trim_start_matches("\t* ")).collect();
+            if !causes.is_empty() {
+                tracing::warn!(
+                    target: "agent",
+                    "{name} join failed: {}. Check the addresses in {key} ({}), the firewall, and that both sides have the same gossip key",
+                    causes.join("; "),
+                    seeds.join(", ")
+                );
+            }
+        });
     }
 
     /// Returns false if the schedule gives up.
     async fn retry(&self, seeds: &[String], schedule: &mut JoinSchedule) -> bool {
-        let begin = Instant::now();
-        while !self.has_joined(seeds).await {
-            let Some(pause) = schedule.after_failure(begin.elapsed()) else {
+        while !self.has_joined(seeds, schedule).await {
+            let Some(pause) = schedule.after_failure(self.started.elapsed()) else {
                 return self.is_wan && !self.is_lost();
             };
             tokio::time::sleep(pause).await;
@@ -103,8 +146,17 @@ impl Joiner {
             tokio::time::sleep(schedule.after_check(is_lost)).await;
             is_lost = self.is_lost();
             if let Some(pool) = self.pool().filter(|_| is_lost) {
-                pool.try_join(seeds, false).await;
+                let error = pool.try_join(seeds, false).await.error;
+                self.warn(pool, seeds, error, &mut schedule);
             }
         }
     }
+}
+
+/// A join reports no error if any seed answers, even this agent itself. So the seeds that are no members are tried singly.
+async fn hidden_errors(pool: &GossipPool, seeds: &[String]) -> Vec<AgentError> {
+    let strangers = pool.strangers(seeds).await.into_iter();
+    let attempts =
+        strangers.map(|seed| async move { pool.try_join(&[seed.to_string()], false).await.error });
+    join_all(attempts).await.into_iter().flatten().collect()
 }

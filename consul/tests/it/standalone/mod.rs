@@ -12,6 +12,7 @@ mod events;
 mod formats;
 mod http;
 mod input;
+mod join;
 mod keyring;
 mod local;
 mod migration;
