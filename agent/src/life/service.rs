@@ -4,6 +4,7 @@
 //! them nothing is said.
 
 use core::future::Future;
+use std::io;
 
 use sd_notify::NotifyState;
 use tokio::time::sleep;
@@ -43,7 +44,23 @@ where
 }
 
 fn tell(states: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(states) {
+    if let Err(error) = notify(states) {
         tracing::debug!(target: "agent", "Failed to notify the service manager of {states:?}: {error}");
     }
+}
+
+/// A leading `@` names a socket in the abstract namespace, which the library would take for a path.
+fn notify(states: &[NotifyState<'_>]) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    if let Some(socket) = std::env::var_os("NOTIFY_SOCKET")
+        && let Some(name) = socket.as_encoded_bytes().strip_prefix(b"@")
+    {
+        use std::os::linux::net::SocketAddrExt as _;
+        use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+        let message: String = states.iter().map(|state| format!("{state}\n")).collect();
+        let address = SocketAddr::from_abstract_name(name)?;
+        return UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &address).map(drop);
+    }
+    sd_notify::notify(states)
 }

@@ -1,13 +1,14 @@
 //! Notifications to a service manager, and signals.
 
 use std::net::TcpListener;
-use std::os::unix::net::UnixDatagram;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::process::{Command, Stdio};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::support::agent::{DEADLINE, address, program};
+use crate::support::agent::{Agent, DEADLINE, address, program};
 
 /// Receives notifications until one contains the line `wanted`.
 fn hears(manager: &UnixDatagram, wanted: &str) {
@@ -44,6 +45,17 @@ fn a_service_manager_gets_ready_watchdog_reloading_and_stopping() {
     kill(pid, Signal::SIGTERM).unwrap();
     hears(&manager, "STOPPING=1");
     server.wait().unwrap();
+}
+
+#[test]
+fn a_notify_socket_may_be_in_the_abstract_namespace() {
+    let mut agent = Agent::new(&serde_json::json!({}), true);
+    let name = agent.dir.path().display().to_string();
+    let manager = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+    manager.set_read_timeout(Some(DEADLINE)).unwrap();
+    agent.prefix = vec!["env".to_owned(), format!("NOTIFY_SOCKET=@{name}")];
+    agent.start();
+    hears(&manager, "READY=1");
 }
 
 #[test]
