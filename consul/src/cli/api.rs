@@ -36,10 +36,10 @@ pub(super) enum SetupError {
 pub(super) enum ApiError {
     #[error("{0}: a name must not contain '//', or '.' or '..' between slashes")]
     Path(String),
-    #[error("{} \"{url}\": {error}", http_client::verb(method))]
+    #[error("{} \"{url}\": {error}{}", http_client::verb(method), remedy(error))]
     Send { method: String, url: String, error: Box<http_client::Error> },
     /// No response to [`Api::stream`].
-    #[error(transparent)]
+    #[error("{}{}", .0, remedy(.0))]
     Stream(Box<http_client::Error>),
     #[error(transparent)]
     Status(#[from] StatusError),
@@ -49,6 +49,15 @@ pub(super) enum ApiError {
     Decode { path: String, error: serde_json::Error },
     #[error("the catalog of datacenter {0} has no healthy server to hold a session")]
     NoServerNode(String),
+}
+
+/// What to do if no agent was reached. It has its own line, because scripts match the line with Go's text.
+fn remedy(error: &http_client::Error) -> &'static str {
+    if matches!(error, http_client::Error::Dial(_) | http_client::Error::Unix { .. }) {
+        "\nCheck that the agent is running, or name its address with -http-addr or CONSUL_HTTP_ADDR."
+    } else {
+        ""
+    }
 }
 
 impl ApiError {

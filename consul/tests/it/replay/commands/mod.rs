@@ -21,6 +21,11 @@ const DIFFERENT: [(&str, &str, &str); 4] = [
     ("agent-banner", "agent -dev", "there is no service mesh whose port could be shown"),
 ];
 
+/// The end of Go's text when no agent is reached, and the line that Uwasa adds.
+const NO_AGENT: &str = r"127.20.77.1:1: connect: connection refused\n";
+const REMEDY: &str =
+    r"Check that the agent is running, or name its address with -http-addr or CONSUL_HTTP_ADDR.\n";
+
 /// Runs all steps of a case, and returns the differences.
 fn judge(case: &Value) -> Vec<String> {
     let name = case["case"].as_str().expect("a name");
@@ -56,6 +61,7 @@ fn commands_print_what_is_recorded() {
     );
     let text = include_str!("../../../data/commands.json")
         .replace("1.8.7", VERSION)
+        .replace(NO_AGENT, &format!("{NO_AGENT}{REMEDY}"))
         .replace(r"agents)\n\n", &own);
     let all: Value = serde_json::from_str(&text).expect("recorded commands");
     let cases = all["cases"].as_array().expect("cases");
