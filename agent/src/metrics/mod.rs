@@ -27,6 +27,8 @@ use crate::go::errors::os_text;
 use crate::sockets;
 use crate::task::spawn;
 pub use figures::Figure;
+#[doc(hidden)]
+pub use process::runtime as runtime_gauges;
 use push::Pending;
 pub use store::Kind;
 use store::{Recorder, Store};

@@ -39,7 +39,7 @@ pub(crate) fn host() -> Option<Box<str>> {
 /// Serf's gauges of its runtime, as far as they mean something here: goroutines are tasks, `alloc_bytes` is anonymous
 /// memory, `sys_bytes` resident memory, and there is no garbage to collect.
 #[expect(clippy::cast_precision_loss, reason = "gauges are floating point")]
-pub(crate) fn runtime() -> impl Iterator<Item = (&'static str, f64)> {
+pub fn runtime() -> impl Iterator<Item = (&'static str, f64)> {
     let memory = memory();
     [
         ("runtime.num_goroutines", Some(crate::task::live() as f64)),

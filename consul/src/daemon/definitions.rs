@@ -13,7 +13,7 @@ use crate::config::{Config, Definitions, InvalidDefinition, load};
 use crate::storage::local_state::LocalStateDir;
 use crate::storage::takeover;
 use crate::watch;
-use crate::{clock, rng, tls};
+use crate::{clock, rng};
 
 /// The definitions of the files.
 ///
@@ -72,11 +72,11 @@ pub(super) async fn reload(
     words: &[String],
     watches: &mut Watches,
 ) -> Result<(), DaemonError> {
-    let words = words.to_vec();
+    let (words, tls) = (words.to_vec(), agent.tls.settings());
     // File I/O must not block the runtime.
     let read = tokio::task::spawn_blocking(move || {
         let config = load(&words)?.config;
-        let tls = tls::Settings::read(&config)?;
+        let tls = tls.reload(&config)?;
         let dns = crate::dns::Options::read(&config)?;
         Ok::<_, DaemonError>((config, tls, dns))
     });

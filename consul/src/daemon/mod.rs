@@ -160,6 +160,7 @@ async fn run_agent(
 }
 
 fn log_warnings(agent: &Agent) {
+    uwasa_agent::task::spawn(agent.tls.clone().warn_of_expiry());
     agent.config.notes.iter().for_each(|note| tracing::warn!(target: "agent", "{note}"));
     if agent.awaits_restore && agent.driver.view().store.is_blank() {
         tracing::error!(target: "agent", "{}; see docs/consul/migration.md", ClusterError::AwaitsRestore);

@@ -6,8 +6,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hyper::Method;
 use metrics::Histogram;
+use rustls::pki_types::UnixTime;
 use serde_json::{Value, json};
-use uwasa_agent::metrics::{Figure, Kind};
+use uwasa_agent::metrics::{Figure, Kind, runtime_gauges};
 use uwasa_catalog::http::{self, AgentRequest, Parsed, Response};
 
 use crate::agent::Agent;
@@ -108,11 +109,14 @@ fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
         gauges.push(("autopilot.healthy", health.is_healthy.into()));
         gauges.push(("autopilot.failure_tolerance", health.failure_tolerance as u64));
     }
+    gauges.extend(agent.tls.settings().certificates.gauges(UnixTime::now()));
     gauges
 }
 
 pub(super) fn show(agent: &Agent, prometheus: bool, pretty: bool) -> Response {
-    let sizes = current(agent);
+    let counts = current(agent).into_iter().map(|(name, count)| (name, json!(count)));
+    let sizes: Vec<_> =
+        counts.chain(runtime_gauges().map(|(name, value)| (name, json!(value)))).collect();
     if prometheus {
         if agent.config.telemetry.prometheus_retention.is_zero() {
             return Response::text(
@@ -120,12 +124,15 @@ pub(super) fn show(agent: &Agent, prometheus: bool, pretty: bool) -> Response {
                 "Prometheus is not enabled since its retention time is not positive",
             );
         }
-        let sizes = sizes.iter().map(|(name, size)| {
+        let mut page = with_consuls_series(agent.telemetry.page(), agent.config.server);
+        for (name, size) in &sizes {
             let name = name.replace('.', "_");
-            format!("# TYPE consul_{name} gauge\nconsul_{name} {size}\n")
-        });
-        let page = with_consuls_series(agent.telemetry.page(), agent.config.server)
-            + &sizes.collect::<String>();
+            let head = format!("# TYPE consul_{name} gauge\n");
+            // With statsd or statsite, the runtime gauges are recorded already.
+            if !page.contains(&head) {
+                page += &format!("{head}consul_{name} {size}\n");
+            }
+        }
         let mut response = Response::text(200, page);
         response.headers =
             vec![("Content-Type", "text/plain; version=0.0.4; charset=utf-8".to_owned())];
@@ -141,7 +148,9 @@ pub(super) fn show(agent: &Agent, prometheus: bool, pretty: bool) -> Response {
             "Labels": {},
         })
     };
-    let measured = of(Kind::Gauge).map(|figure| gauge(&figure.name, json!(figure.last)));
+    let measured = of(Kind::Gauge)
+        .filter(|figure| sizes.iter().all(|(name, _)| **name != *figure.name))
+        .map(|figure| gauge(&figure.name, json!(figure.last)));
     let gauges: Vec<Value> =
         measured.chain(sizes.iter().map(|(name, size)| gauge(name, json!(size)))).collect();
     let at = UNIX_EPOCH + Duration::from_secs(u64::try_from(start).unwrap_or(0));

@@ -11,6 +11,7 @@ use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use super::expiry::Certificates;
 use super::verify::{AnyCertificate, Trusted};
 use super::{TlsError, files, settings};
 use crate::config::TlsConflict;
@@ -79,8 +80,9 @@ impl ClientOptions {
     fn read(&self) -> Result<Arc<ClientConfig>, TlsError> {
         let Self { ca_file, ca_path, certificate, key, skip_verify, .. } = self;
         let mut problems = Vec::new();
-        let known = files::authorities(ca_file, ca_path, &mut problems);
-        let own = files::own([certificate, key], None, &mut problems);
+        let used = &mut Certificates::default();
+        let known = files::authorities(ca_file, ca_path, used, &mut problems);
+        let own = files::own([certificate, key], None, used, &mut problems);
         problems.extend(TlsConflict::of_pair(certificate, key).map(Into::into));
         if !problems.is_empty() {
             return Err(TlsError::Files(problems));

@@ -14,6 +14,7 @@ use uwasa_agent::file::{ReadError, read_text};
 
 use super::client::Named;
 use super::error::{FileError, SettingError, TlsError};
+use super::expiry::{Certificates, Usage};
 use super::explain::Validity;
 use super::{explain, provider};
 
@@ -77,14 +78,22 @@ fn outdated(certificate: &CertificateDer<'static>) -> Option<Validity> {
     verified.err().as_ref().and_then(Validity::of)
 }
 
-/// Adds the CAs of a file, skipping expired ones.
-fn add(authorities: &mut RootCertStore, path: &Path) -> Result<(), FileError> {
+/// Adds the CAs of a file, skipping expired ones that are not in use already.
+fn add(
+    authorities: &mut RootCertStore,
+    path: &Path,
+    used: &mut Certificates,
+) -> Result<(), FileError> {
     let (mut last, before) = (None, authorities.len());
     for certificate in certificates(path)? {
-        if let Some(why) = outdated(&certificate) {
+        if let Some(why) = outdated(&certificate)
+            && !used.was_in_use(Usage::Authority, &certificate)
+        {
             last = Some(FileError::Outdated(path.to_owned(), why));
-        } else if let Err(error) = authorities.add(certificate) {
+        } else if let Err(error) = authorities.add(certificate.clone()) {
             last = Some(FileError::Unusable(path.to_owned(), error));
+        } else {
+            used.add(Usage::Authority, path, &certificate);
         }
     }
     last.filter(|_| authorities.len() == before).map_or(Ok(()), Err)
@@ -94,21 +103,22 @@ fn add(authorities: &mut RootCertStore, path: &Path) -> Result<(), FileError> {
 pub(super) fn authorities(
     file: &Named,
     dir: &Named,
+    used: &mut Certificates,
     problems: &mut Vec<SettingError>,
 ) -> Option<RootCertStore> {
     if file.1.is_empty() {
-        given(dir, authorities_in_dir, problems)
+        given(dir, |dir| authorities_in_dir(dir, used), problems)
     } else {
-        given(file, authorities_in_file, problems)
+        given(file, |path| authorities_in_file(path, used), problems)
     }
 }
 
-fn authorities_in_file(path: &Path) -> Result<RootCertStore, FileError> {
+fn authorities_in_file(path: &Path, used: &mut Certificates) -> Result<RootCertStore, FileError> {
     let mut found = RootCertStore::empty();
-    add(&mut found, path).map(|()| found)
+    add(&mut found, path, used).map(|()| found)
 }
 
-fn authorities_in_dir(dir: &Path) -> Result<RootCertStore, FileError> {
+fn authorities_in_dir(dir: &Path, used: &mut Certificates) -> Result<RootCertStore, FileError> {
     let entries =
         fs::read_dir(dir).map_err(|error| FileError::UnreadableDir(dir.to_owned(), error))?;
     let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
@@ -116,7 +126,7 @@ fn authorities_in_dir(dir: &Path) -> Result<RootCertStore, FileError> {
     paths.sort();
     // The directory may also hold other files.
     let mut found = RootCertStore::empty();
-    let read: Vec<_> = paths.iter().map(|path| add(&mut found, path)).collect();
+    let read: Vec<_> = paths.iter().map(|path| add(&mut found, path, used)).collect();
     if !found.is_empty() {
         return Ok(found);
     }
@@ -129,7 +139,7 @@ fn authorities_in_dir(dir: &Path) -> Result<RootCertStore, FileError> {
 /// Reads a file if one is named; errors are added to `problems`.
 fn given<T>(
     (setting, path): &Named,
-    read: fn(&Path) -> Result<T, FileError>,
+    read: impl FnOnce(&Path) -> Result<T, FileError>,
     problems: &mut Vec<SettingError>,
 ) -> Option<T> {
     let found = (!path.is_empty()).then(|| read(Path::new(path)))?;
@@ -140,13 +150,17 @@ fn given<T>(
 pub(super) fn own(
     [certificate, private]: [&Named; 2],
     authorities: Option<&RootCertStore>,
+    used: &mut Certificates,
     problems: &mut Vec<SettingError>,
 ) -> Option<CertifiedKey> {
     let chain = given(certificate, certificates, problems);
     let key = given(private, key, problems);
     let chain = chain?;
     let ((setting, certificate), (key_setting, private)) = (certificate, private);
-    if let Some(why) = outdated(&chain[0]) {
+    chain.iter().for_each(|link| used.add(Usage::Own, Path::new(certificate), link));
+    if let Some(why) = outdated(&chain[0])
+        && !used.was_in_use(Usage::Own, &chain[0])
+    {
         let error = FileError::Outdated(certificate.into(), why);
         problems.push(SettingError::File { setting, error });
     }
@@ -176,6 +190,6 @@ pub(super) fn own(
 /// All problems found.
 pub(crate) fn check_pair(pair: [&Named; 2]) -> Result<(), TlsError> {
     let mut problems = Vec::new();
-    own(pair, None, &mut problems);
+    own(pair, None, &mut Certificates::default(), &mut problems);
     if problems.is_empty() { Ok(()) } else { Err(TlsError::Files(problems)) }
 }

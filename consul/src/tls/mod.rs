@@ -2,6 +2,7 @@
 
 mod client;
 mod error;
+mod expiry;
 mod explain;
 mod files;
 mod keys;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use rustls::crypto::{CryptoProvider, ring};
+use rustls::pki_types::UnixTime;
 use tokio::sync::watch;
 
 pub(crate) use client::{ClientOptions, TlsClient};
@@ -81,6 +83,20 @@ impl Tls {
         let mut settings = self.settings.subscribe();
         // The sender lives as long as this handle.
         let _ = settings.wait_for(|now| !Arc::ptr_eq(now, began) && !now.admits(peer)).await;
+    }
+
+    /// Logs the certificates that expire soon or have expired: now, after each reload, and daily. It never returns.
+    pub(crate) async fn warn_of_expiry(self) {
+        let mut reloads = self.settings.subscribe();
+        loop {
+            let (settings, now) = (self.settings(), UnixTime::now());
+            settings
+                .certificates
+                .warnings(now)
+                .for_each(|text| tracing::warn!(target: "agent", "{text}"));
+            let _ = tokio::time::timeout(settings.certificates.next_check(now), reloads.changed())
+                .await;
+        }
     }
 
     /// Logs why a connection was refused, subject to a rate limit.

@@ -1,6 +1,6 @@
 //! The authenticated identity of a connection's peer. It is kept to verify the connection again after a reload.
 
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CommonState, ProtocolVersion};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -21,6 +21,8 @@ pub(super) struct Handshake {
     /// Empty if the peer presented no certificate.
     pub(super) chain: Vec<CertificateDer<'static>>,
     pub(super) is_tls13: bool,
+    /// A reload verifies the chain as of this time: an expiry closes no connection, with or without a reload.
+    pub(super) at: UnixTime,
 }
 
 /// The other end of a connection. The constructors take the TLS state of the connection; `None` if it is plain.
@@ -37,6 +39,7 @@ impl Peer {
         let handshake = connection.map(|connection| Handshake {
             chain: connection.peer_certificates().unwrap_or_default().to_vec(),
             is_tls13: connection.protocol_version() == Some(ProtocolVersion::TLSv1_3),
+            at: UnixTime::now(),
         });
         Self { role, handshake, foreign: None }
     }

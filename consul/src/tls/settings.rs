@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, verify_server_name};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -14,6 +14,7 @@ use rustls::{ClientConfig, Error, RootCertStore, ServerConfig, SupportedProtocol
 
 use super::client::{ClientOptions, TlsClient};
 use super::error::SettingError;
+use super::expiry::Certificates;
 use super::peer::{Handshake, Peer, Role};
 use super::verify::ServerVerifier;
 use super::{TlsError, files, provider, provider_with};
@@ -39,6 +40,7 @@ pub(crate) struct Settings {
     /// The TLS clients of checks and watches, with and without verification.
     client: TlsClient,
     insecure_client: TlsClient,
+    pub(crate) certificates: Certificates,
 }
 
 /// What a port requires of its clients.
@@ -58,9 +60,10 @@ struct Credentials {
 }
 
 impl Credentials {
-    fn read(port: &PortTls, problems: &mut Vec<SettingError>) -> Self {
-        let authorities = files::authorities(&port.ca_file, &port.ca_path, problems);
-        let own = files::own([&port.cert_file, &port.key_file], authorities.as_ref(), problems);
+    fn read(port: &PortTls, used: &mut Certificates, problems: &mut Vec<SettingError>) -> Self {
+        let authorities = files::authorities(&port.ca_file, &port.ca_path, used, problems);
+        let own =
+            files::own([&port.cert_file, &port.key_file], authorities.as_ref(), used, problems);
         Self { authorities, own }
     }
 }
@@ -93,7 +96,7 @@ impl ClientPolicy {
     fn are_met_by(&self, handshake: &Handshake) -> bool {
         let is_trusted = self.verifier.as_ref().is_none_or(|verifier| {
             handshake.chain.split_first().is_some_and(|(first, others)| {
-                verifier.verify_client_cert(first, others, UnixTime::now()).is_ok()
+                verifier.verify_client_cert(first, others, handshake.at).is_ok()
             })
         });
         is_trusted && (handshake.is_tls13 || !self.tls13_only)
@@ -106,17 +109,26 @@ impl Settings {
     /// # Errors
     /// All problems found.
     pub(crate) fn read(config: &Config) -> Result<Self, TlsError> {
+        Self::default().reload(config)
+    }
+
+    /// Reads the settings that replace these.
+    ///
+    /// # Errors
+    /// All problems found.
+    pub(crate) fn reload(&self, config: &Config) -> Result<Self, TlsError> {
+        let mut certificates = self.certificates.successor();
         let mut problems: Vec<SettingError> =
             config::tls_conflicts(config).into_iter().map(Into::into).collect();
         let (rpc, https) = (config.rpc_tls.clone(), config.https_tls.clone());
-        let rpc_credentials = Credentials::read(&rpc, &mut problems);
+        let rpc_credentials = Credentials::read(&rpc, &mut certificates, &mut problems);
         let files_of = |port: &PortTls| {
             [&port.ca_file, &port.ca_path, &port.cert_file, &port.key_file].map(Clone::clone)
         };
         let https_credentials = if files_of(&https) == files_of(&rpc) {
             rpc_credentials.clone()
         } else {
-            Credentials::read(&https, &mut problems)
+            Credentials::read(&https, &mut certificates, &mut problems)
         };
         let server =
             rpc.verify_server_hostname.map(|_| name(&config.datacenter, &config.dns.domain));
@@ -150,6 +162,7 @@ impl Settings {
             domain: config.dns.domain.clone(),
             client: TlsClient::new(client(config, &rpc, false)),
             insecure_client: TlsClient::new(client(config, &rpc, true)),
+            certificates,
         })
     }
 
@@ -188,7 +201,7 @@ impl Settings {
         }))
     }
 
-    /// Whether a new connection with this peer would be accepted now.
+    /// Whether these settings would have accepted the connection with this peer.
     pub(super) fn admits(&self, peer: &Peer) -> bool {
         let Some(handshake) = &peer.handshake else {
             return if peer.role == Role::RpcServer {
@@ -207,7 +220,7 @@ impl Settings {
                 // Servers are called by address, so the check ignores the name that is passed.
                 let address = ServerName::from(IpAddr::from(Ipv4Addr::UNSPECIFIED));
                 let is_trusted = handshake.chain.split_first().is_some_and(|(first, others)| {
-                    check.verify_server_cert(first, others, &address, &[], UnixTime::now()).is_ok()
+                    check.verify_server_cert(first, others, &address, &[], handshake.at).is_ok()
                 });
                 // One minimum version holds for both directions of the server port.
                 is_trusted && (handshake.is_tls13 || !self.rpc_clients.tls13_only)

@@ -1,15 +1,18 @@
 #![allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
 
 use std::fs;
+use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rustls::pki_types::UnixTime;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::*;
 use crate::tls::Tls;
+use crate::tls::expiry::Usage;
 
 const ROLES: [Role; 4] = [Role::HttpsClient, Role::RpcClient, Role::RaftPeer, Role::RpcServer];
 const SERVER: &str = "server.dc1.consul";
@@ -30,9 +33,17 @@ fn issue(authority: &Authority, name: &str) -> (rcgen::Certificate, KeyPair) {
 }
 
 /// The settings of a server that trusts these CAs and has a certificate of the first.
-fn settings(trusted: &[&Authority], mut config: Value) -> Settings {
+fn settings(trusted: &[&Authority], config: Value) -> Settings {
+    reload(&Settings::default(), trusted, &issue(trusted[0], SERVER), config).unwrap()
+}
+
+fn reload(
+    before: &Settings,
+    trusted: &[&Authority],
+    (certificate, key): &(rcgen::Certificate, KeyPair),
+    mut config: Value,
+) -> Result<Settings, TlsError> {
     let dir = tempfile::tempdir().unwrap();
-    let (certificate, key) = issue(trusted[0], SERVER);
     for (name, text) in [
         ("ca_file", trusted.iter().map(|authority| authority.pem()).collect()),
         ("cert_file", certificate.pem()),
@@ -44,11 +55,15 @@ fn settings(trusted: &[&Authority], mut config: Value) -> Settings {
     let file = dir.path().join("agent.json");
     fs::write(&file, config.to_string()).unwrap();
     let text = ["-dev".to_owned(), format!("-config-file={}", file.display())];
-    Settings::read(&config::load(&text).unwrap().config).unwrap()
+    before.reload(&config::load(&text).unwrap().config)
 }
 
 fn handshake(authority: &Authority, name: &str, is_tls13: bool) -> Option<Handshake> {
-    Some(Handshake { chain: vec![issue(authority, name).0.der().clone()], is_tls13 })
+    Some(Handshake {
+        chain: vec![issue(authority, name).0.der().clone()],
+        is_tls13,
+        at: UnixTime::now(),
+    })
 }
 
 /// Whether each of [`ROLES`] is admitted.
@@ -81,7 +96,7 @@ fn peers_are_judged_by_ca_version_and_name() {
 #[test]
 fn each_port_goes_by_its_own_block() {
     let ours = authority("ours");
-    let anonymous = Some(Handshake { chain: Vec::new(), is_tls13: true });
+    let anonymous = Some(Handshake { chain: Vec::new(), is_tls13: true, at: UnixTime::now() });
     let config = json!({"tls": {"defaults": mutual(), "https": {"verify_incoming": false}}});
     assert_eq!(admitted(&settings(&[&ours], config), &anonymous), [true, false, false, false]);
     let config = json!({"tls": {"https": {"verify_incoming": true}}});
@@ -99,5 +114,31 @@ async fn a_plain_connection_ends_when_a_reload_asks_for_tls() {
         assert!(timeout(Duration::ZERO, ends.as_mut()).await.is_err());
         tls.replace(settings(&[&ours], mutual()));
         ends.await;
+    }
+}
+
+#[test]
+fn a_ca_rotation_after_the_expiry_keeps_connections_until_its_last_step() {
+    let mut params = CertificateParams::new([SERVER.to_owned()]).unwrap();
+    params.not_after = rcgen::date_time_ymd(2020, 1, 1);
+    let mut of_ca = params.clone();
+    of_ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let old = CertifiedIssuer::self_signed(of_ca, KeyPair::generate().unwrap()).unwrap();
+    let (new, key) = (authority("new"), KeyPair::generate().unwrap());
+    let (expired, fresh) = ((params.signed_by(&key, &old).unwrap(), key), issue(&new, SERVER));
+    let in_2017 = UnixTime::since_unix_epoch(Duration::from_secs(1_500_000_000));
+    let peer = |at| Some(Handshake { chain: vec![expired.0.der().clone()], is_tls13: true, at });
+
+    let mut running = Settings::default();
+    assert!(reload(&running, &[&old, &new], &expired, mutual()).is_err(), "it is not in use");
+    running.certificates.add(Usage::Authority, Path::new(""), old.der());
+    running.certificates.add(Usage::Own, Path::new(""), expired.0.der());
+    for (trusted, own, warnings) in
+        [(&[&old, &new][..], &expired, 2), (&[&old, &new], &fresh, 1), (&[&new], &fresh, 0)]
+    {
+        running = reload(&running, trusted, own, mutual()).unwrap();
+        assert_eq!(running.certificates.warnings(UnixTime::now()).count(), warnings);
+        assert_eq!(admitted(&running, &peer(in_2017)), [trusted.len() == 2; 4]);
+        assert_eq!(admitted(&running, &peer(UnixTime::now())), [false; 4]);
     }
 }

@@ -17,6 +17,7 @@ fn prometheus_finds_the_series_of_consuls_alerts_by_its_accept_header() {
     };
     for name in [
         "autopilot_healthy",
+        "runtime_sys_bytes",
         "raft_apply",
         "raft_apply_total",
         "raft_state_leader",

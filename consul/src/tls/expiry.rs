@@ -1,0 +1,119 @@
+//! When the certificates in use expire: gauges and warnings.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use rustls::pki_types::{CertificateDer, UnixTime};
+
+use crate::clock;
+
+const DAY: u64 = 24 * 3_600;
+/// Warnings begin this many seconds before a certificate expires.
+const NOTICE: u64 = 30 * DAY;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Usage {
+    /// The agent presents it.
+    Own,
+    /// The agent trusts it.
+    Authority,
+}
+
+#[derive(PartialEq, Eq, Debug)]
+struct Loaded {
+    usage: Usage,
+    path: PathBuf,
+    der: CertificateDer<'static>,
+    subject: String,
+    /// Seconds since 1970.
+    expires: u64,
+}
+
+/// The certificates that were read at the start or at one reload.
+#[derive(Debug, Default)]
+pub(crate) struct Certificates {
+    loaded: Vec<Loaded>,
+    previous: Vec<(Usage, CertificateDer<'static>)>,
+}
+
+impl Certificates {
+    /// An empty list for a reload.
+    pub(super) fn successor(&self) -> Self {
+        let previous = self.loaded.iter().map(|it| (it.usage, it.der.clone())).collect();
+        Self { loaded: Vec::new(), previous }
+    }
+
+    /// Whether the agent used it before this reload. Such a certificate stays in use after it has expired: otherwise the
+    /// first reload of a late rotation would fail, or cut the agent off.
+    pub(super) fn was_in_use(&self, usage: Usage, der: &CertificateDer<'_>) -> bool {
+        self.previous.iter().any(|(its, known)| *its == usage && known == der)
+    }
+
+    pub(super) fn add(&mut self, usage: Usage, path: &Path, der: &CertificateDer<'static>) {
+        let Ok((_, parsed)) = x509_parser::parse_x509_certificate(der) else { return };
+        let expires = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0);
+        let subject = parsed.subject().to_string();
+        let loaded = Loaded { usage, path: path.to_owned(), der: der.clone(), subject, expires };
+        if !self.loaded.contains(&loaded) {
+            self.loaded.push(loaded);
+        }
+    }
+
+    /// The seconds until the first certificate of each usage expires.
+    pub(crate) fn gauges(&self, now: UnixTime) -> impl Iterator<Item = (&'static str, u64)> {
+        let names =
+            [(Usage::Own, "agent.tls.cert.expiry"), (Usage::Authority, "agent.tls.ca.expiry")];
+        names.into_iter().filter_map(move |(usage, name)| {
+            let first =
+                self.loaded.iter().filter(|it| it.usage == usage).map(|it| it.expires).min()?;
+            Some((name, first.saturating_sub(now.as_secs())))
+        })
+    }
+
+    pub(super) fn warnings(&self, now: UnixTime) -> impl Iterator<Item = String> {
+        let now = now.as_secs();
+        self.loaded.iter().filter(move |it| it.expires <= now + NOTICE).map(move |it| {
+            format!(
+                "the {} {:?} in {} {} on {}: replace it and reload; see docs/consul/tls.md",
+                if it.usage == Usage::Own { "certificate" } else { "CA certificate" },
+                it.subject,
+                it.path.display(),
+                if it.expires <= now { "has expired" } else { "expires" },
+                clock::rfc3339(UNIX_EPOCH + Duration::from_secs(it.expires)),
+            )
+        })
+    }
+
+    /// The time until the warnings change, or are repeated.
+    pub(super) fn next_check(&self, now: UnixTime) -> Duration {
+        let changes =
+            self.loaded.iter().flat_map(|it| [it.expires.saturating_sub(NOTICE), it.expires]);
+        let pauses = changes.map(|at| at.saturating_sub(now.as_secs())).filter(|pause| *pause > 0);
+        Duration::from_secs(pauses.fold(DAY, u64::min))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warnings_begin_30_days_before_the_expiry_and_recur_daily() {
+        let (path, der, expires) = ("cert.pem".into(), Vec::new().into(), 100 * DAY);
+        let own = Loaded { usage: Usage::Own, path, der, subject: "CN=a".to_owned(), expires };
+        let all = Certificates { loaded: vec![own], previous: Vec::new() };
+        for (left, warning, pause) in [
+            (NOTICE + 5, None, 5),
+            (NOTICE, Some("cert.pem expires on 1970-04-11"), DAY),
+            (7, Some("expires"), 7),
+            (0, Some("has expired"), DAY),
+        ] {
+            let now = UnixTime::since_unix_epoch(Duration::from_secs(expires - left));
+            let found = all.warnings(now).next();
+            assert_eq!(found.is_some(), warning.is_some());
+            assert!(found.unwrap_or_default().contains(warning.unwrap_or_default()));
+            assert_eq!(all.next_check(now).as_secs(), pause);
+            assert!(all.gauges(now).eq([("agent.tls.cert.expiry", left)]));
+        }
+    }
+}
