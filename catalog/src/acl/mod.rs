@@ -9,6 +9,7 @@ mod parse;
 mod right;
 mod rule_set;
 mod secret;
+pub(crate) mod spelling;
 #[cfg(test)]
 pub(crate) mod tests;
 

@@ -53,17 +53,28 @@ enum Mistake {
 /// A mistake and its byte offset.
 type Found = (Mistake, usize);
 
-/// Reads rules.
+/// Reads rules as they are stored. Log entries are authorized by the result, so it must be the same in every release.
 ///
 /// # Errors
 /// The first mistake, with its line and column.
 pub fn parse_rules(text: &str) -> Result<Vec<Rule>, RuleError> {
+    parse_edited(text, |_| {}).map(|(rules, _)| rules)
+}
+
+/// Reads rules after `edit` has changed their syntax tree, and returns that tree too.
+pub(super) fn parse_edited(
+    text: &str,
+    edit: fn(&mut Node),
+) -> Result<(Vec<Rule>, Node), RuleError> {
     if text.len() > BYTES_MAX {
         return Err(RuleError(Cause::TooLong(text.len())));
     }
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let root = syntax::hcl(text).map_err(|error| RuleError(Cause::Syntax(error)))?;
-    rules(&root).map_err(|(mistake, at)| RuleError(Cause::At(mistake, Position::of(text, at))))
+    let mut root = syntax::hcl(text).map_err(|error| RuleError(Cause::Syntax(error)))?;
+    edit(&mut root);
+    let rules = rules(&root)
+        .map_err(|(mistake, at)| RuleError(Cause::At(mistake, Position::of(text, at))))?;
+    Ok((rules, root))
 }
 
 fn rules(root: &Node) -> Result<Vec<Rule>, Found> {

@@ -2,7 +2,6 @@
 
 mod health;
 mod near;
-mod template;
 
 use std::collections::BTreeMap;
 
@@ -12,6 +11,7 @@ use thiserror::Error;
 use crate::entry::{PreparedQuery, QueryOptions};
 use crate::store::{QueryRow, ServiceRow, Store};
 
+use crate::store::template;
 pub(crate) use health::{Instance, Selection, select};
 pub use near::Source;
 pub(crate) use near::{distance, sort_by_distance};

@@ -21,6 +21,7 @@ pub mod restore;
 mod services;
 mod sessions;
 mod snapshot;
+pub(crate) mod template;
 #[cfg(test)]
 mod tests;
 mod topic;
@@ -43,7 +44,6 @@ pub use error::ApplyError;
 use kv::Lock;
 pub use kv::{Keys, Row};
 pub use nodes::{NodeRow, Nodes};
-pub(crate) use pattern::{Pattern, PatternError};
 pub use queries::{Queries, QueryRow};
 pub(crate) use recent::{RECENT_MAX, RecentChange};
 use registration::Definitions;

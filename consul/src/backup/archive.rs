@@ -11,6 +11,8 @@ use uwasa_catalog::store::restore::consul::{self, Inventory, StateError};
 use uwasa_catalog::store::restore::{Backup, read_backup};
 use uwasa_catalog::store::{Snapshot, Store};
 
+use super::gzip::Members;
+
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
@@ -196,7 +198,7 @@ fn unpack(
     input: impl Read,
     mut sink: impl FnMut(u64, Snapshot) -> bool,
 ) -> Result<Contents, ArchiveError> {
-    let mut tar = tar::Archive::new(flate2::read::GzDecoder::new(input));
+    let mut tar = tar::Archive::new(Members::new(input));
     let (mut meta, mut state, mut sums, mut inventory) = (None, None, None, None);
     // Raw: the library would read long names and sparse maps of any size into memory.
     for (count, entry) in tar.entries()?.raw(true).enumerate() {
@@ -284,6 +286,21 @@ mod tests {
             let error = read(&announcing(name, kind)[..], |_, _| true).unwrap_err().to_string();
             assert!(error.contains(why), "{name}: {error}");
         }
+    }
+
+    #[test]
+    fn gzip_may_have_several_members_and_padding() {
+        let (mut archive, mut tar, mut parts) = (Vec::new(), Vec::new(), Vec::new());
+        write(&Store::default(), &mut archive).unwrap();
+        Members::new(&archive[..]).read_to_end(&mut tar).unwrap();
+        for part in tar.chunks(700).chain([&[][..]]) {
+            flate2::read::GzEncoder::new(part, flate2::Compression::fast())
+                .read_to_end(&mut parts)
+                .unwrap();
+        }
+        read(&parts[..], |_, _| true).unwrap();
+        read(&parts[..parts.len() - 1], |_, _| true).unwrap_err();
+        read(&[parts, vec![0; 512]].concat()[..], |_, _| true).unwrap();
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use tempfile::NamedTempFile;
+use uwasa_catalog::agent::pools::is_consul_server;
 use uwasa_catalog::local::Item;
 use uwasa_catalog::store::restore::consul::Inventory;
 
@@ -20,11 +21,16 @@ use crate::tls;
 /// Stands for a data directory that the agent gets as a flag.
 const UNKNOWN_DIR: &str = "-";
 
+/// The status of a live member.
+const ALIVE: u8 = 1;
+
 #[derive(Default)]
 struct Report {
     works: Vec<String>,
     no_effect: Vec<String>,
     blocks: Vec<String>,
+    /// The primary datacenter, if this is a secondary one with ACLs.
+    primary: Option<String>,
 }
 
 impl Report {
@@ -76,7 +82,40 @@ impl Report {
             self.block("the new servers must bootstrap a cluster: set bootstrap_expect to their number, unless a flag does");
         }
         tls::Settings::read(&config).err().into_iter().for_each(|error| self.block(error));
+        if !config.gossip.start_join.is_empty() || !config.gossip.start_join_wan.is_empty() {
+            self.works.push("with a warning: the agent exits if no address of start_join or start_join_wan answers: use retry_join and retry_join_wan".to_owned());
+        }
+        self.note_primary(config.has_acls(), &config.datacenter, &config.acl.settings.primary);
         self.data_dir(&config);
+    }
+
+    fn note_primary(&mut self, has_acls: bool, own: &str, primary: &str) {
+        if has_acls && !primary.is_empty() && !primary.eq_ignore_ascii_case(own) {
+            self.primary = Some(primary.to_lowercase());
+        }
+    }
+
+    /// A new secondary knows no token until it reaches its primary. `wan` has the members of the WAN pool, if they are known.
+    fn order(&mut self, wan: &[Value]) {
+        let Some(primary) = self.primary.take() else { return };
+        let runs_consul = |member: &Value| {
+            let tags = member["Tags"].as_object().into_iter().flatten();
+            is_consul_server(
+                &tags.filter_map(|(name, value)| Some((&**name, value.as_str()?))).collect(),
+            )
+        };
+        let servers: Vec<_> =
+            wan.iter().filter(|it| it["Tags"]["dc"] == primary && it["Status"] == ALIVE).collect();
+        let finding = if servers.is_empty() {
+            "If it has moved, confirm that with the -http-addr of a server here that sees it in the WAN pool"
+        } else if servers.into_iter().any(runs_consul) {
+            "It still runs Consul"
+        } else {
+            return self.works.push(format!("the primary datacenter {primary} runs Uwasa already"));
+        };
+        self.block(format_args!(
+            "this is a secondary datacenter with ACLs: move the primary datacenter {primary} first, or no token works here and the restore gets 403. {finding}"
+        ));
     }
 
     fn data_dir(&mut self, config: &Config) {
@@ -125,28 +164,39 @@ impl Report {
                 datacenters.join(", ")
             ));
         }
+        let agent: Value = call.api.get("/v1/agent/self", &[]).context(QUERYING)?;
+        let config = &agent["DebugConfig"];
+        let text = |field: &str| config[field].as_str().unwrap_or_default();
+        self.note_primary(
+            config["ACLsEnabled"] == true,
+            call.api.datacenter().unwrap_or(text("Datacenter")),
+            text("PrimaryDatacenter"),
+        );
         let unwritten = |error| SnapshotError::Write {
             path: std::env::temp_dir().display().to_string(),
             error,
         };
         let file = snapshot::download(call, NamedTempFile::new, unwritten)?;
-        let agent: Value = call.api.get("/v1/agent/self", &[]).context(QUERYING)?;
-        let Some(Inventory { kept, left_out, .. }) = snapshot::verify(file.as_file())?.inventory
-        else {
+        let Some(inventory) = snapshot::verify(file.as_file())?.inventory else {
             self.works.push("the servers run Uwasa already".to_owned());
             return Ok(());
         };
-        let counts: Vec<_> = kept.iter().map(|(what, count)| format!("{what} ({count})")).collect();
+        let counts: Vec<_> =
+            inventory.kept.iter().map(|(what, count)| format!("{what} ({count})")).collect();
         let version = agent["Config"]["Version"].as_str().unwrap_or_default();
         self.works.push(format!(
             "in a backup of Consul {}: {}",
             one_line(version),
             counts.join(", ")
         ));
-        for (what, count) in left_out {
+        self.works.extend(inventory.respelled_policies().iter().map(|name| {
+            format!("with a warning: policy {name} has empty levels or capitals. Consul ignores some levels in capitals; here all apply")
+        }));
+        for (what, count) in &inventory.left_out {
             let section =
-                if Inventory::is_needed(&what) { &mut self.blocks } else { &mut self.no_effect };
-            section.push(format!("a restore leaves out {what} ({count})"));
+                if Inventory::is_needed(what) { &mut self.blocks } else { &mut self.no_effect };
+            let names = inventory.names(what).join("\n");
+            section.push(format!("a restore leaves out {what} ({count})\n{names}"));
         }
         Ok(())
     }
@@ -171,6 +221,10 @@ pub(super) fn check(call: &Call) -> CommandResult {
     if let Some(Err(error)) = has_cluster.then(|| report.cluster(call)) {
         report.block(format_args!("the data was not checked; that needs a running agent and, with ACLs, a management token: {error}"));
     }
+    // A client has no WAN pool, and an agent that cannot be reached is reported above.
+    let wan: Option<Vec<Value>> =
+        has_cluster.then(|| call.api.get("/v1/agent/members", &[("wan", "1")]).ok()).flatten();
+    report.order(&wan.unwrap_or_default());
     for (title, lines) in [
         ("Works", &report.works),
         ("Has no effect", &report.no_effect),
@@ -182,4 +236,29 @@ pub(super) fn check(call: &Call) -> CommandResult {
             .for_each(|line| say(&format!("  - {}", line.trim_end().replace('\n', "\n    "))));
     }
     Ok(u8::from(!report.blocks.is_empty()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_secondary_with_acls_is_blocked_until_its_primary_runs_uwasa() {
+        let uwasa = json!({"Status": 1, "Tags": {"role": "consul", "dc": "dc1"}});
+        let consul = json!({"Status": 1, "Tags": {"role": "consul", "dc": "dc1", "acls": "1"}});
+        for (has_acls, own, wan, blocks) in [
+            (true, "dc2", vec![], 1),
+            (true, "dc2", vec![uwasa.clone(), consul], 1),
+            (true, "dc2", vec![uwasa], 0),
+            (true, "dc1", vec![], 0),
+            (false, "dc2", vec![], 0),
+        ] {
+            let mut report = Report::default();
+            report.note_primary(has_acls, own, "dc1");
+            report.order(&wan);
+            assert_eq!(report.blocks.len(), blocks, "{own}: {wan:?}");
+        }
+    }
 }

@@ -14,6 +14,7 @@ use serde_json::Value;
 use tempfile::NamedTempFile;
 use uwasa_agent::file::sync;
 use uwasa_agent::go::errors::os_text;
+use uwasa_catalog::store::restore::consul::Inventory;
 use uwasa_catalog::store::{Snapshot, Store};
 
 use super::api::ApiError;
@@ -58,6 +59,13 @@ fn write_text(error: &io::Error) -> String {
 /// The contents of an archive whose checksums match.
 pub(super) fn verify(file: &File) -> Result<Contents, SnapshotError> {
     Ok(archive::read(file, |_, _| true)?)
+}
+
+/// A line for each kind that was left out, followed by one for each of its objects.
+fn named_losses(inventory: &Inventory) -> impl Iterator<Item = String> {
+    inventory.losses().zip(inventory.left_out.keys()).flat_map(|(line, what)| {
+        [line].into_iter().chain(inventory.names(what).iter().map(|name| format!("  {name}")))
+    })
 }
 
 fn directory(path: &Path) -> &Path {
@@ -181,10 +189,9 @@ pub(super) fn save(call: &Call) -> CommandResult {
         file.rewind().map_err(unwritten)?;
         let store = load(file.as_file())?;
         file = spool(&target).map_err(unwritten)?;
-        archive::write_for_consul(&store, &datacenter(call)?, file.as_file())
-            .map_err(unwritten)?
-            .losses()
-            .for_each(|line| warn(&line));
+        let inventory = archive::write_for_consul(&store, &datacenter(call)?, file.as_file())
+            .map_err(unwritten)?;
+        named_losses(&inventory).for_each(|line| warn(&line));
         file.rewind().map_err(unwritten)?;
         verify(file.as_file())?;
     }
@@ -244,7 +251,7 @@ pub(super) fn inspect(call: &Call) -> CommandResult {
             .kept
             .iter()
             .for_each(|(what, count)| say(&format!("Restorable: {what} ({count})")));
-        inventory.losses().for_each(|line| say(&line));
+        named_losses(&inventory).for_each(|line| say(&line));
     }
     Ok(0)
 }

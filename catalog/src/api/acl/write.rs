@@ -11,7 +11,7 @@ use super::Reference;
 use super::shape::{PolicyShape, RoleShape, Secrecy, TokenShape};
 use crate::acl::{
     Grants, HIDDEN, Kind, NodeIdentity, Object, Policy, Role, RuleError, Secret, ServiceIdentity,
-    Token, parse_rules,
+    Token, spelling,
 };
 use crate::api::{self, Format, Reply};
 use crate::entry::AclChange;
@@ -301,8 +301,15 @@ impl AclWrite {
             }
             AclMutation::Policy { id, policy } => {
                 check_name(Kind::Policy, &policy.name, POLICY_NAME_MAX)?;
-                parse_rules(&policy.rules)?;
-                put(id, Object::Policy(Policy { id: id.unwrap_or_else(new_id), ..policy.clone() }))
+                let rules = spelling::to_stored(&policy.rules)?;
+                put(
+                    id,
+                    Object::Policy(Policy {
+                        id: id.unwrap_or_else(new_id),
+                        rules,
+                        ..policy.clone()
+                    }),
+                )
             }
             AclMutation::Role { id, name, description, links } => {
                 check_name(Kind::Role, name, NAME_MAX)?;

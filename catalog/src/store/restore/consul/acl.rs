@@ -6,11 +6,12 @@ use rmpv::Value;
 use sha2::{Digest as _, Sha256};
 use uuid::{Builder, Uuid};
 
-use super::Inventory;
 use super::object::{self, Object, map, texts};
 use super::rows::indexes;
+use super::{Inventory, RESPELLED, names};
 use crate::acl::{
     GLOBAL_MANAGEMENT, Grants, NodeIdentity, Policy, Role, ServiceIdentity, Token, parse_rules,
+    spelling,
 };
 use crate::store::acl::AclItem;
 use crate::store::{AclRow, Acls};
@@ -21,9 +22,9 @@ fn stored<T>(object: T, row: Object<'_>, index: u64) -> Arc<AclRow<T>> {
 }
 
 fn read_grants(row: Object<'_>, inventory: &mut Inventory) -> Grants {
-    row.objects("TemplatedPolicies")
-        .iter()
-        .for_each(|_| inventory.leave_out("links to templated ACL policies"));
+    row.objects("TemplatedPolicies").iter().for_each(|_| {
+        inventory.leave_out_named("links to templated ACL policies", &names::of_row(row))
+    });
     let ids = |name| row.objects(name).into_iter().map(|link| link.id("ID")).collect();
     let service = |it: Object<'_>| ServiceIdentity {
         service_name: it.text("ServiceName"),
@@ -41,9 +42,19 @@ fn read_grants(row: Object<'_>, inventory: &mut Inventory) -> Grants {
     }
 }
 
-fn policy_item(policy: Policy, row: Object<'_>, index: u64, inventory: &mut Inventory) -> AclItem {
-    if parse_rules(&policy.rules).is_err() {
-        inventory.leave_out("rules of ACL policies that cannot be read: these policies deny everything until they are corrected");
+fn policy_item(
+    mut policy: Policy,
+    row: Object<'_>,
+    index: u64,
+    inventory: &mut Inventory,
+) -> AclItem {
+    match spelling::to_stored(&policy.rules) {
+        Ok(rules) if rules == policy.rules => {}
+        Ok(rules) => {
+            inventory.name(RESPELLED, &policy.name);
+            policy.rules = rules;
+        }
+        Err(error) => inventory.leave_out_named("rules of ACL policies that cannot be read: these policies deny everything until they are corrected", &format!("{}: {error}", policy.name)),
     }
     inventory.keep("ACL policies");
     AclItem::Policy(stored(policy, row, index))
@@ -91,7 +102,8 @@ pub(super) fn read_token(row: Object<'_>, index: u64, inventory: &mut Inventory)
     if row.text("Type") == "management" && grants == Grants::default() {
         grants.policies.push(GLOBAL_MANAGEMENT);
     } else if !rules.trim().is_empty() {
-        let translated = parse_rules(&rules)
+        let translated = spelling::to_stored(&rules)
+            .and_then(|text| parse_rules(&text))
             .map(|all| all.into_iter().map(|rule| format!("{}\n", rule.legacy())).collect());
         let policy = Policy {
             id: accessor,
@@ -155,7 +167,8 @@ fn named(id: Uuid, name: &str, description: &str) -> Vec<(&'static str, Value)> 
 pub(super) fn write_policy(row: &AclRow<Policy>) -> Value {
     let policy = &row.object;
     let mut fields = named(policy.id, &policy.name, &policy.description);
-    fields.extend([("Rules", (*policy.rules).into()), ("Datacenters", texts(&policy.datacenters))]);
+    let rules = spelling::for_consul(&policy.rules).unwrap_or_else(|| policy.rules.clone());
+    fields.extend([("Rules", rules.into()), ("Datacenters", texts(&policy.datacenters))]);
     hashed(fields, row)
 }
 

@@ -4,14 +4,18 @@
 //! strings, and whatever is empty may be nil. Times are 15 bytes in Go's binary form.
 
 mod acl;
+mod names;
 pub(crate) mod object;
 mod read;
+mod regexp;
 pub(crate) mod rows;
 #[cfg(test)]
 mod tests;
 mod write;
 
 use std::collections::BTreeMap;
+
+use uwasa_core::text::start;
 
 pub use read::read;
 pub use write::write;
@@ -34,6 +38,12 @@ const BOOTSTRAP_INDEX: &str = "acl-token-bootstrap";
 /// Every cluster with the mesh switched on has these, whether it uses it or not.
 const CA_RECORDS: &str = "records of the mesh's CA";
 
+/// Policies that work, but may give more than before.
+const RESPELLED: &str = "respelled";
+/// Most names that an inventory keeps of one kind, and the bytes of each.
+const NAMES_MAX: usize = 10_000;
+const NAME_BYTES_MAX: usize = 256;
+
 /// Whether a state that begins with this byte is Consul's. Uwasa's begins with the number of its format.
 #[must_use]
 pub const fn is_consul(first: u8) -> bool {
@@ -48,6 +58,7 @@ pub struct Inventory {
     pub kept: BTreeMap<&'static str, u64>,
     /// Such as `intentions`.
     pub left_out: BTreeMap<String, u64>,
+    names: BTreeMap<String, Vec<String>>,
 }
 
 impl Inventory {
@@ -57,6 +68,32 @@ impl Inventory {
 
     fn leave_out(&mut self, what: &str) {
         *self.left_out.entry(what.to_owned()).or_default() += 1;
+    }
+
+    fn leave_out_named(&mut self, what: &str, name: &str) {
+        self.leave_out(what);
+        self.name(what, name);
+    }
+
+    fn name(&mut self, what: &str, name: &str) {
+        let names = self.names.entry(what.to_owned()).or_default();
+        if !name.is_empty() && names.len() < NAMES_MAX {
+            names.push(format!("{:?}", start(name, NAME_BYTES_MAX)));
+        }
+    }
+
+    /// The quoted names of the objects of a kind that was left out.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn names(&self, what: &str) -> &[String] {
+        self.names.get(what).map_or(&[], Vec::as_slice)
+    }
+
+    /// The quoted names of the policies with empty levels or capitals.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn respelled_policies(&self) -> &[String] {
+        self.names(RESPELLED)
     }
 
     /// Whether applications may depend on a kind that was left out.

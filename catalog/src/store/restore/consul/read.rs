@@ -8,11 +8,11 @@ use rmpv::Value;
 use super::object::{Cause, Object, decode};
 use super::{
     AUTOPILOT, BOOTSTRAP_INDEX, CA_RECORDS, COORDINATES, INDEX, Inventory, KEY, LEGACY_TOKEN,
-    POLICY, QUERY, REGISTRATION, ROLE, SESSION, StateError, TOKEN, acl, rows,
+    POLICY, QUERY, REGISTRATION, ROLE, SESSION, StateError, TOKEN, acl, names, rows,
 };
 use crate::entry::{QueryOptions, folded};
 use crate::store::acl::AclItem;
-use crate::store::{CheckRow, ServiceRow, Snapshot, Store};
+use crate::store::{CheckRow, ServiceRow, Snapshot, Store, template};
 
 /// Bytes of records after which a chunk is complete.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -103,7 +103,10 @@ impl Reader {
             ) => {
                 Object::read(&value, |row| self.row(kind, row))?;
             }
-            (kind, _) => unsupported(kind).iter().for_each(|what| self.inventory.leave_out(what)),
+            (kind, _) => unsupported(kind).iter().for_each(|what| {
+                self.inventory
+                    .leave_out_named(what, &names::of_record(kind, &value).unwrap_or_default())
+            }),
         }
         Ok(size + 1)
     }
@@ -111,9 +114,10 @@ impl Reader {
     fn row(&mut self, kind: u8, row: Object<'_>) {
         let (index, chunk, inventory) = (self.chunk.index, &mut self.chunk, &mut self.inventory);
         match kind {
-            _ if row.is_foreign() => {
-                inventory.leave_out("rows of other namespaces, partitions or cluster peers")
-            }
+            _ if row.is_foreign() => inventory.leave_out_named(
+                "rows of other namespaces, partitions or cluster peers",
+                &names::of_row(row),
+            ),
             REGISTRATION => self.registration(row),
             KEY => {
                 chunk.keys.push(rows::key(row, index));
@@ -128,7 +132,9 @@ impl Reader {
             INDEX if row.text("Key") == BOOTSTRAP_INDEX => {
                 chunk.acls.push(AclItem::Bootstrap(row.natural("Value")))
             }
-            LEGACY_TOKEN => inventory.leave_out("ACL tokens of Consul before 1.4"),
+            LEGACY_TOKEN => {
+                inventory.leave_out_named("ACL tokens of Consul before 1.4", &names::of_row(row))
+            }
             TOKEN => chunk.acls.extend(acl::read_token(row, index, inventory)),
             POLICY => chunk.acls.push(acl::read_policy(row, index, inventory)),
             ROLE => chunk.acls.push(acl::read_role(row, index, inventory)),
@@ -150,10 +156,11 @@ impl Reader {
             let ((service, listeners), (create_index, modify_index)) =
                 (rows::service(found), rows::indexes(found, index));
             if rows::is_mesh(found) || found.is_foreign() {
-                self.mesh.insert(service.id);
-                inventory.leave_out(
+                inventory.leave_out_named(
                     "proxies, gateways and services of other namespaces, with their checks",
+                    &format!("{node}/{}", service.id),
                 );
+                self.mesh.insert(service.id);
             } else {
                 chunk.listeners.extend(
                     (!listeners.is_empty())
@@ -183,6 +190,8 @@ impl Reader {
 
     fn query(&mut self, row: Object<'_>) {
         let service = row.object_or_empty("Service");
+        let name =
+            Some(row.text("Name")).filter(|it| !it.is_empty()).unwrap_or_else(|| row.text("ID"));
         let has_targets = !service.object_or_empty("Failover").objects("Targets").is_empty();
         // Without these fields it would answer with other instances than its author meant.
         if service.is("Connect")
@@ -190,11 +199,17 @@ impl Reader {
             || has_targets
             || !service.text("Peer").is_empty()
         {
-            return self.inventory.leave_out(
+            return self.inventory.leave_out_named(
                 "prepared queries for the mesh, for cluster peers or with failover targets",
+                &name,
             );
         }
         let (row, options) = rows::query(row, self.chunk.index);
+        if options.is_template
+            && let Err(error) = template::validate(&row.query, &options)
+        {
+            self.inventory.leave_out_named("expressions of query templates that cannot be read: these queries do not work until they are corrected", &format!("{name}: {error}"));
+        }
         self.chunk
             .query_options
             .extend((options != QueryOptions::default()).then_some((row.query.id, options)));

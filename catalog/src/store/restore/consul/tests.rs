@@ -103,6 +103,76 @@ fn errors_name_the_record_and_the_field_and_sizes_are_limited() {
     }
 }
 
+/// What Consul gets for a store with these records.
+fn exported(records: &[(u8, Value)]) -> (Store, Inventory) {
+    let mut written = Vec::new();
+    let inventory = write(&load(&state(records)).unwrap().0, "dc1", &mut written).unwrap();
+    (load(&written).unwrap().0, inventory)
+}
+
+fn template(number: u128, regexp: &str, service: &str) -> (u8, Value) {
+    let fields = [
+        ("ID", uuid::Uuid::from_u128(number).to_string().into()),
+        ("Name", format!("q{number}").into()),
+        ("Template", map([("Type", "name_prefix_match".into()), ("Regexp", regexp.into())])),
+        ("Service", map([("Service", service.into())])),
+    ];
+    (QUERY, map(fields))
+}
+
+#[test]
+fn a_key_that_is_not_utf8_is_exported_as_a_str() {
+    let key = map([("Key", Value::Binary(b"caf\xe9".to_vec()))]);
+    let mut written = Vec::new();
+    write(&load(&state(&[(KEY, key)])).unwrap().0, "dc1", &mut written).unwrap();
+    assert!(written.ends_with(b"\xa3Key\xa4caf\xe9"));
+    assert_eq!(load(&written).unwrap().0.keys().all(b"caf\xe9").count(), 1);
+}
+
+#[test]
+fn node_ids_are_exported_with_hyphens_and_only_once() {
+    let id = "01234567-89ab-4def-8123-456789abcdef";
+    let node =
+        |name: &str, id: &str| (REGISTRATION, map([("Node", name.into()), ("ID", id.into())]));
+    let (store, inventory) =
+        exported(&[node("a", &id.replace('-', "")), node("b", &id.to_uppercase()), node("c", "?")]);
+    assert!(store.nodes().all().map(|row| &row.node.id).eq([id, "", ""]));
+    assert!(inventory.names.values().flatten().eq(["\"b\"", "\"c\""]));
+}
+
+#[test]
+fn templates_are_exported_in_consuls_syntax_or_named() {
+    let (store, inventory) =
+        exported(&[template(1, "(?<n>.)", "$${match(01)}${match(+01)}"), template(2, "a**", "s")]);
+    let queries = store.queries();
+    let found = queries
+        .all()
+        .map(|row| (&*queries.options(row.query.id).unwrap().regexp, &*row.query.service));
+    assert!(found.eq([("(?P<n>.)", "$${match(01)}${match(1)}")]));
+    assert!(inventory.names.values().flatten().eq(["\"q2 (a**)\""]));
+}
+
+#[test]
+fn each_object_that_will_not_work_is_named() {
+    assert_eq!(load(RECORDED).unwrap().1.names("config entries"), ["\"service-defaults/shop\""]);
+    let policy = |number, name: &str, rules: &str| {
+        let id = uuid::Uuid::from_u128(number).to_string();
+        (POLICY, map([("ID", id.into()), ("Name", name.into()), ("Rules", rules.into())]))
+    };
+    let (_, inventory) = load(&state(&[
+        template(1, r"\Qa\E", "s"),
+        policy(7, "typo", r#"keys "" { policy = "read" }"#),
+        policy(8, "capitals", r#"key "" { policy = "READ" }"#),
+        (12, map([("SourceName", "web".into()), ("DestinationName", "db".into())])),
+        (LEGACY_TOKEN, map([("ID", "secret".into()), ("Name", "old".into())])),
+    ]))
+    .unwrap();
+    let names = inventory.left_out.keys().flat_map(|what| inventory.names(what));
+    let names: Vec<_> = names.filter_map(|name| name.split(['"', ':']).nth(1)).collect();
+    assert_eq!(names, ["old", "q1", "web => db", "typo"]);
+    assert_eq!(inventory.respelled_policies(), ["\"capitals\""]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 

@@ -1,26 +1,29 @@
 //! Writes a state that Consul restores. Its leader panics at a row that it would not have accepted, so those are left out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::time::Duration;
 
 use rmpv::Value;
+use uuid::Uuid;
 use uwasa_core::duration;
 use uwasa_core::time::duration_nanos;
 
 use super::object::{map, row, text_map, texts};
 use super::{
     AUTOPILOT, BOOTSTRAP_INDEX, COORDINATES, INDEX, Inventory, KEY, POLICY, QUERY, REGISTRATION,
-    ROLE, SESSION, TOKEN, acl,
+    ROLE, SESSION, TOKEN, acl, regexp,
 };
 use crate::entry::{Behavior, CheckDefinition, Coordinate, Listeners, QueryOptions, check_meta};
 use crate::store::{
-    AutopilotRow, CheckRow, CoordinateRow, NodeRow, QueryRow, ServiceRow, SessionRow, Store,
+    AutopilotRow, CheckRow, CoordinateRow, NodeRow, QueryRow, Row, ServiceRow, SessionRow, Store,
+    template,
 };
 
 struct Writer<W> {
     out: W,
     inventory: Inventory,
+    node_ids: BTreeSet<Uuid>,
 }
 
 impl<W: Write> Writer<W> {
@@ -34,10 +37,25 @@ impl<W: Write> Writer<W> {
         self.record(kind, value)
     }
 
+    /// Consul takes only a UUID with hyphens, and each only once.
+    fn node_id(&mut self, NodeRow { node, .. }: &NodeRow) -> String {
+        match Uuid::try_parse(&node.id).ok().filter(|id| self.node_ids.insert(*id)) {
+            Some(id) if id.to_string().eq_ignore_ascii_case(&node.id) => node.id.clone(),
+            Some(id) => id.to_string(),
+            None => {
+                if !node.id.is_empty() {
+                    self.inventory
+                        .leave_out_named("node IDs that are no UUID, or not unique", &node.name);
+                }
+                String::new()
+            }
+        }
+    }
+
     fn node(&mut self, store: &Store, datacenter: &str, found: &NodeRow) -> io::Result<()> {
         let node = &found.node;
         let fields = [
-            ("ID", (*node.id).into()),
+            ("ID", self.node_id(found).into()),
             ("Node", (*node.name).into()),
             ("Address", (*node.address).into()),
             ("Datacenter", datacenter.into()),
@@ -67,7 +85,10 @@ impl<W: Write> Writer<W> {
         let meta = if check_meta(&service.meta).is_ok() {
             &service.meta
         } else {
-            self.inventory.leave_out("metadata of service instances that Consul refuses");
+            self.inventory.leave_out_named(
+                "metadata of service instances that Consul refuses",
+                &format!("{}/{}", found.node, service.id),
+            );
             &empty
         };
         let addresses = service.tagged_addresses.iter().map(|(tag, it)| {
@@ -103,6 +124,49 @@ impl<W: Write> Writer<W> {
         row(fields, found.create_index, found.modify_index)
     }
 
+    fn key(&mut self, key: &[u8], it: &Row) -> io::Result<()> {
+        let fields = [
+            (
+                "Value",
+                if it.value.is_empty() { Value::Nil } else { Value::Binary(it.value.to_vec()) },
+            ),
+            ("Flags", it.flags.into()),
+            ("Session", it.session.map(|id| id.to_string()).unwrap_or_default().into()),
+            ("LockIndex", it.lock_index.into()),
+            ("CreateIndex", it.create_index.into()),
+            ("ModifyIndex", it.modify_index.into()),
+            // Consul needs a `str` even if the key is not UTF-8, where the library writes a `bin`. So it replaces this filler.
+            ("Key", " ".repeat(key.len()).into()),
+        ];
+        let mut record = vec![KEY];
+        rmpv::encode::write_value(&mut record, &map(fields))?;
+        self.inventory.keep("keys");
+        self.out.write_all(&record[..record.len() - key.len()])?;
+        self.out.write_all(key)
+    }
+
+    fn query(&mut self, store: &Store, found: &QueryRow) -> io::Result<()> {
+        let mut options = store.queries().options(found.query.id).cloned().unwrap_or_default();
+        let mut found = found.clone();
+        // A template that cannot be read here came from Consul, and returns as it is.
+        if options.is_template && template::validate(&found.query, &options).is_ok() {
+            let Some(regexp) = regexp::for_go(&options.regexp) else {
+                let name = format!("{} ({})", found.query.name, options.regexp);
+                self.inventory.leave_out_named(
+                    "query templates whose Regexp has syntax that Go lacks",
+                    &name,
+                );
+                return Ok(());
+            };
+            options.regexp = regexp;
+            template::respell_matches(&mut found.query, &mut options);
+        }
+        if let Ok(session) = Uuid::try_parse(&found.query.session) {
+            found.query.session = session.to_string();
+        }
+        self.counted(QUERY, "prepared queries", &query(&found, &options))
+    }
+
     fn acls(&mut self, store: &Store) -> io::Result<()> {
         let acls = store.acls();
         acls.all_tokens()
@@ -130,7 +194,7 @@ impl<W: Write> Writer<W> {
 /// Those of the writer.
 pub fn write(store: &Store, datacenter: &str, mut out: impl Write) -> io::Result<Inventory> {
     rmpv::encode::write_value(&mut out, &map([("LastIndex", store.modify_index().into())]))?;
-    let mut writer = Writer { out, inventory: Inventory::default() };
+    let mut writer = Writer { out, inventory: Inventory::default(), node_ids: BTreeSet::new() };
     store.nodes().all().try_for_each(|node| writer.node(store, datacenter, node))?;
     store
         .coordinates()
@@ -140,23 +204,8 @@ pub fn write(store: &Store, datacenter: &str, mut out: impl Write) -> io::Result
     if store.has_acls() {
         writer.acls(store)?;
     }
-    for (key, it) in store.keys().all(b"") {
-        let fields = [
-            ("Key", str::from_utf8(key).map_or_else(|_| Value::Binary(key.to_vec()), Into::into)),
-            (
-                "Value",
-                if it.value.is_empty() { Value::Nil } else { Value::Binary(it.value.to_vec()) },
-            ),
-            ("Flags", it.flags.into()),
-            ("Session", it.session.map(|id| id.to_string()).unwrap_or_default().into()),
-            ("LockIndex", it.lock_index.into()),
-        ];
-        writer.counted(KEY, "keys", &row(fields, it.create_index, it.modify_index))?;
-    }
-    for it in store.queries().all() {
-        let options = store.queries().options(it.query.id).cloned().unwrap_or_default();
-        writer.counted(QUERY, "prepared queries", &query(it, &options))?;
-    }
+    store.keys().all(b"").try_for_each(|(key, it)| writer.key(key, it))?;
+    store.queries().all().try_for_each(|it| writer.query(store, it))?;
     store.autopilot().iter().try_for_each(|it| writer.record(AUTOPILOT, &autopilot(it)))?;
     Ok(writer.inventory)
 }

@@ -2,8 +2,8 @@
 
 use thiserror::Error;
 
+use super::pattern::{Pattern, PatternError};
 use crate::entry::{PreparedQuery, QueryOptions};
-use crate::store::{Pattern, PatternError};
 
 /// Most interpolations in one template. Each may be as long as the name that is asked.
 const INTERPOLATIONS_MAX: usize = 256;
@@ -92,8 +92,27 @@ pub(crate) fn validate(query: &PreparedQuery, options: &QueryOptions) -> Result<
     if count > INTERPOLATIONS_MAX { Err(TemplateError::TooManyInterpolations) } else { Ok(()) }
 }
 
+/// Writes each `match(N)` with plain digits. Consul reads a leading 0 as octal, and refuses a sign or a huge number.
+pub(super) fn respell_matches(query: &mut PreparedQuery, options: &mut QueryOptions) {
+    for (_, text) in strings(query, options) {
+        let respell = |part: &str| {
+            let (variable, rest) = part.split_once('}')?;
+            let Variable::Match(group) = Variable::parse(variable)? else { return None };
+            Some(format!("match({})}}{rest}", group.min(u16::MAX.into())))
+        };
+        let unescaped = text.split("$$").map(|piece| {
+            let parts = piece.split("${").enumerate();
+            let parts = parts.map(|(at, part)| {
+                respell(part).filter(|_| at > 0).unwrap_or_else(|| part.to_owned())
+            });
+            parts.collect::<Vec<_>>().join("${")
+        });
+        *text = unescaped.collect::<Vec<_>>().join("$$");
+    }
+}
+
 /// Turns a template into the query for `name`.
-pub(super) fn render(
+pub(crate) fn render(
     query: &mut PreparedQuery,
     options: &mut QueryOptions,
     pattern: Option<&Pattern>,
