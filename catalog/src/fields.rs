@@ -91,6 +91,15 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
+/// An integer, also if it is written as `8080.0` or `1e3`: some generators of JSON have only floats.
+#[expect(clippy::cast_possible_truncation, reason = "it is whole and in range")]
+pub(crate) fn whole(value: &Value) -> Option<i64> {
+    /// From 2^53 on, a float may not be the number that was written.
+    const INEXACT: f64 = 9_007_199_254_740_992.0;
+    let exact = || value.as_f64().filter(|it| it.fract() == 0.0 && it.abs() < INEXACT);
+    value.as_i64().or_else(|| exact().map(|it| it as i64))
+}
+
 impl Fields {
     /// The fields of an object; `null` is an empty one. Of a name that is given twice the last value counts.
     ///
@@ -176,7 +185,7 @@ impl Fields {
     /// Takes an optional integer.
     pub fn integer(&mut self, name: &str) -> Option<i64> {
         let value = self.take(name)?;
-        match value.as_i64() {
+        match whole(&value) {
             Some(number) => Some(number),
             None => self.expected(name, "whole number", &value),
         }
@@ -185,7 +194,7 @@ impl Fields {
     /// Takes an optional non-negative integer.
     pub fn natural(&mut self, name: &str) -> Option<u64> {
         let value = self.take(name)?;
-        match value.as_u64() {
+        match value.as_u64().or_else(|| whole(&value)?.try_into().ok()) {
             Some(number) => Some(number),
             None => self.expected(name, "natural number", &value),
         }
@@ -210,9 +219,7 @@ impl Fields {
                     None
                 }
             },
-            Value::Number(number) if self.style == Style::Request && number.is_i64() => {
-                number.as_i64()
-            }
+            number if self.style == Style::Request && whole(&number).is_some() => whole(&number),
             other => self.expected(name, "string with a unit, as \"10s\"", &other),
         }
     }
@@ -413,6 +420,19 @@ mod tests {
             fields.finish_strictly(str::to_owned),
             Err(vec!["service.EnableTagOverride".to_owned()])
         );
+    }
+
+    #[test]
+    fn a_whole_float_is_an_integer() {
+        let object = json!({"a": 8080.0, "b": 1e3, "c": 1e10, "d": 80.5, "e": 1e18, "f": -1.0});
+        let mut fields = Fields::new(Style::Request, "", object).unwrap();
+        assert_eq!((fields.integer("a"), fields.natural("b")), (Some(8_080), Some(1_000)));
+        assert_eq!(fields.duration("c"), Some(10_000_000_000));
+        assert_eq!(
+            (fields.integer("d"), fields.integer("e"), fields.natural("f")),
+            (None, None, None)
+        );
+        assert_eq!(fields.finish().unwrap_err().len(), 3);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The sans-IO HTTP API. [`parse`] turns a request into a typed one, and [`respond`] turns a server's reply into a
 //! response.
 
+mod accept;
 mod acl;
 #[cfg(test)]
 mod acl_tests;
@@ -47,6 +48,8 @@ pub use crate::api::shape::{CoordShape, CoordinateShape};
 use crate::api::{self, Mutation, Operation, Operator};
 pub use crate::api::{Consistency, QueryMeta, RequestContext, Wait};
 use crate::local::Local;
+#[doc(hidden)]
+pub use accept::negotiated;
 pub use agent::{filter_members, filtered, listed, service_with_hash};
 pub use agent_request::{AgentRequest, Event};
 pub use plan::{Plan, Program, Read, Write, execute_query, plan, renewed};

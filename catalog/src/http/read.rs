@@ -65,15 +65,16 @@ impl Ask<'_> {
         })
     }
 
+    /// `?wait`. Client libraries send `0s` where their user has set none, so only a positive one counts.
+    fn wait(&self) -> Result<Option<Wait>, Response> {
+        let text = self.params.get("wait").filter(|text| !text.is_empty());
+        let wait = text.map(duration::parse).transpose();
+        Ok(wait.map_err(|_| Response::text(400, "Invalid wait time"))?.filter(|wait| *wait > 0))
+    }
+
     /// Parses `?index` and `?wait`.
     pub(super) fn blocking(&self) -> Result<(u64, Wait), Response> {
-        let wait = match self.params.get("wait") {
-            None | Some("") => WAIT,
-            Some(text) => match duration::parse(text) {
-                Ok(wait) if wait >= 0 => wait.min(WAIT_MAX),
-                _ => return Err(Response::text(400, "Invalid wait time")),
-            },
-        };
+        let wait = self.wait()?.unwrap_or(WAIT).min(WAIT_MAX);
         let index = match self.params.get("index") {
             None | Some("") => 0,
             Some(text) => text.parse().map_err(|_| Response::text(400, "Invalid index"))?,
@@ -86,7 +87,7 @@ impl Ask<'_> {
         let (index, wait) = self.blocking()?;
         let (consistency, max_stale) = (self.consistency()?, self.max_stale()?);
         let cached = self.params.has("cached");
-        let has_default_wait = index > 0 && self.given("wait").is_none();
+        let has_default_wait = index > 0 && self.wait()?.is_none();
         self.request(Operation::Read(Read {
             query,
             index,

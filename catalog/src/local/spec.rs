@@ -8,7 +8,7 @@ use super::definition::{
 };
 use crate::acl::Secret;
 use crate::entry::{Listeners, Service};
-use crate::fields::{Fields, Style};
+use crate::fields::{Fields, Style, whole};
 
 /// What a [`CheckKind::Tcp`] check speaks once it is connected.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -125,7 +125,7 @@ impl CheckSpec {
         let is_set = |name: &&str| fields.peek(name).is_some_and(|value| !is_unset(value));
         let mut kinds: Vec<&'static str> = KINDS.into_iter().filter(is_set).collect();
         kinds.dedup_by_key(|name| name.split('_').next());
-        let output_max = fields.peek("output_max_size").and_then(Value::as_u64);
+        let output_max = fields.peek("output_max_size").and_then(whole);
         let output_max =
             output_max.and_then(|max| usize::try_from(max).ok()).filter(|max| *max > 0);
         let skip_verify = fields.peek("tls_skip_verify") == Some(&Value::Bool(true));

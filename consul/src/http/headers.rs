@@ -4,6 +4,9 @@ use std::borrow::Cow;
 
 use hyper::HeaderMap;
 use hyper::header::{self, HeaderName, HeaderValue};
+use uwasa_catalog::acl::DefaultPolicy;
+
+use crate::config::Config;
 
 /// The value of a request header. Requests have few, so a scan is faster than hashing the name.
 pub(super) fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
@@ -13,7 +16,7 @@ pub(super) fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 
 /// The headers of a response.
 pub(super) fn build(headers: Vec<(&'static str, String)>) -> HeaderMap {
-    let mut map = HeaderMap::with_capacity(headers.len() + 1);
+    let mut map = HeaderMap::with_capacity(headers.len() + 2);
     for (name, value) in headers {
         if let Some((name, value)) = header_name(name).zip(header_value(value)) {
             map.append(name, value);
@@ -21,6 +24,14 @@ pub(super) fn build(headers: Vec<(&'static str, String)>) -> HeaderMap {
     }
     map.append(header::VARY, const { HeaderValue::from_static("Accept-Encoding") });
     map
+}
+
+/// Adds the agent's `acl.default_policy`, which every response names.
+pub(super) fn add_default_policy(headers: &mut HeaderMap, config: &Config) {
+    let allows = config.acl.settings.default_policy == DefaultPolicy::Allow;
+    headers
+        .entry(const { HeaderName::from_static("x-consul-default-acl-policy") })
+        .or_insert(HeaderValue::from_static(if allows { "allow" } else { "deny" }));
 }
 
 fn header_name(name: &str) -> Option<HeaderName> {

@@ -256,7 +256,9 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let service = service_fn(|request| async move {
-        Ok::<_, Infallible>(respond(agent, request, caller, holds).await)
+        let mut answer = respond(agent, request, caller, holds).await;
+        super::headers::add_default_policy(answer.headers_mut(), &agent.config);
+        Ok::<_, Infallible>(answer)
     });
     let mut stream = Held::new(stream, holds.clone());
     let mut server = hyper::server::conn::http1::Builder::new();

@@ -228,6 +228,7 @@ async fn respond(
             Err(refusal) => return finish(refusal.into(), compress),
         };
         began = Instant::now();
+        let target = &*http::negotiated(target, text);
         let (raw, context) = (Request { method, target, body }, access::context(agent, caller.ip));
         let source_ip = caller.source_ip(text("x-forwarded-for"));
         let parse = if agent.config.has_acls() { http::parse_with_acls } else { http::parse };

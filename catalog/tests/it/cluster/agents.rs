@@ -112,6 +112,14 @@ fn a_blocking_query_survives_a_change_of_leader_and_sees_the_next_write() {
 }
 
 #[test]
+fn a_wait_that_is_not_positive_is_the_default_wait() {
+    let (mut world, _) = cluster(1);
+    for query in ["wait=0s", "wait=0", "wait=-1s"].map(|wait| watch(&mut world, CLIENT, wait)) {
+        assert!(!world.has_response(query));
+    }
+}
+
+#[test]
 fn a_blocking_query_survives_several_changes_of_leader() {
     for seed in 0..runs(5) {
         let (mut world, first) = cluster(seed);

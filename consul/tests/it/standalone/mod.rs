@@ -19,6 +19,7 @@ mod migration;
 mod operations;
 mod processes;
 mod queries;
+mod registrations;
 mod service;
 mod sessions;
 mod tls;
