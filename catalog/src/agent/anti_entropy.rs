@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
+use super::push::Pushes;
 use super::task::Purpose;
 use super::timers::Timer;
 use super::{Agent, ClusterError, Response};
@@ -53,6 +54,7 @@ pub(super) struct AntiEntropy {
     unapplied: Option<(u64, Instant)>,
     /// What ACLs keep out of the catalog, and why. `None` is the node.
     blocked: BTreeMap<Option<Item>, Denied>,
+    pub(super) pushes: Pushes,
 }
 
 impl Default for AntiEntropy {
@@ -66,6 +68,7 @@ impl Default for AntiEntropy {
             verifies_all: false,
             unapplied: None,
             blocked: BTreeMap::new(),
+            pushes: Pushes::default(),
         }
     }
 }
@@ -74,6 +77,10 @@ impl Default for AntiEntropy {
 struct Round {
     /// It compares everything, not only what has changed locally.
     is_full: bool,
+    /// It compares nothing, and sends only what requests wait for.
+    is_push: bool,
+    /// The catalog has refused a push. It may lack the node or the service that the change builds on.
+    needs_comparison: bool,
     /// The leader's rows of this node, if this server lags.
     rows: Option<Arc<Store>>,
     changes: Vec<Change>,
@@ -114,8 +121,28 @@ impl Agent {
             && self.anti_entropy.unapplied.is_some_and(is_old)
     }
 
+    /// Sends what requests wait for, unless a round is under way.
+    pub(super) fn begin_push(&mut self) {
+        let state = &mut self.anti_entropy;
+        if state.round.is_some() || state.pushes.is_empty() {
+            return;
+        }
+        // Any round takes the items along, and a stream of requests must not starve the others.
+        if self.now >= state.next_full || state.is_requested && self.now >= state.paused_until {
+            return self.begin_sync();
+        }
+        let changes = self.local.unconditional_changes(&state.pushes.take());
+        state.round = Some(Round { is_push: true, changes, ..Round::default() });
+        self.send_batch();
+    }
+
     pub(super) fn begin_sync(&mut self) {
         let state = &mut self.anti_entropy;
+        if state.round.is_some() {
+            state.is_requested = true;
+            return;
+        }
+        self.timers.clear(Timer::AntiEntropy);
         let is_full = self.now >= state.next_full;
         if is_full {
             state.next_full = self.now.plus_nanos(FULL_SYNC_INTERVAL);
@@ -169,14 +196,16 @@ impl Agent {
         }
         let store = self.store();
         // With local changes pending, a difference cannot be attributed to an edit of the catalog.
-        let is_calm = !self.local.has_changes() && self.anti_entropy.blocked.is_empty();
+        let pushed = self.anti_entropy.pushes.take();
+        let is_calm =
+            !self.local.has_changes() && pushed.is_empty() && self.anti_entropy.blocked.is_empty();
         self.mark_for_verification();
         let Some(round) = &mut self.anti_entropy.round else { return };
         let store = round.rows.take().unwrap_or(store);
         if round.is_full {
             self.local.compare_all(&store);
         }
-        round.changes = self.local.take_changes(&store);
+        round.changes = self.local.take_changes_with(&store, &pushed);
         if round.is_full && !self.anti_entropy.blocked.is_empty() {
             let sent: std::collections::BTreeSet<_> = round.changes.iter().map(item_of).collect();
             self.anti_entropy.blocked.retain(|item, _| item.is_none() || sent.contains(item));
@@ -263,6 +292,7 @@ impl Agent {
         match result {
             Err(ClusterError::Denied(_)) => round.was_refused = true,
             Err(error) if !error.is_refusal() => round.error = Some(error),
+            Err(_) if round.is_push => round.needs_comparison = true,
             Err(error) => {
                 round.was_refused = true;
                 tracing::warn!(target: "agent", "the catalog refused a service or check of this host: {error}");
@@ -291,6 +321,7 @@ impl Agent {
         }
         let state = &mut self.anti_entropy;
         (state.round, state.paused_until) = (None, self.now.plus_nanos(RETRY_INTERVAL));
+        self.abandon_waits();
         self.request_sync(true);
     }
 
@@ -321,6 +352,12 @@ impl Agent {
     }
 
     fn end_sync(&mut self) {
+        if let Some(round) = self.anti_entropy.round.take_if(|it| it.needs_comparison) {
+            round.changes.iter().for_each(|change| self.local.mark_unsynced(change));
+            self.anti_entropy.next_full = Instant::ZERO;
+            return self.begin_sync();
+        }
+        let is_push = self.anti_entropy.round.as_ref().is_some_and(|it| it.is_push);
         // What the catalog refuses waits for the next full sync.
         let round =
             self.anti_entropy.round.take().filter(|it| !it.changes.is_empty() && !it.was_refused);
@@ -329,6 +366,16 @@ impl Agent {
             self.anti_entropy.written.push_back((due, round.changes));
             self.timers.advance(Timer::VerifyWritten, due);
         }
+        if !is_push {
+            self.schedule_sync();
+        } else if self.anti_entropy.is_requested {
+            self.request_sync(false);
+        }
+        self.confirm_pushes();
+        self.begin_push();
+    }
+
+    fn schedule_sync(&mut self) {
         let (mut next, mut pause) = (self.anti_entropy.next_full, 0);
         if !self.is_server() {
             if self.local.follows().len() > 1 {

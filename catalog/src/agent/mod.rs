@@ -22,6 +22,7 @@ mod links;
 mod members;
 mod operator;
 pub mod pools;
+mod push;
 mod recent;
 mod response;
 pub mod restore;
@@ -319,6 +320,7 @@ impl Agent {
                 Timer::CutOff => self.leave_cut_off_servers(),
                 Timer::Checks => self.run_checks(),
                 Timer::AntiEntropy => self.begin_sync(),
+                Timer::Push => self.abandon_waits(),
                 Timer::VerifyWritten => self.request_sync(false),
                 Timer::VerifyAll => self.verify_all(),
                 Timer::ScanMembers => self.scan_members(),

@@ -166,6 +166,11 @@ pub(super) struct Tasks {
 }
 
 impl Tasks {
+    pub(super) fn next_id(&mut self) -> RequestId {
+        self.last += 1;
+        self.last
+    }
+
     /// The ids of the waiting tasks that meet a condition.
     pub(super) fn select(&self, is_wanted: impl Fn(&Task) -> bool) -> Vec<RequestId> {
         self.waiting.values().filter(|task| is_wanted(task)).map(|task| task.id).collect()
@@ -231,12 +236,11 @@ impl Agent {
     }
 
     pub(super) fn new_task(&mut self, origin: Origin, request: Arc<RpcRequest>) -> Box<Task> {
-        self.tasks.last += 1;
         let (credential, request) = Credential::split(&request);
         let credential =
             if matches!(origin, Origin::Own(_)) { self.own_credential() } else { credential };
         Box::new(Task {
-            id: self.tasks.last,
+            id: self.tasks.next_id(),
             origin,
             request: Arc::clone(request),
             credential,

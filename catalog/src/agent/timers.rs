@@ -15,6 +15,7 @@ pub(super) enum Timer {
     Reconcile,
     RetryReconcile,
     AntiEntropy,
+    Push,
     VerifyWritten,
     VerifyAll,
     ScanMembers,

@@ -1,5 +1,7 @@
 //! Anti-entropy: brings the catalog in line with the agent's local state.
 
+use std::collections::BTreeSet;
+
 use super::state::LocalCheck;
 use super::{Item, Local, Source};
 use crate::entry::{
@@ -38,14 +40,53 @@ impl Local {
     /// Takes the changes that bring the catalog up to date: one per service with its checks, and batches for the node
     /// checks. They are independent, so one that fails holds up no other.
     pub fn take_changes(&mut self, store: &Store) -> Vec<Change> {
-        let unsynced = std::mem::take(&mut self.unsynced);
+        self.take_changes_with(store, &BTreeSet::new())
+    }
+
+    /// The same, and changes for `pushed` whatever the store has.
+    pub(crate) fn take_changes_with(
+        &mut self,
+        store: &Store,
+        pushed: &BTreeSet<Item>,
+    ) -> Vec<Change> {
+        let mut unsynced = std::mem::take(&mut self.unsynced);
+        unsynced.extend(pushed.iter().cloned());
+        self.changes(unsynced, store, pushed)
+    }
+
+    /// The changes that write or remove these items.
+    pub(crate) fn unconditional_changes(&mut self, items: &BTreeSet<Item>) -> Vec<Change> {
+        self.changes(items.clone(), &Store::default(), items)
+    }
+
+    /// Runs a call, and returns the items that it has changed. The caller must sync them.
+    pub(crate) fn track<T>(&mut self, call: impl FnOnce(&mut Self) -> T) -> (T, BTreeSet<Item>) {
+        let earlier = std::mem::take(&mut self.unsynced);
+        let result = call(self);
+        let items = std::mem::replace(&mut self.unsynced, earlier);
+        let removes_service =
+            items.iter().any(|it| matches!(it, Item::Service(id) if self.service(id).is_none()));
+        // Its checks leave the catalog with it. They are compared all the same, because it may return before it is synced.
+        let (of_service, items): (BTreeSet<_>, _) = items.into_iter().partition(|it| {
+            removes_service && matches!(it, Item::Check(id) if self.checks.get(id).is_none())
+        });
+        self.unsynced.extend(of_service);
+        (result, items)
+    }
+
+    fn changes(
+        &mut self,
+        mut unsynced: BTreeSet<Item>,
+        store: &Store,
+        pushed: &BTreeSet<Item>,
+    ) -> Vec<Change> {
         let mut changes = Vec::new();
-        let mut sent = std::collections::BTreeSet::new();
+        let mut sent = BTreeSet::new();
         for item in &unsynced {
             let Item::Service(id) = item else { continue };
-            let row = store.services().get(&self.node, id);
+            let row = store.services().get(&self.node, id).filter(|_| !pushed.contains(item));
             let Some(own) = self.services.get_mut(id) else {
-                let is_listed = row.is_some() || self.is_removed(item);
+                let is_listed = row.is_some() || pushed.contains(item) || self.is_removed(item);
                 changes.extend(is_listed.then(|| self.deregistration(Some(id.clone()), None)));
                 continue;
             };
@@ -73,14 +114,25 @@ impl Local {
                 changes.push(self.registration(Some(service), checks));
             }
         }
+        unsynced.retain(|item| matches!(item, Item::Check(id) if !sent.contains(id)));
+        changes.extend(self.check_changes(unsynced, store, pushed));
+        changes
+    }
+
+    /// The changes for checks that do not travel with their service.
+    fn check_changes(
+        &self,
+        unsynced: BTreeSet<Item>,
+        store: &Store,
+        pushed: &BTreeSet<Item>,
+    ) -> Vec<Change> {
+        let mut changes = Vec::new();
         let mut of_node = std::collections::BTreeMap::<_, Vec<_>>::new();
         for item in unsynced {
             let Item::Check(id) = item.clone() else { continue };
-            let row = store.checks().get(&self.node, &id);
+            let (row, is_pushed) = (store.checks().get(&self.node, &id), pushed.contains(&item));
             match self.checks.get(&id) {
-                Some(LocalCheck { check, .. })
-                    if !self.is_synced(check, store) && !sent.contains(&id) =>
-                {
+                Some(LocalCheck { check, .. }) if is_pushed || !self.is_synced(check, store) => {
                     if check.service_id.is_empty() {
                         let (token, source) = self.token_of(&item);
                         of_node
@@ -93,7 +145,9 @@ impl Local {
                 }
                 Some(_) => {}
                 // Deregistering a service also removes its checks.
-                None if row.map_or(self.is_removed(&item), |row| self.stays(&row.check)) => {
+                None if is_pushed
+                    || row.map_or(self.is_removed(&item), |row| self.stays(&row.check)) =>
+                {
                     changes.push(self.deregistration(None, Some(id)));
                 }
                 None => {}

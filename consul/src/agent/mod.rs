@@ -72,24 +72,29 @@ impl Agent {
     }
 
     /// Answers a request about the services and checks of this agent. A registration, a deregistration or a change of
-    /// maintenance takes effect once it is on disk; a TTL report takes effect at once.
+    /// maintenance takes effect once it is on disk; a TTL report takes effect at once. The response waits for the catalog.
     pub(crate) async fn answer_local(&self, caller: Caller, call: LocalCall) -> Response {
         let call = |local: &mut Local, now| local.as_caller(caller, |local| call(local, now));
-        let Some(persistence) = &self.persistence else { return self.with_local(call) };
-        let (response, edit, has_changed) = self.with_local(|local, now| {
+        let Some(persistence) = &self.persistence else {
+            let (response, push) = self.driver.edit_local(call);
+            push.ended().await;
+            return response;
+        };
+        let ((response, edit, has_changed), push) = self.driver.edit_local(|local, now| {
             let before = local.revision();
             let (response, edit) = local.stage(|local| call(local, now));
             (response, edit, local.revision() != before)
         });
         if let Some(edit) = edit {
             match persistence.commit(edit).await {
-                Ok(()) => {}
+                Ok(push) => push.ended().await,
                 Err(persist::Error::Edit(EditError::Denied(denied))) => return denied.into(),
                 Err(error) => return Response::text(500, error.to_string()),
             }
         } else if has_changed {
             persistence.flush().await;
         }
+        push.ended().await;
         response
     }
 

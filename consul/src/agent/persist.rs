@@ -13,6 +13,7 @@ use uwasa_catalog::local::{Edit, EditError, Item, Record};
 
 use super::Agent;
 use crate::clock::wall;
+use crate::driver::local::Push;
 use crate::storage::local_state::{self, LocalStateDir};
 
 /// Edits that wait for the disk; further requests wait for a place.
@@ -34,7 +35,7 @@ pub(super) enum Error {
     ShuttingDown,
 }
 
-type Request = (Edit, oneshot::Sender<Result<(), Error>>);
+type Request = (Edit, oneshot::Sender<Result<Push, Error>>);
 
 /// The handle to the [`Writer`].
 pub(crate) struct Persistence {
@@ -59,7 +60,7 @@ impl Persistence {
     }
 
     /// Saves an edit and then makes it.
-    pub(super) async fn commit(&self, edit: Edit) -> Result<(), Error> {
+    pub(super) async fn commit(&self, edit: Edit) -> Result<Push, Error> {
         let (reply, outcome) = oneshot::channel();
         self.edits.send((edit, reply)).await.map_err(|_| Error::ShuttingDown)?;
         outcome.await.unwrap_or(Err(Error::ShuttingDown))
@@ -121,7 +122,7 @@ impl Writer {
         let _ = reply.send(self.commit(agent, edit).await);
     }
 
-    async fn commit(&self, agent: &Agent, edit: Edit) -> Result<(), Error> {
+    async fn commit(&self, agent: &Agent, edit: Edit) -> Result<Push, Error> {
         let records = agent.with_local(|local, now| local.preview(&edit, now, wall()))?;
         let items: Vec<Item> = records.iter().map(|(item, _)| item.clone()).collect();
         if let Err(error) = self.write(records).await {
@@ -131,7 +132,8 @@ impl Writer {
                 .with_local(|local, _| items.into_iter().for_each(|item| local.mark_unsaved(item)));
             return Err(error);
         }
-        Ok(agent.with_local(|local, now| local.commit(edit, &items, now))?)
+        let (done, push) = agent.driver.edit_local(|local, now| local.commit(edit, &items, now));
+        Ok(done.map(|()| push)?)
     }
 
     /// Brings the files of items in line with the state as it is when their turn comes. `warns`: a failure is news.

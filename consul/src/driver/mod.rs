@@ -6,6 +6,7 @@
 mod acl;
 mod dial;
 mod link;
+pub(crate) mod local;
 mod raft;
 #[cfg(test)]
 mod tests;

@@ -150,6 +150,50 @@ fn a_blocking_query_that_moves_to_a_new_leader_keeps_its_timeout() {
 }
 
 #[test]
+fn a_local_change_is_in_the_catalog_when_its_request_ends() {
+    let (mut world, leader) = cluster(1);
+    // Its rows lag, and must not be what a change is compared with.
+    world.hang((leader + 1) % 3, 30 * SECOND);
+    for machine in 0..world.size() {
+        for (path, body, statuses) in [
+            ("service/register", r#"{"Name":"web","Check":{"TTL":"5m"}}"#, &["critical"][..]),
+            ("check/pass/service:web", "", &["passing"]),
+            ("service/maintenance/web?enable=true", "", &["critical", "passing"]),
+            ("service/maintenance/web?enable=false", "", &["passing"]),
+            ("service/deregister/web", "", &[]),
+        ] {
+            put(&mut world, machine, &format!("/v1/agent/{path}"), body);
+            let checks = world.replica(leader).store().checks().all();
+            let checks = checks.filter(|row| row.check.service_id == "web");
+            let found: Vec<_> = checks.map(|row| row.check.status.as_str()).collect();
+            assert_eq!(found, statuses, "{path} at {machine}");
+        }
+    }
+}
+
+#[test]
+fn a_registration_brings_back_a_node_that_the_catalog_has_lost() {
+    let (mut world, leader) = cluster(1);
+    put(&mut world, leader, "/v1/catalog/deregister", r#"{"Node":"n3"}"#);
+    put(&mut world, CLIENT, "/v1/agent/service/register", r#"{"Name":"web"}"#);
+    assert!(world.replica(leader).store().services().get("n3", "web").is_some());
+}
+
+#[test]
+fn only_the_first_registration_waits_for_servers_without_a_quorum() {
+    let (mut world, _) = cluster(1);
+    (0..3).for_each(|server| world.hang(server, 10 * SECOND));
+    for (name, seconds) in [("a", 3), ("b", 0)] {
+        let began = world.now;
+        put(&mut world, CLIENT, "/v1/agent/service/register", &format!(r#"{{"Name":"{name}"}}"#));
+        assert_eq!(world.now.nanos_since(began) / SECOND, seconds);
+    }
+    world.pass(20 * SECOND);
+    let services = get(&mut world, CLIENT, "/v1/catalog/services");
+    assert!(services["a"].is_array() && services["b"].is_array(), "{services}");
+}
+
+#[test]
 fn the_catalog_follows_an_agent_through_edits_and_partitions() {
     let (mut world, leader) = cluster(1);
     let passing = |world: &mut World| {

@@ -57,6 +57,8 @@ pub(super) struct Machine {
     busy: Instant,
     jobs: BTreeMap<u64, Job>,
     requests: BTreeMap<RequestId, (Ticket, api::Request)>,
+    /// Responses that wait for the catalog.
+    edits: BTreeMap<RequestId, (Ticket, Response)>,
     /// What gossip says of it.
     status: MemberStatus,
     /// It has failed or left permanently.
@@ -184,6 +186,7 @@ impl World {
             busy: Instant::ZERO,
             jobs: BTreeMap::new(),
             requests: BTreeMap::new(),
+            edits: BTreeMap::new(),
             status: MemberStatus::Alive,
             gone: false,
             alarm: None,
@@ -235,6 +238,7 @@ impl World {
             }
             it.files.power_cut(&mut self.rng);
             it.requests.clear();
+            it.edits.clear();
             self.network.forget(machine);
         }
     }
@@ -394,10 +398,10 @@ impl World {
                     let id = agent.submit(RpcRequest::Api(request.clone()), now);
                     it.requests.insert(id, (ticket, request));
                 }
-                Parsed::Local(call) => {
-                    let response = agent.with_local(now, |local| call(local, now));
-                    self.responses.insert(ticket, (now, response));
-                }
+                Parsed::Local(call) => match agent.edit_local(now, |local| call(local, now)) {
+                    (response, Some(id)) => drop(it.edits.insert(id, (ticket, response))),
+                    (response, None) => drop(self.responses.insert(ticket, (now, response))),
+                },
                 Parsed::Response(response) => panic!("{response:?}"),
                 _ => panic!("the request needs a real agent"),
             },
@@ -439,6 +443,9 @@ impl World {
                 );
             }
             Output::Done(id, result) => {
+                if let Some((ticket, response)) = self.machines[machine].edits.remove(&id) {
+                    return drop(self.responses.insert(ticket, (self.now, response)));
+                }
                 let (ticket, request) = self.machines[machine].requests.remove(&id).expect("sent");
                 let response = match result {
                     Ok(done) => {
