@@ -26,7 +26,7 @@ pub enum Style {
 }
 
 impl Style {
-    fn is_same(self, key: &str, name: &str) -> bool {
+    pub(crate) fn is_same(self, key: &str, name: &str) -> bool {
         fn letters(text: &str) -> impl Iterator<Item = u8> {
             text.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
         }
@@ -144,7 +144,9 @@ impl Fields {
     }
 
     /// The value of a field, which is not taken.
-    pub(crate) fn peek(&self, name: &str) -> Option<&Value> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peek(&self, name: &str) -> Option<&Value> {
         let mut fields = self.rest.iter().rev();
         fields.find(|(key, _)| self.style.is_same(key, name)).map(|(_, value)| value)
     }

@@ -35,6 +35,7 @@ pub mod http;
 mod json;
 pub mod local;
 pub mod mutant;
+mod proxy;
 mod query;
 pub mod raft;
 pub mod replica;

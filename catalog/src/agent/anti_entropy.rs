@@ -4,7 +4,7 @@
 //! leader is sure to read its own writes. Any other agent may find no difference in rows that lag, so it compares what it has
 //! written once more a little later. A follower that lags by more than that has the leader answer in its place.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
@@ -87,6 +87,8 @@ struct Round {
     /// The changes that are under way, and how many of them have not returned.
     batch: Range<usize>,
     outstanding: usize,
+    /// The changes that were sent with mesh fields.
+    with_mesh: BTreeSet<usize>,
     error: Option<ClusterError>,
     was_refused: bool,
 }
@@ -146,7 +148,7 @@ impl Agent {
         let is_full = self.now >= state.next_full;
         if is_full {
             state.next_full = self.now.plus_nanos(FULL_SYNC_INTERVAL);
-            self.local.omits_timings = false;
+            (self.local.omits_timings, self.local.omits_mesh) = (false, false);
         }
         (state.round, state.is_requested) = (Some(Round { is_full, ..Round::default() }), false);
         if self.is_server() && !self.lags() {
@@ -207,7 +209,7 @@ impl Agent {
         }
         round.changes = self.local.take_changes_with(&store, &pushed);
         if round.is_full && !self.anti_entropy.blocked.is_empty() {
-            let sent: std::collections::BTreeSet<_> = round.changes.iter().map(item_of).collect();
+            let sent: BTreeSet<_> = round.changes.iter().map(item_of).collect();
             self.anti_entropy.blocked.retain(|item, _| item.is_none() || sent.contains(item));
         }
         round.changes.iter().filter(|_| is_calm).for_each(|change| log_reverted(change, &store));
@@ -236,7 +238,13 @@ impl Agent {
             Some((_, Source::File)) => self.credential(TokenKind::Registration),
             _ => self.credential(TokenKind::Default),
         };
-        let request = match self.local.details_of(&change) {
+        let details = self.local.details_of(&change);
+        if let Some(round) = &mut self.anti_entropy.round
+            && details.as_ref().is_some_and(|it| it.listeners.mesh.is_some())
+        {
+            round.with_mesh.insert(at);
+        }
+        let request = match details {
             Some(details) => RpcRequest::Sync(change, Box::new(details)),
             None => RpcRequest::Apply(change),
         };
@@ -280,7 +288,14 @@ impl Agent {
         if denied.is_some() && is_removal && !is_repeated {
             return self.send_change(at, true);
         }
-        if result.as_ref().is_err_and(ClusterError::is_outdated) && !is_repeated {
+        let is_outdated = result.as_ref().is_err_and(ClusterError::is_outdated);
+        if is_outdated
+            && self.anti_entropy.round.as_mut().is_some_and(|it| it.with_mesh.remove(&at))
+        {
+            self.local.omits_mesh = true;
+            return self.send_change(at, is_repeated);
+        }
+        if is_outdated && !is_repeated {
             self.local.omits_timings = true;
             return self.send_change(at, true);
         }

@@ -22,8 +22,8 @@ pub enum RestoreError {
     /// The driver could not read the backup to its end.
     #[error("the backup is damaged")]
     Damaged,
-    /// Some server is too old for a backup of this size.
-    #[error("a backup of more than {} MiB can only be restored when all servers run this version: upgrade them first", WHOLE_BYTES_MAX >> 20)]
+    /// Some server is too old for a backup of this size or content.
+    #[error("a backup of more than {} MiB, or with Kind, Proxy or Connect in a service, can only be restored when all servers run this version: upgrade them first", WHOLE_BYTES_MAX >> 20)]
     Outdated,
     /// A request to the servers has failed.
     #[error(transparent)]

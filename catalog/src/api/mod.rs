@@ -237,12 +237,8 @@ impl Request {
     pub(crate) fn level(&self) -> u32 {
         match &self.operation {
             _ if self.is_about_acls() => 4,
-            Operation::Write(write) if write.is_extended() => 5,
-            Operation::Read(Read { query: Query::Transaction(steps), .. })
-                if steps.iter().any(Step::is_extended) =>
-            {
-                5
-            }
+            Operation::Write(write) => write.level(),
+            Operation::Read(Read { query: Query::Transaction(steps), .. }) => txn::level(steps),
             Operation::Read(Read { query: Query::Usage, .. })
             | Operation::Operator(Operator::State) => 5,
             Operation::Read(Read { query: Query::Summary(_), .. }) | Operation::Changes => 3,

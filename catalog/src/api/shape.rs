@@ -4,9 +4,10 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
+use serde_json::{Map, Value};
 
 use crate::entry::{
-    Address, Check, CheckDefinition, Coordinate, Listeners, NamedPort, Node, Service, Timing,
+    Address, Check, CheckDefinition, Coordinate, Listeners, Mesh, NamedPort, Node, Service, Timing,
     Weights,
 };
 use crate::store::{CheckRow, NodeRow, ServiceRow, SessionRow, Store};
@@ -18,18 +19,29 @@ pub(crate) fn given(map: &Texts) -> Option<&Texts> {
     Some(map).filter(|map| !map.is_empty())
 }
 
-/// An empty object, for the fields of the service mesh.
+/// An empty object.
 #[derive(Serialize)]
 pub(crate) struct Nothing {}
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Proxy {
-    mesh_gateway: Nothing,
-    expose: Nothing,
+/// `Proxy` of a service. It always ends with `MeshGateway` and `Expose`.
+pub(crate) struct ProxyShape(pub(crate) Map<String, Value>);
+
+impl Serialize for ProxyShape {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        const ALWAYS: [&str; 2] = ["MeshGateway", "Expose"];
+        let empty = Value::Object(Map::new());
+        let given = self.0.iter().map(|(name, value)| (name.as_str(), value));
+        let always = ALWAYS.map(|name| (name, self.0.get(name).unwrap_or(&empty)));
+        serializer.collect_map(given.filter(|(name, _)| !ALWAYS.contains(name)).chain(always))
+    }
 }
 
-const PROXY: Proxy = Proxy { mesh_gateway: Nothing {}, expose: Nothing {} };
+/// `Connect` of a service.
+#[derive(Serialize)]
+pub(crate) struct ConnectShape {
+    #[serde(rename = "Native", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_native: bool,
+}
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -106,10 +118,23 @@ fn parts(listeners: Option<&Listeners>) -> (&str, &[NamedPort]) {
     listeners.map_or(("", &[]), |it| (&it.socket_path, &it.ports))
 }
 
+/// `Kind`, `Proxy` and `Connect`.
+fn mesh_parts(listeners: Option<&Listeners>) -> (&str, ProxyShape, ConnectShape) {
+    let mesh = listeners.and_then(|it| it.mesh.as_deref());
+    let proxy = ProxyShape(mesh.and_then(Mesh::proxy).unwrap_or_default());
+    (
+        mesh.map_or("", |it| &it.kind),
+        proxy,
+        ConnectShape { is_native: mesh.is_some_and(|it| it.is_native) },
+    )
+}
+
 /// A service instance.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct ServiceShape<'a> {
+    #[serde(skip_serializing_if = "str::is_empty")]
+    kind: &'a str,
     #[serde(rename = "ID")]
     id: &'a str,
     service: &'a str,
@@ -125,8 +150,8 @@ pub(crate) struct ServiceShape<'a> {
     ports: &'a [NamedPort],
     weights: WeightsShape,
     enable_tag_override: bool,
-    proxy: Proxy,
-    connect: Nothing,
+    proxy: ProxyShape,
+    connect: ConnectShape,
     create_index: u64,
     modify_index: u64,
 }
@@ -135,6 +160,7 @@ impl<'a> ServiceShape<'a> {
     pub(crate) fn new(store: &'a Store, row: &'a ServiceRow) -> Self {
         let service = &row.service;
         Self {
+            kind: "",
             id: &service.id,
             service: &service.name,
             tags: Some(&service.tags),
@@ -146,8 +172,8 @@ impl<'a> ServiceShape<'a> {
             ports: &[],
             weights: service.weights.into(),
             enable_tag_override: service.enable_tag_override,
-            proxy: PROXY,
-            connect: Nothing {},
+            proxy: ProxyShape(Map::new()),
+            connect: ConnectShape { is_native: false },
             create_index: row.create_index,
             modify_index: row.modify_index,
         }
@@ -157,7 +183,8 @@ impl<'a> ServiceShape<'a> {
     /// The same with these listeners.
     pub(crate) fn listening(self, listeners: Option<&'a Listeners>) -> Self {
         let (socket_path, ports) = parts(listeners);
-        Self { socket_path, ports, ..self }
+        let (kind, proxy, connect) = mesh_parts(listeners);
+        Self { kind, socket_path, ports, proxy, connect, ..self }
     }
 
     /// The same with its WAN address and port, if `translate` is set.
@@ -202,8 +229,8 @@ pub(crate) struct InstanceShape<'a> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     service_ports: &'a [NamedPort],
     service_enable_tag_override: bool,
-    service_proxy: Proxy,
-    service_connect: Nothing,
+    service_proxy: ProxyShape,
+    service_connect: ConnectShape,
     create_index: u64,
     modify_index: u64,
 }
@@ -215,7 +242,9 @@ impl<'a> InstanceShape<'a> {
         row: &'a ServiceRow,
         datacenter: &'a str,
     ) -> Self {
-        let (service_socket_path, service_ports) = parts(store.services().listeners(row));
+        let listeners = store.services().listeners(row);
+        let (service_socket_path, service_ports) = parts(listeners);
+        let (service_kind, service_proxy, service_connect) = mesh_parts(listeners);
         let (host, service) = (&node.node, &row.service);
         Self {
             id: &host.id,
@@ -224,7 +253,7 @@ impl<'a> InstanceShape<'a> {
             datacenter,
             tagged_addresses: given(&host.tagged_addresses),
             node_meta: given(&host.meta),
-            service_kind: "",
+            service_kind,
             service_id: &service.id,
             service_name: &service.name,
             service_tags: &service.tags,
@@ -236,8 +265,8 @@ impl<'a> InstanceShape<'a> {
             service_socket_path,
             service_ports,
             service_enable_tag_override: service.enable_tag_override,
-            service_proxy: PROXY,
-            service_connect: Nothing {},
+            service_proxy,
+            service_connect,
             create_index: row.create_index,
             modify_index: row.modify_index,
         }

@@ -18,8 +18,12 @@ const MESH_KINDS: [&str; 6] = [
 
 pub(super) fn report(store: &Store, format: Format<'_>) -> Body {
     let instances = || store.services().all().map(|row| row.service.name.as_str());
+    let count = |kind: &str| {
+        let meshes = store.services().meshes();
+        meshes.filter(|it| it.kind == kind || it.is_native && kind == "connect-native").count()
+    };
     let mesh: serde_json::Map<_, _> =
-        MESH_KINDS.into_iter().map(|kind| (kind.to_owned(), json!(0))).collect();
+        MESH_KINDS.into_iter().map(|kind| (kind.to_owned(), json!(count(kind)))).collect();
     format.json(&json!({"Usage": {format.datacenter: {
         "Nodes": store.nodes().all().count(),
         "Services": instances().collect::<BTreeSet<_>>().len(),

@@ -130,11 +130,13 @@ impl Mutation {
 }
 
 impl Write {
-    /// Whether only servers of protocol level 5 understand it.
-    pub(super) fn is_extended(&self) -> bool {
+    /// The lowest protocol level of a server that understands it.
+    pub(super) fn level(&self) -> u32 {
         match &*self.0 {
-            Mutation::Transaction(steps) => steps.iter().any(Step::is_extended),
-            other => matches!(other, Mutation::RegisterListeners(..) | Mutation::SetAutopilot(..)),
+            Mutation::Transaction(steps) => txn::level(steps),
+            Mutation::RegisterListeners(.., listeners) => listeners.level(),
+            Mutation::SetAutopilot(..) => 5,
+            _ => 2,
         }
     }
 

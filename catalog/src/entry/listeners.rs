@@ -1,8 +1,10 @@
-//! Where a service listens, beside its address and port.
+//! Where a service listens, beside its address and port, and for whom.
 
 use serde::{Deserialize, Serialize};
 
-/// `SocketPath` and `Ports` of a service. It is stored as the HTTP API shows it.
+use super::{MESH_LEVEL, Mesh};
+
+/// The fields of a service that [`Service`](super::Service) lacks.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct Listeners {
@@ -11,6 +13,9 @@ pub(crate) struct Listeners {
     /// The default one is also the service's `port`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ports: Vec<NamedPort>,
+    /// Set only when every server is at [`MESH_LEVEL`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) mesh: Option<Box<Mesh>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -23,7 +28,12 @@ pub(crate) struct NamedPort {
 
 impl Listeners {
     pub(crate) fn is_empty(&self) -> bool {
-        self.socket_path.is_empty() && self.ports.is_empty()
+        self.socket_path.is_empty() && self.ports.is_empty() && self.mesh.is_none()
+    }
+
+    /// The lowest protocol level of a server that stores them.
+    pub(crate) const fn level(&self) -> u32 {
+        if self.mesh.is_some() { MESH_LEVEL } else { 5 }
     }
 
     /// The port with this name, in any case.

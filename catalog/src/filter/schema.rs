@@ -27,15 +27,41 @@ const PORTS: Kind = Kind::List(&Kind::Object(&[
     ("Port", Kind::Number),
     ("Default", Kind::Bool),
 ]));
-/// The fields of the service mesh are empty in every service, and filters use that to select ordinary ones.
 const CONNECT: Kind = Kind::Object(&[("Native", Kind::Bool)]);
+const GATEWAY: Kind = Kind::Object(&[("Mode", Kind::Text)]);
+const UPSTREAM: Kind = Kind::Object(&[
+    ("DestinationType", Kind::Text),
+    ("DestinationNamespace", Kind::Text),
+    ("DestinationPartition", Kind::Text),
+    ("DestinationPeer", Kind::Text),
+    ("DestinationName", Kind::Text),
+    ("Datacenter", Kind::Text),
+    ("LocalBindAddress", Kind::Text),
+    ("LocalBindSocketPath", Kind::Text),
+    ("LocalBindSocketMode", Kind::Text),
+    ("LocalBindPort", Kind::Number),
+    ("MeshGateway", GATEWAY),
+]);
+const EXPOSED: Kind = Kind::Object(&[
+    ("ListenerPort", Kind::Number),
+    ("Path", Kind::Text),
+    ("LocalPathPort", Kind::Number),
+    ("Protocol", Kind::Text),
+]);
 const PROXY: Kind = Kind::Object(&[
     ("DestinationServiceName", Kind::Text),
     ("DestinationServiceID", Kind::Text),
     ("LocalServiceAddress", Kind::Text),
     ("LocalServicePort", Kind::Number),
-    ("Upstreams", Kind::List(&Kind::Object(&[("DestinationName", Kind::Text)]))),
-    ("MeshGateway", Kind::Object(&[("Mode", Kind::Text)])),
+    ("LocalServiceSocketPath", Kind::Text),
+    ("Mode", Kind::Text),
+    (
+        "TransparentProxy",
+        Kind::Object(&[("OutboundListenerPort", Kind::Number), ("DialedDirectly", Kind::Bool)]),
+    ),
+    ("Upstreams", Kind::List(&UPSTREAM)),
+    ("MeshGateway", GATEWAY),
+    ("Expose", Kind::Object(&[("Checks", Kind::Bool), ("Paths", Kind::List(&EXPOSED))])),
 ]);
 
 /// A service of `/v1/agent/services`.

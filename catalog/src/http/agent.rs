@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{AgentRequest, Ask, Event, Outcome, Parsed, Response, boolean};
 use crate::acl::{Authorizer, Resource, Secret};
-use crate::api::shape::{AddressShape, CheckShape, WeightsShape, addresses};
+use crate::api::shape::{
+    AddressShape, CheckShape, ConnectShape, ProxyShape, WeightsShape, addresses,
+};
 use crate::entry::{CRITICAL, Check, Listeners, PASSING, Service, WARNING};
 use crate::filter::schema;
 use crate::filter::{Budget, Filter};
@@ -62,21 +64,18 @@ struct ServiceShape<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     content_hash: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    proxy: Option<Map<String, Value>>,
+    proxy: Option<ProxyShape>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    connect: Option<ConnectShape>,
 }
 
 impl<'a> ServiceShape<'a> {
     fn new(local: &'a Local, service: &'a Service) -> Self {
         let options = local.service_options(&service.id);
-        let mut proxy = options.and_then(|options| options.proxy.clone());
-        if let Some(proxy) = &mut proxy {
-            for always in ["MeshGateway", "Expose"] {
-                proxy.entry(always).or_insert_with(|| json!({}));
-            }
-        }
         Self {
             kind: options.map_or("", |options| &options.kind),
-            proxy,
+            proxy: options.and_then(|options| options.proxy.clone()).map(ProxyShape),
+            connect: options.filter(|it| it.is_native).map(|_| ConnectShape { is_native: true }),
             id: &service.id,
             service: &service.name,
             tags: &service.tags,

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::testing::Catalog;
 use crate::entry::{Change, Entry, Node, Registration};
+use crate::store::restore::consul;
 use crate::store::{Chunks, Snapshot};
 
 #[test]
@@ -26,6 +27,51 @@ fn listeners_come_back_survive_a_snapshot_and_go_when_they_are_left_out() {
     catalog
         .register(&json!({"Node": "N", "Address": "a", "Service": {"Service": "web", "Port": 80}}));
     assert!(catalog.get("/v1/health/service/web")[0]["Service"]["Ports"].is_null());
+}
+
+#[test]
+fn mesh_fields_survive_transactions_filters_snapshots_and_consuls_backups() {
+    let mut catalog = Catalog::default();
+    let config = json!({"a_B": [1, 1.5, null, {"c": ""}]});
+    let given = json!({"destination_service_name": "db", "config": config, "upstreams": [{"local_bind_port": 5.0}], "Mode": ""});
+    let proxy = json!({"DestinationServiceName": "db", "Config": config, "Upstreams": [{"LocalBindPort": 5}], "MeshGateway": {}, "Expose": {}});
+    catalog.register(&json!({"Node": "N", "Address": "a", "Service": {"Service": "p", "Kind": "connect-proxy", "Proxy": given}}));
+    let set = |is_native| json!({"Service": {"Verb": "set", "Node": "N", "Service": {"Service": "db", "Connect": {"Native": is_native}}}});
+    let written = catalog.ok("PUT", "/v1/txn", &json!([set(true)]));
+    assert_eq!(written["Results"][0]["Service"]["Connect"], json!({"Native": true}));
+
+    let (mut exported, mut chunks) = (Vec::new(), vec![Snapshot::of(&catalog.store)]);
+    assert!(consul::write(&catalog.store, "dc1", &mut exported).unwrap().left_out.is_empty());
+    consul::read(&exported[..], &mut |chunk| {
+        chunks.push(chunk);
+        true
+    })
+    .unwrap();
+    for chunk in chunks {
+        catalog.store = Snapshot::decode(&chunk.encode()).unwrap().store(9);
+        let found = catalog.get("/v1/catalog/service/p")[0].clone();
+        assert_eq!(
+            (&found["ServiceKind"], &found["ServiceProxy"]),
+            (&json!("connect-proxy"), &proxy)
+        );
+        for (filter, id) in [
+            ("Kind==`connect-proxy`", "p"),
+            ("Proxy.Upstreams.LocalBindPort==5", "p"),
+            ("Connect.Native==true", "db"),
+        ] {
+            let node = catalog.get(&format!("/v1/catalog/node/N?filter={filter}"));
+            assert_eq!(node["Services"].as_object().unwrap().keys().collect::<Vec<_>>(), [id]);
+        }
+    }
+    let read = catalog.get("/v1/health/service/p")[0]["Service"].clone();
+    catalog.register(&json!({"Node": "N", "Address": "a", "Service": read}));
+    assert_eq!(catalog.get("/v1/health/service/p")[0]["Service"], read);
+    catalog.ok("PUT", "/v1/txn", &json!([set(true), set(false)]));
+    assert_eq!(
+        catalog.get("/v1/catalog/service/db")[0]["ServiceConnect"],
+        json!({}),
+        "the last write wins"
+    );
 }
 
 #[test]

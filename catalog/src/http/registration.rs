@@ -6,11 +6,11 @@ use super::body::{default_tenancy, unsupported};
 use super::{Ask, Outcome, Response};
 use crate::api::{Definitions, Mutation};
 use crate::entry::{
-    CRITICAL, Check, CheckDefinition, Deregistration, Listeners, Node, Registration, Service,
+    CRITICAL, Check, CheckDefinition, Deregistration, Listeners, Mesh, Node, Registration, Service,
     Weights, folded,
 };
 use crate::fields::Fields;
-use crate::local::{read_listeners, service_of};
+use crate::local::{read_listeners, read_mesh, service_of};
 
 const NO_MESH: &str = "there is no service mesh";
 
@@ -46,17 +46,9 @@ pub(super) fn read_service(fields: &mut Fields) -> (Service, Listeners) {
     let (id, name) = (fields.text_or_empty("id"), fields.text_or_empty("service"));
     default_tenancy(fields);
     skip_computed(fields, &["content_hash", "datacenter", "locally_registered_as_sidecar"]);
-    let kind = fields.text_or_empty("kind");
-    if !matches!(kind.as_str(), "" | "typical") {
-        fields.wrong("Kind", &format!("is {kind:?}, which is not supported: {NO_MESH}"));
-    }
-    for (name, remedy) in [
-        ("Proxy", NO_MESH),
-        ("Connect", NO_MESH),
-        ("Locality", "put the region and zone into Meta"),
-    ] {
-        unsupported(fields, name, remedy);
-    }
+    let (proxy, is_native) = read_mesh(fields);
+    let mesh = Mesh::new(&fields.text_or_empty("kind"), proxy, is_native);
+    unsupported(fields, "Locality", "put the region and zone into Meta");
     let mut service = service_of(fields, id, name);
     let Weights { passing, warning } = service.weights;
     for (name, weight) in [("Weights.Passing", passing), ("Weights.Warning", warning)] {
@@ -70,7 +62,7 @@ pub(super) fn read_service(fields: &mut Fields) -> (Service, Listeners) {
         service.weights = Weights { passing: 1, warning: warning.max(1) };
     }
     let listeners = read_listeners(fields, &mut service);
-    (service, listeners)
+    (service, Listeners { mesh, ..listeners })
 }
 
 /// A check as a request writes it.

@@ -186,9 +186,8 @@ fn unsupported_fields_of_a_registration_are_taken_empty_and_refused_set() {
     assert_eq!(found[0]["Service"]["Weights"], json!({"Passing": 1, "Warning": 1}));
     assert_eq!(found[0]["Checks"].as_array().unwrap().len(), 1);
     for (object, name, value) in [
-        ("Service", "Kind", json!("connect-proxy")),
-        ("Service", "Connect", json!({"Native": true})),
-        ("Service", "Proxy", json!({"DestinationServiceName": "db"})),
+        ("Service", "connect", json!({"SidecarService": {}})),
+        ("Service", "Proxy", json!({"Upstreams": [{"LocalBindPort": "80"}]})),
         ("Service", "Locality", json!({"Region": "r"})),
         ("Service", "Weights", json!({"Passing": 70_000})),
         ("Check", "ExposedPort", json!(1)),

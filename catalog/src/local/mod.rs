@@ -28,7 +28,7 @@ pub(crate) use definition::service_of;
 pub use definition::{CheckKind, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinition};
 pub(crate) use edit::Operation;
 pub use edit::{Edit, EditError};
-pub(crate) use listeners::read_listeners;
+pub(crate) use listeners::{read_listeners, read_mesh};
 pub use record::{Record, RecordError};
 pub use rights::Caller;
 pub(crate) use rights::item_of;
@@ -95,6 +95,8 @@ pub struct Local {
     discards_output: bool,
     /// A server is too old for the timings of checks, so they are neither sent nor compared.
     pub(crate) omits_timings: bool,
+    /// The same for the mesh fields of services.
+    pub(crate) omits_mesh: bool,
     is_staging: bool,
     staged: Option<Edit>,
     /// The caller of the request that is being handled.
@@ -127,6 +129,7 @@ impl Local {
             jobs: 0,
             discards_output: false,
             omits_timings: false,
+            omits_mesh: false,
             is_staging: false,
             staged: None,
             caller: Caller::default(),

@@ -7,8 +7,9 @@ use super::definition::{
     CheckKind, LocalCheckDefinition, ServiceDefinition, check_service, read_service,
 };
 use crate::acl::Secret;
-use crate::entry::{Listeners, Service};
+use crate::entry::{Listeners, Mesh, Service};
 use crate::fields::{Fields, Style, whole};
+use crate::proxy::Normalizer;
 
 /// What a [`CheckKind::Tcp`] check speaks once it is connected.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -73,7 +74,7 @@ const UNSUPPORTED_IN_CHECK: [(&str, &str); 2] = [
 ];
 
 /// Whether a value is what clients write for a field that the user did not set.
-fn is_unset(value: &Value) -> bool {
+pub(super) fn is_unset(value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) => true,
         Value::Bool(true) => false,
@@ -208,20 +209,33 @@ impl CheckSpec {
     }
 }
 
-/// Further fields of a service. Of these, the catalog stores only the listeners.
+/// Further fields of a service. The catalog stores all but the token.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct ServiceOptions {
     /// `Kind`; empty for an ordinary service.
     pub kind: String,
-    /// `Proxy`, as a request gave it.
+    /// `Proxy`.
     pub proxy: Option<Map<String, Value>>,
     /// The ACL token with which it is synced; empty: the agent's default token.
     #[serde(skip_serializing_if = "Secret::is_empty")]
     pub token: Secret,
+    /// Without the mesh fields, which stand beside them here.
     #[serde(skip_serializing_if = "Listeners::is_empty")]
     pub(crate) listeners: Listeners,
+    /// `Connect.Native`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_native: bool,
+}
+
+impl ServiceOptions {
+    /// The mesh fields as the catalog stores them.
+    pub(super) fn mesh(&self) -> Option<Box<Mesh>> {
+        // Records of earlier releases have the proxy as it was written.
+        let proxy = self.proxy.clone().and_then(|it| Normalizer::all_fields().run(it.into()));
+        Mesh::new(&self.kind, proxy, self.is_native)
+    }
 }
 
 /// The complete definition of a service and its checks.
@@ -230,7 +244,7 @@ pub struct ServiceOptions {
 pub struct ServiceSpec {
     /// The service.
     pub service: Service,
-    /// What only the agent stores.
+    /// Its further fields.
     pub options: ServiceOptions,
     /// The service's checks, with their ids filled in.
     pub checks: Vec<CheckSpec>,
@@ -250,9 +264,12 @@ impl ServiceSpec {
         let mut options = ServiceOptions { kind, token, ..ServiceOptions::default() };
         refuse_tenancy(fields);
         refuse_if_set(fields, &[("locality", "use 'meta'")]);
-        if fields.style() == Style::Request {
-            refuse_if_set(fields, &[("connect", "there is no service mesh")]);
-            options.proxy = fields.object("proxy").filter(|proxy| !proxy.values().all(is_unset));
+        (options.proxy, options.is_native) = super::read_mesh(fields);
+        let upstreams =
+            options.proxy.as_mut().and_then(|it| it.get_mut("Upstreams")?.as_array_mut());
+        // As in Consul, only an agent fills in this default.
+        for upstream in upstreams.into_iter().flatten().filter_map(Value::as_object_mut) {
+            upstream.entry("DestinationType").or_insert_with(|| "service".into());
         }
         let (service, listeners, checks) = read_service(fields, CheckSpec::read);
         Self { service, options: ServiceOptions { listeners, ..options }, checks }

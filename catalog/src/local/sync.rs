@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::state::LocalCheck;
 use super::{Item, Local, Source};
 use crate::entry::{
-    Change, Check, Deregistration, LocalDetails, Node, Registration, Service, Timing,
+    Change, Check, Deregistration, Listeners, LocalDetails, Node, Registration, Service, Timing,
 };
-use crate::store::Store;
+use crate::store::{ServiceRow, Store};
 
 /// The check and the service that the servers register for a node themselves.
 const SERVER_OWNED: [&str; 2] = ["serfHealth", "consul"];
@@ -101,10 +101,7 @@ impl Local {
             }
             own.is_new = false;
             let service = own.service.clone();
-            let listeners = Some(&own.options.listeners).filter(|it| !it.is_empty());
-            if row.is_none_or(|row| {
-                row.service != service || store.services().listeners(row) != listeners
-            }) {
+            if row.is_none_or(|row| row.service != service || !self.has_listeners_of(row, store)) {
                 let token = self.token_of(item).0;
                 let checks = self
                     .checks_of(id)
@@ -159,6 +156,18 @@ impl Local {
         changes
     }
 
+    /// The listeners that the catalog is to have for a service.
+    fn listeners(&self, id: &str) -> Listeners {
+        let Some(options) = self.service_options(id) else { return Listeners::default() };
+        Listeners { mesh: options.mesh().filter(|_| !self.omits_mesh), ..options.listeners.clone() }
+    }
+
+    fn has_listeners_of(&self, row: &ServiceRow, store: &Store) -> bool {
+        let mut stored = store.services().listeners(row).cloned().unwrap_or_default();
+        stored.mesh.take_if(|_| self.omits_mesh);
+        stored == self.listeners(&row.service.id)
+    }
+
     fn is_synced(&self, check: &Check, store: &Store) -> bool {
         store.checks().get(&self.node, &check.id).is_some_and(|row| {
             row.check == *check
@@ -176,10 +185,9 @@ impl Local {
     /// What a change of [`Local::take_changes`] has no room for.
     pub(crate) fn details_of(&self, change: &Change) -> Option<LocalDetails> {
         let Change::Register(Registration { service, checks, .. }) = change else { return None };
-        let options = service.as_ref().and_then(|it| self.service_options(&it.id));
         let checks = checks.iter().filter(|_| !self.omits_timings);
         let details = LocalDetails {
-            listeners: options.map(|it| it.listeners.clone()).unwrap_or_default(),
+            listeners: service.as_ref().map(|it| self.listeners(&it.id)).unwrap_or_default(),
             timings: checks.filter_map(|it| Some((it.id.clone(), self.timing(&it.id)?))).collect(),
         };
         (details != LocalDetails::default()).then_some(details)

@@ -1,6 +1,6 @@
 //! The services and checks that Consul's agent has stored in its data directory, as records of the local state.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{
     CheckKind, CheckOptions, Item, LocalCheckDefinition, OUTPUT_MAX, Protocol, Record,
@@ -26,7 +26,9 @@ enum Kind {
     Syntax(usize),
     #[error("it is left out, because {0}: register its service or check again")]
     Shape(#[from] Cause),
-    #[error("service {0:?} is left out with its checks: there is no service mesh")]
+    #[error(
+        "service {0:?} is a proxy or gateway, and stays only as plain data: there is no service mesh"
+    )]
     Mesh(String),
     #[error(
         "check {0:?} is of a kind that cannot run here, and stays critical: register another check in its place"
@@ -38,7 +40,6 @@ enum Kind {
 #[derive(Default)]
 pub struct Takeover {
     records: BTreeMap<Item, Record>,
-    mesh: BTreeSet<String>,
 }
 
 fn parse<T>(file: &[u8], read: impl FnOnce(Object<'_>) -> T) -> Result<T, Problem> {
@@ -52,21 +53,18 @@ impl Takeover {
     /// Takes a file of `services/`.
     ///
     /// # Errors
-    /// The service is left out.
+    /// The service is left out, or needs the service mesh.
     pub fn service(&mut self, file: &[u8]) -> Result<(), Problem> {
-        let ((service, listeners), is_mesh, token) = parse(file, |file| {
+        let ((service, mut listeners), is_mesh, token) = parse(file, |file| {
             let service = file.object_or_empty("Service");
             (rows::service(service), rows::is_mesh(service), file.text("Token"))
         })?;
-        if is_mesh {
-            self.mesh.insert(service.id.clone());
-            return Err(Problem(Kind::Mesh(service.id)));
-        }
+        let (id, mesh) = (service.id.clone(), listeners.mesh.take().unwrap_or_default());
+        let (proxy, is_native) = (mesh.proxy(), mesh.is_native);
         let options =
-            ServiceOptions { token: token.into(), listeners, ..ServiceOptions::default() };
-        self.records
-            .insert(Item::Service(service.id.clone()), Record::of_service(service, options));
-        Ok(())
+            ServiceOptions { kind: mesh.kind, proxy, token: token.into(), listeners, is_native };
+        self.records.insert(Item::Service(id.clone()), Record::of_service(service, options));
+        if is_mesh { Err(Problem(Kind::Mesh(id))) } else { Ok(()) }
     }
 
     /// Takes a file of `checks/`.
@@ -86,9 +84,6 @@ impl Takeover {
                 is_maintenance,
             )
         })?;
-        if self.mesh.contains(&definition.service_id) {
-            return Ok(());
-        }
         let (id, can_run) = (definition.id.clone(), is_maintenance || definition.check().is_ok());
         if !can_run {
             // Without the check its service would count as healthy.

@@ -113,7 +113,7 @@ impl RpcRequest {
             Self::Api(request) => request.level(),
             Self::RemoteBackup(..) | Self::Gossip(_) | Self::Datacenters => 3,
             Self::Resolve(_) | Self::Acl(_) => ACL_LEVEL,
-            Self::Sync(..) => 5,
+            Self::Sync(_, details) => details.listeners.level(),
             Self::As(_, request) => request.level(),
         }
     }

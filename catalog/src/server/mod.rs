@@ -8,6 +8,7 @@ mod bootstrap_warning;
 mod disk;
 mod error;
 mod io;
+mod mesh;
 mod publish;
 mod roster;
 mod sessions;
@@ -265,6 +266,7 @@ impl Server {
         let is_outdated = matches!(request, Request::Restore(Step::Begin(_)))
             && replica.servers().all().any(|(id, _)| self.roster.lacks_restore_steps(id));
         let is_outdated = is_outdated
+            || mesh::is_premature(request, replica, &self.roster)
             || matches!(request, Request::Propose(_, details) if details.extensions.is_some())
                 && replica.servers().all().any(|(id, _)| self.roster.lacks_extensions(id));
         self.disk.refusal(replica).or(is_outdated.then_some(Failed::Outdated))

@@ -54,6 +54,11 @@ impl Roster {
         self.met.values().any(|hello| hello.id == id && !hello.knows_extensions())
     }
 
+    /// The protocol level of a server; `None` if it has not greeted.
+    pub(super) fn level_of(&self, id: ServerId) -> Option<u32> {
+        self.met.values().find(|hello| hello.id == id).map(|hello| hello.level)
+    }
+
     /// Whether a server knows ACL entries; `None` if it has not greeted.
     pub(super) fn knows_acls(&self, id: ServerId) -> Option<bool> {
         self.met.values().find(|hello| hello.id == id).map(Hello::knows_acls)

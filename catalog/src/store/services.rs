@@ -4,7 +4,7 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::modify_indexes::ModifyIndexes;
-use crate::entry::{Listeners, Service, folded};
+use crate::entry::{Listeners, Mesh, Service, folded};
 
 /// A stored service instance.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -39,11 +39,16 @@ impl Services {
         self.rows.get(&(folded(node), id.to_owned()))
     }
 
-    /// The socket path and named ports of an instance, if it has any.
+    /// The socket path, named ports and mesh fields of an instance, if it has any.
     pub(crate) fn listeners(&self, row: &ServiceRow) -> Option<&Listeners> {
         // Most catalogs have none, and then a read allocates no key.
         (!self.listeners.is_empty())
             .then(|| self.listeners.get(&(row.node.clone(), row.service.id.clone())))?
+    }
+
+    /// The mesh fields of all instances that have any.
+    pub(crate) fn meshes(&self) -> impl Iterator<Item = &Mesh> {
+        self.listeners.values().filter_map(|it| it.mesh.as_deref())
     }
 
     /// All instances, ordered by node and id.

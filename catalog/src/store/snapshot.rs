@@ -122,6 +122,11 @@ impl Snapshot {
         !self.acls.is_empty()
     }
 
+    /// Whether a service in it has mesh fields.
+    pub(crate) fn has_mesh(&self) -> bool {
+        self.listeners.iter().any(|(_, it)| it.mesh.is_some())
+    }
+
     /// The empty snapshot from which all servers of a new cluster start.
     #[must_use]
     pub fn bootstrap(servers: Membership) -> Self {

@@ -138,8 +138,9 @@ fn check_port(fields: &mut Fields, field: &str, port: i64) {
 /// Reads a service; its keys without effect are added to `ignored`.
 fn service(fields: &mut Fields, ignored: &mut BTreeSet<&'static str>) -> ServiceSpec {
     for key in ["proxy", "connect", "locality"] {
-        ignored.extend(fields.take(key).filter(has_content).map(|_| key));
+        ignored.extend(fields.peek(key).filter(|it| has_content(it)).map(|_| key));
     }
+    fields.take("locality");
     let spec = ServiceSpec::read(fields);
     let service = &spec.service;
     check_port(fields, "port", service.port);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 type StringMap = BTreeMap<String, String>;
 
@@ -39,15 +40,13 @@ pub(super) struct Node {
     modify_index: u64,
 }
 
-/// An object whose fields are ignored.
-#[derive(Default, Serialize, Deserialize)]
-struct Empty {}
-
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Proxy {
-    mesh_gateway: Empty,
-    expose: Empty,
+    #[serde(flatten)]
+    rest: Map<String, Value>,
+    mesh_gateway: Map<String, Value>,
+    expose: Map<String, Value>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -67,6 +66,8 @@ struct TaggedAddress {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Service {
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    kind: String,
     #[serde(rename = "ID")]
     id: String,
     service: String,
@@ -83,7 +84,7 @@ struct Service {
     #[serde(default)]
     proxy: Proxy,
     #[serde(default)]
-    connect: Empty,
+    connect: Map<String, Value>,
 }
 
 /// An instance of a service.

@@ -38,10 +38,10 @@ pub(crate) struct Step {
     pub(crate) or_empty: bool,
 }
 
-impl Step {
-    pub(super) fn is_extended(&self) -> bool {
-        self.or_empty || !self.listeners.is_empty()
-    }
+/// The lowest protocol level of a server that understands these steps.
+pub(super) fn level(steps: &[Step]) -> u32 {
+    let extended = steps.iter().filter(|step| step.or_empty || !step.listeners.is_empty());
+    extended.map(|step| step.listeners.level()).max().unwrap_or(2)
 }
 
 pub(super) fn extensions(steps: &[Step]) -> Extensions {
@@ -51,14 +51,13 @@ pub(super) fn extensions(steps: &[Step]) -> Extensions {
             Operation::Test { test: KeyTest::Read, .. } if step.or_empty => {
                 extensions.or_empty.push(place)
             }
-            Operation::Service { verb: RowVerb::Set | RowVerb::SetIf(_), node, service }
-                if !step.listeners.is_empty() =>
-            {
-                extensions.listeners.push((
-                    folded(node),
-                    service.id.clone(),
-                    step.listeners.clone(),
-                ));
+            Operation::Service { verb: RowVerb::Set | RowVerb::SetIf(_), node, service } => {
+                // An entry has one value for each instance, which must be that of the last write.
+                let (node, id) = (folded(node), service.id.clone());
+                extensions.listeners.retain(|row| (&row.0, &row.1) != (&node, &id));
+                if !step.listeners.is_empty() {
+                    extensions.listeners.push((node, id, step.listeners.clone()));
+                }
             }
             _ => {}
         }

@@ -8,8 +8,13 @@ use serde_json::Value;
 use super::{Entry, Kind, Node};
 
 /// Blocks of which each is a definition of its own, and the key of their list.
-const DEFINITIONS: [(&str, &str); 3] =
-    [("service", "services"), ("check", "checks"), ("watches", "watches")];
+const DEFINITIONS: [(&str, &str); 5] = [
+    ("service", "services"),
+    ("check", "checks"),
+    ("watches", "watches"),
+    ("upstreams", "upstreams"),
+    ("paths", "paths"),
+];
 /// Maps whose keys the user chooses: they are case-sensitive.
 const USER_MAPS: [&str; 6] =
     ["node_meta", "meta", "header", "response_headers", "service_ttl", "tagged_addresses"];
@@ -93,7 +98,15 @@ fn join(node: &mut Node, is_hcl: bool, is_user_map: bool, replaced: &mut Vec<(St
         }
     }
     for (key, mut entry) in by_key {
-        join(&mut entry.node, is_hcl, !is_user_map && USER_MAPS.contains(&key.as_str()), replaced);
+        // The `config` of a proxy is the user's own at every depth.
+        if is_user_map || key != "config" {
+            join(
+                &mut entry.node,
+                is_hcl,
+                !is_user_map && USER_MAPS.contains(&key.as_str()),
+                replaced,
+            );
+        }
         entries.push(entry);
     }
 }

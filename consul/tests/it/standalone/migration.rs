@@ -139,7 +139,11 @@ fn a_data_directory_of_consul_is_taken_over_once_and_never_changed() {
         "the saved default token"
     );
     let (services, checks) = (agent.get("/v1/agent/services"), agent.get("/v1/agent/checks"));
-    assert_eq!(services.as_object().unwrap().keys().collect::<Vec<_>>(), ["idle", "web"]);
+    assert_eq!(
+        services.as_object().unwrap().keys().collect::<Vec<_>>(),
+        ["idle", "web", "web-sidecar-proxy"]
+    );
+    assert_eq!(services["web-sidecar-proxy"]["Proxy"]["DestinationServiceName"], "web");
     assert!(fits(
         &json!({"Port": 80, "Tags": ["a"], "Meta": {"k": "v"}, "Weights": {"Passing": 3}}),
         &services["web"]
@@ -153,7 +157,7 @@ fn a_data_directory_of_consul_is_taken_over_once_and_never_changed() {
     });
     assert!(fits(&wanted, &checks), "{checks}");
     assert!(
-        agent.log().contains("\"web-sidecar-proxy\" is left out")
+        agent.log().contains("\"web-sidecar-proxy\" is a proxy")
             && agent.log().contains("\"docker\" is of a kind")
     );
     agent.write("/v1/agent/service/deregister/idle", "");
@@ -199,7 +203,7 @@ fn migrate_check_sorts_its_findings_and_changes_nothing() {
     let (works, rest) = text.split_once("Has no effect:").unwrap();
     let (no_effect, blocks) = rest.split_once("Blocks the move:").unwrap();
     assert!(
-        works.contains("services (2)")
+        works.contains("services (3)")
             && no_effect.contains("connect.enabled")
             && no_effect.contains("raft.db"),
         "{text}"

@@ -223,17 +223,13 @@ impl<'a> Matcher<'a> {
         at: &mut Vec<Step>,
     ) -> (Vec<String>, Value) {
         let (mut wrong, mut out) = (Vec::new(), got.clone());
-        let mesh = want.get("Kind").is_some_and(|kind| kind != "");
         for (key, wanted) in want {
             at.push(Step::Key(key.clone()));
             if let Some(got) = got.get(key) {
                 let (inner, ordered) = self.at(wanted, got, at);
                 wrong.extend(inner);
                 out.insert(key.clone(), ordered);
-            } else if !self.has(at, "optional")
-                && !may(key, May::Miss)
-                && !(mesh && (key == "Kind" || key == "Proxy"))
-            {
+            } else if !self.has(at, "optional") && !may(key, May::Miss) {
                 wrong.push(format!("{at:?}: missing, want {}", short(wanted)));
             }
             at.pop();

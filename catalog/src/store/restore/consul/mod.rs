@@ -4,6 +4,7 @@
 //! strings, and whatever is empty may be nil. Times are 15 bytes in Go's binary form.
 
 mod acl;
+mod mesh;
 mod names;
 pub(crate) mod object;
 mod read;

@@ -78,7 +78,7 @@ impl<'a> Object<'a> {
         value
     }
 
-    fn field<T>(
+    pub(super) fn field<T>(
         self,
         name: &'static str,
         convert: impl FnOnce(&'a Value) -> Option<T>,

@@ -35,8 +35,8 @@ fn unsupported(kind: u8) -> Option<String> {
 struct Reader {
     chunk: Snapshot,
     inventory: Inventory,
-    /// The ids of the mesh's services on the current node, whose checks follow them.
-    mesh: BTreeSet<String>,
+    /// The ids of other namespaces' services on the current node, whose checks follow them.
+    foreign: BTreeSet<String>,
 }
 
 fn empty_chunk(index: u64) -> Snapshot {
@@ -60,7 +60,7 @@ pub fn read(
     let mut reader = Reader {
         chunk: empty_chunk(index),
         inventory: Inventory::default(),
-        mesh: BTreeSet::new(),
+        foreign: BTreeSet::new(),
     };
     let (mut record, mut bytes) = (0, 0);
     loop {
@@ -148,19 +148,24 @@ impl Reader {
         let (node, service, check) =
             (folded(&row.text("Node")), row.object("Service"), row.object("Check"));
         if service.is_none() && check.is_none() {
-            self.mesh.clear();
+            self.foreign.clear();
             chunk.nodes.push(rows::node(row, index));
             inventory.keep("nodes");
         }
         if let Some(found) = service {
             let ((service, listeners), (create_index, modify_index)) =
                 (rows::service(found), rows::indexes(found, index));
-            if rows::is_mesh(found) || found.is_foreign() {
+            let name = || format!("{node}/{}", service.id);
+            if rows::is_mesh(found) {
                 inventory.leave_out_named(
-                    "proxies, gateways and services of other namespaces, with their checks",
-                    &format!("{node}/{}", service.id),
+                    "the service mesh of proxies and gateways, which stay as plain data",
+                    &name(),
                 );
-                self.mesh.insert(service.id);
+            }
+            if found.is_foreign() {
+                inventory
+                    .leave_out_named("services of other namespaces, with their checks", &name());
+                self.foreign.insert(service.id);
             } else {
                 chunk.listeners.extend(
                     (!listeners.is_empty())
@@ -175,7 +180,7 @@ impl Reader {
                 inventory.keep("service instances");
             }
         }
-        if let Some(found) = check.filter(|it| !self.mesh.contains(&it.text("ServiceID"))) {
+        if let Some(found) = check.filter(|it| !self.foreign.contains(&it.text("ServiceID"))) {
             let (check, (create_index, modify_index)) =
                 (rows::check(found), rows::indexes(found, index));
             let definition = Some(rows::definition(found.object_or_empty("Definition")))

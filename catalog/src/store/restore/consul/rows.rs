@@ -49,6 +49,7 @@ pub(crate) fn service(row: Object<'_>) -> (Service, Listeners) {
     let listeners = Listeners {
         socket_path: row.text("SocketPath"),
         ports: row.objects("Ports").into_iter().map(port).collect(),
+        mesh: super::mesh::read(row),
     };
     let address = |(tag, it): (String, Object<'_>)| {
         (tag, Address { address: it.text("Address"), port: it.integer("Port") })

@@ -64,7 +64,7 @@ fn a_legacy_token_keeps_its_prefix_rules_and_an_expiry_its_time() {
 }
 
 #[test]
-fn a_proxy_is_left_out_with_its_checks_and_unknown_records_are_named() {
+fn a_proxy_stays_with_its_checks_and_unknown_records_are_named() {
     let on_node = |more: Option<(&str, Value)>| {
         (REGISTRATION, map([("Node", "n".into())].into_iter().chain(more)))
     };
@@ -80,7 +80,7 @@ fn a_proxy_is_left_out_with_its_checks_and_unknown_records_are_named() {
     let (store, inventory) = load(&state(&records)).unwrap();
     assert_eq!(
         (store.nodes().all().count(), store.services().all().count(), store.checks().all().count()),
-        (1, 0, 0)
+        (1, 1, 1)
     );
     assert!(
         inventory.left_out.len() == 2 && inventory.losses().any(|line| line.contains("type 77"))

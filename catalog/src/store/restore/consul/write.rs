@@ -121,7 +121,19 @@ impl<W: Write> Writer<W> {
             ),
             ("EnableTagOverride", service.enable_tag_override.into()),
         ];
-        row(fields, found.create_index, found.modify_index)
+        let (mesh, is_partial) =
+            listeners.and_then(|it| it.mesh.as_deref()).map(super::mesh::write).unzip();
+        if is_partial == Some(true) {
+            self.inventory.leave_out_named(
+                "unknown fields in the Proxy of service instances",
+                &format!("{}/{}", found.node, service.id),
+            );
+        }
+        row(
+            fields.into_iter().chain(mesh.into_iter().flatten()),
+            found.create_index,
+            found.modify_index,
+        )
     }
 
     fn key(&mut self, key: &[u8], it: &Row) -> io::Result<()> {
