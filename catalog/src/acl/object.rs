@@ -11,6 +11,8 @@ use super::{Level, Resource, Rule, RuleSet, Secret, parse_rules};
 
 /// The id of the built-in policy that allows everything.
 pub(crate) const GLOBAL_MANAGEMENT: Uuid = Uuid::from_u128(1);
+/// The id of the built-in policy that allows every read.
+pub(crate) const GLOBAL_READ_ONLY: Uuid = Uuid::from_u128(2);
 /// The accessor of the token of requests that have none.
 pub(crate) const ANONYMOUS: Uuid = Uuid::from_u128(2);
 /// The secret of the token of requests that have none.

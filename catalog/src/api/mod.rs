@@ -29,7 +29,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 pub use acl::AclWrite;
-pub(crate) use acl::{AclCopy, AclMutation, AclRead, AclReply, Links, Reference, TokenDraft};
+pub(crate) use acl::{
+    AclCopy, AclMutation, AclRead, AclReply, Links, Reference, Resolver, TokenDraft,
+};
 pub use autopilot::ClusterHealth;
 pub use operator::{Action, Cluster, Operator, ServerInfo, lists_server};
 pub(crate) use query::{
@@ -203,6 +205,14 @@ impl Request {
         )
     }
 
+    /// The accessor of the token that it reads with `?expanded`.
+    pub(crate) fn expanded_token(&self) -> Option<Uuid> {
+        let Operation::Read(Read { query: Query::Acl(read), .. }) = &self.operation else {
+            return None;
+        };
+        if let AclRead::ExpandedToken(id, _) = **read { Some(id) } else { None }
+    }
+
     /// Whether it reads or writes keys or sessions.
     #[must_use]
     pub fn is_about_keys(&self) -> bool {
@@ -236,6 +246,7 @@ impl Request {
     /// The lowest protocol level of a server that understands it.
     pub(crate) fn level(&self) -> u32 {
         match &self.operation {
+            _ if self.expanded_token().is_some() => 6,
             _ if self.is_about_acls() => 4,
             Operation::Write(write) => write.level(),
             Operation::Read(Read { query: Query::Transaction(steps), .. }) => txn::level(steps),

@@ -7,7 +7,9 @@ use super::{AgentRequest, Ask, Outcome, Response, TokenKind};
 use crate::acl::{
     Access, HIDDEN, Kind, NodeIdentity, Policy, Resource, ServiceIdentity, parse_time,
 };
-use crate::api::{AclMutation, AclRead, AclWrite, Links, Operation, Query, Reference, TokenDraft};
+use crate::api::{
+    AclMutation, AclRead, AclWrite, Links, Operation, Query, Reference, Resolver, TokenDraft,
+};
 use crate::fields::Fields;
 
 const NO_AUTH_METHODS: &str = "there are no auth methods; create tokens with PUT /v1/acl/token";
@@ -91,9 +93,12 @@ fn links(fields: &mut Fields) -> Links {
 }
 
 fn draft(fields: &mut Fields) -> TokenDraft {
-    for (name, remedy) in
-        [("Rules", NO_LEGACY), ("Legacy", NO_LEGACY), ("AuthMethod", NO_AUTH_METHODS)]
-    {
+    for (name, remedy) in [
+        ("Rules", NO_LEGACY),
+        ("Legacy", NO_LEGACY),
+        ("AuthMethod", NO_AUTH_METHODS),
+        ("Name", "use Description"),
+    ] {
         unsupported(fields, name, remedy);
     }
     let expires = fields.text("expiration_time").and_then(|text| {
@@ -123,8 +128,12 @@ pub(super) fn bootstrap(ask: &mut Ask<'_>) -> Outcome {
 
 pub(super) fn token(ask: &mut Ask<'_>) -> Outcome {
     let name = ask.name();
-    if ask.params.has("expanded") {
-        return Err(bad("?expanded is not supported: read the policies and roles of the token"));
+    if super::agent::switch(ask, "expanded") {
+        if ask.method != "GET" || name == "self" {
+            return Err(bad("?expanded is for reading a token by its AccessorID"));
+        }
+        return ask
+            .read_acl(AclRead::ExpandedToken(id("The AccessorID", &name)?, Resolver::default()));
     }
     match (ask.method, name.strip_suffix("/clone")) {
         ("PUT", Some(source)) => {

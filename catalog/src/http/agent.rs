@@ -38,7 +38,7 @@ fn edit(operation: Operation) -> Outcome {
 }
 
 /// A parameter that is on by its presence, unless its value is false.
-fn switch(ask: &Ask<'_>, name: &str) -> bool {
+pub(super) fn switch(ask: &Ask<'_>, name: &str) -> bool {
     ask.params.get(name).is_some_and(|value| boolean(value) != Some(false))
 }
 

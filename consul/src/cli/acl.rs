@@ -163,7 +163,17 @@ pub(super) fn read(call: &Call, kind: Kind) -> CommandResult {
     let is_own = kind == Kind::Token && call.is("self");
     let object =
         if is_own { kind.request(call, ("read", "GET"), "/self", None)? } else { kind.find(call)? };
-    printer.one(kind, &object);
+    if kind == Kind::Token && call.is("expanded") {
+        let path = path("/v1/acl/token/", object["AccessorID"].as_str().unwrap_or_default());
+        let token = call.api.get(&path, &[("expanded", "true")]);
+        printer.expanded(&token.map_err(|error| AclError::Request {
+            action: "expand",
+            kind,
+            error,
+        })?);
+    } else {
+        printer.one(kind, &object);
+    }
     Ok(0)
 }
 

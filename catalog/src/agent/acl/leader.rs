@@ -109,6 +109,7 @@ impl Agent {
 
     /// Passes on a request about ACL objects that this server must not answer. Returns any other.
     pub(in crate::agent) fn route_acl(&mut self, mut task: Box<Task>) -> Option<Box<Task>> {
+        self.name_resolver(&mut task);
         let RpcRequest::Api(request) = &*task.request else { return Some(task) };
         if !request.is_about_acls() {
             return Some(task);
@@ -146,7 +147,7 @@ impl Agent {
         match operation {
             Operation::Acl(write) => !write.is_local(acls),
             Operation::Read(api::Read { query: Query::Acl(read), .. }) => match &**read {
-                AclRead::Token(id) => lacks(acls.token(*id)),
+                AclRead::Token(id) | AclRead::ExpandedToken(id, _) => lacks(acls.token(*id)),
                 AclRead::OwnToken => lacks(acls.token_by_secret(task.token())),
                 AclRead::Tokens { .. } => !self.acl.gate.settings.replicates_tokens,
                 _ => false,
@@ -163,6 +164,14 @@ impl Agent {
         caller: &Authorizer,
     ) {
         let (store, now) = (Arc::clone(&self.view.store), self.wall_nanos());
+        if let Some(change) = write.prerequisite(store.acls())
+            && self.acl.gate.primary().is_none()
+        {
+            if !std::mem::replace(&mut self.acl.duties.is_waiting, true) {
+                self.propose_own(Purpose::AclDuty, change);
+            }
+            return if self.now < task.until { self.pause(task) } else { self.retry(task) };
+        }
         match write.prepare(store.acls(), (caller.accessor(), now), &mut || self.new_id()) {
             Err(error) => self.finish(task, Ok(RpcResponse::Api(error.into()).into())),
             // It would take the place of the configured token.

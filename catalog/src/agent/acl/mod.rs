@@ -1,6 +1,7 @@
 //! ACLs in an agent: whose request it is, what follows a change of tokens, and the leader's duties.
 
 mod cache;
+mod expanded;
 mod leader;
 mod replication;
 mod resolve;

@@ -5,6 +5,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::shape::{PolicyShape, RoleShape, Secrecy, TokenShape};
+use super::{Resolver, expanded, read_only};
 use crate::acl::{
     ANONYMOUS, Access, Authorizer, DefaultPolicy, Denied, Explanation, Kind, Object, Resource,
     Right, Token,
@@ -23,6 +24,8 @@ pub(crate) enum Reference {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum AclRead {
     Token(Uuid),
+    /// Sent only to servers of protocol level 6.
+    ExpandedToken(Uuid, Resolver),
     OwnToken,
     /// Those with a direct link to this policy, role and service.
     Tokens {
@@ -75,11 +78,13 @@ impl AclRead {
         let acls = store.acls();
         let is_valid = |row: &&AclRow<Token>| !row.object.has_expired(|| format.now);
         let token = |id| acls.token(id).filter(is_valid).ok_or(Denied::UnknownToken);
+        let secrecy = || {
+            if caller.allows(Resource::Acl.write("")) { Secrecy::Shown } else { Secrecy::Hidden }
+        };
         Ok(match self {
-            Self::Token(id) => {
-                let may_see = caller.allows(Resource::Acl.write(""));
-                let secrecy = if may_see { Secrecy::Shown } else { Secrecy::Hidden };
-                format.json(&TokenShape::new(acls, token(*id)?, secrecy))
+            Self::Token(id) => format.json(&TokenShape::new(acls, token(*id)?, secrecy())),
+            Self::ExpandedToken(id, by) => {
+                format.json(&expanded::shape(acls, token(*id)?, secrecy(), by))
             }
             Self::OwnToken => {
                 let row = token(caller.accessor().unwrap_or_default())?;
@@ -106,6 +111,7 @@ impl AclRead {
                     Reference::Id(id) => acls.policies.get(*id),
                     Reference::Name(name) => acls.policies.named(name),
                 };
+                let row = row.or_else(|| read_only::unstored(acls, reference));
                 format.json(&PolicyShape::new(row.ok_or(Denied::UnknownToken)?, false))
             }
             Self::Policies => format.json(

@@ -7,11 +7,11 @@ use thiserror::Error;
 use uuid::Uuid;
 use uwasa_core::time::SECOND;
 
-use super::Reference;
 use super::shape::{PolicyShape, RoleShape, Secrecy, TokenShape};
+use super::{Reference, read_only};
 use crate::acl::{
-    Grants, HIDDEN, Kind, NodeIdentity, Object, Policy, Role, RuleError, Secret, ServiceIdentity,
-    Token, spelling,
+    GLOBAL_READ_ONLY, Grants, HIDDEN, Kind, NodeIdentity, Object, Policy, Role, RuleError, Secret,
+    ServiceIdentity, Token, spelling,
 };
 use crate::api::{self, Format, Reply};
 use crate::entry::AclChange;
@@ -112,6 +112,8 @@ enum Invalid {
     NoToken(Uuid),
     #[error("Deletion of the request's authorization token is not permitted")]
     OwnToken,
+    #[error("The builtin global-read-only policy can only be renamed: create another policy")]
+    ReadOnly,
 }
 
 /// Whether a policy or role may have this name.
@@ -130,6 +132,19 @@ fn check_name(kind: Kind, name: &str, most: usize) -> Result<(), Invalid> {
         _ if is_valid_name(name) && name.len() <= most => Ok(()),
         _ => Err(Invalid::Name(kind, shown(name), most)),
     }
+}
+
+fn check_policy(id: Option<Uuid>, policy: &Policy, acls: &Acls) -> Result<(), Invalid> {
+    let built_in = acls.policies.get(GLOBAL_READ_ONLY).filter(|_| id == Some(GLOBAL_READ_ONLY));
+    if built_in
+        .is_some_and(|row| row.object.rules != policy.rules || !policy.datacenters.is_empty())
+    {
+        return Err(Invalid::ReadOnly);
+    }
+    if built_in.is_none() || policy.name != read_only::NAME {
+        check_name(Kind::Policy, &policy.name, POLICY_NAME_MAX)?;
+    }
+    Ok(())
 }
 
 fn check_identity(kind: &'static str, name: &str) -> Result<(), Invalid> {
@@ -300,7 +315,7 @@ impl AclWrite {
                 AclChange::Bootstrap(Token::management(new_id(), secret, description, now), 0)
             }
             AclMutation::Policy { id, policy } => {
-                check_name(Kind::Policy, &policy.name, POLICY_NAME_MAX)?;
+                check_policy(*id, policy, acls)?;
                 let rules = spelling::to_stored(&policy.rules)?;
                 put(
                     id,
@@ -337,6 +352,7 @@ impl AclWrite {
             AclMutation::Delete(Kind::Token, id) if caller == Some(*id) => {
                 return Err(Invalid::OwnToken);
             }
+            AclMutation::Delete(Kind::Policy, GLOBAL_READ_ONLY) => return Err(Invalid::ReadOnly),
             AclMutation::Delete(kind, id) => AclChange::Delete(*kind, *id),
         })
     }

@@ -111,6 +111,26 @@ impl Printer {
         });
     }
 
+    /// A token that was read with `?expanded`.
+    pub(super) fn expanded(&self, token: &Value) {
+        self.one(Kind::Token, token);
+        if self.is_json {
+            return;
+        }
+        for (kind, field) in [(Kind::Role, "ExpandedRoles"), (Kind::Policy, "ExpandedPolicies")] {
+            for object in token[field].as_array().into_iter().flatten() {
+                say(&format!("{kind:?} {}\n", self.lines(kind, object, true).join("\n")));
+            }
+        }
+        for (label, field) in [
+            ("Resolved By:", "ResolvedByAgent"),
+            ("Default Policy:", "AgentACLDefaultPolicy"),
+            ("Down Policy:", "AgentACLDownPolicy"),
+        ] {
+            say(&format!("{label:<18}{}", plain(&token[field])));
+        }
+    }
+
     pub(super) fn many(&self, kind: Kind, objects: &[Value]) {
         if self.is_json {
             return say(&format!("{:#}", Value::from(objects)));

@@ -147,7 +147,14 @@ pub(super) static COMMANDS: [Command; 20] = [
         "acl token read",
         "",
         "Shows a token",
-        &[ID, ACCESSOR, Flag("self", Switch, "Shows the caller's token"), FORMAT, META],
+        &[
+            ID,
+            ACCESSOR,
+            Flag("self", Switch, "Shows the caller's token"),
+            Flag("expanded", Switch, "Also shows its roles, and the rules of all its policies"),
+            FORMAT,
+            META,
+        ],
         |call| acl::read(call, Token),
     ),
     command(

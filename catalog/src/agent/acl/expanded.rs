@@ -1,0 +1,34 @@
+//! The part of an expanded token that comes from the answering server's settings.
+
+use std::sync::Arc;
+
+use super::DownPolicy;
+use crate::agent::Agent;
+use crate::agent::task::Task;
+use crate::api::{AclRead, Operation, Query, Resolver};
+use crate::rpc::RpcRequest;
+
+impl Agent {
+    /// Names this server in a read with `?expanded`.
+    pub(super) fn name_resolver(&self, task: &mut Task) {
+        let RpcRequest::Api(request) = &*task.request else { return };
+        let Some(id) = request.expanded_token() else { return };
+        let settings = &self.acl.gate.settings;
+        let down_policy = match settings.down_policy {
+            DownPolicy::ExtendCache => "extend-cache",
+            DownPolicy::AsyncCache => "async-cache",
+            DownPolicy::Deny => "deny",
+            DownPolicy::Allow => "allow",
+        };
+        let resolver = Resolver {
+            node: self.hello.name.clone(),
+            default_policy: settings.default_policy,
+            down_policy: down_policy.to_owned(),
+        };
+        let mut request = request.clone();
+        if let Operation::Read(read) = &mut request.operation {
+            read.query = Query::Acl(Box::new(AclRead::ExpandedToken(id, resolver)));
+        }
+        task.request = Arc::new(RpcRequest::Api(request));
+    }
+}
