@@ -31,6 +31,7 @@ pub mod dns;
 pub mod entry;
 pub mod fields;
 pub mod filter;
+mod footprint;
 pub mod http;
 mod json;
 pub mod local;

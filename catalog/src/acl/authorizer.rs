@@ -97,6 +97,8 @@ pub struct Authorizer {
     pub(crate) has_key_list: bool,
     /// Its token is in the state store of this server.
     pub(crate) is_stored: bool,
+    /// If these are the rights of a prepared query's token: those of its caller, which hold for all but the query's instances.
+    pub(crate) borrower: Option<Box<Self>>,
 }
 
 /// A verdict, and the rule that gives it with its origin; without one, the default policy does.
@@ -121,8 +123,13 @@ impl Authorizer {
     /// Allows everything: ACLs are off, or a server acts for itself.
     #[must_use]
     pub fn open() -> &'static Self {
-        static OPEN: Authorizer =
-            Authorizer { identity: None, audit: None, has_key_list: false, is_stored: false };
+        static OPEN: Authorizer = Authorizer {
+            identity: None,
+            audit: None,
+            has_key_list: false,
+            is_stored: false,
+            borrower: None,
+        };
         &OPEN
     }
 
@@ -231,6 +238,24 @@ impl Authorizer {
     pub(crate) fn grants(&self, right: Right<'_>) -> bool {
         let verdict = self.explain(right);
         verdict.is_allowed && (verdict.rule.is_some() || self.is_open())
+    }
+
+    /// Whether any rule, or the default policy, lets the caller write something.
+    fn may_write(&self) -> bool {
+        let writes = |set: &Arc<RuleSet>| {
+            Resource::ALL
+                .iter()
+                .flat_map(|(resource, _)| set.table(*resource, false).under(b""))
+                .any(|rule| rule.level == Level::Write)
+        };
+        self.identity
+            .as_ref()
+            .is_none_or(|it| it.default == DefaultPolicy::Allow || it.sets.iter().any(writes))
+    }
+
+    /// Requires [`Self::may_write`], before a large request is decoded.
+    pub(crate) fn require_writer(&self) -> Result<(), Denied> {
+        if self.may_write() { Ok(()) } else { Err(self.lacks("'write' on any resource")) }
     }
 
     /// Whether a `deny` rule covers a name.

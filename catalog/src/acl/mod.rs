@@ -6,6 +6,7 @@ mod audit;
 mod authorizer;
 mod object;
 mod parse;
+mod reserved;
 mod right;
 mod rule_set;
 mod secret;

@@ -232,8 +232,11 @@ impl Agent {
         let Some(change) = self.anti_entropy.round.as_ref().map(|it| it.changes[at].clone()) else {
             return;
         };
+        let was_refused = self.anti_entropy.blocked.contains_key(&item_of(&change));
         let credential = match item_of(&change).map(|item| self.local.token_of(&item)) {
-            _ if matches!(change, Change::Deregister(_)) && !is_repeated => self.own_credential(),
+            _ if !is_repeated && self.local.is_own_removal(&change, &self.store(), was_refused) => {
+                self.own_credential()
+            }
             Some((token, _)) if !token.is_empty() => Credential::Token(token),
             Some((_, Source::File)) => self.credential(TokenKind::Registration),
             _ => self.credential(TokenKind::Default),

@@ -6,7 +6,7 @@ use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
 use super::links::{ELECTION_GRACE, PROBE_TIMEOUT};
 use super::response::Content;
-use super::task::{Origin, Remote, Task, Wait, Watch};
+use super::task::{Origin, Purpose, Remote, Task, Wait, Watch};
 use super::timers::Timer;
 use super::{Agent, CallError, ClusterError, LinkId, Response};
 use crate::api::{self, Operation};
@@ -50,7 +50,9 @@ impl Agent {
             RpcRequest::Datacenters | RpcRequest::Gossip(_) => self.is_server(),
             // The agent's own lookups are for what it does not know itself.
             RpcRequest::Resolve(call) => {
-                !call.needs_leader && !matches!(task.origin, Origin::Own(_))
+                !call.needs_leader
+                    && call.min_index <= view.store.modify_index()
+                    && !matches!(task.origin, Origin::Own(Purpose::Lookup(_)))
             }
             _ => false,
         }

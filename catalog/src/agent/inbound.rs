@@ -8,12 +8,12 @@ use uwasa_core::time::{Instant, MILLISECOND};
 
 use super::links::{Caller, ELECTION_GRACE};
 use super::task::{Origin, Task};
-use super::{Agent, ClusterError, LinkId, Output};
+use super::{Agent, ClusterError, LinkId, Output, claims};
 use crate::api::{self, RequestContext};
 use crate::entry::Change;
 use crate::http::{self, Parsed};
 use crate::mutant::Mutant;
-use crate::rpc::{BackupCall, Credential, Hello, Message, RpcRequest, RpcResponse};
+use crate::rpc::{BackupCall, Credential, Hello, Message, RpcRequest, RpcResponse, Screen};
 use crate::server;
 
 /// How often a server of another datacenter is sent a sign of life while its pings wait behind a long frame.
@@ -58,6 +58,13 @@ impl Agent {
         }
         self.settle();
         link
+    }
+
+    /// What judges the frames of a link before they are decoded; `None` if its peer is a server of this cluster, or was dialled.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn screen(&self, link: LinkId) -> Option<Screen> {
+        (self.links.accepted.get(&link)?.server == 0).then(|| Screen::new(self.settings.body_max))
     }
 
     /// Sends a new greeting to the other servers and to the clients, which learn the cluster id from it.
@@ -134,7 +141,7 @@ impl Agent {
                     task.hold = task.hold.min(ELECTION_GRACE);
                     task.until = self.now.plus_nanos(task.hold);
                 }
-                match self.refusal(&task.request) {
+                match self.refusal(&task.request).or_else(|| self.false_claim(&task.request)) {
                     Some(refusal) => self.finish(task, Ok(refusal.into())),
                     None => self.begin(task),
                 }
@@ -191,6 +198,15 @@ impl Agent {
             }
             _ => None,
         }
+    }
+
+    fn false_claim(&self, request: &RpcRequest) -> Option<RpcResponse> {
+        let error = claims::verify(request, &self.settings.context).err()?;
+        Some(match request {
+            RpcRequest::Api(_) => RpcResponse::Api(error.into()),
+            RpcRequest::Http(_) => http::Response::from(error).into(),
+            _ => RpcResponse::Done(Err(error.to_string())),
+        })
     }
 
     /// Parses a raw HTTP request, which comes from an older agent or goes to an older server. `None`: that has ended it.

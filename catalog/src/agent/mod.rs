@@ -7,6 +7,7 @@
 
 mod acl;
 mod anti_entropy;
+mod claims;
 mod cluster_pin;
 mod discovery;
 mod error;
@@ -329,6 +330,8 @@ impl Agent {
                 Timer::Coordinate => self.read_coordinate(),
                 Timer::AclDuties => self.run_acl_duties(),
                 Timer::Replicate => self.replicate(),
+                Timer::RefreshTokens => self.refresh_tokens(),
+                Timer::Aliases => self.read_aliases(),
                 Timer::Leave | Timer::PollRemoval => self.on_leave_timeout(timer),
             }
         }
@@ -344,6 +347,7 @@ impl Agent {
         if self.members.is_started {
             // At least a nanosecond ahead, so that firing timers always ends.
             self.timers.set(Timer::Checks, self.local.deadline().max(self.now.plus_nanos(1)));
+            self.schedule_aliases();
         }
         for notice in self.local.take_notices() {
             if notice.is_warning() {

@@ -85,6 +85,13 @@ impl Restore {
         Self { datacenter: datacenter.to_owned(), ..self }
     }
 
+    /// A request that changes nothing, and is refused if the restore would be.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn probe(&self) -> RpcRequest {
+        RpcRequest::backup(&self.datacenter, BackupCall::Restore(Step::Abort(self.id), 0))
+    }
+
     /// Takes the next chunk of a backup whose state has `bytes` in all.
     pub fn on_chunk(&mut self, chunk: Snapshot, bytes: u64) -> Next {
         self.bytes = bytes;

@@ -12,6 +12,7 @@ use super::{Agent, ClusterError, LinkId, Output, RequestId, Response};
 use crate::acl::{Identity, Token};
 use crate::api::{self, AclReply, Operation, Pending, Read};
 use crate::entry::{Coordinate, ServerId};
+use crate::local::AliasRead;
 use crate::rpc::{Credential, Message, RpcRequest};
 use crate::store::{Topic, Watchers};
 
@@ -39,6 +40,7 @@ pub(super) enum Purpose {
     Transfer,
     Removal,
     Lookup(Key),
+    Aliases(Box<AliasRead>),
     AclDuty,
     /// The query and the log entries of this run of ACL replication.
     Copy(u64),
@@ -99,7 +101,7 @@ pub(super) struct Task {
     pub(super) request: Arc<RpcRequest>,
     pub(super) credential: Credential,
     /// What a lookup has found out about its token. It counts for one verdict.
-    pub(super) identity: Option<Identity>,
+    pub(super) identity: Option<(Key, Identity)>,
     /// The raw HTTP request that `request` was parsed from. It is forwarded in its place.
     pub(super) raw: Option<Arc<RpcRequest>>,
     /// It runs here or nowhere.
@@ -345,6 +347,7 @@ impl Agent {
             Purpose::Transfer => self.on_transfer(result),
             Purpose::Removal => self.on_configuration(result),
             Purpose::Lookup(key) => self.on_lookup(key, result),
+            Purpose::Aliases(read) => self.on_alias_read(*read, result),
             Purpose::AclDuty => self.on_acl_duty(super::outcome(result)),
             Purpose::Copy(run) => self.on_copy(run, result),
             Purpose::Copied(run) => self.on_copied(run, super::outcome(result)),

@@ -26,6 +26,8 @@ pub(super) enum Timer {
     FloodJoin,
     AclDuties,
     Replicate,
+    RefreshTokens,
+    Aliases,
     Task(RequestId),
 }
 

@@ -45,7 +45,7 @@ pub(crate) use selection::{FilterText, Selection};
 pub use session::renewed;
 pub(crate) use session::{check_ttl, session_not_found};
 pub(crate) use summary::{LIMIT_MAX, Subject, Summary};
-pub(crate) use txn::{Step, check_operations, check_txn_bytes, check_values};
+pub(crate) use txn::{Step, check_operations, check_txn_bytes, check_values, value_of};
 pub(crate) use write::{Definitions, Mutation, check_value};
 pub use write::{Pending, Proposal, Write};
 

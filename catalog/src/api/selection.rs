@@ -29,7 +29,10 @@ pub(crate) struct Selection {
     pub(crate) filter: Option<FilterText>,
 }
 
-/// A filter expression. It travels as text, and each agent compiles it at most once.
+/// The longest filter: what a request target holds.
+const FILTER_BYTES_MAX: usize = 64 << 10;
+
+/// A filter expression. It travels as text.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct FilterText {
@@ -44,12 +47,21 @@ impl FilterText {
         if text.trim().is_empty() {
             return Ok(None);
         }
-        let filter = Self { text: text.to_owned(), compiled: OnceLock::new() };
+        let mut filter = Self { text: text.to_owned(), compiled: OnceLock::new() };
         filter.compile(kind)?;
+        if text.contains("matches") {
+            // Regular expressions take megabytes, which a query must not hold while it blocks.
+            filter.compiled.take();
+        }
         Ok(Some(filter))
     }
 
     fn compile(&self, kind: &Kind) -> Result<&Filter, Error> {
+        if self.text.len() > FILTER_BYTES_MAX {
+            return Err(Error::Invalid(format!(
+                "the filter is longer than {FILTER_BYTES_MAX} bytes"
+            )));
+        }
         let compiled = self.compiled.get_or_init(|| Filter::parse(&self.text, kind).map(Arc::new));
         compiled.as_deref().map_err(|why| Error::Invalid(why.clone()))
     }

@@ -184,7 +184,9 @@ impl Write {
         id: impl FnOnce() -> Uuid,
     ) -> Result<Proposal, Reply> {
         let proposal = self.propose(store, caller, id)?;
-        store.authorize(&proposal.change, &proposal.details, caller).map_err(Error::from)?;
+        store
+            .authorize_proposal(&proposal.change, &proposal.details, caller)
+            .map_err(Error::from)?;
         if let Change::Transaction(steps) = &proposal.change
             && !caller.is_open()
             && let Err(failures) = store.read_as(steps, &proposal.details, caller)

@@ -102,6 +102,8 @@ impl<'a> Zone<'a> {
                 Some(subject) => {
                     // The queried name itself is answered whatever it costs.
                     self.cost = 0;
+                    // Whoever registers an instance chooses the name that its address leads to.
+                    self.caller = self.caller.borrower.as_deref().unwrap_or(self.caller);
                     self.add_subject(&mut reply, &subject);
                 }
             },

@@ -459,7 +459,7 @@ pub(super) fn events(ask: &mut Ask<'_>) -> Outcome {
 }
 
 pub(super) fn keyring(ask: &mut Ask<'_>) -> Outcome {
-    let body: Value = serde_json::from_slice(&ask.body).unwrap_or_default();
+    let body = ask.value().unwrap_or_default();
     let key = body.get("Key").or_else(|| body.get("key")).and_then(Value::as_str);
     let key = key.unwrap_or_default().to_owned();
     let is_local = switch(ask, "local-only");

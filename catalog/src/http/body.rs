@@ -6,6 +6,7 @@ use serde_json::Value;
 pub(super) use super::tenancy::default_tenancy;
 use super::{Ask, Response};
 use crate::fields::{Fields, Style};
+use crate::footprint;
 
 /// The limit is that of `serde_json`.
 const TOO_DEEP: &str = "lists and objects are nested more than 127 levels deep";
@@ -13,6 +14,7 @@ const TOO_DEEP: &str = "lists and objects are nested more than 127 levels deep";
 impl Ask<'_> {
     /// The first value of the body.
     pub(super) fn value(&self) -> Result<Value, String> {
+        footprint::check_json(&self.body).map_err(|error| error.to_string())?;
         let mut values = serde_json::Deserializer::from_slice(&self.body);
         Value::deserialize(&mut values).map_err(|error| match error.classify() {
             serde_json::error::Category::Eof if self.body.trim_ascii().is_empty() => {
@@ -31,6 +33,11 @@ impl Ask<'_> {
         let value = self.value().map_err(|error| undecoded(&error))?;
         let mut fields =
             Fields::new(Style::Request, "", value).map_err(|error| undecoded(&error))?;
+        let checks = fields.peek("checks").and_then(Value::as_array).map_or(0, Vec::len);
+        let names = ["node", "id", "name", "token"]
+            .map(|name| fields.peek(name).and_then(Value::as_str).map_or(0, str::len));
+        footprint::check_names(checks, names.iter().sum())
+            .map_err(|error| undecoded(&error.to_string()))?;
         let read = read(&mut fields);
         let unknown = |path: &str| format!("json: unknown field \"{path}\"");
         let done = if strict { fields.finish_strictly(unknown) } else { fields.finish() };

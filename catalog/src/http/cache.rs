@@ -9,7 +9,7 @@ use std::time::Duration;
 use uwasa_core::time::{Instant, SECOND};
 
 use super::Response;
-use crate::acl::Secret;
+use crate::acl::{Authorizer, Identity, Secret, Subject};
 use crate::api::{Operation, Read, Request};
 
 const ENTRIES_MAX: usize = 4_096;
@@ -25,6 +25,7 @@ pub struct Lookup {
     index: u64,
     /// The oldest answer that its `Cache-Control` allows, in seconds.
     age_max: u64,
+    rights: Option<Identity>,
 }
 
 /// The digest of the token, and the request without its blocking parameters.
@@ -43,7 +44,15 @@ impl Lookup {
             key: (token.digest(), bytes),
             index: read.index,
             age_max: age_max(cache_control),
+            rights: None,
         })
+    }
+
+    /// The same for a caller. An answer is given again only while the rules of its token are unchanged.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn by(self, caller: Authorizer) -> Self {
+        Self { rights: caller.identity, ..self }
     }
 }
 
@@ -63,6 +72,7 @@ fn age_max(cache_control: &str) -> u64 {
 
 struct Entry {
     response: Response,
+    rights: Option<Identity>,
     at: Instant,
     /// Its key in `Cache::order`.
     number: u64,
@@ -89,7 +99,9 @@ impl Cache {
     /// The answer to give if the servers give none.
     #[must_use]
     pub fn get(&self, lookup: &Lookup, now: Instant) -> Option<Hit> {
-        let Entry { response, at, .. } = self.entries.get(&lookup.key)?;
+        let Entry { response, rights, at, .. } = self.entries.get(&lookup.key)?;
+        let allows_all = lookup.rights.as_ref().is_some_and(|it| it.subject == Subject::Unchecked);
+        (allows_all || *rights == lookup.rights).then_some(())?;
         let age = Some(now.nanos_since(*at) / SECOND).filter(|age| *age < lookup.age_max)?;
         let index = response.headers.iter().find(|(name, _)| *name == "X-Consul-Index");
         let index = index.and_then(|(_, index)| index.parse().ok()).unwrap_or(u64::MAX);
@@ -109,8 +121,10 @@ impl Cache {
         }
         self.bytes += 2 * lookup.key.1.len() + response.body.len();
         self.order.insert(number, lookup.key.clone());
-        self.entries
-            .insert(lookup.key.clone(), Entry { response: response.clone(), at: now, number });
+        self.entries.insert(
+            lookup.key.clone(),
+            Entry { response: response.clone(), rights: lookup.rights.clone(), at: now, number },
+        );
         while (self.bytes > BYTES_MAX || self.entries.len() > ENTRIES_MAX)
             && let Some((_, oldest)) = self.order.pop_first()
         {
@@ -139,8 +153,22 @@ mod tests {
         Lookup {
             key: ([0; 32], name.to_le_bytes().into()),
             index: 0,
+            rights: None,
             age_max: age_max(cache_control),
         }
+    }
+
+    #[test]
+    fn an_answer_does_not_outlive_the_rules_that_allowed_it() {
+        let by = |rules| {
+            lookup(0, "").by(crate::acl::tests::caller(&[rules], crate::acl::DefaultPolicy::Deny))
+        };
+        let (mut cache, rules) = (Cache::default(), r#"service "web" { policy = "read" }"#);
+        cache.update(&by(rules), Response::text(200, "a"), Instant::ZERO);
+        assert_eq!(
+            [rules, ""].map(|it| cache.get(&by(it), Instant::ZERO).is_some()),
+            [true, false]
+        );
     }
 
     #[test]

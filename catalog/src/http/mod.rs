@@ -54,6 +54,8 @@ pub use agent::{filter_members, filtered, listed, service_with_hash};
 pub use agent_request::{AgentRequest, Event};
 pub use plan::{Plan, Program, Read, Write, execute_query, plan, renewed};
 pub use response::{Response, reply_of};
+#[doc(hidden)]
+pub use rights::LargeBody;
 pub use rights::Need;
 pub use route::{metric_name, route_of, routes};
 use target::Params;
@@ -63,6 +65,10 @@ pub use token::{TokenKind, tokens};
 // Former names; see `crate::compat`.
 #[doc(hidden)]
 pub use self::{QueryMeta as Fresh, RequestContext as Facts, metric_name as figure};
+
+/// No listener takes a longer request target.
+#[doc(hidden)]
+pub const TARGET_BYTES_MAX: usize = 64 << 10;
 
 /// A raw HTTP request.
 #[derive(Clone, Debug)]

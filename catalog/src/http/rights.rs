@@ -1,7 +1,8 @@
 //! The right that each endpoint of an agent needs. The match has no wildcard, so an endpoint cannot be declared without one.
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use super::AgentRequest;
+use super::target::{self, Params};
+use super::{AgentRequest, Request};
 use crate::acl::{Authorizer, Denied, Resource, Right};
 
 /// What an [`AgentRequest`] needs.
@@ -68,6 +69,45 @@ impl AgentRequest {
                 Need::Cluster(Resource::Keyring.write(""))
             }
             Self::Restore(_) => Need::Cluster(Resource::Acl.write("")),
+        }
+    }
+}
+
+/// A request with a JSON body so large that its caller is judged before it is decoded.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct LargeBody {
+    /// Otherwise the body may name a datacenter in which a token has other rights.
+    is_for_agent: bool,
+}
+
+impl LargeBody {
+    const BYTES_MIN: usize = 64 << 10;
+
+    /// `None` also for a value, which is not decoded, for a transaction, which may only read, and for what `?dc` sends elsewhere.
+    #[must_use]
+    pub fn of(request: &Request<'_>, datacenter: &str) -> Option<Self> {
+        (request.body.len() > Self::BYTES_MIN && request.method != "GET").then_some(())?;
+        let (path, query) = request.target.split_once('?').unwrap_or((request.target, ""));
+        let path = target::decode(path);
+        let is_under =
+            |prefixes: [&str; 2]| prefixes.iter().any(|it| path.starts_with(it.as_bytes()));
+        let is_for_agent = is_under(["/v1/agent/", "/v1/operator/keyring"]);
+        let is_local =
+            Params::parse(query).get("dc").is_none_or(|it| crate::api::is_local(it, datacenter));
+        (is_for_agent || is_local && !is_under(["/v1/kv/", "/v1/txn"]))
+            .then_some(Self { is_for_agent })
+    }
+
+    /// Judges the caller. The decoded request is judged again.
+    ///
+    /// # Errors
+    /// No body could make the request allowed.
+    pub fn check(self, caller: Result<Authorizer, Denied>) -> Result<(), Denied> {
+        if self.is_for_agent || caller.as_ref().is_ok_and(|it| !it.has_token()) {
+            caller?.require_writer()
+        } else {
+            Ok(())
         }
     }
 }

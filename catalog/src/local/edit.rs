@@ -30,21 +30,6 @@ pub(crate) enum Operation {
     },
 }
 
-impl Operation {
-    /// What a request registers is synced with its token, whatever its body says.
-    fn set_token(&mut self, token: &Secret) {
-        match self {
-            Self::RegisterService { spec, .. } => {
-                spec.options.token.clone_from(token);
-                spec.checks.iter_mut().for_each(|check| check.options.token = Secret::NONE);
-            }
-            Self::RegisterCheck(spec) => spec.options.token.clone_from(token),
-            Self::Maintenance { token: own, .. } => own.clone_from(token),
-            Self::DeregisterService(_) | Self::DeregisterCheck(_) => {}
-        }
-    }
-}
-
 /// A staged change of services or checks. It is judged again when its turn comes.
 #[derive(Clone, Debug)]
 pub struct Edit(Operation, Authorizer);
@@ -91,7 +76,7 @@ impl Local {
         {
             return Err(EditError::UnknownCheck(id.clone()));
         }
-        operation.set_token(&self.caller.token);
+        operation.set_token(&self.caller);
         if !self.is_staging {
             return self.apply(operation, now);
         }

@@ -21,9 +21,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
 
-use crate::acl::Secret;
+use crate::acl::{Authorizer, Secret};
 pub use crate::entry::check_meta;
 use crate::entry::{Check, Service};
+pub(crate) use alias::{AliasRead, Reader};
 pub(crate) use definition::service_of;
 pub use definition::{CheckKind, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinition};
 pub(crate) use edit::Operation;
@@ -102,7 +103,9 @@ pub struct Local {
     /// The caller of the request that is being handled.
     caller: Caller,
     /// With ACLs: the items whose removal is not synced yet, with their tokens.
-    removed: Option<BTreeMap<Item, (Secret, Source)>>,
+    removed: Option<BTreeMap<Item, rights::Removal>>,
+    /// With ACLs: the rights of the aliases that follow something on this node.
+    alias_rights: BTreeMap<Reader, Authorizer>,
 }
 
 /// The id of the maintenance check of a service, or of the node for `None`.
@@ -134,6 +137,7 @@ impl Local {
             staged: None,
             caller: Caller::default(),
             removed: None,
+            alias_rights: BTreeMap::new(),
         }
     }
 

@@ -1,11 +1,23 @@
 //! ACLs on the local state: who may change a service or check, and with which token it reaches the catalog.
 #![deny(clippy::wildcard_enum_match_arm, reason = "a new operation must name its right")]
 
+use std::collections::BTreeMap;
+
 use super::definition::CheckKind;
 use super::{CheckSpec, Item, Local, Operation, Source};
 use crate::acl::Resource::{Node, Service};
 use crate::acl::{Authorizer, Denied, Secret};
 use crate::entry::{Change, Check, Deregistration, Registration, folded};
+use crate::store::Store;
+
+/// A removal that is not synced yet.
+#[derive(Debug)]
+pub(super) struct Removal {
+    token: Secret,
+    source: Source,
+    /// The name of the service, or the service id of the check.
+    owner: String,
+}
 
 /// The caller of a request about the local state.
 #[derive(Clone, Default, Debug)]
@@ -20,6 +32,32 @@ impl Caller {
     #[must_use]
     pub fn new(authorizer: Authorizer, token: Secret) -> Self {
         Self { authorizer, token }
+    }
+}
+
+impl Operation {
+    /// What a request registers has its caller's token, whatever its body says.
+    pub(super) fn set_token(&mut self, Caller { authorizer, token }: &Caller) {
+        let pin = |check: &mut CheckSpec| {
+            check.options.token.clone_from(token);
+            check.options.has_default_token = token.is_empty() && !authorizer.is_open();
+        };
+        match self {
+            Self::RegisterService { spec, .. } => {
+                spec.options.token.clone_from(token);
+                for check in &mut spec.checks {
+                    // The others follow their service, which a stronger token may register again.
+                    if matches!(check.definition.way, CheckKind::Alias { .. }) {
+                        pin(check);
+                    } else {
+                        check.options.token = Secret::NONE;
+                    }
+                }
+            }
+            Self::RegisterCheck(spec) => pin(spec),
+            Self::Maintenance { token: own, .. } => own.clone_from(token),
+            Self::DeregisterService(_) | Self::DeregisterCheck(_) => {}
+        }
     }
 }
 
@@ -71,19 +109,22 @@ impl Local {
         self.checks.get(id).map_or(Ok(()), |own| self.write_owner(&own.check.service_id, caller))
     }
 
-    /// An alias copies the output of checks on another node, which the agent reads with its own token.
+    /// An alias that could not read its target is refused at once. It is judged again whenever it reads.
     fn write_spec(&self, spec: &CheckSpec, caller: &Authorizer) -> Result<(), Denied> {
-        if let CheckKind::Alias { node, service } = &spec.definition.way
-            && !node.is_empty()
-            && folded(node) != folded(&self.node)
-        {
-            caller.require(Node.read(node))?;
-            [service]
-                .into_iter()
-                .filter(|it| !it.is_empty())
-                .try_for_each(|it| caller.require(Service.read(it)))?;
+        let definition = &spec.definition;
+        if let CheckKind::Alias { node, service } = &definition.way {
+            if !node.is_empty() && folded(node) != folded(&self.node) {
+                caller.require(Node.read(node))?;
+                [service]
+                    .into_iter()
+                    .filter(|it| !it.is_empty())
+                    .try_for_each(|it| caller.require(Service.read(it)))?;
+            } else if let Some(service) = self.service(service) {
+                caller.require_stored(Service.read(&service.name))?;
+            }
         }
-        self.write_check(&spec.definition.id, caller)
+        caller.require_check_id(&self.node, &definition.id, &definition.service_id)?;
+        self.write_check(&definition.id, caller)
     }
 
     pub(super) fn authorize(
@@ -94,6 +135,7 @@ impl Local {
         match operation {
             Operation::RegisterService { spec, .. } => {
                 caller.require(Service.write(&spec.service.name))?;
+                caller.require_service_id(&spec.service.id, &spec.service.name)?;
                 self.write_owner(&spec.service.id, caller)?;
                 spec.checks.iter().try_for_each(|check| self.write_spec(check, caller))
             }
@@ -116,12 +158,13 @@ impl Local {
         let found = match item {
             Item::Service(id) => of_service(id),
             Item::Check(id) => self.checks.get(id).map(|own| {
-                let inherited =
-                    of_service(&own.check.service_id).filter(|_| own.spec.options.token.is_empty());
+                let inherited = of_service(&own.check.service_id).filter(|_| {
+                    own.spec.options.token.is_empty() && !own.spec.options.has_default_token
+                });
                 inherited.unwrap_or((&own.spec.options.token, own.source))
             }),
         };
-        let removed = || self.removed.as_ref()?.get(item).cloned();
+        let removed = || self.removed.as_ref()?.get(item).map(|it| (it.token.clone(), it.source));
         found
             .map(|(token, source)| (token.clone(), source))
             .or_else(removed)
@@ -130,15 +173,44 @@ impl Local {
 
     /// ACLs may hide this node's rows from its agent. From now on a removal is sent even if no row is seen.
     pub(crate) fn expect_hidden_rows(&mut self) {
-        self.removed.get_or_insert_default();
+        if !self.has_acls() {
+            self.removed = Some(BTreeMap::new());
+            // The aliases that were loaded have read without a token.
+            self.checks.mark_dirty("");
+        }
+    }
+
+    /// Whether this agent or its servers have ACLs on.
+    pub(super) const fn has_acls(&self) -> bool {
+        self.removed.is_some()
     }
 
     /// To be called before an item is removed.
     pub(super) fn note_removal(&mut self, item: Item) {
-        let token = self.token_of(&item);
-        self.removed
-            .iter_mut()
-            .for_each(|removed| drop(removed.insert(item.clone(), token.clone())));
+        let owner = match &item {
+            Item::Service(id) => self.service(id).map(|it| it.name.clone()),
+            Item::Check(id) => self.checks.get(id).map(|own| own.check.service_id.clone()),
+        };
+        let (token, source) = self.token_of(&item);
+        if let Some((removed, owner)) = self.removed.as_mut().zip(owner) {
+            removed.insert(item, Removal { token, source, owner });
+        }
+    }
+
+    /// Whether a change is a removal that may go with the agent's token. It may not if a caller's item only shared its id with
+    /// the row in the catalog. If `store` lacks that row, a refused registration is the sign of it.
+    pub(crate) fn is_own_removal(&self, change: &Change, store: &Store, was_refused: bool) -> bool {
+        let Some(item) = item_of(change).filter(|_| matches!(change, Change::Deregister(_))) else {
+            return false;
+        };
+        let owner = match &item {
+            Item::Service(id) => store.services().get(&self.node, id).map(|row| &row.service.name),
+            Item::Check(id) => store.checks().get(&self.node, id).map(|row| &row.check.service_id),
+        };
+        let removal = self.removed.as_ref().and_then(|removed| removed.get(&item));
+        removal.is_none_or(|it| {
+            it.source == Source::File || owner.map_or(!was_refused, |owner| it.owner == *owner)
+        })
     }
 
     /// The servers have taken or refused the removal of an item.

@@ -42,6 +42,9 @@ pub struct CheckOptions {
     /// The ACL token with which it is synced; empty: that of its service, or the agent's default token.
     #[serde(skip_serializing_if = "Secret::is_empty")]
     pub token: Secret,
+    /// A caller without a token has registered it, so it does not get that of its service.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_default_token: bool,
 }
 
 /// The complete definition of a check.

@@ -104,6 +104,10 @@ impl CheckTable {
         self.aliases.range((first, String::new())..).take_while(depends).map(|(_, id)| id)
     }
 
+    pub(super) fn aliases(&self) -> impl Iterator<Item = &(Target, String)> {
+        self.aliases.iter()
+    }
+
     /// Aliases of other nodes, sorted by node.
     pub(super) fn remote_aliases(&self) -> impl Iterator<Item = &(Target, String)> {
         let first = Target { node: "\0".to_owned(), service: String::new() };

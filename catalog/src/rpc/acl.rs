@@ -54,6 +54,9 @@ pub struct ResolveCall {
     pub(crate) valid_in: String,
     /// The sender is a follower that does not know the token.
     pub(crate) needs_leader: bool,
+    /// The latest change that the sender knows of. A follower that has not applied it passes the lookup to the leader.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) min_index: u64,
     /// The request acts on the cluster, so it is judged even if only the servers have ACLs on.
     #[serde(skip)]
     pub(crate) is_for_cluster: bool,
@@ -80,4 +83,11 @@ pub struct Invalidation {
     pub(crate) accessors: Vec<Uuid>,
     /// Any other token may have changed too.
     pub(crate) is_total: bool,
+    /// The modify index of the change in the sender's datacenter; 0 if it was made in another one.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) index: u64,
+}
+
+const fn is_zero(index: &u64) -> bool {
+    *index == 0
 }

@@ -12,11 +12,11 @@ use crate::replica::bootstrap::BootstrapMessage;
 const RAFT: u8 = 1;
 const BOOTSTRAP: u8 = 2;
 const HELLO: u8 = 3;
-const CALL: u8 = 4;
+pub(super) const CALL: u8 = 4;
 const REPLY: u8 = 5;
-const CANCEL: u8 = 6;
+pub(super) const CANCEL: u8 = 6;
 const LEADERLESS: u8 = 7;
-const PING: u8 = 8;
+pub(super) const PING: u8 = 8;
 const PONG: u8 = 9;
 const INVALIDATE: u8 = 10;
 

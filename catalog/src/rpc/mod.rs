@@ -6,6 +6,7 @@ mod acl;
 mod call;
 mod hello;
 mod message;
+mod screen;
 
 pub use acl::{Credential, Invalidation, ResolveCall};
 pub use call::{
@@ -14,3 +15,5 @@ pub use call::{
 pub(crate) use hello::ACL_LEVEL;
 pub use hello::{Hello, LEVEL};
 pub use message::Message;
+#[doc(hidden)]
+pub use screen::{LargeCall, Screen, Screened};

@@ -68,7 +68,13 @@ impl Store {
             for (place, step) in steps.iter().enumerate() {
                 match store.judge_step(step, caller) {
                     Ok(true) => match (store.step(when, step, definitions), step) {
-                        (Ok(found), _) => rows.extend(found),
+                        (Ok(mut found), _) => {
+                            // At once: the limit of a transaction's result leaves no room for hidden rows.
+                            let all = found.len();
+                            found.retain(|row| Self::shows(row, caller));
+                            is_filtered |= found.len() < all;
+                            rows.extend(found);
+                        }
                         (Err(_), Operation::Test { key, .. })
                             if !key.is_empty() && definitions.or_empty.contains(&place) =>
                         {
@@ -80,9 +86,6 @@ impl Store {
                     Err(why) => denied.push((place, why.into())),
                 }
             }
-            let all = rows.len();
-            rows.retain(|row| Self::shows(row, caller));
-            is_filtered |= rows.len() < all;
             match (denied.is_empty(), failed.is_empty()) {
                 (true, true) => Ok((rows, is_filtered)),
                 (true, false) => Err(failed),

@@ -3,13 +3,14 @@
 use std::io;
 use std::pin::Pin;
 
+use bytes::Bytes;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tracing::instrument::WithSubscriber as _;
 use uwasa_agent::task;
 use uwasa_catalog::agent::{Input, LinkId, Response};
-use uwasa_catalog::rpc::{Hello, Message, RpcRequest, RpcResponse};
+use uwasa_catalog::rpc::{Hello, Message, RpcRequest, RpcResponse, Screen, Screened};
 
 use super::Driver;
 use crate::rpc::{Stream, frame};
@@ -109,15 +110,16 @@ impl Driver {
     ) -> io::Result<()> {
         let (mut reader, mut messages, mut streams) =
             (BufReader::new(reader), Vec::new(), JoinSet::new());
+        let screen = self.lock().agent.screen(link);
         loop {
             if !frame::is_whole(reader.fill_buf().await?) {
                 self.handle(Input::Receiving(link));
             }
             // The frames that have arrived together share one turn of the agent.
             loop {
-                match frame::next(&mut reader, limit, || self.handle(Input::Receiving(link)))
-                    .await?
-                {
+                let frame =
+                    frame::next(&mut reader, limit, || self.handle(Input::Receiving(link))).await?;
+                match self.decode(link, screen, frame).await? {
                     Some(Message::Call(number, request, is_forwarded)) => {
                         if let Some(response) = intercept(&request, is_forwarded) {
                             while streams.try_join_next().is_some() {}
@@ -140,6 +142,30 @@ impl Driver {
                     .for_each(|message| agent.handle(Input::Message(link, message), now));
             });
         }
+    }
+
+    /// `None`: the frame is skipped, or has been refused.
+    async fn decode(
+        &self,
+        link: LinkId,
+        screen: Option<Screen>,
+        (kind, payload): (u8, Bytes),
+    ) -> io::Result<Option<Message>> {
+        let refusal = match screen.map_or(Screened::Decode, |it| it.judge(kind, &payload)) {
+            Screened::Decode => None,
+            Screened::Skip => return Ok(None),
+            Screened::Refuse(number, response) => Some((number, *response)),
+            Screened::Authorize(number, call) => {
+                let caller = Box::pin(self.identify_for_cluster(&call.token)).await;
+                let verdict = caller.and_then(|caller| Ok(call.authorize(&caller)?));
+                verdict.err().map(|error| (number, RpcResponse::Done(Err(error.to_string()))))
+            }
+        };
+        if let Some((number, response)) = refusal {
+            self.reply(link, number, response);
+            return Ok(None);
+        }
+        Message::decode(kind, payload).map_err(io::Error::other)
     }
 
     fn reply(&self, link: LinkId, number: u64, response: RpcResponse) {

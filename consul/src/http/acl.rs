@@ -1,12 +1,16 @@
 //! ACLs at the endpoints of an agent: who may call them, its tokens, and its report.
 
+use bytes::Bytes;
 use serde_json::{Value, json};
 use uwasa_catalog::acl::{Authorizer, Secret};
-use uwasa_catalog::agent::ClusterError;
+use uwasa_catalog::agent::restore::Restore;
+use uwasa_catalog::agent::{ClusterError, outcome};
 use uwasa_catalog::api;
-use uwasa_catalog::http::{AgentRequest, Need, Response, TokenKind};
+use uwasa_catalog::http::{AgentRequest, LargeBody, Need, Request, Response, TokenKind};
+use uwasa_catalog::rpc::RpcRequest;
 
 use crate::agent::Agent;
+use crate::rng;
 
 pub(super) fn refusal(error: &ClusterError) -> Response {
     api::Reply::from(error).into()
@@ -30,6 +34,37 @@ pub(super) async fn admit(
     let caller = caller.map_err(|error| refusal(&error))?;
     need.check(&caller)?;
     Ok(caller)
+}
+
+/// Judges a restore before its archive is read. An empty `datacenter` means the own one.
+///
+/// # Errors
+/// The response for a caller that may not make it, or for a datacenter that cannot be asked.
+pub(super) async fn admit_restore(
+    agent: &Agent,
+    datacenter: &str,
+    token: &Secret,
+) -> Result<(), Response> {
+    if datacenter.is_empty() {
+        return admit(agent, &AgentRequest::Restore(Bytes::new()), token).await.map(drop);
+    }
+    let probe = Restore::new(rng::id()).in_datacenter(datacenter).probe();
+    outcome(agent.driver.submit(RpcRequest::with_token(probe, token)).await)
+        .map_err(|error| refusal(&error))
+}
+
+/// The response to a request whose large body is not worth decoding.
+pub(super) async fn refuse_body(
+    agent: &Agent,
+    request: &Request<'_>,
+    token: &Secret,
+) -> Option<Response> {
+    let body = LargeBody::of(request, &agent.config.datacenter)?;
+    let caller = match Box::pin(agent.driver.identify(token)).await {
+        Err(ClusterError::Denied(denied)) => Err(denied),
+        caller => Ok(caller.ok()?),
+    };
+    body.check(caller).err().map(Response::from)
 }
 
 /// Answers `PUT /v1/agent/token/`.

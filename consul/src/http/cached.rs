@@ -17,14 +17,17 @@ fn cache(agent: &Agent) -> MutexGuard<'_, Cache> {
 /// `fresh` asks the servers.
 pub(super) async fn answer(
     agent: &Agent,
-    lookup: &Lookup,
+    lookup: Lookup,
     token: &Secret,
     fresh: impl Future<Output = Response>,
 ) -> Response {
     // The token is judged here too, so that `acl.down_policy` decides on it in an outage.
-    if let Err(error) = agent.driver.identify(token).await {
-        return cache(agent).update(lookup, acl::refusal(&error), agent.driver.now());
-    }
+    let lookup = &match agent.driver.identify_for_cluster(token).await {
+        Ok(caller) => lookup.by(caller),
+        Err(error) => {
+            return cache(agent).update(&lookup, acl::refusal(&error), agent.driver.now());
+        }
+    };
     let (began, hit) = (Instant::now(), cache(agent).get(lookup, agent.driver.now()));
     let response = match &hit {
         Some(hit) if hit.is_new => timeout(SERVER_TIMEOUT, fresh).await.ok(),

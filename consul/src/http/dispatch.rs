@@ -31,7 +31,7 @@ pub(super) async fn answer(
                 agent.config.http.use_cache.then(|| Lookup::of(&request, token, cache_control));
             let fresh = ask_servers(agent, request, raw, token);
             match lookup.flatten() {
-                Some(lookup) => Box::pin(cached::answer(agent, &lookup, token, fresh)).await.into(),
+                Some(lookup) => Box::pin(cached::answer(agent, lookup, token, fresh)).await.into(),
                 None => fresh.await.into(),
             }
         }
@@ -110,7 +110,8 @@ pub(crate) fn tunnelled_backup(
     raw: &Tunnelled,
     token: Secret,
 ) -> Option<impl Future<Output = RpcResponse> + Send + use<>> {
-    raw.target.starts_with("/v1/snapshot").then_some(())?;
+    (raw.target.starts_with("/v1/snapshot") && raw.target.len() <= http::TARGET_BYTES_MAX)
+        .then_some(())?;
     let Parsed::Agent {
         request: request @ (AgentRequest::Save { .. } | AgentRequest::Restore(_)),
         pretty,

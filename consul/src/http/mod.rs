@@ -145,9 +145,7 @@ async fn restore(
     token: &Secret,
     holds: &Holds,
 ) -> Response {
-    if datacenter.is_empty()
-        && let Err(refusal) = acl::admit(agent, &AgentRequest::Restore(Bytes::new()), token).await
-    {
+    if let Err(refusal) = acl::admit_restore(agent, &datacenter, token).await {
         return refusal;
     }
     let (agent, token, (sender, upload)) = (Arc::clone(agent), token.clone(), mpsc::channel(1));
@@ -232,7 +230,10 @@ async fn respond(
         let (raw, context) = (Request { method, target, body }, access::context(agent, caller.ip));
         let source_ip = caller.source_ip(text("x-forwarded-for"));
         let parse = if agent.config.has_acls() { http::parse_with_acls } else { http::parse };
-        let parsed = metrics::negotiate(parse(&raw, &context, Some(source_ip), &mut rng::id), text);
+        let parsed = match acl::refuse_body(agent, &raw, token).await {
+            Some(refusal) => Parsed::Response(refusal),
+            None => metrics::negotiate(parse(&raw, &context, Some(source_ip), &mut rng::id), text),
+        };
         let _hold = (!is_blocking(&parsed)).then(|| holds.hold());
         if matches!(parsed, Parsed::Agent { request: AgentRequest::Leave, .. }) {
             holds.delay_exit(&agent.exit);

@@ -6,7 +6,7 @@
 use std::io;
 use std::time::Duration;
 
-use bytes::BufMut as _;
+use bytes::{BufMut as _, Bytes};
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -51,13 +51,13 @@ pub(crate) fn is_whole(bytes: &[u8]) -> bool {
     length.is_some_and(|length| bytes.len() >= Message::HEADER_BYTES + length)
 }
 
-/// Reads the next frame, of at most `limit` bytes. `None`: it is of an unknown kind. `on_progress` is called while a long
+/// Reads the kind and payload of the next frame, of at most `limit` bytes. `on_progress` is called while a long
 /// frame keeps arriving.
 pub(crate) async fn next<S: AsyncRead + Unpin>(
     stream: &mut S,
     limit: usize,
     on_progress: impl Fn(),
-) -> io::Result<Option<Message>> {
+) -> io::Result<(u8, Bytes)> {
     let length = stream.read_u32_le().await? as usize;
     if length > limit {
         return Err(io::Error::other(format!("a frame of {length} bytes")));
@@ -74,7 +74,7 @@ pub(crate) async fn next<S: AsyncRead + Unpin>(
             on_progress();
         }
     }
-    Message::decode(kind, frame.into()).map_err(io::Error::other)
+    Ok((kind, frame.into()))
 }
 
 /// Encodes a greeting or a refusal.
@@ -152,11 +152,10 @@ mod tests {
         let mut out = vec![2, 0, 0, 0, 99, 1, 2];
         Message::Cancel(9).encode(&mut out);
         one.write_all(&out).await.unwrap();
-        assert!(next(&mut other, FRAME_MAX, || ()).await.unwrap().is_none());
-        assert!(matches!(
-            next(&mut other, FRAME_MAX, || ()).await.unwrap(),
-            Some(Message::Cancel(9))
-        ));
+        let (kind, payload) = next(&mut other, FRAME_MAX, || ()).await.unwrap();
+        assert!(Message::decode(kind, payload).unwrap().is_none());
+        let (kind, payload) = next(&mut other, FRAME_MAX, || ()).await.unwrap();
+        assert!(matches!(Message::decode(kind, payload), Ok(Some(Message::Cancel(9)))));
     }
 
     #[tokio::test]

@@ -1,5 +1,6 @@
 //! ACLs in an agent: whose request it is, what follows a change of tokens, and the leader's duties.
 
+mod aliases;
 mod cache;
 mod expanded;
 mod leader;
@@ -7,12 +8,15 @@ mod replication;
 mod resolve;
 mod rights;
 mod settings;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use uwasa_core::time::{Instant, duration_nanos};
 
+use super::timers::Timer;
 use super::{Agent, LinkId, Output};
 use crate::acl::{DefaultPolicy, Secret};
 use crate::http::TokenKind;
@@ -28,6 +32,7 @@ pub(super) struct AclState {
     lookups: BTreeMap<Key, resolve::Lookup>,
     /// On a client: the default policy that a server with ACLs has announced last.
     servers_policy: Option<DefaultPolicy>,
+    aliases: aliases::Rounds,
     duties: leader::Duties,
     replication: replication::Replication,
 }
@@ -39,6 +44,7 @@ impl AclState {
             cache: cache::Cache::default(),
             lookups: BTreeMap::new(),
             servers_policy: None,
+            aliases: aliases::Rounds::default(),
             duties: leader::Duties::default(),
             replication: replication::Replication::default(),
         }
@@ -103,7 +109,8 @@ impl Agent {
 
     /// A client has the greeting of a server. It may have missed invalidations while it had no link.
     pub(super) fn meet_acls(&mut self, hello: &Hello) {
-        self.invalidate(&Invalidation { is_total: true, ..Invalidation::default() });
+        self.acl.cache.set_source(hello.cluster);
+        self.expire_tokens();
         let Some(policy) = hello.acl else { return };
         self.local.expect_hidden_rows();
         if self.acl.servers_policy.replace(policy).is_none() && !self.acl.gate.settings.is_enabled {
@@ -114,6 +121,20 @@ impl Agent {
     pub(super) fn invalidate(&mut self, invalidation: &Invalidation) {
         if !self.keeps_tokens() {
             self.acl.cache.invalidate(invalidation);
+            self.schedule_refresh(0);
+        }
+    }
+
+    fn expire_tokens(&mut self) {
+        if !self.keeps_tokens() {
+            self.acl.cache.expire();
+            self.schedule_refresh(0);
+        }
+    }
+
+    fn schedule_refresh(&mut self, after: u64) {
+        if self.acl.cache.unverified().next().is_some() {
+            self.timers.advance(Timer::RefreshTokens, self.now.plus_nanos(after));
         }
     }
 
@@ -125,9 +146,8 @@ impl Agent {
         })
     }
 
-    /// Ends cached tokens here, and at the agents that ask this server.
+    /// Ends cached tokens at the agents that ask this server.
     fn broadcast(&mut self, invalidation: &Invalidation) {
-        self.invalidate(invalidation);
         let is_primary = self.acl.gate.primary().is_none();
         let callers = self.links.accepted.iter();
         let callers =
@@ -137,10 +157,21 @@ impl Agent {
         );
     }
 
-    /// A server of another datacenter reports changed tokens, or has just been connected.
+    /// A server of another datacenter reports changed tokens.
     pub(super) fn on_remote_invalidation(&mut self, link: LinkId, invalidation: &Invalidation) {
         if self.acl.gate.primary() == Some(self.peer_datacenter(link)) {
-            self.broadcast(invalidation);
+            self.invalidate(invalidation);
+            self.broadcast(&Invalidation { index: 0, ..invalidation.clone() });
+        }
+    }
+
+    /// A server of another datacenter has been connected. The primary may have changed anything meanwhile, even its history.
+    pub(super) fn meet_remote_acls(&mut self, link: LinkId, hello: &Hello) {
+        if self.acl.gate.primary() == Some(self.peer_datacenter(link)) {
+            self.acl.cache.set_source(hello.cluster);
+            self.expire_tokens();
+            self.broadcast(&Invalidation { is_total: true, ..Invalidation::default() });
+            self.replicate_all();
         }
     }
 
@@ -155,8 +186,15 @@ impl Agent {
             return;
         }
         let (accessors, is_total) = store.acls().changed_after(before.acls().index);
-        if is_restored || is_total || !accessors.is_empty() {
-            self.broadcast(&Invalidation { accessors, is_total: is_total || is_restored });
+        let (is_total, index) = (is_total || is_restored, store.modify_index());
+        if is_total || !accessors.is_empty() {
+            // This server's cache follows the primary, which has reported changed rules before they were replicated.
+            let named = Invalidation { accessors, ..Invalidation::default() };
+            self.invalidate(&named);
+            if is_total {
+                self.expire_tokens();
+            }
+            self.broadcast(&Invalidation { is_total, index, ..named });
         }
         if is_restored {
             self.begin_acl_duties();

@@ -6,7 +6,7 @@ use serde_json::json;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
 use crate::acl::{ANONYMOUS, Kind, Object, format_time};
-use crate::agent::task::Purpose;
+use crate::agent::task::{Origin, Purpose};
 use crate::agent::timers::Timer;
 use crate::agent::{Agent, ClusterError, Response};
 use crate::api::{self, AclCopy, AclRead, Body, Consistency, Format, Operation, Query, Read};
@@ -56,13 +56,16 @@ fn is_stored(acls: &Acls, object: &Object) -> bool {
 /// The entries that make `acls` equal to the primary's. Removals come first, so that a revocation waits for nothing.
 fn changes(
     acls: &Acls,
-    AclCopy { mut changed, all }: AclCopy,
+    AclCopy { mut changed, all, .. }: AclCopy,
     with_tokens: bool,
 ) -> Vec<AclChange> {
     let all = BTreeSet::from_iter(all);
     let policies = acls.policies.all().map(|row| (Kind::Policy, row.object.id));
     let roles = acls.roles.all().map(|row| (Kind::Role, row.object.id));
-    let tokens = acls.all_tokens().filter(|row| with_tokens && !row.object.is_local);
+    // Copies that are no longer kept current would come back to life with `enable_token_replication`.
+    let is_copy = |accessor| with_tokens || accessor != ANONYMOUS && acls.has_copied_tokens();
+    let tokens =
+        acls.all_tokens().filter(|row| !row.object.is_local && is_copy(row.object.accessor));
     let own = tokens.map(|row| (Kind::Token, row.object.accessor)).chain(roles).chain(policies);
     let gone: Vec<_> = own.filter(|key| !all.contains(key)).collect();
     let mut entries: Vec<_> =
@@ -88,6 +91,22 @@ impl Agent {
         self.acl.replication =
             Replication { run: self.acl.replication.run + 1, ..Replication::default() };
         if self.acl.gate.primary().is_some() {
+            self.set_timer(Timer::Replicate, 0);
+        }
+    }
+
+    /// Makes the next round a full copy, and ends the wait for an index that the primary may never reach.
+    pub(super) fn replicate_all(&mut self) {
+        self.acl.replication.next_index = 0;
+        if std::mem::take(&mut self.acl.replication.index) == 0 {
+            return;
+        }
+        let run = self.acl.replication.run;
+        for id in self
+            .tasks
+            .select(|task| matches!(task.origin, Origin::Own(Purpose::Copy(it)) if it == run))
+        {
+            self.cancel(id);
             self.set_timer(Timer::Replicate, 0);
         }
     }
@@ -129,6 +148,13 @@ impl Agent {
                 _ => Err(ClusterError::UnexpectedResponse),
             }
         });
+        if copy
+            .as_ref()
+            .is_ok_and(|(copy, _): &(AclCopy, _)| !copy.completes(self.view.store.acls()))
+        {
+            self.acl.replication.index = 0;
+            return self.set_timer(Timer::Replicate, PAUSE);
+        }
         let result = copy.map(|(copy, index)| {
             let mut pending =
                 changes(self.view.store.acls(), copy, self.acl.gate.settings.replicates_tokens);

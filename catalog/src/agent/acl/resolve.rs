@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use uwasa_core::time::{Instant, duration_nanos};
+use uwasa_core::time::{Instant, SECOND, duration_nanos};
 
 use super::{DownPolicy, Key};
 use crate::acl::{
@@ -16,8 +16,13 @@ use crate::agent::{Agent, ClusterError, RequestId, Response};
 use crate::http::TokenKind;
 use crate::rpc::{Credential, ResolveCall, RpcRequest, RpcResponse};
 
+/// Most background lookups at once, and the pause after one has failed.
+const REFRESHES_MAX: usize = 16;
+const REFRESH_RETRY_INTERVAL: u64 = 5 * SECOND;
+
 /// A lookup that is under way.
 pub(super) struct Lookup {
+    secret: Secret,
     waiting: Vec<RequestId>,
     /// That of the cache when it began.
     generation: u64,
@@ -31,14 +36,16 @@ impl Agent {
         token: &Secret,
     ) -> Option<(Box<Task>, Authorizer)> {
         let gate = Arc::clone(&self.acl.gate);
-        if let Some(identity) = task.identity.take() {
+        // During the lookup, the name of a prepared query may have come to mean another token.
+        if let Some((_, identity)) = task.identity.take().filter(|(key, _)| *key == token.digest())
+        {
             return Some((task, gate.authorizer(identity, false)));
         }
         if self.is_server()
             && let Some(caller) = gate.resolve(&self.view.store, token, || self.wall(self.now))
         {
             if let Some(identity) = caller.identity.as_ref().filter(|_| self.keeps_tokens()) {
-                self.acl.cache.insert(token.digest(), identity.clone(), Instant::MAX);
+                self.acl.cache.insert(token.clone(), identity.clone(), Instant::MAX);
             }
             return Some((task, caller));
         }
@@ -77,12 +84,40 @@ impl Agent {
     /// Whom to ask about a token that this agent does not know; `None` if nobody knows better.
     fn next_lookup(&self) -> Option<ResolveCall> {
         let follows = self.view.status.leader.is_some_and(|leader| leader != self.view.status.id);
-        if !self.is_server() || follows {
-            return Some(ResolveCall { needs_leader: follows, ..ResolveCall::default() });
+        if follows {
+            return Some(ResolveCall { needs_leader: true, ..ResolveCall::default() });
+        }
+        self.lookup_at_source()
+    }
+
+    /// A lookup at those who send this agent invalidations: a client's servers, or the primary datacenter.
+    fn lookup_at_source(&self) -> Option<ResolveCall> {
+        let call = ResolveCall { min_index: self.acl.cache.index, ..ResolveCall::default() };
+        if !self.is_server() {
+            return Some(call);
         }
         let (datacenter, valid_in) =
             (self.acl.gate.primary()?.to_owned(), self.datacenter.to_string());
-        Some(ResolveCall { datacenter, valid_in, ..ResolveCall::default() })
+        Some(ResolveCall { datacenter, valid_in, ..call })
+    }
+
+    /// Looks up the next cached tokens whose rights may have changed.
+    pub(in crate::agent) fn refresh_tokens(&mut self) {
+        let Some(call) = self.lookup_at_source() else { return };
+        let tokens: Vec<_> = self.acl.cache.unverified().take(REFRESHES_MAX).cloned().collect();
+        for token in tokens {
+            self.look_up(&token, call.clone());
+        }
+    }
+
+    /// The rights of a token as far as this server knows them without a lookup.
+    pub(super) fn known_rights(&self, token: &Secret) -> Identity {
+        let stored = self.acl.gate.resolve(&self.view.store, token, || self.wall(self.now));
+        let cached = || self.cached(&token.digest()).map(|(identity, _)| identity);
+        stored
+            .and_then(|it| it.identity)
+            .or_else(cached)
+            .unwrap_or_else(|| Identity::without_rules(Subject::Unchecked, DefaultPolicy::Deny))
     }
 
     /// The lookup of a token, which begins unless it is under way. Its result is handled in a later step.
@@ -99,23 +134,35 @@ impl Agent {
             }
             self.begin(task);
         }
-        self.acl.lookups.entry(key).or_insert(Lookup { waiting: Vec::new(), generation })
+        self.acl.lookups.entry(key).or_insert(Lookup {
+            secret: token.clone(),
+            waiting: Vec::new(),
+            generation,
+        })
     }
 
     pub(in crate::agent) fn on_lookup(&mut self, key: Key, result: Result<Response, ClusterError>) {
-        let Some(Lookup { waiting, generation }) = self.acl.lookups.remove(&key) else { return };
+        let Some(Lookup { secret, waiting, generation }) = self.acl.lookups.remove(&key) else {
+            return;
+        };
         let found = result.and_then(|response| match response.render() {
             RpcResponse::Identity(identity) => Ok(identity),
             response => Err(ClusterError::of_response(response)),
         });
+        let found = found.or_else(|error| if error.is_outdated() { Ok(None) } else { Err(error) });
+        let is_answered = matches!(found, Ok(_) | Err(ClusterError::Denied(_)));
+        self.schedule_refresh(if is_answered { 0 } else { REFRESH_RETRY_INTERVAL });
         let verdict = match found {
-            Ok(Some(identity)) => Ok(self.remember(key, *identity, generation)),
-            Ok(None) => Ok(self.without_servers_acls()),
-            Err(error) if error.is_outdated() => Ok(self.without_servers_acls()),
+            Ok(Some(identity)) => Ok(self.remember(secret, *identity, generation)),
+            Ok(None) => {
+                self.acl.cache.remove(&key);
+                Ok(self.without_servers_acls())
+            }
             Err(ClusterError::Denied(denied)) => {
                 self.acl.cache.remove(&key);
                 Err(denied)
             }
+            Err(_) if waiting.is_empty() => return,
             Err(error) => self.when_down(key, &error),
         };
         for id in waiting {
@@ -125,7 +172,7 @@ impl Agent {
                 .is_some_and(|task| matches!(task.wait, Wait::Identity(it) if it == key))
                 && let Some((task, _)) = self.resume(id)
             {
-                self.continue_with(task, verdict.clone());
+                self.continue_with(task, key, verdict.clone());
             }
         }
     }
@@ -133,13 +180,13 @@ impl Agent {
     /// A task with a cached token has waited long enough for its refresh.
     pub(in crate::agent) fn on_lookup_timeout(&mut self, task: Box<Task>, key: Key) {
         let verdict = self.when_down(key, &crate::agent::CallError::Silent.into());
-        self.continue_with(task, verdict);
+        self.continue_with(task, key, verdict);
     }
 
-    fn continue_with(&mut self, mut task: Box<Task>, verdict: Result<Identity, Denied>) {
+    fn continue_with(&mut self, mut task: Box<Task>, key: Key, verdict: Result<Identity, Denied>) {
         match verdict {
             Ok(identity) => {
-                task.identity = Some(identity);
+                task.identity = Some((key, identity));
                 self.attempt(task);
             }
             Err(denied) => self.finish(task, Err(denied.into())),
@@ -150,9 +197,11 @@ impl Agent {
         self.now.plus_nanos(duration_nanos(self.acl.gate.settings.ttl))
     }
 
-    fn remember(&mut self, key: Key, mut identity: Identity, generation: u64) -> Identity {
+    fn remember(&mut self, secret: Secret, mut identity: Identity, generation: u64) -> Identity {
+        let key = secret.digest();
         let own = self.acl.gate.policy().unwrap_or_default();
         if identity.subject == Subject::Unchecked {
+            self.acl.cache.remove(&key);
             return Identity { default: own.max(identity.default), ..identity };
         }
         identity.default = if self.is_server() { own } else { own.max(identity.default) };
@@ -160,7 +209,9 @@ impl Agent {
         if generation == self.acl.cache.generation
             && (!self.is_server() || self.acl.gate.primary().is_some())
         {
-            self.acl.cache.insert(key, identity.clone(), self.fresh_until());
+            self.acl.cache.insert(secret, identity.clone(), self.fresh_until());
+        } else {
+            self.acl.cache.update(&key, &identity);
         }
         identity
     }
@@ -178,7 +229,7 @@ impl Agent {
         }
         match (self.acl.gate.settings.down_policy, self.cached(&key)) {
             (DownPolicy::ExtendCache | DownPolicy::AsyncCache, Some((identity, _))) => {
-                self.acl.cache.insert(key, identity.clone(), self.fresh_until());
+                self.acl.cache.extend(&key, self.fresh_until());
                 Ok(identity)
             }
             (DownPolicy::Allow, _) => {

@@ -29,7 +29,7 @@ fn authorize(request: &RpcRequest, store: &Store, caller: &Authorizer) -> Result
             caller.require(Resource::Acl.write(""))
         }
         RpcRequest::Apply(change) | RpcRequest::Sync(change, _) => {
-            store.authorize(change, &Details::default(), caller)
+            store.authorize_proposal(change, &Details::default(), caller)
         }
         RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) | RpcRequest::Acl(_) => {
             caller.require(Resource::Acl.write(""))
@@ -56,8 +56,11 @@ impl Agent {
         let Credential::Token(token) = &task.credential else {
             return Some((task, Authorizer::default()));
         };
-        let token = self.token_of_query(&task.request).unwrap_or_else(|| token.clone());
-        let (task, caller) = self.identify(task, &token)?;
+        let lent = self.token_of_query(&task.request);
+        let borrower = lent.is_some().then(|| Box::new(self.known_rights(token).into()));
+        let token = lent.unwrap_or_else(|| token.clone());
+        let (task, mut caller) = self.identify(task, &token)?;
+        caller.borrower = borrower;
         match authorize(&task.request, &self.view.store, &caller) {
             Ok(()) => Some((task, caller)),
             Err(denied) => {

@@ -122,7 +122,7 @@ impl Gate {
 
     pub(super) fn authorizer(&self, identity: Identity, is_stored: bool) -> Authorizer {
         let (audit, has_key_list) = (Some(Arc::clone(&self.audit)), self.settings.has_key_list);
-        Authorizer { identity: Some(identity), audit, has_key_list, is_stored }
+        Authorizer { identity: Some(identity), audit, has_key_list, is_stored, borrower: None }
     }
 
     /// The rights of a token by a server's state; `None` if that does not know it. `wall` gives the time since 1970.

@@ -18,7 +18,7 @@ use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 use super::timers::Timer;
 use super::{Agent, CallError, LinkId, MemberStatus, Output};
 use crate::mutant::Mutant;
-use crate::rpc::{Hello, Invalidation, LEVEL, Message};
+use crate::rpc::{Hello, LEVEL, Message};
 pub(super) use failover::{Search, prepared};
 use link::{HEARTBEAT, Health, WanLink};
 
@@ -227,10 +227,7 @@ impl Agent {
             self.join_wan(&member.name, member.gossip);
         }
         self.send(id, Message::Ping(self.now.as_nanos()));
-        self.on_remote_invalidation(
-            id,
-            &Invalidation { is_total: true, ..Invalidation::default() },
-        );
+        self.meet_remote_acls(id, peer);
         self.review_tasks();
     }
 

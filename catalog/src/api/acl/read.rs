@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
 
+use super::AclCopy;
 use super::shape::{PolicyShape, RoleShape, Secrecy, TokenShape};
 use super::{Resolver, expanded, read_only};
 use crate::acl::{
@@ -50,13 +51,6 @@ pub(crate) enum AclRead {
         since: u64,
         with_tokens: bool,
     },
-}
-
-/// What the primary datacenter has: the objects that have changed since an index, and the ids of all.
-#[derive(Default, Serialize, Deserialize)]
-pub(crate) struct AclCopy {
-    pub(crate) changed: Vec<Object>,
-    pub(crate) all: Vec<(Kind, Uuid)>,
 }
 
 impl AclRead {
@@ -174,6 +168,7 @@ fn copy(store: &Store, since: u64, with_tokens: bool) -> Body {
         copy.all.push((Kind::Token, row.object.accessor));
         copy.changed.extend((row.modify_index > since).then(|| Object::Token(row.object.clone())));
     }
+    copy.omitted = (since > 0).then(|| copy.digest_of_omitted(acls));
     let mut bytes = Vec::new();
     entry::encode(&copy, &mut bytes);
     Body::Value(bytes.into())

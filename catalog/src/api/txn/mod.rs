@@ -10,6 +10,7 @@ use crate::acl::{Authorizer, Resource};
 use crate::entry::{
     CheckDefinition, Details, Extensions, KeyChange, KeyTest, Listeners, Operation, RowVerb, folded,
 };
+use crate::json;
 use crate::store::Store;
 pub(super) use response::Context;
 
@@ -19,6 +20,8 @@ const OPERATIONS_MAX: usize = 128;
 const RESULT_BYTES_MAX: usize = 128 << 20;
 /// What each row of a result counts beside its key and value.
 const ROW_BYTES: usize = 512;
+/// What a key counts that the caller may not read. It costs only time, and its size must not show.
+const HIDDEN_ROW_BYTES: usize = 32;
 
 /// One operation, with what the log's [`Operation`] does not carry.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -123,7 +126,7 @@ pub(crate) fn check_values(steps: &[Step], context: &RequestContext) -> Result<(
 }
 
 /// The value that a change writes.
-pub(super) fn value_of(change: &KeyChange) -> Option<&[u8]> {
+pub(crate) fn value_of(change: &KeyChange) -> Option<&[u8]> {
     match change {
         KeyChange::Set { value, .. }
         | KeyChange::SetIf { value, .. }
@@ -161,19 +164,23 @@ pub(super) fn admit(
     let mut room = RESULT_BYTES_MAX;
     for (place, step) in operations.iter_mut().enumerate() {
         let mut take = |bytes: usize| {
-            room = room.checked_sub(bytes + ROW_BYTES).ok_or_else(|| too_large(place))?;
+            room = room.checked_sub(bytes).ok_or_else(|| too_large(place))?;
             Ok::<_, Error>(())
         };
         match step {
             Operation::Test { key, test: KeyTest::ReadAll } => {
-                store
-                    .keys()
-                    .all(key)
-                    .filter(|(key, _)| shows(key))
-                    .try_for_each(|(key, row)| take(key.len() + row.value.len()))?;
+                store.keys().all(key).try_for_each(|(key, row)| {
+                    take(if shows(key) {
+                        ROW_BYTES + key.len() + row.value.len()
+                    } else {
+                        HIDDEN_ROW_BYTES
+                    })
+                })?;
             }
             Operation::Test { key, test: KeyTest::Read } if shows(key) => {
-                take(key.len() + store.keys().get(key).map_or(0, |row| row.value.len()))?;
+                take(
+                    ROW_BYTES + key.len() + store.keys().get(key).map_or(0, |row| row.value.len()),
+                )?;
             }
             Operation::Node { verb: RowVerb::Get, node } if node.name.is_empty() => {
                 let found = store
@@ -184,8 +191,30 @@ pub(super) fn admit(
             }
             _ => {}
         }
+        take(catalog_bytes(step, store, caller))?;
     }
     Ok(operations)
+}
+
+/// The size of the stored rows that the result of an operation on the catalog copies. A check comes with its service.
+fn catalog_bytes(step: &Operation, store: &Store, caller: &Authorizer) -> usize {
+    let instance =
+        |node, id| store.services().get(node, id).map_or(0, |row| json::size(&row.service));
+    let is_shown = || store.judge_step(step, caller) == Ok(true);
+    match step {
+        Operation::Node { verb: RowVerb::Get, node } if is_shown() => {
+            store.nodes().get(&node.name).map_or(0, |row| json::size(&row.node))
+        }
+        Operation::Service { verb: RowVerb::Get, node, service } if is_shown() => {
+            instance(node, &service.id)
+        }
+        Operation::Check { verb: RowVerb::Get, node, check } if is_shown() => store
+            .checks()
+            .get(node, &check.id)
+            .map_or(0, |row| json::size(&row.check) + instance(node, &row.check.service_id)),
+        Operation::Check { node, check, .. } if is_shown() => instance(node, &check.service_id),
+        _ => 0,
+    }
 }
 
 fn too_large(place: usize) -> Error {

@@ -30,6 +30,34 @@ impl Store {
         })
     }
 
+    /// Judges a change before it is proposed. Reserved ids are judged only here: entries of earlier releases must apply as they did.
+    pub(crate) fn authorize_proposal(
+        &self,
+        change: &Change,
+        details: &Details,
+        caller: &Authorizer,
+    ) -> Result<(), Denied> {
+        self.authorize(change, details, caller)?;
+        if let Change::Register(Registration { node, service, checks, .. }) = change {
+            service.iter().try_for_each(|it| caller.require_service_id(&it.id, &it.name))?;
+            checks
+                .iter()
+                .try_for_each(|it| caller.require_check_id(&node.name, &it.id, &it.service_id))?;
+        }
+        let Change::Transaction(steps) = change else { return Ok(()) };
+        for step in steps {
+            if let Operation::Service { verb: RowVerb::Set | RowVerb::SetIf(_), service, .. } = step
+            {
+                caller.require_service_id(&service.id, &service.name)?;
+            } else if let Operation::Check { verb: RowVerb::Set | RowVerb::SetIf(_), node, check } =
+                step
+            {
+                caller.require_check_id(node, &check.id, &check.service_id)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Judges a change. The operations of a transaction are judged as it runs.
     pub(crate) fn authorize(
         &self,
@@ -165,11 +193,7 @@ impl Store {
 
     /// Judges one operation of a transaction, in the state that those before it have left. `false`: it reads a row that
     /// the caller may not see, and is left out.
-    pub(in crate::store) fn judge_step(
-        &self,
-        step: &Operation,
-        caller: &Authorizer,
-    ) -> Result<bool, Denied> {
+    pub(crate) fn judge_step(&self, step: &Operation, caller: &Authorizer) -> Result<bool, Denied> {
         let verdict = match step {
             _ if caller.is_open() => Ok(()),
             Operation::Key { key, change } => key_change(key, change, caller),

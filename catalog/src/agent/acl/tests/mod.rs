@@ -1,0 +1,8 @@
+//! Revoked rights stay revoked, and nobody acts with another's token.
+
+mod borrowing;
+mod net;
+mod revocation;
+mod sizes;
+
+const WEB: &str = r#"service "web" { policy = "write" }"#;
