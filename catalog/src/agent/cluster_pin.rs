@@ -1,40 +1,68 @@
 //! Pins a client to one cluster. A single agent can merge the gossip pools of two clusters; the other clients must not
 //! then alternate their writes between them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use crate::replica::ClusterId;
+use super::known_servers::FILE;
+use crate::replica::{ClusterId, Health};
 use crate::rpc::Hello;
 
 #[derive(Default)]
 pub(super) struct ClusterPin {
     /// The first cluster id that a server announced.
-    cluster: Option<ClusterId>,
-    /// The addresses of servers that belong to other clusters.
-    strangers: BTreeSet<SocketAddr>,
+    pub(super) cluster: Option<ClusterId>,
+    /// The servers that belong to other clusters.
+    strangers: BTreeMap<SocketAddr, ClusterId>,
+    /// The clusters that have run beside the own one, and so are not its successors.
+    rivals: BTreeSet<ClusterId>,
 }
 
 impl ClusterPin {
+    pub(super) fn new(cluster: Option<ClusterId>) -> Self {
+        Self { cluster, ..Self::default() }
+    }
+
     /// Records a server's greeting, and returns whether the client may use that server.
     pub(super) fn admits(&mut self, addr: SocketAddr, hello: &Hello) -> bool {
         let Some(its) = hello.cluster else { return true };
-        let is_own = *self.cluster.get_or_insert(its) == its;
-        if is_own {
-            self.strangers.remove(&addr);
-        } else {
-            self.strangers.insert(addr);
+        if *self.cluster.get_or_insert(its) != its {
+            if self.strangers.insert(addr, its) != Some(its) {
+                warn(&hello.name);
+            }
+            return false;
         }
-        is_own
+        self.strangers.remove(&addr);
+        for (cluster, name) in &hello.other_clusters {
+            if self.rivals.insert(*cluster) {
+                warn(name);
+            }
+        }
+        true
     }
 
-    /// Takes the addresses of the live servers. If all belong to another cluster, the cluster was bootstrapped again or
-    /// recovered, and the pin is released.
-    pub(super) fn update(&mut self, living: &[SocketAddr]) {
-        self.strangers.retain(|addr| living.contains(addr));
-        if !living.is_empty() && living.iter().all(|addr| self.strangers.contains(addr)) {
+    /// Takes the servers in gossip. If all live ones belong to another cluster, the cluster was bootstrapped again or
+    /// recovered, and the pin is released. Beside a rival it holds while a failed server may return.
+    pub(super) fn update(&mut self, servers: &BTreeMap<String, (SocketAddr, Health)>) {
+        let with = |wanted| {
+            servers.values().filter(move |(_, health)| *health == wanted).map(|(addr, _)| addr)
+        };
+        self.strangers.retain(|addr, _| with(Health::Alive).any(|living| living == addr));
+        let must_wait = with(Health::Failed).next().is_some();
+        let mut successors =
+            self.strangers.values().filter(|cluster| !(must_wait && self.rivals.contains(cluster)));
+        if let Some(&successor) = successors.next()
+            && with(Health::Alive).all(|addr| self.strangers.contains_key(addr))
+        {
             tracing::warn!(target: "agent", "all servers that live are of another cluster than before: this agent goes on with them");
-            *self = Self::default();
+            *self = Self::new(Some(successor));
         }
     }
+}
+
+fn warn(name: &str) {
+    tracing::warn!(
+        target: "agent",
+        "server {name} belongs to another cluster, and is not used: keep the gossip of the two apart. To let this agent choose anew, remove {FILE} from its data directory and restart it"
+    );
 }

@@ -1,21 +1,23 @@
 //! Connects to the servers that gossip discovers. A server connects to all others. A client connects to one, and to
 //! more while none of them responds and has a leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use uwasa_core::time::{Instant, MILLISECOND};
 
 use super::cluster_pin::ClusterPin;
+use super::known_servers::KnownServers;
 use super::links::{ELECTION_GRACE, Link, Open, PROBE_TIMEOUT};
 use super::timers::Timer;
 use super::{Agent, LinkId, MemberStatus, Output};
-use crate::entry::ServerId;
+use crate::entry::{Peer, ServerId};
 use crate::mutant::Mutant;
 use crate::replica::Health;
 use crate::rpc::{Hello, Message, RpcRequest};
 use crate::server;
+use crate::storage::Files;
 
 /// The pause before a failed link is dialled again.
 const REDIAL_INTERVAL: u64 = 250 * MILLISECOND;
@@ -23,18 +25,25 @@ const REDIAL_INTERVAL: u64 = 250 * MILLISECOND;
 pub(super) struct Discovery {
     /// The servers of this datacenter, by name.
     servers: BTreeMap<String, (SocketAddr, Health)>,
-    pin: ClusterPin,
+    pub(super) pin: ClusterPin,
+    pub(super) known: KnownServers,
+    /// The names in the Raft configuration that have left or become clients. They stay here when gossip prunes them.
+    retired: BTreeSet<String>,
     /// A client dials no further server before this time: the last one may be about to respond.
     next: Instant,
 }
 
-impl Default for Discovery {
-    fn default() -> Self {
-        Self { servers: BTreeMap::new(), pin: ClusterPin::default(), next: Instant::ZERO }
-    }
-}
-
 impl Discovery {
+    pub(super) fn new(files: Option<&dyn Files>) -> Self {
+        let known = files.map(KnownServers::read).unwrap_or_default();
+        let pin = ClusterPin::new(known.cluster);
+        Self { servers: BTreeMap::new(), pin, known, retired: BTreeSet::new(), next: Instant::ZERO }
+    }
+
+    pub(super) fn is_alive(&self, name: &str) -> bool {
+        self.servers.get(name).is_some_and(|(_, health)| *health == Health::Alive)
+    }
+
     fn living(&self) -> impl Iterator<Item = (&String, SocketAddr)> {
         let living = self.servers.iter().filter(|(_, (_, health))| *health == Health::Alive);
         living.map(|(name, (addr, _))| (name, *addr))
@@ -88,16 +97,52 @@ impl Agent {
         if !is_server {
             return self.choose_server();
         }
-        let mut members = Vec::new();
+        let peers = self.view.status.servers.all().map(|(_, peer)| peer);
+        self.discovery.retired =
+            peers.filter(|peer| self.has_retired(peer)).map(|peer| peer.name.clone()).collect();
+        let retired = self.discovery.retired.iter();
+        let mut members: Vec<_> =
+            retired.map(|name| server::Member::new(name.clone(), Health::Left)).collect();
         for (name, (addr, health)) in self.discovery.servers.clone() {
             if health != Health::Left && name != self.settings.context.node && !self.has_link(&name)
             {
                 self.dial(name.clone(), addr);
             }
-            members.push(server::Member::new(name, health));
+            if !self.discovery.retired.contains(&name) {
+                members.push(server::Member::new(name, health));
+            }
         }
         self.tell_server(server::Input::Members(members));
         self.flood_join();
+        self.remember_servers();
+        self.review_seeds();
+    }
+
+    /// Whether a server of the Raft configuration has left, or runs as a client now.
+    fn has_retired(&self, peer: &Peer) -> bool {
+        match self.discovery.servers.get(&peer.name) {
+            Some((_, Health::Alive)) => false,
+            Some((_, Health::Left)) => true,
+            None if self.discovery.retired.contains(&peer.name) => true,
+            _ => self.members.all().any(|member| member.is_client_in_place_of(peer)),
+        }
+    }
+
+    /// Passes on the greeting of a server that has dialled this one, unless gossip gives its name to another server.
+    pub(super) fn meet_caller(&mut self, hello: Hello) {
+        let mut namesakes = self.links.dialled.values().filter(|link| link.name == hello.name);
+        if namesakes.all(|link| link.open.as_ref().is_none_or(|open| open.server == hello.id)) {
+            self.tell_server(server::Input::Hello(hello));
+        }
+    }
+
+    /// Ends all links in the datacenter when this server's id changes, because a link is bound to the id in its greeting.
+    pub(super) fn reconnect(&mut self) {
+        let links = self.links.dialled.keys().chain(self.links.accepted.keys());
+        for link in links.copied().collect::<Vec<_>>() {
+            self.outputs.push_back(Output::Close(link));
+            self.on_closed(link);
+        }
     }
 
     fn has_link(&self, name: &str) -> bool {
@@ -109,8 +154,7 @@ impl Agent {
         if self.is_server() || self.links.is_settled() {
             return;
         }
-        let living: Vec<SocketAddr> = self.discovery.living().map(|(_, addr)| addr).collect();
-        self.discovery.pin.update(&living);
+        self.discovery.pin.update(&self.discovery.servers);
         let may_wait = self.links.has_leader(self.now) || self.now < self.discovery.next;
         if self.links.dialled.is_empty() || !may_wait {
             let free: Vec<_> =
@@ -121,7 +165,7 @@ impl Agent {
                 self.discovery.next = self.now.plus_nanos(PROBE_TIMEOUT);
             }
         }
-        if !living.is_empty() {
+        if self.knows_servers() {
             self.choose_server_soon();
         }
     }
@@ -146,8 +190,10 @@ impl Agent {
 
     pub(super) fn on_connected(&mut self, link: LinkId, sent: &Hello, peer: Hello) {
         let Some(dialled) = self.links.dialled.get_mut(&link) else { return };
-        if peer.is_foreign(&self.datacenter) && !self.settings.mutant.is(Mutant::TrustsWanAddress) {
-            // The address has passed to a server of another datacenter.
+        let is_foreign =
+            peer.is_foreign(&self.datacenter) && !self.settings.mutant.is(Mutant::TrustsWanAddress);
+        if is_foreign || sent.id != self.hello.id {
+            // The address has passed to a server of another datacenter, or this server has changed its id.
             self.outputs.push_back(Output::Close(link));
             return self.on_closed(link);
         }
@@ -174,6 +220,7 @@ impl Agent {
         let Some(addr) = self.links.dialled.get(&link).map(|link| link.addr) else { return };
         if self.discovery.pin.admits(addr, &hello) {
             self.meet_acls(&hello);
+            self.remember_servers();
             // The server may have lost its entries for this node.
             self.request_sync(true);
         } else {
@@ -208,6 +255,10 @@ impl Agent {
         match message {
             Message::Reply(number, response) => self.on_reply(link, number, response),
             Message::Hello(hello) if hello.id == open.server => self.meet(link, hello),
+            Message::Hello(_) => {
+                self.outputs.push_back(Output::Close(link));
+                self.on_closed(link);
+            }
             Message::Invalidate(invalidation) => self.invalidate(&invalidation),
             Message::Leaderless(_) if self.settings.mutant.is(Mutant::ClientOfCutServer) => {}
             Message::Leaderless(is_leaderless) => {

@@ -109,6 +109,7 @@ impl Agent {
                 let body = self.recent_changes(caller, format);
                 self.finish(task, Ok(RpcResponse::Api(body.into()).into()));
             }
+            Operation::Operator(api::Operator::Verify) => self.verify_replicas(task),
             Operation::Operator(operator) => {
                 let timestamp = |at| (self.settings.timestamp)(self.wall(at));
                 let Action { ask, reply } =
@@ -130,7 +131,10 @@ impl Agent {
 
     pub(super) fn on_answer(&mut self, number: u64, result: Result<Answer, Failed>) {
         let has_asked = |task: &&Task| {
-            matches!(task.wait, Wait::Proposal(_) | Wait::Acl(_) | Wait::Order(_) | Wait::Barrier)
+            matches!(
+                task.wait,
+                Wait::Proposal(_) | Wait::Acl(_) | Wait::Order(_) | Wait::Barrier | Wait::Verdict
+            )
         };
         let id = self.tasks.by_number(number).filter(has_asked).map(|task| task.id);
         let Some((task, wait)) = id.and_then(|id| self.resume(id)) else { return };
@@ -148,6 +152,7 @@ impl Agent {
                 );
                 self.finish(task, Ok(RpcResponse::Api(reply).into()));
             }
+            (Wait::Verdict, Ok(_)) => self.report_verdict(task),
             (Wait::Order(Some(response)), Ok(_)) => self.finish(task, Ok(response)),
             (Wait::Order(None), Ok(_)) => self.answer_from_store(task, Authorizer::default()),
             (Wait::Barrier, Ok(Answer::Index(index))) if index > self.view.store.index() => {
@@ -240,6 +245,10 @@ impl Agent {
     pub(super) fn end_blocking(&mut self, mut task: Box<Task>) {
         let consistency = task.read().map_or(Consistency::Leader, |read| read.consistency);
         (task.has_blocked, task.until) = (true, self.now.plus_nanos(task.hold));
+        if consistency == Consistency::Stale && !self.is_leader() && !self.serves_as_follower(&task)
+        {
+            return self.attempt(task);
+        }
         self.read(task, consistency);
     }
 

@@ -35,16 +35,20 @@ impl Agent {
     }
 
     /// Whether this agent may serve a request without being the leader.
-    fn serves_as_follower(&self, task: &Task) -> bool {
+    pub(super) fn serves_as_follower(&self, task: &Task) -> bool {
         let view = &self.view;
+        // An old answer is better than none, so a lagging server defers only to a leader that it reaches.
+        let has_state = view.has_state() && (!view.status.is_behind || self.links.is_leaderless);
         match &*task.request {
             // A server forwards an API request only if it is for the leader.
             RpcRequest::Api(request) => {
                 self.is_server()
                     && !task.is_pinned
-                    && request.placement().admits(view.has_state(), || view.query_meta(self.now))
+                    && request.placement().admits(has_state, || view.bound(self.now))
             }
-            RpcRequest::Dns(question) => view.admits(question.staleness, || self.now),
+            RpcRequest::Dns(question) => {
+                has_state && view.is_within(question.staleness, || self.now)
+            }
             RpcRequest::Nodes(_) => view.has_state() && !self.lags(),
             RpcRequest::Backup(BackupCall::Open { stale: true }) => view.has_state(),
             RpcRequest::Datacenters | RpcRequest::Gossip(_) => self.is_server(),
@@ -232,6 +236,10 @@ impl Agent {
     pub(super) fn review_tasks(&mut self) {
         let (leads, leader, is_server) =
             (self.is_leader(), self.view.status.leader, self.is_server());
+        if is_server && leader.is_none() {
+            // The state ages past the `max_stale` of blocking queries without any event.
+            self.timers.advance(Timer::Staleness, self.now.plus_nanos(SECOND));
+        }
         let concerned = self.tasks.select(|task| match &task.wait {
             Wait::Retry => true,
             Wait::Remote(call) => {

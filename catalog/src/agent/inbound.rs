@@ -54,7 +54,7 @@ impl Agent {
             self.send(link, Message::Leaderless(self.links.is_leaderless));
         }
         if peer.id != 0 {
-            self.tell_server(server::Input::Hello(peer));
+            self.meet_caller(peer);
         }
         self.settle();
         link
@@ -69,6 +69,9 @@ impl Agent {
 
     /// Sends a new greeting to the other servers and to the clients, which learn the cluster id from it.
     pub(super) fn set_hello(&mut self, hello: Hello) {
+        if hello.id != self.hello.id {
+            self.reconnect();
+        }
         let hello =
             Hello { datacenter: self.datacenter.to_string(), acl: self.acl.gate.policy(), ..hello };
         let clients = self.links.accepted.iter().filter(|(_, caller)| caller.server == 0);
@@ -122,7 +125,7 @@ impl Agent {
                 self.tell_server(server::Input::Bootstrap(from, message));
             }
             Message::Hello(hello) if from != 0 && hello.id == from => {
-                self.tell_server(server::Input::Hello(hello));
+                self.meet_caller(hello);
             }
             Message::Call(number, request, is_forwarded) => {
                 let mut task = self.new_task(Origin::Link(link, number), request);

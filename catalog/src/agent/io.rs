@@ -132,6 +132,12 @@ pub enum Input {
     WanMembers(Vec<WanMember>),
     /// The answer to [`Output::ReadBootstrapReset`]; 0 if there is no such file.
     BootstrapReset(RequestId, u64),
+    /// The hosts in the join list of a server that has no cluster.
+    #[doc(hidden)]
+    Seeds(Vec<IpAddr>),
+    /// Gossip has tried to join through each of them, and [`Self::Members`] has brought the result.
+    #[doc(hidden)]
+    SeedsTried,
 }
 
 /// An effect for the driver to carry out. The order of outputs matters.
@@ -167,4 +173,7 @@ pub enum Output {
     JoinWan(SocketAddr),
     /// Reads the index in `acl-bootstrap-reset` of the data directory, for this request.
     ReadBootstrapReset(RequestId),
+    /// Replaces the file of this name in the data directory. A failure needs no input.
+    #[doc(hidden)]
+    Save(&'static str, String),
 }

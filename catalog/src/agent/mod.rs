@@ -18,6 +18,7 @@ mod inbound;
 mod io;
 pub mod join;
 pub mod keyring;
+mod known_servers;
 mod leave;
 mod links;
 mod members;
@@ -27,11 +28,13 @@ mod push;
 mod recent;
 mod response;
 pub mod restore;
+mod seeds;
 mod task;
 mod timers;
 mod wan;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -83,6 +86,7 @@ pub struct Agent {
     acl: acl::AclState,
     links: Links,
     discovery: Discovery,
+    seeds: seeds::Seeds,
     wan: Wan,
     recent: recent::Recent,
     tasks: Tasks,
@@ -108,8 +112,10 @@ impl Agent {
     ) -> Result<Self, StartError> {
         let (mut rng, mut server_seed) = (Rng::from_seed(seed), [0; 32]);
         rng.fill(&mut server_seed);
+        let discovery = Discovery::new(files.as_deref());
         let open = |server| {
-            let server = server::Settings { mutant: settings.mutant, ..server };
+            let address = SocketAddr::new(settings.address, settings.server_port).to_string();
+            let server = server::Settings { mutant: settings.mutant, address, ..server };
             Server::open(server, files, server_seed, now).map(Box::new)
         };
         let server = settings.server.clone().map(open).transpose()?;
@@ -142,7 +148,8 @@ impl Agent {
             fetched: Arc::default(),
             local,
             links: Links::default(),
-            discovery: Discovery::default(),
+            discovery,
+            seeds: seeds::Seeds::default(),
             wan: Wan::default(),
             recent: recent::Recent::new(),
             tasks: Tasks::default(),
@@ -253,6 +260,12 @@ impl Agent {
                 self.on_wan_message(link, message)
             }
             Input::Closed(link) if self.wan.has_link(link) => self.on_wan_closed(link),
+            Input::Seeds(seeds) => self.probe_seeds(&seeds),
+            Input::SeedsTried => self.on_seeds_tried(),
+            Input::Connected { link, peer, .. } if self.seeds.has_link(link) => {
+                self.on_seed_connected(link, peer)
+            }
+            Input::Closed(link) if self.seeds.has_link(link) => self.on_seed_closed(link),
             Input::Connected { link, sent, peer } => self.on_connected(link, &sent, peer),
             Input::Message(link, message) => self.on_message(link, message),
             Input::Receiving(link) => self.on_receiving(link),
@@ -319,6 +332,7 @@ impl Agent {
                 Timer::Redial(link) => self.redial(link),
                 Timer::ChooseServer => self.choose_server(),
                 Timer::CutOff => self.leave_cut_off_servers(),
+                Timer::Staleness => self.review_tasks(),
                 Timer::Checks => self.run_checks(),
                 Timer::AntiEntropy => self.begin_sync(),
                 Timer::Push => self.abandon_waits(),
@@ -432,6 +446,10 @@ impl Agent {
         }
         if self.members.is_started && self.view.status.leader.is_some() {
             self.verify_all_soon();
+        }
+        if self.members.is_started && self.view.status.servers != before.status.servers {
+            self.discover();
+            self.request_reconcile();
         }
         self.review_leave();
     }

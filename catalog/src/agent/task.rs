@@ -65,6 +65,8 @@ pub(super) enum Wait {
     Order(Option<Response>),
     /// Its answer to a read barrier.
     Barrier,
+    /// The end of a state check.
+    Verdict,
     /// The state to reach this index.
     Index(u64),
     /// A change of this topic, or a restore.
@@ -301,7 +303,7 @@ impl Agent {
             Wait::Index(_) => self.on_failure(task, crate::server::Failed::Unavailable),
             Wait::Identity(key) => self.on_lookup_timeout(task, key),
             Wait::Reset(token) => self.bootstrap_again(task, *token, 0),
-            Wait::Proposal(_) | Wait::Acl(_) | Wait::Order(_) | Wait::Barrier => {
+            Wait::Proposal(_) | Wait::Acl(_) | Wait::Order(_) | Wait::Barrier | Wait::Verdict => {
                 self.on_failure(task, crate::server::Failed::Unknown);
             }
         }

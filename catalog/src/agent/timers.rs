@@ -11,6 +11,7 @@ pub(super) enum Timer {
     Redial(LinkId),
     ChooseServer,
     CutOff,
+    Staleness,
     Checks,
     Reconcile,
     RetryReconcile,

@@ -32,7 +32,10 @@ impl Cluster {
         })
     }
 
-    fn is_healthy(&self, server: &ServerInfo) -> bool {
+    pub(super) fn is_healthy(&self, server: &ServerInfo) -> bool {
+        if self.verdict.diverged.contains(&server.id) {
+            return false;
+        }
         let is_alive = server.id == self.own || server.status == "alive";
         if self.leader != Some(self.own) {
             return is_alive && self.leader.is_some();
@@ -72,11 +75,30 @@ impl Cluster {
             None if is_own => "0s".to_owned(),
             None => "-1ns".to_owned(),
         };
-        json!({
+        let mut shape = json!({
             "ID": server.peer.node_id, "Name": server.peer.name, "Address": server.address, "Version": version,
             "LastContact": last_contact, "LastTerm": last.term, "LastIndex": last.index, "Healthy": self.is_healthy(server),
             "StableSince": timestamp(contact.map_or(Instant::ZERO, |it| it.since)),
-        })
+        });
+        if self.verdict.diverged.contains(&server.id) {
+            shape["Diverged"] = json!(true);
+        }
+        shape
+    }
+
+    /// The result of the last state check.
+    pub(crate) fn verdict_report(&self, format: Format<'_>) -> Body {
+        let describe = |server: &ServerInfo| {
+            let hash = self.verdict.hashes.get(&server.id).map(|hash| format!("{hash:016x}"));
+            let status = match hash {
+                _ if self.verdict.diverged.contains(&server.id) => "diverged",
+                Some(_) => "ok",
+                None => "unchecked",
+            };
+            json!({"ID": server.peer.node_id, "Node": server.peer.name, "Address": server.address, "Hash": hash, "Status": status})
+        };
+        let servers: Vec<Value> = self.servers.iter().map(describe).collect();
+        format.json(&json!({"Index": self.verdict.index, "Servers": servers}))
     }
 
     fn gossip_status(&self, server: &ServerInfo) -> &'static str {

@@ -122,7 +122,7 @@ pub enum Operation {
 pub enum Placement {
     /// Any server.
     Server,
-    /// A server that has replicated state, and whose last contact with the leader is at most this old.
+    /// A server that has replicated state which is at most this old.
     Replica(Option<std::time::Duration>),
     /// The leader.
     Leader,
@@ -250,6 +250,7 @@ impl Request {
             _ if self.is_about_acls() => 4,
             Operation::Write(write) => write.level(),
             Operation::Read(Read { query: Query::Transaction(steps), .. }) => txn::level(steps),
+            Operation::Operator(Operator::Verify) => 6,
             Operation::Read(Read { query: Query::Usage, .. })
             | Operation::Operator(Operator::State) => 5,
             Operation::Read(Read { query: Query::Summary(_), .. }) | Operation::Changes => 3,

@@ -2,6 +2,8 @@
 //!
 //! A new endpoint needs a variant of [`Operator`] here, and a line in the routing table.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uwasa_core::time::Instant;
@@ -9,7 +11,7 @@ use uwasa_core::time::Instant;
 use super::{Body, Error, Format, Placement, Reply};
 use crate::entry::{AutopilotConfig, Peer, ServerChange, ServerId};
 use crate::raft::LogId;
-use crate::replica::{Ask, RaftStatus, Role};
+use crate::replica::{Ask, RaftStatus, Role, Verdict};
 use crate::store::AutopilotRow;
 
 /// A request about the servers themselves.
@@ -25,7 +27,7 @@ pub enum Operator {
         /// Any server answers: operators need the configuration most when there is no leader.
         stale: bool,
     },
-    /// Removes the server with this node id from the Raft configuration.
+    /// Removes the server with this node id, or else this name, from the Raft configuration.
     RemoveById(String),
     /// Removes the server at this address.
     RemoveByAddress(String),
@@ -39,6 +41,9 @@ pub enum Operator {
     Health,
     /// The same in the form of later versions of Consul.
     State,
+    /// Compares the states of the servers.
+    #[doc(hidden)]
+    Verify,
 }
 
 /// What a server must do for an [`Operator`] request.
@@ -78,6 +83,7 @@ pub struct Cluster {
     pub(super) raft: RaftStatus,
     now: Instant,
     pub(crate) autopilot: AutopilotRow,
+    pub(crate) verdict: Arc<Verdict>,
 }
 
 impl Operator {
@@ -91,6 +97,7 @@ impl Operator {
             | Self::Autopilot
             | Self::SetAutopilot
             | Self::Health
+            | Self::Verify
             | Self::State => Placement::Leader,
         }
     }
@@ -102,6 +109,7 @@ impl Operator {
             | Self::Configuration { .. }
             | Self::Autopilot
             | Self::Health
+            | Self::Verify
             | Self::State => true,
             Self::RemoveById(_)
             | Self::RemoveByAddress(_)
@@ -124,8 +132,8 @@ impl Operator {
             Self::Leader => report(json!(cluster.leader_address())),
             Self::Peers => report(cluster.servers.iter().map(|server| json!(server.address)).collect()),
             Self::Configuration { .. } => report(cluster.configuration()),
-            Self::RemoveById(id) => cluster.remove("id", id, |server| &server.peer.node_id),
-            Self::RemoveByAddress(address) => cluster.remove("address", address, |server| &server.address),
+            Self::RemoveById(id) => cluster.remove("id", id, |server| [&server.peer.node_id, &server.peer.name].contains(&id)),
+            Self::RemoveByAddress(address) => cluster.remove("address", address, |server| server.address == *address),
             Self::Transfer(id) => cluster
                 .transfer(id.as_deref())
                 .map(|ask| (Some(ask), format.json(&json!({"Success": true})))),
@@ -134,6 +142,7 @@ impl Operator {
                 "this agent is too old to set the autopilot configuration: upgrade it, or ask a server".to_owned(),
             )),
             Self::Health => Ok((None, cluster.health_report(version, timestamp, format))),
+            Self::Verify => Ok((None, cluster.verdict_report(format))),
             Self::State => report(cluster.autopilot_state(version, timestamp)),
         };
         match decided {
@@ -169,6 +178,7 @@ impl Cluster {
             raft,
             now,
             autopilot: AutopilotRow::initial(AutopilotConfig::default()),
+            verdict: Arc::default(),
         }
     }
 
@@ -198,15 +208,16 @@ impl Cluster {
         json!({"Servers": servers.collect::<Vec<_>>(), "Index": 0})
     }
 
-    /// Removes the server whose `field`, which users call `what`, has this value.
+    /// Removes the server that has this value as its `what`. A dead server may share it with its replacement, and goes first.
     fn remove(
         &self,
         what: &str,
         value: &str,
-        field: fn(&ServerInfo) -> &String,
+        has_value: impl Fn(&ServerInfo) -> bool,
     ) -> Result<(Option<Ask>, Body), Error> {
         let refuse = |why: &str| Err(Error::Failed(format!("{what} \"{value}\" {why}")));
-        let Some(found) = self.servers.iter().find(|server| field(server) == value) else {
+        let matching = self.servers.iter().filter(|server| has_value(server));
+        let Some(found) = matching.min_by_key(|server| self.is_healthy(server)) else {
             return refuse("was not found in the Raft configuration");
         };
         if self.voters().map(|server| server.id).eq([found.id]) {

@@ -111,6 +111,7 @@ impl Operator {
             Self::RemoveById(_)
             | Self::RemoveByAddress(_)
             | Self::Transfer(_)
+            | Self::Verify
             | Self::SetAutopilot => Some(Access::Write),
         }
     }

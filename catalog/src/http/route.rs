@@ -89,6 +89,7 @@ const ROUTES: &[Route] = &[
         ask.operator(Operator::Configuration { stale: ask.params.has("stale") })
     }),
     Route("/v1/operator/raft/peer", "DELETE", remove_peer),
+    Route("/v1/operator/raft/verify", "POST", |ask| ask.operator(Operator::Verify)),
     Route("/v1/operator/raft/transfer-leader", "POST", |ask| {
         ask.operator(Operator::Transfer(ask.given("id")))
     }),

@@ -27,7 +27,11 @@ pub(super) fn check(
     }
     match message.get_msg_type() {
         MessageType::MsgAppend => {
-            let mut before = message.log_term;
+            // The crate gives an absent entry the term 0, so this would match beyond the end of the log.
+            if message.log_term == 0 && message.index > 0 {
+                return Err(Refused("its previous entry has no term"));
+            }
+            let mut before = message.log_term.max(1);
             for entry in message.entries.iter() {
                 if entry.term < before || entry.term > message.term {
                     return Err(Refused("the terms of its entries are out of order"));

@@ -34,7 +34,7 @@ pub(super) fn conf_state(servers: &Membership) -> ConfState {
     state
 }
 
-fn weight(entry: &Entry) -> u64 {
+pub(super) fn weight(entry: &Entry) -> u64 {
     ENTRY_BYTES + entry.data.len() as u64 + entry.context.len() as u64
 }
 

@@ -6,10 +6,14 @@
     reason = "messages of the library have fields that only it can set"
 )]
 
+mod batch;
 mod guard;
 mod log;
+mod receive;
 pub mod record;
 mod recovery;
+#[cfg(test)]
+mod tests;
 mod ticker;
 mod vote;
 pub mod wal;
@@ -18,7 +22,7 @@ mod wire;
 use core::time::Duration;
 use std::collections::VecDeque;
 
-use ::raft::eraftpb::{Message, MessageType, Snapshot};
+use ::raft::eraftpb::{Message, MessageType};
 use ::raft::{Config, RawNode, SnapshotStatus, StateRole};
 use bytes::Bytes;
 use uwasa_core::rng::Rng;
@@ -125,13 +129,16 @@ pub(crate) struct RaftNode {
     /// The durable term and vote.
     stored: (u64, u64),
     waiting: VecDeque<Waiting>,
-    /// No vote is granted before this time: a leader's lease may rest on a heartbeat acknowledged before the restart.
+    /// No vote is granted before this time: a leader's lease may rest on a heartbeat that this server has
+    /// acknowledged, also before a restart.
     no_vote_until: Instant,
     /// The last term in which this server began a leadership transfer.
     has_transferred: u64,
     /// The last of the acknowledged entries that the WAL has lost. A quorum may have counted on them, so in elections
     /// this server acts as if it still had them.
     lost: Option<LogId>,
+    /// The highest commit index that a leader has announced. This server's log may end before it.
+    leader_commit: u64,
 }
 
 impl RaftNode {
@@ -154,7 +161,6 @@ impl RaftNode {
             max_inflight_msgs: MESSAGES_MAX,
             check_quorum: true,
             pre_vote: true,
-            batch_append: true,
             max_uncommitted_size: PROPOSED_BYTES,
             max_committed_size_per_ready: 16 * MESSAGE_BYTES,
             ..Config::default()
@@ -168,8 +174,16 @@ impl RaftNode {
         let quiet = if is_new { 0 } else { ticker.time(ticker::ELECTION as u64) };
         let no_vote_until = now.plus_nanos(quiet);
         let waiting = VecDeque::new();
-        let mut raft =
-            Self { raw, ticker, stored, waiting, no_vote_until, has_transferred: 0, lost };
+        let mut raft = Self {
+            raw,
+            ticker,
+            stored,
+            waiting,
+            no_vote_until,
+            has_transferred: 0,
+            lost,
+            leader_commit: 0,
+        };
         if raft.is_sole_voter() {
             // A sole voter need not wait for an election timeout.
             let _ = raft.raw.campaign();
@@ -258,16 +272,25 @@ impl RaftNode {
         self.raw.raft.raft_log.committed
     }
 
-    /// The last locally synced index, if followers have committed beyond it.
-    pub(crate) fn overtaken_at(&self) -> Option<u64> {
-        let log = &self.raw.raft.raft_log;
-        (log.committed > log.persisted).then_some(log.persisted)
+    /// The highest index that is known to be committed on any server.
+    pub(crate) fn cluster_commit(&self) -> u64 {
+        self.leader_commit.max(self.committed())
+    }
+
+    /// The last locally synced index.
+    pub(crate) fn synced(&self) -> u64 {
+        self.raw.raft.raft_log.persisted
     }
 
     /// On the leader: a follower's match index, and whether it was recently active.
     pub(crate) fn progress(&self, server: ServerId) -> Option<(u64, bool)> {
         let progress = self.raw.raft.prs().get(server)?;
         Some((progress.matched, progress.recent_active))
+    }
+
+    /// On the leader: whether a follower has acknowledged the last membership change.
+    pub(crate) fn has_last_change(&self, server: ServerId) -> bool {
+        self.progress(server).is_some_and(|(has, _)| has >= self.raw.raft.pending_conf_index)
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
@@ -284,37 +307,7 @@ impl RaftNode {
         if self.must_not_campaign() {
             return;
         }
-        self.ticker.catch_up(&mut self.raw, now);
-    }
-
-    /// Handles a Raft message from a peer.
-    pub(crate) fn step(
-        &mut self,
-        from: ServerId,
-        bytes: Bytes,
-        now: Instant,
-    ) -> Result<(), Refused> {
-        self.timeout(now);
-        let message = wire::decode(from, bytes).ok_or(Refused("it cannot be read"))?;
-        let raft = &self.raw.raft;
-        guard::check(&message, raft.id, (raft.term, raft.state), &raft.raft_log)?;
-        let asks_vote = matches!(
-            message.get_msg_type(),
-            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote
-        );
-        if asks_vote && now < self.no_vote_until && message.context.is_empty() {
-            return Ok(());
-        }
-        let candidate = LogId { index: message.index, term: message.log_term };
-        let is_transfer = message.get_msg_type() == MessageType::MsgTimeoutNow;
-        let lacks = |lost: LogId| (asks_vote && lost.is_after(candidate)) || is_transfer;
-        if self.missing().is_some_and(lacks) || (is_transfer && ticker::is_installing(&self.raw)) {
-            return Ok(());
-        }
-        // The errors need no handling: the peer is unknown, or a proposal was dropped.
-        let _ = self.raw.step(message);
-        self.reset_timeout();
-        Ok(())
+        self.ticker.catch_up(&mut self.raw, self.stored, now);
     }
 
     /// Proposes a command. `None` if this server is not a ready leader or Raft drops the proposal.
@@ -373,7 +366,6 @@ impl RaftNode {
             let log_id = LogId { index: about.index, term: about.term };
             let servers = about.get_conf_state().clone();
             self.raw.mut_store().restart(log_id, servers);
-            self.waiting.iter_mut().for_each(|waiting| waiting.committed.clear());
             ready.snapshot = Some(log_id);
         }
         self.raw.mut_store().append(&entries);
@@ -455,7 +447,11 @@ impl RaftNode {
     }
 
     fn address(&mut self, messages: Vec<Message>, ready: &mut Ready) {
-        for message in messages {
+        for mut message in batch::join(messages) {
+            if message.get_msg_type() == MessageType::MsgHeartbeat {
+                // Its `commit` stops at what the follower has, which hides the lag. The crate does not use this field.
+                message.index = self.committed();
+            }
             if message.get_msg_type() == MessageType::MsgRequestPreVote && self.missing().is_some()
             {
                 continue;
@@ -499,37 +495,6 @@ impl RaftNode {
             (kept.max(lacks), NEEDED_BYTES)
         });
         self.raw.mut_store().compact(entries, bytes);
-    }
-
-    /// Handles a completely received snapshot that ends at `log_id`. Returns whether the next [`Ready`] asks for it.
-    pub(crate) fn step_snapshot(
-        &mut self,
-        from: ServerId,
-        term: u64,
-        log_id: LogId,
-        servers: &Membership,
-        now: Instant,
-    ) -> Result<bool, Refused> {
-        self.timeout(now);
-        let me = self.raw.raft.id;
-        let state = conf_state(servers);
-        if log_id.index == 0 || log_id.term == 0 || term < log_id.term || state.voters.is_empty() {
-            return Err(Refused("the place of the tables makes no sense"));
-        }
-        if from == me || servers.get(me).is_none() {
-            return Err(Refused("the tables are not for this server"));
-        }
-        let mut snapshot = Snapshot::default();
-        let about = snapshot.mut_metadata();
-        (about.index, about.term) = (log_id.index, log_id.term);
-        about.set_conf_state(state);
-        let mut message = Message::default();
-        message.set_msg_type(MessageType::MsgSnapshot);
-        (message.from, message.to, message.term) = (from, me, term);
-        message.set_snapshot(snapshot);
-        let _ = self.raw.step(message);
-        self.reset_timeout();
-        Ok(self.raw.snap().is_some_and(|pending| pending.get_metadata().index == log_id.index))
     }
 
     /// Reports whether a snapshot reached its follower.

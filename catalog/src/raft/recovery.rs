@@ -239,13 +239,18 @@ impl RecoveredState {
     /// The number of voters after all membership changes in the log; 0 if no membership is recorded.
     #[must_use]
     pub fn voters(&self) -> usize {
+        self.latest_servers().voters().count()
+    }
+
+    /// The membership after all changes in the log, committed or not.
+    pub(crate) fn latest_servers(&self) -> Membership {
         let mut servers = self.servers.clone();
         for entry in &self.log.entries {
             if let Content::Servers(change) = wire::decoded(entry) {
                 servers.change(&change);
             }
         }
-        servers.voters().count()
+        servers
     }
 
     fn read_entry(
@@ -289,10 +294,17 @@ impl RecoveredState {
         let hard = &mut self.log.hard;
         hard.term = hard.term.max(written.term);
         hard.commit = hard.commit.clamp(self.log.base.index, last);
-        let committed = hard.commit - self.log.base.index;
-        for entry in self.log.entries.iter().take(usize::try_from(committed).unwrap_or(usize::MAX))
-        {
+        for entry in &self.log.entries {
             let decoded = wire::decoded(entry);
+            if entry.index > hard.commit {
+                // A sole voter stores its commit index only for membership changes. It has acknowledged the other entries,
+                // and must serve them even if its disk is too full to begin a term.
+                let is_sole_voter = self.lost.is_none() && self.servers.voters().eq([me]);
+                if !is_sole_voter || matches!(decoded, Content::Servers(_)) {
+                    break;
+                }
+                hard.commit = entry.index;
+            }
             if let Content::Servers(change) = &decoded {
                 self.servers.change(change);
             }

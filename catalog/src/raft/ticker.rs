@@ -17,6 +17,8 @@ pub(super) const HEARTBEAT: usize = 2;
 const SLACK: usize = 2;
 /// Least ticks before a failed pre-vote is repeated. A pre-vote disturbs no leader, so this is short.
 const PRE_VOTE_RETRY: usize = 4;
+/// Most ticks that a candidate waits for slow voters, beyond its election timeout.
+const VOTE_WAIT_MAX: u64 = 30 * ELECTION as u64;
 
 /// Term, role and leader. A new election timeout is drawn when one of them changes.
 type Situation = (u64, StateRole, u64);
@@ -36,12 +38,27 @@ pub(super) struct Ticker {
     /// The randomized election timeout, in ticks.
     election_timeout: usize,
     drawn_in: Option<Situation>,
+    /// The term of this server's last candidacy, and when its vote requests left.
+    asked: (u64, Instant),
+    /// The same for the last candidacy that has timed out.
+    timed_out: (u64, Instant),
+    /// How long a candidate waits for votes, because one came too late. 0 once there is a leader.
+    vote_wait: u64,
 }
 
 impl Ticker {
     pub(super) fn new(election: Duration, rng: Rng, now: Instant) -> Self {
         let tick = (duration_nanos(election) / ELECTION as u64).max(1);
-        Self { tick, counted: now, rng, election_timeout: ELECTION, drawn_in: None }
+        Self {
+            tick,
+            counted: now,
+            rng,
+            election_timeout: ELECTION,
+            drawn_in: None,
+            asked: (0, now),
+            timed_out: (0, now),
+            vote_wait: 0,
+        }
     }
 
     /// The duration of `ticks`, in nanoseconds.
@@ -51,19 +68,40 @@ impl Ticker {
 
     /// Runs the ticks that have passed. After a long pause two election timeouts are enough to make a leader step down
     /// before it answers.
-    pub(super) fn catch_up(&mut self, raw: &mut RawNode<Log>, now: Instant) {
+    ///
+    /// The election timer stands still until the term and vote are `synced`, because no message leaves before that.
+    pub(super) fn catch_up(&mut self, raw: &mut RawNode<Log>, synced: (u64, u64), now: Instant) {
         let passed = now.nanos_since(self.counted) / self.tick;
         self.counted = self.counted.plus_nanos(passed * self.tick);
+        let is_syncing = (raw.raft.term, raw.raft.vote) != synced;
         for _ in 0..passed.min(2 * ELECTION as u64) {
             let led = raw.raft.state == StateRole::Leader;
             if self.pre_vote_retry_in(raw) == Some(1) {
                 raw.raft.election_elapsed = self.election_timeout;
             }
-            if is_installing(raw) {
+            let awaits_votes = raw.raft.state == StateRole::Candidate
+                && now.nanos_since(self.asked.1) < self.vote_wait;
+            if is_installing(raw) || awaits_votes || (!led && is_syncing) {
                 raw.raft.election_elapsed = raw.raft.election_elapsed.min(ELECTION);
             }
             let has_acted = raw.tick();
+            if has_acted && !led {
+                self.timed_out = self.asked;
+            }
             self.set(raw, has_acted && !led);
+        }
+        if is_syncing && raw.raft.state == StateRole::Candidate {
+            (self.asked, raw.raft.election_elapsed) = ((raw.raft.term, now), 0);
+        }
+        if raw.raft.leader_id != 0 {
+            self.vote_wait = 0;
+        }
+    }
+
+    /// Notes a granted vote. If its candidacy has timed out, as when the voter's disk is slow, the next one waits longer.
+    pub(super) fn on_vote(&mut self, term: u64, now: Instant) {
+        if term == self.timed_out.0 {
+            self.vote_wait = (2 * now.nanos_since(self.timed_out.1)).min(self.time(VOTE_WAIT_MAX));
         }
     }
 

@@ -223,6 +223,11 @@ impl Recovery {
         Ok(())
     }
 
+    /// Whether a snapshot or an entry was read.
+    pub(crate) fn has_data(&self) -> bool {
+        self.past.last() > 0
+    }
+
     /// What was read before the damage, for an operator who accepts the loss.
     #[must_use]
     pub fn salvage(self) -> RecoveredState {

@@ -82,7 +82,8 @@ pub(super) fn kind(bytes: &[u8]) -> Option<MessageType> {
     KINDS.get(usize::from(*bytes.first()?)).copied()
 }
 
-/// Encodes a message; `None` for a type that is not sent to peers.
+/// Encodes a message; `None` for a type that is not sent to peers, and for entries that do not follow `message.index`,
+/// because the receiver numbers them from there.
 pub(super) fn encode(message: &Message) -> Option<Bytes> {
     let kind = KINDS.iter().position(|kind| *kind == message.get_msg_type())?;
     let length: usize =
@@ -103,7 +104,8 @@ pub(super) fn encode(message: &Message) -> Option<Bytes> {
     out.put_u8(u8::try_from(message.context.len()).ok()?);
     out.put_slice(&message.context);
     out.put_u32_le(u32::try_from(message.entries.len()).ok()?);
-    for entry in message.entries.iter() {
+    for (number, entry) in (1..).zip(message.entries.iter()) {
+        (message.index.checked_add(number)? == entry.index).then_some(())?;
         let content = content(entry);
         out.put_u64_le(entry.term);
         out.put_u32_le(u32::try_from(content.len()).ok()?);

@@ -5,6 +5,9 @@ use uwasa_core::time::{Instant, duration_nanos};
 use super::Replica;
 use crate::entry::{AutopilotConfig, Peer, ServerChange, ServerId};
 
+/// A server that gossip does not know counts as failed after this many election timeouts of silence.
+const UNKNOWN_TIMEOUTS: u64 = 10;
+
 /// The gossip status of a server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Health {
@@ -36,59 +39,94 @@ impl Replica {
     }
 }
 
-/// The next membership change, if one is needed. Failed voters are removed only while there are more than `voters_min`.
+/// The next membership change, if one is needed.
 pub(super) fn next(replica: &Replica, now: Instant) -> Option<ServerChange> {
-    let Replica { servers, known, raft, .. } = replica;
-    // Without any configuration, a learner votes as soon as it has caught up.
-    let wait = replica.autopilot().map_or(0, |it| duration_nanos(it.server_stabilization_time));
     let config = replica.autopilot().unwrap_or_default();
     let voters_min =
         replica.settings.voters_min.max(usize::try_from(config.min_quorum).unwrap_or(usize::MAX));
-    let health = |id| known.iter().find(|server| server.id == id).map(|server| server.health);
-    let has_caught_up = |id| {
-        raft.progress(id)
-            // A new learner counts as active even if it is dead, so it must also have acknowledged an entry.
-            .is_some_and(|(has, is_heard)| {
-                is_heard
-                    && has > 0
-                    && has.saturating_add(config.max_trailing_logs) >= raft.committed()
-            })
-            && (wait == 0 || replica.in_contact_for(id, now) >= wait)
-    };
-    // Additions and promotions come before removals.
-    for server in known.iter().filter(|server| server.health == Health::Alive) {
-        let (node_id, name) = (server.node_id.clone(), server.name.clone());
-        match servers.get(server.id) {
-            None => {
-                let peer = Peer { node_id, name, votes: false };
-                return Some(ServerChange::Put(server.id, peer));
-            }
-            Some(peer) if !peer.votes && has_caught_up(server.id) => {
-                // The same node with its former disk never returns. Beside its successor it would raise the quorum.
-                let is_former = |id: &ServerId| {
-                    health(*id) == Some(Health::Failed)
-                        && servers.get(*id).is_some_and(|it| it.name == name)
-                };
-                if let Some(former) =
-                    servers.voters().find(is_former).filter(|_| servers.voters().count() > 2)
-                {
-                    return Some(ServerChange::Remove(former));
-                }
-                return Some(ServerChange::Put(server.id, Peer { node_id, name, votes: true }));
-            }
-            // Addresses are looked up by node name, so a rename must be recorded.
-            Some(peer) if (&peer.name, &peer.node_id) != (&name, &node_id) => {
-                let peer = Peer { node_id, name, votes: peer.votes };
-                return Some(ServerChange::Put(server.id, peer));
-            }
-            Some(_) => {}
-        }
+    let pilot = Autopilot { replica, config, voters_min, now };
+    let alive = || replica.known.iter().filter(|server| server.health == Health::Alive);
+    alive()
+        .find_map(|server| pilot.promotion(server.id))
+        .or_else(|| alive().find_map(|server| pilot.registration(server)))
+        .or_else(|| pilot.removal())
+}
+
+struct Autopilot<'a> {
+    replica: &'a Replica,
+    config: AutopilotConfig,
+    /// Failed voters are removed only while there are more than this, their replacement included.
+    voters_min: usize,
+    now: Instant,
+}
+
+impl Autopilot<'_> {
+    fn health(&self, id: ServerId) -> Option<Health> {
+        let known = &self.replica.known;
+        // Gossip forgets a dead server when it is reaped, and when the other servers restart.
+        let is_lost =
+            || !known.is_empty() && self.replica.is_silent(id, UNKNOWN_TIMEOUTS, self.now);
+        let health = known.iter().find(|server| server.id == id).map(|server| server.health);
+        health.or_else(|| is_lost().then_some(Health::Failed))
     }
-    let voters = servers.voters().count();
-    let gone = servers.all().find(|(id, peer)| match health(*id) {
-        Some(Health::Left) => !peer.votes || voters > 1,
-        Some(Health::Failed) => config.cleanup_dead_servers && (!peer.votes || voters > voters_min),
-        Some(Health::Alive) | None => false,
-    });
-    gone.map(|(id, _)| ServerChange::Remove(id))
+
+    /// Adds a server as a learner, or records its new name, by which its address is looked up.
+    fn registration(&self, server: &GossipMember) -> Option<ServerChange> {
+        let GossipMember { id, node_id, name, .. } = server;
+        let listed = self.replica.servers.get(*id);
+        let votes = listed.is_some_and(|peer| peer.votes);
+        listed.is_none_or(|peer| (&peer.name, &peer.node_id) != (name, node_id)).then(|| {
+            ServerChange::Put(*id, Peer { node_id: node_id.clone(), name: name.clone(), votes })
+        })
+    }
+
+    fn has_caught_up(&self, id: ServerId) -> bool {
+        let Self { replica, config, now, .. } = self;
+        // Without any configuration, a learner votes as soon as it has caught up.
+        let wait = replica.autopilot().map_or(0, |it| duration_nanos(it.server_stabilization_time));
+        // A new learner counts as active even if it is dead, so it must also have acknowledged an entry.
+        replica.raft.progress(id).is_some_and(|(has, is_active)| {
+            is_active
+                && has > 0
+                && has.saturating_add(config.max_trailing_logs) >= replica.raft.committed()
+        }) && replica.in_contact_for(id, *now) >= wait
+    }
+
+    /// Promotes a learner, or first removes the dead voter that it replaces: side by side they would raise the quorum.
+    /// Gossip takes too long to tell, so Raft's own contacts decide. A voter that returns is added again.
+    fn promotion(&self, id: ServerId) -> Option<ServerChange> {
+        let (replica, servers) = (self.replica, &self.replica.servers);
+        let peer = servers.get(id).filter(|peer| !peer.votes && self.has_caught_up(id))?;
+        let others = || servers.all().filter(|(id, it)| it.votes && *id != replica.settings.me);
+        let is_silent = |id| replica.is_silent(id, 1, self.now);
+        // A voter that has just died is not silent yet. One that only lags must not hold the promotion up for good.
+        let is_settled = others().all(|(id, _)| is_silent(id) || replica.raft.has_last_change(id));
+        if !is_settled && replica.in_contact_for(id, self.now) < replica.stall_timeout() {
+            return None;
+        }
+        let voters = servers.voters().count();
+        let may_clean_up = self.config.cleanup_dead_servers && voters >= self.voters_min;
+        // The same node never returns with its former id.
+        let is_same_node = |it: &Peer| it.name == peer.name || it.node_id == peer.node_id;
+        let replaced = others()
+            .filter(|(id, it)| voters > 2 && is_silent(*id) && (may_clean_up || is_same_node(it)))
+            .max_by_key(|(id, it)| (is_same_node(it), self.health(*id) != Some(Health::Alive)));
+        Some(match replaced {
+            Some((dead, _)) => ServerChange::Remove(dead),
+            None => ServerChange::Put(id, Peer { votes: true, ..peer.clone() }),
+        })
+    }
+
+    fn removal(&self) -> Option<ServerChange> {
+        let servers = &self.replica.servers;
+        let voters = servers.voters().count();
+        let gone = servers.all().find(|(id, peer)| match self.health(*id) {
+            Some(Health::Left) => !peer.votes || voters > 1,
+            Some(Health::Failed) => {
+                self.config.cleanup_dead_servers && (!peer.votes || voters > self.voters_min)
+            }
+            Some(Health::Alive) | None => false,
+        });
+        gone.map(|(id, _)| ServerChange::Remove(id))
+    }
 }

@@ -41,6 +41,19 @@ pub struct Identity {
     pub cluster: Option<ClusterId>,
     promise: Option<Plan>,
     given_up: VecDeque<ClusterId>,
+    /// Where the server last ran under this id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) owner: Option<Owner>,
+}
+
+/// What tells a server from a copy of its data directory.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Owner {
+    pub(crate) name: String,
+    pub(crate) node_id: String,
+    pub(crate) address: String,
+    /// The file system's id of the directory.
+    pub(crate) directory: u64,
 }
 
 impl Identity {
@@ -145,6 +158,13 @@ impl Bootstrap {
         }
         self.ask(&mut step);
         step
+    }
+
+    /// Lets the deadline pass without a step.
+    pub(crate) fn postpone(&mut self, now: Instant) {
+        if self.next <= now {
+            self.next = now.plus_nanos(RETRY_INTERVAL / 5);
+        }
     }
 
     /// The node names of the servers in the plan that have not confirmed it yet.

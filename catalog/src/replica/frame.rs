@@ -14,6 +14,8 @@ pub type ClusterId = u64;
 const MESSAGE: u8 = 1;
 const CHUNK: u8 = 2;
 const CHUNK_ACK: u8 = 3;
+/// Frames of this type are the server's, and do not reach the replica.
+pub(crate) const STATE_CHECK: u8 = 4;
 
 /// A chunk of a leader's snapshot.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

@@ -5,12 +5,15 @@ mod autopilot;
 pub mod bootstrap;
 mod frame;
 mod io;
+mod lag;
 mod read_index;
 mod session_ttl;
+mod slow_disk;
 mod snapshot;
 mod status;
 #[cfg(test)]
 mod tests;
+mod verdict;
 
 use std::collections::BTreeMap;
 
@@ -20,9 +23,11 @@ use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, duration_nanos};
 
 pub use autopilot::{GossipMember, Health};
+pub(crate) use frame::STATE_CHECK;
 pub use frame::{ClusterId, vote_in};
 pub use io::{Answer, Ask, AskId, Failure, Input, Output, Settings, SnapshotView};
 pub use status::{Contact, Follower, RaftStatus, Role};
+pub(crate) use verdict::Verdict;
 
 use crate::entry::{self, Change, Command, Details, Entry, Membership, ServerChange, ServerId};
 use crate::mutant::Planted;
@@ -60,8 +65,11 @@ pub struct Replica {
     session_timers: SessionTimers,
     outgoing: BTreeMap<ServerId, OutgoingSnapshot>,
     catching_up: BTreeMap<ServerId, CatchUp>,
-    /// The index at which the leader's own WAL has stalled behind the commit index, and since when.
-    overtaken: Option<(u64, Instant)>,
+    disk: slow_disk::DiskMonitor,
+    lag: lag::Lag,
+    /// The index at which the state check wants a copy of the state store, and that copy.
+    capture_at: u64,
+    pub(crate) captured: Option<Store>,
     incoming: Option<IncomingSnapshot>,
     /// A complete snapshot that Raft has accepted. The same batch of inputs may already begin another transfer.
     received: Option<Snapshot>,
@@ -100,7 +108,10 @@ impl Replica {
             session_timers: SessionTimers::default(),
             outgoing: BTreeMap::new(),
             catching_up: BTreeMap::new(),
-            overtaken: None,
+            disk: slow_disk::DiskMonitor::default(),
+            lag: lag::Lag::default(),
+            capture_at: 0,
+            captured: None,
             incoming: None,
             received: None,
             installing: None,
@@ -237,6 +248,12 @@ impl Replica {
         }
     }
 
+    /// Copies the state store into `captured` when it is at exactly this index.
+    pub(crate) fn capture(&mut self, index: u64) {
+        self.capture_at = index;
+        self.captured = (self.store.index() == index).then(|| self.store.clone());
+    }
+
     /// Sets [`Settings::voters_min`].
     pub fn set_voters_min(&mut self, voters: usize) {
         self.settings.voters_min = voters;
@@ -322,6 +339,7 @@ impl Replica {
         self.raft.timeout(now);
         self.update_role(now);
         let at = self.cluster_time(now);
+        let at = if self.disk.is_draining { Err(Failure::Busy) } else { at };
         match at.and_then(|at| self.raft.propose(encode(at)).ok_or(Failure::Busy)) {
             Ok(log_id) => self.wait_for(log_id, id),
             Err(failure) => self.answer(id, Err(failure)),
@@ -334,6 +352,7 @@ impl Replica {
             Input::Timeout => self.raft.timeout(now),
             Input::Peer { from, bytes } => self.receive(from, bytes, now),
             Input::Stored(token) => {
+                self.raft.timeout(now);
                 let ready = self.raft.stored(token);
                 self.install(token);
                 self.handle_ready(ready, now);
@@ -409,16 +428,22 @@ impl Replica {
                 self.answer(id, Ok(Answer::Done));
             }
             Ask::Transfer(to) => {
-                let has = |id: &ServerId| self.raft.progress(*id).unwrap_or_default();
-                let others = self.servers.voters().filter(|id| *id != self.settings.me);
-                let to = to.or_else(|| others.max_by_key(has)).ok_or(Failure::Busy)?;
-                // The new leader may be elected at once, so drop the lease and fail the pending reads.
-                let asks = self.reads.end();
-                asks.into_iter().for_each(|id| self.answer(id, Err(Failure::NotLeader(None))));
-                self.raft.transfer(to);
+                self.transfer(to)?;
                 self.answer(id, Ok(Answer::Done));
             }
         }
+        Ok(())
+    }
+
+    /// Begins a leadership transfer; `None`: to the most up-to-date voter.
+    fn transfer(&mut self, to: Option<ServerId>) -> Result<(), Failure> {
+        let has = |id: &ServerId| (self.raft.progress(*id), self.contact(*id).map(|it| it.last));
+        let others = self.servers.voters().filter(|id| *id != self.settings.me);
+        let to = to.or_else(|| others.max_by_key(has)).ok_or(Failure::Busy)?;
+        // The new leader may be elected at once, so drop the lease and fail the pending reads.
+        let asks = self.reads.end();
+        asks.into_iter().for_each(|id| self.answer(id, Err(Failure::NotLeader(None))));
+        self.raft.transfer(to);
         Ok(())
     }
 
@@ -442,22 +467,10 @@ impl Replica {
             if self.is_leader() {
                 self.run_leader_tasks(now);
             }
-            let Some(ready) = self.raft.ready() else { return };
+            let Some(ready) = self.raft.ready() else { break };
             self.handle_ready(ready, now);
         }
-    }
-
-    /// Steps down if the local WAL stalls while followers commit, because a leader applies only what it has synced. If
-    /// all disks are slow it stays, since an election would not help. It cannot campaign again until a write completes.
-    fn check_disk(&mut self, now: Instant) {
-        let at = self.raft.overtaken_at().filter(|_| self.raft.is_leader());
-        match self.overtaken.filter(|(stood, _)| at == Some(*stood)) {
-            None => self.overtaken = at.map(|at| (at, now)),
-            Some((_, since)) if now.nanos_since(since) >= self.stall_timeout() => {
-                self.raft.step_down();
-            }
-            Some(_) => {}
-        }
+        self.lag.applied(self.store.index());
     }
 
     /// Starts serving once an entry of the own term is applied. Fails the pending requests when leadership ends.
@@ -521,7 +534,7 @@ impl Replica {
         }
         for (number, index) in ready.read_states {
             let is_safe = !self.raft.has_begun_transfer();
-            let lease = if is_safe { duration_nanos(self.settings.election) / 10 * 8 } else { 0 };
+            let lease = if is_safe { read_index::lease_time(self.settings.election) } else { 0 };
             for id in self.reads.confirm(number, lease) {
                 self.answer(id, Ok(Answer::Index(index.max(self.store.index()))));
             }
@@ -538,6 +551,9 @@ impl Replica {
             Content::Nothing | Content::Entry(_) => None,
         };
         self.raft.applied(log_id, changed);
+        if log_id.index == self.capture_at {
+            self.capture(log_id.index);
+        }
         let Some((term, id)) = self.changes.remove(&log_id.index) else { return };
         let result = match applied {
             // Another leader has overwritten the proposal.

@@ -59,6 +59,8 @@ pub struct RaftStatus {
     pub applied_index: u64,
     /// When it last heard a leader other than itself.
     pub leader_contact: Option<Instant>,
+    /// When its state was last known to be current; `None` if it never was since the start.
+    pub(crate) current_at: Option<Instant>,
     /// On the leader, the other servers.
     pub followers: BTreeMap<ServerId, Follower>,
 }
@@ -76,6 +78,9 @@ impl Replica {
         if self.leader() == Some(from) {
             self.contacts.leader = Some(now);
         }
+        if self.leader() == Some(from) || self.is_leader() {
+            self.lag.committed(self.raft.cluster_commit(), now);
+        }
         if self.servers.get(from).is_some() {
             let unbroken =
                 self.contacts.servers.get(&from).filter(|known| self.is_recent(known, now));
@@ -92,6 +97,29 @@ impl Replica {
     pub(super) fn in_contact_for(&self, id: ServerId, now: Instant) -> u64 {
         let contact = self.contacts.servers.get(&id).filter(|it| self.is_recent(it, now));
         contact.map_or(0, |contact| now.nanos_since(contact.since))
+    }
+
+    /// When messages of a server arrived.
+    pub(super) fn contact(&self, id: ServerId) -> Option<Contact> {
+        self.contacts.servers.get(&id).copied()
+    }
+
+    /// On the leader: whether a server has not answered it for this many election timeouts.
+    pub(crate) fn is_silent(&self, id: ServerId, timeouts: u64, now: Instant) -> bool {
+        let Some((_, elected)) = self.clock.filter(|_| id != self.settings.me) else {
+            return false;
+        };
+        let heard = self.contact(id).map(|contact| contact.last);
+        // Followers send each other nothing, so only the previous leader's silence counts from before the election.
+        let since =
+            heard.filter(|at| *at > elected || heard == self.contacts.leader).unwrap_or(elected);
+        now.nanos_since(since) >= timeouts * duration_nanos(self.settings.election)
+    }
+
+    /// Whether this server follows a leader, but has stalled in applying what that has committed.
+    pub(crate) fn is_behind(&self, now: Instant) -> bool {
+        self.leader().is_some_and(|leader| leader != self.settings.me)
+            && self.lag.behind_for(now) >= self.stall_timeout()
     }
 
     /// The Raft state of this server.
@@ -132,6 +160,7 @@ impl Replica {
             commit_index,
             applied_index: self.store.index(),
             leader_contact: self.contacts.leader,
+            current_at: self.lag.current_at,
             followers: others.filter_map(follower).collect(),
         }
     }

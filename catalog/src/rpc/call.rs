@@ -179,7 +179,7 @@ pub enum Staleness {
     /// Any server may answer.
     #[default]
     Any,
-    /// A server whose last contact with the leader is at most this old.
+    /// A server whose state is at most this old.
     AtMost(Duration),
     /// Only the leader.
     Leader,

@@ -1,5 +1,7 @@
 //! The greeting with which both ends open a connection.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::acl::DefaultPolicy;
@@ -36,6 +38,12 @@ pub struct Hello {
     /// The sender's default policy; `None` if it has ACLs off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acl: Option<DefaultPolicy>,
+    /// The server id in the sender's data directory, while it does not vote because that may be a copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stored_id: Option<ServerId>,
+    /// The other clusters in the sender's gossip pool, each with the name of one of its servers.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) other_clusters: BTreeMap<ClusterId, String>,
 }
 
 impl Hello {

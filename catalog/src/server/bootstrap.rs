@@ -1,7 +1,5 @@
 //! A server that belongs to no cluster yet: it bootstraps one with others, or joins one that runs.
 
-use std::collections::BTreeMap;
-
 use uwasa_core::time::Instant;
 
 use super::{Output, Server, Stage, StartError};
@@ -11,7 +9,7 @@ use crate::replica::ClusterId;
 use crate::replica::bootstrap::{BootstrapMessage, Plan, Step};
 use crate::store::Snapshot;
 
-fn log_failure(done: Result<(), StartError>) {
+pub(super) fn log_failure(done: Result<(), StartError>) {
     if let Err(error) = done {
         tracing::error!(target: "agent", "this server cannot take part (in Raft): {error}");
     }
@@ -19,12 +17,15 @@ fn log_failure(done: Result<(), StartError>) {
 
 impl Server {
     pub(super) fn on_bootstrap(&mut self, from: ServerId, message: BootstrapMessage, now: Instant) {
+        let must_wait = self.must_wait();
         match &mut self.stage {
+            // The sender repeats its promise.
+            Stage::Bootstrapping(_) if must_wait => {}
             Stage::Bootstrapping(bootstrap) => {
                 let step = bootstrap.receive(from, message);
                 self.execute_step(step, now);
             }
-            Stage::Running(_) => {
+            Stage::Running(_) | Stage::Moved(_) => {
                 // A bootstrapped server accepts only its own cluster id.
                 let BootstrapMessage::Promise(plan) = message else { return };
                 let is_own = self.cluster == Some(plan.cluster);
@@ -34,6 +35,15 @@ impl Server {
         }
     }
 
+    /// Whether this server must promise no plan yet, because a cluster may run, or be about to, that it has not found.
+    fn must_wait(&self) -> bool {
+        matches!(&self.stage, Stage::Bootstrapping(it) if it.identity().promised().is_none())
+            && (self.settings.has_seeds
+                || !self.roster.ungreeted().is_empty()
+                || self.roster.cluster().is_some()
+                || (self.settings.expect != 1 && !self.roster.seekers(self.id, 1).is_empty()))
+    }
+
     /// Joins a running cluster if one is known; otherwise advances the bootstrap.
     pub(super) fn poll_bootstrap(&mut self, now: Instant) {
         if self.replica().is_none()
@@ -41,16 +51,17 @@ impl Server {
         {
             self.join(cluster, now);
         }
+        let must_wait = self.must_wait();
         let Stage::Bootstrapping(bootstrap) = &mut self.stage else { return };
-        let others = if self.roster.cluster().is_some() {
-            BTreeMap::new()
-        } else {
-            self.roster.seekers(self.id, self.settings.expect)
-        };
-        let step = bootstrap.timeout(&others, now);
-        if let Some(missing) = self.bootstrap_warning.check(bootstrap, now) {
-            tracing::warn!(target: "agent", "{missing}");
+        if let Some(warning) =
+            self.bootstrap_warning.check(bootstrap, &self.roster.ungreeted(), now)
+        {
+            tracing::warn!(target: "agent", "{warning}");
         }
+        if must_wait {
+            return bootstrap.postpone(now);
+        }
+        let step = bootstrap.timeout(&self.roster.seekers(self.id, self.settings.expect), now);
         self.execute_step(step, now);
     }
 

@@ -1,32 +1,51 @@
-//! Warns operators when bootstrap is stuck on a missing server that the others have promised to bootstrap with.
+//! Warns operators when a server cannot enter a cluster.
 
 use uwasa_core::time::{Instant, SECOND};
 
 use crate::replica::bootstrap::Bootstrap;
 
 /// The delay before the first warning, and the interval between later ones.
-const FIRST_WARNING: u64 = 30 * SECOND;
+const FIRST_WARNING: u64 = 10 * SECOND;
 const REPEAT_INTERVAL: u64 = 600 * SECOND;
 
+/// Says when to warn of a condition that lasts.
 #[derive(Default)]
-pub(super) struct BootstrapWarning {
-    /// When the next warning is due; `None` while no server is missing.
+pub(super) struct Reminder {
+    /// `None` while the condition does not hold.
     due: Option<Instant>,
 }
 
+impl Reminder {
+    pub(super) fn is_due(&mut self, holds: bool, now: Instant) -> bool {
+        self.due = holds.then(|| self.due.unwrap_or(now.plus_nanos(FIRST_WARNING)));
+        let due = self.due.as_mut().filter(|due| **due <= now);
+        due.map(|due| *due = now.plus_nanos(REPEAT_INTERVAL)).is_some()
+    }
+}
+
+#[derive(Default)]
+pub(super) struct BootstrapWarning {
+    missing: Reminder,
+    ungreeted: Reminder,
+}
+
 impl BootstrapWarning {
-    /// Returns a warning if a server is missing and a warning is due.
-    pub(super) fn check(&mut self, bootstrap: &Bootstrap, now: Instant) -> Option<String> {
+    /// Returns a warning if one is due. `ungreeted`: the live servers whose server port has not answered.
+    pub(super) fn check(
+        &mut self,
+        bootstrap: &Bootstrap,
+        ungreeted: &[&str],
+        now: Instant,
+    ) -> Option<String> {
+        if self.ungreeted.is_due(!ungreeted.is_empty(), now) {
+            return Some(format!(
+                "no cluster is bootstrapped or joined: the server port of {} does not answer, and a cluster may run there. \
+                 Check the firewall and the TLS settings",
+                ungreeted.join(", ")
+            ));
+        }
         let missing = bootstrap.awaited();
-        if missing.is_empty() {
-            self.due = None;
-            return None;
-        }
-        let due = *self.due.get_or_insert(now.plus_nanos(FIRST_WARNING));
-        if now < due {
-            return None;
-        }
-        self.due = Some(now.plus_nanos(REPEAT_INTERVAL));
+        self.missing.is_due(!missing.is_empty(), now).then_some(())?;
         Some(format!(
             "no cluster begins without {}: the servers have promised to begin together. If it never comes back, stop the \
              others, remove the directory server in the data_dir of each, and start them again",
@@ -49,10 +68,10 @@ mod tests {
         let peer = |name: &str| Peer { name: name.to_owned(), ..Peer::default() };
         let mut bootstrap = Bootstrap::new(Identity::new(1), peer("a"), 2, [0; 32], Instant::ZERO);
         let mut awaited = BootstrapWarning::default();
-        assert_eq!(awaited.check(&bootstrap, Instant::ZERO), None, "it has promised nothing");
+        assert_eq!(awaited.check(&bootstrap, &[], Instant::ZERO), None, "it has promised nothing");
         bootstrap.timeout(&BTreeMap::from([(2, peer("b"))]), Instant::ZERO);
-        let told = [0, 29, 31, 32, 700].map(|seconds| {
-            let told = awaited.check(&bootstrap, Instant::from_nanos(seconds * SECOND));
+        let told = [0, 9, 11, 12, 700].map(|seconds| {
+            let told = awaited.check(&bootstrap, &[], Instant::from_nanos(seconds * SECOND));
             told.is_some_and(|told| told.starts_with("no cluster begins without b: "))
         });
         assert_eq!(told, [false, false, true, false, true]);

@@ -115,12 +115,15 @@ impl Server {
 
     /// Handles the result of a job. A failed batch is queued again.
     pub(super) fn on_done(&mut self, done: Done, now: Instant) {
+        if let Some((index, hash)) = done.hash() {
+            return self.on_hash(index, hash);
+        }
         let (Stage::Running(replica), Some(writer)) = (&mut self.stage, &mut self.disk.writer)
         else {
             return;
         };
         match writer.finish(done) {
-            Finished::Snapshot => {}
+            Finished::Other => {}
             Finished::Batch(batch, Ok(())) => {
                 if self.disk.error.take().is_some() {
                     tracing::info!(target: "agent", "the log can be written again (WAL)");

@@ -44,6 +44,11 @@ pub enum Failed {
          upgrade it and set acl.enabled, or remove it"
     )]
     LacksAcls(String),
+    /// The target of a leadership transfer has not become the leader.
+    #[error(
+        "the target has not become the leader: it may be down or behind; see `consul operator autopilot state`"
+    )]
+    NotTransferred,
 }
 
 impl From<Failure> for Failed {

@@ -12,7 +12,7 @@ use crate::entry::{AclCommand, AutopilotConfig, Change, Details, Membership, Pee
 use crate::mutant::Planted;
 use crate::raft::LogId;
 use crate::replica::bootstrap::BootstrapMessage;
-use crate::replica::{Answer, Ask, AskId, Health, RaftStatus};
+use crate::replica::{Answer, Ask, AskId, Health, RaftStatus, Verdict};
 use crate::rpc::Hello;
 use crate::storage::{Compaction, Done, Job};
 use crate::store::restore::Step;
@@ -34,6 +34,11 @@ pub struct Settings {
     pub mutant: Planted,
     /// The autopilot configuration until one is set through the API.
     pub autopilot: Option<AutopilotConfig>,
+    /// The join list has yet to be tried. The server bootstraps no cluster before [`Input::SeedsTried`].
+    #[doc(hidden)]
+    pub has_seeds: bool,
+    /// The advertised address of the server port.
+    pub(crate) address: String,
 }
 
 impl Settings {
@@ -41,7 +46,16 @@ impl Settings {
     #[must_use]
     pub fn new(peer: Peer, expect: usize, election: Duration) -> Self {
         let (compaction, mutant) = (Compaction::default(), Planted::default());
-        Self { peer, expect, election, compaction, mutant, autopilot: None }
+        Self {
+            peer,
+            expect,
+            election,
+            compaction,
+            mutant,
+            autopilot: None,
+            has_seeds: false,
+            address: String::new(),
+        }
     }
 }
 
@@ -78,11 +92,14 @@ pub enum Request {
     ReadIndex,
     /// Commits and applies a change of ACL objects.
     Acl(AclCommand),
+    /// Compares the states of the servers.
+    #[doc(hidden)]
+    Verify,
 }
 
 impl Request {
     pub(super) fn is_read(&self) -> bool {
-        matches!(self, Self::Ask(Ask::Read) | Self::ReadIndex)
+        matches!(self, Self::Ask(Ask::Read) | Self::ReadIndex | Self::Verify)
     }
 
     /// Whether a server without ACLs would apply it otherwise.
@@ -116,6 +133,9 @@ pub enum Input {
     Members(Vec<Member>),
     /// The result of an [`Output::Disk`].
     Disk(Done),
+    /// The join list was tried, and [`Self::Members`] has named every server that it leads to.
+    #[doc(hidden)]
+    SeedsTried,
 }
 
 /// An effect for the driver to carry out, in order.
@@ -169,6 +189,8 @@ pub struct View {
     pub raft: RaftStatus,
     /// The last entry in the newest snapshot on disk.
     pub last_snapshot: LogId,
+    /// The result of the last state check.
+    pub(crate) verdict: Arc<Verdict>,
 }
 
 /// The leader and the Raft membership, as one server knows them.
@@ -185,4 +207,6 @@ pub struct Status {
     pub term: u64,
     /// The applied membership.
     pub servers: Membership,
+    /// This server has stalled in applying what its leader has committed.
+    pub(crate) is_behind: bool,
 }

@@ -9,13 +9,16 @@ mod disk;
 mod error;
 mod io;
 mod mesh;
+mod moved;
 mod publish;
 mod roster;
 mod sessions;
+mod state_check;
 #[cfg(test)]
 mod tests;
+mod transfer;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -24,21 +27,25 @@ use uwasa_core::time::Instant;
 
 pub use error::{Failed, StartError};
 pub use io::{Input, Member, Output, Request, SessionEnd, Settings, Status, View};
+pub(crate) use state_check::ROUND_TIMEOUT;
 
 use crate::entry::{Change, Command, Details, ServerId};
 use crate::mutant::Mutant;
 use crate::raft::RecoveredState;
-use crate::replica::bootstrap::Bootstrap;
-use crate::replica::{self, Answer, AskId, ClusterId, Replica};
+use crate::replica::bootstrap::{Bootstrap, Owner};
+use crate::replica::{self, Answer, Ask, AskId, ClusterId, Replica};
 use crate::rpc::{Hello, LEVEL};
 use crate::storage::{self, Files, Lane};
 use crate::store::restore::Step;
+use bootstrap::log_failure;
 use bootstrap_warning::BootstrapWarning;
 use disk::Disk;
+use moved::Moved;
 use roster::Roster;
 
 enum Stage {
     Bootstrapping(Box<Bootstrap>),
+    Moved(Box<Moved>),
     Running(Box<Replica>),
 }
 
@@ -54,6 +61,10 @@ pub struct Server {
     bootstrap_warning: BootstrapWarning,
     /// The requests that the replica has not answered yet.
     asks: BTreeSet<AskId>,
+    transfers: Vec<transfer::Transfer>,
+    state_check: state_check::StateCheck,
+    /// See [`Hello::other_clusters`].
+    other_clusters: BTreeMap<ClusterId, String>,
     /// What was published last.
     view: Arc<View>,
     rng: Rng,
@@ -82,7 +93,7 @@ impl Server {
     ) -> Result<Self, StartError> {
         let mut rng = Rng::from_seed(seed);
         let Settings { peer, compaction, mutant, .. } = &settings;
-        let (writer, past, identity) = match files {
+        let (writer, past, mut identity) = match files {
             Some(files) => {
                 let (writer, past, identity) =
                     storage::open(files, peer, *compaction, *mutant, &mut rng)?;
@@ -90,9 +101,21 @@ impl Server {
             }
             None => (None, RecoveredState::new(None), storage::new_identity(&mut rng)),
         };
+        let owner = Owner {
+            name: peer.name.clone(),
+            node_id: peer.node_id.clone(),
+            address: settings.address.clone(),
+            directory: writer.as_ref().map_or(0, |it| it.files().directory_id(storage::DIR)),
+        };
+        let is_moved = moved::is_moved(&identity, &past, &owner);
+        if is_moved && past.is_empty() && identity.promised().is_none() {
+            identity = storage::new_identity(&mut rng);
+        }
+        identity.owner = Some(owner);
         let (id, cluster) = (identity.id, identity.cluster);
         let expect = if settings.expect == 0 { usize::MAX } else { settings.expect };
-        let bootstrap = Bootstrap::new(identity, peer.clone(), expect, draw_seed(&mut rng), now);
+        let bootstrap =
+            Bootstrap::new(identity.clone(), peer.clone(), expect, draw_seed(&mut rng), now);
         let mut server = Self {
             settings,
             id,
@@ -102,13 +125,27 @@ impl Server {
             roster: Roster::default(),
             bootstrap_warning: BootstrapWarning::default(),
             asks: BTreeSet::new(),
+            transfers: Vec::new(),
+            state_check: state_check::StateCheck::default(),
+            other_clusters: BTreeMap::new(),
             view: Arc::default(),
             rng,
             outputs: Vec::new(),
         };
-        server.save_identity()?;
-        if let Some(cluster) = cluster {
-            server.start_replica(cluster, past, now)?;
+        match cluster {
+            None => server.save_identity()?,
+            Some(_) if is_moved => {
+                server.id = storage::new_identity(&mut server.rng).id;
+                server.stage = Stage::Moved(Box::new(Moved::new(identity, past, now)));
+                server.poll_moved(now)?;
+            }
+            Some(cluster) => {
+                // If the log has a membership, the id is stored already, and a full disk need not stop the start.
+                server
+                    .save_identity()
+                    .or_else(|error| (past.voters() > 0).then_some(()).ok_or(error))?;
+                server.start_replica(cluster, past, now)?;
+            }
         }
         server.handle_all([], now);
         server.run_wal_writes(now);
@@ -146,7 +183,7 @@ impl Server {
     #[must_use]
     pub fn replica(&self) -> Option<&Replica> {
         match &self.stage {
-            Stage::Bootstrapping(_) => None,
+            Stage::Bootstrapping(_) | Stage::Moved(_) => None,
             Stage::Running(replica) => Some(replica),
         }
     }
@@ -161,9 +198,13 @@ impl Server {
     pub fn deadline(&self) -> Option<Instant> {
         let own = match &self.stage {
             Stage::Bootstrapping(bootstrap) => Some(bootstrap.deadline()),
+            Stage::Moved(moved) => Some(moved.next),
             Stage::Running(replica) => replica.deadline(),
         };
-        own.into_iter().chain(self.disk.deadline()).min()
+        own.into_iter()
+            .chain(self.disk.deadline())
+            .chain(self.transfers.iter().map(|it| it.until))
+            .min()
     }
 
     /// Handles a batch of inputs and the timers that are due. The batch's proposals share one WAL write.
@@ -182,11 +223,16 @@ impl Server {
             Input::Hello(hello) => self.on_hello(hello),
             Input::Members(members) => self.roster.set_members(members),
             Input::Disk(done) => self.on_done(done, now),
+            Input::SeedsTried => self.settings.has_seeds = false,
         }
     }
 
     fn advance(&mut self, now: Instant) {
         self.poll_bootstrap(now);
+        log_failure(self.poll_moved(now));
+        if self.roster.is_changed {
+            self.announce_other_clusters();
+        }
         let Stage::Running(replica) = &mut self.stage else { return };
         if std::mem::take(&mut self.roster.is_changed) {
             if let Some(known) = self.roster.news(self.cluster, replica.servers()) {
@@ -198,12 +244,27 @@ impl Server {
         loop {
             self.pass_outputs(now);
             if !self.write(now) {
-                return;
+                break;
             }
+        }
+        self.poll_transfers(now);
+        self.poll_state_check(now);
+    }
+
+    /// Only a working cluster tells its clients to avoid another one: after a recovery, they must follow the new cluster.
+    fn announce_other_clusters(&mut self) {
+        let found = self.roster.other_clusters(self.cluster);
+        if found != self.other_clusters && self.view.status.leader.is_some() {
+            self.other_clusters = found;
+            self.announce();
         }
     }
 
     fn on_hello(&mut self, hello: Hello) {
+        if hello.id == self.id && hello.name != self.settings.peer.name {
+            tracing::error!(target: "agent", "server {} runs on a copy of this server's data directory, as another cluster: start one of the two with an empty data directory", hello.name);
+            return;
+        }
         let is_stranger = hello.cluster.zip(self.cluster).is_some_and(|(its, own)| its != own);
         let name = hello.name.clone();
         let has_steps = self.replica().is_some_and(|replica| replica.store().has_restore_steps());
@@ -240,8 +301,15 @@ impl Server {
             self.outputs.push(Output::Answer(id, Ok(answer)));
             return;
         }
-        self.asks.insert(id);
+        if !matches!(request, Request::Verify) {
+            self.asks.insert(id);
+        }
         match request {
+            Request::Verify => self.state_check.asks.push(id),
+            Request::Ask(ask @ Ask::Transfer(to)) => {
+                replica.step(replica::Input::Ask { id, ask }, now);
+                self.await_transfer(id, to, now);
+            }
             Request::Ask(ask) => replica.step(replica::Input::Ask { id, ask }, now),
             Request::Propose(change, details) => replica.propose(id, change, details, now),
             Request::Restore(step) => replica.propose_restore(id, &step, now),
@@ -277,6 +345,15 @@ impl Server {
         if self.disk.is_overloaded() {
             return;
         }
+        if let Some(payload) = state_check::payload(self.cluster, &bytes) {
+            return self.on_state_check(from, payload);
+        }
+        if matches!(self.stage, Stage::Moved(_))
+            && bytes.first_chunk().copied().map(u64::from_le_bytes) == self.cluster
+        {
+            // Only a server that a leader has added gets frames.
+            log_failure(self.settle_as(self.id, now));
+        }
         if let (Stage::Bootstrapping(_), Some(cluster)) = (&self.stage, bytes.first_chunk()) {
             self.join(u64::from_le_bytes(*cluster), now);
         }
@@ -305,6 +382,7 @@ impl Server {
         replica.initial_autopilot = self.settings.autopilot;
         self.stage = Stage::Running(Box::new(replica));
         self.cluster = Some(cluster);
+        self.remove_moved_file();
         self.announce();
         Ok(())
     }
@@ -318,6 +396,12 @@ impl Server {
             cluster: self.cluster,
             expect: self.settings.expect,
             level: LEVEL,
+            stored_id: if let Stage::Moved(moved) = &self.stage {
+                Some(moved.identity.id)
+            } else {
+                None
+            },
+            other_clusters: self.other_clusters.clone(),
             ..Hello::default()
         };
         self.roster.meet(hello.clone());
@@ -354,7 +438,8 @@ impl Server {
         // not wait for.
         self.publish(now);
         for (id, result) in answers {
-            if self.asks.remove(&id) {
+            let is_pending = result.is_ok() && self.transfers.iter().any(|it| it.id == id);
+            if !is_pending && self.asks.remove(&id) {
                 self.outputs.push(Output::Answer(id, result.map_err(Failed::from)));
             }
         }

@@ -10,11 +10,12 @@ use crate::replica::Replica;
 use crate::storage::Writer;
 
 /// The status of a replica, if it differs from `known`.
-fn changed_status(id: ServerId, replica: &Replica, known: &Status) -> Option<Status> {
+fn changed_status(id: ServerId, replica: &Replica, known: &Status, now: Instant) -> Option<Status> {
     let (leads, leader, term) = (replica.is_leader(), replica.leader(), replica.last().term);
-    let servers = replica.servers();
+    let (servers, is_behind) = (replica.servers(), replica.is_behind(now));
     if (known.id, known.leads, known.leader, known.term) == (id, leads, leader, term)
         && known.servers == *servers
+        && known.is_behind == is_behind
     {
         return None;
     }
@@ -23,7 +24,10 @@ fn changed_status(id: ServerId, replica: &Replica, known: &Status) -> Option<Sta
     {
         tracing::info!(target: "agent", "{} leads the servers (new Raft leader)", peer.name);
     }
-    Some(Status { id, leads, leader, term, servers: servers.clone() })
+    if is_behind && !known.is_behind {
+        tracing::warn!(target: "agent", "this server lags behind the leader, and forwards stale reads until it has caught up");
+    }
+    Some(Status { id, leads, leader, term, servers: servers.clone(), is_behind })
 }
 
 impl Server {
@@ -34,12 +38,21 @@ impl Server {
         let has_applied = replica.store().index() != old.store.index();
         // A sole voter with a failed disk keeps serving reads, although its replica restarts.
         let is_frozen = self.disk.has_failed() && replica.is_sole_voter();
-        let status = if is_frozen { None } else { changed_status(self.id, replica, &old.status) };
+        let status = if is_frozen {
+            (!old.status.leads).then(|| Status {
+                leads: true,
+                leader: Some(self.id),
+                ..Status::clone(&old.status)
+            })
+        } else {
+            changed_status(self.id, replica, &old.status, now)
+        };
         let lease_expiry = if is_frozen { old.lease_expiry } else { replica.lease_expiry() };
         let last_snapshot =
             self.disk.writer.as_ref().map(Writer::last_snapshot).unwrap_or_default();
         let raft = replica.status(now);
-        let is_same = (lease_expiry, last_snapshot) == (old.lease_expiry, old.last_snapshot);
+        let is_same = (lease_expiry, last_snapshot) == (old.lease_expiry, old.last_snapshot)
+            && Arc::ptr_eq(&self.state_check.verdict, &old.verdict);
         if is_same && !has_applied && status.is_none() && raft == old.raft {
             return;
         }
@@ -53,7 +66,8 @@ impl Server {
             (Arc::clone(&old.store), Vec::new())
         };
         let ended = sessions::ended(&changes, &old.store, replica);
-        self.view = Arc::new(View { store, status, lease_expiry, raft, last_snapshot });
+        let verdict = Arc::clone(&self.state_check.verdict);
+        self.view = Arc::new(View { store, status, lease_expiry, raft, last_snapshot, verdict });
         self.outputs.push(Output::Publish(Arc::clone(&self.view), changes));
         self.outputs.extend(ended.into_iter().map(|(id, why)| Output::SessionEnded(id, why)));
     }

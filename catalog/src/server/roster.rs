@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Member;
 use crate::entry::{Membership, Peer, ServerId};
 use crate::replica::{ClusterId, GossipMember, Health};
-use crate::rpc::Hello;
+use crate::rpc::{Hello, LEVEL};
 
 /// Autopilot keeps at least this many voters, even if they have failed.
 const VOTERS_MIN: usize = 3;
@@ -68,9 +68,52 @@ impl Roster {
         self.members.iter().any(|member| member.name == name && member.health == Health::Alive)
     }
 
+    /// The greetings of the live servers.
+    fn living(&self) -> impl Iterator<Item = &Hello> {
+        self.met.values().filter(|hello| self.is_alive(&hello.name))
+    }
+
+    /// Whether a server has announced the protocol level of this one.
+    pub(super) fn has_own_level(&self, id: ServerId) -> bool {
+        self.met.values().any(|hello| hello.id == id && hello.level == LEVEL)
+    }
+
+    /// The servers that are alive in gossip, and have not greeted.
+    pub(super) fn ungreeted(&self) -> Vec<&str> {
+        let alive = self.members.iter().filter(|member| member.health == Health::Alive);
+        alive.map(|member| &*member.name).filter(|name| !self.met.contains_key(*name)).collect()
+    }
+
+    /// Whether a live server other than `me` has this id, or a copy of its data directory.
+    pub(super) fn is_taken(&self, id: ServerId, me: ServerId) -> bool {
+        self.living().any(|hello| hello.id != me && (hello.id == id || hello.stored_id == Some(id)))
+    }
+
+    /// Whether all voters but `id` are in sight, and yet too few of them vote to elect a leader.
+    pub(super) fn lacks_quorum_without(&self, id: ServerId, servers: &Membership) -> bool {
+        let others = || servers.all().filter(|(other, peer)| peer.votes && *other != id);
+        let is_in_sight = |(id, peer): (ServerId, &Peer)| {
+            self.living().any(|it| {
+                it.id == id
+                    || it.stored_id == Some(id)
+                    || (it.node_id == peer.node_id
+                        && it.cluster.is_some()
+                        && it.stored_id.is_none())
+            })
+        };
+        let voting = others().filter(|(id, _)| self.living().any(|hello| hello.id == *id));
+        others().all(is_in_sight) && voting.count() <= servers.voters().count() / 2
+    }
+
+    /// One live server of each cluster other than `own`.
+    pub(super) fn other_clusters(&self, own: Option<ClusterId>) -> BTreeMap<ClusterId, String> {
+        let others = self.living().filter(|hello| hello.cluster != own);
+        others.filter_map(|hello| Some((hello.cluster?, hello.name.clone()))).collect()
+    }
+
     /// The id of a running cluster that a live server belongs to.
     pub(super) fn cluster(&self) -> Option<ClusterId> {
-        self.met.values().find_map(|hello| hello.cluster.filter(|_| self.is_alive(&hello.name)))
+        self.living().find_map(|hello| hello.cluster)
     }
 
     /// The other live servers with the same `bootstrap_expect`.

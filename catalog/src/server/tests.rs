@@ -148,3 +148,33 @@ fn the_file_recover_starts_a_new_cluster_with_the_old_data() {
     assert!(new.id() != old.id() && new.cluster() != old.cluster());
     assert_eq!((keys(&new), files.exists(RECOVER)), (1, false));
 }
+
+#[test]
+fn the_file_recover_does_not_turn_a_missing_snapshot_into_an_empty_store() {
+    let files = MemoryFiles::new();
+    settle(&mut open(&files, 1).unwrap(), vec![put(1)], Instant::ZERO);
+    files.remove("server/image-00000000000000000001").unwrap();
+    files.replace(RECOVER, b"").unwrap();
+    let before = (files.list("server").unwrap(), files.used());
+    let error = open(&files, 2).err().unwrap().to_string();
+    assert!(error.contains("the snapshot") && !error.contains("create the file"), "{error}");
+    assert_eq!((files.list("server").unwrap(), files.used()), before);
+}
+
+#[test]
+fn a_restart_on_a_full_disk_serves_and_keeps_every_acknowledged_write() {
+    for has_watermark in [true, false] {
+        let files = MemoryFiles::new();
+        settle(&mut open(&files, 1).unwrap(), vec![put(1), put(2)], Instant::ZERO);
+        if !has_watermark {
+            files.remove("server/synced").unwrap();
+        }
+        files.set_capacity(Some(0));
+        let mut server = open(&files, 2).unwrap();
+        assert_eq!((keys(&server), server.view.status.leads), (2, true));
+        assert!(settle(&mut server, vec![put(3)], Instant::ZERO)[0].is_err());
+        files.set_capacity(None);
+        assert_eq!(settle(&mut server, vec![put(4)], Instant::ZERO), [Ok(())]);
+        assert_eq!(keys(&open(&files, 3).unwrap()), 3);
+    }
+}

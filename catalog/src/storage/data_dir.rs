@@ -63,7 +63,7 @@ pub(crate) fn open(
 fn recover(files: &dyn Files, peer: &Peer, rng: &mut Rng) -> Result<(), StorageError> {
     let mut last = 0;
     wal::salvage(files, |past| {
-        if past.is_empty() {
+        if past.last() == 0 {
             return Err(StorageError::NothingToRecover(files.path(RECOVER)));
         }
         last = past.last();
@@ -91,7 +91,12 @@ pub fn last_entry(files: &dyn Files) -> Result<LogId, StorageError> {
 }
 
 pub(super) fn save_identity(files: &dyn Files, identity: &Identity) -> Result<(), StorageError> {
-    files.replace(IDENTITY, &encode_identity(identity)).map_err(failed(files, "write", IDENTITY))
+    let bytes = encode_identity(identity);
+    // A restart must not need space on the disk. The directory is synced when the WAL opens.
+    if files.read(IDENTITY).is_ok_and(|stored| stored == bytes) {
+        return Ok(());
+    }
+    files.replace(IDENTITY, &bytes).map_err(failed(files, "write", IDENTITY))
 }
 
 fn damaged_identity(files: &dyn Files, problem: &str) -> StorageError {

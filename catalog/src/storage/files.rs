@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::StorageError;
 
 /// The directory of a server's files.
-pub(super) const DIR: &str = "server";
+pub(crate) const DIR: &str = "server";
 
 /// A data directory. Names are relative to it and use `/`; the empty name is the directory itself.
 ///
@@ -18,6 +18,12 @@ pub trait Files: Send + Sync {
     /// The text by which messages describe an error of these files.
     fn describe(&self, error: &io::Error) -> String {
         error.to_string()
+    }
+
+    /// A number that stays when a directory is renamed or mounted elsewhere, and changes when it is copied; 0 if unknown.
+    #[doc(hidden)]
+    fn directory_id(&self, _dir: &str) -> u64 {
+        0
     }
 
     /// Whether a file exists.

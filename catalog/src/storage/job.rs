@@ -7,7 +7,7 @@ use super::snapshots::{self, Saved};
 use super::wal::Wal;
 use super::{Files, StorageError};
 use crate::replica::SnapshotView;
-use crate::store::Snapshot;
+use crate::store::{Snapshot, Store};
 
 /// Records that share one write and one fsync (group commit).
 #[derive(Default)]
@@ -52,18 +52,18 @@ impl Batch {
     }
 }
 
-/// Where a [`Job`] runs. A server has at most one WAL write and one background job in progress.
+/// Where a [`Job`] runs. A server has at most one WAL write, one snapshot and one hash in progress.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lane {
     /// A sole voter's WAL write. It has no heartbeats to send, so the server's own thread can wait for the disk.
     Inline,
     /// A WAL write on another thread, so that heartbeats never wait for the disk.
     Wal,
-    /// A snapshot. It may take long, and must not delay WAL writes.
+    /// A snapshot or a hash of the state. It may take long, and must not delay WAL writes.
     Background,
 }
 
-/// Disk work that a server needs done. Every job syncs, and its [`Done`] must be returned to the server.
+/// Blocking work that a server needs done. Its [`Done`] must be returned to the server.
 pub struct Job {
     pub(super) lane: Lane,
     pub(super) work: Box<Work>,
@@ -74,6 +74,7 @@ pub(super) enum Work {
     /// The WAL moves with the job, so it has one writer at a time.
     Append(Wal, Batch),
     Snapshot(Arc<dyn Files>, SnapshotView),
+    Hash(Store),
 }
 
 /// The result of a [`Job`].
@@ -83,9 +84,16 @@ pub struct Done(pub(super) Box<Outcome>);
 pub(super) enum Outcome {
     Appended(Wal, Batch, Result<(), StorageError>),
     Snapshot(Result<Saved, StorageError>),
+    /// The index of a state, and its hash.
+    Hash(u64, u64),
 }
 
 impl Job {
+    /// A job that hashes a state.
+    pub(crate) fn hash(store: Store) -> Self {
+        Self { lane: Lane::Background, work: Box::new(Work::Hash(store)) }
+    }
+
     /// Where the job is to run.
     #[must_use]
     pub fn lane(&self) -> Lane {
@@ -97,7 +105,7 @@ impl Job {
     pub fn records(&self) -> &[u8] {
         match &*self.work {
             Work::Append(_, batch) => &batch.records,
-            Work::Snapshot(..) => &[],
+            Work::Snapshot(..) | Work::Hash(_) => &[],
         }
     }
 
@@ -124,6 +132,7 @@ impl Job {
                 let result = written.map(|()| wal.compact());
                 Outcome::Appended(wal, batch, result)
             }
+            Work::Hash(store) => Outcome::Hash(store.index(), store.state_hash()),
             Work::Snapshot(files, view) => {
                 Outcome::Snapshot(snapshots::write(&*files, &view.snapshot()))
             }
@@ -132,12 +141,18 @@ impl Job {
 }
 
 impl Done {
+    /// The index and the hash that [`Job::hash`] has computed.
+    pub(crate) fn hash(&self) -> Option<(u64, u64)> {
+        if let Outcome::Hash(index, hash) = *self.0 { Some((index, hash)) } else { None }
+    }
+
     /// Why the job failed, if it did.
     #[must_use]
     pub fn error(&self) -> Option<&StorageError> {
         match &*self.0 {
             Outcome::Appended(_, _, result) => result.as_ref().err(),
             Outcome::Snapshot(result) => result.as_ref().err(),
+            Outcome::Hash(..) => None,
         }
     }
 }

@@ -18,6 +18,7 @@ mod writer;
 pub use data_dir::{RECOVER, last_entry};
 pub(crate) use data_dir::{new_identity, open};
 pub use error::StorageError;
+pub(crate) use files::DIR;
 pub use files::{Files, ReadFile, WriteFile};
 pub(crate) use job::Batch;
 pub use job::{Done, Job, Lane};

@@ -2,14 +2,15 @@
 //!
 //! [`crate::raft::wal`] has the format, and decides what recovery accepts.
 
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
 use super::StorageError;
 use super::files::{DIR, Files, WriteFile, failed, numbered, numbers, read_optional, sync};
 use super::snapshots::{self, Newest, Saved};
 use crate::mutant::Planted;
-use crate::raft::RecoveredState;
 use crate::raft::wal::{Corruption, Position, Recovered, Recovery, Watermark, marker};
+use crate::raft::{LogCorruption, RecoveredState};
 use crate::store::Snapshot;
 
 pub(super) const PREFIX: &str = "log-";
@@ -44,33 +45,67 @@ impl Default for Compaction {
 pub(super) struct Wal {
     files: Arc<dyn Files>,
     compaction: Compaction,
-    /// The segment that grows, and where it ends.
-    file: Box<dyn WriteFile>,
+    /// `None` until the disk, which was full at the start, takes a write.
+    open: Option<OpenFiles>,
+    /// The end of the segment that grows.
     end: Position,
     /// The ends of the segments before it.
     closed: Vec<Position>,
     /// The next write begins a new segment: this one is full, or the last write failed.
     pub(super) is_closing: bool,
     watermark: Watermark,
-    watermark_file: Box<dyn WriteFile>,
     /// Writes and bytes since the last snapshot began.
     pub(super) since_snapshot: (u64, u64),
     /// The newest snapshot that is known to be durable.
     pub(super) snapshot: Saved,
 }
 
+struct OpenFiles {
+    segment: Box<dyn WriteFile>,
+    watermark: Box<dyn WriteFile>,
+}
+
+/// A failed operation, with the name of its file.
+struct OpenError(&'static str, String, io::Error);
+
+impl OpenError {
+    fn is_full(&self) -> bool {
+        matches!(self.2.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+    }
+
+    fn describe(self, files: &dyn Files) -> StorageError {
+        failed(files, self.0, &self.1)(self.2)
+    }
+}
+
+impl OpenFiles {
+    /// Syncs the watermark, which must precede any other write, and opens the segment.
+    fn new(files: &dyn Files, watermark: &Watermark, end: Position) -> Result<Self, OpenError> {
+        let file = files.open_write(WATERMARK).and_then(|mut file| {
+            file.write_at(0, &watermark.encode()).and_then(|()| file.sync()).map(|()| file)
+        });
+        let watermark = file.map_err(|error| OpenError("write", WATERMARK.to_owned(), error))?;
+        Ok(Self { watermark, segment: open_segment(files, end)? })
+    }
+}
+
 /// Opens a segment for appending at its end, and drops what lies behind.
-fn open_segment(files: &dyn Files, end: Position) -> Result<Box<dyn WriteFile>, StorageError> {
+fn open_segment(files: &dyn Files, end: Position) -> Result<Box<dyn WriteFile>, OpenError> {
     let name = numbered(PREFIX, end.segment);
     let file = files.open_write(&name).and_then(|mut file| file.set_len(end.offset).map(|()| file));
-    let file = file.map_err(failed(files, "create", &name))?;
-    sync(files, DIR)?;
+    let file = file.map_err(|error| OpenError("create", name, error))?;
+    files.sync(DIR).map_err(|error| OpenError("sync", DIR.to_owned(), error))?;
     Ok(file)
 }
 
-fn corrupt(files: &dyn Files, corruption: &Corruption) -> StorageError {
+/// `has_data`: a snapshot or an entry comes before the damage. Without one, a recovery would yield an empty store.
+fn corrupt(files: &dyn Files, corruption: &Corruption, has_data: bool) -> StorageError {
     let path = files.path(&numbered(PREFIX, corruption.segment()));
-    StorageError::Corrupt { path, problem: corruption.to_string(), is_salvageable: true }
+    let mut problem = corruption.to_string();
+    if !has_data && matches!(corruption, Corruption::Records(_, LogCorruption::Missing { .. })) {
+        problem += &format!(", and so is the snapshot {}INDEX that held it", snapshots::PREFIX);
+    }
+    StorageError::Corrupt { path, problem, is_salvageable: has_data }
 }
 
 /// Feeds all segments to a recovery. The inner error is the first corruption.
@@ -97,13 +132,15 @@ pub(super) fn read(files: &dyn Files, mutant: Planted) -> Result<(Recovered, Sav
     // Without a readable watermark, recovery relies on the WAL alone.
     let synced = read_optional(files, WATERMARK)?.and_then(|bytes| Watermark::decode(&bytes));
     let mut recovery = Recovery::with(snapshot, synced.as_ref(), mutant);
-    let recovered = replay(files, &mut recovery)?.and_then(|()| recovery.finish(synced));
+    let replayed = replay(files, &mut recovery)?;
+    let has_data = recovery.has_data();
+    let recovered = replayed.and_then(|()| recovery.finish(synced));
     if let Some((needed, error)) = damaged
         && !recovered.as_ref().is_ok_and(|recovered| recovered.past.last() >= needed)
     {
         return Err(error);
     }
-    Ok((recovered.map_err(|corruption| corrupt(files, &corruption))?, saved))
+    Ok((recovered.map_err(|corruption| corrupt(files, &corruption, has_data))?, saved))
 }
 
 /// Replaces the WAL by the snapshot that `rebuild` makes of all that can still be read. Segments with damage are kept under
@@ -162,26 +199,33 @@ impl Wal {
             // A killed process may have left its last write in the page cache, and it counts from now on.
             sync(files, &numbered(PREFIX, last.segment))?;
         }
-        let watermark_file = files.open_write(WATERMARK).and_then(|mut file| {
-            file.write_at(0, &watermark.encode()).and_then(|()| file.sync()).map(|()| file)
-        });
-        let watermark_file = watermark_file.map_err(failed(files, "write", WATERMARK))?;
         // A new segment, so that nothing is written behind a torn tail; the last one again if it has no entry yet.
         let next = past.last() + 1;
         let end = closed.pop_if(|last| last.segment >= next).unwrap_or(Position::new(next, 0));
+        let open = match OpenFiles::new(files, &watermark, end) {
+            // The server still answers reads.
+            Err(error) if error.is_full() => None,
+            open => Some(open.map_err(|error| error.describe(files))?),
+        };
         let wal = Self {
             files: Arc::clone(shared),
             compaction,
-            file: open_segment(files, end)?,
+            open,
             end,
             closed,
             is_closing: false,
             watermark,
-            watermark_file,
             since_snapshot: (past.last() - snapshot.last.index, 0),
             snapshot,
         };
         Ok((wal, past))
+    }
+
+    fn opened(&mut self) -> Result<&mut OpenFiles, StorageError> {
+        let files = &*self.files;
+        let open =
+            self.open.take().map_or_else(|| OpenFiles::new(files, &self.watermark, self.end), Ok);
+        Ok(self.open.insert(open.map_err(|error| error.describe(files))?))
     }
 
     /// The index of the last entry.
@@ -196,11 +240,11 @@ impl Wal {
             self.begin_segment(first)?;
         }
         let write = [&marker(self.end.offset, self.closed.last().copied()), records].concat();
-        let written = self.file.write_at(self.end.offset, &write);
-        if let Err(error) = written.and_then(|()| self.file.sync()) {
-            self.is_closing = true;
+        let (offset, file) = (self.end.offset, &mut self.opened()?.segment);
+        if let Err(error) = file.write_at(offset, &write).and_then(|()| file.sync()) {
             // If this fails too, the next segment overrides what is left.
-            let _ = self.file.set_len(self.end.offset);
+            let _ = file.set_len(offset);
+            self.is_closing = true;
             return Err(failed(&*self.files, "write", &numbered(PREFIX, self.end.segment))(error));
         }
         self.end.offset += write.len() as u64;
@@ -214,7 +258,7 @@ impl Wal {
 
     fn save_watermark(&mut self) {
         // A stale watermark detects less, but never rejects a sound WAL.
-        let _ = self.watermark_file.write_at(0, &self.watermark.encode());
+        let _ = self.open.as_mut().map(|open| open.watermark.write_at(0, &self.watermark.encode()));
     }
 
     /// Numbers grow with time, also when entries replace older ones: recovery reads segments in that order.
@@ -222,7 +266,8 @@ impl Wal {
         let is_same = first == self.end.segment;
         let end =
             if is_same { self.end } else { Position::new(first.max(self.end.segment + 1), 0) };
-        self.file = open_segment(&*self.files, end)?;
+        let (files, open) = (Arc::clone(&self.files), self.opened()?);
+        open.segment = open_segment(&*files, end).map_err(|error| error.describe(&*files))?;
         self.closed.extend((!is_same).then_some(self.end));
         (self.end, self.is_closing) = (end, false);
         Ok(())
@@ -230,6 +275,7 @@ impl Wal {
 
     /// A snapshot replaces all that was written before.
     pub(super) fn replace(&mut self, snapshot: &Snapshot) -> Result<(), StorageError> {
+        self.opened()?;
         self.snapshot = self.snapshot.max(snapshots::write(&*self.files, snapshot)?);
         self.watermark.replaced(snapshot);
         self.save_watermark();

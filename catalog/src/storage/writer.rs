@@ -24,7 +24,7 @@ pub(crate) struct Writer {
 pub(crate) enum Finished {
     /// A WAL write has ended. After an error, no record of the batch counts as written.
     Batch(Batch, Result<(), StorageError>),
-    Snapshot,
+    Other,
 }
 
 impl Writer {
@@ -40,6 +40,10 @@ impl Writer {
     /// The last entry in the newest snapshot.
     pub(crate) fn last_snapshot(&self) -> LogId {
         self.snapshot.last
+    }
+
+    pub(crate) fn files(&self) -> &dyn Files {
+        &*self.files
     }
 
     /// Writes the identity, on the caller's thread.
@@ -91,8 +95,9 @@ impl Writer {
                         tracing::warn!(target: "agent", "the WAL is not compacted: {error}");
                     }
                 }
-                Finished::Snapshot
+                Finished::Other
             }
+            Outcome::Hash(..) => Finished::Other,
         }
     }
 }

@@ -7,6 +7,7 @@ mod checks;
 mod chunks;
 mod coordinates;
 mod error;
+mod hash;
 #[cfg(test)]
 mod history;
 mod kv;

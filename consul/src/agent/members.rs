@@ -48,7 +48,7 @@ fn member(found: &event::Member, datacenter: &str) -> Option<Arc<Member>> {
     }))
 }
 
-async fn scan(agent: &Agent) {
+pub(crate) async fn scan(agent: &Agent) {
     let found = agent.gossip.lan.members().await;
     let members = found.iter().filter_map(|found| member(found, &agent.config.datacenter));
     agent.driver.handle(Input::Members(members.collect()));

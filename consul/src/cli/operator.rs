@@ -10,11 +10,12 @@ use uwasa_agent::go::columns;
 
 use super::call::{Call, CommandResult};
 use super::error::{ArgumentError, Context as _};
-use super::{say, warn};
+use super::{api, say, warn};
 use crate::console::one_line;
 use crate::storage;
 
 const AUTOPILOT: &str = "/v1/operator/autopilot/configuration";
+const VERIFY: &str = "/v1/operator/raft/verify";
 const STATE: &str = "/v1/operator/autopilot/state";
 
 pub(super) fn peers(call: &Call) -> CommandResult {
@@ -174,6 +175,31 @@ pub(super) fn remove(call: &Call) -> CommandResult {
         call.api.request_blocking("DELETE", "/v1/operator/raft/peer", &[param], Bytes::new());
     removed.context("Error removing peer")?;
     say(&format!("Removed peer with {shown}"));
+    Ok(0)
+}
+
+pub(super) fn verify(call: &Call) -> CommandResult {
+    let response = call.api.request_blocking("POST", VERIFY, &[], Bytes::new());
+    let report: Value =
+        response.and_then(|it| api::parse(VERIFY, &it)).context("Error verifying the servers")?;
+    let servers = || report["Servers"].as_array().into_iter().flatten();
+    let mut lines = vec!["Node|Address|Hash|Status".to_owned()];
+    lines.extend(servers().map(|server| {
+        let cell = |name| one_line(server[name].as_str().unwrap_or("-")).to_string();
+        ["Node", "Address", "Hash", "Status"].map(cell).join("|")
+    }));
+    say(&columns::format(&lines));
+    let index = &report["Index"];
+    if servers().any(|server| server["Status"] == "diverged") {
+        warn(&format!(
+            "The states differ at index {index}. Nothing was changed: see docs/consul/outage-recovery.md for the repair"
+        ));
+        return Ok(2);
+    }
+    if servers().any(|server| server["Status"] == "unchecked") {
+        warn(&"An unchecked server is down, lags behind, or runs another version");
+    }
+    say(&format!("No difference at index {index}"));
     Ok(0)
 }
 

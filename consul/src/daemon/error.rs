@@ -8,7 +8,6 @@ use tokio::task::JoinError;
 use uwasa_agent::agent::AgentError;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::metrics::TelemetryError;
-use uwasa_catalog::agent::ClusterError;
 
 use crate::config::{LoadError, NoPrivateAddress};
 use crate::connections::ListenError;
@@ -58,8 +57,6 @@ pub(super) enum DaemonError {
     #[error(transparent)]
     Dns(#[from] DnsError),
     /// The agent's own node cannot be registered.
-    #[error(transparent)]
-    Register(#[from] ClusterError),
     #[error(
         "start_join_wan and retry_join_wan are for servers: start with -server, or leave them out"
     )]

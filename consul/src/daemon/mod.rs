@@ -6,6 +6,7 @@ mod error;
 mod join;
 mod pid_file;
 mod rpc_handler;
+mod seeds;
 mod signals;
 mod watches;
 
@@ -141,7 +142,7 @@ async fn run_agent(
     rpc::listener::serve(RpcHandler(Arc::clone(&agent)), port);
     members::follow(&agent, exec::start).await;
     wan::follow(&agent).await;
-    register_leader(&agent).await?;
+    register_leader(&agent).await;
     agent.start(effects);
     let _ = agent.dns.set(dns::serve(&agent.config, &agent.driver)?);
     http::serve(&agent, listeners);
@@ -167,17 +168,21 @@ fn log_warnings(agent: &Agent) {
     }
 }
 
-/// A single server is in the catalog before it serves requests.
-async fn register_leader(agent: &Agent) -> Result<(), DaemonError> {
+/// A single server is in the catalog before it serves requests. If its disk is full it starts all the same, and
+/// anti-entropy registers it later.
+async fn register_leader(agent: &Agent) {
     if agent.driver.view().status.leads {
         // The `consul` service is registered first, so it exists by the time the tagged addresses appear.
         for whole in [false, true] {
             let own =
                 RpcRequest::Apply(agent.driver.with(|agent, _| agent.own_registration(whole)));
-            outcome(agent.driver.submit(Credential::Server.wrap(own.into())).await)?;
+            if let Err(error) =
+                outcome(agent.driver.submit(Credential::Server.wrap(own.into())).await)
+            {
+                return tracing::warn!(target: "agent", "this server's node is not registered yet: {error}");
+            }
         }
     }
-    Ok(())
 }
 
 /// Feeds the service manager's watchdog while gossip responds and the local state can be locked.
@@ -198,6 +203,7 @@ async fn join_and_serve(
     hangup: &mut Signal,
     mut asked: mpsc::Receiver<oneshot::Sender<Result<(), ReloadError>>>,
 ) -> DaemonError {
+    uwasa_agent::task::spawn(seeds::survey(Arc::clone(agent)));
     let (fails, mut failed) = mpsc::channel(1);
     if let Err(error) = join::all(agent, &fails).await {
         return error;
@@ -302,7 +308,10 @@ fn settings(config: &Config, identity: &NodeIdentity, tokens: &Tokens) -> Settin
     settings.server = config
         .server
         .then(|| server::Settings::new(peer, config.servers_expected(), config.raft.election()));
-    settings.server.iter_mut().for_each(|server| server.autopilot = config.autopilot());
+    if let Some(server) = &mut settings.server {
+        (server.autopilot, server.has_seeds) =
+            (config.autopilot(), !seeds::list(config).is_empty());
+    }
     settings.awaits_restore = config.server && takeover::consul_log(&config.data_dir).is_some();
     settings.tagged_addresses = config.addresses.tagged_addresses();
     (settings.default_query_time, settings.max_query_time) =

@@ -8,6 +8,7 @@ mod dial;
 mod link;
 pub(crate) mod local;
 mod raft;
+mod save;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timings;
@@ -79,6 +80,8 @@ struct Shared {
     rearm: Notify,
     /// `None` on a client.
     raft: Option<RaftQueue>,
+    /// `None` without a data directory.
+    saver: Option<save::Saver>,
     dials: mpsc::UnboundedSender<Dial>,
     effects: mpsc::UnboundedSender<Effect>,
     /// Changes whenever a local service changes.
@@ -126,6 +129,7 @@ impl Driver {
     ) -> Result<(Self, mpsc::UnboundedReceiver<Effect>), StartError> {
         let (origin, revision) = (Clock::now(), local.revision());
         let has_acls = settings.acl.is_enabled;
+        let saver = files.clone().map(save::start);
         let mut agent = Agent::open(settings, local, files, rng::bytes(), Instant::ZERO)?;
         let (server, view) = (agent.take_server(), Arc::clone(agent.view()));
         // Opening a server may begin a snapshot.
@@ -149,6 +153,7 @@ impl Driver {
             origin,
             rearm: Notify::new(),
             raft,
+            saver,
             dials,
             effects,
             services: watch::Sender::new(0),
@@ -294,6 +299,9 @@ impl Driver {
                 if let Some(refusal) = self.0.raft.as_ref().and_then(|raft| raft.push(input)) {
                     state.agent.handle(Input::Server(refusal), now);
                 }
+            }
+            Output::Save(name, content) => {
+                _ = self.0.saver.as_ref().map(|saver| saver.send((name, content)))
             }
             Output::Check(job) => self.pass_on(Effect::Check(Box::new(job))),
             Output::ReadCoordinate => self.pass_on(Effect::ReadCoordinate),

@@ -10,11 +10,12 @@ use uwasa_agent::event::{Member, MemberStatus};
 use uwasa_catalog::acl::{Authorizer, Resource, Secret};
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
+use uwasa_catalog::api::{Operation, Operator, Request};
 use uwasa_catalog::http::{
     AgentRequest, Response, Wait, filter_members, filtered, listed, service_with_hash,
 };
 use uwasa_catalog::local::Caller;
-use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
+use uwasa_catalog::rpc::{Credential, RpcRequest, RpcResponse};
 
 use super::{Reply, acl, host, metrics, monitor};
 use crate::agent::relay::{self, Call};
@@ -86,7 +87,12 @@ pub(super) async fn run(
         }
         AgentRequest::Why { node, wan } => why(agent, &node, wan, &caller, pretty).await,
         AgentRequest::Leave => done(leave(agent).await),
-        AgentRequest::ForceLeave { node, prune } => done(force_leave(agent, &node, prune).await),
+        AgentRequest::ForceLeave { node, prune } => match force_leave(agent, &node, prune).await {
+            Err(EndpointError::UnknownNode(_)) if remove_peer(agent, &node, token).await => {
+                Response::empty(200).into()
+            }
+            result => done(result),
+        },
         AgentRequest::Reload => done(reload(agent).await),
         AgentRequest::Monitor { level, json } => monitor::stream(agent, &level, json, token),
         AgentRequest::Metrics { prometheus } => metrics::show(agent, prometheus, pretty).into(),
@@ -292,6 +298,14 @@ async fn force_leave(agent: &Agent, node: &str, prune: bool) -> Result<(), Endpo
     };
     // What has happened in the LAN pool holds even if another datacenter is slow to hear of it.
     if is_in_lan || is_in_wan? { Ok(()) } else { Err(EndpointError::UnknownNode(node.to_owned())) }
+}
+
+/// Removes a server that gossip has forgotten from the Raft configuration. Returns whether there was one.
+async fn remove_peer(agent: &Agent, node: &str, token: &Secret) -> bool {
+    let request =
+        RpcRequest::Api(Request::new(Operation::Operator(Operator::RemoveById(node.to_owned()))));
+    let response = agent.driver.submit(Credential::Token(token.clone()).wrap(request.into())).await;
+    response.ok().and_then(|it| it.render().into_reply()).is_some_and(|reply| reply.result.is_ok())
 }
 
 async fn force_leave_wan(agent: &Agent, node: &str, prune: bool) -> Result<(), EndpointError> {

@@ -103,6 +103,7 @@ fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
             ("raft.applied_index", raft.applied_index),
             ("raft.last_snapshot_index", view.last_snapshot.index),
             ("raft.peers", view.status.servers.voters().count() as u64),
+            ("raft.diverged_servers", view.diverged_servers() as u64),
             ("server.isLeader", view.status.leads.into()),
         ]);
         let health = agent.driver.with(|agent, now| agent.cluster(now)).health();

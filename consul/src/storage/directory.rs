@@ -2,8 +2,9 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use uwasa_agent::file::{sync, write_atomically};
 use uwasa_agent::go::errors::os_text;
@@ -47,6 +48,13 @@ impl Files for Directory {
 
     fn describe(&self, error: &io::Error) -> String {
         os_text(error)
+    }
+
+    /// The device number is left out: it changes when a volume is attached to another host.
+    fn directory_id(&self, dir: &str) -> u64 {
+        let Ok(about) = fs::metadata(self.path(dir)) else { return 0 };
+        let born = about.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        about.ino() ^ born.map_or(0, |born| born.as_secs() << 32)
     }
 
     fn exists(&self, name: &str) -> bool {

@@ -15,6 +15,7 @@ const MEMBER_STATUSES = ["unknown", "alive", "leaving", "left", "failed"];
  * @property {boolean} Leader
  * @property {boolean} Voter
  * @property {boolean} [Healthy]
+ * @property {boolean} [Diverged]
  * @property {string} [SerfStatus]
  * @property {string} [LastContact]
  * @property {number} [LastTerm]

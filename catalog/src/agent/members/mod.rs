@@ -12,7 +12,7 @@ use uwasa_core::time::SECOND;
 
 use super::timers::Timer;
 use super::{Agent, MemberStatus, Output, Settings};
-use crate::entry::{Coordinate, folded};
+use crate::entry::{Coordinate, Peer, folded};
 use reconcile::Reconciler;
 
 /// How often all members are read, which makes up for a lost event.
@@ -52,6 +52,12 @@ impl Member {
     #[must_use]
     pub fn with_wan_addr(self, addr: SocketAddr) -> Self {
         Self { wan_addr: Some(addr), ..self }
+    }
+
+    /// Whether this is a client agent on the node of that server.
+    pub(super) fn is_client_in_place_of(&self, peer: &Peer) -> bool {
+        let has_id = self.status == MemberStatus::Alive && self.node_id == peer.node_id;
+        self.server_port.is_none() && (self.name == peer.name || has_id)
     }
 
     pub(super) fn server_addr(&self) -> Option<SocketAddr> {
@@ -105,7 +111,8 @@ impl Members {
 
 impl Agent {
     pub(super) fn on_member(&mut self, member: Arc<Member>) {
-        let is_server = member.server_port.is_some();
+        let is_server = member.server_port.is_some()
+            || self.view.status.servers.all().any(|(_, peer)| member.is_client_in_place_of(peer));
         let before = if self.members.matters(&member) {
             if member.status == MemberStatus::Leaving {
                 self.members.scan_interval = FIRST_SCAN;

@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Member, Members};
 use crate::agent::MemberStatus;
 use crate::agent::error::NodeConflict;
-use crate::entry::{CRITICAL, Change, Check, Deregistration, Node, PASSING, Registration, folded};
+use crate::entry::{
+    CRITICAL, Change, Check, Deregistration, Membership, Node, PASSING, Registration, folded,
+};
 use crate::store::Store;
 
 /// The check that reflects a member's gossip status.
@@ -83,6 +85,30 @@ pub(super) fn may_register(
     let namesake = store.nodes().get(&own.name).map(|row| &row.node);
     let namesake = namesake.filter(|node| !leads && lives && node.address != own.address);
     rival.as_ref().or(namesake).map_or(Ok(()), |holder| Err(conflict(own, holder)))
+}
+
+/// Deregisters a server that is no longer in the Raft configuration: its node if that has failed, or its instance of the
+/// service `consul` if it has become a client.
+pub(super) fn former_server(
+    store: &Store,
+    member: &Member,
+    servers: &Membership,
+) -> Option<Change> {
+    let service_id = match (member.status, member.server_port) {
+        (MemberStatus::Failed, Some(_)) => None,
+        (MemberStatus::Alive, None) => Some("consul"),
+        _ => return None,
+    };
+    let node = &member.name;
+    store
+        .services()
+        .get(node, "consul")
+        .filter(|row| row.service.meta.contains_key("raft_version"))?;
+    store.nodes().get(node).filter(|row| row.node.name == *node)?;
+    servers.all().all(|(_, peer)| peer.name != *node).then(|| {
+        let (node, service_id) = (node.clone(), service_id.map(str::to_owned));
+        Change::Deregister(Deregistration { node, service_id, ..Deregistration::default() })
+    })
 }
 
 /// The change that the leader must commit for a member, if any.

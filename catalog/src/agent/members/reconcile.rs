@@ -121,6 +121,11 @@ impl Agent {
         let rest = members.by_name.range::<String, _>((after, Bound::Unbounded));
         let mut others = rest.filter(|(name, _)| **name != self.settings.context.node);
         let found = others.find_map(|(name, member)| {
+            if let Some(change) =
+                nodes::former_server(&self.view.store, member, &self.view.status.servers)
+            {
+                return Some((name.clone(), change));
+            }
             let wanted = nodes::wanted(&self.view.store, member, members);
             let wanted =
                 wanted.inspect_err(|conflict| tracing::warn!(target: "agent", "{conflict}"));
@@ -128,6 +133,9 @@ impl Agent {
         });
         let (name, change) = found?;
         self.members.reconciler.cursor = Some(name);
+        // A former server's node may need a second change.
+        self.members.reconciler.is_requested |=
+            matches!(&change, Change::Deregister(it) if it.service_id.is_some());
         Some(change)
     }
 

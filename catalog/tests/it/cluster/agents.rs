@@ -9,10 +9,10 @@ use super::network::BOTH_SIDES;
 use super::runs;
 use super::world::{Ticket, World};
 
-const CLIENT: usize = 3;
+pub(super) const CLIENT: usize = 3;
 
 /// Three servers and a client agent that is in the catalog. Also returns the leader.
-fn cluster(seed: u64) -> (World, usize) {
+pub(super) fn cluster(seed: u64) -> (World, usize) {
     let mut world = World::new(seed, 3, 0);
     assert_eq!(world.add_client_agent(), CLIENT);
     world.pass(5 * SECOND);
@@ -21,29 +21,35 @@ fn cluster(seed: u64) -> (World, usize) {
 }
 
 /// The status and the body of a response, which must come within 20 s.
-fn text(world: &mut World, ticket: Ticket) -> (u16, String) {
+pub(super) fn text(world: &mut World, ticket: Ticket) -> (u16, String) {
     let response = world.response(ticket, 20 * SECOND);
     (response.status, String::from_utf8_lossy(&response.body).trim().to_owned())
 }
 
-fn ask(world: &mut World, machine: usize, method: &str, target: &str, body: &str) -> (u16, String) {
+pub(super) fn ask(
+    world: &mut World,
+    machine: usize,
+    method: &str,
+    target: &str,
+    body: &str,
+) -> (u16, String) {
     let ticket = world.send(machine, method, target, body);
     text(world, ticket)
 }
 
-fn put(world: &mut World, machine: usize, target: &str, body: &str) -> String {
+pub(super) fn put(world: &mut World, machine: usize, target: &str, body: &str) -> String {
     let (status, text) = ask(world, machine, "PUT", target, body);
     assert_eq!(status, 200, "{target}: {text}");
     text
 }
 
-fn get(world: &mut World, machine: usize, target: &str) -> Value {
+pub(super) fn get(world: &mut World, machine: usize, target: &str) -> Value {
     let (_, text) = ask(world, machine, "GET", target, "");
     serde_json::from_str(&text).unwrap_or_else(|_| panic!("{target}: {text}"))
 }
 
 /// Writes the key `k`, and starts a blocking query for its next change.
-fn watch(world: &mut World, machine: usize, options: &str) -> Ticket {
+pub(super) fn watch(world: &mut World, machine: usize, options: &str) -> Ticket {
     put(world, machine, "/v1/kv/k", "old");
     let index = get(world, machine, "/v1/kv/k")[0]["ModifyIndex"].clone();
     let ticket = world.send(machine, "GET", &format!("/v1/kv/k?raw&index={index}&{options}"), "");

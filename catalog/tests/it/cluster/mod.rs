@@ -3,7 +3,9 @@
 mod agents;
 mod clients;
 mod history;
+mod mistakes;
 mod network;
+mod replicas;
 mod routine;
 mod sessions;
 mod world;
@@ -94,6 +96,7 @@ fn writes_resume_soon_after_a_leader_was_killed() {
 fn torture(seed: u64, servers: usize) -> World {
     let mut world = World::new(seed, servers, 6);
     world.network.loss = 20_000;
+    world.network.duplicates = 100_000;
     let end = world.now.plus_nanos(60 * SECOND);
     while world.now < end {
         let step = 200 * MILLISECOND + world.rng.below(2 * SECOND);

@@ -1,4 +1,4 @@
-//! The links between agents. They behave like TCP, except that Raft messages are also lost and reordered.
+//! The links between agents. They behave like TCP, except that Raft messages are also lost, duplicated and reordered.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -31,6 +31,8 @@ pub(crate) struct Network {
     pub(crate) sides: Vec<u8>,
     /// The share of Raft messages that is lost, in millionths.
     pub(crate) loss: u32,
+    /// The share that arrives a second time, up to five seconds later.
+    pub(crate) duplicates: u32,
     ends: BTreeMap<EndId, End>,
 }
 
@@ -92,7 +94,13 @@ impl World {
         let is_raft = matches!(message, Message::Raft(_));
         let longest = if is_raft && self.rng.chance(10_000) { SECOND } else { 2 * MILLISECOND };
         let delay = MILLISECOND / 5 + self.rng.below(longest);
-        if is_raft {
+        if let Message::Raft(bytes) = &message {
+            if self.network.duplicates > 0 && self.rng.chance(self.network.duplicates) {
+                let copy = Input::Message(to.2, Message::Raft(bytes.clone()));
+                let longest = (5 * SECOND) >> self.rng.below(10);
+                let delay = self.rng.below(longest);
+                self.at(delay, Event::Work(to.0, to.1, Work::Input(Box::new(copy))));
+            }
             if self.network.connects(from.0, to.0) && !self.rng.chance(self.network.loss) {
                 let work = Work::Input(Box::new(Input::Message(to.2, message)));
                 self.at(delay, Event::Work(to.0, to.1, work));

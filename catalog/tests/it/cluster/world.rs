@@ -15,7 +15,7 @@ use uwasa_catalog::local::Local;
 use uwasa_catalog::replica::Replica;
 use uwasa_catalog::rpc::{Message, RpcRequest};
 use uwasa_catalog::server::{self, Server, SessionEnd};
-use uwasa_catalog::storage::{Job, Lane, MemoryFiles};
+use uwasa_catalog::storage::{Files as _, Job, Lane, MemoryFiles};
 use uwasa_catalog::store::Snapshot;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
@@ -46,7 +46,16 @@ pub(super) enum Work {
 
 pub(super) struct Machine {
     /// `bootstrap_expect`; `None` on a client.
-    expect: Option<usize>,
+    pub(super) expect: Option<usize>,
+    /// The election timeout, and the machines in the join list, from the next start on.
+    pub(super) election: Duration,
+    pub(super) seeds: Vec<usize>,
+    /// Added to the time of each disk job.
+    pub(super) fsync: u64,
+    /// Gossip does not know it, and it knows nobody.
+    pub(super) is_hidden: bool,
+    /// The test means it to lead a cluster of its own.
+    pub(super) is_rival: bool,
     files: MemoryFiles,
     pub(super) agent: Option<Agent>,
     /// How often the agent has started.
@@ -90,7 +99,7 @@ fn name(machine: usize) -> String {
     format!("n{machine}")
 }
 
-fn node_id(machine: usize) -> String {
+pub(super) fn node_id(machine: usize) -> String {
     Uuid::from_u128(machine as u128 + 1).to_string()
 }
 
@@ -111,11 +120,12 @@ fn context(machine: usize) -> RequestContext {
     }
 }
 
-fn settings(machine: usize, expect: Option<usize>) -> Settings {
+fn settings(machine: usize, it: &Machine) -> Settings {
     let mut settings = Settings::new(context(machine), node_id(machine), address(machine));
-    settings.server = expect.map(|expect| {
+    settings.server = it.expect.map(|expect| {
         let peer = Peer { node_id: node_id(machine), name: name(machine), votes: true };
-        let mut server = server::Settings::new(peer, expect, Duration::from_secs(1));
+        let mut server = server::Settings::new(peer, expect, it.election);
+        server.has_seeds = !it.seeds.is_empty();
         let compaction = &mut server.compaction;
         (compaction.snapshot_writes, compaction.segment_bytes) = (100, 16 << 10);
         compaction.trailing_entries = 50;
@@ -175,10 +185,28 @@ impl World {
         self.add_machine(None)
     }
 
-    fn add_machine(&mut self, expect: Option<usize>) -> usize {
-        let machine = self.machines.len();
+    pub(super) fn add_machine(&mut self, expect: Option<usize>) -> usize {
+        let machine = self.prepare(expect);
+        self.boot(machine);
+        machine
+    }
+
+    /// Starts an agent, and lets gossip announce it.
+    pub(super) fn boot(&mut self, machine: usize) {
+        self.machines[machine].is_hidden = false;
+        self.start(machine);
+        self.gossip(machine, MemberStatus::Alive);
+    }
+
+    /// Adds a machine that does not run yet.
+    pub(super) fn prepare(&mut self, expect: Option<usize>) -> usize {
         self.machines.push(Machine {
             expect,
+            election: Duration::from_secs(1),
+            seeds: Vec::new(),
+            fsync: 0,
+            is_hidden: true,
+            is_rival: false,
             files: MemoryFiles::new(),
             agent: None,
             incarnation: 0,
@@ -192,21 +220,26 @@ impl World {
             alarm: None,
         });
         self.network.sides.push(0);
-        self.start(machine);
-        self.gossip(machine, MemberStatus::Alive);
-        machine
+        self.machines.len() - 1
     }
 
     pub(crate) fn start(&mut self, machine: usize) {
         let (mut seed, now) = ([0; 32], self.now);
         self.rng.fill(&mut seed);
-        let members = (0..self.machines.len()).map(|machine| self.member(machine)).collect();
+        let is_known = |other: &usize| {
+            *other == machine
+                || !(self.machines[*other].is_hidden || self.machines[machine].is_hidden)
+        };
+        let members =
+            (0..self.machines.len()).filter(is_known).map(|machine| self.member(machine)).collect();
         let it = &mut self.machines[machine];
         let (local, files) = (Local::new(&name(machine), seed, 0), Some(it.files.shared()));
-        let mut agent = Agent::open(settings(machine, it.expect), local, files, seed, now)
+        let mut agent = Agent::open(settings(machine, it), local, files, seed, now)
             .unwrap_or_else(|error| panic!("{} does not start: {error}", name(machine)));
         agent.handle(Input::Members(members), now);
         agent.start(now);
+        agent.handle(Input::Seeds(it.seeds.iter().copied().map(address).collect()), now);
+        agent.handle(Input::SeedsTried, now);
         (it.agent, it.alarm) = (Some(agent), None);
         it.incarnation += 1;
         self.execute_outputs(machine);
@@ -414,7 +447,9 @@ impl World {
         {
             self.execute(machine, output);
         }
-        if let Some(replica) = self.running_replica(machine).filter(|replica| replica.is_leader()) {
+        if let Some(replica) = self.running_replica(machine).filter(|replica| replica.is_leader())
+            && !self.machines[machine].is_rival
+        {
             let term = replica.last().term;
             assert_eq!(*self.leaders.entry(term).or_insert(machine), machine, "term {term}");
         }
@@ -456,6 +491,9 @@ impl World {
                 self.responses.insert(ticket, (self.now, response));
             }
             Output::Disk(job) => self.begin_job(machine, job),
+            Output::Save(name, content) => {
+                _ = self.files(machine).replace(name, content.as_bytes())
+            }
             Output::SessionEnded(_, why) => self.ended_sessions.push(why),
             Output::LeaveGossip => {
                 self.gossip(machine, MemberStatus::Left);
@@ -478,7 +516,8 @@ impl World {
         let it = &mut self.machines[machine];
         let is_background = job.lane() == Lane::Background;
         let longest = if is_background { 100 * MILLISECOND } else { 5 * MILLISECOND };
-        let delay = it.busy.nanos_since(self.now) + MILLISECOND / 5 + self.rng.below(longest);
+        let delay =
+            it.busy.nanos_since(self.now) + it.fsync + MILLISECOND / 5 + self.rng.below(longest);
         it.jobs.insert(self.count, job);
         self.work_at(delay, machine, Work::Disk(self.count));
     }

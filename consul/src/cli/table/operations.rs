@@ -4,7 +4,7 @@ use super::Kind::{List, Text};
 use super::{Command, Flag, command, local};
 use crate::cli::{migrate, operator, snapshot};
 
-pub(super) static COMMANDS: [Command; 12] = [
+pub(super) static COMMANDS: [Command; 13] = [
     command(
         "migrate check",
         "[FILE…]",
@@ -72,7 +72,7 @@ pub(super) static COMMANDS: [Command; 12] = [
         "Removes a server from the Raft configuration",
         &[
             Flag("address", Text(""), "The server's address, ip:port"),
-            Flag("id", Text(""), "The server's ID"),
+            Flag("id", Text(""), "The server's ID, or its node name"),
         ],
         operator::remove,
     ),
@@ -82,6 +82,13 @@ pub(super) static COMMANDS: [Command; 12] = [
         "Transfers Raft leadership to another server",
         &[Flag("id", Text(""), "The new leader's id; by default the most up-to-date voter")],
         operator::transfer,
+    ),
+    command(
+        "operator raft verify",
+        "",
+        "Compares the states of the servers; exits with 2 if they differ",
+        &[],
+        operator::verify,
     ),
     local(command(
         "snapshot inspect",

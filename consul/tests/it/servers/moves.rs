@@ -103,6 +103,7 @@ fn two_clusters_whose_gossip_merges_keep_their_data_and_their_clients() {
     write_with_retry(&other.agents[0], "of/other");
     run(&one.agents[3], &["join", &other.agents[0].ip.to_string()]);
     logs(&one.agents[0], &["other-srv-1 belongs to another cluster"]);
+    one.agents[3..].iter().for_each(|client| logs(client, &["belongs to another cluster"]));
     // Each client loses its server at least once.
     for server in 0..3 {
         one.kill(&[server]);

@@ -1,10 +1,14 @@
 //! The page says when its data is no longer current, and recovers without a reload.
 
+use std::process::Command;
+
 use nix::sys::signal::Signal;
 use serde_json::json;
+use uwasa_catalog::raft::record::{self, Next};
 
 use super::page::Page;
 use super::{filled, register};
+use crate::support::agent::{program, wait_for};
 use crate::support::cluster::Cluster;
 
 #[test]
@@ -64,4 +68,50 @@ fn the_banner_does_not_cover_the_error_of_a_write_on_a_phone() {
             .as_f64()
     };
     assert!(edge("notice", "bottom").unwrap() < edge("banner", "top").unwrap());
+}
+
+#[test]
+fn a_diverged_server_shows_in_the_command_the_log_the_metrics_and_the_page() {
+    let mut cluster = Cluster::prepared(3, 0);
+    cluster.agents.iter_mut().for_each(|agent| agent.config["ui"] = json!(true));
+    cluster.start();
+    cluster.settled();
+    wait_for("the key is on srv-3", || {
+        cluster.agents[0].put("/v1/kv/right", &json!(1));
+        cluster.agents[2].get("/v1/kv/right?stale").as_array().map(drop)
+    });
+    cluster.kill(&[2]);
+    let files = std::fs::read_dir(cluster.agents[2].dir.path().join("data/server")).unwrap();
+    for file in
+        files.flatten().filter(|file| file.file_name().to_string_lossy().starts_with("log-"))
+    {
+        let (old, mut new) = (std::fs::read(file.path()).unwrap(), Vec::new());
+        while let Next::Record(found, _) = record::next(&old, new.len()) {
+            let mut content = found.content.to_vec();
+            content.windows(5).position(|it| it == b"right").inspect(|at| content[*at] = b'l');
+            record::put(&mut new, found.index, found.term, &content);
+        }
+        std::fs::write(file.path(), new).unwrap();
+    }
+    cluster.start();
+    let agent = &cluster.agents[0];
+    wait_for("the mismatch", || {
+        let address = format!("-http-addr={}:8500", agent.ip);
+        let done = Command::new(program())
+            .args(["operator", "raft", "verify", &address])
+            .output()
+            .unwrap();
+        let is_named = String::from_utf8_lossy(&done.stdout)
+            .lines()
+            .any(|it| it.starts_with("srv-3") && it.ends_with("diverged"));
+        let gauge = json!({"Name": "consul.raft.diverged_servers", "Value": 1, "Labels": {}});
+        let is_counted = agent.get("/v1/agent/metrics")["Gauges"].as_array()?.contains(&gauge);
+        (done.status.code() == Some(2)
+            && is_named
+            && is_counted
+            && agent.log().contains("srv-3 has diverged"))
+        .then_some(())
+    });
+    let Some(page) = Page::open(agent) else { return };
+    page.sees_all(&["State check", "srv-3", "consul operator raft verify"]);
 }

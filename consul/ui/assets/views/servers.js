@@ -8,16 +8,20 @@ import { badge, empty, facts, nodeLink, table } from "../widgets.js";
 
 /** @typedef {import("../cluster.js").Server} Server */
 
-/** @returns {[string, import("../dom.js").Child][]} The leader and the failure tolerance. */
+/** @returns {[string, import("../dom.js").Child][]} The leader, the failure tolerance, and servers that have diverged. */
 export function raftFacts() {
   const { state: how, leader: address } = state.connection;
   const leader = cluster.raft?.Servers.find(server => server.Address === address);
   const [voters, tolerance] = [cluster.raft?.Servers.filter(server => server.Voter).length ?? 0, cluster.raft?.FailureTolerance];
   if (how === "no-leader") return [["Leader", badge("critical", "none")], ["Failure tolerance", badge("critical", "no quorum")]];
+  const diverged = cluster.raft?.Servers.filter(server => server.Diverged).map(server => server.Name).join(", ");
+  /** @type {[string, import("../dom.js").Child][]} */
+  const mismatch = diverged ? [["State check", [badge("critical", `diverged: ${diverged}`), " Run ", h("code", {}, "consul operator raft verify")]]] : [];
   return [
     ["Leader", leader ? nodeLink(leader.Name) : address || "unknown"],
     ["Failure tolerance", tolerance === undefined || how !== "live" ? "unknown"
       : badge(tolerance ? "healthy" : "warning", `${tolerance} of ${voters} ${voters === 1 ? "server" : "servers"} may fail`)],
+    ...mismatch,
   ];
 }
 
@@ -25,14 +29,14 @@ export function raftFacts() {
  * @param {Server} server
  * @param {number} lastIndex That of the leader.
  */
-function cells({ Name, Address, Leader, Voter, Healthy, SerfStatus, LastContact, LastTerm, LastIndex }, lastIndex) {
+function cells({ Name, Address, Leader, Voter, Healthy, Diverged, SerfStatus, LastContact, LastTerm, LastIndex }, lastIndex) {
   const gossip = SerfStatus ?? cluster.members?.get(Name);
   const lag = LastIndex === undefined ? undefined : Math.max(0, lastIndex - LastIndex);
   const contact = LastContact?.startsWith("-") ? "never" : LastContact && `${duration(parseDuration(LastContact))} ago`;
   return [
     nodeLink(Name),
     Leader ? h("strong", {}, "leader") : Voter ? "follower" : "non-voter",
-    Healthy === undefined ? "unknown" : badge(Healthy ? "healthy" : "unhealthy"),
+    Healthy === undefined ? "unknown" : Diverged ? badge("critical", "diverged") : badge(Healthy ? "healthy" : "unhealthy"),
     gossip ? badge(gossip) : "unknown",
     h("code", {}, Address),
     LastTerm ?? "unknown",

@@ -1,0 +1,102 @@
+//! Passes peers' messages and snapshots to the `raft` crate. They may be late, duplicated or out of order.
+
+use ::raft::eraftpb::{Message, MessageType, Snapshot};
+use bytes::Bytes;
+use uwasa_core::time::Instant;
+
+use super::log::conf_state;
+use super::{LogId, RaftNode, Refused, guard, ticker, wire};
+use crate::entry::{Membership, ServerId};
+
+impl RaftNode {
+    /// Handles a Raft message from a peer.
+    pub(crate) fn step(
+        &mut self,
+        from: ServerId,
+        bytes: Bytes,
+        now: Instant,
+    ) -> Result<(), Refused> {
+        self.timeout(now);
+        let message = wire::decode(from, bytes).ok_or(Refused("it cannot be read"))?;
+        let raft = &self.raw.raft;
+        guard::check(&message, raft.id, (raft.term, raft.state), &raft.raft_log)?;
+        if self.ignores(&message, now) {
+            return Ok(());
+        }
+        match message.get_msg_type() {
+            MessageType::MsgRequestVoteResponse if !message.reject => {
+                self.ticker.on_vote(message.term, now)
+            }
+            _ if message.term < self.term() => {}
+            MessageType::MsgAppend => self.leader_commit = self.leader_commit.max(message.commit),
+            MessageType::MsgHeartbeat => {
+                self.leader_commit = self.leader_commit.max(message.index);
+                // The crate forgets its leader on any message of a higher term, and would then vote during the lease.
+                self.no_vote_until = now.plus_nanos(self.ticker.time(ticker::ELECTION as u64 - 1));
+            }
+            _ => {}
+        }
+        // The errors need no handling: the peer is unknown, or a proposal was dropped.
+        let _ = self.raw.step(message);
+        self.reset_timeout();
+        Ok(())
+    }
+
+    /// Whether a valid message must have no effect.
+    fn ignores(&self, message: &Message, now: Instant) -> bool {
+        match message.get_msg_type() {
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
+                let candidate = LogId { index: message.index, term: message.log_term };
+                let is_transfer = !message.context.is_empty();
+                (now < self.no_vote_until && !is_transfer)
+                    || self.missing().is_some_and(|lost| lost.is_after(candidate))
+            }
+            // The crate would count a pre-vote of an earlier election.
+            MessageType::MsgRequestPreVoteResponse => {
+                !message.reject && message.term != self.term() + 1
+            }
+            // A sole voter would win at once, and the crate panics if it has unsynced entries then.
+            MessageType::MsgTimeoutNow => {
+                self.missing().is_some() || self.votes_alone() || ticker::is_installing(&self.raw)
+            }
+            _ => false,
+        }
+    }
+
+    /// Handles a completely received snapshot that ends at `log_id`. Returns whether the next [`Ready`] asks for it.
+    pub(crate) fn step_snapshot(
+        &mut self,
+        from: ServerId,
+        term: u64,
+        log_id: LogId,
+        servers: &Membership,
+        now: Instant,
+    ) -> Result<bool, Refused> {
+        self.timeout(now);
+        let me = self.raw.raft.id;
+        let state = conf_state(servers);
+        if log_id.index == 0 || log_id.term == 0 || term < log_id.term || state.voters.is_empty() {
+            return Err(Refused("the place of the tables makes no sense"));
+        }
+        if from == me || servers.get(me).is_none() {
+            return Err(Refused("the tables are not for this server"));
+        }
+        let mut snapshot = Snapshot::default();
+        let about = snapshot.mut_metadata();
+        (about.index, about.term) = (log_id.index, log_id.term);
+        about.set_conf_state(state);
+        let mut message = Message::default();
+        message.set_msg_type(MessageType::MsgSnapshot);
+        (message.from, message.to, message.term) = (from, me, term);
+        message.set_snapshot(snapshot);
+        let _ = self.raw.step(message);
+        self.reset_timeout();
+        let is_accepted =
+            self.raw.snap().is_some_and(|pending| pending.get_metadata().index == log_id.index);
+        if is_accepted {
+            // The crate has the snapshot's membership already, so no earlier change may be applied to it.
+            self.waiting.iter_mut().for_each(|waiting| waiting.committed.clear());
+        }
+        Ok(is_accepted)
+    }
+}

@@ -1,0 +1,78 @@
+//! Late messages that the `raft` crate would act on.
+
+use ::raft::eraftpb::MessageType::{
+    MsgAppend, MsgHeartbeat, MsgRequestPreVoteResponse, MsgRequestVote,
+};
+use uwasa_core::time::SECOND;
+
+use super::*;
+use crate::store::Snapshot;
+
+const START: Instant = Instant::ZERO;
+
+fn voters(count: u64) -> Membership {
+    Membership::voting((1..=count).map(|id| (id, Peer::default())))
+}
+
+/// The first of three servers.
+fn follower() -> RaftNode {
+    let past = RecoveredState::new(Some(Snapshot::bootstrap(voters(3))));
+    RaftNode::open(
+        (1, Peer::default()),
+        past,
+        Duration::from_secs(1),
+        Rng::from_seed([1; 32]),
+        START,
+    )
+    .unwrap()
+    .0
+}
+
+fn message(kind: MessageType, term: u64, edit: impl FnOnce(&mut Message)) -> Bytes {
+    let mut message = Message::default();
+    message.set_msg_type(kind);
+    (message.to, message.term, message.index, message.log_term) = (1, term, 1, 1);
+    edit(&mut message);
+    wire::encode(&message).unwrap()
+}
+
+#[test]
+fn a_higher_term_does_not_free_a_follower_to_vote_during_the_lease() {
+    let mut node = follower();
+    node.step(2, message(MsgHeartbeat, 2, |_| ()), START).unwrap();
+    node.step(3, message(MsgRequestPreVoteResponse, 3, |it| it.reject = true), START).unwrap();
+    for (after, vote) in [(0, 0), (SECOND, 3)] {
+        node.step(3, message(MsgRequestVote, 4, |_| ()), START.plus_nanos(after)).unwrap();
+        assert_eq!(node.raw.raft.vote, vote);
+    }
+}
+
+#[test]
+fn a_pre_vote_of_an_earlier_election_does_not_count() {
+    let (mut node, now) = (follower(), START.plus_nanos(2 * SECOND));
+    for term in [1, 2] {
+        node.step(2, message(MsgRequestPreVoteResponse, term, |_| ()), now).unwrap();
+        assert_eq!(node.term(), term);
+    }
+}
+
+#[test]
+fn an_append_behind_an_absent_entry_is_refused() {
+    let append = message(MsgAppend, 2, |it| (it.index, it.log_term, it.commit) = (9, 0, 9));
+    assert!(follower().step(2, append, START).is_err());
+}
+
+#[test]
+fn a_membership_change_that_waits_for_the_disk_is_not_applied_over_a_snapshot() {
+    let (mut node, mut change) = (follower(), vec![wire::SERVERS]);
+    ServerChange::Remove(3).encode(&mut change);
+    let entry = wire::entry(2, 2, change.into()).unwrap();
+    let append = message(MsgAppend, 2, |it| (it.commit, it.entries) = (2, vec![entry].into()));
+    node.step(2, append, START).unwrap();
+    let write = |node: &mut RaftNode| node.ready().unwrap().save.unwrap().token.unwrap();
+    let entry = write(&mut node);
+    node.stored(entry);
+    let commit = write(&mut node);
+    assert_eq!(node.step_snapshot(2, 2, LogId { index: 9, term: 2 }, &voters(4), START), Ok(true));
+    assert_eq!(node.stored(commit).committed, []);
+}

@@ -1,0 +1,200 @@
+//! Operators' mistakes that must not make two clusters, or leave a voter that never votes.
+
+use uwasa_catalog::agent::{Input, MemberStatus};
+use uwasa_catalog::storage::Files as _;
+use uwasa_core::time::SECOND;
+
+use super::agents::{CLIENT, ask, cluster, get, put};
+use super::runs;
+use super::world::World;
+
+/// Prepares a server with another name and a copy of this one's data directory.
+fn copy(world: &mut World, original: usize) -> usize {
+    let clone = world.prepare(Some(3));
+    let (from, to) = (world.files(original), world.files(clone));
+    to.create_dir("server").unwrap();
+    for name in from.list("server").unwrap().iter().map(|name| format!("server/{name}")) {
+        to.replace(&name, &from.read(&name).unwrap()).unwrap();
+    }
+    clone
+}
+
+fn wait_for_voters(world: &mut World, voters: &[usize]) {
+    let mut voters = voters.to_vec();
+    voters.sort_unstable();
+    world.wait_for(30 * SECOND, "the voters", |world| {
+        world.committed_voters().as_ref() == Some(&voters)
+    });
+}
+
+fn prune(world: &mut World, dead: usize) {
+    world.machines[dead].is_hidden = true;
+    (0..world.size()).for_each(|machine| world.input(machine, Input::Reaped(format!("n{dead}"))));
+    world.pass(SECOND);
+}
+
+fn consul_instances(world: &mut World, machine: usize) -> usize {
+    get(world, machine, "/v1/health/service/consul").as_array().unwrap().len()
+}
+
+#[test]
+fn a_copied_directory_gives_no_quorum_to_a_minority_and_becomes_a_server_of_its_own() {
+    let (mut world, leader) = cluster(1);
+    let (original, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let clone = copy(&mut world, original);
+    (world.network.sides[clone], world.network.sides[other]) = (1, 1);
+    world.boot(clone);
+    world.pass(30 * SECOND);
+    assert_eq!(ask(&mut world, other, "PUT", "/v1/kv/k", "1").0, 500);
+    put(&mut world, leader, "/v1/kv/k", "2");
+    world.network.sides.fill(0);
+    wait_for_voters(&mut world, &[0, 1, 2, clone]);
+    assert_eq!(get(&mut world, clone, "/v1/kv/k?raw&stale"), 2);
+}
+
+#[test]
+fn a_copy_of_a_single_server_joins_its_original() {
+    let mut world = World::new(1, 1, 0);
+    let clone = copy(&mut world, 0);
+    world.machines[clone].seeds = vec![0];
+    world.boot(clone);
+    wait_for_voters(&mut world, &[0, clone]);
+}
+
+#[test]
+fn any_number_of_servers_can_be_renamed_at_once() {
+    for (servers, renamed) in [(1, 1), (2, 1), (3, 1), (3, 2), (3, 3), (5, 3)] {
+        let mut world = World::new(1, servers, 0);
+        put(&mut world, 0, "/v1/kv/k", "1");
+        (0..renamed).for_each(|old| world.lose(old));
+        for old in 0..renamed {
+            let new = copy(&mut world, old);
+            world.boot(new);
+        }
+        wait_for_voters(&mut world, &Vec::from_iter(renamed..servers + renamed));
+        assert_eq!(get(&mut world, servers, "/v1/kv/k?raw"), 1);
+    }
+}
+
+#[test]
+fn a_server_that_is_renamed_beside_a_dead_one_votes_on_the_operators_word() {
+    let (mut world, _) = cluster(1);
+    (0..2).for_each(|old| world.lose(old));
+    let new = copy(&mut world, 0);
+    world.boot(new);
+    world.pass(30 * SECOND);
+    assert_eq!(world.leader(), None);
+    world.files(new).replace("server/moved", b"").unwrap();
+    put(&mut world, new, "/v1/kv/k", "");
+    assert!(!world.files(new).exists("server/moved"));
+}
+
+#[test]
+fn no_cluster_bootstraps_beside_live_servers_that_do_not_answer() {
+    let (mut world, leader) = cluster(1);
+    put(&mut world, leader, "/v1/kv/k", "1");
+    let new = [3, 3, 3].map(|expect| world.add_machine(Some(expect)));
+    new.iter().for_each(|machine| world.network.sides[*machine] = 1);
+    world.pass(60 * SECOND);
+    world.network.sides.fill(0);
+    new.iter().for_each(|machine| assert_eq!(get(&mut world, *machine, "/v1/kv/k?raw"), 1));
+}
+
+#[test]
+fn a_server_bootstraps_alone_only_if_its_join_list_shows_no_cluster() {
+    for is_seed_up in [true, false] {
+        let mut world = World::new(1, 1, 0);
+        if !is_seed_up {
+            world.kill(0);
+        }
+        let new = world.prepare(Some(1));
+        world.machines[new].seeds = vec![0];
+        world.machines[new].is_rival = !is_seed_up;
+        world.start(new);
+        world.pass(30 * SECOND);
+        assert_eq!(world.agent(new).view().status.leads, !is_seed_up);
+    }
+}
+
+#[test]
+fn a_client_stays_with_its_cluster_through_restarts_and_an_outage() {
+    let (mut world, _) = cluster(1);
+    put(&mut world, CLIENT, "/v1/kv/k", "1");
+    let rival = world.prepare(Some(1));
+    world.machines[rival].is_rival = true;
+    world.start(rival);
+    world.kill(rival);
+    world.boot(rival);
+    for _ in 0..20 {
+        world.kill(CLIENT);
+        world.start(CLIENT);
+        assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw"), 1);
+    }
+    (0..3).for_each(|server| world.lose(server));
+    world.pass(10 * SECOND);
+    assert_eq!(ask(&mut world, CLIENT, "GET", "/v1/kv/k", "").0, 500);
+    (0..3).for_each(|server| prune(&mut world, server));
+    assert_eq!(ask(&mut world, CLIENT, "GET", "/v1/kv/k", "").0, 404);
+}
+
+#[test]
+fn a_server_that_becomes_a_client_stops_counting() {
+    let (mut world, _) = cluster(1);
+    world.kill(0);
+    world.machines[0].expect = None;
+    world.boot(0);
+    wait_for_voters(&mut world, &[1, 2]);
+    world.pass(5 * SECOND);
+    assert_eq!(consul_instances(&mut world, 1), 2);
+}
+
+#[test]
+fn a_server_that_is_pruned_without_a_leader_goes_when_there_is_one() {
+    let (mut world, _) = cluster(1);
+    world.lose(0);
+    world.network.sides[1] = 1;
+    world.pass(5 * SECOND);
+    world.gossip(0, MemberStatus::Left);
+    prune(&mut world, 0);
+    world.network.sides[1] = 0;
+    wait_for_voters(&mut world, &[1, 2]);
+}
+
+#[test]
+fn a_voter_that_gossip_has_forgotten_is_removed_by_name_or_last_address() {
+    for by in ["id=n0", "address=192.0.2.0:8300"] {
+        let (mut world, _) = cluster(1);
+        world.lose(0);
+        prune(&mut world, 0);
+        for server in [1, 2] {
+            world.kill(server);
+            world.start(server);
+        }
+        assert_eq!(
+            ask(&mut world, 1, "DELETE", &format!("/v1/operator/raft/peer?{by}"), "").0,
+            200
+        );
+        wait_for_voters(&mut world, &[1, 2]);
+    }
+}
+
+#[test]
+fn servers_can_be_replaced_before_gossip_has_noticed_their_death() {
+    for seed in 0..runs(5) {
+        let (mut world, _) = cluster(seed);
+        let mut new = Vec::new();
+        for old in 0..3 {
+            world.kill(old);
+            let added = world.add();
+            new.push(added);
+            world
+                .wait_for(10 * SECOND, "a promotion", |world| world.voters(added).contains(&added));
+            assert!(!world.voters(added).contains(&old), "seed {seed}");
+            world.pass(SECOND / 2);
+        }
+        wait_for_voters(&mut world, &new);
+        (0..3).for_each(|old| world.lose(old));
+        world.pass(10 * SECOND);
+        assert_eq!(consul_instances(&mut world, new[0]), 3, "seed {seed}");
+    }
+}

@@ -1,0 +1,28 @@
+//! Tries the join list once for a server that has no cluster, before it may bootstrap one.
+
+use std::sync::Arc;
+
+use uwasa_catalog::agent::Input;
+
+use crate::agent::{Agent, members};
+use crate::config::{Config, is_cloud_join};
+
+/// The seeds that a bootstrap waits for. A `-dev` agent is a cluster of its own.
+pub(super) fn list(config: &Config) -> Vec<String> {
+    let seeds = config.gossip.start_join.iter().chain(&config.gossip.retry_join);
+    seeds.filter(|seed| config.server && !config.dev && !is_cloud_join(seed)).cloned().collect()
+}
+
+pub(super) async fn survey(agent: Arc<Agent>) {
+    let (seeds, pool) = (list(&agent.config), &agent.gossip.lan);
+    if seeds.is_empty() || agent.driver.view().status.id != 0 {
+        return;
+    }
+    let strangers = pool.strangers(&seeds).await;
+    // A seed with another gossip port probably has another server port too.
+    let alike = strangers.iter().filter(|seed| seed.port() == agent.config.ports.serf_lan);
+    agent.driver.handle(Input::Seeds(alike.map(|seed| seed.ip()).collect()));
+    pool.try_join(&strangers.iter().map(ToString::to_string).collect::<Vec<_>>(), false).await;
+    members::scan(&agent).await;
+    agent.driver.handle(Input::SeedsTried);
+}
