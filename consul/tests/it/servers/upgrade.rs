@@ -1,5 +1,4 @@
-//! Clusters that mix this version with the previous release, whose binary `UWASA_PREVIOUS_CONSUL` names.
-//! `consul/tests/previous-release` builds it.
+//! Clusters that mix this version with earlier releases, whose binaries `consul/tests/previous-release` builds.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -13,19 +12,24 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
+use super::acl::{self, Token};
 use super::clients::addresses;
 use super::keys::{End, ask, list_keys, some_keys, wait_for_local_keys, write_with_retry};
 use super::logs;
-use crate::support::agent::{call, program, wait_for};
+use crate::support::agent::{Agent, call, copy_fixture, program, wait_for};
 use crate::support::cluster::Cluster;
+use crate::support::fixtures::assert_acls_of_fixture;
 
 const CLIENT: usize = 3;
+/// The variables that name the binaries of the previous release, and of the first one with several servers. That one has no
+/// typed requests, restore steps or ACLs.
+const PREVIOUS: &str = "UWASA_PREVIOUS_CONSUL";
+pub(super) const OLDEST: &str = "UWASA_OLDEST_CONSUL";
 
-/// Starts three servers and a client of the previous release, and returns them with its binary. Returns `None` without that
-/// binary.
-pub(super) fn old_cluster() -> Option<(Cluster, PathBuf)> {
-    let Some(old) = std::env::var_os("UWASA_PREVIOUS_CONSUL").map(PathBuf::from) else {
-        let why = "UWASA_PREVIOUS_CONSUL is not set to what consul/tests/previous-release prints";
+/// Starts three servers and a client of a release, and returns them with its binary. Returns `None` without that binary.
+pub(super) fn old_cluster(release: &str, adjust: fn(&mut Agent)) -> Option<(Cluster, PathBuf)> {
+    let Some(old) = std::env::var_os(release).map(PathBuf::from) else {
+        let why = format!("{release} is not set: see consul/tests/previous-release");
         assert!(
             std::env::var_os("UWASA_REQUIRE_PEER").is_none(),
             "UWASA_REQUIRE_PEER=1, but {why}"
@@ -35,6 +39,7 @@ pub(super) fn old_cluster() -> Option<(Cluster, PathBuf)> {
     };
     let mut cluster = Cluster::prepared(3, 1);
     cluster.agents.iter_mut().for_each(|agent| agent.program.clone_from(&old));
+    cluster.agents.iter_mut().for_each(adjust);
     cluster.start();
     cluster.settled();
     Some((cluster, old))
@@ -89,7 +94,16 @@ fn write_until(is_over: &AtomicBool, ip: Ipv4Addr, acknowledged: &Mutex<BTreeSet
 
 #[test]
 fn a_rolling_upgrade_under_writes_loses_nothing_whichever_version_leads() {
-    let Some((mut cluster, _)) = old_cluster() else { return };
+    upgrade_under_writes(PREVIOUS);
+}
+
+#[test]
+fn a_rolling_upgrade_may_skip_a_release() {
+    upgrade_under_writes(OLDEST);
+}
+
+fn upgrade_under_writes(release: &str) {
+    let Some((mut cluster, _)) = old_cluster(release, |_| {}) else { return };
     let (is_over, acknowledged) = (&AtomicBool::new(false), &Mutex::default());
     let ips: Vec<Ipv4Addr> = cluster.agents.iter().map(|agent| agent.ip).collect();
     scope(|scope| {
@@ -120,8 +134,67 @@ fn a_rolling_upgrade_under_writes_loses_nothing_whichever_version_leads() {
 }
 
 #[test]
+fn tokens_hold_through_an_upgrade_and_mesh_fields_wait_for_the_last_server() {
+    let Some((mut cluster, _)) = old_cluster(PREVIOUS, acl::enable) else { return };
+    let token = Token::new(&cluster.agents[0], "app", r#"key "a" { policy = "read" }"#);
+    let upgrade = |cluster: &mut Cluster, at| {
+        restart(cluster, at, &program());
+        for agent in &cluster.agents {
+            let statuses = || ["/v1/kv/a", "/v1/kv/b"].map(|it| token.get(agent, it).status);
+            wait_for("the token has its rights", || (statuses() == [404, 403]).then_some(()));
+        }
+    };
+    [CLIENT, 0, 1].into_iter().for_each(|at| upgrade(&mut cluster, at));
+    let row = |cluster: &Cluster, name: &str| {
+        cluster.agents[0].get(&format!("/v1/health/service/{name}")).get(0).cloned()
+    };
+    let outside =
+        json!({"Node": "x", "Address": "a", "Service": {"Service": "x", "Kind": "mesh-gateway"}});
+    for (leader, at, name) in [(0, CLIENT, "a"), (2, 1, "b")] {
+        make_leader(&cluster, leader);
+        assert_ne!(cluster.agents[at].put("/v1/catalog/register", &outside).status, 200);
+        let check = json!({"TCP": "127.0.0.1:9", "Interval": "1h"});
+        let service = json!({"Name": name, "Kind": "mesh-gateway", "Check": check});
+        acl::ok(&cluster.agents[at].put("/v1/agent/service/register", &service));
+        let row = wait_for("the service is synced", || row(&cluster, name));
+        assert_eq!(
+            (&row["Service"]["Kind"], &row["Checks"][1]["Interval"]),
+            (&Value::Null, &json!("1h0m0s"))
+        );
+    }
+    upgrade(&mut cluster, 2);
+    wait_for("the catalog takes a kind", || {
+        (cluster.agents[0].put("/v1/catalog/register", &outside).status == 200).then_some(())
+    });
+    // A start stands in for the next full sync.
+    restart(&mut cluster, CLIENT, &program());
+    wait_for("its kind is synced", || {
+        row(&cluster, "a").filter(|it| it["Service"]["Kind"] == "mesh-gateway")
+    });
+}
+
+#[test]
+fn three_servers_of_release_03299b4_open_with_their_acls() {
+    let mut cluster = Cluster::prepared(3, 0);
+    for agent in &mut cluster.agents {
+        agent.config["acl"] = json!({"enabled": true, "default_policy": "deny"});
+        agent.token = "root";
+        copy_fixture(format!("release-03299b4/{}", agent.name()), &agent.dir.path().join("data"));
+    }
+    cluster.start();
+    wait_for("a write", || {
+        let answer = call(cluster.agents[0].ip, ("PUT", "/v1/kv/new?token=root"), &[], Some(b"1"));
+        answer.ok().filter(|it| it.status == 200)
+    });
+    for agent in &cluster.agents {
+        wait_for("it follows", || (agent.get("/v1/kv/new?raw&stale") == 1).then_some(()));
+        assert_acls_of_fixture(agent);
+    }
+}
+
+#[test]
 fn checks_are_synced_without_their_timing_until_a_server_knows_it() {
-    let Some((mut cluster, _)) = old_cluster() else { return };
+    let Some((mut cluster, _)) = old_cluster(OLDEST, |_| {}) else { return };
     restart(&mut cluster, CLIENT, &program());
     let check = json!({"TCP": "127.0.0.1:9", "Interval": "1h", "Timeout": "2s"});
     let service = json!({"Name": "web", "Check": check});
@@ -137,8 +210,8 @@ fn checks_are_synced_without_their_timing_until_a_server_knows_it() {
 }
 
 #[test]
-fn a_restore_leaves_no_server_of_the_previous_release_with_another_state() {
-    let Some((mut cluster, old)) = old_cluster() else { return };
+fn a_restore_leaves_no_server_without_restore_steps_with_another_state() {
+    let Some((mut cluster, old)) = old_cluster(OLDEST, |_| {}) else { return };
     let keys = some_keys(&cluster.agents[0], "k/");
     let backup = ask(&cluster.agents[0], "/v1/snapshot").body;
     let restore = |cluster: &Cluster, through: usize| {

@@ -4,10 +4,11 @@ use std::fs;
 use std::path::Path;
 
 use nix::sys::signal::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::server;
-use crate::support::agent::{Agent, call, copy_fixture};
+use crate::support::agent::{Agent, call, copy_fixture, wait_for};
+use crate::support::fixtures::assert_acls_of_fixture;
 
 fn get(agent: &Agent, target: &str) -> (u16, Vec<u8>) {
     let answer = call(agent.ip, ("GET", target), &[], None).expect("a response");
@@ -43,6 +44,12 @@ fn format_1_opens_completely() {
 
 /// Opens the data directory of a format twice, and restores its backup. `check` tests what the format adds to format 2.
 fn assert_opens(format: &str, check: impl Fn(&Agent)) {
+    assert_opens_with(format, &json!({}), check);
+}
+
+/// The same with an `acl` block. Its default token manages the new server into which the backup goes.
+fn assert_opens_with(format: &str, acl: &Value, check: impl Fn(&Agent)) {
+    let config = json!({"server": true, "bootstrap_expect": 1, "acl": acl});
     let check = |agent: &Agent| {
         assert_eq!(
             agent.get("/v1/kv/?keys"),
@@ -59,7 +66,7 @@ fn assert_opens(format: &str, check: impl Fn(&Agent)) {
         assert_eq!(db["Checks"][0]["CheckID"], "db-up");
         check(agent);
     };
-    let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1}), false);
+    let mut agent = Agent::new(&config, false);
     copy_fixture(format!("{format}/single"), &agent.dir.path().join("data"));
     for _ in 0..2 {
         check(agent.start().ready());
@@ -69,7 +76,9 @@ fn assert_opens(format: &str, check: impl Fn(&Agent)) {
     }
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
     let backup = fs::read(data.join(format).join("backup.tgz")).unwrap();
-    let agent = server();
+    let mut agent = Agent::new(&config, false);
+    agent.config["acl"]["tokens"]["initial_management"] = acl["tokens"]["default"].clone();
+    agent.start().ready();
     let restored = call(agent.ip, ("PUT", "/v1/snapshot"), &[], Some(&backup)).expect("a response");
     assert_eq!(restored.status, 200, "{}", restored.text());
     check(&agent);
@@ -128,14 +137,54 @@ fn format_4_opens_completely() {
     check(&empty);
 }
 
+fn assert_format_5(agent: &Agent) {
+    assert_eq!(agent.get("/v1/operator/autopilot/configuration")["MinQuorum"], 5);
+    let instance = agent.get("/v1/catalog/service/ports")[0].clone();
+    assert_eq!(
+        (&instance["Address"], &instance["ServicePorts"][0]["Name"]),
+        (&json!(""), &json!("http"))
+    );
+}
+
 #[test]
 fn format_5_opens_completely() {
-    assert_opens("format-5", |agent| {
-        assert_eq!(agent.get("/v1/operator/autopilot/configuration")["MinQuorum"], 5);
-        let instance = agent.get("/v1/catalog/service/ports")[0].clone();
-        assert_eq!(
-            (&instance["Address"], &instance["ServicePorts"][0]["Name"]),
-            (&json!(""), &json!("http"))
-        );
+    assert_opens("format-5", assert_format_5);
+}
+
+fn assert_opens_with_acls(format: &str, check: impl Fn(&Agent)) {
+    let acl = json!({"enabled": true, "default_policy": "deny", "tokens": {"default": "root"}});
+    assert_opens_with(format, &acl, |agent| {
+        assert_format_5(agent);
+        assert_acls_of_fixture(agent);
+        check(agent);
+    });
+}
+
+#[test]
+fn release_03299b4_opens_with_the_acls_in_its_snapshot() {
+    assert_opens_with_acls("release-03299b4", |agent| {
+        // That release kept them only in the local state, as they were written.
+        if agent.get("/v1/agent/services")["old-proxy"].is_object() {
+            let proxy = || agent.get("/v1/catalog/service/old-proxy")[0]["ServiceProxy"].clone();
+            wait_for("mesh fields are synced", || {
+                (proxy()["DestinationServiceName"] == "web").then_some(())
+            });
+        }
+    });
+}
+
+#[test]
+fn format_6_opens_completely() {
+    assert_opens_with_acls("format-6", |agent| {
+        for name in ["in-snapshot", "in-wal"] {
+            let service = agent.get(&format!("/v1/health/service/{name}"))[0]["Service"].clone();
+            assert_eq!(
+                (&service["Kind"], &service["Connect"]["Native"]),
+                (&json!("connect-proxy"), &json!(true))
+            );
+            assert_eq!(service["Proxy"]["Config"], json!({"a": [1.5]}));
+        }
+        let local = agent.get("/v1/agent/services");
+        assert_eq!(local["native"]["Connect"]["Native"] == true, local["web1"].is_object());
     });
 }

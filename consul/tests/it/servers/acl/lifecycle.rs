@@ -7,7 +7,7 @@ use std::thread::scope;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use super::super::upgrade::old_cluster;
+use super::super::upgrade::{OLDEST, old_cluster};
 use super::{NONE, ROOT, Token, cluster, enable, ok};
 use crate::support::agent::{program, wait_for};
 use crate::support::cluster::Cluster;
@@ -96,8 +96,8 @@ fn under_allow_the_agent_reports_exactly_what_deny_then_refuses() {
 }
 
 #[test]
-fn a_cluster_with_a_server_of_the_previous_release_refuses_to_enforce_and_says_why() {
-    let Some((mut cluster, _)) = old_cluster() else { return };
+fn a_cluster_with_a_server_without_acls_refuses_to_enforce_and_says_why() {
+    let Some((mut cluster, _)) = old_cluster(OLDEST, |_| {}) else { return };
     let upgrade = |cluster: &mut Cluster, at: usize| {
         cluster.kill(&[at]);
         cluster.agents[at].program = program();
@@ -118,7 +118,7 @@ fn a_cluster_with_a_server_of_the_previous_release_refuses_to_enforce_and_says_w
     wait_for("the management token exists", || {
         cluster.agents[0].get("/v1/acl/token/self").as_object().map(drop)
     });
-    // The client still runs the previous release, and has no token.
+    // The client still runs the old release, and has no token.
     wait_for("it is refused", || {
         cluster.agents[3].put("/v1/kv/a", &NONE).text().contains("Permission denied").then_some(())
     });

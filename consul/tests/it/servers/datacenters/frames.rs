@@ -77,3 +77,14 @@ fn the_frames_of_level_5_are_read() {
     }
     assert!(messages(include_bytes!("../../../data/level-5/replies.bin")).len() > 6);
 }
+
+#[test]
+fn the_frames_of_level_6_are_read() {
+    let calls = format!("{:?}", messages(include_bytes!("../../../data/level-6/calls.bin")));
+    for part in
+        ["level: 6", "connect-proxy", "DestinationServiceName", "is_native: true", "ExpandedToken"]
+    {
+        assert!(calls.contains(part), "{part}");
+    }
+    assert!(messages(include_bytes!("../../../data/level-6/replies.bin")).len() > 3);
+}
