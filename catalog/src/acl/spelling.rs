@@ -4,7 +4,9 @@
 //! stored in plain HCL, which every release and Consul read alike, below the author's text as a comment.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
+use regex::Regex;
 use serde_json::Value;
 
 use super::parse::parse_edited;
@@ -30,10 +32,16 @@ pub(crate) fn as_written(stored: &str) -> Option<String> {
 
 /// Another text for stored rules, if they may have syntax that Consul refuses.
 pub(crate) fn for_consul(stored: &str) -> Option<String> {
-    let dense: String = stored.split_whitespace().collect();
-    let has = |marks: &[&str]| marks.iter().any(|mark| dense.contains(mark));
-    let is_doubtful = has(&["\u{feff}", "\\/", "\\ud", "\\uD", "${", "=["])
-        || if dense.starts_with('{') { has(&["\"="]) } else { has(&[":\"", ":{", ":["]) };
+    /// Spaces, comments, words, braces, and strings without escapes.
+    static PLAIN_HCL: LazyLock<Option<Regex>> = LazyLock::new(|| {
+        Regex::new(r#"^(?:[ \t\r\n={]|(?:#|//)[^\n\x00]*(?:\n|$)|/\*[^*\x00]*\*/|[A-Za-z_][A-Za-z0-9_-]*|(?:\}|"[^"\\\n\x00]*"),?)*$"#).ok()
+    });
+    let is_plain = if stored.trim_start().starts_with('{') {
+        !stored.contains('\\') && serde_json::from_str::<Value>(stored).is_ok()
+    } else {
+        PLAIN_HCL.as_ref().is_some_and(|plain| plain.is_match(stored))
+    };
+    let is_doubtful = !is_plain || stored.contains("${");
     // Rules that deny everything here must not come alive there.
     (is_doubtful && parse_rules(stored).is_ok() && as_written(stored).is_none())
         .then(|| respell(stored).ok())?
@@ -41,6 +49,8 @@ pub(crate) fn for_consul(stored: &str) -> Option<String> {
 
 fn respell(text: &str) -> Result<String, RuleError> {
     let (_, root) = parse_edited(text, |root| normalize(root, 0))?;
+    // Consul refuses NUL even in a comment.
+    let text = text.replace('\0', "\\u0000");
     let mut out: String = text.split('\n').map(|line| format!("{QUOTE}{line}\n")).collect();
     let assignment = |it: &Entry| format!("{} = {}\n", it.key, it.node.to_value());
     for kind in entries(&root) {
@@ -121,6 +131,14 @@ mod tests {
     fn syntax_that_consul_refuses_is_exported_as_plain_hcl() {
         let text = for_consul(r#"{"key": {"a\/${b": {"policy": "read"}}}"#).unwrap();
         assert!(text.ends_with("\nkey \"a/\\u0024{b\" {\n  policy = \"read\"\n}\n"), "{text}");
+        for odd in [
+            "\u{feff}acl = \"read\"",
+            r#"{acl = "read"}"#,
+            r#"acl = "read",,"#,
+            r#"key 1a { policy = "read" }"#,
+        ] {
+            assert_eq!(parse_rules(&for_consul(odd).unwrap()), parse_rules(odd));
+        }
         assert_eq!([for_consul(PLAIN), for_consul(&text)], [None, None]);
     }
 }

@@ -6,7 +6,9 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
-use crate::acl::{Grants, HIDDEN, NodeIdentity, Policy, Role, ServiceIdentity, Token, format_time};
+use crate::acl::{
+    Grants, HIDDEN, NodeIdentity, Policy, Role, ServiceIdentity, Token, format_time, spelling,
+};
 use crate::store::{AclRow, Acls};
 
 #[derive(Serialize)]
@@ -65,7 +67,7 @@ pub(super) struct PolicyShape<'a> {
     link: Link<'a>,
     description: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    rules: Option<&'a str>,
+    rules: Option<String>,
     /// A list has `null` for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     datacenters: Option<Option<&'a [String]>>,
@@ -80,7 +82,8 @@ impl<'a> PolicyShape<'a> {
         Self {
             link: Link { id: *id, name },
             description,
-            rules: (!is_listed).then_some(rules),
+            rules: (!is_listed)
+                .then(|| spelling::as_written(rules).unwrap_or_else(|| rules.clone())),
             datacenters: (is_listed || datacenters.is_some()).then_some(datacenters),
             version: Version::new(row, &row.object),
         }

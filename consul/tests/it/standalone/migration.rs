@@ -228,3 +228,13 @@ fn migrate_check_sorts_its_findings_and_changes_nothing() {
         "{text}"
     );
 }
+
+#[test]
+fn a_policy_in_consuls_spelling_is_returned_as_it_was_written() {
+    let token = "11111111-1111-4111-8111-111111111111";
+    let agent =
+        super::dev(&json!({"acl": {"enabled": true, "tokens": {"initial_management": token}}}));
+    let policy = json!({"Name": "p", "Rules": "operator = \"\"\nKey \"A\" { Policy = \"READ\" }"});
+    let created = agent.send_as(token, "PUT", "/v1/acl/policy", &policy);
+    assert_eq!(created.json()["Rules"], policy["Rules"], "{}", created.text());
+}

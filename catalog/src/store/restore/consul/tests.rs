@@ -141,6 +141,16 @@ fn node_ids_are_exported_with_hyphens_and_only_once() {
 }
 
 #[test]
+fn ids_that_consul_takes_for_the_same_are_named() {
+    let check = |id: &str| {
+        (REGISTRATION, map([("Node", "n".into()), ("Check", map([("CheckID", id.into())]))]))
+    };
+    let (_, inventory) =
+        exported(&[(REGISTRATION, map([("Node", "n".into())])), check("A"), check("a")]);
+    assert!(inventory.names.values().flatten().eq(["\"n/A\""]));
+}
+
+#[test]
 fn templates_are_exported_in_consuls_syntax_or_named() {
     let (store, inventory) =
         exported(&[template(1, "(?<n>.)", "$${match(01)}${match(+01)}"), template(2, "a**", "s")]);

@@ -52,6 +52,17 @@ impl<W: Write> Writer<W> {
         }
     }
 
+    /// Of the IDs on a node that differ only in case, Consul keeps the last.
+    fn note_collisions<'a>(&mut self, node: &str, ids: impl Iterator<Item = &'a str>) {
+        let mut seen = BTreeMap::new();
+        for lost in ids.filter_map(|id| seen.insert(id.to_lowercase(), id)) {
+            self.inventory.leave_out_named(
+                "services and checks whose ID differs from another only in case",
+                &format!("{node}/{lost}"),
+            );
+        }
+    }
+
     fn node(&mut self, store: &Store, datacenter: &str, found: &NodeRow) -> io::Result<()> {
         let node = &found.node;
         let fields = [
@@ -66,6 +77,14 @@ impl<W: Write> Writer<W> {
             row(fields.clone().into_iter().chain(more), found.create_index, found.modify_index)
         };
         self.counted(REGISTRATION, "nodes", &with(None))?;
+        self.note_collisions(
+            &node.name,
+            store.services().of_node(&node.name).map(|it| &*it.service.id),
+        );
+        self.note_collisions(
+            &node.name,
+            store.checks().of_node(&node.name).map(|it| &*it.check.id),
+        );
         for row in store.services().of_node(&node.name) {
             let service = self.service(row, store.services().listeners(row));
             self.counted(REGISTRATION, "service instances", &with(Some(("Service", service))))?;
