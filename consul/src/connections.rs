@@ -1,11 +1,12 @@
-//! How many connections a listener has open, in all and by client.
+//! How many connections a listener has open, in all and by client, and which idle one gives way to a new one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use nix::sys::resource::{Resource, getrlimit};
-
+use tokio::sync::Notify;
 use uwasa_agent::go::errors::os_text;
 
 /// An address cannot be bound.
@@ -33,10 +34,145 @@ pub(crate) fn descriptors() -> usize {
     soft.unwrap_or(usize::MAX)
 }
 
+/// The descriptors for connections to HTTP and the server port. The rest is for gossip, DNS, checks and files.
+pub(crate) fn budget() -> usize {
+    descriptors() / 4 * 3
+}
+
+/// How long a peer may be silent before it counts as idle.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// The state of a connection. The least is evicted first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum State {
+    /// It was accepted at this time, and has not completed a request.
+    New(Instant),
+    /// It has been waiting for its peer since this time.
+    Waiting(Instant),
+    Busy,
+}
+
+/// What a connection tells its listener, and the signal that ends it.
+pub(crate) struct Activity {
+    state: Mutex<State>,
+    eviction: Notify,
+}
+
+impl Activity {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The agent works for the peer, so the connection is not evicted.
+    pub(crate) fn set_busy(&self) {
+        *self.state() = State::Busy;
+    }
+
+    /// It is the peer's turn from this time on.
+    pub(crate) fn set_waiting(&self, since: Instant) {
+        *self.state() = State::Waiting(since);
+    }
+
+    /// The peer has taken part of a response.
+    pub(crate) fn note_progress(&self) {
+        if let State::Waiting(since) = &mut *self.state() {
+            *since = Instant::now();
+        }
+    }
+
+    /// Returns when the connection must end, because its slot went to another.
+    pub(crate) async fn evicted(&self) {
+        self.eviction.notified().await;
+    }
+}
+
+/// The connections of one listener, by client and serial number.
 #[derive(Default)]
 struct Open {
     all: usize,
-    by_client: BTreeMap<IpAddr, usize>,
+    by_client: BTreeMap<IpAddr, BTreeMap<u64, Arc<Activity>>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    listener: usize,
+    ip: IpAddr,
+    serial: u64,
+}
+
+#[derive(Default)]
+struct Table {
+    listeners: Vec<Open>,
+    serial: u64,
+    /// Connections that were evicted, and still have their descriptors.
+    closing: usize,
+}
+
+impl Table {
+    fn remove(&mut self, key: Key) -> Option<Arc<Activity>> {
+        let open = &mut self.listeners[key.listener];
+        let of_client = open.by_client.get_mut(&key.ip)?;
+        let activity = of_client.remove(&key.serial)?;
+        if of_client.is_empty() {
+            open.by_client.remove(&key.ip);
+        }
+        open.all -= 1;
+        Some(activity)
+    }
+
+    /// Evicts the idlest connection, of one listener and one client if they are given.
+    fn evict(&mut self, of: Option<usize>, client: Option<IpAddr>, now: Instant) -> Option<()> {
+        let listeners =
+            self.listeners.iter().enumerate().filter(|(at, _)| of.is_none_or(|of| of == *at));
+        let states = listeners.flat_map(|(listener, open)| {
+            let clients =
+                client.map_or_else(|| open.by_client.range(..), |ip| open.by_client.range(ip..=ip));
+            clients.flat_map(move |(&ip, all)| {
+                all.iter().map(move |(&serial, it)| (*it.state(), Key { listener, ip, serial }))
+            })
+        });
+        let idle = states.filter(|(state, _)| match *state {
+            // A client that exceeds its own limit in a burst is told so, but it must not keep others out.
+            State::New(since) => client.is_none() || since + GRACE <= now,
+            State::Waiting(since) => since + GRACE <= now,
+            State::Busy => false,
+        });
+        let (_, key) = idle.min()?;
+        self.remove(key)?.eviction.notify_one();
+        self.closing += 1;
+        Some(())
+    }
+}
+
+/// Listeners that draw on the same descriptors. Beyond its size, a new connection evicts an idle one of any of them.
+#[derive(Clone)]
+pub(crate) struct Pool {
+    size: usize,
+    table: Arc<Mutex<Table>>,
+}
+
+impl Pool {
+    pub(crate) fn new(size: usize) -> Self {
+        Self { size, table: Arc::default() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds a listener. `per_client` as it is configured: 0 or less is no limit.
+    pub(crate) fn limits(&self, per_client: i64, all: usize) -> Limits {
+        let per_client =
+            usize::try_from(per_client).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+        let listeners = &mut self.lock().listeners;
+        listeners.push(Open::default());
+        Limits {
+            per_client,
+            all: all.min(self.size),
+            pool: self.clone(),
+            listener: listeners.len() - 1,
+        }
+    }
 }
 
 /// The limits of a listener. Clones count together.
@@ -44,52 +180,105 @@ struct Open {
 pub(crate) struct Limits {
     per_client: usize,
     all: usize,
-    open: Arc<Mutex<Open>>,
+    pool: Pool,
+    listener: usize,
 }
 
 /// The limit that a connection would exceed.
+#[derive(Debug)]
 pub(crate) enum Full {
     Client(usize),
     All(usize),
 }
 
-/// A connection that counts until this is dropped.
-pub(crate) struct Slot(Limits, IpAddr);
+/// A connection that counts until this is dropped, or it is evicted.
+pub(crate) struct Slot {
+    pool: Pool,
+    key: Key,
+    pub(crate) activity: Arc<Activity>,
+}
 
 impl Limits {
-    /// `per_client` as it is configured: 0 or less is no limit.
-    pub(crate) fn new(per_client: i64, all: usize) -> Self {
-        let per_client = usize::try_from(per_client).ok().filter(|limit| *limit > 0);
-        Self { per_client: per_client.unwrap_or(usize::MAX), all, open: Arc::default() }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Counts a new connection.
+    /// Counts a new connection. At a limit it takes the place of an idle one.
     ///
     /// # Errors
-    /// [`Full`].
-    pub(crate) fn admit(&self, ip: IpAddr) -> Result<Slot, Full> {
-        let mut open = self.lock();
-        if open.by_client.get(&ip).is_some_and(|count| *count >= self.per_client) {
-            return Err(Full::Client(self.per_client));
+    /// [`Full`], if none is idle.
+    pub(crate) fn admit(&self, ip: IpAddr, now: Instant) -> Result<Slot, Full> {
+        let (mut table, listener) = (self.pool.lock(), self.listener);
+        let open = &table.listeners[listener];
+        if open.by_client.get(&ip).is_some_and(|all| all.len() >= self.per_client) {
+            table.evict(Some(listener), Some(ip), now).ok_or(Full::Client(self.per_client))?;
         } else if open.all >= self.all {
-            return Err(Full::All(self.all));
+            table.evict(Some(listener), None, now).ok_or(Full::All(self.all))?;
+        } else if table.listeners.iter().map(|open| open.all).sum::<usize>() >= self.pool.size {
+            // Never a refusal: busy HTTP clients must not keep servers apart.
+            table.evict(None, None, now);
         }
+        table.serial += 1;
+        let key = Key { listener, ip, serial: table.serial };
+        let activity =
+            Arc::new(Activity { state: Mutex::new(State::New(now)), eviction: Notify::new() });
+        let open = &mut table.listeners[listener];
         open.all += 1;
-        *open.by_client.entry(ip).or_default() += 1;
-        Ok(Slot(self.clone(), ip))
+        open.by_client.entry(ip).or_default().insert(key.serial, Arc::clone(&activity));
+        Ok(Slot { pool: self.pool.clone(), key, activity })
+    }
+
+    /// Lets evicted connections close, so that a flood of new ones does not use up the descriptors first.
+    pub(crate) async fn settle(&self) {
+        if self.pool.lock().closing > 0 {
+            tokio::task::yield_now().await;
+        }
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut open = self.0.lock();
-        open.all -= 1;
-        if let Some(count) = open.by_client.remove(&self.1).filter(|count| *count > 1) {
-            open.by_client.insert(self.1, count - 1);
+        let mut table = self.pool.lock();
+        if table.remove(self.key).is_none() {
+            table.closing -= 1;
         }
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    fn ip(last: u8) -> IpAddr {
+        [192, 0, 2, last].into()
+    }
+
+    fn is_evicted(slot: &Slot) -> bool {
+        slot.activity.evicted().now_or_never().is_some()
+    }
+
+    #[test]
+    fn silent_connections_give_way_before_used_ones_and_busy_ones_never() {
+        let (limits, now) = (Pool::new(9).limits(3, 9), Instant::now());
+        let slots = [2, 1, 1, 1].map(|client| limits.admit(ip(client), now).unwrap());
+        slots[1].activity.set_busy();
+        slots[2].activity.set_waiting(now);
+        assert!(matches!(limits.admit(ip(1), now), Err(Full::Client(3))));
+        let _new = [3, 2].map(|evicted| {
+            let slot = limits.admit(ip(1), now + GRACE).unwrap();
+            assert_eq!(slots.iter().position(is_evicted), Some(evicted));
+            slot
+        });
+        assert!(limits.admit(ip(1), now + GRACE).is_err());
+    }
+
+    #[test]
+    fn one_listener_does_not_lock_out_another() {
+        let (pool, now) = (Pool::new(1), Instant::now());
+        let (http, rpc) = (pool.limits(0, 9), pool.limits(0, 9));
+        let silent = rpc.admit(ip(1), now).unwrap();
+        let query = http.admit(ip(2), now).unwrap();
+        query.activity.set_busy();
+        assert!(is_evicted(&silent) && matches!(http.admit(ip(3), now), Err(Full::All(1))));
+        assert!(rpc.admit(ip(3), now).is_ok() && !is_evicted(&query));
     }
 }

@@ -4,9 +4,7 @@ use std::io::{self, Read};
 
 use bytes::{Buf as _, Bytes};
 use thiserror::Error;
-use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc};
-use tokio::time::timeout;
+use tokio::sync::mpsc;
 use uwasa_catalog::acl::{Denied, Secret};
 use uwasa_catalog::agent::restore::{Next, Restore, RestoreError};
 use uwasa_catalog::agent::{ClusterError, outcome};
@@ -14,11 +12,11 @@ use uwasa_catalog::http::Response;
 use uwasa_catalog::rpc::RpcRequest;
 
 use super::archive::{self, ArchiveError};
-use super::{AT_ONCE, STALL_TIMEOUT};
+use super::transfer::{AT_ONCE, Transfer, Transfers};
 use crate::agent::Agent;
 use crate::rng;
 
-static RESTORING: Semaphore = Semaphore::const_new(AT_ONCE);
+static RESTORING: Transfers = Transfers::new();
 
 #[derive(Debug, Error)]
 enum Failure {
@@ -34,7 +32,7 @@ enum Failure {
 
 /// An HTTP body, for a blocking thread.
 struct Upload {
-    runtime: Handle,
+    transfer: Transfer,
     body: mpsc::Receiver<Bytes>,
     rest: Bytes,
 }
@@ -42,8 +40,8 @@ struct Upload {
 impl Read for Upload {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.rest.is_empty() {
-            let next = async { timeout(STALL_TIMEOUT, self.body.recv()).await };
-            let Some(bytes) = self.runtime.block_on(next)? else { return Ok(0) };
+            let Some(bytes) = self.transfer.wait(self.body.recv())? else { return Ok(0) };
+            self.transfer.count(bytes.len());
             self.rest = bytes;
         }
         let length = buffer.len().min(self.rest.len());
@@ -59,17 +57,10 @@ pub(crate) async fn restore(
     body: mpsc::Receiver<Bytes>,
     token: &Secret,
 ) -> Response {
-    let Ok(_permit) = RESTORING.try_acquire() else {
+    let Some((_slot, transfer)) = RESTORING.admit() else {
         return Response::text(429, format!("{AT_ONCE} restores are under way: try again later"));
     };
-    match run(
-        agent,
-        datacenter,
-        Upload { runtime: Handle::current(), body, rest: Bytes::new() },
-        token,
-    )
-    .await
-    {
+    match run(agent, datacenter, Upload { transfer, body, rest: Bytes::new() }, token).await {
         Ok(losses) if losses.is_empty() => Response::empty(200),
         Ok(losses) => {
             losses.iter().for_each(

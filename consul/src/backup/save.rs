@@ -5,8 +5,7 @@ use std::io::{self, BufWriter};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 use uwasa_agent::task;
 use uwasa_catalog::acl::{Denied, Secret};
@@ -16,7 +15,8 @@ use uwasa_catalog::http::Response;
 use uwasa_catalog::rpc::{BackupCall, RpcRequest, RpcResponse, Tunnelled};
 use uwasa_catalog::store::Store;
 
-use super::{AT_ONCE, STALL_TIMEOUT, archive};
+use super::archive;
+use super::transfer::{AT_ONCE, STALL_TIMEOUT, Transfer, Transfers};
 use crate::agent::Agent;
 use crate::driver::Driver;
 use crate::rng;
@@ -25,7 +25,7 @@ use crate::rng;
 const CHUNK_BYTES: usize = 512 << 10;
 const AHEAD: usize = 4;
 
-static SAVING: Semaphore = Semaphore::const_new(AT_ONCE);
+static SAVING: Transfers = Transfers::new();
 
 /// Why the next chunk of a backup cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -65,12 +65,20 @@ async fn pass(chunks: &mpsc::Sender<Bytes>, chunk: Bytes) -> io::Result<()> {
 }
 
 /// Where a blocking thread writes an archive.
-struct Sink(Handle, mpsc::Sender<Bytes>);
+struct Sink(Transfer, mpsc::Sender<Bytes>);
+
+impl Sink {
+    fn send(&mut self, chunk: &[u8]) -> io::Result<()> {
+        let sent = self.0.wait(self.1.send(Bytes::copy_from_slice(chunk)))?;
+        self.0.count(chunk.len());
+        sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
+}
 
 impl io::Write for Sink {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if !bytes.is_empty() {
-            self.0.block_on(pass(&self.1, Bytes::copy_from_slice(bytes)))?;
+            self.send(bytes)?;
         }
         Ok(bytes.len())
     }
@@ -82,14 +90,14 @@ impl io::Write for Sink {
 
 /// Makes a backup of the own state.
 fn make(store: Arc<Store>) -> Result<Download, Error> {
-    let busy = |_| Error::Busy(format!("{AT_ONCE} backups are being made: try again later"));
-    let permit = SAVING.try_acquire().map_err(busy)?;
+    let busy = || Error::Busy(format!("{AT_ONCE} backups are being made: try again later"));
+    let (slot, transfer) = SAVING.admit().ok_or_else(busy)?;
     let (sender, chunks) = mpsc::channel(AHEAD);
-    let (index, runtime) = (store.modify_index(), Handle::current());
+    let index = store.modify_index();
     tokio::task::spawn_blocking(move || {
-        let _permit = permit;
-        let out = BufWriter::with_capacity(CHUNK_BYTES, Sink(runtime.clone(), sender.clone()));
-        archive::write(&store, out).and_then(|()| runtime.block_on(pass(&sender, Bytes::new())))
+        let (_slot, mut sink) = (slot, Sink(transfer, sender));
+        let out = BufWriter::with_capacity(CHUNK_BYTES, &mut sink);
+        archive::write(&store, out).and_then(|()| sink.send(&[]))
     });
     Ok(Download { index, chunks })
 }

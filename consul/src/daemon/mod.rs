@@ -42,7 +42,7 @@ use crate::logging::{self, LogQueue, Output};
 use crate::storage::{DataDirLock, Directory, takeover};
 use crate::tls::{self, Tls};
 use crate::watch::definition::{self, WatchDefinition};
-use crate::{backup, clock, console, dns, exec, http, rng, rpc};
+use crate::{backup, clock, connections, console, dns, exec, http, rng, rpc};
 use error::DaemonError;
 use pid_file::PidFile;
 use rpc_handler::RpcHandler;
@@ -139,13 +139,14 @@ async fn run_agent(
     if let Some(writer) = writer {
         writer.start(Arc::clone(&agent));
     }
-    rpc::listener::serve(RpcHandler(Arc::clone(&agent)), port);
+    let pool = connections::Pool::new(connections::budget());
+    rpc::listener::serve(RpcHandler(Arc::clone(&agent)), port, &pool);
     members::follow(&agent, exec::start).await;
     wan::follow(&agent).await;
     register_leader(&agent).await;
     agent.start(effects);
     let _ = agent.dns.set(dns::serve(&agent.config, &agent.driver)?);
-    http::serve(&agent, listeners);
+    http::serve(&agent, listeners, &pool);
     banner::show(&agent);
     output.log.release();
     log_warnings(&agent);

@@ -11,6 +11,8 @@ use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
+use crate::connections::Activity;
+
 /// The longest response that is written from one buffer.
 const JOINED_BYTES_MAX: usize = 1_024;
 
@@ -22,15 +24,22 @@ struct State {
 }
 
 /// Counts the holds on one connection.
-#[derive(Clone, Default)]
-pub(super) struct Holds(Arc<Mutex<State>>);
+#[derive(Clone)]
+pub(super) struct Holds {
+    state: Arc<Mutex<State>>,
+    pub(super) activity: Arc<Activity>,
+}
 
 /// Keeps the request going until it is dropped.
 pub(crate) struct Hold(Holds);
 
 impl Holds {
+    pub(super) fn new(activity: Arc<Activity>) -> Self {
+        Self { state: Arc::default(), activity }
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn hold(&self) -> Hold {
@@ -76,6 +85,9 @@ impl<S> Held<S> {
     }
 
     fn note<T>(&mut self, written: Poll<T>) -> Poll<T> {
+        if self.unflushed.is_some() && written.is_ready() {
+            self.holds.activity.note_progress();
+        }
         self.unflushed = written.is_pending().then(|| self.holds.hold());
         written
     }

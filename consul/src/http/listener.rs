@@ -6,8 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use http_body_util::Either;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -25,7 +26,7 @@ use super::hangup::{Held, Holds};
 use super::{finish, respond};
 use crate::agent::Agent;
 use crate::config::{Config, ListenAddress};
-use crate::connections::{self, Full, Limits, ListenError};
+use crate::connections::{Full, Limits, ListenError, Pool};
 use crate::tls::{self, Peer, Settings, refused};
 
 /// The timeout for request headers, and for an idle connection. It is long because not all clients check that a pooled
@@ -104,14 +105,14 @@ fn remove_dead(path: &Path) {
 }
 
 /// Starts serving requests.
-pub(crate) fn serve(agent: &Arc<Agent>, listeners: Vec<Listener>) {
+pub(crate) fn serve(agent: &Arc<Agent>, listeners: Vec<Listener>, pool: &Pool) {
     let per_client = agent.config.limits.http_max_conns_per_client;
-    // The rest is for gossip, Raft, DNS, checks and files.
-    let limits = Limits::new(per_client, connections::descriptors() / 4 * 3);
+    let limits = pool.limits(per_client, usize::MAX);
     for Listener { socket, by_tls } in listeners {
         let (agent, limits) = (Arc::clone(agent), limits.clone());
         task::spawn(async move {
             loop {
+                limits.settle().await;
                 let accepted = match &socket {
                     Socket::Tcp(socket) => socket.accept().await.map(|(stream, peer)| {
                         // Nagle's algorithm would delay small responses.
@@ -148,16 +149,25 @@ where
 {
     static REFUSING: Semaphore = Semaphore::const_new(REFUSING_MAX);
     let agent = Arc::clone(agent);
-    let text = match limits.admit(caller.ip) {
+    let text = match limits.admit(caller.ip, Instant::now()) {
         Ok(slot) => {
             task::spawn(async move {
-                let _slot = slot;
-                if caller.by_tls {
-                    // Boxed: thousands of connections may wait in blocking queries, most of them without TLS.
-                    Box::pin(serve_tls(&agent, stream, caller)).await;
-                } else {
-                    answer(&agent, stream, caller, &Holds::default()).await;
+                let holds = Holds::new(Arc::clone(&slot.activity));
+                tokio::select! {
+                    biased;
+                    () = slot.activity.evicted() => {
+                        tracing::debug!(target: "agent", "HTTP: closed an idle connection from {}: too many are open", caller.ip);
+                    }
+                    () = async {
+                        if caller.by_tls {
+                            // Boxed: thousands of connections may wait in blocking queries, most of them without TLS.
+                            Box::pin(serve_tls(&agent, stream, caller, &holds)).await;
+                        } else {
+                            answer(&agent, stream, caller, &holds).await;
+                        }
+                    } => {}
                 }
+                drop(slot);
             });
             return;
         }
@@ -200,11 +210,11 @@ async fn linger(mut stream: impl AsyncRead + Unpin) {
 }
 
 /// Serves an HTTPS connection.
-async fn serve_tls<S>(agent: &Arc<Agent>, stream: S, caller: Caller)
+async fn serve_tls<S>(agent: &Arc<Agent>, stream: S, caller: Caller, holds: &Holds)
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let (settings, holds) = (agent.tls.settings(), Holds::default());
+    let settings = agent.tls.settings();
     if let Some(stream) = tls_handshake(agent, &settings, stream, caller.ip).await {
         let peer = Peer::https_client(stream.get_ref().1);
         let rejected = async {
@@ -216,7 +226,7 @@ where
         tokio::select! {
             biased;
             () = rejected => {}
-            () = answer(agent, stream, caller, &holds) => {}
+            () = answer(agent, stream, caller, holds) => {}
         }
     }
 }
@@ -258,6 +268,9 @@ where
     let service = service_fn(|request| async move {
         let mut answer = respond(agent, request, caller, holds).await;
         super::headers::add_default_policy(answer.headers_mut(), &agent.config);
+        if matches!(answer.body(), Either::Left(_)) {
+            holds.activity.set_waiting(Instant::now());
+        }
         Ok::<_, Infallible>(answer)
     });
     let mut stream = Held::new(stream, holds.clone());

@@ -154,10 +154,13 @@ async fn restore(
     let forward = async move {
         while let Some(Ok(frame)) = body.frame().await {
             let _hold = holds.hold();
+            holds.activity.set_busy();
             if sender.send(frame.into_data().unwrap_or_default()).await.is_err() {
                 break;
             }
+            holds.activity.set_waiting(Instant::now());
         }
+        holds.activity.set_busy();
     };
     let done = tokio::select! {
         done = &mut restored => done,
@@ -225,6 +228,7 @@ async fn respond(
             Ok(body) => body,
             Err(refusal) => return finish(refusal.into(), compress),
         };
+        holds.activity.set_busy();
         began = Instant::now();
         let target = &*http::negotiated(target, text);
         let (raw, context) = (Request { method, target, body }, access::context(agent, caller.ip));

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::net::{TcpListener, TcpStream};
 use uwasa_agent::go::errors::os_text;
@@ -12,11 +12,12 @@ use uwasa_catalog::rpc::Hello;
 
 use super::frame;
 use super::handshake::{self, Incoming, Stream};
+use super::watched::Watched;
 use crate::config::Config;
-use crate::connections::{Limits, ListenError};
+use crate::connections::{Activity, ListenError, Pool};
 use crate::tls::{self, Tls};
 
-/// Most open connections; further ones are closed.
+/// Most open connections.
 const CONNECTIONS_MAX: usize = 16_384;
 /// Longest frame from a client, unless the configured limits for values need more: a chunk of a backup fits.
 const CALL_BYTES_MAX: usize = 128 << 20;
@@ -55,12 +56,13 @@ pub(crate) fn listen(config: &Config) -> Result<Option<TcpListener>, ListenError
 }
 
 /// Starts accepting connections, if there is a listener.
-pub(crate) fn serve(handler: impl Handler, listener: Option<TcpListener>) {
+pub(crate) fn serve(handler: impl Handler, listener: Option<TcpListener>, pool: &Pool) {
     let Some(listener) = listener else { return };
     let handler = Arc::new(handler);
-    let limits = Limits::new(handler.config().limits.rpc_max_conns_per_client, CONNECTIONS_MAX);
+    let limits = pool.limits(handler.config().limits.rpc_max_conns_per_client, CONNECTIONS_MAX);
     task::spawn(async move {
         loop {
+            limits.settle().await;
             let (stream, from) = match listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
@@ -69,21 +71,24 @@ pub(crate) fn serve(handler: impl Handler, listener: Option<TcpListener>) {
                     continue;
                 }
             };
-            let Ok(slot) = limits.admit(from.ip().to_canonical()) else {
+            let Ok(slot) = limits.admit(from.ip().to_canonical(), Instant::now()) else {
                 let what = format!("servers: refused the connection from {from}");
                 handler.tls().log_refusal(
                     from.ip(),
                     &what,
-                    "too many are open: see limits.rpc_max_conns_per_client",
+                    "too many are open: see limits.rpc_max_conns_per_client, and the limit of open files",
                 );
                 continue;
             };
             let handler = Arc::clone(&handler);
             task::spawn(async move {
-                let _slot = slot;
-                let Err(error) = serve_connection(&*handler, stream).await else {
-                    return;
+                let served = tokio::select! {
+                    biased;
+                    () = slot.activity.evicted() => Err(io::Error::other("it was idle, and too many are open")),
+                    served = serve_connection(&*handler, stream, Arc::clone(&slot.activity)) => served,
                 };
+                drop(slot);
+                let Err(error) = served else { return };
                 if let Some(why) = tls::refusal(&error) {
                     let what = format!("servers: refused the connection from {from}");
                     handler.tls().log_refusal(from.ip(), &what, &why);
@@ -95,7 +100,11 @@ pub(crate) fn serve(handler: impl Handler, listener: Option<TcpListener>) {
     });
 }
 
-async fn serve_connection(handler: &impl Handler, stream: TcpStream) -> io::Result<()> {
+async fn serve_connection(
+    handler: &impl Handler,
+    stream: TcpStream,
+    activity: Arc<Activity>,
+) -> io::Result<()> {
     let (settings, own) = (handler.tls().settings(), handler.hello());
     let (Incoming { stream, serves, peer }, other) =
         greet(handler, &settings, &own, stream).await?;
@@ -108,7 +117,7 @@ async fn serve_connection(handler: &impl Handler, stream: TcpStream) -> io::Resu
     tokio::select! {
         biased;
         () = handler.tls().rejects(&settings, &peer) => Ok(()),
-        done = handler.serve(stream, (own, other), limit) => done,
+        done = handler.serve(Box::new(Watched(stream, activity)), (own, other), limit) => done,
     }
 }
 

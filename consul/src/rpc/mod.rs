@@ -3,5 +3,6 @@
 pub(crate) mod frame;
 mod handshake;
 pub(crate) mod listener;
+mod watched;
 
 pub(crate) use handshake::{Stream, connect};

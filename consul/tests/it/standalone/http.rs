@@ -107,8 +107,8 @@ fn connections_past_the_per_client_limit_get_429() {
     let connect = || TcpStream::connect((agent.ip, 8500)).expect("a connection");
     let mut open: Vec<TcpStream> = (1..20).map(|_| connect()).collect();
     let refused = wait_for("a refusal", || {
-        // An earlier request may still have held a slot, so that one of these was refused.
-        open.push(connect());
+        // An earlier request may still have held a slot, and connections that have been silent for long give way.
+        open.extend((0..20).map(|_| connect()));
         call(agent.ip, ("GET", "/v1/status/leader"), &[], None)
             .ok()
             .filter(|answer| answer.status == 429)

@@ -11,6 +11,7 @@ mod dns;
 mod events;
 mod formats;
 mod http;
+mod idle;
 mod input;
 mod join;
 mod keyring;

@@ -129,7 +129,7 @@ fn https_answers_as_http_does_and_asks_for_the_same_token() {
     // Idle connections count too. The previous request may still hold a slot when the next ones connect.
     let mut silent = Vec::new();
     wait_for("too many are refused", || {
-        silent.push(TcpStream::connect((agent.ip, 8501)).expect("a connection"));
+        silent.extend((0..3).map(|_| TcpStream::connect((agent.ip, 8501)).expect("a connection")));
         ask("GET /v1/status/leader HTTP/1.1").is_empty().then_some(())
     });
     drop(silent);

@@ -1,0 +1,66 @@
+//! Idle uploads and silent connections lock nobody out.
+
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+
+use serde_json::{Value, json};
+use uwasa_catalog::rpc::Hello;
+
+use super::dev;
+use crate::support::agent::{Agent, DEADLINE, call, wait_for};
+
+/// Opens connections that send these bytes, and then nothing.
+fn stall(agent: &Agent, port: u16, count: usize, bytes: &[u8]) -> Vec<TcpStream> {
+    let open = |_| {
+        let mut stream = TcpStream::connect((agent.ip, port)).expect("a connection");
+        stream.set_read_timeout(Some(DEADLINE)).expect("a timeout");
+        // It may have been closed already.
+        let _ = stream.write_all(bytes);
+        stream
+    };
+    (0..count).map(open).collect()
+}
+
+fn put_eventually(agent: &Agent, target: &str, body: &[u8]) {
+    wait_for(target, || {
+        call(agent.ip, ("PUT", target), &[], Some(body)).ok().filter(|it| it.status == 200)
+    });
+}
+
+#[test]
+fn idle_connections_give_way_to_a_request_from_the_same_address() {
+    let agent = dev(&json!({"limits": {"http_max_conns_per_client": 3}}));
+    for sent in [
+        "",
+        "GET /v1/status/leader HTTP/1.1\r\n\r\n",
+        "PUT /v1/kv/a HTTP/1.1\r\nContent-Length: 9\r\n\r\nx",
+        "PUT /v1/snapshot HTTP/1.1\r\nContent-Length: 9\r\n\r\nx",
+    ] {
+        let _idle = stall(&agent, 8500, 10, sent.as_bytes());
+        put_eventually(&agent, "/v1/kv/a", b"1");
+    }
+}
+
+#[test]
+fn idle_uploads_give_way_to_a_restore() {
+    let agent = dev(&json!({}));
+    let backup = agent.send("GET", "/v1/snapshot", &Value::Null).body;
+    let head = b"PUT /v1/snapshot HTTP/1.1\r\nContent-Length: 99\r\nExpect: 100-continue\r\n\r\n";
+    let mut idle = stall(&agent, 8500, 12, head);
+    idle.iter_mut().for_each(|stream| stream.read_exact(&mut [0]).unwrap());
+    put_eventually(&agent, "/v1/snapshot", &backup);
+}
+
+#[test]
+fn silent_connections_to_both_ports_do_not_use_up_the_descriptors() {
+    let mut agent = Agent::new(&json!({"limits": {"http_max_conns_per_client": 0}}), true);
+    agent.prefix = ["sh", "-c", "ulimit -n 256 && exec \"$@\"", "sh"].map(str::to_owned).into();
+    agent.start().ready();
+    let mut hello = Vec::new();
+    uwasa_catalog::entry::encode(&Hello::default(), &mut hello);
+    let length = u32::try_from(hello.len()).unwrap().to_le_bytes();
+    let greeting = [&b"uwasa-s\x01"[..], &length, &hello].concat();
+    let _silent = [stall(&agent, 8300, 300, &greeting), stall(&agent, 8500, 300, b"")];
+    put_eventually(&agent, "/v1/kv/a", b"1");
+    stall(&agent, 8300, 1, &greeting)[0].read_exact(&mut [0; 8]).expect("the server's greeting");
+}
