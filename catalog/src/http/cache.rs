@@ -10,7 +10,7 @@ use uwasa_core::time::{Instant, SECOND};
 
 use super::Response;
 use crate::acl::{Authorizer, Identity, Secret, Subject};
-use crate::api::{Operation, Read, Request};
+use crate::api::{Operation, Query, Read, Request};
 
 const ENTRIES_MAX: usize = 4_096;
 const BYTES_MAX: usize = 64 << 20;
@@ -37,7 +37,11 @@ impl Lookup {
     pub fn of(request: &Request, token: &Secret, cache_control: &str) -> Option<Self> {
         let Operation::Read(read) = &request.operation else { return None };
         (read.cached && super::read::is_discovery(read)).then_some(())?;
-        let at_once = Read { index: 0, wait: 0, has_default_wait: false, ..read.clone() };
+        let mut at_once = Read { index: 0, wait: 0, has_default_wait: false, ..read.clone() };
+        if let Query::Execute(execution) = &mut at_once.query {
+            // Each request draws its own.
+            execution.seed = uuid::Uuid::nil();
+        }
         let mut bytes = Vec::new();
         crate::entry::encode(&(&request.datacenter, request.pretty, at_once), &mut bytes);
         Some(Self {
@@ -156,6 +160,32 @@ mod tests {
             rights: None,
             age_max: age_max(cache_control),
         }
+    }
+
+    #[test]
+    fn the_seed_of_a_prepared_query_is_no_part_of_the_key() {
+        let key = |seed| {
+            let execution = crate::api::Execution {
+                name: "q".into(),
+                limit: None,
+                selection: crate::api::Selection::default(),
+                agent: String::new(),
+                source_ip: None,
+                seed,
+                failover: None,
+            };
+            let read = Read {
+                query: Query::Execute(Box::new(execution)),
+                index: 0,
+                wait: 0,
+                consistency: crate::api::Consistency::Leader,
+                max_stale: None,
+                cached: true,
+                has_default_wait: false,
+            };
+            Lookup::of(&Request::new(Operation::Read(read)), &Secret::NONE, "").unwrap().key
+        };
+        assert_eq!(key(uuid::Uuid::nil()), key(uuid::Uuid::max()));
     }
 
     #[test]
