@@ -2,6 +2,7 @@
 
 use std::io;
 use std::pin::Pin;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
@@ -15,8 +16,10 @@ use uwasa_catalog::rpc::{Hello, Message, RpcRequest, RpcResponse, Screen, Screen
 use super::Driver;
 use crate::rpc::{Stream, frame};
 
-/// Raft messages are dropped while so many messages wait; Raft retransmits them. Calls and responses are never dropped.
+/// Raft messages are dropped while so many messages wait; Raft retransmits them. Calls and responses are never dropped,
+/// but nothing more is read from a client.
 const QUEUED_MAX: usize = 16_384;
+const BACKLOG_PAUSE: Duration = Duration::from_millis(10);
 /// Queued messages are coalesced into writes of about this size.
 const BATCH_BYTES: usize = 1 << 20;
 /// The capacity that a connection's write buffer keeps between writes.
@@ -43,9 +46,13 @@ impl Queue {
         (Self(sender), receiver)
     }
 
+    fn is_full(&self) -> bool {
+        self.0.max_capacity() - self.0.capacity() >= QUEUED_MAX
+    }
+
     pub(super) fn push(&self, outgoing: Outgoing) {
         let is_raft = matches!(outgoing, Outgoing::Message(Message::Raft(_)));
-        if !is_raft || self.0.max_capacity() - self.0.capacity() < QUEUED_MAX {
+        if !is_raft || !self.is_full() {
             // The link may have ended.
             let _ = self.0.try_send(outgoing);
         }
@@ -111,7 +118,16 @@ impl Driver {
         let (mut reader, mut messages, mut streams) =
             (BufReader::new(reader), Vec::new(), JoinSet::new());
         let screen = self.lock().agent.screen(link);
+        // Weak, because the agent closes a link by dropping its queue.
+        let queue = screen.and_then(|_| Some(self.lock().links.get(&link)?.0.downgrade()));
         loop {
+            while queue
+                .as_ref()
+                .and_then(mpsc::WeakSender::upgrade)
+                .is_some_and(|it| Queue(it).is_full())
+            {
+                tokio::time::sleep(BACKLOG_PAUSE).await;
+            }
             if !frame::is_whole(reader.fill_buf().await?) {
                 self.handle(Input::Receiving(link));
             }

@@ -64,6 +64,8 @@ fn calls() -> Vec<(RpcRequest, bool)> {
         (RpcRequest::Backup(BackupCall::Open { stale: true }), true),
         (RpcRequest::Backup(BackupCall::Read(0)), false),
         (RpcRequest::RemoteBackup("dc1".into(), BackupCall::Open { stale: true }), true),
+        (RpcRequest::Apply(Change::Restore(vec![0; 7 << 20].into())), true),
+        (RpcRequest::Nodes(vec![String::new(); 400_000]), false),
         (RpcRequest::Datacenters, false),
         (RpcRequest::Resolve(ResolveCall::for_agent()), false),
     ]);
@@ -88,7 +90,7 @@ fn the_server_judges_raw_calls_and_does_not_lend_its_default_token() {
     let greeting = length(&read(&mut stream, PREFIX_BYTES + 4)[PREFIX_BYTES..]);
     read(&mut stream, greeting);
     for (number, (call, is_refused)) in (1..).zip(calls()) {
-        let (asked, mut frame) = (format!("{call:?}"), Vec::new());
+        let (asked, mut frame) = (format!("call {number}"), Vec::new());
         Message::Call(number, call.into(), false).encode(&mut frame);
         stream.write_all(&frame).unwrap();
         let reply = loop {

@@ -33,6 +33,9 @@ fn a_secondary_copies_the_objects_of_the_primary_and_works_on_without_it() {
         assert_eq!([put(&global, agent, "/v1/kv/a"), put(&revoked, agent, "/v1/kv/a")], [200; 2]);
     }
     assert_eq!(put(&global, dc2, "/v1/event/fire/e?dc=dc1"), 403);
+    assert_eq!(put(&global, dc2, "/v1/snapshot?dc=dc1"), 403, "before the archive is read");
+    let large = json!("a".repeat(1 << 17));
+    assert_eq!(dc2.send_as("", "PUT", "/v1/catalog/register", &large).status, 403);
     revoked.delete(dc2);
     for agent in [dc2, dc3] {
         wait_for("the deletion arrives", || {
