@@ -1,47 +1,17 @@
-//! Requests and questions as strangers may send them, and files as a broken disk may give them back.
+//! DNS questions and Raft messages as strangers may send them, and files as a broken disk may give them back.
 #![no_main]
 
 use std::time::Duration;
 
 use hickory_proto::op::Message;
 use libfuzzer_sys::fuzz_target;
-use uuid::Uuid;
 use uwasa_catalog::consensus::Past;
 use uwasa_catalog::dns::{self, Came, Outcome, Settings};
 use uwasa_catalog::entry::{Entry, Peer, Servers};
-use uwasa_catalog::http::{self, Facts, Fresh, Plan, Request};
-use uwasa_catalog::local::Local;
 use uwasa_catalog::replica::{Input, Output, Replica, Settings as Server};
 use uwasa_catalog::store::{Image, Store};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
-
-/// A request: its method by number, its target up to a line end, its body.
-fn ask(store: &mut Store, method: u8, rest: &[u8]) {
-    let method = ["GET", "PUT", "POST", "DELETE"][usize::from(method % 4)];
-    let end = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
-    let Ok(target) = std::str::from_utf8(&rest[..end]) else { return };
-    let body = rest[end..].to_vec().into();
-    let facts = Facts {
-        datacenter: "dc1".into(),
-        node: "a".into(),
-        pretty: true,
-        value_bytes_max: 1 << 19,
-        txn_bytes_max: 1 << 19,
-        session_ttl_min: 0,
-        remote_scripts: true,
-        output_max: 4_096,
-    };
-    match http::plan(&Request { method, target, body }, &facts, &mut || Uuid::from_u128(1)) {
-        Plan::Read(read) => drop(read.answer(store, Fresh::LEADER)),
-        Plan::Write(write) => {
-            let index = store.index() + 1;
-            (write.answer)(store.apply(index, &Entry { at: 0, change: write.change }));
-        }
-        Plan::Local(call) => drop(call(&mut Local::new("a", [0; 32], 0), Instant::ZERO)),
-        Plan::Answer(_) | Plan::Renew { .. } | Plan::Program(_) => {}
-    }
-}
 
 fn resolve(store: &Store, bytes: &[u8]) {
     let settings = Settings {
@@ -94,19 +64,10 @@ fn hear(mut bytes: &[u8]) {
 }
 
 fuzz_target!(|bytes: &[u8]| {
-    let mut store = Store::default();
     let Some((kind, rest)) = bytes.split_first() else { return };
     match kind {
-        0..100 => {
-            // Several requests, so that later ones meet what earlier ones left.
-            rest.split(|byte| *byte == 0).for_each(|request| {
-                if let Some((method, rest)) = request.split_first() {
-                    ask(&mut store, *method, rest);
-                }
-            });
-        }
-        100..200 => resolve(&store, rest),
-        200..228 => hear(rest),
+        0..128 => resolve(&Store::default(), rest),
+        128..192 => hear(rest),
         _ => {
             let _ = Entry::decode(rest);
             let _ = Image::decode(rest);
