@@ -112,6 +112,13 @@ pub(crate) fn body_limit(context: &http::RequestContext) -> usize {
     context.value_bytes_max.max(context.txn_bytes_max).saturating_mul(4).saturating_add(1 << 20)
 }
 
+async fn whole_body(agent: &Agent, body: Incoming) -> Result<Bytes, Response> {
+    if body.is_end_stream() {
+        return Ok(Bytes::new());
+    }
+    Box::pin(read_body(body, body_limit(&agent.context))).await
+}
+
 async fn read_body(body: Incoming, limit: usize) -> Result<Bytes, Response> {
     let too_large =
         || Response::text(413, format!("the body is cut off, or larger than {limit} bytes"));
@@ -219,12 +226,7 @@ async fn respond(
         began = Instant::now();
         Box::pin(restore(agent, datacenter, body, token, holds)).await.into()
     } else {
-        let body = if body.is_end_stream() {
-            Ok(Bytes::new())
-        } else {
-            Box::pin(read_body(body, body_limit(&agent.context))).await
-        };
-        let body = match body {
+        let body = match whole_body(agent, body).await {
             Ok(body) => body,
             Err(refusal) => return finish(refusal.into(), compress),
         };
