@@ -15,12 +15,14 @@ pub(super) struct ClusterPin {
     /// The servers that belong to other clusters.
     strangers: BTreeMap<SocketAddr, ClusterId>,
     /// The clusters that have run beside the own one, and so are not its successors.
-    rivals: BTreeSet<ClusterId>,
+    pub(super) rivals: BTreeSet<ClusterId>,
+    /// Whether a server of the own cluster has greeted since the start. Until then, gossip may not know the failed ones.
+    has_met: bool,
 }
 
 impl ClusterPin {
-    pub(super) fn new(cluster: Option<ClusterId>) -> Self {
-        Self { cluster, ..Self::default() }
+    pub(super) fn new(cluster: Option<ClusterId>, rivals: BTreeSet<ClusterId>) -> Self {
+        Self { cluster, rivals, ..Self::default() }
     }
 
     /// Records a server's greeting, and returns whether the client may use that server.
@@ -33,8 +35,9 @@ impl ClusterPin {
             return false;
         }
         self.strangers.remove(&addr);
+        let is_first = !std::mem::replace(&mut self.has_met, true);
         for (cluster, name) in &hello.other_clusters {
-            if self.rivals.insert(*cluster) {
+            if self.rivals.insert(*cluster) || is_first {
                 warn(name);
             }
         }
@@ -48,14 +51,14 @@ impl ClusterPin {
             servers.values().filter(move |(_, health)| *health == wanted).map(|(addr, _)| addr)
         };
         self.strangers.retain(|addr, _| with(Health::Alive).any(|living| living == addr));
-        let must_wait = with(Health::Failed).next().is_some();
+        let must_wait = !self.has_met || with(Health::Failed).next().is_some();
         let mut successors =
             self.strangers.values().filter(|cluster| !(must_wait && self.rivals.contains(cluster)));
         if let Some(&successor) = successors.next()
             && with(Health::Alive).all(|addr| self.strangers.contains_key(addr))
         {
             tracing::warn!(target: "agent", "all servers that live are of another cluster than before: this agent goes on with them");
-            *self = Self::new(Some(successor));
+            *self = Self::new(Some(successor), BTreeSet::new());
         }
     }
 }

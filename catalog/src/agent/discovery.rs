@@ -36,7 +36,7 @@ pub(super) struct Discovery {
 impl Discovery {
     pub(super) fn new(files: Option<&dyn Files>) -> Self {
         let known = files.map(KnownServers::read).unwrap_or_default();
-        let pin = ClusterPin::new(known.cluster);
+        let pin = ClusterPin::new(known.cluster, known.rivals.clone());
         Self { servers: BTreeMap::new(), pin, known, retired: BTreeSet::new(), next: Instant::ZERO }
     }
 

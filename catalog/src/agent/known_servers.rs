@@ -1,6 +1,6 @@
 //! What an agent remembers of its servers across restarts, because gossip forgets it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
@@ -16,6 +16,8 @@ pub(super) const FILE: &str = "known-servers.json";
 pub(super) struct KnownServers {
     /// On a client: the cluster that has its data.
     pub(super) cluster: Option<ClusterId>,
+    /// On a client: the clusters that have run beside it.
+    pub(super) rivals: BTreeSet<ClusterId>,
     /// On a server: the last address of each other server in the Raft configuration, by name.
     pub(super) addresses: BTreeMap<String, SocketAddr>,
 }
@@ -31,11 +33,14 @@ impl KnownServers {
         let addresses = value["addresses"].as_object().into_iter().flatten();
         let addresses =
             addresses.filter_map(|(name, addr)| Some((name.clone(), addr.as_str()?.parse().ok()?)));
-        Self { cluster: value["cluster"].as_u64(), addresses: addresses.collect() }
+        let rivals =
+            value["rivals"].as_array().into_iter().flatten().filter_map(Value::as_u64).collect();
+        Self { rivals, cluster: value["cluster"].as_u64(), addresses: addresses.collect() }
     }
 
     fn encode(&self) -> String {
-        json!({"addresses": self.addresses, "cluster": self.cluster}).to_string()
+        json!({"addresses": self.addresses, "cluster": self.cluster, "rivals": self.rivals})
+            .to_string()
     }
 }
 
@@ -50,7 +55,11 @@ impl Agent {
         let addresses = others
             .filter_map(|(_, peer)| Some((peer.name.clone(), self.last_address(&peer.name)?)));
         let cluster = self.discovery.pin.cluster.filter(|_| !self.is_server());
-        let known = KnownServers { cluster, addresses: addresses.collect() };
+        let known = KnownServers {
+            cluster,
+            rivals: self.discovery.pin.rivals.clone(),
+            addresses: addresses.collect(),
+        };
         if known != self.discovery.known {
             self.outputs.push_back(Output::Save(FILE, known.encode()));
             self.discovery.known = known;
@@ -70,7 +79,8 @@ mod tests {
 
     #[test]
     fn the_first_format_opens_and_a_damaged_file_is_empty() {
-        let file = r#"{"addresses":{"a":"192.0.2.1:8300"},"cluster":18446744073709551615}"#;
+        let file =
+            r#"{"addresses":{"a":"192.0.2.1:8300"},"cluster":18446744073709551615,"rivals":[7]}"#;
         assert_eq!(KnownServers::decode(file.as_bytes()).encode(), file);
         assert_eq!(KnownServers::decode(&file.as_bytes()[..20]), KnownServers::default());
     }

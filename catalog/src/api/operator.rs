@@ -235,7 +235,7 @@ impl Cluster {
                 Err(Error::Failed("there is no other voter that could become leader".to_owned()))
             }
             Some(id) => others
-                .find(|server| server.peer.node_id == id)
+                .find(|server| server.peer.node_id == id || server.peer.name == id)
                 .map(|server| Ask::Transfer(Some(server.id)))
                 .ok_or_else(|| Error::Failed(format!("id \"{id}\" is not another voter"))),
         }

@@ -242,6 +242,18 @@ impl RecoveredState {
         self.latest_servers().voters().count()
     }
 
+    /// The state store after the entries that this server knows to be committed.
+    pub(crate) fn committed_state(&self, me: ServerId) -> Store {
+        let mut copy = Self {
+            store: self.store.clone(),
+            servers: self.servers.clone(),
+            log: self.log.clone(),
+            ..*self
+        };
+        copy.finish(me, Peer::default());
+        copy.store
+    }
+
     /// The membership after all changes in the log, committed or not.
     pub(crate) fn latest_servers(&self) -> Membership {
         let mut servers = self.servers.clone();

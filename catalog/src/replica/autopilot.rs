@@ -80,23 +80,27 @@ impl Autopilot<'_> {
         })
     }
 
-    fn has_caught_up(&self, id: ServerId) -> bool {
+    fn has_caught_up(&self, id: ServerId, peer: &Peer) -> bool {
         let Self { replica, config, now, .. } = self;
         // Without any configuration, a learner votes as soon as it has caught up.
         let wait = replica.autopilot().map_or(0, |it| duration_nanos(it.server_stabilization_time));
+        // A server that has moved under a new name is not new, and the cluster lacks its vote.
+        let is_former = |(id, it): (ServerId, &Peer)| {
+            it.node_id == peer.node_id && it.name != peer.name && replica.is_silent(id, 1, *now)
+        };
         // A new learner counts as active even if it is dead, so it must also have acknowledged an entry.
         replica.raft.progress(id).is_some_and(|(has, is_active)| {
             is_active
                 && has > 0
                 && has.saturating_add(config.max_trailing_logs) >= replica.raft.committed()
-        }) && replica.in_contact_for(id, *now) >= wait
+        }) && (replica.in_contact_for(id, *now) >= wait || replica.servers.all().any(is_former))
     }
 
     /// Promotes a learner, or first removes the dead voter that it replaces: side by side they would raise the quorum.
     /// Gossip takes too long to tell, so Raft's own contacts decide. A voter that returns is added again.
     fn promotion(&self, id: ServerId) -> Option<ServerChange> {
         let (replica, servers) = (self.replica, &self.replica.servers);
-        let peer = servers.get(id).filter(|peer| !peer.votes && self.has_caught_up(id))?;
+        let peer = servers.get(id).filter(|peer| !peer.votes && self.has_caught_up(id, peer))?;
         let others = || servers.all().filter(|(id, it)| it.votes && *id != replica.settings.me);
         let is_silent = |id| replica.is_silent(id, 1, self.now);
         // A voter that has just died is not silent yet. One that only lags must not hold the promotion up for good.

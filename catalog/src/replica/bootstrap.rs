@@ -41,7 +41,8 @@ pub struct Identity {
     pub cluster: Option<ClusterId>,
     promise: Option<Plan>,
     given_up: VecDeque<ClusterId>,
-    /// Where the server last ran under this id.
+    /// Where the server first ran under this id. It does not follow routine changes: a clone may get its address in one
+    /// start and its name in the next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) owner: Option<Owner>,
 }

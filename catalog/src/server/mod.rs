@@ -111,7 +111,7 @@ impl Server {
         if is_moved && past.is_empty() && identity.promised().is_none() {
             identity = storage::new_identity(&mut rng);
         }
-        identity.owner = Some(owner);
+        identity.owner.get_or_insert_with(|| owner.clone());
         let (id, cluster) = (identity.id, identity.cluster);
         let expect = if settings.expect == 0 { usize::MAX } else { settings.expect };
         let bootstrap =
@@ -134,11 +134,7 @@ impl Server {
         };
         match cluster {
             None => server.save_identity()?,
-            Some(_) if is_moved => {
-                server.id = storage::new_identity(&mut server.rng).id;
-                server.stage = Stage::Moved(Box::new(Moved::new(identity, past, now)));
-                server.poll_moved(now)?;
-            }
+            Some(_) if is_moved => server.begin_moved(identity, owner, past, now),
             Some(cluster) => {
                 // If the log has a membership, the id is stored already, and a full disk need not stop the start.
                 server

@@ -1,15 +1,19 @@
 //! A server whose data directory last ran elsewhere. It may be a copy, and two servers with one Raft id would vote twice.
 //!
 //! So it greets under a new id, and keeps that once a leader adds it. It returns to the stored id only if the cluster
-//! cannot elect a leader without it and all other voters are in sight, as after a rename of all servers.
+//! cannot elect a leader without it and all other voters are in sight, as after a move of all servers. A sole voter
+//! begins a new cluster with its data instead, because its original may have grown into a larger one.
+
+use std::sync::Arc;
 
 use uwasa_core::time::{Instant, MILLISECOND};
 
 use super::bootstrap_warning::Reminder;
-use super::{Server, Stage, StartError};
+use super::{Output, Server, Settings, Stage, StartError, Status, View};
 use crate::entry::{Membership, ServerId};
 use crate::raft::RecoveredState;
 use crate::replica::bootstrap::{Identity, Owner};
+use crate::storage;
 
 /// An operator creates this file in the data directory to declare that it runs nowhere else.
 const MOVED: &str = "server/moved";
@@ -22,19 +26,25 @@ pub(super) struct Moved {
     pub(super) identity: Identity,
     past: RecoveredState,
     servers: Membership,
+    /// The files or the node id are new too, which a rename or a new address does not explain.
+    is_copy: bool,
     /// Since when the cluster has needed the stored id.
     needed_since: Option<Instant>,
     reminder: Reminder,
     pub(super) next: Instant,
 }
 
-/// Whether the directory may be a copy. A new address alone is routine, and so are copied files at the same address.
+/// Whether the directory may be a copy. One change is routine: of the node's name and id, its address, or its files.
 pub(super) fn is_moved(identity: &Identity, past: &RecoveredState, now: &Owner) -> bool {
     let is_other = |name: &str, node_id: &str| now.name != name || now.node_id != node_id;
     match &identity.owner {
         Some(was) => {
-            is_other(&was.name, &was.node_id)
-                || (was.address != now.address && was.directory != now.directory)
+            let changes = [
+                is_other(&was.name, &was.node_id),
+                was.address != now.address,
+                was.directory != now.directory,
+            ];
+            changes.into_iter().filter(|has_changed| *has_changed).count() > 1
         }
         // Earlier releases have stored no owner.
         None => past
@@ -44,14 +54,38 @@ pub(super) fn is_moved(identity: &Identity, past: &RecoveredState, now: &Owner) 
     }
 }
 
-impl Moved {
-    pub(super) fn new(identity: Identity, past: RecoveredState, now: Instant) -> Self {
-        let (servers, reminder) = (past.latest_servers(), Reminder::default());
-        Self { identity, past, servers, needed_since: None, reminder, next: now }
-    }
-}
-
 impl Server {
+    /// Starts to wait under a new id. Stale reads and backups work meanwhile.
+    pub(super) fn begin_moved(
+        &mut self,
+        mut identity: Identity,
+        owner: Owner,
+        past: RecoveredState,
+        now: Instant,
+    ) {
+        let (servers, reminder) = (past.latest_servers(), Reminder::default());
+        let is_copy = identity.owner.as_ref().is_some_and(|was| was.directory != owner.directory)
+            || servers.get(identity.id).is_none_or(|was| was.node_id != owner.node_id);
+        identity.owner = Some(owner);
+        let status = Arc::new(Status { servers: servers.clone(), ..Status::default() });
+        self.view = Arc::new(View {
+            store: Arc::new(past.committed_state(identity.id)),
+            status,
+            ..View::default()
+        });
+        self.outputs.push(Output::Publish(Arc::clone(&self.view), Vec::new()));
+        self.id = storage::new_identity(&mut self.rng).id;
+        self.stage = Stage::Moved(Box::new(Moved {
+            identity,
+            past,
+            servers,
+            is_copy,
+            needed_since: None,
+            reminder,
+            next: now,
+        }));
+    }
+
     pub(super) fn poll_moved(&mut self, now: Instant) -> Result<(), StartError> {
         let (Stage::Moved(moved), Some(writer)) = (&mut self.stage, &self.disk.writer) else {
             return Ok(());
@@ -61,16 +95,23 @@ impl Server {
         }
         moved.next = now.plus_nanos(POLL_INTERVAL);
         let stored = moved.identity.id;
-        let is_free = !self.roster.is_taken(stored, self.id);
+        let is_free = !self.roster.is_running(stored);
         let is_needed = is_free
             && !self.settings.has_seeds
             && self.roster.ungreeted().is_empty()
-            && self.roster.lacks_quorum_without(stored, &moved.servers);
+            && !self.roster.has_other_copy(stored, self.id)
+            && self.roster.lacks_quorum_without(stored, &moved.servers)
+            && (!moved.is_copy
+                || moved.servers.voters().all(|id| id == stored || self.roster.has_moved(id)));
         moved.needed_since = is_needed.then(|| moved.needed_since.unwrap_or(now));
-        let grace = if moved.servers.voters().count() > 1 { GRACE_TIMEOUTS } else { 0 };
-        let is_due =
-            moved.needed_since.is_some_and(|since| since + self.settings.election * grace <= now);
-        if is_due || (is_free && writer.files().exists(MOVED)) {
+        let grace = self.settings.election * GRACE_TIMEOUTS;
+        let is_declared = is_free && writer.files().exists(MOVED);
+        if is_needed && !is_declared && moved.servers.voters().eq([stored]) {
+            // The pause after a disk error.
+            moved.next = now + grace;
+            return self.settle_alone(now);
+        }
+        if is_declared || moved.needed_since.is_some_and(|since| since + grace <= now) {
             return self.settle_as(stored, now);
         }
         if moved.reminder.is_due(true, now) {
@@ -81,6 +122,21 @@ impl Server {
             );
         }
         Ok(())
+    }
+
+    /// Begins a new cluster with the data, as a recovery does.
+    fn settle_alone(&mut self, now: Instant) -> Result<(), StartError> {
+        let (Stage::Moved(moved), Some(writer)) = (&self.stage, &mut self.disk.writer) else {
+            return Ok(());
+        };
+        let Settings { peer, compaction, mutant, .. } = &self.settings;
+        let (past, mut identity);
+        (*writer, past, identity) =
+            storage::open(writer.request_recovery()?, peer, *compaction, *mutant, &mut self.rng)?;
+        identity.owner.clone_from(&moved.identity.owner);
+        writer.save_identity(&identity)?;
+        self.id = identity.id;
+        identity.cluster.map_or(Ok(()), |cluster| self.start_replica(cluster, past, now))
     }
 
     /// Stores this id, and starts the replica with the log that the directory has.

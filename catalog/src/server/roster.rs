@@ -1,6 +1,6 @@
 //! The known servers: gossip supplies their health, and their greetings their identity.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Member;
 use crate::entry::{Membership, Peer, ServerId};
@@ -16,6 +16,8 @@ pub(super) struct Roster {
     /// The greetings, including this server's, by node name: a node that loses its disk returns with a new server id.
     met: BTreeMap<String, Hello>,
     told: Vec<GossipMember>,
+    /// Every stored id that a moved server has announced.
+    moved: BTreeSet<ServerId>,
     /// Whether [`Self::news`] may have any. Most batches change nothing, and need not ask.
     pub(super) is_changed: bool,
 }
@@ -30,6 +32,7 @@ impl Roster {
         if hello.id == 0 || self.met.get(&hello.name) == Some(&hello) {
             return false;
         }
+        self.moved.extend(hello.stored_id);
         // The server may have been renamed.
         self.met.retain(|_, known| known.id != hello.id);
         self.met.insert(hello.name.clone(), hello);
@@ -84,9 +87,17 @@ impl Roster {
         alive.map(|member| &*member.name).filter(|name| !self.met.contains_key(*name)).collect()
     }
 
-    /// Whether a live server other than `me` has this id, or a copy of its data directory.
-    pub(super) fn is_taken(&self, id: ServerId, me: ServerId) -> bool {
-        self.living().any(|hello| hello.id != me && (hello.id == id || hello.stored_id == Some(id)))
+    pub(super) fn is_running(&self, id: ServerId) -> bool {
+        self.living().any(|hello| hello.id == id)
+    }
+
+    /// Whether a live server other than `me` waits with the data directory of this id.
+    pub(super) fn has_other_copy(&self, id: ServerId, me: ServerId) -> bool {
+        self.living().any(|hello| hello.id != me && hello.stored_id == Some(id))
+    }
+
+    pub(super) fn has_moved(&self, id: ServerId) -> bool {
+        self.moved.contains(&id)
     }
 
     /// Whether all voters but `id` are in sight, and yet too few of them vote to elect a leader.
@@ -101,7 +112,7 @@ impl Roster {
                         && it.stored_id.is_none())
             })
         };
-        let voting = others().filter(|(id, _)| self.living().any(|hello| hello.id == *id));
+        let voting = others().filter(|(id, _)| self.is_running(*id));
         others().all(is_in_sight) && voting.count() <= servers.voters().count() / 2
     }
 

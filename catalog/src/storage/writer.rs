@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use super::files::failed;
 use super::job::{Outcome, Work};
 use super::snapshots::Saved;
 use super::wal::Wal;
-use super::{Batch, Done, Files, Job, Lane, StorageError, data_dir};
+use super::{Batch, Done, Files, Job, Lane, RECOVER, StorageError, data_dir};
 use crate::raft::LogId;
 use crate::replica::Replica;
 use crate::replica::bootstrap::Identity;
@@ -44,6 +45,12 @@ impl Writer {
 
     pub(crate) fn files(&self) -> &dyn Files {
         &*self.files
+    }
+
+    /// Makes the next opening of these files a recovery.
+    pub(crate) fn request_recovery(&self) -> Result<Arc<dyn Files>, StorageError> {
+        self.files.replace(RECOVER, b"").map_err(failed(&*self.files, "write", RECOVER))?;
+        Ok(Arc::clone(&self.files))
     }
 
     /// Writes the identity, on the caller's thread.

@@ -1,11 +1,14 @@
 //! Tries the join list once for a server that has no cluster, before it may bootstrap one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use uwasa_catalog::agent::Input;
 
 use crate::agent::{Agent, members};
 use crate::config::{Config, is_cloud_join};
+
+const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The seeds that a bootstrap waits for. A `-dev` agent is a cluster of its own.
 pub(super) fn list(config: &Config) -> Vec<String> {
@@ -22,7 +25,21 @@ pub(super) async fn survey(agent: Arc<Agent>) {
     // A seed with another gossip port probably has another server port too.
     let alike = strangers.iter().filter(|seed| seed.port() == agent.config.ports.serf_lan);
     agent.driver.handle(Input::Seeds(alike.map(|seed| seed.ip()).collect()));
-    pool.try_join(&strangers.iter().map(ToString::to_string).collect::<Vec<_>>(), false).await;
+    let strangers: Vec<String> = strangers.iter().map(ToString::to_string).collect();
+    let mut has_warned = false;
+    // An agent with another gossip key is alive, and its servers cannot be seen. Peers give the reason only as text.
+    while pool
+        .try_join(&strangers, false)
+        .await
+        .error
+        .is_some_and(|it| it.to_string().contains("crypt"))
+        && agent.driver.view().status.id == 0
+    {
+        if !std::mem::replace(&mut has_warned, true) {
+            tracing::warn!(target: "agent", "no cluster is bootstrapped: an agent in the join list has another gossip key. Correct `encrypt`, or the list");
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
     members::scan(&agent).await;
     agent.driver.handle(Input::SeedsTried);
 }

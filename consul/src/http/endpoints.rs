@@ -302,6 +302,10 @@ async fn force_leave(agent: &Agent, node: &str, prune: bool) -> Result<(), Endpo
 
 /// Removes a server that gossip has forgotten from the Raft configuration. Returns whether there was one.
 async fn remove_peer(agent: &Agent, node: &str, token: &Secret) -> bool {
+    // The request would also match the node id of a live server.
+    if uuid::Uuid::try_parse(node).is_ok() {
+        return false;
+    }
     let request =
         RpcRequest::Api(Request::new(Operation::Operator(Operator::RemoveById(node.to_owned()))));
     let response = agent.driver.submit(Credential::Token(token.clone()).wrap(request.into())).await;

@@ -6,7 +6,7 @@ use uwasa_core::time::SECOND;
 
 use super::agents::{CLIENT, ask, cluster, get, put};
 use super::runs;
-use super::world::World;
+use super::world::{World, node_id};
 
 /// Prepares a server with another name and a copy of this one's data directory.
 fn copy(world: &mut World, original: usize) -> usize {
@@ -62,6 +62,34 @@ fn a_copy_of_a_single_server_joins_its_original() {
 }
 
 #[test]
+fn two_copies_do_not_vouch_for_each_other() {
+    let (mut world, _) = cluster(1);
+    world.network.sides[2] = 1;
+    for original in [0, 1] {
+        let clone = copy(&mut world, original);
+        world.network.sides[clone] = 1;
+        world.machines[original].is_hidden = true;
+        world.boot(clone);
+    }
+    world.pass(20 * SECOND);
+    assert_eq!(ask(&mut world, 2, "PUT", "/v1/kv/k", "").0, 500);
+}
+
+#[test]
+fn an_old_copy_of_a_sole_voter_does_not_take_over_the_grown_cluster() {
+    let mut world = World::new(1, 1, 0);
+    let clone = copy(&mut world, 0);
+    let voters = [0, world.add(), world.add()];
+    wait_for_voters(&mut world, &voters);
+    put(&mut world, 0, "/v1/kv/k", "1");
+    world.machines[clone].is_rival = true;
+    world.boot(clone);
+    world.pass(10 * SECOND);
+    voters.iter().for_each(|it| assert_eq!(get(&mut world, *it, "/v1/kv/k?raw&consistent"), 1));
+    assert_eq!(world.voters(0), voters);
+}
+
+#[test]
 fn any_number_of_servers_can_be_renamed_at_once() {
     for (servers, renamed) in [(1, 1), (2, 1), (3, 1), (3, 2), (3, 3), (5, 3)] {
         let mut world = World::new(1, servers, 0);
@@ -69,6 +97,9 @@ fn any_number_of_servers_can_be_renamed_at_once() {
         (0..renamed).for_each(|old| world.lose(old));
         for old in 0..renamed {
             let new = copy(&mut world, old);
+            if renamed < servers {
+                world.machines[new].node_id = node_id(old);
+            }
             world.boot(new);
         }
         wait_for_voters(&mut world, &Vec::from_iter(renamed..servers + renamed));
@@ -84,6 +115,7 @@ fn a_server_that_is_renamed_beside_a_dead_one_votes_on_the_operators_word() {
     world.boot(new);
     world.pass(30 * SECOND);
     assert_eq!(world.leader(), None);
+    assert_eq!(ask(&mut world, new, "GET", "/v1/catalog/nodes?stale", "").0, 200);
     world.files(new).replace("server/moved", b"").unwrap();
     put(&mut world, new, "/v1/kv/k", "");
     assert!(!world.files(new).exists("server/moved"));
@@ -133,7 +165,13 @@ fn a_client_stays_with_its_cluster_through_restarts_and_an_outage() {
     (0..3).for_each(|server| world.lose(server));
     world.pass(10 * SECOND);
     assert_eq!(ask(&mut world, CLIENT, "GET", "/v1/kv/k", "").0, 500);
+    world.kill(CLIENT);
     (0..3).for_each(|server| prune(&mut world, server));
+    world.start(CLIENT);
+    assert_eq!(ask(&mut world, CLIENT, "GET", "/v1/kv/k", "").0, 500);
+    (0..3).for_each(|server| world.boot(server));
+    assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw"), 1);
+    (0..3).for_each(|server| world.gossip(server, MemberStatus::Left));
     assert_eq!(ask(&mut world, CLIENT, "GET", "/v1/kv/k", "").0, 404);
 }
 

@@ -54,6 +54,7 @@ pub(super) struct Machine {
     pub(super) fsync: u64,
     /// Gossip does not know it, and it knows nobody.
     pub(super) is_hidden: bool,
+    pub(super) node_id: String,
     /// The test means it to lead a cluster of its own.
     pub(super) is_rival: bool,
     files: MemoryFiles,
@@ -121,9 +122,9 @@ fn context(machine: usize) -> RequestContext {
 }
 
 fn settings(machine: usize, it: &Machine) -> Settings {
-    let mut settings = Settings::new(context(machine), node_id(machine), address(machine));
+    let mut settings = Settings::new(context(machine), it.node_id.clone(), address(machine));
     settings.server = it.expect.map(|expect| {
-        let peer = Peer { node_id: node_id(machine), name: name(machine), votes: true };
+        let peer = Peer { node_id: it.node_id.clone(), name: name(machine), votes: true };
         let mut server = server::Settings::new(peer, expect, it.election);
         server.has_seeds = !it.seeds.is_empty();
         let compaction = &mut server.compaction;
@@ -206,6 +207,7 @@ impl World {
             seeds: Vec::new(),
             fsync: 0,
             is_hidden: true,
+            node_id: node_id(self.machines.len()),
             is_rival: false,
             files: MemoryFiles::new(),
             agent: None,
@@ -252,7 +254,13 @@ impl World {
     fn member(&self, machine: usize) -> Arc<Member> {
         let Machine { status, expect, .. } = self.machines[machine];
         let port = expect.map(|_| 8300);
-        Arc::new(Member::new(&name(machine), address(machine), status, &node_id(machine), port))
+        Arc::new(Member::new(
+            &name(machine),
+            address(machine),
+            status,
+            &self.machines[machine].node_id,
+            port,
+        ))
     }
 
     /// Tells all agents the status of a member, as gossip would.

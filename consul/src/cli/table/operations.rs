@@ -80,7 +80,11 @@ pub(super) static COMMANDS: [Command; 13] = [
         "operator raft transfer-leader",
         "",
         "Transfers Raft leadership to another server",
-        &[Flag("id", Text(""), "The new leader's id; by default the most up-to-date voter")],
+        &[Flag(
+            "id",
+            Text(""),
+            "The new leader's id or name; by default the most up-to-date voter",
+        )],
         operator::transfer,
     ),
     command(
