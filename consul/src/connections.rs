@@ -73,7 +73,7 @@ impl Activity {
         *self.state() = State::Waiting(since);
     }
 
-    /// The peer has taken part of a response.
+    /// The peer has begun a request, or taken part of a response.
     pub(crate) fn note_progress(&self) {
         if let State::Waiting(since) = &mut *self.state() {
             *since = Instant::now();
@@ -83,6 +83,15 @@ impl Activity {
     /// Returns when the connection must end, because its slot went to another.
     pub(crate) async fn evicted(&self) {
         self.eviction.notified().await;
+    }
+}
+
+/// Makes it the peer's turn when it is dropped, as at the end of a streamed response.
+pub(crate) struct WaitOnDrop(pub(crate) Arc<Activity>);
+
+impl Drop for WaitOnDrop {
+    fn drop(&mut self) {
+        self.0.set_waiting(Instant::now());
     }
 }
 

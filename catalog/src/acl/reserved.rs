@@ -10,8 +10,10 @@ impl Authorizer {
         id: &str,
         service_id: &str,
     ) -> Result<(), Denied> {
-        let is_reserved = matches!(id, "serfHealth" | "_node_maintenance")
-            || id.strip_prefix("_service_maintenance:").is_some_and(|of| of != service_id);
+        // Consul ignores the case of ids, which matters after an export.
+        let is_reserved =
+            ["serfHealth", "_node_maintenance"].iter().any(|it| it.eq_ignore_ascii_case(id))
+                || id.strip_prefix("_service_maintenance:").is_some_and(|of| of != service_id);
         // A check of the node needs this right anyway.
         if !is_reserved || service_id.is_empty() {
             return Ok(());
@@ -21,10 +23,10 @@ impl Authorizer {
 
     /// Requires the right to give an instance of the service `name` this id.
     pub(crate) fn require_service_id(&self, id: &str, name: &str) -> Result<(), Denied> {
-        if id != "consul" || name == id {
+        if !id.eq_ignore_ascii_case("consul") || name == id {
             return Ok(());
         }
-        self.require(Resource::Service.write(id)).map_err(|denied| explained(denied, id))
+        self.require(Resource::Service.write("consul")).map_err(|denied| explained(denied, id))
     }
 }
 

@@ -107,17 +107,14 @@ impl Local {
         } else {
             Some(Authorizer::open())
         };
-        let is_visible = service.is_empty()
-            || self.service(&service).is_some_and(|it| {
-                rights.is_none_or(|rights| rights.allows(Resource::Service.read(&it.name)))
-            });
         let is_readable = |check: &Check| {
-            rights.is_some_and(|it| {
-                !check.service_id.is_empty() || it.allows(Resource::Node.read(&self.node))
-            })
+            let owner = self.service(&check.service_id);
+            let right = owner
+                .map_or(Resource::Node.read(&self.node), |it| Resource::Service.read(&it.name));
+            rights.is_some_and(|it| it.allows(right))
         };
         let failing = worst([self.checks.worst_of(""), self.checks.worst_of(&service)]);
-        let (status, output) = if !is_visible {
+        let (status, output) = if !service.is_empty() && self.service(&service).is_none() {
             self.missing(&service, &self.node)
         } else if failing.is_none_or(is_readable) {
             verdict(failing)

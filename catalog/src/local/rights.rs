@@ -109,18 +109,16 @@ impl Local {
         self.checks.get(id).map_or(Ok(()), |own| self.write_owner(&own.check.service_id, caller))
     }
 
-    /// An alias that could not read its target is refused at once. It is judged again whenever it reads.
+    /// An alias that could not read its target on another node is refused at once. It is judged again whenever it reads.
     fn write_spec(&self, spec: &CheckSpec, caller: &Authorizer) -> Result<(), Denied> {
         let definition = &spec.definition;
-        if let CheckKind::Alias { node, service } = &definition.way {
-            if !node.is_empty() && folded(node) != folded(&self.node) {
-                caller.require(Node.read(node))?;
-                [service]
-                    .into_iter()
-                    .filter(|it| !it.is_empty())
-                    .try_for_each(|it| caller.require(Service.read(it)))?;
-            } else if let Some(service) = self.service(service) {
-                caller.require_stored(Service.read(&service.name))?;
+        if let CheckKind::Alias { node, service } = &definition.way
+            && !node.is_empty()
+            && folded(node) != folded(&self.node)
+        {
+            caller.require(Node.read(node))?;
+            if !service.is_empty() {
+                caller.require(Service.read(service))?;
             }
         }
         caller.require_check_id(&self.node, &definition.id, &definition.service_id)?;

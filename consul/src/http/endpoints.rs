@@ -87,20 +87,14 @@ pub(super) async fn run(
         }
         AgentRequest::Why { node, wan } => why(agent, &node, wan, &caller, pretty).await,
         AgentRequest::Leave => done(leave(agent).await),
-        AgentRequest::ForceLeave { node, prune } => match force_leave(agent, &node, prune).await {
-            Err(EndpointError::UnknownNode(_)) if remove_peer(agent, &node, token).await => {
-                Response::empty(200).into()
-            }
-            result => done(result),
-        },
+        AgentRequest::ForceLeave { node, prune } => {
+            done(force_leave(agent, &node, prune, token).await)
+        }
         AgentRequest::Reload => done(reload(agent).await),
         AgentRequest::Monitor { level, json } => monitor::stream(agent, &level, json, token),
         AgentRequest::Metrics { prometheus } => metrics::show(agent, prometheus, pretty).into(),
         AgentRequest::Host => value(pretty, &host::describe()),
-        AgentRequest::Version => value(
-            pretty,
-            &json!({"SHA": "", "BuildDate": "", "HumanVersion": VERSION, "FIPS": "", "Uwasa": OWN_VERSION}),
-        ),
+        AgentRequest::Version => value(pretty, &version()),
         AgentRequest::Fire(event) => {
             events::fire(agent, &datacenter, &event, token, pretty).await.into()
         }
@@ -124,6 +118,10 @@ pub(super) async fn run(
         AgentRequest::AclReport => value(pretty, &acl::report(agent)),
         AgentRequest::Ui | AgentRequest::In(..) | _ => Response::empty(404).into(),
     }
+}
+
+fn version() -> Value {
+    json!({"SHA": "", "BuildDate": "", "HumanVersion": VERSION, "FIPS": "", "Uwasa": OWN_VERSION})
 }
 
 async fn save(agent: &Agent, datacenter: &str, stale: bool, token: &Secret) -> Reply {
@@ -288,7 +286,12 @@ async fn force_out(pool: &GossipPool, name: &str, prune: bool) -> Result<bool, A
 }
 
 /// A server of this datacenter leaves both pools. A name that the LAN pool lacks is looked for in the WAN pool.
-async fn force_leave(agent: &Agent, node: &str, prune: bool) -> Result<(), EndpointError> {
+async fn force_leave(
+    agent: &Agent,
+    node: &str,
+    prune: bool,
+    token: &Secret,
+) -> Result<(), EndpointError> {
     let is_in_lan = force_out(&agent.gossip.lan, node, prune).await?;
     let wan_name =
         if is_in_lan { format!("{node}.{}", agent.config.datacenter) } else { node.to_owned() };
@@ -297,7 +300,11 @@ async fn force_leave(agent: &Agent, node: &str, prune: bool) -> Result<(), Endpo
         None => Ok(false),
     };
     // What has happened in the LAN pool holds even if another datacenter is slow to hear of it.
-    if is_in_lan || is_in_wan? { Ok(()) } else { Err(EndpointError::UnknownNode(node.to_owned())) }
+    if is_in_lan || is_in_wan? || remove_peer(agent, node, token).await {
+        Ok(())
+    } else {
+        Err(EndpointError::UnknownNode(node.to_owned()))
+    }
 }
 
 /// Removes a server that gossip has forgotten from the Raft configuration. Returns whether there was one.

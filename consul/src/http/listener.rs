@@ -266,6 +266,7 @@ where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let service = service_fn(|request| async move {
+        holds.activity.note_progress();
         let mut answer = respond(agent, request, caller, holds).await;
         super::headers::add_default_policy(answer.headers_mut(), &agent.config);
         if matches!(answer.body(), Either::Left(_)) {

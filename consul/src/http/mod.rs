@@ -31,6 +31,7 @@ use uwasa_catalog::http::{self, AgentRequest, Parsed, Request, Response};
 
 use crate::agent::Agent;
 use crate::backup::{self, Download};
+use crate::connections::{Activity, WaitOnDrop};
 use crate::http_client::Fetched;
 use crate::rng;
 use access::{Caller, Presented};
@@ -42,13 +43,15 @@ pub(crate) use listener::{listen, serve};
 const BODY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The fastest gzip level.
 const GZIP_LEVEL: u32 = 1;
+/// An upload is not idle while it brings this much each second.
+const PROGRESS_BYTES: usize = 4 << 10;
 
 type Answer = hyper::Response<Either<Full<Bytes>, Stream>>;
 
 /// A streamed response body.
 pub(crate) enum Stream {
     Log(mpsc::Receiver<Bytes>),
-    Backup { download: Download, _hold: Option<Hold> },
+    Backup { download: Download, _hold: Option<(Hold, WaitOnDrop)> },
 }
 
 impl Body for Stream {
@@ -112,19 +115,28 @@ pub(crate) fn body_limit(context: &http::RequestContext) -> usize {
     context.value_bytes_max.max(context.txn_bytes_max).saturating_mul(4).saturating_add(1 << 20)
 }
 
-async fn whole_body(agent: &Agent, body: Incoming) -> Result<Bytes, Response> {
+async fn whole_body(agent: &Agent, body: Incoming, activity: &Activity) -> Result<Bytes, Response> {
     if body.is_end_stream() {
         return Ok(Bytes::new());
     }
-    Box::pin(read_body(body, body_limit(&agent.context))).await
+    Box::pin(read_body(body, body_limit(&agent.context), activity)).await
 }
 
-async fn read_body(body: Incoming, limit: usize) -> Result<Bytes, Response> {
+async fn read_body(body: Incoming, limit: usize, activity: &Activity) -> Result<Bytes, Response> {
     let too_large =
         || Response::text(413, format!("the body is cut off, or larger than {limit} bytes"));
     if body.size_hint().lower() > limit as u64 {
         return Err(too_large());
     }
+    let mut received = 0;
+    let body = body.map_frame(move |frame| {
+        received += frame.data_ref().map_or(0, Bytes::len);
+        if received >= PROGRESS_BYTES {
+            received = 0;
+            activity.set_waiting(Instant::now());
+        }
+        frame
+    });
     match tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, limit).collect()).await {
         Ok(body) => Ok(body.map_err(|_| too_large())?.to_bytes()),
         Err(_) => Err(Response::text(408, "the body took too long")),
@@ -226,7 +238,7 @@ async fn respond(
         began = Instant::now();
         Box::pin(restore(agent, datacenter, body, token, holds)).await.into()
     } else {
-        let body = match whole_body(agent, body).await {
+        let body = match whole_body(agent, body, &holds.activity).await {
             Ok(body) => body,
             Err(refusal) => return finish(refusal.into(), compress),
         };
@@ -254,7 +266,7 @@ async fn respond(
         answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     if let Either::Right(Stream::Backup { _hold: hold, .. }) = answer.body_mut() {
-        *hold = Some(holds.hold());
+        *hold = Some((holds.hold(), WaitOnDrop(Arc::clone(&holds.activity))));
     }
     metrics::record_latency(&head.method, target, began.elapsed());
     add_configured_headers(agent, &mut answer);

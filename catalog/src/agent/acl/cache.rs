@@ -95,12 +95,16 @@ impl Cache {
         self.generation += 1;
         self.index = self.index.max(invalidation.index);
         self.entries.retain(|key, entry| {
-let is_named = matches!(entry.identity.subject, Subject::Token(it) if invalidation.accessors.contains(&it));
-if is_named { self.unverified.remove(key); } else if invalidation.is_total {
-entry.is_suspended = true;
-self.unverified.insert(*key);
-}
-!is_named
-});
+            let accessors = &invalidation.accessors;
+            let is_named =
+                matches!(entry.identity.subject, Subject::Token(it) if accessors.contains(&it));
+            if is_named {
+                self.unverified.remove(key);
+            } else if invalidation.is_total {
+                entry.is_suspended = true;
+                self.unverified.insert(*key);
+            }
+            !is_named
+        });
     }
 }

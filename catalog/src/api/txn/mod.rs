@@ -198,8 +198,11 @@ pub(super) fn admit(
 
 /// The size of the stored rows that the result of an operation on the catalog copies. A check comes with its service.
 fn catalog_bytes(step: &Operation, store: &Store, caller: &Authorizer) -> usize {
-    let instance =
-        |node, id| store.services().get(node, id).map_or(0, |row| json::size(&row.service));
+    let instance = |node, id| {
+        store.services().get(node, id).map_or(0, |row| {
+            json::size(&row.service) + store.services().listeners(row).map_or(0, json::size)
+        })
+    };
     let is_shown = || store.judge_step(step, caller) == Ok(true);
     match step {
         Operation::Node { verb: RowVerb::Get, node } if is_shown() => {

@@ -33,6 +33,7 @@ fn idle_connections_give_way_to_a_request_from_the_same_address() {
     for sent in [
         "",
         "GET /v1/status/leader HTTP/1.1\r\n\r\n",
+        "GET /v1/snapshot HTTP/1.1\r\n\r\n",
         "PUT /v1/kv/a HTTP/1.1\r\nContent-Length: 9\r\n\r\nx",
         "PUT /v1/snapshot HTTP/1.1\r\nContent-Length: 9\r\n\r\nx",
     ] {

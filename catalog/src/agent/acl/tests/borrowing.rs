@@ -28,6 +28,7 @@ fn a_service_token_takes_no_reserved_id() {
     net.pass(1);
     for (id, is_allowed) in [
         ("serfHealth", false),
+        ("serfhealth", false),
         ("_node_maintenance", false),
         ("_service_maintenance:db", false),
         ("_service_maintenance:web", true),
@@ -103,8 +104,11 @@ fn an_alias_on_its_own_node_copies_no_output_that_its_token_may_not_read() {
     net.ok(CLIENT, &token, SERVICE, &web);
     net.ok(CLIENT, ROOT, SERVICE, &json!({"Name": "db", "Check": {"TTL": "1h"}}));
     net.ok(CLIENT, ROOT, "agent/check/warn/service:db?note=secret", &json!(null));
-    assert!(alias(&mut net, CLIENT).starts_with("critical: Service db could not be found"));
-    assert_eq!(net.put(CLIENT, &token, SERVICE, &web).0, 403);
+    assert_eq!(
+        alias(&mut net, CLIENT),
+        "warning: An aliased check is failing. ACLs hide its output."
+    );
+    net.ok(CLIENT, &token, SERVICE, &web);
     net.set_rules("app", &format!("{WEB} service \"db\" {{ policy = \"read\" }}"));
     assert!(alias(&mut net, CLIENT).ends_with("secret"));
     net.ok(CLIENT, ROOT, CHECK, &json!({"Name": "disk", "TTL": "1h"}));

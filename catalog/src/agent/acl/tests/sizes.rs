@@ -65,13 +65,21 @@ fn a_server_does_not_rely_on_the_checks_of_the_sending_agent() {
 fn hidden_keys_and_catalog_rows_count_toward_the_limit_of_a_transaction() {
     let mut net = Net::new();
     // 64 reads of this key leave room for fewer than 1,000 hidden keys.
-    let rules = r#"node "db" { policy = "read" } key "big" { policy = "read" }"#;
+    let rules = r#"node "db" { policy = "read" } service "p" { policy = "read" } key "big" { policy = "read" }"#;
     let (token, value) = (net.token("app", rules), vec![0; (2 << 20) - 1_000].into());
     let set = Change::Key { key: "big".into(), change: KeyChange::Set { value, flags: 0 } };
     outcome(net.submit(PRIMARY, ROOT, RpcRequest::Apply(set))).unwrap();
     (0..20).for_each(|n| _ = net.ok(PRIMARY, ROOT, &format!("kv/hidden/{n}"), &json!(1)));
     net.ok(PRIMARY, ROOT, "catalog/register", &json!({"Node": "db", "Address": "a".repeat(1_000)}));
+    let service = json!({"Service": "p", "Proxy": {"Config": {"a": "a".repeat(1_000)}}});
+    net.ok(
+        PRIMARY,
+        ROOT,
+        "catalog/register",
+        &json!({"Node": "db", "SkipNodeUpdate": true, "Service": service}),
+    );
     for step in [
+        json!({"Service": {"Verb": "get", "Node": "db", "Service": {"ID": "p"}}}),
         json!({"KV": {"Verb": "get-tree", "Key": "hidden/"}}),
         json!({"Node": {"Verb": "get", "Node": {"Node": "db"}}}),
     ] {
