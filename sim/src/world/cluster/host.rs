@@ -359,6 +359,7 @@ impl Cluster {
             Output::ReadBootstrapReset(id) => {
                 self.give(host, Task::Input(Input::BootstrapReset(id, 0)))
             }
+            Output::Save(name, content) => _ = it.disk.files().replace(name, content.as_bytes()),
             Output::Server(_) | _ => {
                 unreachable!("the agent keeps its server, and has no other output")
             }

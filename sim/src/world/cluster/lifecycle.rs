@@ -116,7 +116,7 @@ impl Cluster {
         let it = &mut self.hosts[host as usize];
         it.life = life;
         let local = super::service::local_state(host, it, &self.plan, seeds[0], around);
-        let files = it.is_server.then(|| it.disk.files());
+        let files = Some(it.disk.files());
         let mut agent = match Agent::open(settings, local, files, seeds[1], now) {
             Ok(agent) => agent,
             Err(error) => {
