@@ -69,7 +69,6 @@ pub struct Job {
     pub(super) work: Box<Work>,
 }
 
-#[expect(clippy::large_enum_variant, reason = "it is boxed as a whole")]
 pub(super) enum Work {
     /// The WAL moves with the job, so it has one writer at a time.
     Append(Wal, Batch),

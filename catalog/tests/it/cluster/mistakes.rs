@@ -1,4 +1,5 @@
 //! Operators' mistakes that must not make two clusters, or leave a voter that never votes.
+#![allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
 
 use uwasa_catalog::agent::{Input, MemberStatus};
 use uwasa_catalog::storage::Files as _;

@@ -1,4 +1,5 @@
 //! Replicas that differ, lag or are slow.
+#![allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
 
 use std::time::Duration;
 
