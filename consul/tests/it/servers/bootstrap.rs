@@ -65,3 +65,18 @@ fn a_blocking_query_wakes_on_a_write_through_another_agent() {
         }
     }
 }
+
+#[test]
+fn a_seed_with_another_gossip_key_holds_the_bootstrap_back() {
+    let mut cluster = Cluster::prepared(1, 1);
+    let [server, seed] = &mut cluster.agents[..] else { panic!("two agents") };
+    server.config["encrypt"] = "AAAAAAAAAAAAAAAAAAAAAA==".into();
+    seed.config["encrypt"] = "BBBBBBBBBBBBBBBBBBBBBA==".into();
+    server.config["retry_join"] = [seed.ip.to_string()].into();
+    seed.start();
+    wait_for("the seed", || call(seed.ip, ("GET", "/v1/agent/members"), &[], None).ok());
+    super::logs(server.start(), &["has another gossip key"]);
+    assert_eq!(server.get("/v1/status/leader"), "");
+    cluster.kill(&[1]);
+    cluster.agents[0].ready();
+}
