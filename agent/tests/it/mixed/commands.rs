@@ -167,6 +167,7 @@ fn is_cut_short(words: &[&str], said: &Said) -> bool {
         ["query", "-timeout=1s", "-tag=role=db", ..] => &["n2:"],
         ["query", "-timeout=1s", "-no-ack", ..] => &["n1:", "n2:"],
         ["query", "-timeout=1s", ..] => &["n1:", "n2:", "n4"],
+        ["reachability"] => return said.stdout.contains("Missing acks"),
         _ => &[],
     };
     said.code == Some(0) && !expected.iter().all(|part| said.stdout.contains(part))
