@@ -54,6 +54,8 @@ pub(super) struct AntiEntropy {
     unapplied: Option<(u64, Instant)>,
     /// What ACLs keep out of the catalog, and why. `None` is the node.
     blocked: BTreeMap<Option<Item>, Denied>,
+    /// With ACLs: the items whose latest registration the catalog has taken.
+    accepted: BTreeSet<Item>,
     pub(super) pushes: Pushes,
 }
 
@@ -68,6 +70,7 @@ impl Default for AntiEntropy {
             verifies_all: false,
             unapplied: None,
             blocked: BTreeMap::new(),
+            accepted: BTreeSet::new(),
             pushes: Pushes::default(),
         }
     }
@@ -206,6 +209,7 @@ impl Agent {
         let store = round.rows.take().unwrap_or(store);
         if round.is_full {
             self.local.compare_all(&store);
+            self.anti_entropy.accepted.retain(|item| self.local.knows(item));
         }
         round.changes = self.local.take_changes_with(&store, &pushed);
         if round.is_full && !self.anti_entropy.blocked.is_empty() {
@@ -232,9 +236,12 @@ impl Agent {
         let Some(change) = self.anti_entropy.round.as_ref().map(|it| it.changes[at].clone()) else {
             return;
         };
-        let was_refused = self.anti_entropy.blocked.contains_key(&item_of(&change));
+        let was_accepted =
+            item_of(&change).is_some_and(|item| self.anti_entropy.accepted.contains(&item));
         let credential = match item_of(&change).map(|item| self.local.token_of(&item)) {
-            _ if !is_repeated && self.local.is_own_removal(&change, &self.store(), was_refused) => {
+            _ if !is_repeated
+                && self.local.is_own_removal(&change, &self.store(), was_accepted) =>
+            {
                 self.own_credential()
             }
             Some((token, _)) if !token.is_empty() => Credential::Token(token),
@@ -252,6 +259,21 @@ impl Agent {
             None => RpcRequest::Apply(change),
         };
         self.submit_as(Purpose::Sync(at, is_repeated), request, credential);
+    }
+
+    fn note_accepted(&mut self, at: usize, is_taken: bool) {
+        let AntiEntropy { round: Some(round), accepted, .. } = &mut self.anti_entropy else {
+            return;
+        };
+        let change = &round.changes[at];
+        match change {
+            _ if !self.local.has_acls() => {}
+            Change::Register(Registration { checks, .. }) if is_taken => {
+                accepted.extend(item_of(change));
+                accepted.extend(checks.iter().map(|check| Item::Check(check.id.clone())));
+            }
+            _ => item_of(change).iter().for_each(|item| _ = accepted.remove(item)),
+        }
     }
 
     /// Notes whether ACLs refuse an item, and logs a new refusal.
@@ -304,6 +326,7 @@ impl Agent {
         }
         if result.is_ok() || denied.is_some() {
             item.iter().filter(|_| is_removal).for_each(|item| self.local.end_removal(item));
+            self.note_accepted(at, result.is_ok());
             self.note_blocked(item, denied);
         }
         let Some(round) = &mut self.anti_entropy.round else { return };

@@ -79,7 +79,11 @@ impl Response {
     /// The rights of the caller, if the request was a [`RpcRequest::Resolve`].
     #[must_use]
     pub fn authorizer(self) -> Option<Authorizer> {
-        if let Content::Authorizer(caller) = self.content { Some(*caller) } else { None }
+        if let Content::Authorizer(caller) = self.content {
+            return Some(*caller);
+        }
+        let RpcResponse::Identity(identity) = self.render() else { return None };
+        Some(identity.map_or_else(Authorizer::default, |it| (*it).into()))
     }
 
     /// The link to the server that has begun a backup.

@@ -75,39 +75,65 @@ impl AgentRequest {
 
 /// A request with a JSON body so large that its caller is judged before it is decoded.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct LargeBody {
-    /// Otherwise the body may name a datacenter in which a token has other rights.
-    is_for_agent: bool,
+    endpoint: Endpoint,
+    /// The other datacenter that `?dc` names, or empty.
+    datacenter: String,
+}
+
+/// What is known of the rights that a request needs before its body is decoded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Endpoint {
+    Agent,
+    /// The body may name a datacenter that knows other tokens.
+    Catalog,
+    /// It may only read.
+    Transaction,
+    Other,
 }
 
 impl LargeBody {
     const BYTES_MIN: usize = 64 << 10;
 
-    /// `None` also for a value, which is not decoded, for a transaction, which may only read, and for what `?dc` sends elsewhere.
+    /// `None` also for a KV value, which is not decoded.
     #[must_use]
-    pub fn of(request: &Request<'_>, datacenter: &str) -> Option<Self> {
+    pub fn of(request: &Request<'_>, own: &str) -> Option<Self> {
         (request.body.len() > Self::BYTES_MIN && request.method != "GET").then_some(())?;
         let (path, query) = request.target.split_once('?').unwrap_or((request.target, ""));
         let path = target::decode(path);
-        let is_under =
-            |prefixes: [&str; 2]| prefixes.iter().any(|it| path.starts_with(it.as_bytes()));
-        let is_for_agent = is_under(["/v1/agent/", "/v1/operator/keyring"]);
-        let is_local =
-            Params::parse(query).get("dc").is_none_or(|it| crate::api::is_local(it, datacenter));
-        (is_for_agent || is_local && !is_under(["/v1/kv/", "/v1/txn"]))
-            .then_some(Self { is_for_agent })
+        let is_under = |prefix: &str| path.starts_with(prefix.as_bytes());
+        let endpoint = match () {
+            () if is_under("/v1/kv/") => return None,
+            () if is_under("/v1/agent/") || is_under("/v1/operator/keyring") => Endpoint::Agent,
+            () if is_under("/v1/catalog/") => Endpoint::Catalog,
+            () if is_under("/v1/txn") => Endpoint::Transaction,
+            () => Endpoint::Other,
+        };
+        let params = Params::parse(query);
+        let other = params
+            .get("dc")
+            .filter(|it| endpoint != Endpoint::Agent && !crate::api::is_local(it, own));
+        Some(Self { endpoint, datacenter: other.unwrap_or_default().to_owned() })
+    }
+
+    /// The datacenter that must judge the caller; empty for the own one.
+    #[must_use]
+    pub fn datacenter(&self) -> &str {
+        &self.datacenter
     }
 
     /// Judges the caller. The decoded request is judged again.
     ///
     /// # Errors
     /// No body could make the request allowed.
-    pub fn check(self, caller: Result<Authorizer, Denied>) -> Result<(), Denied> {
-        if self.is_for_agent || caller.as_ref().is_ok_and(|it| !it.has_token()) {
-            caller?.require_writer()
-        } else {
-            Ok(())
+    pub fn check(&self, caller: Result<Authorizer, Denied>) -> Result<(), Denied> {
+        match (self.endpoint, caller) {
+            (Endpoint::Catalog, Err(_)) if self.datacenter.is_empty() => Ok(()),
+            (_, Err(denied)) => Err(denied),
+            (Endpoint::Transaction, Ok(_)) => Ok(()),
+            (Endpoint::Catalog | Endpoint::Other, Ok(caller)) if caller.has_token() => Ok(()),
+            (_, Ok(caller)) => caller.require_writer(),
         }
     }
 }

@@ -150,7 +150,9 @@ impl Local {
     }
 
     fn reader(&self, id: &str) -> Reader {
-        match self.token_of(&Item::Check(id.to_owned())) {
+        let own = self.checks.get(id).filter(|own| own.spec.options.syncs_with_service);
+        let pinned = own.map(|own| (own.spec.options.token.clone(), own.source));
+        match pinned.unwrap_or_else(|| self.token_of(&Item::Check(id.to_owned()))) {
             (token, _) if !token.is_empty() => Reader::Token(token),
             (_, Source::File) if !self.is_judged_locally(id) => Reader::File,
             _ => Reader::Default,

@@ -49,6 +49,7 @@ impl Operation {
                     // The others follow their service, which a stronger token may register again.
                     if matches!(check.definition.way, CheckKind::Alias { .. }) {
                         pin(check);
+                        check.options.syncs_with_service = true;
                     } else {
                         check.options.token = Secret::NONE;
                     }
@@ -157,7 +158,9 @@ impl Local {
             Item::Service(id) => of_service(id),
             Item::Check(id) => self.checks.get(id).map(|own| {
                 let inherited = of_service(&own.check.service_id).filter(|_| {
-                    own.spec.options.token.is_empty() && !own.spec.options.has_default_token
+                    let options = &own.spec.options;
+                    options.syncs_with_service
+                        || options.token.is_empty() && !options.has_default_token
                 });
                 inherited.unwrap_or((&own.spec.options.token, own.source))
             }),
@@ -179,7 +182,7 @@ impl Local {
     }
 
     /// Whether this agent or its servers have ACLs on.
-    pub(super) const fn has_acls(&self) -> bool {
+    pub(crate) const fn has_acls(&self) -> bool {
         self.removed.is_some()
     }
 
@@ -196,8 +199,13 @@ impl Local {
     }
 
     /// Whether a change is a removal that may go with the agent's token. It may not if a caller's item only shared its id with
-    /// the row in the catalog. If `store` lacks that row, a refused registration is the sign of it.
-    pub(crate) fn is_own_removal(&self, change: &Change, store: &Store, was_refused: bool) -> bool {
+    /// the row in the catalog. If `store` lacks that row, only an accepted registration shows that it is the caller's.
+    pub(crate) fn is_own_removal(
+        &self,
+        change: &Change,
+        store: &Store,
+        was_accepted: bool,
+    ) -> bool {
         let Some(item) = item_of(change).filter(|_| matches!(change, Change::Deregister(_))) else {
             return false;
         };
@@ -207,7 +215,7 @@ impl Local {
         };
         let removal = self.removed.as_ref().and_then(|removed| removed.get(&item));
         removal.is_none_or(|it| {
-            it.source == Source::File || owner.map_or(!was_refused, |owner| it.owner == *owner)
+            it.source == Source::File || owner.map_or(was_accepted, |owner| it.owner == *owner)
         })
     }
 
@@ -216,6 +224,15 @@ impl Local {
         if let Some(removed) = self.removed.as_mut().filter(|_| !self.unsynced.contains(item)) {
             removed.remove(item);
         }
+    }
+
+    /// Whether the item is registered, or its removal is not synced yet.
+    pub(crate) fn knows(&self, item: &Item) -> bool {
+        self.is_removed(item)
+            || match item {
+                Item::Service(id) => self.service(id).is_some(),
+                Item::Check(id) => self.checks.get(id).is_some(),
+            }
     }
 
     pub(super) fn is_removed(&self, item: &Item) -> bool {

@@ -45,6 +45,9 @@ pub struct CheckOptions {
     /// A caller without a token has registered it, so it does not get that of its service.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_default_token: bool,
+    /// An alias that came with its service. It reads with its own token, and is synced with the service's.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) syncs_with_service: bool,
 }
 
 /// The complete definition of a check.

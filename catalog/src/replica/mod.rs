@@ -210,6 +210,11 @@ impl Replica {
         self.raft.is_sole_voter()
     }
 
+    /// Whether every committed entry is applied.
+    pub(crate) fn has_applied_all(&self) -> bool {
+        self.raft.last_applied().index >= self.raft.committed()
+    }
+
     /// Drops all unapplied entries and restarts from the applied state, after a failed WAL write. Pending proposals
     /// have no effect. Only a sole voter may do this, because peers could already hold the dropped entries.
     ///

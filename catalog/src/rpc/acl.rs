@@ -69,6 +69,13 @@ impl ResolveCall {
         Self::default()
     }
 
+    /// For a request that goes to another datacenter; to the own one if the name is empty.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_datacenter(datacenter: &str) -> Self {
+        Self { datacenter: datacenter.to_owned(), ..Self::default() }
+    }
+
     /// The same for an endpoint that acts on the whole cluster.
     #[must_use]
     pub fn for_cluster() -> Self {

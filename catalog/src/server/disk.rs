@@ -152,7 +152,8 @@ impl Server {
             tracing::error!(target: "agent", "changes are refused: nothing was changed: {error}");
         }
         let mut refused: Vec<AskId> = self.disk.held.drain(..).map(|(id, _)| id).collect();
-        if replica.is_sole_voter() {
+        // A committed membership change waits for this write, and learners may have applied it already.
+        if replica.is_sole_voter() && replica.has_applied_all() {
             self.disk.unwritten = Batch::default();
             refused.extend(std::mem::take(&mut self.asks));
             // The same settings worked at startup. The restarted replica begins with a write, which probes the disk.

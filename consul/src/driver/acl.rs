@@ -42,10 +42,22 @@ impl Driver {
     /// # Errors
     /// The token is unknown, or cannot be checked.
     pub(crate) async fn identify(&self, token: &Secret) -> Result<Authorizer, ClusterError> {
+        self.identify_in("", token).await
+    }
+
+    /// The same in another datacenter, unless its name is empty.
+    ///
+    /// # Errors
+    /// The token is unknown, or cannot be checked.
+    pub(crate) async fn identify_in(
+        &self,
+        datacenter: &str,
+        token: &Secret,
+    ) -> Result<Authorizer, ClusterError> {
         if self.0.gate.is_none() {
             return Ok(Authorizer::default());
         }
-        self.resolve(token, ResolveCall::for_agent()).await
+        self.resolve(token, ResolveCall::in_datacenter(datacenter)).await
     }
 
     /// The same for a request that acts on the cluster. It is judged also if only the servers have ACLs on.

@@ -187,3 +187,26 @@ fn a_transfer_succeeds_only_if_its_target_leads() {
     assert_eq!(ask(&mut world, alive, "POST", &transfer(alive), "").0, 200);
     assert_eq!(world.replica(leader).leader(), Some(world.agent(alive).hello().id));
 }
+
+#[test]
+fn a_sole_voter_whose_disk_fills_keeps_a_committed_membership_change() {
+    // The disk fills between the commit of a change and its application: the addition, then the promotion.
+    for servers in [1, 2] {
+        let mut world = World::new(1, 1, 0);
+        let new = world.add();
+        world.machines[0].fsync = 20 * MILLISECOND;
+        let committed = |world: &World| world.replica(0).status(world.now).committed;
+        world.wait_for(60 * SECOND, "the change is committed", |world| {
+            let replica = world.replica(0);
+            replica.servers().all().count() == servers && committed(world) > replica.store().index()
+        });
+        let index = committed(&world);
+        let entry = world.replica(0).entry(index);
+        world.files(0).set_capacity(Some(0));
+        world.pass(3 * SECOND);
+        world.files(0).set_capacity(None);
+        world.wait_for(60 * SECOND, "both vote", |world| world.voters(0) == [0, new]);
+        put(&mut world, 0, "/v1/kv/k", "1");
+        assert_eq!(world.replica(0).entry(index), entry);
+    }
+}

@@ -60,9 +60,9 @@ fn the_agent_token_removes_no_row_whose_id_a_caller_has_only_shared() {
         "catalog/register",
         &json!({"Node": "n1", "SkipNodeUpdate": true, "Service": {"Service": "db"}}),
     );
-    for (id, stays) in [("db", true), ("web", false)] {
+    for (id, pause, stays) in [("db", 0, true), ("db", 1, true), ("web", 1, false)] {
         net.ok(CLIENT, &token, SERVICE, &json!({"ID": id, "Name": "web"}));
-        net.pass(1);
+        (0..pause).for_each(|_| net.pass(1));
         net.ok(CLIENT, &token, &format!("agent/service/deregister/{id}"), &json!(null));
         net.pass(5);
         assert_eq!(net.agent(PRIMARY).view.store.services().get("n1", id).is_some(), stays);
@@ -94,6 +94,20 @@ fn an_alias_reads_another_node_with_its_own_token() {
         net.ok(at, ROOT, SERVICE, &json!({"Name": "web"}));
         assert!(alias(&mut net, at).starts_with("critical: Node db could not be found"));
     }
+}
+
+#[test]
+fn an_alias_whose_token_lost_its_rights_turns_critical_in_the_catalog() {
+    let mut net = Net::new();
+    let token = net.token("app", &format!("{WEB} node \"n0\" {{ policy = \"read\" }}"));
+    let web = json!({"Name": "web", "Check": {"CheckID": "alias", "AliasNode": "n0"}});
+    net.ok(CLIENT, &token, SERVICE, &web);
+    assert!(alias(&mut net, CLIENT).starts_with("passing"));
+    net.ok(CLIENT, ROOT, SERVICE, &json!({"Name": "web"}));
+    net.set_rules("app", "");
+    net.pass(10);
+    let row = net.agent(PRIMARY).view.store.checks().get("n1", "alias").unwrap();
+    assert_eq!(row.check.status, "critical");
 }
 
 #[test]

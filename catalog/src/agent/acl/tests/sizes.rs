@@ -6,11 +6,11 @@ use super::WEB;
 use super::net::{CLIENT, Net, PRIMARY, ROOT};
 use crate::acl::DefaultPolicy;
 use crate::acl::tests::caller;
-use crate::agent::outcome;
+use crate::agent::{ClusterError, outcome};
 use crate::api::{self, Mutation};
 use crate::entry::{Change, Coordinate, KeyChange, Operation};
 use crate::http::{LargeBody, Request};
-use crate::rpc::RpcRequest;
+use crate::rpc::{ResolveCall, RpcRequest};
 
 #[test]
 fn a_body_that_would_decode_into_many_times_its_size_is_not_decoded() {
@@ -36,6 +36,28 @@ fn a_large_body_is_decoded_only_for_a_caller_that_may_write() {
     };
     assert!(!is_decoded("/v1/%61gent/service/register?dc=dc2", ""));
     assert!(is_decoded("/v1/agent/service/register", WEB) && is_decoded("/v1/txn", ""));
+}
+
+#[test]
+fn a_large_body_for_another_datacenter_is_judged_there_first() {
+    let mut net = Net::new();
+    for (target, token, is_decoded) in [
+        ("/v1/catalog/register?dc=dc2", "", false),
+        ("/v1/catalog/register?dc=dc2", "unknown", false),
+        ("/v1/catalog/register?dc=dc2", ROOT, true),
+        ("/v1/txn?dc=dc2", "unknown", false),
+        ("/v1/txn?dc=dc2", "", true),
+    ] {
+        let request = Request { method: "PUT", target, body: vec![b' '; 1 << 17].into() };
+        let body = LargeBody::of(&request, "dc1").unwrap();
+        assert_eq!(body.datacenter(), "dc2");
+        let lookup = RpcRequest::Resolve(ResolveCall::in_datacenter("dc2"));
+        let caller = match net.submit(CLIENT, token, lookup) {
+            Err(ClusterError::Denied(denied)) => Err(denied),
+            response => Ok(response.unwrap().authorizer().unwrap()),
+        };
+        assert_eq!(body.check(caller).is_ok(), is_decoded, "{target} {token}");
+    }
 }
 
 #[test]
