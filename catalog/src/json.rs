@@ -3,23 +3,58 @@
 use std::io;
 
 use serde::Serialize;
-use serde_json::ser::{CharEscape, CompactFormatter, Formatter, PrettyFormatter, Serializer};
+use serde_json::ser::{CharEscape, CompactFormatter, Formatter, Serializer};
 
 /// Serializes a value. `pretty` indents by four spaces and appends a newline.
 #[must_use]
 pub fn write<T: Serialize>(value: &T, pretty: bool) -> Vec<u8> {
+    let mut out = compact(value);
     if pretty {
-        let mut out = indented(value, b"    ");
+        out = indent(&out, b"    ");
         out.push(b'\n');
-        return out;
     }
-    format(value, CompactFormatter)
+    out
 }
 
 /// Serializes a value with indentation, but without a final newline.
 #[must_use]
 pub fn indented<T: Serialize>(value: &T, indent: &[u8]) -> Vec<u8> {
-    format(value, PrettyFormatter::with_indent(indent))
+    self::indent(&compact(value), indent)
+}
+
+/// Indents compact JSON. A second formatter would compile every serializer twice.
+fn indent(json: &[u8], unit: &[u8]) -> Vec<u8> {
+    let (mut out, mut depth, mut rest) = (Vec::with_capacity(json.len() * 2), 0_usize, json);
+    let new_line = |out: &mut Vec<u8>, depth| {
+        out.push(b'\n');
+        (0..depth).for_each(|_| out.extend_from_slice(unit));
+    };
+    while !rest.is_empty() {
+        let mut length = 1;
+        if rest[0] == b'"' {
+            while rest[length] != b'"' {
+                length += if rest[length] == b'\\' { 2 } else { 1 };
+            }
+        }
+        length += usize::from(matches!(rest, [b'"', ..] | [b'[' | b'{', b']' | b'}', ..]));
+        let token;
+        (token, rest) = rest.split_at(length);
+        if matches!(token, b"]" | b"}") {
+            depth -= 1;
+            new_line(&mut out, depth);
+        }
+        out.extend_from_slice(token);
+        match token {
+            b"[" | b"{" => {
+                depth += 1;
+                new_line(&mut out, depth);
+            }
+            b"," => new_line(&mut out, depth),
+            b":" => out.push(b' '),
+            _ => {}
+        }
+    }
+    out
 }
 
 /// The length of a value as compact JSON, without the escapes that Go adds.
@@ -40,15 +75,15 @@ pub(crate) fn size<T: Serialize>(value: &T) -> usize {
     count.0
 }
 
-fn format<T: Serialize>(value: &T, formatter: impl Formatter) -> Vec<u8> {
+fn compact<T: Serialize>(value: &T) -> Vec<u8> {
     let mut out = Vec::with_capacity(256);
-    let written = value.serialize(&mut Serializer::with_formatter(&mut out, Escaping(formatter)));
+    let written = value.serialize(&mut Serializer::with_formatter(&mut out, Escaping));
     written.expect("memory takes it, and all keys are texts");
     out
 }
 
-/// Escapes what Go escapes, and leaves the rest to another formatter.
-struct Escaping<F>(F);
+/// Escapes what Go escapes.
+struct Escaping;
 
 /// Characters that could end a script element or a JavaScript line.
 const ESCAPED: [(&str, &[u8]); 5] = [
@@ -59,15 +94,7 @@ const ESCAPED: [(&str, &[u8]); 5] = [
     ("\u{2029}", b"\\u2029"),
 ];
 
-macro_rules! pass_on {
-    ($($name:ident($($argument:ident: $kind:ty),*);)*) => {
-        $(fn $name<W: ?Sized + io::Write>(&mut self, writer: &mut W, $($argument: $kind),*) -> io::Result<()> {
-            self.0.$name(writer, $($argument),*)
-        })*
-    };
-}
-
-impl<F: Formatter> Formatter for Escaping<F> {
+impl Formatter for Escaping {
     fn write_string_fragment<W: ?Sized + io::Write>(
         &mut self,
         writer: &mut W,
@@ -101,21 +128,8 @@ impl<F: Formatter> Formatter for Escaping<F> {
         match escape {
             CharEscape::Backspace => writer.write_all(b"\\u0008"),
             CharEscape::FormFeed => writer.write_all(b"\\u000c"),
-            other => self.0.write_char_escape(writer, other),
+            other => CompactFormatter.write_char_escape(writer, other),
         }
-    }
-
-    pass_on! {
-        begin_array();
-        end_array();
-        begin_array_value(first: bool);
-        end_array_value();
-        begin_object();
-        end_object();
-        begin_object_key(first: bool);
-        end_object_key();
-        begin_object_value();
-        end_object_value();
     }
 }
 
@@ -132,6 +146,12 @@ mod tests {
             write(&value, false),
             br#"["a\u003cb\u003e\u0026\u2028c\u0008\n\"",{"\u003c":null}]"#
         );
+    }
+
+    #[test]
+    fn punctuation_in_strings_is_not_indented() {
+        let value = json!({"a\\": ["", "\"[,:{", "}\\\"", [[], [-1.5e30, null]]], "": {"]": {}}});
+        assert_eq!(indented(&value, b"  "), serde_json::to_vec_pretty(&value).unwrap());
     }
 
     #[test]

@@ -51,6 +51,8 @@ pub mod bench {
 
     pub use crate::queue::bench::Queue;
 }
+#[doc(hidden)]
+pub mod collections;
 pub mod command;
 pub mod config;
 pub mod coordinate;
@@ -86,5 +88,7 @@ pub mod text;
 pub mod time;
 pub mod timers;
 pub mod trace;
+#[doc(hidden)]
+pub mod unpack;
 pub mod why;
 pub mod wire;

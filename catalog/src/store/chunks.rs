@@ -1,6 +1,5 @@
 //! Splits the state into snapshot chunks on demand, so that a transfer never waits for all of it to be encoded.
 
-use std::io;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -21,17 +20,6 @@ pub struct Chunks {
 
 /// Bytes that still fit into a chunk.
 struct ChunkBudget(usize);
-
-impl io::Write for ChunkBudget {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0 = self.0.saturating_sub(bytes.len());
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 impl ChunkBudget {
     /// Removes as many rows of a store as fit.
@@ -71,13 +59,15 @@ impl ChunkBudget {
         K: Ord + Clone + Serialize,
         V: Clone + Serialize,
     {
-        let mut rows = Vec::new();
+        let (mut rows, mut bytes) = (Vec::new(), Vec::new());
         while self.0 > 0
             && let Some(key) = table.get_min().map(|(key, _)| key.clone())
             && let Some(row) = table.remove_with_key(&key)
         {
-            // Counting cannot fail.
-            let _ = rmp_serde::encode::write_named(self, &row);
+            bytes.clear();
+            crate::entry::encode(&row, &mut bytes);
+            // Without the format byte.
+            self.0 = self.0.saturating_sub(bytes.len() - 1);
             rows.push(row);
         }
         rows

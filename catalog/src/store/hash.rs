@@ -1,6 +1,6 @@
 //! The hash by which servers compare their states.
 
-use std::io::{self, BufWriter};
+use std::io;
 
 use xxhash_rust::xxh3::Xxh3Default;
 
@@ -29,7 +29,7 @@ impl Store {
         rows.lock_delays.clear();
         let mut hasher = Hasher(Xxh3Default::new());
         // Hashing cannot fail.
-        let _ = rows.write(BufWriter::new(&mut hasher));
+        let _ = rows.write(&mut hasher);
         hasher.0.digest()
     }
 }

@@ -1,11 +1,11 @@
 //! Snapshots of the state store, for restarts, lagging followers and backups.
 
-use std::io;
+use std::io::{self, Write as _};
 
 use bytes::Bytes;
-use rmp_serde::decode::ReadReader;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+use uwasa_core::unpack::Reader;
 
 use super::acl::AclItem;
 use super::checks::CheckRow;
@@ -23,7 +23,7 @@ use crate::entry::{
 };
 
 /// Deepest accepted nesting. Real rows need a tenth of it.
-const DEPTH_MAX: usize = 100;
+const DEPTH_MAX: u16 = 100;
 
 /// All tables after one log entry.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -239,35 +239,43 @@ impl Snapshot {
     /// # Errors
     /// The writer's errors.
     pub fn write(&self, mut out: impl io::Write) -> io::Result<()> {
+        self.write_to(&mut out)
+    }
+
+    /// Not generic, so that callers share one encoder.
+    fn write_to(&self, out: &mut dyn io::Write) -> io::Result<()> {
+        let mut out = io::BufWriter::new(out);
         out.write_all(&[entry::FORMAT])?;
         rmp_serde::encode::write_named(&mut out, self).map_err(|error| match error {
             rmp_serde::encode::Error::InvalidValueWrite(error) => error.into(),
             error => io::Error::other(error),
-        })
+        })?;
+        out.into_inner()?;
+        Ok(())
     }
 
     /// [`Self::decode`] from a stream.
     ///
     /// # Errors
     /// [`EncodingError`].
-    pub fn read(input: impl io::Read) -> Result<Self, EncodingError> {
+    pub fn read(mut input: impl io::Read) -> Result<Self, EncodingError> {
+        Self::read_from(&mut input)
+    }
+
+    fn read_from(input: &mut dyn io::Read) -> Result<Self, EncodingError> {
         Self::deserialize(&mut deserializer(input)?)
             .map_err(|error| EncodingError::Damaged(error.to_string()))
     }
 }
 
 /// Checks the format version, and returns a deserializer for the value after it.
-pub(super) fn deserializer<R: io::Read>(
-    mut input: R,
-) -> Result<rmp_serde::Deserializer<ReadReader<R>>, EncodingError> {
+pub(super) fn deserializer(input: &mut dyn io::Read) -> Result<Reader<'_>, EncodingError> {
     let mut found = [0];
     input.read_exact(&mut found).map_err(|_| EncodingError::Empty)?;
     if found != [entry::FORMAT] {
         return Err(EncodingError::Format(found[0]));
     }
-    let mut deserializer = rmp_serde::Deserializer::new(input);
-    deserializer.set_max_depth(DEPTH_MAX);
-    Ok(deserializer)
+    Ok(Reader::streaming(input, DEPTH_MAX))
 }
 
 impl Store {

@@ -12,6 +12,7 @@ use crate::note::Note;
 use crate::pool::Pool;
 use crate::stats::DropReason;
 use crate::time::Instant;
+use crate::unpack;
 use crate::why::{Evidence, Source};
 use crate::wire::stream::{KEY_ERRORS, StreamError, StreamMessage, UNREADABLE};
 
@@ -137,9 +138,11 @@ fn entries(frames: &[Frame<'_>]) -> Result<Vec<Entry>, RecordingError> {
     let mut entries = Vec::new();
     for frame in frames {
         let body = frame.body()?;
-        let mut rest = &body[..];
-        while !rest.is_empty() {
-            entries.push(rmp_serde::from_read(&mut rest).map_err(|error| frame.corrupt(error))?);
+        let mut rest = unpack::Reader::new(&body);
+        while !rest.is_done() {
+            entries.push(
+                serde::Deserialize::deserialize(&mut rest).map_err(|error| frame.corrupt(error))?,
+            );
         }
     }
     Ok(entries)
@@ -147,7 +150,7 @@ fn entries(frames: &[Frame<'_>]) -> Result<Vec<Entry>, RecordingError> {
 
 fn restore(frame: &Frame<'_>, entries: &[Entry]) -> Result<(Node, Pool), RecordingError> {
     let checkpoint: Checkpoint =
-        rmp_serde::from_slice(&frame.body()?).map_err(|error| frame.corrupt(error))?;
+        unpack::from_slice(&frame.body()?).map_err(|error| frame.corrupt(error))?;
     let refusal = |entry: &Entry| {
         let Recorded::Refused(name, port, meta) = &entry.input else { return None };
         Some((name.to_string(), *port, meta.to_vec()))

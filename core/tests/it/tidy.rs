@@ -30,6 +30,8 @@ const CHAIN: [&[&str]; 13] = [
         "duration",
         "snapshot",
         "retry",
+        "unpack",
+        "collections",
     ],
     &["msg"],
     &["wire"],

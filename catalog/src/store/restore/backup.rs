@@ -165,12 +165,21 @@ impl<'de, T: DeserializeOwned> Visitor<'de> for Table<'_, '_, T> {
 /// # Errors
 /// [`EncodingError`]. The chunks passed so far are then incomplete.
 pub fn read_backup(
-    input: impl io::Read,
+    mut input: impl io::Read,
+    sink: &mut dyn FnMut(Snapshot) -> bool,
+) -> Result<(), EncodingError> {
+    read_chunks(&mut input, sink)
+}
+
+/// Not generic, so that callers share one decoder.
+fn read_chunks(
+    input: &mut dyn io::Read,
     sink: &mut dyn FnMut(Snapshot) -> bool,
 ) -> Result<(), EncodingError> {
     let count = &Cell::new(0);
     let chunker = Chunker { chunk: Snapshot::none_of(&Store::default()), count, sink };
-    let mut from = deserializer(Counted { input, count })?;
+    let mut input = Counted { input, count };
+    let mut from = deserializer(&mut input)?;
     de::Deserializer::deserialize_map(&mut from, chunker)
         .map_err(|error| EncodingError::Damaged(error.to_string()))
 }
