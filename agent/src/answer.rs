@@ -2,6 +2,8 @@
 //!
 //! An asker takes one datagram from each member. What is left out is therefore said in the payload, which every asker shows.
 
+use uwasa_core::collections::Order as _;
+
 /// The outputs that make up an answer, in order.
 #[derive(Default, Debug)]
 pub(crate) struct Answer {
@@ -44,7 +46,7 @@ impl Answer {
         let line_ends = before_last.iter().filter(|part| !part.tail.ends_with(b"\n")).count();
         let mut left = room.saturating_sub(line_ends);
         let mut by_length: Vec<_> = self.parts.iter().enumerate().collect();
-        by_length.sort_by_key(|(_, part)| part.written);
+        by_length.order_by_key(|(_, part)| part.written);
         let mut texts = vec![Vec::new(); self.parts.len()];
         for (done, (place, part)) in by_length.into_iter().enumerate() {
             texts[place] = part.within(left / (self.parts.len() - done));

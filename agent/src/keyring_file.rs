@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::Value;
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::keyring::{KEYS_MAX, Key, Keyring};
 
 use crate::config::json;
@@ -48,7 +49,7 @@ fn decode(text: &str) -> Result<Keyring, String> {
         return Err("Failed to restore keyring: Empty primary key not allowed".to_owned());
     }
     // A key may stand there several times. A ring looks at all its keys for each new one.
-    let different: BTreeSet<&[u8]> = keys.iter().map(Vec::as_slice).collect();
+    let different: BTreeSet<&[u8]> = keys.iter().map(Vec::as_slice).collect_tree();
     if different.len() > KEYS_MAX {
         let count = different.len();
         return Err(format!(

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use serde_json::Value;
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::tags::Tags;
 
 use crate::config::json;
@@ -73,7 +74,7 @@ pub(crate) fn mismatch(value: &Value, wanted: &str) -> String {
 ///
 /// Serf's text.
 pub(crate) fn write(path: &Path, tags: &Tags) -> Result<(), String> {
-    let pairs: BTreeMap<&str, &str> = tags.iter().collect();
+    let pairs: BTreeMap<&str, &str> = tags.iter().collect_tree();
     write_atomically(path, go::json::pretty(&pairs).as_bytes(), 0o600).map_err(|error| {
         format!("Failed to write tags file: open {}: {}", path.display(), os_text(&error))
     })

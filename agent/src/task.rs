@@ -1,6 +1,7 @@
 //! Tasks of one agent: they log where their agent logs, and they are counted, so that a leak shows.
 
 use core::future::Future;
+use core::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::task::JoinHandle;
@@ -29,9 +30,15 @@ pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future<Output: Send> + Send + 'static,
 {
-    let counted = Counted::new();
     // Unboxed it would stand twice in its task, and many times on the stack on its way there.
-    let future = Box::pin(future);
+    spawn_boxed(Box::pin(future))
+}
+
+/// Tokio's task code is compiled once for each output type, instead of once for each future.
+fn spawn_boxed<T: Send + 'static>(
+    future: Pin<Box<dyn Future<Output = T> + Send>>,
+) -> JoinHandle<T> {
+    let counted = Counted::new();
     tokio::spawn(
         async move {
             let _counted = counted;

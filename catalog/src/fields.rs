@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::text::start;
 
 /// Most problems, and most unknown names of inner objects, that are reported.
@@ -302,7 +303,7 @@ impl Fields {
             let inner = self.read_inner(format!("{at}.{}", brief(&key)), value, &mut read)?;
             Some((key, inner))
         };
-        object.into_iter().filter_map(one).collect()
+        object.into_iter().filter_map(one).collect_tree()
     }
 
     /// Takes a map of string lists; empty if absent.

@@ -24,6 +24,7 @@ mod process;
 mod rng;
 mod rpc;
 mod storage;
+mod stream;
 mod tls;
 mod watch;
 

@@ -5,6 +5,8 @@ use std::collections::btree_map;
 
 use serde::{Deserialize, Serialize};
 
+use crate::collections::CollectTree as _;
+
 /// Tags of a member, in order of their names. Unique names; empty values are values.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct Tags(BTreeMap<Box<str>, Box<str>>);
@@ -81,7 +83,9 @@ impl<'a> IntoIterator for &'a Tags {
 impl<N: AsRef<str>, V: AsRef<str>> FromIterator<(N, V)> for Tags {
     fn from_iter<I: IntoIterator<Item = (N, V)>>(pairs: I) -> Self {
         let pairs = pairs.into_iter();
-        Self(pairs.map(|(name, value)| (name.as_ref().into(), value.as_ref().into())).collect())
+        Self(
+            pairs.map(|(name, value)| (name.as_ref().into(), value.as_ref().into())).collect_tree(),
+        )
     }
 }
 

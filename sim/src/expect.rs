@@ -6,6 +6,7 @@ mod writes;
 
 use std::collections::BTreeSet;
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::trace::MemberState;
@@ -240,7 +241,7 @@ fn share_of_events(
     let sent = u32::try_from(times.len()).unwrap_or(u32::MAX);
     let needed = needed(sent, events_ppm);
     let mut times: Vec<Nanos> = times.into_iter().flatten().collect();
-    times.sort_unstable();
+    times.order();
     let mut measured = format!("{met} of {sent} events, {needed} required");
     if met < sent {
         measured += &format!("; first miss: {}", first.measured);

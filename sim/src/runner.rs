@@ -5,10 +5,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use rayon::prelude::*;
 use thiserror::Error;
 
 use crate::base::machine;
+use crate::base::parallel;
 use crate::history::{Document, History};
 use crate::metrics::{SeedResult, Writes};
 use crate::scenario::{FaultKind, Nanos, Scenario, Start};
@@ -167,11 +167,8 @@ fn side_by_side<T: Send>(
 ) -> Result<Vec<T>, RunError> {
     let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs.max(1)).build()?;
     let results: Vec<Result<T, RunError>> = pool.install(|| {
-        // One seed at a time per thread: the default would hand out long stretches, and one slow stretch would leave the
-        // other threads idle.
-        let one = |(index, seed): (usize, &u64)| run(*seed, limit.filter(|_| index == 0));
-        let all = seeds.par_iter().enumerate().with_max_len(1).map(one);
-        all.filter_map(Result::transpose).collect()
+        let all = parallel::map(seeds, &|index, seed| run(*seed, limit.filter(|_| index == 0)));
+        all.into_iter().filter_map(Result::transpose).collect()
     });
     results.into_iter().collect()
 }

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use uwasa_core::collections::Order as _;
+
 use super::{Agent, AgentError, Joined, addresses, errors};
 use crate::driver::Request;
 use crate::event::MemberStatus;
@@ -135,7 +137,7 @@ impl Outcome {
         if self.contacted > 0 {
             return Joined { contacted: self.contacted, error: None };
         }
-        self.troubles.sort_by_key(|(place, _)| *place);
+        self.troubles.order_by_key(|(place, _)| *place);
         let troubles = self.troubles.into_iter().map(|(_, text)| text).collect::<Vec<_>>();
         let error = self.refused.or_else(|| (!troubles.is_empty()).then(|| all_of(&troubles)));
         Joined { contacted: 0, error }

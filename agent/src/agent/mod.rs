@@ -21,6 +21,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use tokio::sync::{Mutex as Turn, mpsc, watch};
+use uwasa_core::collections::Order as _;
 use uwasa_core::command::{Command, KeyReport, OpError, QueryParams};
 use uwasa_core::coordinate::Coordinate;
 use uwasa_core::why::Explanation;
@@ -187,7 +188,7 @@ impl Agent {
     /// All members, this one included, in order of their names. Empty once the agent is shut down.
     pub async fn members(&self) -> Vec<Member> {
         let mut members = self.driver.ask(Request::Members).await.unwrap_or_default();
-        members.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        members.order_by(|one, other| one.name.cmp(&other.name));
         members
     }
 

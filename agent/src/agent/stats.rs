@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::CollectTree as _;
+
 use super::{Agent, Stats};
 use crate::driver::Request;
 use crate::task;
@@ -40,7 +42,7 @@ impl Agent {
         let local = self.seen(present);
         let tags = local.tags.iter();
         let section = |pairs: Vec<(&'static str, String)>| {
-            pairs.into_iter().map(|(name, value)| (name.into(), value)).collect()
+            pairs.into_iter().map(|(name, value)| (name.into(), value)).collect_tree()
         };
         BTreeMap::from([
             ("agent", section(vec![("name", self.name().to_owned())])),
@@ -49,7 +51,7 @@ impl Agent {
             ("serf", section(serf)),
             (
                 "tags",
-                tags.map(|(name, value)| (name.to_owned().into(), value.to_owned())).collect(),
+                tags.map(|(name, value)| (name.to_owned().into(), value.to_owned())).collect_tree(),
             ),
         ])
     }

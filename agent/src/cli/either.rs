@@ -2,6 +2,8 @@
 //!
 //! An agent takes one regular expression for each thing it compares, so several become one.
 
+use uwasa_core::collections::CollectTree as _;
+
 use crate::rpc::client::Texts;
 
 /// How the expressions are looked for.
@@ -39,7 +41,7 @@ impl Search {
             let same = pairs.iter().filter(|(other, _)| other == key);
             self.either(&same.map(|(_, expr)| expr).collect::<Vec<_>>())
         };
-        pairs.iter().map(|(key, _)| (key.clone(), exprs(key))).collect()
+        pairs.iter().map(|(key, _)| (key.clone(), exprs(key))).collect_tree()
     }
 }
 

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use clap::{ArgMatches, Command};
 use serde::Serialize;
+use uwasa_core::collections::Order as _;
 
 use super::call::Call;
 use super::either::Search;
@@ -81,7 +82,7 @@ impl View<'_> {
     /// The members in the order of their names.
     async fn fetch(&self, client: &mut Client) -> Result<Vec<Member>, ClientError> {
         let mut members = client.members_filtered(&self.tags, &self.status, &self.name).await?;
-        members.sort_by(|a, b| a.name.cmp(&b.name));
+        members.order_by(|a, b| a.name.cmp(&b.name));
         Ok(members)
     }
 

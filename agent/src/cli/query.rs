@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::{ArgMatches, Command};
 use serde::Serialize;
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::text::shown;
 
 use super::call::Call;
@@ -78,7 +79,12 @@ async fn ask(matches: &ArgMatches, last: &[u8]) -> Outcome {
     let heard = if format == "json" {
         let answers = collect(&mut client).await;
         rpc::say(encode(format, &answers, String::new)?)?;
-        answers.acks.unwrap_or_default().into_iter().chain(answers.responses.into_keys()).collect()
+        answers
+            .acks
+            .unwrap_or_default()
+            .into_iter()
+            .chain(answers.responses.into_keys())
+            .collect_tree()
     } else {
         rpc::say(format_args!("Query '{name}' dispatched"))?;
         show(&mut client, ack).await?

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use clap::{ArgMatches, Command};
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::text::shown;
 
 use super::call::Call;
@@ -44,8 +45,11 @@ async fn test(matches: &ArgMatches) -> Outcome {
     let mut client = rpc::connect(matches).await?;
     let members = client.members().await.map_err(rpc::failed("Error getting members"))?;
     let total = members.len();
-    let live: BTreeSet<String> =
-        members.into_iter().filter(|member| member.status == "alive").map(|m| m.name).collect();
+    let live: BTreeSet<String> = members
+        .into_iter()
+        .filter(|member| member.status == "alive")
+        .map(|m| m.name)
+        .collect_tree();
     rpc::say(format_args!("Total members: {total}, live members: {}", live.len()))?;
 
     let ping = Query { name: "_serf_ping", ack: true, ..Query::default() };

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 use tokio::runtime::Builder;
+use uwasa_core::collections::Order as _;
 use uwasa_core::config::{Config, Options};
 use uwasa_core::keyring::{Key, Keyring};
 
@@ -256,6 +257,6 @@ fn steps(reader: &mut Reader<'_>, nodes: usize) -> Vec<(Duration, Action)> {
             }
         }
     }
-    steps.sort_by_key(|(at, _)| *at);
+    steps.order_by_key(|(at, _)| *at);
     steps
 }

@@ -7,6 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use uwasa_config::serf::{decode, is_config_file};
+use uwasa_core::collections::{CollectTree as _, Order as _};
 
 use super::Config;
 use crate::file::{ReadError, read_text};
@@ -43,7 +44,7 @@ pub(super) fn read(paths: &[String], flags: &Config) -> Result<Config, Vec<Strin
         }
     }
     let read = sources.iter().filter_map(|source| source.content.as_ref().ok());
-    let own: BTreeSet<_> = read.chain([flags]).flat_map(own_files).collect();
+    let own: BTreeSet<_> = read.chain([flags]).flat_map(own_files).collect_tree();
     sources.retain(|source| {
         !source.is_found || identity(&source.path).is_none_or(|file| !own.contains(&file))
     });
@@ -87,7 +88,7 @@ fn files_of(path: &str) -> Result<(Vec<PathBuf>, bool), String> {
             files.push(entry.path());
         }
     }
-    files.sort_by(|a, b| a.file_name().cmp(&b.file_name()));
+    files.order_by(|a, b| a.file_name().cmp(&b.file_name()));
     Ok((files, true))
 }
 

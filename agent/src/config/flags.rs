@@ -1,6 +1,7 @@
 //! The flags of `agent`, and what they say as a [`Config`].
 
 use clap::{ArgMatches, Command};
+use uwasa_core::collections::Order as _;
 
 use super::Config;
 use crate::driver::FlightSettings;
@@ -126,7 +127,7 @@ fn paths(matches: &ArgMatches) -> Vec<String> {
             places.zip(many(matches, flag))
         })
         .collect();
-    paths.sort();
+    paths.order();
     paths.into_iter().map(|(_, path)| path.clone()).collect()
 }
 

@@ -27,6 +27,7 @@ use std::time::{Duration, Instant as Clock};
 use metrics::histogram;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::{mpsc, watch};
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::{Config, Identity};
 use uwasa_core::event::{Event, EventMember};
 use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, QueryId};
@@ -106,7 +107,7 @@ pub fn start(start: Start) -> io::Result<Handle> {
     };
     let remembered = disk.as_ref().map(|(_, restored)| {
         // The own entry counts too: with it alone Serf tells that nobody was reached, without any it is silent.
-        restored.seeds("").map(|(name, addr)| (addr, name.to_owned())).collect()
+        restored.seeds("").map(|(name, addr)| (addr, name.to_owned())).collect_tree()
     });
     let remembered = remembered.unwrap_or_default();
     let (disk, disk_failures) = disk.map_or_else(|| (None, None), |(disk, _)| disk.split());

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use smallvec::SmallVec;
 use tokio::sync::{Mutex as Turn, OwnedMutexGuard};
 use tokio::time::Instant;
+use uwasa_core::collections::Order as _;
 
 use crate::event::AgentEvent;
 use crate::handlers::Handler;
@@ -285,7 +286,7 @@ impl Lanes {
         let jobs = hand_over(&old, &new);
         wait_for_related(&old, &new);
         for (lane, mut jobs) in new.iter().zip(jobs) {
-            jobs.sort_by_key(|job| (job.number, job.handlers.first().copied()));
+            jobs.order_by_key(|job| (job.number, job.handlers.first().copied()));
             for job in jobs {
                 lane.push(job, self.limit);
             }
@@ -314,7 +315,7 @@ fn hand_over(old: &[Arc<Lane>], new: &[Arc<Lane>]) -> Vec<Vec<Job>> {
             let now = |&place: &usize| places.get(lane.entries.get(place)?).copied();
             let mut now: SmallVec<[(usize, usize); 2]> =
                 job.handlers.iter().filter_map(now).collect();
-            now.sort_unstable();
+            now.order();
             for here in now.chunk_by(|one, other| one.0 == other.0) {
                 let handlers = here.iter().map(|&(_, place)| place).collect();
                 let event = Arc::clone(&job.event);
@@ -345,7 +346,7 @@ fn wait_for_related(old: &[Arc<Lane>], new: &[Arc<Lane>]) {
             .flatten()
             .cloned()
             .collect();
-        earlier.sort_unstable_by_key(Arc::as_ptr);
+        earlier.order_by_key(Arc::as_ptr);
         earlier.dedup_by(|one, other| Arc::ptr_eq(one, other));
         lane.queue().earlier = earlier;
     }

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use tokio::time::{self, sleep};
+use uwasa_core::collections::Order as _;
 use uwasa_core::retry::{Check, JoinRetry};
 use uwasa_core::time::Instant;
 
@@ -28,7 +29,7 @@ pub(super) async fn keep_joined(
         join_first(agent, config, &mut retry).await?;
     }
     let mut seeds = [&config.retry_join[..], &config.start_join].concat();
-    seeds.sort_unstable();
+    seeds.order();
     seeds.dedup();
     let (start, mut was_alone) = (time::Instant::now(), false);
     let now = || Instant::ZERO + start.elapsed();

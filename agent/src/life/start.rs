@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::{Config as CoreConfig, Identity, Options};
 use uwasa_core::keyring::{Key, Keyring};
 use uwasa_core::tags::Tags;
@@ -167,5 +168,5 @@ fn event_handlers(handlers: &[Handler]) -> Figures {
     handlers
         .iter()
         .map(|handler| (handler.filter.key().into(), handler.script.to_string()))
-        .collect()
+        .collect_tree()
 }

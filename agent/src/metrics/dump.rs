@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 use std::sync::MutexGuard;
 
+use uwasa_core::collections::Order as _;
+
 use super::process;
 use super::store::{Aggregate, INTERVAL, Kind, Series, State, Store, interval_of};
 use crate::log::clock::Wall;
@@ -20,7 +22,7 @@ pub(super) fn text(store: &Store) -> String {
         let mut lines: Vec<(&Series, &Aggregate)> = values
             .filter_map(|(&id, value)| state.series.get(id).map(|series| (series, value)))
             .collect();
-        lines.sort_by(|(a, _), (b, _)| (a.kind, &a.name).cmp(&(b.kind, &b.name)));
+        lines.order_by(|(a, _), (b, _)| (a.kind, &a.name).cmp(&(b.kind, &b.name)));
         for (series, value) in lines {
             out.push_str(&head);
             line(&mut out, store, series, value);

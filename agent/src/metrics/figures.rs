@@ -1,5 +1,7 @@
 //! The last complete interval, for programs that show it in a form of their own.
 
+use uwasa_core::collections::Order as _;
+
 use super::dump::complete;
 use super::store::{INTERVAL, Kind, Store};
 
@@ -51,6 +53,6 @@ pub(super) fn last(store: &Store) -> (i64, Vec<Figure>) {
             })
         })
         .collect();
-    figures.sort_by(|a, b| a.name.cmp(&b.name));
+    figures.order_by(|a, b| a.name.cmp(&b.name));
     (start, figures)
 }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use uwasa_core::collections::{CollectTree as _, Order as _};
+
 use super::report;
 use crate::event::{AgentEvent, Member, MemberEventKind, MemberStatus};
 
@@ -81,7 +83,7 @@ impl Ledger {
     /// An empty one for the agents of these names.
     pub(super) fn new(origin: Instant, names: impl Iterator<Item = String>) -> Self {
         let names: BTreeMap<Box<str>, usize> =
-            names.enumerate().map(|(number, name)| (name.into(), number)).collect();
+            names.enumerate().map(|(number, name)| (name.into(), number)).collect_tree();
         let seat = || Seat { up: false, life: 0, since: origin, beliefs: Vec::new(), alive: 0 };
         Self {
             origin,
@@ -118,7 +120,7 @@ impl Ledger {
         entry.up = false;
         self.no_longer_waits(seat);
         let observers = (0..self.seats.len()).filter(|&other| self.sees(other, seat));
-        let waiting: BTreeSet<usize> = observers.collect();
+        let waiting: BTreeSet<usize> = observers.collect_tree();
         let record = report::Departure {
             node: super::plan::name(seat),
             how: if how == How::Crash { "crash" } else { "leave" },
@@ -157,7 +159,7 @@ impl Ledger {
     pub(super) fn sent(&mut self, from: usize, name: &str, payload: &[u8], now: Instant) {
         self.close_spreads(|it| it.record.name == name && *it.payload == *payload);
         let up = |&seat: &usize| self.seats.get(seat).is_some_and(|it| it.up);
-        let waiting: BTreeSet<usize> = (0..self.seats.len()).filter(up).collect();
+        let waiting: BTreeSet<usize> = (0..self.seats.len()).filter(up).collect_tree();
         let record = report::Spread {
             name: name.to_owned(),
             from: super::plan::name(from),
@@ -298,7 +300,7 @@ impl Ledger {
     pub(super) fn seen(&self) -> [usize; 3] {
         let mut alive: Vec<usize> =
             self.seats.iter().filter(|seat| seat.up).map(|seat| seat.alive).collect();
-        alive.sort_unstable();
+        alive.order();
         let at = |place: usize| alive.get(place).copied().unwrap_or(0);
         [at(0), at(alive.len() / 2), at(alive.len().saturating_sub(1))]
     }

@@ -9,6 +9,7 @@ use std::fmt::Display;
 use std::ops::Range;
 use std::sync::Arc;
 
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
 use super::push::Pushes;
@@ -213,7 +214,7 @@ impl Agent {
         }
         round.changes = self.local.take_changes_with(&store, &pushed);
         if round.is_full && !self.anti_entropy.blocked.is_empty() {
-            let sent: BTreeSet<_> = round.changes.iter().map(item_of).collect();
+            let sent: BTreeSet<_> = round.changes.iter().map(item_of).collect_tree();
             self.anti_entropy.blocked.retain(|item, _| item.is_none() || sent.contains(item));
         }
         round.changes.iter().filter(|_| is_calm).for_each(|change| log_reverted(change, &store));

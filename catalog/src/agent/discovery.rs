@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::{Instant, MILLISECOND};
 
 use super::cluster_pin::ClusterPin;
@@ -81,7 +82,7 @@ impl Agent {
             let addr = member.server_addr()?;
             Some((member.name.clone(), (addr, health)))
         });
-        self.discovery.servers = servers.collect();
+        self.discovery.servers = servers.collect_tree();
         let is_wanted = |link: &Link| {
             self.discovery.servers.get(&link.name).is_some_and(|(addr, health)| {
                 *addr == link.addr && (*health == Health::Alive || is_server)
@@ -98,8 +99,10 @@ impl Agent {
             return self.choose_server();
         }
         let peers = self.view.status.servers.all().map(|(_, peer)| peer);
-        self.discovery.retired =
-            peers.filter(|peer| self.has_retired(peer)).map(|peer| peer.name.clone()).collect();
+        self.discovery.retired = peers
+            .filter(|peer| self.has_retired(peer))
+            .map(|peer| peer.name.clone())
+            .collect_tree();
         let retired = self.discovery.retired.iter();
         let mut members: Vec<_> =
             retired.map(|name| server::Member::new(name.clone(), Health::Left)).collect();

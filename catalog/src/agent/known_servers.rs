@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
+use uwasa_core::collections::CollectTree as _;
 
 use super::{Agent, Output};
 use crate::replica::ClusterId;
@@ -33,9 +34,13 @@ impl KnownServers {
         let addresses = value["addresses"].as_object().into_iter().flatten();
         let addresses =
             addresses.filter_map(|(name, addr)| Some((name.clone(), addr.as_str()?.parse().ok()?)));
-        let rivals =
-            value["rivals"].as_array().into_iter().flatten().filter_map(Value::as_u64).collect();
-        Self { rivals, cluster: value["cluster"].as_u64(), addresses: addresses.collect() }
+        let rivals = value["rivals"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_u64)
+            .collect_tree();
+        Self { rivals, cluster: value["cluster"].as_u64(), addresses: addresses.collect_tree() }
     }
 
     fn encode(&self) -> String {
@@ -58,7 +63,7 @@ impl Agent {
         let known = KnownServers {
             cluster,
             rivals: self.discovery.pin.rivals.clone(),
-            addresses: addresses.collect(),
+            addresses: addresses.collect_tree(),
         };
         if known != self.discovery.known {
             self.outputs.push_back(Output::Save(FILE, known.encode()));

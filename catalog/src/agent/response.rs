@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hickory_proto::op::Message;
+use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::duration_nanos;
 
@@ -145,7 +146,7 @@ impl Reading {
             RpcRequest::Nodes(nodes) => {
                 // A name that is repeated must not multiply the answer.
                 let mut nodes: Vec<String> = nodes.iter().map(|name| folded(name)).collect();
-                nodes.sort_unstable();
+                nodes.order();
                 nodes.dedup();
                 RpcResponse::Nodes(
                     Snapshot::of_nodes_for(&self.store, &nodes, &self.caller).encode().into(),

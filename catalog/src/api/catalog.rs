@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use uwasa_core::collections::CollectTree as _;
 
 use super::repeats::Repeats;
 use super::shape::{CoordShape, CoordinateShape, InstanceShape, NodeShape, ServiceShape};
@@ -102,7 +103,7 @@ pub(super) fn node(
     let services = services_on(store, node, selection)?.into_iter();
     let services: BTreeMap<_, _> = services
         .map(|row| (&row.service.id, ServiceShape::new(store, row).translated(format.translate)))
-        .collect();
+        .collect_tree();
     Ok(format.json(&json!({"Node": node_shape(node, format), "Services": services})))
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use uwasa_core::collections::Order as _;
 use uwasa_core::time::Instant;
 
 use super::{Body, Error, Format, Placement, Reply};
@@ -170,7 +171,7 @@ impl Cluster {
         raft: RaftStatus,
         now: Instant,
     ) -> Self {
-        servers.sort_by(|one, other| one.peer.name.cmp(&other.peer.name));
+        servers.order_by(|one, other| one.peer.name.cmp(&other.peer.name));
         Self {
             own,
             leader,

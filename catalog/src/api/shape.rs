@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
+use uwasa_core::collections::CollectTree as _;
 
 use crate::entry::{
     Address, Check, CheckDefinition, Coordinate, Listeners, Mesh, NamedPort, Node, Service, Timing,
@@ -70,7 +71,7 @@ pub(crate) fn addresses(
     let shapes = addresses.iter().map(|(tag, address)| {
         (tag.as_str(), AddressShape { address: &address.address, port: address.port })
     });
-    (!addresses.is_empty()).then(|| shapes.collect())
+    (!addresses.is_empty()).then(|| shapes.collect_tree())
 }
 
 /// A node.

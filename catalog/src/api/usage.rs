@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
+use uwasa_core::collections::CollectTree as _;
 
 use super::{Body, Format};
 use crate::store::Store;
@@ -26,7 +27,7 @@ pub(super) fn report(store: &Store, format: Format<'_>) -> Body {
         MESH_KINDS.into_iter().map(|kind| (kind.to_owned(), json!(count(kind)))).collect();
     format.json(&json!({"Usage": {format.datacenter: {
         "Nodes": store.nodes().all().count(),
-        "Services": instances().collect::<BTreeSet<_>>().len(),
+        "Services": instances().collect_tree::<BTreeSet<_>>().len(),
         "ServiceInstances": instances().count(),
         "BillableServiceInstances": instances().filter(|name| *name != "consul").count(),
         "ConnectServiceInstances": mesh,

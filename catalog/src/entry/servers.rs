@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use uwasa_core::collections::CollectTree as _;
 
 use super::EncodingError;
 
@@ -37,7 +38,9 @@ impl Membership {
     /// A membership in which all servers are voters.
     #[must_use]
     pub fn voting(servers: impl IntoIterator<Item = (ServerId, Peer)>) -> Self {
-        Self(servers.into_iter().map(|(id, peer)| (id, Peer { votes: true, ..peer })).collect())
+        Self(
+            servers.into_iter().map(|(id, peer)| (id, Peer { votes: true, ..peer })).collect_tree(),
+        )
     }
 
     /// The server with this id.

@@ -1,5 +1,7 @@
 //! `/v1/catalog/` and `/v1/health/`: lists of nodes, services and checks.
 
+use uwasa_core::collections::CollectTree as _;
+
 use super::{Ask, Outcome, Response, boolean};
 use crate::api::{FilterText, Query, Selection};
 use crate::filter::schema::{self, Kind};
@@ -13,8 +15,8 @@ impl Ask<'_> {
         };
         let near = self.params.get("near").filter(|near| !near.is_empty());
         Ok(Box::new(Selection {
-            tags: self.params.all("tag").iter().map(|tag| tag.to_ascii_lowercase()).collect(),
-            node_meta: self.params.all("node-meta").iter().map(pair).collect(),
+            tags: self.params.all("tag").iter().map(|tag| tag.to_ascii_lowercase()).collect_tree(),
+            node_meta: self.params.all("node-meta").iter().map(pair).collect_tree(),
             near: near.and_then(|near| {
                 if near == "_agent" { self.own_node() } else { Some(near.to_owned()) }
             }),

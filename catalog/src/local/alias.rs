@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::time::Instant;
 
 use super::table::{Target, severity};
@@ -77,7 +78,7 @@ impl Local {
             .filter(|_| !self.has_acls())
             .map(|(target, _)| &target.node);
         let mut nodes: Vec<&String> = others.chain([&self.node]).collect();
-        nodes.sort();
+        nodes.order();
         nodes.dedup();
         nodes.into_iter().cloned().collect()
     }

@@ -18,6 +18,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
 
@@ -187,7 +188,7 @@ impl Local {
         let own = self.checks.of_service(service).filter(|_| !service.is_empty());
         let mut checks: Vec<&Check> =
             self.checks.of_service("").chain(own).map(|own| &own.check).collect();
-        checks.sort_by_key(|check| &check.id);
+        checks.order_by_key(|check| &check.id);
         checks
     }
 
@@ -329,7 +330,7 @@ impl Local {
         now: Instant,
     ) {
         if replace {
-            let named: BTreeSet<&String> = checks.iter().map(|it| &it.definition.id).collect();
+            let named: BTreeSet<&String> = checks.iter().map(|it| &it.definition.id).collect_tree();
             let gone = self.checks_of(&service.id).filter(|check| !named.contains(&check.id));
             let gone: Vec<String> = gone.map(|check| check.id.clone()).collect();
             gone.iter().for_each(|check| _ = self.deregister_check(check));

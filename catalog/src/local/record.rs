@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use uwasa_core::collections::Order as _;
 use uwasa_core::time::Instant;
 
 use super::definition::LocalCheckDefinition;
@@ -162,7 +163,7 @@ impl Local {
         };
         let mut records: Vec<_> = items.into_iter().map(with_record).collect();
         // A service without its checks would count as healthy, so it is deleted first and written last.
-        records.sort_by_key(|(item, record)| match (item, record) {
+        records.order_by_key(|(item, record)| match (item, record) {
             (Item::Service(_), None) => 0,
             (Item::Check(_), _) => 1,
             (Item::Service(_), Some(_)) => 2,
@@ -201,7 +202,7 @@ impl Local {
         wall: Duration,
     ) -> Vec<Item> {
         // Services sort before checks.
-        records.sort_by(|(one, _), (other, _)| one.cmp(other));
+        records.order_by(|(one, _), (other, _)| one.cmp(other));
         let mut orphans = Vec::new();
         for (item, record) in records {
             let is_new = match &item {

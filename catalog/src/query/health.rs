@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use uwasa_core::collections::CollectTree as _;
+
 use crate::entry::{CRITICAL, PASSING};
 use crate::store::{NodeRow, ServiceRow, Store};
 
@@ -38,7 +40,7 @@ pub(crate) fn select<'a>(
     ignored_checks: &[String],
     matches: impl Fn(&ServiceRow) -> bool,
 ) -> Selection<'a> {
-    let ignored: BTreeSet<&str> = ignored_checks.iter().map(String::as_str).collect();
+    let ignored: BTreeSet<&str> = ignored_checks.iter().map(String::as_str).collect_tree();
     let worst = |node: &str, service_id: &str| {
         let checks = store.checks().of_service(node, service_id);
         let counted = checks.filter(|row| !ignored.contains(row.check.id.as_str()));

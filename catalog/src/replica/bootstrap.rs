@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
+use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, SECOND};
 
@@ -148,7 +149,7 @@ impl Bootstrap {
             let own = (self.identity.id, self.peer.clone());
             let others = others.iter().map(|(id, peer)| (*id, peer.clone()));
             let mut all: Vec<(ServerId, Peer)> = others.chain([own]).collect();
-            all.sort_by_key(|(id, _)| *id);
+            all.order_by_key(|(id, _)| *id);
             all.truncate(self.expect);
             if all.iter().any(|(id, _)| *id == self.identity.id) {
                 let plan =

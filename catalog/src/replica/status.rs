@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::{Instant, duration_nanos};
 
 use super::Replica;
@@ -161,7 +162,7 @@ impl Replica {
             applied_index: self.store.index(),
             leader_contact: self.contacts.leader,
             current_at: self.lag.current_at,
-            followers: others.filter_map(follower).collect(),
+            followers: others.filter_map(follower).collect_tree(),
         }
     }
 }

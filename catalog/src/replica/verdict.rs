@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use uwasa_core::collections::CollectTree as _;
+
 use crate::entry::{Membership, ServerId};
 
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -33,7 +35,7 @@ impl Verdict {
             }
             None => self.diverged.contains(id),
         };
-        let diverged = servers.all().map(|(id, _)| id).filter(differs).collect();
+        let diverged = servers.all().map(|(id, _)| id).filter(differs).collect_tree();
         Self { index, hashes, diverged }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use uwasa_core::collections::CollectTree as _;
+
 use super::Member;
 use crate::entry::{Membership, Peer, ServerId};
 use crate::replica::{ClusterId, GossipMember, Health};
@@ -119,7 +121,7 @@ impl Roster {
     /// One live server of each cluster other than `own`.
     pub(super) fn other_clusters(&self, own: Option<ClusterId>) -> BTreeMap<ClusterId, String> {
         let others = self.living().filter(|hello| hello.cluster != own);
-        others.filter_map(|hello| Some((hello.cluster?, hello.name.clone()))).collect()
+        others.filter_map(|hello| Some((hello.cluster?, hello.name.clone()))).collect_tree()
     }
 
     /// The id of a running cluster that a live server belongs to.
@@ -135,7 +137,7 @@ impl Roster {
             let (node_id, name) = (hello.node_id.clone(), hello.name.clone());
             (hello.id, Peer { node_id, name, votes: false })
         };
-        self.met.values().filter(seeks).map(peer).collect()
+        self.met.values().filter(seeks).map(peer).collect_tree()
     }
 
     /// The health of the servers, if it has changed. Servers of other clusters are left out.

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::{Instant, SECOND};
 
 use super::{Failed, Output, Server, Stage};
@@ -81,7 +82,8 @@ impl Server {
             _ if replica.leader() != Some(from) => {}
             REQUEST => replica.capture(index),
             VERDICT if index >= self.state_check.verdict.index => {
-                let diverged = numbers.filter(|id| replica.servers().get(*id).is_some()).collect();
+                let diverged =
+                    numbers.filter(|id| replica.servers().get(*id).is_some()).collect_tree();
                 self.set_verdict(Verdict { index, diverged, ..Verdict::default() });
             }
             _ => {}
@@ -133,7 +135,8 @@ impl Server {
         let index = replica.last().index;
         replica.capture(index);
         let servers = replica.servers().all().map(|(id, _)| id);
-        let awaited: BTreeSet<_> = servers.filter(|id| self.roster.has_own_level(*id)).collect();
+        let awaited: BTreeSet<_> =
+            servers.filter(|id| self.roster.has_own_level(*id)).collect_tree();
         awaited.iter().for_each(|to| self.send_check(*to, REQUEST, index, &[]));
         let (asks, until) =
             (std::mem::take(&mut self.state_check.asks), now.plus_nanos(ROUND_TIMEOUT));

@@ -3,6 +3,8 @@
 use std::io::{self, Read, Seek};
 use std::path::PathBuf;
 
+use uwasa_core::collections::Order as _;
+
 use super::StorageError;
 
 /// The directory of a server's files.
@@ -108,6 +110,6 @@ pub(super) fn numbers(files: &dyn Files, prefix: &str) -> Result<Vec<u64>, Stora
     let names = files.list(DIR).map_err(failed(files, "read", DIR))?;
     let mut found: Vec<u64> =
         names.iter().filter_map(|name| name.strip_prefix(prefix)?.parse().ok()).collect();
-    found.sort_unstable();
+    found.order();
     Ok(found)
 }

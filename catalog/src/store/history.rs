@@ -4,6 +4,7 @@ use std::fmt::Debug;
 
 use bytes::Bytes;
 use uuid::Uuid;
+use uwasa_core::collections::Order as _;
 
 use super::{Snapshot, Store, Topic};
 use crate::entry::{
@@ -104,7 +105,7 @@ impl Draw {
 fn observe(store: &mut Store, sum: &mut crc32fast::Hasher) {
     let mut add = |value: &dyn Debug| sum.update(format!("{value:?}").as_bytes());
     let mut changed = store.take_changes();
-    changed.sort();
+    changed.order();
     changed.dedup();
     add(&changed);
     store.keys().all(b"").for_each(|row| add(&row));

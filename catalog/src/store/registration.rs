@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::CollectTree as _;
+
 use super::recent::ChangeKind;
 use super::{ApplyError, CheckRow, NodeRow, ServiceRow, Store, Topic, When};
 use crate::entry::{
@@ -22,10 +24,11 @@ pub(super) struct Definitions<'a> {
 impl<'a> Definitions<'a> {
     pub(super) fn of(details: &'a Details) -> Self {
         fn by_row<T>(rows: &[(String, String, T)]) -> BTreeMap<(String, &str), &T> {
-            rows.iter().map(|(node, id, value)| ((folded(node), id.as_str()), value)).collect()
+            rows.iter().map(|(node, id, value)| ((folded(node), id.as_str()), value)).collect_tree()
         }
         let checks = by_row(&details.check_definitions);
-        let timings = details.timings.iter().map(|(id, timing)| (id.as_str(), *timing)).collect();
+        let timings =
+            details.timings.iter().map(|(id, timing)| (id.as_str(), *timing)).collect_tree();
         let Some(more) = &details.extensions else {
             return Self { checks, timings, ..Self::default() };
         };

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use uwasa_catalog::dns::Settings;
 use uwasa_catalog::entry::AutopilotConfig;
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::Options;
 
 use super::keys::{AddressConfig, AgentConfig, AutopilotKeys, DnsConfig, GossipConfig, RaftConfig};
@@ -90,7 +91,7 @@ impl AddressConfig {
             .clone()
             .into_iter()
             .chain(named.map(|(tag, address)| (tag.to_owned(), address.clone())))
-            .collect()
+            .collect_tree()
     }
 }
 

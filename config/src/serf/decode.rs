@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
+use uwasa_core::collections::Order as _;
 
 use super::fields::{FIELDS, Field, Kind};
 use super::{Config, gossip};
@@ -160,7 +161,7 @@ impl Decoder {
     }
 
     fn finish(mut self) -> Result<Config, Vec<String>> {
-        self.problems.sort();
+        self.problems.order();
         if !self.problems.is_empty() {
             let mut text = format!("{} error(s) decoding:\n", self.problems.len());
             for problem in &self.problems {

@@ -9,6 +9,7 @@ use uwasa_agent::event::{self, MemberStatus};
 use uwasa_agent::filter::Filter;
 use uwasa_agent::task;
 use uwasa_catalog::agent::{Input, WanMember};
+use uwasa_core::collections::Order as _;
 use uwasa_core::coordinate::Coordinate;
 
 use super::Agent;
@@ -133,7 +134,7 @@ pub(crate) async fn coordinates(agent: &Agent) -> Value {
     let mut areas: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     if let Some(pool) = agent.gossip.wan() {
         let mut members = pool.members().await;
-        members.sort_by(|one, other| one.name.cmp(&other.name));
+        members.order_by(|one, other| one.name.cmp(&other.name));
         for member in members.iter().filter(|member| member.status != Some(MemberStatus::Left)) {
             let Some((node, datacenter)) = member.name.rsplit_once('.') else { continue };
             let found = pool.coordinate(&member.name).await;

@@ -10,6 +10,7 @@ use tokio::runtime::Runtime;
 use uwasa_agent::file::{ReadError, read_text};
 use uwasa_agent::go::errors::os_text;
 use uwasa_catalog::http::target::{clean, decode, encode};
+use uwasa_core::collections::Order as _;
 
 use crate::fetched::StatusError;
 use crate::http_client::{self, Fetch, Fetched};
@@ -175,7 +176,7 @@ impl Api {
         let mut all: Vec<(&str, &str)> =
             self.common.iter().map(|(name, value)| (*name, value.as_str())).collect();
         all.extend(params);
-        all.sort_by_key(|(name, _)| *name);
+        all.order_by_key(|(name, _)| *name);
         let query: Vec<String> = all
             .iter()
             .map(|(name, value)| format!("{name}={}", encode(value.as_bytes(), true)))
@@ -309,7 +310,7 @@ impl Api {
         path: &str,
         params: Params<'_>,
     ) -> Result<T, ApiError> {
-        self.runtime.block_on(self.read(path, params))
+        parse(path, &self.runtime.block_on(self.request("GET", path, params, Bytes::new()))?)
     }
 }
 

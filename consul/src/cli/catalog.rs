@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use uwasa_agent::go::columns;
+use uwasa_core::collections::Order as _;
 
 use super::api::{ApiError, Params, path};
 use super::call::{Call, CommandResult};
@@ -141,7 +142,7 @@ pub(super) fn services(call: &Call) -> CommandResult {
         .iter()
         .map(|(name, tags)| {
             let mut tags = tags.clone();
-            tags.sort();
+            tags.order();
             tags.dedup();
             (one_line(name), one_line(&tags.join(",")).into_owned())
         })

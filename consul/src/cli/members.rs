@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use uwasa_agent::go::columns;
 use uwasa_agent::go::regexp;
+use uwasa_core::collections::Order as _;
 use uwasa_core::coordinate::Coordinate;
 
 use super::api::path;
@@ -87,7 +88,7 @@ pub(super) fn list(call: &Call) -> CommandResult {
     if members.is_empty() {
         return Ok(NO_MEMBERS);
     }
-    members.sort_by(|a, b| a.name.cmp(&b.name));
+    members.order_by(|a, b| a.name.cmp(&b.name));
     let detailed = call.is("detailed");
     let head = if detailed {
         "Node|Address|Status|Tags"

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use uwasa_agent::go::columns;
+use uwasa_core::collections::Order as _;
 
 use super::call::{Call, CommandResult};
 use super::error::{ArgumentError, Context as _};
@@ -150,7 +151,7 @@ pub(super) fn inspect(call: &Call) -> CommandResult {
             Err(error) => warn(&format!("Error inspecting {dir}: {error}")),
         }
     }
-    found.sort_by_key(|(term, index, _)| std::cmp::Reverse((*term, *index)));
+    found.order_by_key(|(term, index, _)| std::cmp::Reverse((*term, *index)));
     let Some((_, _, newest)) = found.first() else { return Ok(1) };
     say(&format!("{:<8}{:<14}Directory", "Term", "Index"));
     found.iter().for_each(|(term, index, dir)| say(&format!("{term:<7} {index:<13} {dir}")));

@@ -5,6 +5,7 @@ mod forms;
 mod operations;
 
 use uwasa_agent::manual;
+use uwasa_core::collections::Order as _;
 
 use super::call::{Call, CommandResult};
 use super::error::ArgumentError;
@@ -506,7 +507,7 @@ fn all() -> impl Iterator<Item = &'static Command> {
     let mut all: Vec<_> =
         acl::COMMANDS.iter().chain(&COMMANDS).chain(&operations::COMMANDS).collect();
     // The subcommands of a group keep their order.
-    all.sort_by_key(|command| command.name.split(' ').next());
+    all.order_by_key(|command| command.name.split(' ').next());
     all.into_iter()
 }
 

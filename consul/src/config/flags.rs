@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 use uwasa_agent::go::flags::{FlagError, duration, integer, list, parse, switch, text, words};
+use uwasa_core::collections::Order as _;
 
 use super::RawConfig;
 use super::declare::{Flag, Type};
@@ -13,7 +14,7 @@ use super::keys::{FLAGS, FLAGS_WITHOUT_KEY};
 /// In the order of the help.
 fn all() -> Vec<Flag> {
     let mut flags = [FLAGS, FLAGS_WITHOUT_KEY].concat();
-    flags.sort_by_key(|flag| flag.rank);
+    flags.order_by_key(|flag| flag.rank);
     flags
 }
 

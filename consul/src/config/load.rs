@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value};
 use uwasa_agent::file::{ReadError, read_text};
 use uwasa_config::consul::file::{self, File};
+use uwasa_core::collections::Order as _;
 
 use super::declare::key;
 use super::error::{ConfigError, LoadError, SHOWN_MAX, Summary};
@@ -154,6 +155,6 @@ fn files(
             warnings.push(Warning::SkippedFile(file));
         }
     }
-    found.sort();
+    found.order();
     Ok(found)
 }

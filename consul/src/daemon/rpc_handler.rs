@@ -16,8 +16,8 @@ use crate::agent::{Agent, events, keyring, wan};
 use crate::backup::Downloads;
 use crate::config::Config;
 use crate::http;
-use crate::rpc::Stream;
 use crate::rpc::listener::Handler;
+use crate::stream::Stream;
 use crate::tls::Tls;
 
 type Served = Pin<Box<dyn Future<Output = RpcResponse> + Send>>;

@@ -42,14 +42,14 @@ impl Driver {
     /// # Errors
     /// The token is unknown, or cannot be checked.
     pub(crate) async fn identify(&self, token: &Secret) -> Result<Authorizer, ClusterError> {
-        self.identify_in("", token).await
+        self.identify_at("", token).await
     }
 
     /// The same in another datacenter, unless its name is empty.
     ///
     /// # Errors
     /// The token is unknown, or cannot be checked.
-    pub(crate) async fn identify_in(
+    pub(crate) async fn identify_at(
         &self,
         datacenter: &str,
         token: &Secret,

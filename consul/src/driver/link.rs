@@ -14,7 +14,8 @@ use uwasa_catalog::agent::{Input, LinkId, Response};
 use uwasa_catalog::rpc::{Hello, Message, RpcRequest, RpcResponse, Screen, Screened};
 
 use super::Driver;
-use crate::rpc::{Stream, frame};
+use crate::rpc::frame;
+use crate::stream::Stream;
 
 /// Raft messages are dropped while so many messages wait; Raft retransmits them. Calls and responses are never dropped,
 /// but nothing more is read from a client.

@@ -60,7 +60,7 @@ pub(super) async fn refuse_body(
     token: &Secret,
 ) -> Option<Response> {
     let body = LargeBody::of(request, &agent.config.datacenter)?;
-    let caller = match Box::pin(agent.driver.identify_in(body.datacenter(), token)).await {
+    let caller = match Box::pin(agent.driver.identify_at(body.datacenter(), token)).await {
         Err(ClusterError::Denied(denied)) => Err(denied),
         Err(error @ ClusterError::NoPath) => return Some(refusal(&error)),
         caller => Ok(caller.ok()?),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use http_body_util::Either;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::AsyncRead;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -27,6 +27,7 @@ use super::{finish, respond};
 use crate::agent::Agent;
 use crate::config::{Config, ListenAddress};
 use crate::connections::{Full, Limits, ListenError, Pool};
+use crate::stream::Stream;
 use crate::tls::{self, Peer, Settings, refused};
 
 /// The timeout for request headers, and for an idle connection. It is long because not all clients check that a pooled
@@ -120,7 +121,7 @@ pub(crate) fn serve(agent: &Arc<Agent>, listeners: Vec<Listener>, pool: &Pool) {
                         admit(
                             &agent,
                             &limits,
-                            stream,
+                            Box::new(stream),
                             Caller { ip: peer.ip().to_canonical(), by_tls },
                         );
                     }),
@@ -128,7 +129,7 @@ pub(crate) fn serve(agent: &Arc<Agent>, listeners: Vec<Listener>, pool: &Pool) {
                         admit(
                             &agent,
                             &limits,
-                            stream,
+                            Box::new(stream),
                             Caller { ip: Ipv4Addr::LOCALHOST.into(), by_tls },
                         );
                     }),
@@ -143,10 +144,7 @@ pub(crate) fn serve(agent: &Arc<Agent>, listeners: Vec<Listener>, pool: &Pool) {
 }
 
 /// Serves a connection, or refuses it.
-fn admit<S>(agent: &Arc<Agent>, limits: &Limits, stream: S, caller: Caller)
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
+fn admit(agent: &Arc<Agent>, limits: &Limits, stream: Box<dyn Stream>, caller: Caller) {
     static REFUSING: Semaphore = Semaphore::const_new(REFUSING_MAX);
     let agent = Arc::clone(agent);
     let text = match limits.admit(caller.ip, Instant::now()) {
@@ -210,10 +208,7 @@ async fn linger(mut stream: impl AsyncRead + Unpin) {
 }
 
 /// Serves an HTTPS connection.
-async fn serve_tls<S>(agent: &Arc<Agent>, stream: S, caller: Caller, holds: &Holds)
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
+async fn serve_tls(agent: &Arc<Agent>, stream: Box<dyn Stream>, caller: Caller, holds: &Holds) {
     let settings = agent.tls.settings();
     if let Some(stream) = tls_handshake(agent, &settings, stream, caller.ip).await {
         let peer = Peer::https_client(stream.get_ref().1);
@@ -226,21 +221,18 @@ where
         tokio::select! {
             biased;
             () = rejected => {}
-            () = answer(agent, stream, caller, holds) => {}
+            () = answer(agent, Box::new(stream), caller, holds) => {}
         }
     }
 }
 
 /// Performs the TLS handshake, and logs a failure.
-async fn tls_handshake<S>(
+async fn tls_handshake(
     agent: &Agent,
     settings: &Settings,
-    stream: S,
+    stream: Box<dyn Stream>,
     ip: IpAddr,
-) -> Option<TlsStream<S>>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
+) -> Option<TlsStream<Box<dyn Stream>>> {
     let limit = agent.config.limits.https_handshake_timeout;
     let done = match &settings.https {
         Some(config) => {
@@ -261,10 +253,7 @@ where
 }
 
 /// Answers the requests of a connection.
-async fn answer<S>(agent: &Arc<Agent>, stream: S, caller: Caller, holds: &Holds)
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
+async fn answer(agent: &Arc<Agent>, stream: Box<dyn Stream>, caller: Caller, holds: &Holds) {
     let service = service_fn(|request| async move {
         holds.activity.note_progress();
         let mut answer = respond(agent, request, caller, holds).await;

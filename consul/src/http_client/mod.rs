@@ -11,12 +11,12 @@ use hyper::Response;
 use hyper::body::Incoming;
 use hyper::ext::ReasonPhrase;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::task;
 
 pub(crate) use crate::fetched::Fetched;
+use crate::stream::Stream;
 use crate::tls::{self, TlsClient, TlsError};
 pub(crate) use dial::{DialError, connect, resolve};
 pub(crate) use request::redacted;
@@ -161,17 +161,17 @@ async fn open(
     if let Some(socket) = &request.socket {
         let stream = UnixStream::connect(socket).await;
         let stream = stream.map_err(|error| Error::Unix { socket: socket.clone(), error })?;
-        return send(stream, built).await;
+        return send(Box::new(stream), built).await;
     }
     let stream = connect(&request.address()).await?;
     if request.url.scheme() == "https" {
-        return send(tls.connect(server_name, &[], stream).await?, built).await;
+        return send(Box::new(tls.connect(server_name, &[], stream).await?), built).await;
     }
-    send(stream, built).await
+    send(Box::new(stream), built).await
 }
 
 async fn send(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    stream: Box<dyn Stream>,
     request: hyper::Request<Upload>,
 ) -> Result<Response<Incoming>, Error> {
     // Small servers depend on the usual case of names, and write headers in ways that the RFC has retired.

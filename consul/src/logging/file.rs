@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use uwasa_core::collections::Order as _;
+
 use super::LogError;
 use crate::config::LogConfig;
 
@@ -77,7 +79,7 @@ impl Files {
         let mut found: Vec<PathBuf> =
             entries.map(|entry| entry.path()).filter(|path| is_ours(path)).collect();
         // The timestamps have equal length, so they sort as strings.
-        found.sort();
+        found.order();
         found
     }
 

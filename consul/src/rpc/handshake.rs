@@ -5,21 +5,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::frame::{self, HANDSHAKE_TIMEOUT};
+use crate::stream::Stream;
 use crate::tls::{Peer, Settings, refused};
 
 /// The first byte of a TLS handshake. A plain connection begins with the greeting, which has another one.
 const TLS_HANDSHAKE: u8 = 0x16;
-
-/// A connection, with or without TLS.
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 /// Connects to a server, with TLS if outgoing TLS is configured. `foreign` names its datacenter, if that is another one.
 pub(crate) async fn connect(

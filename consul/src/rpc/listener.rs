@@ -11,10 +11,11 @@ use uwasa_agent::{sockets, task};
 use uwasa_catalog::rpc::Hello;
 
 use super::frame;
-use super::handshake::{self, Incoming, Stream};
+use super::handshake::{self, Incoming};
 use super::watched::Watched;
 use crate::config::Config;
 use crate::connections::{Activity, ListenError, Pool};
+use crate::stream::Stream;
 use crate::tls::{self, Tls};
 
 /// Most open connections.

@@ -5,4 +5,4 @@ mod handshake;
 pub(crate) mod listener;
 mod watched;
 
-pub(crate) use handshake::{Stream, connect};
+pub(crate) use handshake::connect;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::Stream;
 use crate::connections::Activity;
+use crate::stream::Stream;
 
 /// How long a peer is taken to wait for an answer. It exceeds the default `rpc_hold_timeout`, so that an eviction cuts off
 /// only blocking queries, which are retried.

@@ -11,6 +11,7 @@ use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, Error, InconsistentKeys};
 use uwasa_agent::file::{ReadError, read_text};
+use uwasa_core::collections::Order as _;
 
 use super::client::Named;
 use super::error::{FileError, SettingError, TlsError};
@@ -123,7 +124,7 @@ fn authorities_in_dir(dir: &Path, used: &mut Certificates) -> Result<RootCertSto
         fs::read_dir(dir).map_err(|error| FileError::UnreadableDir(dir.to_owned(), error))?;
     let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     paths.retain(|path| path.is_file());
-    paths.sort();
+    paths.order();
     // The directory may also hold other files.
     let mut found = RootCertStore::empty();
     let read: Vec<_> = paths.iter().map(|path| add(&mut found, path, used)).collect();

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::entry::{Effect, Entry, Recorded, digest};
 use super::ring::{self, Frame, Header, RecordingError};
+use crate::collections::CollectTree as _;
 use crate::config::Config;
 use crate::io::{Cx, Input, Outbox, StreamInput};
 use crate::node::{Checkpoint, Decoded, Node};
@@ -155,7 +156,7 @@ fn restore(frame: &Frame<'_>, entries: &[Entry]) -> Result<(Node, Pool), Recordi
         let Recorded::Refused(name, port, meta) = &entry.input else { return None };
         Some((name.to_string(), *port, meta.to_vec()))
     };
-    let refused: BTreeSet<_> = entries.iter().filter_map(refusal).collect();
+    let refused: BTreeSet<_> = entries.iter().filter_map(refusal).collect_tree();
     let configure = |config: Config| {
         if refused.is_empty() {
             return config;

@@ -13,6 +13,8 @@
 use lz4_flex::block::uncompressed_size;
 use thiserror::Error;
 
+use crate::collections::Order as _;
+
 /// Version of the format.
 pub const VERSION: u32 = 1;
 /// Smallest file.
@@ -237,7 +239,7 @@ pub(super) fn read(file: &[u8]) -> Result<(Header, Vec<Frame<'_>>), RecordingErr
         rest = &rest[frame.map_or(1, |frame| FRAME_HEADER_BYTES + frame.body.len())..];
         frames.extend(frame);
     }
-    frames.sort_by_key(|frame| frame.sequence);
+    frames.order_by_key(|frame| frame.sequence);
     Ok((header, frames))
 }
 

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use crate::collections::Order as _;
 use crate::event::{Event, EventMember, MemberEvent, MemberEventKind, UserEvent};
 use crate::ids::{NodeId, ProfileId};
 use crate::time::Instant;
@@ -134,7 +135,7 @@ impl UserCoalescer {
         self.window.close();
         self.pending_events = 0;
         let mut events: Vec<_> = mem::take(&mut self.pending).into_values().flatten().collect();
-        events.sort_by_key(|event| event.ltime);
+        events.order_by_key(|event| event.ltime);
         events.into_iter().map(Event::User).collect()
     }
 }

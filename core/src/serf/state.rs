@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::collections::Order as _;
 use crate::layer::SwimCx;
 use crate::msg::serf::{JoinIntent, LeaveIntent, UserEventMessage};
 use crate::pool::{NodeId, Pool};
@@ -109,7 +110,7 @@ impl Serf {
             news.extend(self.events.receive(&message, cx.stats));
         }
         if cx.config.rules().ordered_events {
-            news.sort_by_key(|event| event.ltime);
+            news.order_by_key(|event| event.ltime);
         }
         for event in news {
             self.deliver_user(event, EventPath::PushPull, cx);

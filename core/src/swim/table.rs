@@ -8,6 +8,7 @@ mod rows;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use crate::collections::Order as _;
 use crate::idmap::IdMap;
 use crate::pool::{NodeId, Pool, ProfileId, Vsn};
 use crate::rng::Rng;
@@ -236,7 +237,7 @@ impl MemberTable {
         let mut reaped: SmallVec<[NodeId; 4]> = SmallVec::new();
         if self.count(MemberState::Dead) + self.count(MemberState::Left) > 0 {
             reaped.extend(self.ring.iter().filter(too_old));
-            reaped.sort_unstable();
+            reaped.order();
         }
         let gone = reaped.iter().filter_map(|&id| Some((id, self.get(id)?))).collect();
         for &id in &reaped {

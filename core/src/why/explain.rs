@@ -5,6 +5,7 @@ use core::ops::Range;
 
 use super::evidence::{Entry, Evidence, Source, What, view};
 use super::{Diagnosis, Explanation, Line, View, phrase};
+use crate::collections::Order as _;
 use crate::node::Node;
 use crate::note::StreamPing;
 use crate::pool::{NodeId, Pool};
@@ -74,7 +75,7 @@ impl Evidence {
         lines.extend(undecryptable.map(|(_, count, at)| {
             (*at, format!("cannot decrypt the datagrams of {name}: {count} so far"))
         }));
-        lines.sort_by_key(|(at, _)| *at);
+        lines.order_by_key(|(at, _)| *at);
         let is_accused = episode.iter().any(|it| matches!(it.what, What::Refuted { .. }));
         let cause = match (subject == node.id(), stall.is_some()) {
             (true, true) => Diagnosis::ObserverPaused,
@@ -117,7 +118,7 @@ impl Evidence {
         for (subject, entries) in &self.members {
             all.extend(writer.observations(*subject, &entries.iter().copied().collect::<Vec<_>>()));
         }
-        all.sort_by_key(|observation| observation.at);
+        all.order_by_key(|observation| observation.at);
         all
     }
 }

@@ -5,6 +5,7 @@ pub mod input;
 pub(crate) mod machine;
 mod nodes;
 mod number;
+pub(crate) mod parallel;
 mod prefetch;
 
 pub use nodes::{NodeIndex, NodeSet};

@@ -6,6 +6,7 @@
 //! life of the host: an ack carries no name, only a number, and may be taken for that of another probe with this number. That holds for
 //! the host that probes, and for one that relays the probe.
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::{ProbeOutcome, Trace};
@@ -47,7 +48,7 @@ impl Checker {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let count = scenario.nodes.len();
         let mut addresses: Vec<_> = scenario.nodes.iter().map(|spec| spec.addr).collect();
-        addresses.sort_unstable();
+        addresses.order();
         addresses.dedup();
         let fresh = Host { id: None, began: 0, number: 0, spent: 0, ended: Nanos::MAX };
         let honest = scenario.nodes.iter().all(|spec| spec.addr == spec.advertise);

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
+use uwasa_core::collections::CollectTree as _;
 
 use super::config_flags::{ConfigFlags, announce};
 use super::run::Seeds;
@@ -181,7 +182,8 @@ fn both_sides(
             }
         }
     }
-    let finished = |side: &Simulated| side.outcome.seeds.iter().copied().collect::<BTreeSet<u64>>();
+    let finished =
+        |side: &Simulated| side.outcome.seeds.iter().copied().collect_tree::<BTreeSet<u64>>();
     let both = &finished(&sides[0]) & &finished(&sides[1]);
     let seeds: Vec<u64> = seeds.into_iter().filter(|seed| both.contains(seed)).collect();
     if seeds.is_empty() {

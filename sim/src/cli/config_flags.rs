@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
+use uwasa_core::collections::Order as _;
 
 use super::Console;
 use crate::scenario::ScenarioErrors;
@@ -76,7 +77,7 @@ impl FromArgMatches for ConfigFlags {
             let paths = paths.map(|path| ConfigPath { path, is_dir_flag: flag == "config-dir" });
             placed.extend(matches.indices_of(flag).unwrap_or_default().zip(paths));
         }
-        placed.sort_by_key(|(index, _)| *index);
+        placed.order_by_key(|(index, _)| *index);
         Ok(Self { paths: placed.into_iter().map(|(_, path)| path).collect() })
     }
 

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use uwasa_core::collections::Order as _;
 
 use super::{Console, Exit, counted, grouped};
 use crate::scenario::{FOLDER, format_duration, library, load};
@@ -70,7 +71,7 @@ fn known() -> Vec<PathBuf> {
     let built_in: Vec<PathBuf> =
         library::names().filter(|name| !is_there(name)).map(PathBuf::from).collect();
     files.extend(built_in);
-    files.sort_by_key(|file| file.with_extension("toml").file_name().map(ToOwned::to_owned));
+    files.order_by_key(|file| file.with_extension("toml").file_name().map(ToOwned::to_owned));
     files
 }
 
@@ -82,7 +83,7 @@ fn scenario_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
             files.push(path);
         }
     }
-    files.sort();
+    files.order();
     Ok(files)
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Args;
 use serde::Serialize;
+use uwasa_core::collections::Order as _;
 
 use super::federation::Federation;
 use super::simulate::{How, Simulated, simulate};
@@ -310,6 +311,6 @@ fn page(files: &[PathBuf]) -> Option<&Path> {
 
 fn same_name(scenarios: &[Configured]) -> Option<&str> {
     let mut names: Vec<&str> = scenarios.iter().map(|it| it.scenario.name.as_str()).collect();
-    names.sort_unstable();
+    names.order();
     names.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
 }

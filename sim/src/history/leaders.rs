@@ -1,5 +1,7 @@
 //! Who led a cluster of servers, from when to when.
 
+use uwasa_core::collections::Order as _;
+
 use crate::metrics::servers::{Role, ServerHistory, State};
 
 /// From a moment on somebody leads, or nobody does.
@@ -18,7 +20,7 @@ pub fn of(servers: &ServerHistory, duration: u64, only: Option<u32>) -> Vec<Lead
     let counts =
         |it: &&Role| it.state == State::Leader && only.is_none_or(|only| only == it.server);
     let mut led: Vec<Role> = servers.roles.iter().filter(counts).copied().collect();
-    led.sort_by_key(|it| (it.from, it.term));
+    led.order_by_key(|it| (it.from, it.term));
     let mut leads = vec![Lead { at: 0, leader: None }];
     let mut add = |at: u64, leader: Option<(u32, u64)>| {
         if leads.last().is_some_and(|last| last.at == at) {

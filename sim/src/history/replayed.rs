@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_core::pool::NodeId;
 use uwasa_core::recording::Replayed;
 use uwasa_core::time::Instant;
@@ -21,10 +22,10 @@ impl Document {
         let observations = evidence.observations(node, pool, &|at| seconds(at.nanos_since(*start)));
         let mut subjects: Vec<NodeId> =
             observations.iter().map(|it| it.subject).filter(|it| *it != node.id()).collect();
-        subjects.sort_unstable_by_key(|id| pool.name(*id));
+        subjects.order_by_key(|id| pool.name(*id));
         subjects.dedup();
         subjects.insert(0, node.id());
-        let index: BTreeMap<NodeId, u32> = subjects.iter().copied().zip(0..).collect();
+        let index: BTreeMap<NodeId, u32> = subjects.iter().copied().zip(0..).collect_tree();
         let mut document = Self {
             scenario: name.to_owned(),
             duration: micros(*end).max(1),

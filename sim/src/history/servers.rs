@@ -6,6 +6,8 @@ mod events;
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::elections::Elections;
+use uwasa_core::collections::{CollectTree as _, Order as _};
+
 use crate::fact::{Claim, HostState, Moment, ServerFact, Sight};
 use crate::metrics::servers::{Act, Cut, End, Operation, Role, ServerHistory, State};
 use crate::scenario::{LookupKind, Nanos, Scenario, Servers, Watched};
@@ -328,7 +330,7 @@ fn looked_up(scenario: &Scenario, plan: &Servers) -> Vec<(u32, u16)> {
     let mut pairs = BTreeSet::new();
     for group in plan.lookups.iter().filter(|it| !matches!(it.kind, LookupKind::Watch { .. })) {
         let zones: BTreeSet<u16> =
-            group.on.iter().map(|it| scenario.nodes[*it as usize].region).collect();
+            group.on.iter().map(|it| scenario.nodes[*it as usize].region).collect_tree();
         for target in &group.targets {
             if let Watched::Service(service) = target {
                 pairs.extend(zones.iter().map(|zone| (*service, *zone)));
@@ -348,7 +350,7 @@ fn find_silent_writes(operations: &mut [Operation], places: &BTreeMap<u64, u64>)
     let mut writes: Vec<usize> = (0..operations.len())
         .filter(|index| operations[*index].writes() && operations[*index].place > 0)
         .collect();
-    writes.sort_by_key(|index| (operations[*index].key, operations[*index].place));
+    writes.order_by_key(|index| (operations[*index].key, operations[*index].place));
     let mut last = (u32::MAX, 0);
     for index in writes {
         let it = &mut operations[index];

@@ -6,6 +6,8 @@ mod masks;
 use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
 
+use uwasa_core::collections::Order as _;
+
 use crate::base::prefetch;
 use crate::scenario::{Degradation, Link, NodeIndex, Scenario, Transport};
 
@@ -230,7 +232,7 @@ impl Addresses {
 
     fn new(addresses: impl Iterator<Item = (SocketAddr, u32)>) -> Self {
         let mut sorted: Vec<_> = addresses.collect();
-        sorted.sort_unstable();
+        sorted.order();
         let mut this = Self { sorted, base: 0, shift: 0, flat: Vec::new(), is_identity: false };
         this.flatten();
         this

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use uwasa_core::collections::CollectTree as _;
+
 use super::Aftermath;
 use crate::metrics::SeedResult;
 
@@ -28,7 +30,7 @@ impl FalsePositives {
         let affected = results.iter().filter(|it| !it.false_failures.is_empty()).count();
         Self {
             verdicts: verdicts.len(),
-            nodes: verdicts.iter().map(|it| &it.subject).collect::<BTreeSet<_>>().len(),
+            nodes: verdicts.iter().map(|it| &it.subject).collect_tree::<BTreeSet<_>>().len(),
             by_degraded: observers.map(|it| it.false_failures_told_by(true)),
             seed: worst.map_or(0, |(_, it)| it.seed),
             seeds: (affected, results.len()),

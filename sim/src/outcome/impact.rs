@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 use serde::ser::SerializeMap as _;
+use uwasa_core::collections::Order as _;
 
 use super::Quantiles;
 use super::words::short_seconds;
@@ -26,7 +27,7 @@ impl ZoneFigures {
         let over_seeds = |measure: Measure, zone: &str| {
             let read = |seed: &Writes| seed.impact.reading(measure, Some(zone), None);
             let mut readings: Vec<Reading> = seeds.iter().map(read).collect();
-            readings.sort_by_key(|it| (it.value, it.unresolved));
+            readings.order_by_key(|it| (it.value, it.unresolved));
             (measure, readings)
         };
         zones
@@ -227,7 +228,7 @@ impl LostLock {
         let ended =
             ended.map(|(at, cause)| (*at, format!("its session ended because {}", cause.words())));
         let mut steps: Vec<(u64, String)> = ended.into_iter().chain(stopped).collect();
-        steps.sort_by_key(|(at, _)| *at);
+        steps.order_by_key(|(at, _)| *at);
         if steps.first().is_none_or(|(at, _)| *at > self.at) {
             steps.insert(0, (self.at, "the servers freed the key".into()));
         }

@@ -1,6 +1,7 @@
 //! The size of the cluster over time, over all seeds.
 
 use serde::Serialize;
+use uwasa_core::collections::Order as _;
 
 use super::seconds;
 use crate::metrics::{Aftermath, ClusterSize};
@@ -27,7 +28,7 @@ pub(super) fn figures(seeds: &[Aftermath]) -> Vec<SizeFigures> {
         let column = |pick: fn(&ClusterSize) -> u64| {
             let mut values: Vec<u64> =
                 seeds.iter().filter_map(|it| it.cluster_size.get(index)).map(pick).collect();
-            values.sort_unstable();
+            values.order();
             values
         };
         let middle = |values: Vec<u64>| values.get(values.len() / 2).copied().unwrap_or(0);

@@ -1,6 +1,5 @@
 //! memberlist's detection time: one killed member, four sizes, against the floor that its rules allow.
 
-use rayon::prelude::*;
 use serde::Serialize;
 
 use super::PapersError;
@@ -9,6 +8,7 @@ use super::rules::verdicts;
 use super::sheet::{Gate, Sheet};
 use super::words::{ratio, secs, size};
 use crate::analytic::{DetectionFloor, RandomPhase};
+use crate::base::parallel;
 use crate::metrics::SeedResult;
 use crate::report::plot::{Dash, Line, Plot, Scale};
 use crate::report::stats::{number, quantile, reached, seconds, staircase};
@@ -87,7 +87,12 @@ fn sorted(mut values: Vec<f64>) -> Vec<f64> {
 /// From the first to the last verdict by the rules alone, in the median of `plays`.
 fn spread_by_rules(nodes: u32, plays: u64) -> f64 {
     let play = |seed| verdicts(nodes as usize - 1, seed).last().copied().map(seconds);
-    let spreads = sorted((0..plays).into_par_iter().filter_map(play).collect());
+    let spreads = sorted(
+        parallel::map(&Vec::from_iter(0..plays), &|_, seed| play(*seed))
+            .into_iter()
+            .flatten()
+            .collect(),
+    );
     quantile(&spreads, 500).unwrap_or(f64::NAN)
 }
 

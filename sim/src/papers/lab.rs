@@ -4,9 +4,8 @@ use std::panic::resume_unwind;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rayon::prelude::*;
-
 use super::{Effort, PapersError, Tally};
+use crate::base::parallel;
 use crate::metrics::SeedResult;
 use crate::runner::{self, GivenUp};
 use crate::scenario::{Scenario, parse};
@@ -133,8 +132,7 @@ impl<'a> Lab<'a> {
         let scenarios: Vec<Scenario> =
             cells.iter().map(|sets| scenario(file, sets)).collect::<Result<_, _>>()?;
         Ok(self.pool.install(|| {
-            let cells = scenarios.par_iter().enumerate().with_max_len(1);
-            cells.map(|(index, scenario)| keep(index, self.counted(scenario, seed))).collect()
+            parallel::map(&scenarios, &|index, scenario| keep(index, self.counted(scenario, seed)))
         }))
     }
 
@@ -181,7 +179,7 @@ impl<'a> Lab<'a> {
 }
 
 fn run_batch<T: Send>(seeds: &[u64], one: &(impl Fn(u64) -> T + Sync)) -> Vec<T> {
-    seeds.par_iter().with_max_len(1).map(|&seed| one(seed)).collect()
+    parallel::map(seeds, &|_, seed| one(*seed))
 }
 
 /// The scenario of a cell.

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use uwasa_core::collections::{CollectTree as _, Order as _};
+
 use super::answers::Answer;
 use super::facts::counted;
 use super::stats::number;
@@ -70,12 +72,12 @@ pub(super) fn answer(scenario: &Scenario, document: &Document) -> Answer {
 
 /// `all of region c, host3 to host5`: whole regions first, then neighbours in the order of the scenario, most first.
 fn names(scenario: &Scenario, members: &[(&u32, &BTreeSet<u32>)]) -> String {
-    let mut left: BTreeSet<u32> = members.iter().map(|(member, _)| **member).collect();
+    let mut left: BTreeSet<u32> = members.iter().map(|(member, _)| **member).collect_tree();
     let mut words = Vec::new();
     let regions = &scenario.network.regions;
     for (region, name) in (0_u16..).zip(regions).filter(|_| regions.len() > 1) {
         let within = (0_u32..).zip(scenario.members()).filter(|(_, spec)| spec.region == region);
-        let within: BTreeSet<u32> = within.map(|(member, _)| member).collect();
+        let within: BTreeSet<u32> = within.map(|(member, _)| member).collect_tree();
         if !within.is_empty() && within.is_subset(&left) {
             left.retain(|member| !within.contains(member));
             words.push(format!("all {} of region {}", within.len(), named(name)));
@@ -88,7 +90,7 @@ fn names(scenario: &Scenario, members: &[(&u32, &BTreeSet<u32>)]) -> String {
             _ => spans.push((member, member)),
         }
     }
-    spans.sort_by_key(|(first, last)| std::cmp::Reverse(last - first));
+    spans.order_by_key(|(first, last)| std::cmp::Reverse(last - first));
     let node = |member: u32| named(scenario.node_name(member));
     words.extend(spans.into_iter().map(|(first, last)| {
         if first == last { node(first) } else { format!("{} to {}", node(first), node(last)) }

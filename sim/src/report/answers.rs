@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use uwasa_core::collections::{CollectTree as _, Order as _};
+
 use super::facts::{counted, trimmed};
 use super::missing::{self, Returns, unlisted};
 use super::stats::{number, reached, seconds};
@@ -59,7 +61,7 @@ impl Topic {
     pub(super) fn all(scenario: &Scenario, results: &[SeedResult]) -> Vec<Self> {
         let rolling = |kind: &FaultKind| matches!(kind, FaultKind::Restart { running: true, .. });
         let restarts: BTreeSet<Nanos> =
-            scenario.faults.iter().filter(|it| rolling(&it.kind)).map(|it| it.at).collect();
+            scenario.faults.iter().filter(|it| rolling(&it.kind)).map(|it| it.at).collect_tree();
         let mut topics = Vec::new();
         if scenario.servers().is_some() {
             topics.push(Self::Servers);
@@ -76,7 +78,7 @@ impl Topic {
             (first(|it| Some(it.departures.first()?.at)), Self::Departure),
             (first(|it| Some(it.queries.first()?.sent_at)), Self::Query),
         ];
-        others.sort_by_key(|(at, _)| *at);
+        others.order_by_key(|(at, _)| *at);
         let happened = others.into_iter().filter(|(at, _)| at.is_some()).map(|(_, topic)| topic);
         // Goodbyes are part of an update.
         topics.extend(happened.filter(|it| restarts.len() < ROLLING || *it != Self::Departure));
@@ -193,7 +195,7 @@ fn timed(it: &Quantiles, label: String, things: &str) -> Answer {
 
 fn events(run: Run<'_>) -> Vec<Answer> {
     let sent = || run.results.iter().flat_map(|result| &result.events);
-    let names: BTreeSet<&str> = sent().map(|event| event.name.as_str()).collect();
+    let names: BTreeSet<&str> = sent().map(|event| event.name.as_str()).collect_tree();
     let (event, things) = match names.first() {
         Some(only) if names.len() == 1 => (format!("the event “{}”", named(only)), "events"),
         _ => ("an event".to_owned(), "events"),
@@ -212,7 +214,7 @@ fn departures(run: Run<'_>) -> Vec<Answer> {
     // Of goodbyes and crashes, people ask about the crashes.
     let kind = if all().any(|it| it.kind == "crash") { "crash" } else { "leave" };
     let of_kind = || all().filter(|it| it.kind == kind);
-    let names: BTreeSet<&str> = of_kind().map(|it| it.node.as_str()).collect();
+    let names: BTreeSet<&str> = of_kind().map(|it| it.node.as_str()).collect_tree();
     let who = match names.first() {
         Some(only) if names.len() == 1 => named(only),
         _ if kind == "crash" => "a crashed node".to_owned(),

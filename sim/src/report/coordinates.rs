@@ -1,5 +1,7 @@
 //! The figure of how well network coordinates foretell round-trip times.
 
+use uwasa_core::collections::Order as _;
+
 use super::axis::Axis;
 use super::chart::{BLUE, Chart, Curve, GREEN, ORANGE, Stroke};
 use super::facts::{Facts, counted, trimmed};
@@ -93,7 +95,7 @@ fn fans(
 ) -> Vec<(f64, Fan)> {
     let mut times: Vec<_> =
         results.iter().flat_map(|result| &result.coordinates).map(|sample| sample.at).collect();
-    times.sort_unstable();
+    times.order();
     times.dedup();
     let at = |time| {
         let samples = results.iter().flat_map(|result| &result.coordinates);

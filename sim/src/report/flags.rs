@@ -1,5 +1,7 @@
 //! What a scenario does to its world, as short names on a time axis and as sentences.
 
+use uwasa_core::collections::Order as _;
+
 use super::axis::group_digits;
 use super::chart::Flag;
 use super::facts::trimmed;
@@ -30,7 +32,7 @@ pub(super) fn of(scenario: &Scenario) -> Vec<Flag> {
         }
     }
     let mut acts: Vec<Act> = kinds.into_iter().flat_map(|(_, same)| joined(same)).collect();
-    acts.sort_by_key(|act| act.at);
+    acts.order_by_key(|act| act.at);
     let mut flags: Vec<(Nanos, Option<Nanos>, String)> = Vec::new();
     for Act { at, until, label, .. } in acts {
         match flags.last_mut() {
@@ -50,7 +52,7 @@ pub(super) fn of(scenario: &Scenario) -> Vec<Flag> {
 
 /// Acts of one kind, with those that follow each other as one.
 fn joined(mut acts: Vec<Act>) -> Vec<Act> {
-    acts.sort_by_key(|act| act.at);
+    acts.order_by_key(|act| act.at);
     let mut rows: Vec<Vec<Act>> = Vec::new();
     for act in acts {
         match rows.last_mut() {

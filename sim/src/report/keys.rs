@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use uwasa_core::collections::{CollectTree as _, Order as _};
+
 use super::axis::{Axis, group_digits};
 use super::canvas::Color;
 use super::chart::{BLUE, Bar, Chart, Fill, GREEN, Lane, Lanes, PURPLE, SKY, SOFT, VERMILLION};
@@ -58,7 +60,7 @@ pub(super) fn figures(told: Told<'_>) -> (Vec<Figure>, bool) {
     for (key, name) in (0..).zip(&told.servers.keys) {
         let all = told.servers.operations.iter().filter(|it| it.key == key);
         let mut operations: Vec<Operation> = all.copied().collect();
-        operations.sort_by_key(|it| it.began);
+        operations.order_by_key(|it| it.began);
         if operations.iter().any(|it| it.act != Act::Lock) {
             operations.retain(|it| it.act != Act::Lock);
         }
@@ -67,7 +69,7 @@ pub(super) fn figures(told: Told<'_>) -> (Vec<Figure>, bool) {
             keys.push(Key { name: named(name), operations, conflict });
         }
     }
-    keys.sort_by_key(|key| (key.conflict.is_none(), std::cmp::Reverse(key.operations.len())));
+    keys.order_by_key(|key| (key.conflict.is_none(), std::cmp::Reverse(key.operations.len())));
     let has_conflict = keys.iter().any(|key| key.conflict.is_some());
     let draw = |(index, key): (usize, &Key)| {
         let (title, chart, caption) = match key.conflict {
@@ -90,8 +92,8 @@ fn client_name(told: Told<'_>, client: u32) -> String {
 
 /// A row for each client that has one of these bars.
 fn rows(told: Told<'_>, mut bars: Vec<(u32, Bar)>) -> Vec<Lane> {
-    bars.sort_by(|one, two| one.0.cmp(&two.0).then(one.1.from.total_cmp(&two.1.from)));
-    let clients: BTreeSet<u32> = bars.iter().map(|(client, _)| *client).collect();
+    bars.order_by(|one, two| one.0.cmp(&two.0).then(one.1.from.total_cmp(&two.1.from)));
+    let clients: BTreeSet<u32> = bars.iter().map(|(client, _)| *client).collect_tree();
     let row = |client: u32| Lane {
         label: client_name(told, client),
         bars: bars.iter().filter(|it| it.0 == client).map(|it| it.1.clone()).collect(),
@@ -105,7 +107,7 @@ struct Steps(Vec<u64>);
 impl Steps {
     fn of<'a>(operations: impl Iterator<Item = &'a Operation>) -> Self {
         let mut all: Vec<u64> = operations.flat_map(|it| [it.began, it.ended]).collect();
-        all.sort_unstable();
+        all.order();
         all.dedup();
         Self(all)
     }
@@ -124,7 +126,7 @@ impl Steps {
         let named = || self.0.iter().enumerate().step_by(every);
         // As many digits as tell them apart.
         let texts = |digits: usize| -> BTreeSet<String> {
-            named().map(|(_, at)| format!("{:.digits$}", time(*at))).collect()
+            named().map(|(_, at)| format!("{:.digits$}", time(*at))).collect_tree()
         };
         let digits = (3..6).find(|digits| texts(*digits).len() == named().count()).unwrap_or(6);
         named().map(|(index, at)| (number(index), format!("{:.digits$}", time(*at)))).collect()
@@ -182,7 +184,7 @@ fn in_order(told: Told<'_>, key: &Key, strict: bool) -> (String, Chart, String) 
         (it.client, Bar { from, until, fill: fill(kind(it)), texts, spills: true })
     };
     let rows = rows(told, shown.iter().zip(&places).map(bar).collect());
-    let kinds: BTreeSet<usize> = shown.iter().map(kind).collect();
+    let kinds: BTreeSet<usize> = shown.iter().map(kind).collect_tree();
     let legend = kinds.into_iter().map(|kind| (fill(kind), LEGEND[kind].2)).collect();
     let narrow_end = Some(steps.axis().end.min(NARROW_STEPS));
     let lanes = Lanes { rows, ticks: steps.ticks(), legend, narrow_end, ..Lanes::default() };
@@ -210,7 +212,7 @@ fn without_order(told: Told<'_>, key: &Key, conflict: Conflict) -> (String, Char
             && both.iter().any(|index| [all[*index].place, all[*index].after].contains(&it.place))
     };
     let others = (0..all.len()).filter(|index| all[*index].place > 0 && is_told(&all[*index]));
-    let shown: BTreeSet<usize> = others.take(SHOWN).chain(both).collect();
+    let shown: BTreeSet<usize> = others.take(SHOWN).chain(both).collect_tree();
     let steps = Steps::of(shown.iter().map(|index| &all[*index]));
     let bar = |index: &usize| {
         let it = &all[*index];

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::Order as _;
+
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke, VERMILLION};
 use super::facts::{Facts, counted, trimmed};
@@ -37,7 +39,7 @@ impl<'a> Returns<'a> {
                 all.entry(scenario.node_name(node)).or_default().push(fault.at);
             }
         }
-        all.values_mut().for_each(|times| times.sort_unstable());
+        all.values_mut().for_each(|times| times.order());
         Self(all)
     }
 
@@ -55,7 +57,7 @@ impl<'a> Returns<'a> {
             steps.extend(self.after(&gone.node, gone.at).map(|at| (at, false)));
         }
         // Who comes back in the instant in which another goes is back first.
-        steps.sort_unstable();
+        steps.order();
         let mut levels: Vec<(Nanos, usize)> = vec![(0, 0)];
         for (at, goes) in steps {
             let now = levels.last().map_or(0, |last| last.1);
@@ -93,7 +95,7 @@ fn still_listed(returns: &Returns<'_>, result: &SeedResult) -> Vec<(f64, f64)> {
             steps.push((back, -left));
         }
     }
-    steps.sort_by(|one, two| one.0.cmp(&two.0).then(one.1.total_cmp(&two.1)));
+    steps.order_by(|one, two| one.0.cmp(&two.0).then(one.1.total_cmp(&two.1)));
     let mut level = 0.0;
     let mut levels = vec![(0.0, 0.0)];
     for (at, step) in steps {

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::Order as _;
+
 use crate::metrics::servers::{Act, End, Operation};
 
 /// Two operations that contradict each other, by their number in the list.
@@ -43,7 +45,7 @@ pub(super) fn places(operations: &[Operation], strict: bool) -> Vec<Option<usize
     let counts = |it: &Operation| is_held(it, strict) || (it.writes() && it.place > 0);
     let mut order: Vec<usize> =
         (0..operations.len()).filter(|index| counts(&operations[*index])).collect();
-    order.sort_by_key(|index| {
+    order.order_by_key(|index| {
         let it = &operations[*index];
         (it.place, !it.writes(), it.began, *index)
     });
@@ -58,7 +60,7 @@ pub(super) fn places(operations: &[Operation], strict: bool) -> Vec<Option<usize
 pub(super) fn conflict(operations: &[Operation], strict: bool) -> Option<Conflict> {
     let mut held: Vec<usize> =
         (0..operations.len()).filter(|index| is_held(&operations[*index], strict)).collect();
-    held.sort_by_key(|index| operations[*index].ended);
+    held.order_by_key(|index| operations[*index].ended);
     let at = |index: usize| &operations[index];
     // For each answer the one with the latest write so far.
     let mut latest: Vec<usize> = Vec::with_capacity(held.len());
@@ -77,7 +79,7 @@ pub(super) fn conflict(operations: &[Operation], strict: bool) -> Option<Conflic
         let swaps = held.iter().copied().filter(|index| at(*index).act == Act::Swap);
         let mut all: Vec<(u64, usize)> =
             held.iter().map(|index| (at(*index).place, *index)).collect();
-        all.sort_unstable();
+        all.order();
         swaps.into_iter().find_map(|swap| {
             let next = all.partition_point(|(place, _)| *place <= at(swap).after);
             let (place, other) = *all.get(next)?;

@@ -1,5 +1,7 @@
 //! The figures that follow the clock of the run: how the cluster forms, who sees whom, and what the network carries.
 
+use uwasa_core::collections::Order as _;
+
 use super::axis::{Axis, round_up, thousands};
 use super::chart::{BLUE, Band, Chart, Curve, Flag, SOFT, Stroke};
 use super::facts::{Facts, counted, trimmed};
@@ -51,7 +53,7 @@ pub(super) fn formation(
         marks.push(Flag::at("last boot".into(), seconds(last)));
     }
     marks.extend(flags::of(scenario));
-    marks.sort_by(|one, two| one.x.total_cmp(&two.x));
+    marks.order_by(|one, two| one.x.total_cmp(&two.x));
     let chart = Chart {
         title: "Cluster formation".into(),
         subtitle: facts.setting(results.len()),

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::Order as _;
+
 use super::answers::Run;
 use super::axis::Axis;
 use super::chart::{BLUE, Bar, Chart, Fill, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION};
@@ -191,11 +193,11 @@ fn outage_lanes(told: Told<'_>) -> (Vec<Lane>, usize) {
     let mut all: Vec<_> = all.into_iter().collect();
     let left_out = all.len().saturating_sub(OUTAGE_LANES);
     let total = |spans: &[(u64, u64)]| spans.iter().map(|(from, until)| until - from).sum::<u64>();
-    all.sort_by_key(|((_, measure), spans)| {
+    all.order_by_key(|((_, measure), spans)| {
         (*measure != Measure::WritesUnavailable, !total(spans))
     });
     all.truncate(OUTAGE_LANES);
-    all.sort_by_key(|(key, _)| *key);
+    all.order_by_key(|(key, _)| *key);
     let lane = |((zone, measure), spans): ((u16, Measure), Vec<(u64, u64)>)| {
         let (kind, mut label) = style(measure);
         if impact.zones.len() > 1 {
@@ -214,7 +216,7 @@ fn outage_lanes(told: Told<'_>) -> (Vec<Lane>, usize) {
 fn lock_lanes(told: Told<'_>) -> Vec<Lane> {
     let Told { scenario, document, servers } = told;
     let mut keys: Vec<(u32, &String)> = (0..).zip(&servers.keys).collect();
-    keys.sort_by_key(|(_, name)| servers.impact.locks_lost.iter().all(|it| it.key != **name));
+    keys.order_by_key(|(_, name)| servers.impact.locks_lost.iter().all(|it| it.key != **name));
     let bar = |it: &locks::Tenure| {
         let texts = vec![host_in_zone(scenario, it.host), named(scenario.node_name(it.host))];
         Bar { from: time(it.from), until: time(it.until), fill: HOLDS, texts, spills: false }

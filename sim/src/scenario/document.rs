@@ -3,6 +3,8 @@
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use uwasa_core::collections::Order as _;
+
 use super::problem::{Lines, Place, Problems};
 
 /// A value and where it stands.
@@ -239,7 +241,7 @@ fn table(source: DeTable<'_>, place_of: &dyn Fn(usize) -> Place) -> Vec<Entry> {
             item: item(value, place_of),
         })
         .collect();
-    entries.sort_by_key(|entry| entry.key_place);
+    entries.order_by_key(|entry| entry.key_place);
     entries
 }
 

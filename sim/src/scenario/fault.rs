@@ -7,6 +7,8 @@ mod phases;
 mod process;
 mod roles;
 
+use uwasa_core::collections::Order as _;
+
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
 use super::select::Names;
@@ -51,7 +53,7 @@ pub(super) fn read(
             faults.push(Placed { place: field.place(), path: field.path.clone(), value });
         }
     }
-    faults.sort_by_key(|fault| fault.value.at);
+    faults.order_by_key(|fault| fault.value.at);
     faults
 }
 

@@ -1,5 +1,7 @@
 //! Reading tables and typed values from a document; every refusal names key, value, rule and fix.
 
+use uwasa_core::collections::Order as _;
+
 use super::document::{Entry, Item, Value};
 use super::problem::{Place, Problems, closest, one_of};
 use super::units::{parse_duration, parse_share, parse_size};
@@ -320,7 +322,7 @@ impl<'a> Table<'a> {
 
     fn known_keys(&self) -> String {
         let mut keys = self.known.clone();
-        keys.sort_unstable();
+        keys.order();
         keys.dedup();
         keys.join(", ")
     }

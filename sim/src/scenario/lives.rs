@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use uwasa_core::collections::{CollectTree as _, Order as _};
+
 use super::fault::Placed;
 use super::nodes::Taker;
 use super::problem::Problems;
@@ -44,8 +46,8 @@ pub(super) fn check(
         Some((claim.boot, claim.owner, taker))
     });
     let mut claims: Vec<_> = claims.collect();
-    claims.sort_by_key(|(at, ..)| *at);
-    let strangers: BTreeSet<NodeIndex> = takers.iter().map(|taker| taker.node).collect();
+    claims.order_by_key(|(at, ..)| *at);
+    let strangers: BTreeSet<NodeIndex> = takers.iter().map(|taker| taker.node).collect_tree();
     let holders = (0..).zip(specs).filter(|(node, _)| !strangers.contains(node));
     let mut walk = Walk {
         lives,
@@ -53,7 +55,7 @@ pub(super) fn check(
         names,
         unsure,
         told: BTreeSet::new(),
-        addrs: holders.map(|(node, spec)| (spec.addr, node)).collect(),
+        addrs: holders.map(|(node, spec)| (spec.addr, node)).collect_tree(),
         taken: BTreeMap::new(),
     };
     let mut works = workload.iter().peekable();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::tags::Tags;
 
 use super::document::Value;
@@ -541,7 +542,7 @@ pub(super) fn region_index(
 
 fn check_unique(field: &Field<'_>, specs: &[NodeSpec], problems: &mut Problems<'_>) {
     let mut by_name: Vec<&str> = specs.iter().map(|spec| spec.name.as_str()).collect();
-    by_name.sort_unstable();
+    by_name.order();
     if let Some(pair) = by_name.windows(2).find(|pair| pair[0] == pair[1]) {
         field
             .refuse(format!("two nodes are named \"{}\": names must be unique", pair[0]), problems);
@@ -549,7 +550,7 @@ fn check_unique(field: &Field<'_>, specs: &[NodeSpec], problems: &mut Problems<'
     let takes = |spec: &&NodeSpec| spec.claim.is_some_and(|it| it.what == Claimed::Address);
     let holders = specs.iter().filter(|spec| !takes(spec));
     let mut by_addr: Vec<SocketAddr> = holders.map(|spec| spec.addr).collect();
-    by_addr.sort_unstable();
+    by_addr.order();
     if let Some(pair) = by_addr.windows(2).find(|pair| pair[0] == pair[1]) {
         field.refuse(
             format!(

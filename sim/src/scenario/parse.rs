@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_core::config::{Config, StateRules};
 use uwasa_core::text::shown;
 
@@ -230,7 +231,7 @@ fn seeds(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Vec<u64>>
                 .collect();
             let seeds = seeds?;
             let mut sorted = seeds.clone();
-            sorted.sort_unstable();
+            sorted.order();
             if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
                 field.refuse(format!("seed {} is listed twice", pair[0]), problems);
             }
@@ -281,7 +282,7 @@ fn series_bucket(
 
 /// Whether every block under `key` could be read. One block may stand for many faults or pieces of work.
 fn all_read<T>(root: &Item, key: &str, read: &[Placed<T>]) -> bool {
-    let paths: BTreeSet<&str> = read.iter().map(|one| one.path.as_str()).collect();
+    let paths: BTreeSet<&str> = read.iter().map(|one| one.path.as_str()).collect_tree();
     paths.len() == blocks(root, key)
 }
 

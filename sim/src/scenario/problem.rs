@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 
 /// Every problem of one scenario, ready to print: one message per line, in order of the file.
@@ -107,7 +108,7 @@ impl<'a> Problems<'a> {
 
     /// All of them, in order of the file, those of the command line last.
     pub(super) fn into_errors(mut self) -> ScenarioErrors {
-        self.found.sort_by_key(|(place, _)| *place);
+        self.found.order_by_key(|(place, _)| *place);
         ScenarioErrors {
             file: self.file.to_owned(),
             messages: self.found.into_iter().map(|(_, message)| message).collect(),

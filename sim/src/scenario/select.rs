@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::CollectTree as _;
+
 use super::document::Value;
 use super::field::Field;
 use super::problem::{Problems, closest};
@@ -27,7 +29,7 @@ pub(super) struct Names {
 impl Names {
     pub(super) fn new(nodes: &[NodeSpec], complete: bool) -> Self {
         let names: Vec<String> = nodes.iter().map(|node| node.name.clone()).collect();
-        let index = (0..).zip(&names).map(|(index, name)| (name.clone(), index)).collect();
+        let index = (0..).zip(&names).map(|(index, name)| (name.clone(), index)).collect_tree();
         let members = nodes.partition_point(|node| node.claim.is_none());
         let strangers = (0..)
             .zip(nodes)

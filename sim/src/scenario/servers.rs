@@ -14,6 +14,7 @@ mod tokens;
 use std::collections::BTreeMap;
 
 use uwasa_catalog::mutant::Mutant;
+use uwasa_core::collections::Order as _;
 
 use super::document;
 use super::federation::{self, Part};
@@ -267,7 +268,7 @@ impl<'a> Around<'a> {
             (*seen.entry(region).and_modify(|rank| *rank += 1).or_insert(0_u32), region, node)
         };
         let mut ranked: Vec<_> = hosts.into_iter().map(&mut rank).collect();
-        ranked.sort_unstable();
+        ranked.order();
         ranked.into_iter().map(|(.., node)| node).collect()
     }
 

@@ -1,5 +1,7 @@
 //! What a scenario does to its world, in order of time and in few words.
 
+use uwasa_core::collections::Order as _;
+
 use super::{
     Action, ActionKind, Claimed, Fault, FaultKind, KeyVerb, Nanos, Nature, NodeIndex, Role,
     Scenario, Servers, WorkKind,
@@ -45,7 +47,7 @@ pub(crate) fn happenings(scenario: &Scenario) -> Vec<(Nanos, String)> {
             all.push((until, act.end.into()));
         }
     }
-    all.sort_by_key(|(at, _)| *at);
+    all.order_by_key(|(at, _)| *at);
     all
 }
 

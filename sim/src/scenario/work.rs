@@ -7,6 +7,7 @@ mod repeat;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::config::Config;
 use uwasa_core::msg::serf::UserEventMessage;
 use uwasa_core::wire::serf::user_event_len;
@@ -53,7 +54,7 @@ pub(super) fn read(
             workload.push(Placed { place: field.place(), path: field.path.clone(), value });
         }
     }
-    workload.sort_by_key(|work| work.value.at);
+    workload.order_by_key(|work| work.value.at);
     refuse_twins(&workload, problems);
     workload
 }

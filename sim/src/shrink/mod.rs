@@ -14,9 +14,9 @@ mod time;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rayon::prelude::*;
 use thiserror::Error;
 
+use crate::base::parallel;
 use crate::capsule::{Capsule, size};
 use crate::scenario::Nanos;
 use crate::swarm::document::Document;
@@ -184,11 +184,9 @@ impl Search<'_> {
             if self.is_over() {
                 return None;
             }
-            let tried: Vec<Option<Trial>> = batch
-                .par_iter()
-                .with_max_len(1)
-                .map(|(one, seed)| run_text(&candidates[*one].render(), *seed, self.invariant))
-                .collect();
+            let tried: Vec<Option<Trial>> = parallel::map(batch, &|_, (one, seed)| {
+                run_text(&candidates[*one].render(), *seed, self.invariant)
+            });
             for ((one, seed), trial) in batch.iter().zip(tried) {
                 self.runs += usize::from(trial.is_some());
                 let Some(trial) = trial.filter(|it| it.failure(self.invariant).is_some()) else {

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use toml::{Table, Value};
 
+use uwasa_core::collections::CollectTree as _;
+
 use super::Search;
 use crate::scenario::{Scenario, parse};
 use crate::swarm::document::{Document, texts};
@@ -130,7 +132,7 @@ pub(super) fn names(document: &Document) -> Vec<String> {
 
 /// The scenario without these nodes. Blocks that are left with nobody go too.
 pub(super) fn without(document: &Document, gone: &[String]) -> Document {
-    let gone: BTreeSet<&str> = gone.iter().map(String::as_str).collect();
+    let gone: BTreeSet<&str> = gone.iter().map(String::as_str).collect_tree();
     let mut smaller = document.clone();
     for key in ["node", "fault", "work", "expect"] {
         let kept = document.blocks(key).filter_map(|block| strip_table(block, &gone));

@@ -2,6 +2,8 @@
 
 use toml::{Table, Value};
 
+use uwasa_core::collections::Order as _;
+
 use super::Search;
 use crate::scenario::Nanos;
 use crate::scenario::parse_duration;
@@ -82,7 +84,7 @@ fn earlier(search: &mut Search<'_>) -> bool {
     let mut times: Vec<Nanos> =
         blocks.flat_map(|block| [time(block, "at"), block_end(block)]).flatten().collect();
     times.push(0);
-    times.sort_unstable();
+    times.order();
     times.dedup();
     let mut candidates = Vec::new();
     for pair in times.windows(2) {

@@ -4,10 +4,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use rayon::prelude::*;
-
 use super::trial::{Trial, run, run_twice};
 use super::{Bounds, Generated, Tally, generate};
+use crate::base::parallel;
 use crate::scenario::{ScenarioErrors, parse};
 
 /// Seeds between two looks at whether to go on. Fixed, so that it does not depend on the machine where a swarm stops.
@@ -99,11 +98,8 @@ impl Campaign {
             };
             let Some(last) = next.checked_add(batch).filter(|_| batch > 0) else { break };
             let seeds: Vec<u64> = (next..last).collect();
-            let done: Vec<_> = seeds
-                .par_iter()
-                .with_max_len(1)
-                .map(|seed| one(generator(*seed, &self.bounds)))
-                .collect();
+            let done: Vec<_> =
+                parallel::map(&seeds, &|_, seed| one(generator(*seed, &self.bounds)));
             for result in done {
                 let (generated, trial) = result?;
                 outcome.tally.add(&generated, &trial, is_twice(generated.seed));

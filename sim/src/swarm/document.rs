@@ -2,6 +2,8 @@
 
 use toml::{Table, Value};
 
+use uwasa_core::collections::Order as _;
+
 use crate::scenario::{Nanos, format_duration};
 
 /// Keys whose values are blocks of their own, in the order in which they are written.
@@ -101,7 +103,7 @@ impl Document {
 fn lines(pairs: &[(&String, &Value)], text: &mut String) {
     let rank = |key: &str| FIRST.iter().position(|first| *first == key).unwrap_or(FIRST.len());
     let mut pairs = pairs.to_vec();
-    pairs.sort_by_key(|(key, _)| rank(key));
+    pairs.order_by_key(|(key, _)| rank(key));
     for (key, value) in pairs {
         text.push_str(&format!("{key} = {value}\n"));
     }

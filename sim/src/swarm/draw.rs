@@ -1,5 +1,6 @@
 //! Random draws, each purpose from a stream of its own: what one purpose draws never shifts another.
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
 
 use crate::scenario::Nanos;
@@ -78,7 +79,7 @@ impl Dice {
         let mut all: Vec<usize> = (0..len).collect();
         self.0.shuffle(&mut all);
         all.truncate(count);
-        all.sort_unstable();
+        all.order();
         all
     }
 

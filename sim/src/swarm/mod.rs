@@ -28,6 +28,8 @@ pub use cluster::generate_cluster;
 pub use federation::generate_federation;
 pub use tally::{Tally, Verdicts};
 
+use uwasa_core::collections::Order as _;
+
 use crate::check::limits::Limits;
 use crate::scenario::{Nanos, format_duration, parse};
 use document::Document;
@@ -141,6 +143,6 @@ fn description(calm: Nanos) -> String {
 }
 
 fn in_time(mut blocks: Vec<(Nanos, toml::Table)>) -> Vec<toml::Table> {
-    blocks.sort_by_key(|(at, _)| *at);
+    blocks.order_by_key(|(at, _)| *at);
     blocks.into_iter().map(|(_, block)| block).collect()
 }

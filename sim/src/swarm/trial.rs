@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Once;
 
 use serde::Serialize;
+use uwasa_core::collections::Order as _;
 
 use crate::check::{Standing, replay};
 use crate::metrics::SeedResult;
@@ -96,7 +97,7 @@ fn failures(result: &SeedResult) -> Vec<Failure> {
             Some(Failure { invariant: it.name.into(), at: first.at, text: first.text })
         })
         .collect();
-    failures.sort_by_key(|failure| failure.at);
+    failures.order_by_key(|failure| failure.at);
     failures
 }
 

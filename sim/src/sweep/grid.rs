@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use uwasa_core::collections::CollectTree as _;
 
 /// One axis: a key of the scenario and the values it takes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,7 +83,7 @@ impl Point {
             Ok(plain @ (Value::Number(_) | Value::Bool(_))) => plain,
             _ => Value::String(text.to_owned()),
         };
-        self.0.iter().map(|(key, text)| (key.clone(), value(text))).collect()
+        self.0.iter().map(|(key, text)| (key.clone(), value(text))).collect_tree()
     }
 }
 

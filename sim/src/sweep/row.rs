@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use uwasa_core::collections::Order as _;
 
 use super::ClientFigures;
 use crate::check::Standing;
@@ -179,7 +180,7 @@ impl Figures {
         let verdict = |it: &metrics::Verdict| Verdict { held: it.held, at_s: it.at.map(seconds) };
         let mut failed: Vec<&str> =
             result.false_failures.iter().map(|failure| failure.subject.as_str()).collect();
-        failed.sort_unstable();
+        failed.order();
         failed.dedup();
         Self {
             config_hash: format!("{:016x}", scenario.config_hash),

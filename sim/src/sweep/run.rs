@@ -4,13 +4,12 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use rayon::prelude::*;
-
 use super::places::Places;
 use super::plan::Plan;
 use super::row::{Aftermath, Figures, Line, Row};
 use super::store::Store;
 use super::{ClientFigures, SweepError};
+use crate::base::parallel;
 use crate::runner::{self, Progress, RunError};
 
 /// What came of a sweep.
@@ -71,9 +70,9 @@ impl<'a> Sweep<'a> {
         let sink = Mutex::new(Sink { store, places, failed: None, panics: Vec::new() });
         let stop = AtomicBool::new(false);
         pool.install(|| {
-            pending.par_iter().with_max_len(1).for_each(|unit| {
+            parallel::for_each(pending.len(), &|at| {
                 if !stop.load(Ordering::Relaxed) && !progress.stopped() {
-                    keep(&sink, &stop, *unit, run_unit(plan, *unit, progress));
+                    keep(&sink, &stop, pending[at], run_unit(plan, pending[at], progress));
                 }
             });
         });

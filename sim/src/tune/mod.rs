@@ -16,10 +16,11 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::path::Path;
 
-use rayon::prelude::*;
 use serde::Serialize;
 use thiserror::Error;
+use uwasa_core::collections::Order as _;
 
+use crate::base::parallel;
 use crate::outcome::Quantiles;
 use crate::report::trimmed;
 use crate::runner::{self, Progress, RunError};
@@ -89,7 +90,7 @@ impl Tuned {
     pub(crate) fn front(&self) -> Vec<&Tried> {
         let time = |it: &Tried| it.trial.detect_p95().unwrap_or(f64::INFINITY);
         let mut front: Vec<_> = self.tried.iter().filter(|it| it.pareto).collect();
-        front.sort_by(|a, b| time(a).total_cmp(&time(b)));
+        front.order_by(|a, b| time(a).total_cmp(&time(b)));
         front
     }
 }
@@ -258,7 +259,7 @@ impl Search<'_> {
             }))
         };
         let done: Vec<Result<Option<Measured>, TuneError>> =
-            self.pool.install(|| units.par_iter().with_max_len(1).map(run).collect());
+            self.pool.install(|| parallel::map(&units, &|_, unit| run(unit)));
         let before = self.runs;
         for one in done {
             // A run that was given up says nothing.
@@ -280,7 +281,7 @@ impl Search<'_> {
                 if it.trial.runs == 0 { f64::INFINITY } else { it.trial.distance(self.ask) };
             (distance, it.guess.false_failure_rate, it.trial.bytes_mean())
         };
-        which.sort_by(|left, right| {
+        which.order_by(|left, right| {
             let (left, right) = (key(*left), key(*right));
             left.0
                 .total_cmp(&right.0)

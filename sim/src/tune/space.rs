@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 use serde_json::{Map, Value};
+use uwasa_core::collections::Order as _;
 
 use super::{Ask, Want};
 use crate::analytic::{
@@ -239,7 +240,7 @@ pub(super) fn candidates(ask: &Ask, most: usize) -> Vec<(Setting, Guess)> {
             (guess.penalty(ask), setting, guess)
         })
         .collect();
-    guessed.sort_by(|(a, left, guess), (b, right, other)| {
+    guessed.order_by(|(a, left, guess), (b, right, other)| {
         a.total_cmp(b).then(guess.bytes.total_cmp(&other.bytes)).then(left.cmp(right))
     });
     let mut chosen: Vec<(Setting, Guess)> = Vec::new();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use uwasa_core::collections::CollectTree as _;
 
 use super::bounds::{binomial_upper, poisson_upper};
 use super::space::Setting;
@@ -247,7 +248,7 @@ fn in_time(samples: &[Option<f64>], within: Nanos, what: &str) -> (Standing, Str
 fn victims(nodes: u32) -> Vec<u32> {
     let crashes = CRASHES.min(nodes / 3).max(1);
     let chosen: BTreeSet<u32> =
-        (1..=crashes).map(|index| (index * nodes / (crashes + 2)).max(2).min(nodes)).collect();
+        (1..=crashes).map(|index| (index * nodes / (crashes + 2)).max(2).min(nodes)).collect_tree();
     chosen.into_iter().collect()
 }
 

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 
 use super::{Line, Why, seconds};
@@ -141,7 +142,7 @@ impl<'a> Run<'a> {
         if list.len() > LISTED_MAX {
             text.push_str(&format!("  ({} more; choose with --at)\n", list.len() - LISTED_MAX));
         }
-        causes.sort_by_key(|line| line.at);
+        causes.order_by_key(|line| line.at);
         if !causes.is_empty() {
             text.push('\n');
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 
 use super::chain::{self, Run};
@@ -110,7 +111,7 @@ impl<'a> WhyLeader<'a> {
         self.add_elections((at, until), if later < term { 0 } else { term }, &mut lines);
         self.add_cluster_events((at, until), &mut lines);
         lines.push(Line { at: until, text });
-        lines.sort_by_key(|line| line.at);
+        lines.order_by_key(|line| line.at);
         lines
     }
 
@@ -244,7 +245,7 @@ impl<'a> WhyLeader<'a> {
             };
             Line { at: *at, text }
         }));
-        told.sort_by_key(|line| line.at);
+        told.order_by_key(|line| line.at);
         // The last ones decide.
         if let Some(more) = told.len().checked_sub(TOLD_MAX).filter(|more| *more > 0) {
             let at = told[more].at;

@@ -10,6 +10,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 use uwasa_core::why;
 
@@ -122,7 +123,7 @@ impl<'a> Why<'a> {
             }
             lines.push(Line { at: self.at[row as usize], text: self.sentence(row) });
         }
-        lines.sort_by_key(|line| line.at);
+        lines.order_by_key(|line| line.at);
         lines
     }
 

@@ -8,6 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustix::termios::tcgetwinsize;
 use tokio::time::{sleep, timeout};
+use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 
 use super::View;
@@ -80,7 +81,7 @@ fn frame(view: &View<'_>, mut members: Vec<Member>, size: Option<Size>) -> Resul
         "alive" => 4,
         _ => 3,
     };
-    members.sort_by_key(rank);
+    members.order_by_key(rank);
     let table = view.render(&members)?;
     let table = size.map_or_else(|| table.clone(), |size| size.cut(&table));
     let mut counts = BTreeMap::<&str, usize>::new();

@@ -7,6 +7,7 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream, lookup_host};
 use tokio::time::{Instant, timeout_at};
+use uwasa_core::collections::Order as _;
 
 use crate::go::address::{canonical, parse_port, split_host_port};
 use crate::go::errors::os_text;
@@ -73,7 +74,7 @@ async fn resolve(
             return Ok::<Vec<_>, String>(found.collect());
         }
         let mut found = look_up(host).await?;
-        found.sort_by_key(IpAddr::is_ipv6);
+        found.order_by_key(IpAddr::is_ipv6);
         Ok(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
     };
     match timeout_at(deadline, look_up).await {

@@ -1,5 +1,6 @@
 //! Records printed as Go prints values it knows nothing about (`%#v`).
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::wire::msgpack::{DEPTH_MAX, DecodeError, DecodeErrorKind, Reader};
 
 use crate::go;
@@ -34,7 +35,7 @@ pub fn fields(record: &[u8]) -> Result<Vec<(String, String)>, DecodeError> {
         }
         fields.push((name, text));
     }
-    fields.sort();
+    fields.order();
     Ok(fields)
 }
 
@@ -132,7 +133,7 @@ fn print_map(reader: &mut Reader<'_>, depth: usize, out: &mut String) -> Result<
         print(reader, depth + 1, &mut pair)?;
         pairs.push((rank, pair));
     }
-    pairs.sort_by(|(a, _), (b, _)| a.partial_cmp(b).unwrap_or(core::cmp::Ordering::Equal));
+    pairs.order_by(|(a, _), (b, _)| a.partial_cmp(b).unwrap_or(core::cmp::Ordering::Equal));
     let pairs: Vec<_> = pairs.into_iter().map(|(_, pair)| pair).collect();
     out.push_str(MAP);
     out.push('{');

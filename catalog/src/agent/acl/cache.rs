@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::time::Instant;
 
 use crate::acl::{Identity, Secret, Subject};
@@ -47,7 +48,7 @@ impl Cache {
             // A quarter at once, so that the scan is rare.
             let mut ages: Vec<_> =
                 self.entries.iter().map(|(key, it)| (it.fresh_until, *key)).collect();
-            ages.sort_unstable();
+            ages.order();
             ages.iter().take(ENTRIES_MAX / 4).for_each(|(_, key)| self.remove(key));
         }
         self.unverified.remove(&key);

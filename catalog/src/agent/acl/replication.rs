@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
+use uwasa_core::collections::Order as _;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
 use crate::acl::{ANONYMOUS, Kind, Object, format_time};
@@ -72,7 +73,7 @@ fn changes(
         gone.chunks(REMOVALS_MAX).map(|it| AclChange::Replace(it.to_vec(), Vec::new())).collect();
     changed.retain(|object| !is_stored(acls, object));
     // The anonymous token marks a complete copy.
-    changed.sort_by_key(|object| object.key() == (Kind::Token, ANONYMOUS));
+    changed.order_by_key(|object| object.key() == (Kind::Token, ANONYMOUS));
     let (mut batch, mut bytes) = (Vec::new(), Vec::new());
     for object in changed {
         entry::encode(&object, &mut bytes);

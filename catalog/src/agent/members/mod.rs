@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::SECOND;
 
 use super::timers::Timer;
@@ -130,7 +131,7 @@ impl Agent {
 
     pub(super) fn on_members(&mut self, members: Vec<Arc<Member>>) {
         let kept = members.into_iter().filter(|member| self.members.matters(member));
-        self.members.by_name = kept.map(|member| (member.name.clone(), member)).collect();
+        self.members.by_name = kept.map(|member| (member.name.clone(), member)).collect_tree();
         let is_leaving = self.members.all().any(|member| member.status == MemberStatus::Leaving);
         let interval = &mut self.members.scan_interval;
         *interval = if is_leaving { (2 * *interval).min(SCAN_INTERVAL) } else { FIRST_SCAN };

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use uwasa_core::collections::CollectTree as _;
+
 use super::{Member, Members};
 use crate::agent::MemberStatus;
 use crate::agent::error::NodeConflict;
@@ -152,7 +154,7 @@ pub(super) fn wanted(
 
 /// Nodes that gossip registered but no longer knows. Empty if gossip has stopped and has no members at all.
 pub(super) fn unknown(store: &Store, members: &Members) -> Vec<String> {
-    let known: BTreeSet<&str> = members.all().map(|member| &*member.folded_name).collect();
+    let known: BTreeSet<&str> = members.all().map(|member| &*member.folded_name).collect_tree();
     let is_unknown = |name: &&String| {
         !known.is_empty()
             && !known.contains(&*folded(name))

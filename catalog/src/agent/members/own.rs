@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::SECOND;
 
 use super::nodes::{self, CHECK, alive};
@@ -36,7 +37,7 @@ impl Agent {
             .flatten()
             .chain(settings.tagged_addresses.clone())
             .filter(|_| whole)
-            .collect();
+            .collect_tree();
         let node = Node {
             name: settings.context.node.clone(),
             id: settings.node_id.clone(),
@@ -59,7 +60,7 @@ impl Agent {
             meta: facts
                 .into_iter()
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                .collect(),
+                .collect_tree(),
             ..Service::default()
         });
         Change::Register(Registration {

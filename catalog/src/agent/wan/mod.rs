@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
 use super::timers::Timer;
@@ -105,11 +106,11 @@ impl Wan {
             times.entry(&link.member.datacenter).or_default().extend(link.round_trip());
         }
         let median = |(name, mut times): (_, Vec<u64>)| {
-            times.sort_unstable();
+            times.order();
             // In whole milliseconds, so that noise does not reorder datacenters that are equally near.
             (times.get(times.len() / 2).map_or(u64::MAX, |time| time / MILLISECOND), name)
         };
-        let sorted: BTreeSet<(u64, &str)> = times.into_iter().map(median).collect();
+        let sorted: BTreeSet<(u64, &str)> = times.into_iter().map(median).collect_tree();
         sorted.into_iter().map(|(_, name)| name).collect()
     }
 
@@ -160,7 +161,8 @@ impl Agent {
 
     pub(super) fn on_wan_members(&mut self, members: Vec<WanMember>) {
         let was_idle = self.wan.links.is_empty();
-        self.wan.members = members.into_iter().map(|it| (it.name.clone(), Arc::new(it))).collect();
+        self.wan.members =
+            members.into_iter().map(|it| (it.name.clone(), Arc::new(it))).collect_tree();
         let Wan { members, links, joins, .. } = &mut self.wan;
         joins.retain(|name, _| members.contains_key(name));
         let is_wanted = |member: &WanMember| {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
+use uwasa_core::collections::CollectTree as _;
 
 use crate::acl::{Kind, Object};
 use crate::entry;
@@ -27,7 +28,7 @@ impl AclCopy {
     }
 
     pub(super) fn digest_of_omitted(&self, acls: &Acls) -> [u8; 32] {
-        let sent: BTreeSet<_> = self.changed.iter().map(Object::key).collect();
+        let sent: BTreeSet<_> = self.changed.iter().map(Object::key).collect_tree();
         let (mut digest, mut bytes) = (Sha256::new(), Vec::new());
         for &(kind, id) in self.all.iter().filter(|key| !sent.contains(key)) {
             bytes.clear();

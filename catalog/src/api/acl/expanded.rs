@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use uwasa_core::collections::CollectTree as _;
 
 use super::shape::{PolicyShape, RoleShape, Secrecy, TokenShape};
 use crate::acl::{DefaultPolicy, Token};
@@ -26,7 +27,7 @@ pub(super) fn shape(
     let grants = &row.object.grants;
     let roles = || grants.roles.iter().filter_map(|id| acls.roles.get(*id));
     let of_roles = roles().flat_map(|row| &row.object.grants.policies);
-    let ids: BTreeSet<_> = grants.policies.iter().chain(of_roles).collect();
+    let ids: BTreeSet<_> = grants.policies.iter().chain(of_roles).collect_tree();
     let policies = ids.into_iter().filter_map(|id| acls.policies.get(*id));
     let mut token = json!(TokenShape::new(acls, row, secrecy));
     token["ExpandedPolicies"] = policies.map(|row| json!(PolicyShape::new(row, false))).collect();

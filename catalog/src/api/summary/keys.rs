@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde_json::{Value, json};
+use uwasa_core::collections::Order as _;
 
 use super::{Summary, sessions};
 use crate::store::{Row, Store};
@@ -46,7 +47,7 @@ pub(super) fn list(store: &Store, prefix: &[u8], wanted: &Summary) -> Value {
             _ => {}
         }
     }
-    entries.sort_by_key(|entry| entry.row.is_some());
+    entries.order_by_key(|entry| entry.row.is_some());
     let shape = |entry: &Entry<'_>| {
         let holder = entry.row.and_then(|row| store.sessions().get(row.session?));
         json!({

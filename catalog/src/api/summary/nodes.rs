@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use serde_json::{Value, json};
+use uwasa_core::collections::Order as _;
 
 use super::status::{Counts, Statuses, checks};
 use super::{Summary, services, sessions, some};
@@ -47,7 +48,7 @@ pub(super) fn list(store: &Store, wanted: &Summary) -> Value {
         wanted.wanted_status().is_none_or(|wanted| wanted == *status)
             && search.finds_any([&node.name, &node.address].into_iter().chain(node.meta.values()))
     });
-    rows.sort_by_key(|(status, _)| Reverse(*status));
+    rows.order_by_key(|(status, _)| Reverse(*status));
     json!({"Total": total, "Page": wanted.page(&rows, |(_, row)| shape(store, &statuses, row))})
 }
 
@@ -75,7 +76,7 @@ fn round_trips(store: &Store, name: &str) -> Option<Value> {
     let others = store.coordinates().all().filter(|row| row.node != own.node);
     let times = others.map(|row| (distance(&own.coordinate, &row.coordinate), &row.node));
     let mut times: Vec<_> = times.filter(|(time, _)| *time < i64::MAX).collect();
-    times.sort_unstable();
+    times.order();
     let nearest =
         times.iter().take(NEAREST_MAX).map(|(time, node)| json!({"Node": node, "Time": time}));
     let (min, median, max) = (times.first()?.0, times[times.len() / 2].0, times.last()?.0);

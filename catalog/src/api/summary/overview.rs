@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use uwasa_core::collections::Order as _;
 
 use super::status::{Counts, Status, Statuses, check_shape};
 use super::{Summary, nodes, services, some};
@@ -27,7 +28,7 @@ pub(super) fn overview(store: &Store, wanted: &Summary) -> Value {
     let mut checks: Vec<&CheckRow> =
         store.checks().all().filter(|row| row.check.status != PASSING).collect();
     // A node's check explains the failures of its instances, so it comes before them. Then the latest change.
-    checks.sort_by_key(|row| {
+    checks.order_by_key(|row| {
         Reverse((Status::of(&row.check), row.check.service_id.is_empty(), row.modify_index))
     });
     let shape = |row: &&CheckRow| {

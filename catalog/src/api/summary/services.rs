@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use uwasa_core::collections::{CollectTree as _, Order as _};
 
 use super::status::{Counts, Statuses, checks};
 use super::{Summary, nodes, some};
@@ -44,14 +45,16 @@ pub(super) fn all<'a>(store: &'a Store, statuses: &Statuses<'_>) -> Vec<Service<
     }
     let mut services: Vec<_> = named.into_values().collect();
     services
-        .sort_by_key(|service| (Reverse(service.counts.worst()), service.counts.passing_share()));
+        .order_by_key(|service| (Reverse(service.counts.worst()), service.counts.passing_share()));
     services
 }
 
 pub(super) fn list(store: &Store, wanted: &Summary) -> Value {
     let (mut services, search) = (all(store, &Statuses::new(store)), wanted.searcher());
-    let (total, tags) =
-        (services.len(), services.iter().flat_map(|it| &it.tags).copied().collect::<BTreeSet<_>>());
+    let (total, tags) = (
+        services.len(),
+        services.iter().flat_map(|it| &it.tags).copied().collect_tree::<BTreeSet<_>>(),
+    );
     services.retain(|it| {
         wanted.wanted_status().is_none_or(|status| it.counts.has(status))
             && (wanted.tag.is_empty() || it.tags.contains(&*wanted.tag))
@@ -73,7 +76,7 @@ pub(super) fn instances(
 ) -> Value {
     let (statuses, search) = (Statuses::new(store), wanted.searcher());
     let counts: Counts = rows.iter().map(|row| statuses.of_instance(row)).collect();
-    let tags: BTreeSet<&String> = rows.iter().flat_map(|row| &row.service.tags).collect();
+    let tags: BTreeSet<&String> = rows.iter().flat_map(|row| &row.service.tags).collect_tree();
     let address = |row: &'_ ServiceRow| match &*row.service.address {
         "" => store.nodes().get(&row.node).map_or(String::new(), |it| it.node.address.clone()),
         own => own.to_owned(),

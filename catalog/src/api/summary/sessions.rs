@@ -1,6 +1,7 @@
 //! Sessions with the locks that they hold.
 
 use serde_json::{Value, json};
+use uwasa_core::collections::Order as _;
 
 use super::{Summary, keys, some};
 use crate::api::shape::SessionShape;
@@ -28,6 +29,6 @@ pub(super) fn list(store: &Store, wanted: &Summary) -> Value {
             rows.push((held.is_empty(), row));
         }
     }
-    rows.sort_by_key(|(is_idle, row)| (*is_idle, row.create_index));
+    rows.order_by_key(|(is_idle, row)| (*is_idle, row.create_index));
     json!({"Total": total, "Page": wanted.page(&rows, |(_, row)| shape(store, row))})
 }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use uwasa_core::collections::Order as _;
 
 use super::some;
 use crate::entry::{CRITICAL, Check, PASSING, WARNING};
@@ -131,7 +132,9 @@ pub(super) fn check_shape(check: &Check) -> Value {
 /// At most so many checks, the worst first. Maintenance leads, so that it is never among those left out.
 pub(super) fn checks<'a>(rows: impl Iterator<Item = &'a CheckRow>, most: usize) -> Value {
     let mut all: Vec<&Check> = rows.map(|row| &row.check).collect();
-    all.sort_by_key(|check| Reverse((Status::of(check) == Status::Maintenance, Status::of(check))));
+    all.order_by_key(|check| {
+        Reverse((Status::of(check) == Status::Maintenance, Status::of(check)))
+    });
     let mut shown = some(all.iter().take(most).map(|check| check_shape(check)), most);
     shown["Total"] = all.len().into();
     shown

@@ -195,7 +195,7 @@ fn a_sole_voter_whose_disk_fills_keeps_a_committed_membership_change() {
         let mut world = World::new(1, 1, 0);
         let new = world.add();
         world.machines[0].fsync = 20 * MILLISECOND;
-        let committed = |world: &World| world.replica(0).status(world.now).committed;
+        let committed = |world: &World| world.replica(0).status(world.now).commit_index;
         world.wait_for(60 * SECOND, "the change is committed", |world| {
             let replica = world.replica(0);
             replica.servers().all().count() == servers && committed(world) > replica.store().index()

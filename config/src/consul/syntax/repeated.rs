@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry as Slot;
 
 use serde_json::Value;
+use uwasa_core::collections::Order as _;
 
 use super::{Entry, Kind, Node};
 
@@ -145,7 +146,7 @@ fn gather(entries: &mut Vec<Entry>, is_hcl: bool, one: &str, all: &str) {
     };
     let mut moved: Vec<Entry> = entries.extract_if(.., moves).collect();
     let Some(at) = moved.first().map(|entry| entry.at) else { return };
-    moved.sort_by_key(is_block);
+    moved.order_by_key(is_block);
     let items = moved.into_iter().flat_map(|entry| match entry.node.kind {
         Kind::List(items) => items,
         Kind::Object(_) | Kind::Scalar(_) => vec![entry.node],

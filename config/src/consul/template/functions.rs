@@ -6,6 +6,8 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use regex::RegexBuilder;
 
+use uwasa_core::collections::Order as _;
+
 use super::{Address, Cause};
 
 /// Bytes of a compiled regular expression.
@@ -160,7 +162,7 @@ fn sorted<'a>(mut all: Vec<&'a Address>, order: &str) -> Result<Vec<&'a Address>
                 return Err(invalid("sort", word, "address, default, name, private, size or type"));
             }
         };
-        all.sort_by(|a, b| if word.starts_with('-') { compare(b, a) } else { compare(a, b) });
+        all.order_by(|a, b| if word.starts_with('-') { compare(b, a) } else { compare(a, b) });
     }
     Ok(all)
 }

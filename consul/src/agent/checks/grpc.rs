@@ -7,13 +7,13 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http2;
 use hyper::header::HeaderMap;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::io::{AsyncRead, AsyncWrite};
 use uwasa_agent::task;
 use uwasa_catalog::entry::{CRITICAL, PASSING};
 use uwasa_catalog::http::target::decode;
 
 use super::{Outcome, Tls, USER_AGENT};
 use crate::http_client::{self, DialError};
+use crate::stream::Stream;
 use crate::tls::TlsError;
 
 /// Largest response that is read.
@@ -63,15 +63,12 @@ async fn check(target: &str, tls: Option<Tls<'_>>) -> Result<(), Error> {
             .header("user-agent", USER_AGENT)
             .body(Full::new(encode(service)))?;
     match tls {
-        Some(tls) => call(tls.connect(address, &["h2"], stream).await?, request).await,
-        None => call(stream, request).await,
+        Some(tls) => call(Box::new(tls.connect(address, &["h2"], stream).await?), request).await,
+        None => call(Box::new(stream), request).await,
     }
 }
 
-async fn call(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    request: hyper::Request<Full<Bytes>>,
-) -> Result<(), Error> {
+async fn call(stream: Box<dyn Stream>, request: hyper::Request<Full<Bytes>>) -> Result<(), Error> {
     let (mut sender, connection) =
         http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await?;
     // It ends with `sender`, and its errors show in the response.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite};
 use uwasa_catalog::entry::{CRITICAL, PASSING};
 
 use super::{Outcome, Tls};
 use crate::http_client::{self, DialError};
+use crate::stream::Stream;
 use crate::tls::TlsError;
 
 #[derive(Debug, thiserror::Error)]
@@ -27,8 +27,8 @@ pub(super) async fn run(address: &str, tls: Option<Tls<'_>>, limit: Duration) ->
     let check = async {
         let stream = http_client::connect(address).await?;
         match tls {
-            Some(tls) => ping(tls.connect(address, &["h2"], stream).await?).await,
-            None => ping(stream).await,
+            Some(tls) => ping(Box::new(tls.connect(address, &["h2"], stream).await?)).await,
+            None => ping(Box::new(stream)).await,
         }
     };
     match tokio::time::timeout(limit, check).await.unwrap_or(Err(Error::Timeout(limit))) {
@@ -37,7 +37,7 @@ pub(super) async fn run(address: &str, tls: Option<Tls<'_>>, limit: Duration) ->
     }
 }
 
-async fn ping(stream: impl AsyncRead + AsyncWrite + Unpin) -> Result<(), Error> {
+async fn ping(stream: Box<dyn Stream>) -> Result<(), Error> {
     // Without its sender the connection would close.
     let (_sender, mut connection) = h2::client::handshake(stream).await?;
     let mut pings = connection.ping_pong().ok_or(Error::Closed)?;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use uwasa_agent::go::base64;
+use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 
 use crate::watch::Pair;
@@ -45,7 +46,7 @@ impl<'a> Progress<'a> {
     pub(super) fn read(&mut self, mut rows: Vec<Pair>) -> Option<Vec<u8>> {
         rows.retain(|row| !self.seen.contains(&row.key));
         // By key, `exit` would come before `out`, and `out/100000` before `out/99999`.
-        rows.sort_by_key(|row| row.create_index);
+        rows.order_by_key(|row| row.create_index);
         let mut text = None;
         for row in rows {
             let Some((name, kind)) = row.key.strip_prefix(self.tree).and_then(split) else {

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::collections::CollectTree as _;
 use crate::ids::QueryId;
 use crate::layer::SwimCx;
 use crate::serf::Serf;
@@ -47,7 +48,7 @@ pub(crate) struct Newcomer {
 impl Newcomer {
     pub(in crate::serf) fn redact(&mut self, redactor: &Redactor) {
         self.held =
-            self.held.iter().map(|(ltime, it)| (*ltime, redactor.serf_message(it))).collect();
+            self.held.iter().map(|(ltime, it)| (*ltime, redactor.serf_message(it))).collect_tree();
     }
 
     pub(crate) fn new(now: Instant) -> Self {

@@ -2,6 +2,7 @@
 
 use super::rows::{Row, Rows};
 use super::{Member, Record};
+use crate::collections::Order as _;
 use crate::pool::{NodeId, Pool};
 use crate::swim::{Swim, WarmView};
 use crate::trace::{MemberState, MemberStatus};
@@ -77,7 +78,7 @@ impl Baseline {
         let own = &swim.table.rows;
         rows.extend(own.differences(&self.rows).into_iter().map(|(id, _)| (id, self.rows.get(id))));
         // The sort is stable, so the peer's own row precedes that of the baseline.
-        rows.sort_by_key(|(id, _)| *id);
+        rows.order_by_key(|(id, _)| *id);
         rows.dedup_by_key(|(id, _)| *id);
         let is_alive = |row: Row| {
             row.member().is_some_and(|member| member.state == MemberState::Alive)

@@ -1,6 +1,7 @@
 //! Elections: each question for votes with what came of it.
 
 use uwasa_catalog::consensus::{self, Place, Vote};
+use uwasa_core::collections::Order as _;
 
 use super::{CHANGES_MAX, Server};
 use crate::metrics::servers::{Ballot, Election};
@@ -108,7 +109,7 @@ impl Elections {
 
     /// A question is over. If it was the same as before, with the same answers, they are one.
     fn close(&mut self, mut election: Election) {
-        election.ballots.sort_by_key(|(voter, _)| *voter);
+        election.ballots.order_by_key(|(voter, _)| *voter);
         let before = &mut self.before[election.server as usize];
         if let Some(same) = before.and_then(|index| self.over.get_mut(index))
             && (same.term, same.trial, &same.ballots)
@@ -129,7 +130,7 @@ impl Elections {
             self.close(election);
         }
         let mut all = std::mem::take(&mut self.over);
-        all.sort_by_key(|it| (it.at, it.server));
+        all.order_by_key(|it| (it.at, it.server));
         all
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::collections::CollectTree as _;
+
 use super::outages::{Collector, Symptom, Track};
 use super::{Reaches, failure};
 use crate::fact::{CallResult, Health, HostState, Lookup, Moment, ServerFact};
@@ -32,7 +34,11 @@ impl Lookups {
             |host: &NodeIndex| (*host, Instance { health: Health::Critical, deregistered: false });
         Self {
             names: plan.services.iter().map(|it| it.name.clone()).collect(),
-            instances: plan.services.iter().map(|it| it.on.iter().map(new).collect()).collect(),
+            instances: plan
+                .services
+                .iter()
+                .map(|it| it.on.iter().map(new).collect_tree())
+                .collect(),
             agentless: vec![false; hosts],
             tracks: BTreeMap::new(),
         }

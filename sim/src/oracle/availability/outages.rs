@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use uwasa_core::collections::Order as _;
+
 use crate::metrics::impact::Outage;
 use crate::scenario::{Measure, Nanos, NodeIndex};
 
@@ -127,7 +129,7 @@ impl Collector {
     pub(super) fn finish(self, services: &[String]) -> Vec<Outage> {
         let Self { zone_of, mut spans, .. } = self;
         let group = |it: &Owner| (zone_of[it.host as usize], it.measure, it.service);
-        spans.sort_by_key(|(owner, span, _)| (group(owner), span.from));
+        spans.order_by_key(|(owner, span, _)| (group(owner), span.from));
         let mut outages: Vec<Outage> = Vec::new();
         let (mut current, mut clients) = (None, BTreeSet::new());
         for (owner, span, unresolved) in spans {
@@ -155,7 +157,7 @@ impl Collector {
             outage.clients = u32::try_from(clients.len()).unwrap_or(u32::MAX);
             outages.push(outage);
         }
-        outages.sort_by_key(|outage| outage.from);
+        outages.order_by_key(|outage| outage.from);
         outages
     }
 }

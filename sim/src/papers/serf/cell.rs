@@ -1,9 +1,9 @@
 //! One size at one loss: the simulator, the rules alone, the law and Serf's page, in the same terms.
 
-use rayon::prelude::*;
 use serde::Serialize;
 
 use crate::analytic::{RandomPhase, SerfCurve};
+use crate::base::parallel;
 use crate::metrics::SeedResult;
 use crate::papers::rules::{Model, spread};
 use crate::report::stats::{Fan, fan, grid, number, quantile, reached, seconds};
@@ -91,7 +91,7 @@ pub(super) fn simulated(results: &[SeedResult]) -> Vec<Spread> {
 pub(super) fn played(model: Model, nodes: u32, loss_ppm: u32, plays: u64) -> Vec<Spread> {
     let play =
         |seed| Spread { audience: nodes, delays: spread(model, nodes as usize, loss_ppm, seed) };
-    (0..plays).into_par_iter().map(play).collect()
+    parallel::map(&Vec::from_iter(0..plays), &|_, seed| play(*seed))
 }
 
 /// The law for random phases and probes that carry the update.

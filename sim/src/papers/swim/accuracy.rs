@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use uwasa_core::collections::CollectTree as _;
 
 use super::load::mean;
 use crate::papers::PapersError;
@@ -160,7 +161,7 @@ struct Survivors {
 
 /// Members that nobody ever declared failed.
 fn survivors(run: &Run) -> f64 {
-    let fallen: BTreeSet<u32> = run.tally.false_events.iter().map(|it| it.subject).collect();
+    let fallen: BTreeSet<u32> = run.tally.false_events.iter().map(|it| it.subject).collect_tree();
     17.0 - number(fallen.len())
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use uwasa_core::collections::CollectTree as _;
 
 use crate::metrics::impact::{self, HolderStop, Impact, LostLock, SessionCause};
 use crate::report::servers::time;
@@ -66,7 +67,7 @@ pub(super) fn zones(scenario: &Scenario, impact: &Impact) -> Vec<Zone> {
             |it: &Measure| (it.json_key(), impact.reading(*it, Some(&zone.name), None).number(*it));
         Zone {
             name: zone.name.clone(),
-            figures: zone.measures.iter().map(figure).collect(),
+            figures: zone.measures.iter().map(figure).collect_tree(),
             outages: impact.outages.iter().filter(|it| it.zone == index).map(outage).collect(),
         }
     };

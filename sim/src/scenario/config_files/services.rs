@@ -9,6 +9,7 @@ use uwasa_catalog::local::{CheckKind, CheckSpec};
 use uwasa_config::consul::RawConfig;
 use uwasa_config::consul::definitions::{Definitions, check_timeout};
 use uwasa_config::consul::keys::CheckConfig;
+use uwasa_core::collections::CollectTree as _;
 
 use super::ConfigError;
 use super::account::Account;
@@ -44,9 +45,9 @@ pub(super) fn translate(
     account.notes.extend(conflicts);
     // As on an agent, the last definition of an id counts.
     let mut by_id: BTreeMap<_, _> =
-        services.into_iter().map(|it| (it.service.id.clone(), it)).collect();
+        services.into_iter().map(|it| (it.service.id.clone(), it)).collect_tree();
     let checks: BTreeMap<_, _> =
-        checks.into_iter().map(|it| (it.definition.id.clone(), it)).collect();
+        checks.into_iter().map(|it| (it.definition.id.clone(), it)).collect_tree();
     let mut of_node = Vec::new();
     for (id, check) in checks {
         match by_id.get_mut(&check.definition.service_id) {
@@ -133,7 +134,7 @@ fn list_keys(documents: &[Json], account: &mut Account) {
         .collect();
     for (kind, all, reason) in [("service", services, ANSWERS), ("check", checks, RESULTS)] {
         let keys = all.iter().filter_map(|it| it.as_object()).flat_map(|it| it.keys());
-        let keys: BTreeSet<String> = keys.map(|key| key.to_ascii_lowercase()).collect();
+        let keys: BTreeSet<String> = keys.map(|key| key.to_ascii_lowercase()).collect_tree();
         for key in
             keys.iter().filter(|key| !SIMULATED.contains(&key.as_str()) && !is_block(key, "check"))
         {

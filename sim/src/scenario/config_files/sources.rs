@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use uwasa_config::consul::file::format_of;
 use uwasa_config::consul::{DEFINITION_KEYS, keys::KEYS};
 use uwasa_config::{serf, text};
+use uwasa_core::collections::Order as _;
 
 use super::ConfigError;
 use crate::base::input::{self, InputError};
@@ -86,7 +87,7 @@ fn files_in(directory: &Path) -> Result<Vec<PathBuf>, ConfigError> {
     if files.is_empty() {
         return Err(ConfigError::EmptyDirectory(directory.into()));
     }
-    files.sort();
+    files.order();
     Ok(files)
 }
 

@@ -1,5 +1,7 @@
 //! Cuts of the network: `partition` and `cut`.
 
+use uwasa_core::collections::Order as _;
+
 use super::super::document::Value;
 use super::super::field::{Field, Table};
 use super::super::problem::Problems;
@@ -162,7 +164,7 @@ fn groups(
         sides.iter().map(|side| names.select(side, problems)).collect();
     let groups = groups.into_iter().collect::<Option<Vec<_>>>()?;
     let mut all: Vec<NodeIndex> = groups.iter().flatten().copied().collect();
-    all.sort_unstable();
+    all.order();
     if let Some(twice) = all.windows(2).find(|pair| pair[0] == pair[1]) {
         field.refuse(
             format!("{} is on two sides: a node can be on only one", names.name(twice[0])),

@@ -1,5 +1,7 @@
 //! Faults of disks and services, changes of servers, and the commands of operators.
 
+use uwasa_core::collections::Order as _;
+
 use super::{Action, ActionKind, Around, Failure, Hang, NewServer, Role, RoleFault, Servers};
 use crate::scenario::fault::{Placed, read_at, read_end};
 use crate::scenario::field::{Field, Table};
@@ -56,7 +58,7 @@ pub(super) fn read(
         }
         servers.actions.push(action);
     }
-    servers.actions.sort_by_key(|action| action.at);
+    servers.actions.order_by_key(|action| action.at);
     for (block, at, backup) in restores {
         if !servers.actions.iter().any(|it| it.kind == ActionKind::Backup(backup) && it.at < at) {
             let name = &servers.backups[backup as usize];

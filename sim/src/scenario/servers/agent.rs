@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use uwasa_core::collections::Order as _;
+
 use super::clients::time;
 use super::{AgentSettings, Around, Check, Servers, Service};
 use crate::scenario::Nanos;
@@ -117,7 +119,7 @@ fn dns(field: &Field<'_>, agent: &mut AgentSettings, problems: &mut Problems<'_>
             let ttl = Field { item, path: format!("{}.{key}", field.path) }.duration(problems);
             agent.service_ttl.extend(ttl.map(|ttl| (key.clone(), ttl)));
         }
-        agent.service_ttl.sort();
+        agent.service_ttl.order();
     }
     table.finish(&[], problems);
 }
@@ -175,7 +177,7 @@ impl Reader<'_> {
             let turns = self.next_host..self.next_host + usize::try_from(each).ok()?;
             self.next_host = turns.end;
             let mut on: Vec<_> = turns.map(|turn| hosts[turn % hosts.len()]).collect();
-            on.sort_unstable();
+            on.order();
             services.push(Service { name, on, checks: checks.clone() });
         }
         Some(services)

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use uwasa_core::collections::CollectTree as _;
+
 use super::agent::service_named;
 use super::{
     Around, Clients, LookupKind, Lookups, ReadMode, Servers, SessionSettings, Verb, Watched,
@@ -131,7 +133,7 @@ pub(super) fn hosts(
         (around.names.select_members(&field, problems)?, 1)
     } else {
         let homes = around.homes();
-        let regions: BTreeSet<u16> = homes.iter().map(|node| around.region(*node)).collect();
+        let regions: BTreeSet<u16> = homes.iter().map(|node| around.region(*node)).collect_tree();
         (homes, regions.len())
     };
     let many = many.map_or(Some(usual), |many| usize::try_from(many?).ok())?;

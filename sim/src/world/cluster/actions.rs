@@ -1,5 +1,6 @@
 //! Roles, faults of disks and services, and the commands of operators.
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
 
 use super::orders::Order;
@@ -61,14 +62,14 @@ impl Cluster {
                 down.map(|(host, _)| host).collect()
             }
         };
-        hosts.sort_unstable();
+        hosts.order();
         hosts
     }
 
     /// Reports the hosts for which the roles of a fault or action stand.
     pub(super) fn tell_resolved(&mut self, label: String, roles: &[Role], around: &mut Around<'_>) {
         let mut hosts: Vec<_> = roles.iter().flat_map(|role| self.hosts_in(*role)).collect();
-        hosts.sort_unstable();
+        hosts.order();
         hosts.dedup();
         if hosts.is_empty() && roles != [Role::Down] {
             let at = seconds(self.facts.now);
@@ -89,7 +90,7 @@ impl Cluster {
             if !roles.is_empty() {
                 self.tell_resolved(action_label(around.scenario, &plan, action), &roles, around);
                 hosts.extend(roles.iter().flat_map(|role| self.hosts_in(*role)));
-                hosts.sort_unstable();
+                hosts.order();
                 hosts.dedup();
             }
             self.struck.insert(index, hosts);

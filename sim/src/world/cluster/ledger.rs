@@ -9,6 +9,7 @@ use uwasa_catalog::entry::{Change, Entry, KeyChange, Membership, ServerId};
 use uwasa_catalog::http::target::clean;
 use uwasa_catalog::replica::{ClusterId, Replica};
 use uwasa_catalog::store::Store;
+use uwasa_core::collections::{CollectTree as _, Order as _};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
 
 use super::Facts;
@@ -78,7 +79,7 @@ pub(super) fn prefix_content(indexes: impl Iterator<Item = u64>) -> u64 {
 
 /// The content of a service, for [`Version`].
 pub(super) fn service_content(mut instances: Vec<(NodeIndex, Health)>) -> u64 {
-    instances.sort_unstable();
+    instances.order();
     let mut hash = Xxh3::new();
     for (host, health) in &instances {
         hash.update(&host.to_le_bytes());
@@ -122,9 +123,10 @@ impl Ledger {
         }
         ledger.rows += 2 * ledger.listings.len() as u64;
         let watches = plan.lookups.iter().filter(|it| matches!(it.kind, LookupKind::Watch { .. }));
-        ledger.watched = watches.flat_map(|it| &it.targets).map(|target| (*target, None)).collect();
+        ledger.watched =
+            watches.flat_map(|it| &it.targets).map(|target| (*target, None)).collect_tree();
         let locks = plan.clients.iter().filter(|it| matches!(it.verb, Verb::Lock { .. }));
-        ledger.holders = locks.flat_map(|it| &it.keys).map(|key| (*key, None)).collect();
+        ledger.holders = locks.flat_map(|it| &it.keys).map(|key| (*key, None)).collect_tree();
         ledger
     }
 
@@ -281,7 +283,7 @@ impl Ledger {
                 let peers = self.membership.all().filter(|(_, peer)| peer.votes == votes);
                 let mut hosts: Vec<_> =
                     peers.filter_map(|(_, it)| self.host_named(&it.name)).collect();
-                hosts.sort_unstable();
+                hosts.order();
                 hosts
             };
             facts.tell(
@@ -290,7 +292,7 @@ impl Ledger {
             );
         }
         let touched = self.touched.replace(BTreeSet::new());
-        for host in touched.unwrap_or_else(|| (0..).take(self.listings.len()).collect()) {
+        for host in touched.unwrap_or_else(|| (0..).take(self.listings.len()).collect_tree()) {
             self.apply_host(server, host, store, plan, facts);
         }
         self.apply_watched(server, store, plan, facts);

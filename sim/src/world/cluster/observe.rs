@@ -3,6 +3,7 @@
 use uwasa_catalog::raft::LogId;
 use uwasa_catalog::replica::{ClusterId, Replica};
 use uwasa_catalog::store::Store;
+use uwasa_core::collections::Order as _;
 
 use super::Cluster;
 use super::service::health;
@@ -128,7 +129,7 @@ fn registered<'a>(
         services: services.collect(),
         checks: checks.map(|check| (check.id.clone(), health(&check.status))).collect(),
     };
-    all.services.sort_unstable();
-    all.checks.sort_unstable();
+    all.services.order();
+    all.checks.order();
     all
 }

@@ -1,5 +1,6 @@
 //! Reports what checkers need to know about a federation. Nothing here affects the run.
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
 use super::super::World;
@@ -63,7 +64,7 @@ impl Observer {
     pub(super) fn new(pool: &Scenario, scenarios: &[Scenario], plans: &[Servers]) -> Self {
         let mut wan_changes: Vec<Nanos> =
             pool.faults.iter().flat_map(|it| [Some(it.at), it.until]).flatten().collect();
-        wan_changes.sort_unstable_by(|one, other| other.cmp(one));
+        wan_changes.order_by(|one, other| other.cmp(one));
         let seen = |(scenario, plan)| Seen {
             disturbances: disturbances(scenario, plan),
             stable: None,

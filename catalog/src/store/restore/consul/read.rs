@@ -51,6 +51,14 @@ pub fn read(
     mut input: impl Read,
     sink: &mut dyn FnMut(Snapshot) -> bool,
 ) -> Result<Inventory, StateError> {
+    read_records(&mut input, sink)
+}
+
+/// Not generic, so that callers share one decoder.
+fn read_records(
+    mut input: &mut dyn Read,
+    sink: &mut dyn FnMut(Snapshot) -> bool,
+) -> Result<Inventory, StateError> {
     let header = decode(&mut input).and_then(|(value, _)| {
         Object::read(&value, |it| {
             it.require("LastIndex", Some(it.natural("LastIndex")).filter(|index| *index > 0))

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::duration;
 
 use super::object::Object;
@@ -62,7 +63,7 @@ pub(crate) fn service(row: Object<'_>) -> (Service, Listeners) {
         name: name(row, "Service"),
         tags: row.texts("Tags"),
         address: row.text("Address"),
-        tagged_addresses: row.object_map("TaggedAddresses").into_iter().map(address).collect(),
+        tagged_addresses: row.object_map("TaggedAddresses").into_iter().map(address).collect_tree(),
         meta: row.text_map("Meta"),
         port: listeners.default_port().unwrap_or(row.integer("Port")),
         weights: weights.filter(|it| it.passing > 0).unwrap_or_default(),

@@ -7,6 +7,7 @@ use bytes::{Buf as _, BufMut as _};
 use uwasa_catalog::api::RequestContext;
 use uwasa_catalog::dns::Settings;
 use uwasa_catalog::rpc::{DnsQuestion, RpcRequest, Staleness};
+use uwasa_core::collections::CollectTree as _;
 
 use super::super::SECOND;
 use crate::scenario::{AgentSettings, Nanos};
@@ -40,7 +41,7 @@ pub(super) fn query(
             .service_ttl
             .iter()
             .map(|(name, ttl)| (name.clone(), seconds(*ttl)))
-            .collect(),
+            .collect_tree(),
         soa: [3_600, 600, 86_400, 0],
         only_passing: agent.only_passing,
         enable_truncate: false,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::Deserialize;
 use uwasa_catalog::http::target::encode;
+use uwasa_core::collections::Order as _;
 
 use super::super::ledger::{key_content, prefix_content, service_content};
 use super::super::service::{host_at, worst};
@@ -81,7 +82,7 @@ impl Resolver {
         let Some((service, began)) = self.asked.take() else { return };
         let (result, mut instances) =
             found.map_or_else(|error| (error, Vec::new()), |it| (CallResult::Ok, it));
-        instances.sort_unstable();
+        instances.order();
         let (client, group) = (io.client, &io.plan.lookups[self.group]);
         io.tell(ServerFact::Lookup(Lookup {
             client,
