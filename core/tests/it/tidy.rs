@@ -123,7 +123,7 @@ fn is_test(path: &Path) -> bool {
 
 /// The chains of `catalog` and `consul`, in which each module is a link of its own.
 const CATALOG_CHAIN: &str = "mutant fields footprint proxy json syntax acl filter entry store query raft replica storage local api http dns rpc server agent compat";
-const CONSUL_CHAIN: &str = "clock rng console connections fetched process watch config tls http_client logging storage \
+const CONSUL_CHAIN: &str = "clock rng stream console connections fetched process watch config tls http_client logging storage \
     gossip rpc driver dns agent backup http exec daemon cli main";
 
 fn rank(module: &str) -> Option<usize> {
