@@ -49,6 +49,10 @@ impl Agent {
         match &*request {
             RpcRequest::Api(request) => self.execute_api(task, request, &caller),
             RpcRequest::Apply(change) | RpcRequest::Sync(change, _) => {
+                if let Err(conflict) = self.check_registration(change) {
+                    let refusal = RpcResponse::Done(Err(conflict.to_string()));
+                    return self.finish(task, Ok(refusal.into()));
+                }
                 let mut details = match &*request {
                     RpcRequest::Sync(_, local) => local.of(change),
                     _ => Details::default(),

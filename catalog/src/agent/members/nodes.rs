@@ -68,6 +68,22 @@ fn conflict(node: &Node, holder: &Node) -> NodeConflict {
     }
 }
 
+/// Checks that no other live member is registered with this node's name or id.
+///
+/// # Errors
+/// Names the conflicting node.
+pub(super) fn ensure_free(
+    store: &Store,
+    node: &Node,
+    members: &Members,
+) -> Result<(), NodeConflict> {
+    if holds(store, node) {
+        return Ok(());
+    }
+    let holder = rivals(node, members).find(|rival| holds(store, rival));
+    holder.map_or(Ok(()), |holder| Err(conflict(node, &holder)))
+}
+
 /// Checks that an agent may register itself. In a conflict it waits for the leader to register it.
 ///
 /// # Errors
@@ -78,14 +94,14 @@ pub(super) fn may_register(
     members: &Members,
     leads: bool,
 ) -> Result<(), NodeConflict> {
-    if holds(store, own) {
-        return Ok(());
+    if leads || holds(store, own) {
+        return ensure_free(store, own, members);
     }
-    let rival = rivals(own, members).find(|rival| !leads || holds(store, rival));
+    let rival = rivals(own, members).next();
     // Gossip hides a namesake from this agent; the catalog does not.
     let lives = store.checks().get(&own.name, CHECK).is_some_and(|row| row.check == alive());
     let namesake = store.nodes().get(&own.name).map(|row| &row.node);
-    let namesake = namesake.filter(|node| !leads && lives && node.address != own.address);
+    let namesake = namesake.filter(|node| lives && node.address != own.address);
     rival.as_ref().or(namesake).map_or(Ok(()), |holder| Err(conflict(own, holder)))
 }
 
@@ -136,8 +152,8 @@ pub(super) fn wanted(
     if stays && store.checks().get(&node.name, CHECK).is_some_and(|row| row.check == check) {
         return Ok(None);
     }
-    if !stays && let Some(holder) = rivals(&node, members).find(|rival| holds(store, rival)) {
-        return Err(conflict(&node, &holder));
+    if !stays {
+        ensure_free(store, &node, members)?;
     }
     // The agent syncs the other fields itself, so the catalog's values are kept.
     let mut known = row.cloned().unwrap_or_default();

@@ -83,7 +83,7 @@ impl Agent {
         let name = &node.name;
         let is_known = store.nodes().get(name).is_some_and(|row| row.node == *node)
             // Whether a node is alive is for the leader to say, and nobody else says it of the leader.
-&& store.checks().get(name, CHECK).is_some_and(|row| !self.is_leader() || row.check == alive())
+            && store.checks().get(name, CHECK).is_some_and(|row| !self.is_leader() || row.check == alive())
             && service.as_ref().is_none_or(|service| {
                 store.services().get(name, &service.id).is_some_and(|row| row.service == *service)
             });
@@ -93,6 +93,20 @@ impl Agent {
         }
         nodes::may_register(&store, node, &self.members, self.is_leader())?;
         Ok(Some(wanted))
+    }
+
+    /// The leader's check of an agent's registration of itself. The agent has checked it too, but may have learned of a server
+    /// before it learned of its rival.
+    ///
+    /// # Errors
+    /// Another live agent is registered with this name or id.
+    pub(in crate::agent) fn check_registration(&self, change: &Change) -> Result<(), NodeConflict> {
+        match change {
+            Change::Register(Registration { node, skip_node_update: false, .. }) => {
+                nodes::ensure_free(&self.view.store, node, &self.members)
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(in crate::agent) fn read_coordinate(&mut self) {
