@@ -209,7 +209,7 @@ impl Cluster {
         json!({"Servers": servers.collect::<Vec<_>>(), "Index": 0})
     }
 
-    /// Removes the server that has this value as its `what`. A dead server may share it with its replacement, and goes first.
+    /// Removes the server that has this value as its `what`.
     fn remove(
         &self,
         what: &str,
@@ -218,7 +218,12 @@ impl Cluster {
     ) -> Result<(Option<Ask>, Body), Error> {
         let refuse = |why: &str| Err(Error::Failed(format!("{what} \"{value}\" {why}")));
         let matching = self.servers.iter().filter(|server| has_value(server));
-        let Some(found) = matching.min_by_key(|server| self.is_healthy(server)) else {
+        // A dead voter goes before its replacement, and a healthy learner, such as a clone, before a healthy voter.
+        let worth = |server: &&ServerInfo| {
+            let is_healthy = self.is_healthy(server);
+            (is_healthy, is_healthy == server.peer.votes)
+        };
+        let Some(found) = matching.min_by_key(worth) else {
             return refuse("was not found in the Raft configuration");
         };
         if self.voters().map(|server| server.id).eq([found.id]) {

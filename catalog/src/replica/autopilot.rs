@@ -103,6 +103,16 @@ impl Autopilot<'_> {
         let peer = servers.get(id).filter(|peer| !peer.votes && self.has_caught_up(id, peer))?;
         let others = || servers.all().filter(|(id, it)| it.votes && *id != replica.settings.me);
         let is_silent = |id| replica.is_silent(id, 1, self.now);
+        // Operators name voters by node id, so a clone that has kept its original's stays a learner beside it.
+        let is_running = |id, it: &Peer| {
+            !is_silent(id) || it.name != peer.name && self.health(id) == Some(Health::Alive)
+        };
+        if servers
+            .all()
+            .any(|(id, it)| it.votes && it.node_id == peer.node_id && is_running(id, it))
+        {
+            return None;
+        }
         // A voter that has just died is not silent yet. One that only lags must not hold the promotion up for good.
         let is_settled = others().all(|(id, _)| is_silent(id) || replica.raft.has_last_change(id));
         if !is_settled && replica.in_contact_for(id, self.now) < replica.stall_timeout() {

@@ -106,12 +106,14 @@ impl Server {
         moved.needed_since = is_needed.then(|| moved.needed_since.unwrap_or(now));
         let grace = self.settings.election * GRACE_TIMEOUTS;
         let is_declared = is_free && writer.files().exists(MOVED);
-        if is_needed && !is_declared && moved.servers.voters().eq([stored]) {
+        // A sole voter waits too: without a join list, gossip may yet find the original by the members in its snapshot.
+        let has_waited = moved.needed_since.is_some_and(|since| since + grace <= now);
+        if has_waited && !is_declared && moved.servers.voters().eq([stored]) {
             // The pause after a disk error.
             moved.next = now + grace;
             return self.settle_alone(now);
         }
-        if is_declared || moved.needed_since.is_some_and(|since| since + grace <= now) {
+        if is_declared || has_waited {
             return self.settle_as(stored, now);
         }
         if moved.reminder.is_due(true, now) {

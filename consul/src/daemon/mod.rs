@@ -169,8 +169,8 @@ fn log_warnings(agent: &Agent) {
     }
 }
 
-/// A single server is in the catalog before it serves requests. If its disk is full it starts all the same, and
-/// anti-entropy registers it later.
+/// A single server is in the catalog before it serves requests. If its disk is full, or its data directory may be a copy,
+/// it starts all the same, and anti-entropy registers it later.
 async fn register_leader(agent: &Agent) {
     if agent.driver.view().status.leads {
         // The `consul` service is registered first, so it exists by the time the tagged addresses appear.

@@ -63,6 +63,38 @@ fn a_copy_of_a_single_server_joins_its_original() {
 }
 
 #[test]
+fn a_copy_of_a_single_server_without_a_join_list_waits_for_gossip_to_rejoin() {
+    let mut world = World::new(1, 1, 0);
+    let clone = copy(&mut world, 0);
+    world.start(clone);
+    world.pass(SECOND);
+    world.gossip(clone, MemberStatus::Alive);
+    world.gossip(0, MemberStatus::Alive);
+    wait_for_voters(&mut world, &[0, clone]);
+}
+
+#[test]
+fn a_copy_with_its_originals_node_id_votes_only_when_the_original_is_gone() {
+    for original in 0..3 {
+        let (mut world, _) = cluster(1);
+        let clone = copy(&mut world, original);
+        world.machines[clone].node_id = node_id(original);
+        world.boot(clone);
+        world.pass(30 * SECOND);
+        assert_eq!(world.committed_voters(), Some(vec![0, 1, 2]));
+        world.pause(original, 3 * SECOND);
+        world.pass(10 * SECOND);
+        assert_eq!(world.committed_voters(), Some(vec![0, 1, 2]), "a pause is no death");
+        let target = format!("/v1/operator/raft/peer?id={}", node_id(original));
+        assert_eq!(ask(&mut world, CLIENT, "DELETE", &target, "").0, 200);
+        assert_eq!(world.committed_voters(), Some(vec![0, 1, 2]));
+        world.lose(original);
+        let voters = Vec::from_iter([0, 1, 2, clone].into_iter().filter(|it| *it != original));
+        wait_for_voters(&mut world, &voters);
+    }
+}
+
+#[test]
 fn two_copies_do_not_vouch_for_each_other() {
     let (mut world, _) = cluster(1);
     world.network.sides[2] = 1;
@@ -78,16 +110,28 @@ fn two_copies_do_not_vouch_for_each_other() {
 
 #[test]
 fn an_old_copy_of_a_sole_voter_does_not_take_over_the_grown_cluster() {
-    let mut world = World::new(1, 1, 0);
-    let clone = copy(&mut world, 0);
-    let voters = [0, world.add(), world.add()];
-    wait_for_voters(&mut world, &voters);
-    put(&mut world, 0, "/v1/kv/k", "1");
-    world.machines[clone].is_rival = true;
-    world.boot(clone);
-    world.pass(10 * SECOND);
-    voters.iter().for_each(|it| assert_eq!(get(&mut world, *it, "/v1/kv/k?raw&consistent"), 1));
-    assert_eq!(world.voters(0), voters);
+    for is_alone_at_first in [false, true] {
+        let mut world = World::new(1, 1, 0);
+        let clone = copy(&mut world, 0);
+        let mut voters = vec![0, world.add(), world.add()];
+        wait_for_voters(&mut world, &voters);
+        put(&mut world, 0, "/v1/kv/k", "1");
+        if is_alone_at_first {
+            world.machines[clone].is_rival = true;
+            world.start(clone);
+            world.pass(10 * SECOND);
+            assert!(world.agent(clone).view().status.leads);
+            world.kill(clone);
+        } else {
+            voters.insert(1, clone);
+        }
+        world.boot(clone);
+        world.pass(10 * SECOND);
+        for voter in &voters {
+            assert_eq!(get(&mut world, *voter, "/v1/kv/k?raw&consistent"), 1);
+        }
+        assert_eq!(world.voters(0), voters);
+    }
 }
 
 #[test]
@@ -174,6 +218,21 @@ fn a_client_stays_with_its_cluster_through_restarts_and_an_outage() {
     assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw"), 1);
     (0..3).for_each(|server| world.gossip(server, MemberStatus::Left));
     assert_eq!(ask(&mut world, CLIENT, "GET", "/v1/kv/k", "").0, 404);
+}
+
+#[test]
+fn a_client_that_meets_a_server_before_its_rival_does_not_take_the_rivals_id() {
+    let (mut world, leader) = cluster(1);
+    let twin = world.prepare(None);
+    world.machines[twin].node_id = node_id(CLIENT);
+    // The servers know the rival already; the newcomer does not.
+    world.machines[CLIENT].is_hidden = true;
+    world.boot(twin);
+    world.pass(10 * SECOND);
+    let has = |world: &World, node| world.replica(leader).store().nodes().get(node).is_some();
+    assert!(has(&world, "n3") && !has(&world, "n4"));
+    world.lose(CLIENT);
+    world.wait_for(10 * SECOND, "the takeover", |world| has(world, "n4") && !has(world, "n3"));
 }
 
 #[test]

@@ -81,6 +81,18 @@ fn all_serve(cluster: &Cluster, round: &str) {
     }
 }
 
+/// The state check finds the upgraded servers equal, and does not judge the others.
+fn check_states(leader: &Agent, upgraded: usize) {
+    wait_for("the states are compared", || {
+        let report = leader.send("POST", "/v1/operator/raft/verify", &Value::Null);
+        let report = (report.status == 200).then(|| report.json())?;
+        let servers = report["Servers"].as_array().unwrap();
+        let count = |status: &str| servers.iter().filter(|it| it["Status"] == status).count();
+        assert_eq!(count("diverged"), 0, "{report}");
+        (count("unchecked") == 3 - upgraded).then_some(())
+    });
+}
+
 fn write_until(is_over: &AtomicBool, ip: Ipv4Addr, acknowledged: &Mutex<BTreeSet<String>>) {
     for number in (0..).take_while(|_| !is_over.load(Ordering::Acquire)) {
         let key = format!("k/{ip}/{number}");
@@ -117,6 +129,9 @@ fn upgrade_under_writes(release: &str) {
             for leader in leaders {
                 make_leader(&cluster, *leader);
                 all_serve(&cluster, &format!("{at}-{leader}"));
+                if *leader == at {
+                    check_states(&cluster.agents[at], at + 1);
+                }
             }
         }
     });
