@@ -224,22 +224,25 @@ pub(super) fn png(picture: &impl Paint) -> Result<Vec<u8>, ReportError> {
 }
 
 /// Averages squares of `SCALE` pixels.
+///
+/// The inner loops use no iterator. A lightly optimized build calls the unoptimized instances of its dependencies, which
+/// would take most of the time of a report.
 fn shrink(large: &[u8]) -> Vec<u8> {
-    let (scale, width) = (index(SCALE), index(FILE.0));
-    let row = width * scale * 3;
-    let mut small = Vec::with_capacity(bytes(FILE));
-    for band in large.chunks_exact(row * scale) {
-        for x in 0..width {
-            for channel in 0..3 {
-                let mut sum = 0_u32;
-                for line in band.chunks_exact(row) {
-                    for step in 0..scale {
-                        sum += u32::from(line[(x * scale + step) * 3 + channel]);
-                    }
-                }
-                let mean = (sum + SCALE * SCALE / 2) / (SCALE * SCALE);
-                small.push(u8::try_from(mean).unwrap_or(u8::MAX));
+    let scale = index(SCALE);
+    let row = index(FILE.0) * scale * 3;
+    let mut small = vec![0; bytes(FILE)];
+    let lines = small.chunks_exact_mut(row / scale);
+    for (line, band) in lines.zip(large.chunks_exact(row * scale)) {
+        let mut at = 0;
+        while at < line.len() {
+            let corner = at / 3 * scale * 3 + at % 3;
+            let (mut sum, mut sample) = (SCALE * SCALE / 2, 0);
+            while sample < scale * scale {
+                sum += u32::from(band[corner + sample / scale * row + sample % scale * 3]);
+                sample += 1;
             }
+            line[at] = (sum / (SCALE * SCALE)).to_le_bytes()[0];
+            at += 1;
         }
     }
     small
