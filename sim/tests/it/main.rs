@@ -35,3 +35,8 @@ mod sweep;
 mod tidy;
 mod why;
 mod worlds;
+
+/// Whether tests run their long forms, as in `.ci/run all`.
+fn is_heavy() -> bool {
+    std::env::var_os("UWASA_HEAVY").is_some()
+}

@@ -23,6 +23,9 @@ const RUNS: usize = 600;
 /// How small: nodes and faults.
 const SMALL: (usize, usize) = (5, 2);
 
+/// The mutants whose worlds are shrunk in the short form too: one of the failure detector, and one of events.
+const ALWAYS_SHRUNK: [Mutant; 2] = [Mutant::NoRefutation, Mutant::EventDeliveredTwice];
+
 /// Which checker must find it.
 const fn checker(mutant: Mutant) -> &'static str {
     match mutant {
@@ -118,8 +121,8 @@ fn the_same_worlds_without_the_bugs_break_nothing() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Finds a mutant by its checker in random worlds, and makes the world small.
-fn caught(mutant: Mutant, name: &str) -> Result<(Capsule, u64), String> {
+/// Finds a mutant by its checker in random worlds.
+fn caught(mutant: Mutant, name: &str) -> Result<Capsule, String> {
     let bounds = Bounds { mutant: Some(name.into()), ..Bounds::default() };
     let (checker, first) = (checker(mutant), first_seed(mutant));
     for seed in first..first + SEEDS {
@@ -128,9 +131,7 @@ fn caught(mutant: Mutant, name: &str) -> Result<(Capsule, u64), String> {
             return Err(format!("{name}: the parser refuses seed {seed}"));
         };
         if let Some(failure) = trial.failure(checker) {
-            let capsule = Capsule::new(&text, seed, trial.hash(), failure);
-            let small = shrink(&capsule, Limits { runs: RUNS }, &mut |_| ());
-            return small.map(|it| (it, seed)).map_err(|error| format!("{name}: {error}"));
+            return Ok(Capsule::new(&text, seed, trial.hash(), failure));
         }
     }
     Err(format!("{name}: `{checker}` is silent in {SEEDS} random worlds from seed {first} on"))
@@ -167,9 +168,15 @@ fn objection(mutant: Mutant, small: &Capsule) -> Option<String> {
 #[test]
 fn the_swarm_finds_every_mutant_and_makes_it_small() {
     let of = |(mutant, name): &(Mutant, &str)| {
-        let (small, seed) = caught(*mutant, name)?;
-        let (nodes, faults, _) = size(&small.scenario).ok_or("the small scenario is refused")?;
-        eprintln!("{name}: seed {seed}, {nodes} nodes, {faults} faults");
+        let capsule = caught(*mutant, name)?;
+        let seed = capsule.seed;
+        eprintln!("{name}: seed {seed}");
+        if !crate::is_heavy() && !ALWAYS_SHRUNK.contains(mutant) {
+            return Ok(());
+        }
+        let small = shrink(&capsule, Limits { runs: RUNS }, &mut |_| ())
+            .map_err(|error| format!("{name}: {error}"))?;
+        size(&small.scenario).ok_or("the small scenario is refused")?;
         match objection(*mutant, &small) {
             None => Ok(()),
             Some(why) => Err(format!("{name}, seed {seed}: {why}\n{}", small.render())),

@@ -44,6 +44,11 @@ const SIZES: [Size; 3] = [
     Size { nodes: 1_000, events: 4, seeds: 40, plays: 300 },
 ];
 
+/// The largest size takes most of the time, and runs only in the long form.
+fn sizes() -> impl Iterator<Item = Size> {
+    SIZES.into_iter().filter(|size| size.nodes < 1_000 || crate::is_heavy())
+}
+
 fn run(text: &str, seeds: usize) -> Vec<SeedResult> {
     let scenario = parse(text, Path::new("paper.toml"), &[]).unwrap_or_else(|errors| {
         panic!("the scenario is refused:\n{}", errors.messages.join("\n"));
@@ -113,7 +118,7 @@ fn assert_within(what: &str, got: f64, want: f64, share: f64) {
 }
 
 fn assert_spreads_as_predicted(model: Model, law: impl Fn(RandomPhase) -> RandomPhase) {
-    for size in SIZES {
+    for size in sizes() {
         let nodes = size.nodes;
         let got = medians(&simulated(model, size), nodes);
         let want = medians(&played(model, size), nodes);
@@ -140,7 +145,7 @@ fn probes_that_carry_events_speed_them_up_as_the_rules_and_the_law_say() {
 
 #[test]
 fn in_lockstep_events_need_the_same_rounds_as_by_the_rules() {
-    for (size, rounds) in SIZES.into_iter().zip([[4, 5], [5, 6], [7, 8]]) {
+    for (size, rounds) in sizes().zip([[4, 5], [5, 6], [7, 8]]) {
         let fewer = Size { seeds: size.seeds / 2, plays: size.plays / 4, ..size };
         let got = medians(&simulated(Model::Lockstep, fewer), size.nodes);
         let want = medians(&played(Model::Lockstep, fewer), size.nodes);
