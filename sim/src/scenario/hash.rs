@@ -12,7 +12,7 @@ use crate::scenario::{FaultKind, LATER_RULES, RemoteClients, Scenario, Servers};
 pub(super) fn config_hash(scenario: &Scenario) -> u64 {
     let mut hasher = Hasher(Xxh3::new());
     let written = canonical(scenario, &mut hasher);
-    debug_assert!(written.is_ok(), "hashing never fails");
+    assert!(written.is_ok(), "hashing never fails");
     hasher.0.digest()
 }
 
