@@ -27,7 +27,8 @@ impl Builder {
     pub fn search_dir_for_protos(&mut self, directory: &str) -> &mut Self {
         let entries = fs::read_dir(directory).expect("the package has this directory");
         let paths = entries.map(|entry| entry.expect("the directory is readable").path());
-        self.inputs = paths.filter(|path| path.extension().is_some_and(|it| it == "proto")).collect();
+        self.inputs =
+            paths.filter(|path| path.extension().is_some_and(|it| it == "proto")).collect();
         self.inputs.sort();
         self
     }

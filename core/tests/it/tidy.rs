@@ -416,3 +416,12 @@ fn citations_of_what_is_no_heading_are_found() {
     let wrong = "// docs/protocol.md, \"Events\"; docs/protocol.md,\n// \"No # heading.\", docs/protocol.md";
     assert_eq!(wrong_citations(wrong, &headings), ["Events", "No # heading.", ""]);
 }
+
+/// Tests are built with debug assertions only in `core`, so elsewhere one would never run.
+#[test]
+fn only_core_has_debug_assertions() {
+    let core = root().join("core");
+    for (path, text) in production_code().iter().filter(|(path, _)| !path.starts_with(&core)) {
+        assert!(!text.contains("debug_assert"), "{}: use assert!", path.display());
+    }
+}

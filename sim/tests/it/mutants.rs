@@ -172,7 +172,12 @@ fn the_swarm_finds_every_mutant_and_makes_it_small() {
         let seed = capsule.seed;
         eprintln!("{name}: seed {seed}");
         if !crate::is_heavy() && !ALWAYS_SHRUNK.contains(mutant) {
-            return Ok(());
+            let without = run_text(&repaired(&capsule), seed, &capsule.invariant)
+                .ok_or("the repaired scenario is refused")?;
+            return match without.failure(checker(*mutant)) {
+                None => Ok(()),
+                Some(it) => Err(format!("{name}, seed {seed}: also without the bug: {}", it.text)),
+            };
         }
         let small = shrink(&capsule, Limits { runs: RUNS }, &mut |_| ())
             .map_err(|error| format!("{name}: {error}"))?;
