@@ -147,6 +147,31 @@ pub enum Note {
         /// How.
         outcome: StreamPing,
     },
+    /// A relay's nack arrived, in time or not.
+    Nacked,
+    /// A probe ends without a verdict: its ping could not be sent, and no relay answered.
+    ProbeUnsent {
+        /// Its target.
+        node: NodeId,
+    },
+    /// A member has acked the full-size ping of [`Node::test_path`](crate::node::Node::test_path).
+    PathAcked {
+        /// The member.
+        node: NodeId,
+    },
+    /// An agent answers at the address of a seed or a reaped member, but nothing shows that it belongs to this cluster. It is
+    /// not joined.
+    Stranger {
+        /// Where it answers.
+        addr: SocketAddr,
+        /// The member that had this address.
+        former: Option<NodeId>,
+    },
+    /// A key operation ends.
+    Unanswered {
+        /// The live members that have not responded.
+        nodes: Vec<NodeId>,
+    },
     /// No key decrypts the datagram.
     Undecryptable,
     /// A stream ends before its time.

@@ -5,6 +5,7 @@
 
 #[cfg(feature = "bench")]
 pub(crate) mod bench;
+mod late;
 mod oldest_first;
 
 use std::collections::VecDeque;
@@ -56,6 +57,8 @@ pub(crate) struct Take {
     pub(crate) parts_max: usize,
     /// Transmissions after which a broadcast is finished; 0 still means one.
     pub(crate) limit: u32,
+    /// How many of them, the last ones, wait until the broadcast is ripe.
+    pub(crate) late: u32,
 }
 
 /// What one [`BroadcastQueue::take`] used.
@@ -78,6 +81,8 @@ pub(crate) struct BroadcastQueue<T> {
     /// Broadcasts somebody waits for, and those of them that are not queued any more. Mostly empty.
     watched: SmallVec<[Ticket; 1]>,
     released: SmallVec<[Ticket; 1]>,
+    #[serde(default)]
+    ripeness: late::Ripeness,
 }
 
 impl<T> Default for BroadcastQueue<T> {
@@ -89,6 +94,7 @@ impl<T> Default for BroadcastQueue<T> {
             last_id: 0,
             watched: SmallVec::new(),
             released: SmallVec::new(),
+            ripeness: late::Ripeness::default(),
         }
     }
 }
@@ -178,7 +184,12 @@ impl<T> BroadcastQueue<T> {
         while (transmits as usize) < self.tiers.len() && taken.parts < take.parts_max {
             let Some(free) = take.room.checked_sub(taken.bytes + take.overhead + 1) else { break };
             let largest = u32::try_from(free + 1).unwrap_or(u32::MAX);
-            let Some((bytes, entry)) = self.pop_largest(transmits, largest) else {
+            let popped = if take.is_late(transmits) {
+                self.pop_largest_ripe(transmits, largest)
+            } else {
+                self.pop_largest(transmits, largest)
+            };
+            let Some((bytes, entry)) = popped else {
                 transmits += 1;
                 continue;
             };

@@ -175,23 +175,21 @@ impl Capsule {
     }
 }
 
-/// The scenario with each rule that is newer than the format, and that it does not name, set to `is_on`, in every gossip pool.
-fn with_later_rules(scenario: &str, is_on: bool) -> String {
+/// The scenario with each rule that is newer than the format, and that it does not name, in every gossip pool: with today's
+/// default, or else as it was before the rule existed.
+fn with_later_rules(scenario: &str, is_today: bool) -> String {
     let Ok(written) = Document::parse(scenario) else { return scenario.into() };
     let mut document = written.clone();
     let set = |pool: &mut Table| {
         let config = pool.entry("config").or_insert_with(|| Table::new().into()).as_table_mut();
         let Some(config) = config else { return };
-        // `rules` is as new as `LATER_RULES`, and older than `heal_in_turns`.
-        let named = config.get("rules").map(|rules| rules.as_str() == Some("serf"));
-        if named.is_none() {
+        // `rules` is as new as `LATER_RULES`.
+        if !config.contains_key("rules") {
             for rule in LATER_RULES {
-                config.entry(rule).or_insert(is_on.into());
+                config.entry(rule).or_insert(is_today.into());
             }
         }
-        if named != Some(true) {
-            config.entry("heal_in_turns").or_insert(is_on.into());
-        }
+        config.entry("legacy_rules").or_insert((!is_today).into());
     };
     set(&mut document.0);
     if document.0.contains_key("datacenter") {
@@ -230,22 +228,20 @@ mod tests {
 
     #[test]
     fn a_capsule_runs_with_the_rules_of_the_build_that_wrote_it() {
-        let in_turns = |capsule: &Capsule| {
+        let is_legacy = |capsule: &Capsule| {
             let text = capsule.runnable_scenario();
             let scenario = crate::scenario::parse(&text, Path::new("capsule.toml"), &[]);
-            scenario.expect("a scenario").config.rules().heal_in_turns
+            scenario.expect("a scenario").config.rules().legacy_rules
         };
-        for (config, is_on) in [
-            ("heal_partitions = true", true),
-            ("rules = \"uwasa\"", true),
-            ("rules = \"serf\", heal_partitions = true", false),
-        ] {
+        for config in
+            ["heal_partitions = true", "rules = \"uwasa\"", "rules = \"serf\", eager_gossip = true"]
+        {
             let scenario = format!(
                 "title = \"T\"\nnodes = 3\nduration = \"1s\"\nstart = \"warm\"\nconfig = {{ {config} }}\n"
             );
             let today = capsule(&scenario);
-            assert_eq!(in_turns(&today), is_on, "{config}");
-            assert!(!in_turns(&Capsule { scenario, ..today }), "{config}");
+            assert!(!is_legacy(&today), "{config}");
+            assert!(is_legacy(&Capsule { scenario, ..today }), "{config}");
         }
     }
 

@@ -3,6 +3,7 @@
 //! The rooms stand in one chain: each imports only rooms that are listed before it in `sim/tests/it/tidy.rs`.
 
 pub mod analytic;
+mod audit;
 mod base;
 pub mod capsule;
 pub mod check;

@@ -68,6 +68,24 @@ impl Agent {
     /// Addresses behind these words that belong to no member, in order. Those of members that failed are left out: the node
     /// tries to reach them by itself.
     pub async fn strangers(&self, words: &[String]) -> Vec<SocketAddr> {
+        let mut found = self.resolve(words).await;
+        for member in self.driver.ask(Request::Members).await.unwrap_or_default() {
+            if let Some(ip) = member.addr
+                && member.status != Some(MemberStatus::Left)
+            {
+                found.remove(&SocketAddr::new(ip, member.port));
+            }
+        }
+        found.into_iter().collect()
+    }
+
+    /// Joins the seeds that are not members, if they belong to this cluster. Returns how many it has joined.
+    pub(crate) async fn rejoin(&self, words: &[String], replay: bool) -> u32 {
+        let seeds = self.resolve(words).await.into_iter().collect();
+        self.driver.rejoin_seeds(seeds, replay).await.contacted
+    }
+
+    async fn resolve(&self, words: &[String]) -> BTreeSet<SocketAddr> {
         let mut found = BTreeSet::new();
         for word in words {
             let Ok((host, port)) = addresses::split(word, self.driver.bind_port) else { continue };
@@ -77,14 +95,7 @@ impl Agent {
             };
             found.extend(ips.into_iter().map(|ip| SocketAddr::new(ip, port)));
         }
-        for member in self.driver.ask(Request::Members).await.unwrap_or_default() {
-            if let Some(ip) = member.addr
-                && member.status != Some(MemberStatus::Left)
-            {
-                found.remove(&SocketAddr::new(ip, member.port));
-            }
-        }
-        found.into_iter().collect()
+        found
     }
 
     async fn join_name(

@@ -1,5 +1,7 @@
 //! Operations on the keys of the whole cluster.
 
+use std::collections::BTreeMap;
+
 use uwasa_core::command::{Command, KeyOp, OpError, Reply};
 use uwasa_core::keyring::Keyring;
 
@@ -10,6 +12,11 @@ impl Agent {
     /// The current keys of this node; `None` once it has ended.
     pub async fn keyring(&self) -> Option<Keyring> {
         self.driver.keyring().await
+    }
+
+    /// The live members that did not respond to the last key operation, with their addresses.
+    pub(crate) async fn unanswered(&self) -> BTreeMap<String, String> {
+        self.driver.unanswered().await
     }
 
     /// Changes or lists the keys of all members.

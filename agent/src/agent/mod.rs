@@ -7,6 +7,7 @@ mod answers;
 mod errors;
 mod joins;
 mod keys;
+mod paths;
 mod shown;
 mod stats;
 mod tags;

@@ -35,7 +35,7 @@ impl Agent {
         })
     }
 
-    /// The sections `agent`, `runtime`, `serf`, `tags` and `event_handlers`.
+    /// The sections `agent`, `runtime`, `serf`, `tags` and `event_handlers`; and `dialing`, unless it would be empty.
     pub async fn stats(&self) -> Stats {
         let answer = self.driver.ask(Request::Info).await;
         let (serf, present) = answer.map(|(info, own)| (info.pairs(), own)).unwrap_or_default();
@@ -44,7 +44,7 @@ impl Agent {
         let section = |pairs: Vec<(&'static str, String)>| {
             pairs.into_iter().map(|(name, value)| (name.into(), value)).collect_tree()
         };
-        BTreeMap::from([
+        let mut stats = BTreeMap::from([
             ("agent", section(vec![("name", self.name().to_owned())])),
             ("event_handlers", self.shared.settings.event_handlers.clone()),
             ("runtime", section(runtime(self.shared.cpus))),
@@ -53,7 +53,13 @@ impl Agent {
                 "tags",
                 tags.map(|(name, value)| (name.to_owned().into(), value.to_owned())).collect_tree(),
             ),
-        ])
+        ]);
+        let dialing = self.driver.dialing().await;
+        if !dialing.is_empty() {
+            let figures = dialing.into_iter().map(|(addr, why)| (addr.to_string().into(), why));
+            stats.insert("dialing", figures.collect_tree());
+        }
+        stats
     }
 }
 

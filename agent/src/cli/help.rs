@@ -45,13 +45,15 @@ pub(super) const HANDLERS: Help = Help::new(include_str!("help/handlers.txt"));
 pub(super) const INFO: Help = Help::new(include_str!("help/info.txt"));
 pub(super) const JOIN: Help = Help::new(include_str!("help/join.txt"));
 pub(super) const KEYGEN: Help = Help::new(include_str!("help/keygen.txt"));
-pub(super) const KEYS: Help = Help::new(include_str!("help/keys.txt"));
+pub(super) const KEYS: Help = Help::new(include_str!("help/keys.txt"))
+    .with_additional(include_str!("help/keys-additional.txt"));
 pub(super) const LEAVE: Help = Help::new(include_str!("help/leave.txt"));
 pub(super) const MANUAL: Help = Help::new(include_str!("help/manual.txt"));
 pub(super) const MEMBERS: Help = Help::new(include_str!("help/members.txt"))
     .with_additional(include_str!("help/members-additional.txt"));
 pub(super) const MONITOR: Help = Help::new(include_str!("help/monitor.txt"));
-pub(super) const QUERY: Help = Help::new(include_str!("help/query.txt"));
+pub(super) const QUERY: Help = Help::new(include_str!("help/query.txt"))
+    .with_additional(include_str!("help/query-additional.txt"));
 pub(super) const REACHABILITY: Help = Help::new(include_str!("help/reachability.txt"));
 pub(super) const RTT: Help = Help::new(include_str!("help/rtt.txt"));
 pub(super) const SWARM: Help = Help::new(include_str!("help/swarm.txt"));

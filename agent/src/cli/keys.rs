@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::{ArgMatches, Command};
+use uwasa_core::text::shown;
 
 use super::call::Call;
 use super::rpc::{self, Outcome, Stop};
@@ -20,6 +21,7 @@ pub(super) fn command() -> Command {
         .arg(flags::list("use"))
         .arg(flags::list("remove"))
         .arg(flags::switch("list"))
+        .arg(flags::switch("missing"))
 }
 
 /// Runs the command.
@@ -39,6 +41,16 @@ async fn keys(matches: &ArgMatches) -> Outcome {
     if !report.error.is_empty() {
         if !report.messages.is_empty() {
             rpc::say(failures(&report))?;
+        }
+        if rpc::is_set(matches, "missing") && report.nodes > 0 {
+            match client.unanswered().await {
+                Ok(silent) => silent.keys().try_for_each(|name| {
+                    rpc::say(format_args!("No response from '{}'", shown(name, "")))
+                })?,
+                Err(error) => {
+                    rpc::remark(format_args!("The agent does not tell who is missing: {error}"))
+                }
+            }
         }
         rpc::say("")?;
         return Err(Stop::Failed(format!("{failure}: {}", report.error)));

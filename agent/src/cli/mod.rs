@@ -16,6 +16,7 @@ mod keys;
 mod leave;
 mod manual;
 mod members;
+mod missing;
 mod monitor;
 mod names;
 mod output;

@@ -1,15 +1,15 @@
 //! `query`: asks the nodes of a cluster and shows their answers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use clap::{ArgMatches, Command};
 use serde::Serialize;
-use uwasa_core::collections::CollectTree as _;
 use uwasa_core::text::shown;
 
 use super::call::Call;
 use super::either::Search;
+use super::missing::{Heard, Missing, audience};
 use super::names::strangers;
 use super::output::encode;
 use super::rpc::{self, Outcome, Stop};
@@ -25,6 +25,7 @@ pub(super) fn command() -> Command {
         .arg(flags::list("tag"))
         .arg(flags::duration("timeout").default_value("0"))
         .arg(flags::switch("no-ack"))
+        .arg(flags::switch("missing"))
         .arg(flags::integer("relay-factor").default_value("0"))
 }
 
@@ -75,22 +76,25 @@ async fn ask(matches: &ArgMatches, last: &[u8]) -> Outcome {
         relay_factor,
         timeout: integer("timeout"),
     };
+    let expected = if rpc::is_set(matches, "missing") {
+        Some(audience(&mut client, &nodes, &tags).await?)
+    } else {
+        None
+    };
     client.query(&query).await.map_err(rpc::failed("Error sending query"))?;
     let heard = if format == "json" {
-        let answers = collect(&mut client).await;
+        let (mut answers, heard) = collect(&mut client).await;
+        answers.missing = expected.map(|it| heard.missing(it, ack));
         rpc::say(encode(format, &answers, String::new)?)?;
-        answers
-            .acks
-            .unwrap_or_default()
-            .into_iter()
-            .chain(answers.responses.into_keys())
-            .collect_tree()
+        heard
     } else {
         rpc::say(format_args!("Query '{name}' dispatched"))?;
-        show(&mut client, ack).await?
+        let heard = show(&mut client, ack).await?;
+        expected.map_or(Ok(()), |it| heard.missing(it, ack).show())?;
+        heard
     };
     let silent: Vec<&str> =
-        nodes.iter().filter(|node| !heard.contains(*node)).map(String::as_str).collect();
+        nodes.iter().filter(|node| !heard.contains(node)).map(String::as_str).collect();
     if !silent.is_empty() {
         strangers(&mut client, &silent).await.iter().for_each(rpc::remark);
     }
@@ -98,15 +102,15 @@ async fn ask(matches: &ArgMatches, last: &[u8]) -> Outcome {
 }
 
 /// Prints what comes, as it comes, and the totals; returns who was heard.
-async fn show(client: &mut Client, ack: bool) -> Result<BTreeSet<String>, Stop> {
+async fn show(client: &mut Client, ack: bool) -> Result<Heard, Stop> {
     let (mut acks, mut responses) = (0_u64, 0_u64);
-    let mut heard = BTreeSet::new();
+    let mut heard = Heard::default();
     loop {
         match client.query_record().await {
             QueryRecord::Ack(from) => {
                 acks += 1;
                 rpc::say(format_args!("Ack from '{}'", shown(&from, "")))?;
-                heard.insert(from);
+                heard.acks.insert(from);
             }
             QueryRecord::Response(from, payload) => {
                 responses += 1;
@@ -114,7 +118,7 @@ async fn show(client: &mut Client, ack: bool) -> Result<BTreeSet<String>, Stop> 
                 let head = format!("Response from '{}': ", shown(&from, ""));
                 let line = [head.as_bytes(), payload].concat();
                 rpc::say_bytes(&line)?;
-                heard.insert(from);
+                heard.responses.insert(from);
             }
             QueryRecord::Other => {}
             QueryRecord::Done => break,
@@ -134,16 +138,22 @@ struct Answers {
     /// In the order in which they came; `None` if none did.
     acks: Option<Vec<String>>,
     responses: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    missing: Option<Missing>,
 }
 
-async fn collect(client: &mut Client) -> Answers {
-    let mut answers = Answers::default();
+async fn collect(client: &mut Client) -> (Answers, Heard) {
+    let (mut answers, mut heard) = (Answers::default(), Heard::default());
     loop {
         match client.query_record().await {
-            QueryRecord::Ack(from) => answers.acks.get_or_insert_default().push(from),
+            QueryRecord::Ack(from) => {
+                heard.acks.insert(from.clone());
+                answers.acks.get_or_insert_default().push(from);
+            }
             QueryRecord::Response(from, payload) => {
                 let answer = json::lossy(&payload);
                 let sender = quote(&from);
+                heard.responses.insert(from.clone());
                 // The form has room for one.
                 if let Some(former) = answers.responses.insert(from, answer) {
                     let former = quote(&former);
@@ -151,7 +161,7 @@ async fn collect(client: &mut Client) -> Answers {
                 }
             }
             QueryRecord::Other => {}
-            QueryRecord::Done => return answers,
+            QueryRecord::Done => return (answers, heard),
         }
     }
 }

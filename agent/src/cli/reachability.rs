@@ -22,6 +22,11 @@ Troubleshooting tips:
 * If nodes are behind firewalls or iptables, check that Serf traffic is permitted (UDP and TCP)
 * Verify networking equipment is functional";
 
+const PATH_TIPS: &str = "
+Troubleshooting tips:
+* Joins and push/pull need TCP on the gossip port: check the firewalls
+* If only large datagrams are lost, the path has a smaller MTU: lower \"packet_bytes_max\" under \"gossip\" on all agents";
+
 /// Its flags.
 pub(super) fn command() -> Command {
     rpc::command("reachability").arg(flags::switch("verbose"))
@@ -63,7 +68,29 @@ async fn test(matches: &ArgMatches) -> Outcome {
             acks.until_last.as_secs_f64()
         ))?;
     }
-    judge(&live, &acks)
+    judge(&live, &acks)?;
+    drop(client);
+    test_paths(matches).await
+}
+
+/// The query was a small datagram, and gossip may have taken any route. This tests what it does not show.
+async fn test_paths(matches: &ArgMatches) -> Outcome {
+    // HashiCorp's agent does not know the command, and closes the connection.
+    let tested = async { rpc::connect(matches).await.ok()?.test_paths().await.ok() };
+    let Some(faults) = tested.await else {
+        if rpc::is_set(matches, "verbose") {
+            rpc::remark("The agent did not test full-size datagrams and TCP");
+        }
+        return Ok(());
+    };
+    if faults.is_empty() {
+        return Ok(());
+    }
+    let lines: String = faults
+        .iter()
+        .map(|(name, fault)| format!("\t{}: {}\n", shown(name, ""), shown(fault, "")))
+        .collect();
+    Err(Stop::Failed(format!("Some paths from this agent do not work:\n{lines}{PATH_TIPS}")))
 }
 
 /// Who has been heard.

@@ -12,7 +12,9 @@ mod flight;
 mod keys;
 mod narrate;
 mod notes;
+mod paths;
 mod requests;
+mod seeds;
 mod streams;
 mod why;
 
@@ -33,7 +35,8 @@ use uwasa_core::event::{Event, EventMember};
 use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, QueryId};
 use uwasa_core::keyring::Keyring;
 use uwasa_core::node::Node;
-use uwasa_core::pool::{Pool, Profile};
+use uwasa_core::pool::{NodeId, Pool, Profile};
+use uwasa_core::recording::Recorder;
 use uwasa_core::time::Instant;
 use uwasa_core::timers::TimerKind;
 use uwasa_core::trace::Trace;
@@ -50,6 +53,7 @@ use flight::Flight;
 pub use flight::{FlightError, FlightFile, FlightGuard, FlightSettings};
 use keys::KeyringFile;
 use narrate::{Narrator, milliseconds};
+pub(crate) use paths::PathFault;
 use requests::{Call, Pending};
 pub use requests::{Handle, JoinAnswer, Request, Subscriber};
 use streams::{StreamEvent, Streams};
@@ -123,6 +127,8 @@ pub fn start(start: Start) -> io::Result<Handle> {
         disk,
         keyring_file: start.keyring_file.map(KeyringFile::new),
         evidence: Evidence::new(),
+        path_tests: paths::Tests::default(),
+        unanswered: Vec::new(),
         flight: None,
         behind: false,
         profiles_max: OLD_PROFILES,
@@ -174,6 +180,9 @@ struct Driver {
     disk: Option<Disk>,
     keyring_file: Option<KeyringFile>,
     evidence: Evidence,
+    path_tests: paths::Tests,
+    /// The members that have not answered the last key operation.
+    unanswered: Vec<NodeId>,
     flight: Option<Box<Flight>>,
     /// The last turn left datagrams in the socket.
     behind: bool,
@@ -345,8 +354,24 @@ impl Driver {
             Some(flight) => flight.recorder.handle(&mut self.node, input, from, &mut cx),
             None => self.node.handle(input, &mut cx),
         }
-        self.evidence.observe(&self.node, source, &self.out);
+        self.evidence.observe_with(&self.node, &self.pool, source, &self.out);
         self.tell_notes(from);
+        self.drain()
+    }
+
+    /// Calls the node with something that is no [`Input`], and carries out what follows. `record` tells the flight recorder.
+    fn call_node(
+        &mut self,
+        call: &dyn Fn(&mut Node, &mut Cx<'_>),
+        record: &dyn Fn(&mut Recorder, &Node, &Outbox),
+    ) -> Flow {
+        let now = self.now();
+        renew_nonces(&mut self.node);
+        self.own.count_input();
+        call(&mut self.node, &mut Cx { now, pool: &mut self.pool, out: &mut self.out });
+        self.flight.iter_mut().for_each(|it| record(&mut it.recorder, &self.node, &self.out));
+        self.evidence.observe_with(&self.node, &self.pool, Source::Own, &self.out);
+        self.tell_notes(None);
         self.drain()
     }
 

@@ -9,7 +9,7 @@ use tracing::Level;
 use uwasa_core::command::JoinFailure;
 use uwasa_core::io::StreamId;
 use uwasa_core::msg::serf::SerfMessageType;
-use uwasa_core::note::{Note, Purpose};
+use uwasa_core::note::{Note, Purpose, StreamPing};
 use uwasa_core::pool::Vsn;
 use uwasa_core::time::Instant;
 use uwasa_core::wire::stream::UNREADABLE;
@@ -17,6 +17,7 @@ use uwasa_core::wire::stream::UNREADABLE;
 use super::Driver;
 use super::complaints::Complaints;
 use super::narrate::milliseconds;
+use super::paths::Path;
 
 /// How often the depths of the queues are sampled, as in Serf.
 pub(super) const QUEUE_INTERVAL: Duration = Duration::from_secs(30);
@@ -47,6 +48,12 @@ impl Driver {
                 }
                 Note::Contradicted { meta, vsn } => self.contradicted(&meta, vsn),
                 Note::NameKept { rival } => self.name_kept(rival),
+                Note::Stranger { addr, former } => self.warn_of_stranger(addr, former),
+                Note::Unanswered { nodes } => self.unanswered = nodes,
+                Note::PathAcked { node } => self.path_tests.acked(node, Path::Datagram),
+                Note::StreamPinged { node, outcome: StreamPing::Acked } => {
+                    self.path_tests.acked(node, Path::Stream)
+                }
                 Note::Syncing { stream, .. } => {
                     let Some(peer) = self.streams.peer(stream) else { continue };
                     let name = self.name_at(peer);

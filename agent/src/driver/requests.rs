@@ -11,6 +11,7 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::Level;
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::command::{Command, JoinFailure, OpError, QueryParams, Reply};
 use uwasa_core::config::{Config, Identity};
 use uwasa_core::coordinate::Coordinate;
@@ -22,7 +23,7 @@ use uwasa_core::why::Explanation;
 use super::flight::{Flight, FlightFile};
 use super::narrate::Narrator;
 use super::streams::{StreamEvent, Streams, words};
-use super::{Driver, Ended, Family, Flow, describe};
+use super::{Driver, Ended, Family, Flow, PathFault, describe};
 use crate::agent::QueryRecord;
 use crate::event::{AgentEvent, Member, QueryId};
 use crate::filter::Filter;
@@ -77,6 +78,10 @@ pub(super) enum Call {
     Keyring(oneshot::Sender<Keyring>),
     Why { name: String, reply: oneshot::Sender<Option<Explanation>> },
     Record(FlightFile),
+    RejoinSeeds { seeds: Vec<SocketAddr>, replay: bool, reply: oneshot::Sender<JoinAnswer> },
+    Unanswered(oneshot::Sender<BTreeMap<String, String>>),
+    Dialing(oneshot::Sender<BTreeMap<SocketAddr, String>>),
+    TestPath { name: String, reply: oneshot::Sender<Option<watch::Receiver<PathFault>>> },
 }
 
 /// What comes of a query.
@@ -175,12 +180,24 @@ impl Handle {
         self.call(|reply| Call::Why { name, reply }).await.flatten()
     }
 
+    pub(crate) async fn rejoin_seeds(&self, seeds: Vec<SocketAddr>, replay: bool) -> JoinAnswer {
+        self.call(|reply| Call::RejoinSeeds { seeds, replay, reply }).await.unwrap_or_default()
+    }
+
+    pub(crate) async fn unanswered(&self) -> BTreeMap<String, String> {
+        self.call(Call::Unanswered).await.unwrap_or_default()
+    }
+
+    pub(crate) async fn dialing(&self) -> BTreeMap<SocketAddr, String> {
+        self.call(Call::Dialing).await.unwrap_or_default()
+    }
+
     pub(crate) fn record(&self, file: FlightFile) {
         // It is the first request, so the queue has room.
         let _ = self.requests.try_send(Call::Record(file));
     }
 
-    async fn call<T>(&self, call: impl FnOnce(oneshot::Sender<T>) -> Call) -> Option<T> {
+    pub(super) async fn call<T>(&self, call: impl FnOnce(oneshot::Sender<T>) -> Call) -> Option<T> {
         let (reply, answer) = oneshot::channel();
         self.requests.send(call(reply)).await.ok()?;
         answer.await.ok()
@@ -314,6 +331,23 @@ impl Driver {
                 self.explain(&name, reply);
                 Flow::On
             }
+            Call::RejoinSeeds { seeds, replay, reply } => self.rejoin_seeds(&seeds, replay, reply),
+            Call::Unanswered(reply) => {
+                let members =
+                    self.unanswered.iter().filter_map(|id| self.node.member(*id, &self.pool));
+                answer(
+                    reply,
+                    members
+                        .map(|it| (it.name.to_owned(), it.profile.socket_addr().to_string()))
+                        .collect_tree(),
+                )
+            }
+            Call::Dialing(reply) => answer(reply, self.dialing()),
+            Call::TestPath { name, reply } => {
+                let (test, flow) = self.test_path(&name);
+                let _ = reply.send(test);
+                flow
+            }
             Call::Record(file) => {
                 // The checkpoint records which RNG nonces come from.
                 super::renew_nonces(&mut self.node);
@@ -432,12 +466,10 @@ impl Driver {
             return answer(reply, Err(error));
         }
         self.narrator.own = addr;
-        let now = self.now();
-        self.own.count_input();
-        self.node.move_to(addr, &mut Cx { now, pool: &mut self.pool, out: &mut self.out });
-        self.flight.iter_mut().for_each(|it| it.recorder.moved(&self.node, addr, &self.out));
         let _ = reply.send(Ok(()));
-        self.drain()
+        self.call_node(&|node, cx| node.move_to(addr, cx), &|recorder, node, out| {
+            recorder.moved(node, addr, out)
+        })
     }
 
     fn listen_on(

@@ -1,7 +1,5 @@
 //! Joins that the configuration asks for, on the schedule of the core's [`JoinRetry`].
 
-use std::net::SocketAddr;
-
 use tokio::time::{self, sleep};
 use uwasa_core::collections::Order as _;
 use uwasa_core::retry::{Check, JoinRetry};
@@ -33,6 +31,7 @@ pub(super) async fn keep_joined(
     seeds.dedup();
     let (start, mut was_alone) = (time::Instant::now(), false);
     let now = || Instant::ZERO + start.elapsed();
+    let mut is_first = true;
     while !seeds.is_empty() || discovery.is_some() {
         let check = retry.check(now(), agent.is_alone().await);
         if check == Check::JoinAll {
@@ -41,15 +40,12 @@ pub(super) async fn keep_joined(
                 tracing::info!(target: "agent", "Alone in the cluster, retrying the join until a member is found: [{list}]");
             }
             discovery.iter().for_each(|discovery| discovery.look_again());
-            if let Some(error) = agent.try_join(&seeds, config.replay_on_join).await.error {
-                tracing::debug!(target: "agent", lines = true, "Join failed: {error}");
-            }
-        } else if check == Check::FindStrangers {
-            let strangers = agent.strangers(&seeds).await;
-            if retry.wants_strangers(now(), &strangers) {
-                let is_answered =
-                    join_strangers(agent, config, &strangers, retry.has_tried(&strangers)).await;
-                retry.strangers_tried(now(), strangers, is_answered);
+        }
+        // The first call shows the node which members its seeds are.
+        if (std::mem::take(&mut is_first) || check != Check::Idle) && !seeds.is_empty() {
+            let joined = agent.rejoin(&seeds, config.replay_on_join).await;
+            if joined > 0 {
+                tracing::info!(target: "agent", "Joined {joined} seeds that were not members");
             }
         }
         // That a seed has answered does not count: it may be the agent itself.
@@ -84,21 +80,6 @@ async fn join_first(
         tracing::warn!(target: "agent", lines = true, "Join failed: {error}, retrying in {shown}");
         sleep(pause).await;
     }
-}
-
-/// Joins seeds that are no members. Returns whether one has answered.
-async fn join_strangers(
-    agent: &Agent,
-    config: &Config,
-    strangers: &[SocketAddr],
-    is_repeated: bool,
-) -> bool {
-    let addresses: Vec<_> = strangers.iter().map(SocketAddr::to_string).collect();
-    if !is_repeated {
-        let list = addresses.join(" ");
-        tracing::info!(target: "agent", "Joining seeds that are not members: [{list}]");
-    }
-    agent.try_join(&addresses, config.replay_on_join).await.contacted > 0
 }
 
 /// No further attempt is allowed.

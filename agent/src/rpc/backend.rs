@@ -1,6 +1,7 @@
 //! What a session needs of the rest of the agent, so that it can be tested against recorded conversations.
 
 use core::future::Future;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -66,6 +67,8 @@ pub(super) trait Backend: Clone + Send + Sync + 'static {
     fn keys(&self, request: KeyRequest) -> impl Future<Output = KeyOutcome> + Send;
     fn coordinate(&self, name: &str) -> impl Future<Output = Option<Coordinate>> + Send;
     fn why(&self, name: &str) -> impl Future<Output = Option<Explanation>> + Send;
+    fn test_paths(&self) -> impl Future<Output = BTreeMap<String, String>> + Send;
+    fn unanswered(&self) -> impl Future<Output = BTreeMap<String, String>> + Send;
     fn leave(&self) -> impl Future<Output = Result<(), AgentError>> + Send;
     fn request_shutdown(&self);
     fn subscribe(
@@ -169,6 +172,14 @@ impl Backend for Running {
 
     async fn why(&self, name: &str) -> Option<Explanation> {
         self.agent.why(name).await
+    }
+
+    async fn test_paths(&self) -> BTreeMap<String, String> {
+        self.agent.test_paths().await
+    }
+
+    async fn unanswered(&self) -> BTreeMap<String, String> {
+        self.agent.unanswered().await
     }
 
     async fn leave(&self) -> Result<(), AgentError> {

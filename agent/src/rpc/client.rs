@@ -28,8 +28,17 @@ const WRITE_TIME_MAX: Duration = Duration::from_secs(10);
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// Commands whose answers wait for other members, as long as the agent's settings allow.
-const PATIENT: [&str; 8] =
-    ["force-leave", "install-key", "join", "leave", "list-keys", "remove-key", "tags", "use-key"];
+const PATIENT: [&str; 9] = [
+    "test-paths",
+    "force-leave",
+    "install-key",
+    "join",
+    "leave",
+    "list-keys",
+    "remove-key",
+    "tags",
+    "use-key",
+];
 
 /// The only version of the protocol.
 const VERSION: i64 = 1;
@@ -307,6 +316,16 @@ impl Client {
     pub(crate) async fn why(&mut self, node: &str) -> Result<Option<Explanation>, ClientError> {
         let body = self.question("why", |body| texts(body, [("Node", node)])).await?;
         Ok(answers::why(&body)?)
+    }
+
+    /// The members that do not answer a datagram of full size or over TCP, each with what fails.
+    pub(crate) async fn test_paths(&mut self) -> Result<Texts, ClientError> {
+        Ok(answers::by_member(&self.question("test-paths", |_| {}).await?)?)
+    }
+
+    /// The live members that did not respond to the agent's last key operation, with their addresses.
+    pub(crate) async fn unanswered(&mut self) -> Result<Texts, ClientError> {
+        Ok(answers::by_member(&self.question("unanswered", |_| {}).await?)?)
     }
 
     /// Asks all nodes to do something with their keys. What the agent says is wrong is in the report.

@@ -4,6 +4,7 @@ mod answers;
 mod backend;
 pub mod client;
 mod errors;
+mod events;
 mod filter;
 mod inbox;
 mod listener;

@@ -49,6 +49,18 @@ impl Outlet {
         written
     }
 
+    /// Writes one record. If the client has hung up, the connection stays, so that what it has sent before is still read.
+    pub(super) async fn send_unless_gone(&self, record: &[u8]) {
+        let mut half = self.half.lock().await;
+        let Some(open) = half.as_mut() else { return };
+        if let Err(error) = write(open, record, self.stall_max).await {
+            *half = None;
+            if error.kind() == io::ErrorKind::TimedOut {
+                self.give_up();
+            }
+        }
+    }
+
     /// The connection is to end.
     pub(super) fn give_up(&self) {
         self.given_up.notify_one();

@@ -110,6 +110,18 @@ pub(super) fn why(seq: u64, explanation: Option<&Explanation>) -> Vec<u8> {
     out
 }
 
+/// The response to `test-paths` and `unanswered`: a text for each member.
+pub(super) fn by_member(seq: u64, texts: &std::collections::BTreeMap<String, String>) -> Vec<u8> {
+    let mut out = Vec::new();
+    let mut w = header(&mut out, seq, "");
+    w.map(texts.len());
+    for (member, text) in texts {
+        w.text(member);
+        w.text(text);
+    }
+    out
+}
+
 /// The response to `get-coordinate`.
 pub(super) fn coordinate(seq: u64, coordinate: Option<&Coordinate>) -> Vec<u8> {
     let mut out = Vec::with_capacity(192);

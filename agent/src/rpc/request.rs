@@ -102,12 +102,22 @@ commands! {
     "list-keys" ListKeys,
     "get-coordinate" GetCoordinate,
     "why" Why,
+    "test-paths" TestPaths,
+    "unanswered" Unanswered,
 }
 
 impl Command {
     /// Whether a body follows the header.
     pub(super) fn has_body(self) -> bool {
-        !matches!(self, Self::Members | Self::Stats | Self::Leave | Self::ListKeys)
+        !matches!(
+            self,
+            Self::Members
+                | Self::Stats
+                | Self::Leave
+                | Self::ListKeys
+                | Self::TestPaths
+                | Self::Unanswered
+        )
     }
 }
 
@@ -142,6 +152,8 @@ pub(super) enum Request {
     Stats,
     Coordinate { node: String },
     Why { node: String },
+    TestPaths,
+    Unanswered,
 }
 
 impl Request {
@@ -155,6 +167,8 @@ impl Request {
             Command::Members => Self::Members,
             Command::Stats => Self::Stats,
             Command::Leave => Self::Leave,
+            Command::Unanswered => Self::Unanswered,
+            Command::TestPaths => Self::TestPaths,
             Command::ListKeys => Self::Keys(KeyRequest::List),
             Command::InstallKey => Self::Keys(KeyRequest::Install(text_field(body, "Key")?)),
             Command::UseKey => Self::Keys(KeyRequest::Use(text_field(body, "Key")?)),

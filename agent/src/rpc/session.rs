@@ -19,6 +19,7 @@ use uwasa_core::command::QueryParams;
 use super::answers::Answers;
 use super::backend::Backend;
 use super::errors::{self, shown};
+use super::events::{Event, Events};
 use super::inbox::{FrameError, Inbox};
 use super::pace::Pace;
 use super::request::{Command, Header, Request};
@@ -105,6 +106,7 @@ pub(super) struct Session<B> {
     monitor: Option<(u64, Stream)>,
     /// Queries, and streams that are about to end.
     others: Vec<Task>,
+    events: Events,
 }
 
 impl<B: Backend> Session<B> {
@@ -129,6 +131,7 @@ impl<B: Backend> Session<B> {
             streams: BTreeMap::new(),
             monitor: None,
             others: Vec::new(),
+            events: Events::default(),
         }
     }
 
@@ -141,7 +144,8 @@ impl<B: Backend> Session<B> {
         loop {
             match self.read_header().await {
                 Ok(()) => {}
-                Err(End::Closed) => return,
+                // A client that has only shut down its sending half still reads the answers.
+                Err(End::Closed) => return self.events.finish().await,
                 Err(end) => {
                     count_undecodable(&end);
                     tracing::error!(target: "agent.ipc", "failed to decode request header: {end}");
@@ -225,8 +229,15 @@ impl<B: Backend> Session<B> {
             Request::Handshake { version } => self.handshake(version).await,
             Request::Auth { token } => self.auth(&token).await,
             Request::Event { name, payload, coalesce } => {
-                let sent = self.backend.user_event(&name, payload, coalesce).await;
-                self.answer_with(sent).await
+                let event = Event { seq, name, payload, coalesce };
+                self.events.send(event, &self.backend, &self.connection).await;
+                Ok(())
+            }
+            Request::Unanswered => {
+                self.send(&records::by_member(seq, &self.backend.unanswered().await)).await
+            }
+            Request::TestPaths => {
+                self.send(&records::by_member(seq, &self.backend.test_paths().await)).await
             }
             Request::ForceLeave { node, prune } => {
                 let left = self.backend.force_leave(&node, prune).await;
@@ -378,6 +389,7 @@ impl<B: Backend> Session<B> {
     }
 
     async fn leave(&mut self) -> Result<(), End> {
+        self.events.finish().await;
         tracing::info!(target: "agent.ipc", "Graceful leave triggered");
         let backend = self.backend.clone();
         let ((tell, told), (answered, over)) = (oneshot::channel(), oneshot::channel::<()>());

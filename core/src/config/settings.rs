@@ -185,6 +185,7 @@ pub const SETTINGS: &[Setting] = &[
     setting("heal_partitions", Slot::Rule(|r| &mut r.heal_partitions)),
     setting("pace_events", Slot::Rule(|r| &mut r.pace_events)),
     setting("heal_in_turns", Slot::Rule(|r| &mut r.heal_in_turns)),
+    setting("legacy_rules", Slot::Rule(|r| &mut r.legacy_rules)),
 ];
 
 #[cfg(test)]
@@ -324,6 +325,7 @@ mod tests {
             heal_partitions: _,
             pace_events: _,
             heal_in_turns: _,
+            legacy_rules: _,
         } = StateRules::default();
     }
 }

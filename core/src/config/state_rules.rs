@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Where this node keeps to rules of its own. All are on; docs/compatibility.md tells why.
+/// Where this node keeps to rules of its own. docs/compatibility/gossip.md gives the reasons.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 // A rule that is newer than a flight recording was off when it was recorded.
 #[serde(default = "StateRules::serf")]
@@ -32,18 +32,31 @@ pub struct StateRules {
     /// Ping a member before declaring it dead, and before accepting that verdict from another member. Off: a `dead`
     /// message and an expired suspicion take effect unchecked.
     pub verify_deaths: bool,
-    /// Keep looking for failed and reaped members by name, with back-off. Off: Serf's reconnect, which joins whatever
+    /// Keep dialing failed and reaped members by name. Off: Serf's reconnect, which joins whatever
     /// answers at the address of a failed member, and ends when the member is reaped.
     pub heal_partitions: bool,
-    /// Delay own user events while the event queue is deep. Off: they are sent at once, and a flood outruns the receivers'
+    /// Delay own user events that would outrun gossip. Off: they are sent at once, and a flood outruns the receivers'
     /// Lamport window.
     pub pace_events: bool,
     /// With `heal_partitions`: two members of a cluster of three that are both alone alternate their attempts for each other.
-    /// Off: both may spend a period on the third.
+    /// That takes one attempt per member and minute, and heals more slowly. Off by default.
     pub heal_in_turns: bool,
+    /// Apply `eager_gossip`, `ring_gossip`, `heal_partitions` and `pace_events` in their first version, which older capsules
+    /// and flight recordings need. Off by default.
+    #[serde(default = "is_legacy_unless_recorded")]
+    pub legacy_rules: bool,
+}
+
+const fn is_legacy_unless_recorded() -> bool {
+    true
 }
 
 impl StateRules {
+    /// Whether retransmissions and query replies are spread over time, which eager gossip would otherwise bunch up.
+    pub(crate) const fn spreads_bursts(&self) -> bool {
+        self.eager_gossip && !self.legacy_rules
+    }
+
     /// The rules of memberlist and Serf.
     #[must_use]
     pub const fn serf() -> Self {
@@ -59,6 +72,7 @@ impl StateRules {
             heal_partitions: false,
             pace_events: false,
             heal_in_turns: false,
+            legacy_rules: false,
         }
     }
 }
@@ -76,7 +90,8 @@ impl Default for StateRules {
             verify_deaths: true,
             heal_partitions: true,
             pace_events: true,
-            heal_in_turns: true,
+            heal_in_turns: false,
+            legacy_rules: false,
         }
     }
 }

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::Node;
 use super::commands::Joins;
 use super::rejoin::Rejoin;
 use super::sessions::Streams;
 use super::state::Said;
-use super::{Node, Turn};
 use crate::config::{Config, ConfigErrors, Options, StateRules};
 use crate::io::{Cx, StreamId};
 use crate::pool::{Pool, SavedPool};
@@ -95,17 +95,12 @@ impl Node {
 
     /// As [`Node::handle`].
     pub(crate) fn handle_decoded(&mut self, input: Decoded<'_>, cx: &mut Cx<'_>) {
-        self.now = self.now.max(cx.now);
-        let mut scratch = cx.out.take_scratch();
-        let mut turn = Turn { pool: cx.pool, out: cx.out, scratch: &mut scratch };
-        match input {
+        self.with_turn(cx, |node, turn| match input {
             Decoded::Datagram { from, messages } => {
-                self.on_messages(from, messages.len(), |index| &messages[index], &mut turn);
+                node.on_messages(from, messages.len(), |index| &messages[index], turn);
             }
-            Decoded::Stream { id, read } => self.on_stream_read(id, &read, &mut turn),
-        }
-        self.settle(&mut turn);
-        cx.out.return_scratch(scratch);
+            Decoded::Stream { id, read } => node.on_stream_read(id, &read, turn),
+        });
     }
 
     /// The time of the last input.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::seek::SeedCheck;
 use super::{Node, Turn};
 use crate::command::{Command, JoinFailure, OpError, Reply};
 use crate::io::OpId;
@@ -22,6 +23,9 @@ const SEEDS_AT_ONCE: usize = 64;
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Joins {
     pub(super) asked: BTreeMap<OpId, Join>,
+    /// Joins that wait for the standing of their seeds.
+    #[serde(default)]
+    pub(super) checks: BTreeMap<OpId, SeedCheck>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -80,7 +84,13 @@ impl Node {
         }
     }
 
-    fn join(&mut self, op: OpId, seeds: Vec<SocketAddr>, replay_events: bool, turn: &mut Turn<'_>) {
+    pub(super) fn join(
+        &mut self,
+        op: OpId,
+        seeds: Vec<SocketAddr>,
+        replay_events: bool,
+        turn: &mut Turn<'_>,
+    ) {
         if self.serf.life != Life::Alive {
             turn.out.done(op, Err(OpError::NotAlive));
             return;
@@ -152,7 +162,8 @@ impl Node {
 
     /// The node stops: joins under way are answered.
     pub(super) fn abort_joins(&mut self, turn: &mut Turn<'_>) {
-        for op in core::mem::take(&mut self.joins).asked.into_keys() {
+        let Joins { asked, checks } = core::mem::take(&mut self.joins);
+        for op in asked.into_keys().chain(checks.into_keys()) {
             turn.out.done(op, Err(OpError::ShutDown));
         }
     }

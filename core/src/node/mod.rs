@@ -5,8 +5,11 @@ mod checkpoint;
 mod commands;
 mod hot;
 mod info;
+mod late;
+mod paths;
 mod receive;
 mod rejoin;
+mod seek;
 mod send;
 mod sessions;
 mod state;
@@ -231,10 +234,24 @@ impl Node {
         cx.out.return_scratch(scratch);
     }
 
-    /// The system refused to send the ping of a probe that has just begun: there is no route, or the card is down. That says
-    /// nothing about the member that is probed, and nobody is suspected for it.
+    /// The system refused to send the ping of a probe that has just begun: there is no route, or the interface is down. The
+    /// member is suspected only if a relay reports that it cannot reach it either.
     pub fn ping_unsent(&mut self) {
-        self.swim.abandon_probe(&mut self.timers);
+        if self.config.rules().legacy_rules {
+            self.swim.abandon_probe(&mut self.timers);
+        } else {
+            self.swim.leave_probe_to_relays(self.now, &mut self.timers);
+        }
+    }
+
+    /// Runs a call that is no [`Input`], and ends it like one.
+    fn with_turn(&mut self, cx: &mut Cx<'_>, call: impl FnOnce(&mut Self, &mut Turn<'_>)) {
+        self.now = self.now.max(cx.now);
+        let mut scratch = cx.out.take_scratch();
+        let mut turn = Turn { pool: cx.pool, out: cx.out, scratch: &mut scratch };
+        call(self, &mut turn);
+        self.settle(&mut turn);
+        cx.out.return_scratch(scratch);
     }
 
     /// From now on this node is reached at another address: its machine got a new one. The others are told that it has left
@@ -244,13 +261,10 @@ impl Node {
         if self.shut_down {
             return;
         }
-        self.now = self.now.max(cx.now);
-        let mut scratch = cx.out.take_scratch();
-        let mut turn = Turn { pool: cx.pool, out: cx.out, scratch: &mut scratch };
-        let (serf, swim, mut serf_cx) = self.serf(&mut turn);
-        serf.move_to(addr, swim, &mut serf_cx);
-        self.settle(&mut turn);
-        cx.out.return_scratch(scratch);
+        self.with_turn(cx, |node, turn| {
+            let (serf, swim, mut cx) = node.serf(turn);
+            serf.move_to(addr, swim, &mut cx);
+        });
     }
 
     /// Stops without a goodbye: tells what coalescing holds back and the last clock for the snapshot, and answers every
@@ -432,6 +446,9 @@ impl Node {
         while let Some((due, kind)) = self.deadline().filter(|(due, _)| *due <= self.now) {
             // Fixed timers are set anew by whoever handles them; a keyed one is spent, whatever its handler does.
             self.timers.cancel(due, kind);
+            if kind == TimerKind::Gossip {
+                self.ripen_broadcasts();
+            }
             match kind {
                 TimerKind::Stream(id) => self.on_stream_timeout(id, turn),
                 TimerKind::Broadcast(op) if self.joins.asked.contains_key(&op) => {
@@ -478,6 +495,7 @@ impl Node {
         serf.send_delayed_events(swim, &mut cx);
         self.carry_out(turn);
         if self.has_broadcasts() {
+            self.plan_late_round(turn);
             let (serf, swim, mut cx) = self.serf(turn);
             swim.arm_gossip(&mut cx);
             swim.spread_new_broadcasts(serf.outgoing.pushed(), &mut cx);

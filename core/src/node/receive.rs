@@ -116,6 +116,9 @@ impl Node {
     }
 
     fn on_ack(&mut self, seq_no: u32, payload: Option<&[u8]>, turn: &mut Turn<'_>) {
+        if let Some(node) = super::paths::tested_member(seq_no) {
+            return turn.out.note(|| Note::PathAcked { node });
+        }
         let (swim, mut cx) = self.swim(turn);
         let Some((node, rtt)) = swim.on_ack(seq_no, &mut cx) else { return };
         if let Some(coordinates) = &mut self.serf.coordinates {

@@ -51,6 +51,17 @@ pub(crate) struct Rejoin {
     is_over: bool,
 }
 
+impl Rejoin {
+    pub(super) fn remembers(&self, name: &str) -> bool {
+        self.silent.iter().chain(&self.second).any(|it| *it.name == *name)
+    }
+
+    /// The remembered member at this address, while it has not been heard of.
+    pub(super) fn name_at(&self, addr: SocketAddr) -> Option<&str> {
+        self.silent.iter().chain(&self.second).find(|it| it.addr == addr).map(|it| &*it.name)
+    }
+}
+
 impl Node {
     /// Joins the members that a snapshot remembers, one after the other in random order, until one answers.
     pub(super) fn rejoin<'a>(
@@ -152,7 +163,11 @@ impl Node {
     fn try_remembered(&mut self, to: SocketAddr, turn: &mut Turn<'_>) {
         self.rejoin.under_way.push(to);
         self.trace(Trace::RejoinStarted { to }, turn);
-        self.dial_rejoin(to, turn);
+        if self.rejoin.looks_again {
+            self.dial_remembered(to, turn);
+        } else {
+            self.dial_rejoin(to, turn);
+        }
     }
 
     /// Whether there is a member of that name, in whatever state: of it the protocol takes care.

@@ -172,7 +172,8 @@ impl Node {
         let (pool, packer) = (&*turn.pool, &mut turn.scratch.packer);
         let parts_max = PARTS_MAX - packer.count();
         let limit = self.swim.transmit_limit(&self.config);
-        let take = Take { overhead: FACT_OVERHEAD, room, parts_max, limit };
+        let late = self.late_transmissions(limit);
+        let take = Take { overhead: FACT_OVERHEAD, room, parts_max, limit, late };
         let facts = self.swim.take_broadcasts(take, |fact| {
             packer.push(|out| encode_fact(fact, pool, out));
         });
@@ -182,8 +183,9 @@ impl Node {
         }
         let parts_max = parts_max - facts.parts;
         let limit = Outgoing::transmit_limit(&self.swim, &self.config);
+        let late = self.late_transmissions(limit);
         // The length kept in the queues counts the user-message byte already.
-        let take = Take { overhead: USER_OVERHEAD - 1, room: left, parts_max, limit };
+        let take = Take { overhead: USER_OVERHEAD - 1, room: left, parts_max, limit, late };
         let out = &mut *turn.out;
         let round = Outgoing::round(&self.swim, &self.config);
         self.serf.outgoing.take(take, round, |message| {
@@ -195,7 +197,7 @@ impl Node {
         });
     }
 
-    fn seal_and_send(&mut self, to: SocketAddr, crc: bool, turn: &mut Turn<'_>) {
+    pub(super) fn seal_and_send(&mut self, to: SocketAddr, crc: bool, turn: &mut Turn<'_>) {
         let rules = packet_rules(&self.config, &self.sealer);
         let nonces = self.nonces.as_deref_mut().unwrap_or(&mut self.rng);
         let Scratch { packer, cache, .. } = &mut *turn.scratch;

@@ -27,8 +27,12 @@ pub(super) enum Role {
     /// It has answered, and we join it. A second exchange follows if it is still absent: the first one made both sides refute
     /// their deaths, and neither gossips to the other yet.
     Heal { node: NodeId },
+    /// We ask whoever answers at a seed's address whether it belongs to this cluster.
+    Seed { op: OpId, to: SocketAddr },
     /// We try to reach a member that the snapshot remembers: a join nobody asked for.
     Rejoin { to: SocketAddr },
+    /// We ping such a member by name, before we join it.
+    Recall { to: SocketAddr },
     /// A peer opened it.
     Inbound,
     /// A peer opened it and has its reply, but has not finished yet.
@@ -58,7 +62,9 @@ impl Role {
     /// What the stream is for; `None` when that is over.
     pub(super) fn purpose(self) -> Option<Purpose> {
         Some(match self {
-            Self::Ping { .. } | Self::Seek { .. } => Purpose::Ping,
+            Self::Ping { .. } | Self::Seek { .. } | Self::Seed { .. } | Self::Recall { .. } => {
+                Purpose::Ping
+            }
             Self::PushPull => Purpose::PushPull,
             Self::Join { .. } | Self::Reconnect | Self::Heal { .. } | Self::Rejoin { .. } => {
                 Purpose::Join
@@ -105,6 +111,8 @@ impl Streams {
             | Role::Join { .. }
             | Role::Reconnect
             | Role::Seek { .. }
+            | Role::Seed { .. }
+            | Role::Recall { .. }
             | Role::Heal { .. }
             | Role::Rejoin { .. }
             | Role::Inbound

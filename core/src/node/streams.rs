@@ -4,7 +4,6 @@
 //! peer opened is kept until the peer has finished too, or its deadline, so that pending replies stay bounded.
 
 use core::net::SocketAddr;
-use core::time::Duration;
 
 use super::sessions::{Role, Session};
 use super::{Node, Turn, packet_rules};
@@ -12,7 +11,7 @@ use crate::command::JoinFailure;
 use crate::io::{OpId, Scratch, StreamAction, StreamFailure, StreamId, StreamInput};
 use crate::msg::swim::{Ack, ErrorReply, MessageType, Ping};
 use crate::note::{Note, Purpose, StreamPing};
-use crate::pool::{NodeId, ProfileId};
+use crate::pool::{NodeId, Pool, ProfileId};
 use crate::stats::{DropReason, bump_by};
 use crate::time::Instant;
 use crate::timers::TimerKind;
@@ -25,11 +24,6 @@ use crate::wire::swim;
 const PUSH_PULLS_MAX: usize = 127;
 /// Bytes of incomplete messages kept over all streams that peers opened.
 const BUFFERED_BYTES_MAX: usize = 256 * 1_024 * 1_024;
-
-/// The sequence number of a ping to an absent member. The stream alone tells what its ack belongs to.
-const SEEK_SEQ_NO: u32 = 0;
-/// The least time to connect to an absent member. It is below the 1 s after which a SYN is sent again.
-const SEEK_CONNECT_MIN: Duration = Duration::from_millis(950);
 
 impl Node {
     pub(super) fn dial_ping(
@@ -69,25 +63,18 @@ impl Node {
         self.dial(Role::Reconnect, to, deadline, turn);
     }
 
-    pub(super) fn dial_seek(&mut self, node: NodeId, to: SocketAddr, turn: &mut Turn<'_>) {
-        let deadline = self.now + self.config.probe_timeout.max(SEEK_CONNECT_MIN);
-        self.dial(Role::Seek { node }, to, deadline, turn);
-    }
-
-    /// Joins a member that has just answered, if it is still absent.
-    fn join_if_absent(&mut self, node: NodeId, role: Role, turn: &mut Turn<'_>) {
-        let (serf, swim, cx) = self.serf(turn);
-        if let Some(to) = serf.absent_at(node, swim, &cx) {
-            self.dial(role, to, self.now + self.config.tcp_timeout, turn);
-        }
-    }
-
     pub(super) fn dial_rejoin(&mut self, to: SocketAddr, turn: &mut Turn<'_>) {
         let deadline = self.now + self.config.tcp_timeout;
         self.dial(Role::Rejoin { to }, to, deadline, turn);
     }
 
-    fn dial(&mut self, role: Role, to: SocketAddr, deadline: Instant, turn: &mut Turn<'_>) {
+    pub(super) fn dial(
+        &mut self,
+        role: Role,
+        to: SocketAddr,
+        deadline: Instant,
+        turn: &mut Turn<'_>,
+    ) {
         self.streams.dialed += 1;
         let id = StreamId(self.streams.dialed * 2);
         self.open(id, Session::new(role, deadline));
@@ -145,7 +132,7 @@ impl Node {
             turn.out.note(|| Note::StreamPinged { node, outcome });
         }
         // Attempts to find an absent member are expected to fail.
-        if !matches!(session.role, Role::Seek { .. }) {
+        if !matches!(session.role, Role::Seek { .. } | Role::Seed { .. } | Role::Recall { .. }) {
             turn.out.note(|| Note::Broken { stream: id, purpose, number, failure });
         }
     }
@@ -176,11 +163,15 @@ impl Node {
         let role = session.role;
         match role {
             Role::Ping { target, seq_no } => {
-                self.send_stream_ping(id, turn.pool.profile(target).node, seq_no, turn);
+                let name = turn.pool.name(turn.pool.profile(target).node);
+                self.encode_stream_ping(name, seq_no, turn.pool, &mut turn.scratch.message);
+                self.send_message(id, true, turn);
             }
-            Role::Seek { node } => {
+            Role::Seek { .. } | Role::Seed { .. } | Role::Recall { .. } => {
                 self.renew_deadline(id);
-                self.send_stream_ping(id, node, SEEK_SEQ_NO, turn);
+                let (name, seq_no) = self.asked_for(role, turn.pool);
+                self.encode_stream_ping(name, seq_no, turn.pool, &mut turn.scratch.message);
+                self.send_message(id, true, turn);
             }
             Role::PushPull
             | Role::Join { .. }
@@ -196,11 +187,9 @@ impl Node {
         }
     }
 
-    fn send_stream_ping(&mut self, id: StreamId, node: NodeId, seq_no: u32, turn: &mut Turn<'_>) {
-        let ping = Ping { seq_no, node: turn.pool.name(node), source: self.source(turn.pool) };
-        turn.scratch.message.clear();
-        swim::encode_ping(&ping, &mut turn.scratch.message);
-        self.send_message(id, true, turn);
+    fn encode_stream_ping(&self, node: &str, seq_no: u32, pool: &Pool, message: &mut Vec<u8>) {
+        message.clear();
+        swim::encode_ping(&Ping { seq_no, node, source: self.source(pool) }, message);
     }
 
     fn renew_deadline(&mut self, id: StreamId) {
@@ -324,7 +313,9 @@ impl Node {
             (Role::Ping { seq_no, .. }, MessageType::Ack) => {
                 self.on_stream_ack(seq_no, message.body())
             }
-            (Role::Seek { .. }, MessageType::Ack) => swim::decode_ack(message.body()).is_ok(),
+            (Role::Seek { .. } | Role::Seed { .. } | Role::Recall { .. }, MessageType::Ack) => {
+                swim::decode_ack(message.body()).is_ok()
+            }
             (_, MessageType::PushPull) if role.offers_state() => {
                 self.on_push_pull_reply(role.is_join(), message.body(), turn)
             }
@@ -385,7 +376,11 @@ impl Node {
             }
             Role::Rejoin { to } => self.on_rejoin_done(to, accepted, turn),
             Role::PushPull => self.rearm_push_pull(turn),
-            Role::Seek { node } if accepted => self.join_if_absent(node, Role::Heal { node }, turn),
+            Role::Seek { node } if accepted => self.on_found(node, message.body(), turn),
+            Role::Seed { op, to } => {
+                self.on_seed_pinged(op, to, accepted.then(|| message.body()), turn);
+            }
+            Role::Recall { to } => self.on_recalled(to, accepted.then(|| message.body()), turn),
             Role::Heal { node } if accepted => self.join_if_absent(node, Role::Reconnect, turn),
             Role::Ping { .. }
             | Role::Seek { .. }
@@ -415,6 +410,8 @@ impl Node {
                 self.push_pull_ended(true, true, false, turn);
                 self.on_seed_done(op, place, Some(failure), turn);
             }
+            Role::Seed { op, to } => self.on_seed_pinged(op, to, None, turn),
+            Role::Recall { to } => self.on_recalled(to, None, turn),
             Role::Reconnect | Role::Heal { .. } => self.push_pull_ended(true, true, false, turn),
             Role::Rejoin { to } => {
                 self.push_pull_ended(true, true, false, turn);
@@ -442,7 +439,8 @@ impl Node {
             return false;
         }
         turn.scratch.message.clear();
-        let ack = Ack { seq_no: ping.seq_no, payload: None };
+        let standing = self.standing_for(&ping, turn.pool);
+        let ack = Ack { seq_no: ping.seq_no, payload: standing.as_deref() };
         swim::encode_ack(&ack, &mut turn.scratch.message);
         self.send_message(id, false, turn);
         true

@@ -12,6 +12,7 @@ mod order;
 mod probes;
 mod queries;
 mod rules;
+mod same_cluster;
 mod serf;
 mod tables;
 mod traces;

@@ -15,7 +15,7 @@ impl Queue {
 
     /// Fills one packet of `room` bytes; what was sent `limit` times goes to `finished`. Gives the number of messages.
     pub fn take(&mut self, room: usize, limit: u32, finished: &mut Vec<u64>) -> usize {
-        let take = Take { overhead: 2, room, parts_max: 127, limit };
+        let take = Take { late: 0, overhead: 2, room, parts_max: 127, limit };
         let mut emitted = 0;
         self.0.take(take, |_item| emitted += 1, |item| finished.push(item));
         emitted

@@ -14,7 +14,8 @@ impl<T> BroadcastQueue<T> {
         mut emit: impl FnMut(&T),
     ) -> Taken {
         let rounds = |place: &Place| place.transmits / round.max(1);
-        let mut places: SmallVec<[Place; 8]> = self.places().collect();
+        let mut places: SmallVec<[Place; 8]> =
+            self.places().filter(|it| !take.is_late(it.transmits) || self.is_ripe(it.id)).collect();
         places.sort_unstable_by_key(|place| (rounds(place), place.id));
         let mut taken = Taken::default();
         for peers in places.chunk_by(|one, other| rounds(one) == rounds(other)) {

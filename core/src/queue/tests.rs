@@ -5,7 +5,7 @@ use crate::math::retransmit_limit;
 
 fn take<T: Clone>(queue: &mut BroadcastQueue<T>, room: usize, limit: u32) -> (Vec<T>, Vec<T>) {
     let (mut sent, mut done) = (Vec::new(), Vec::new());
-    let take = Take { overhead: 2, room, parts_max: usize::MAX, limit };
+    let take = Take { late: 0, overhead: 2, room, parts_max: usize::MAX, limit };
     queue.take(take, |item| sent.push(item.clone()), |item| done.push(item));
     (sent, done)
 }
@@ -53,7 +53,7 @@ fn the_part_limit_stops_a_walk() {
     }
     let mut sent = 0;
     let taken = queue.take(
-        Take { overhead: 2, room: 10_000, parts_max: 3, limit: 4 },
+        Take { late: 0, overhead: 2, room: 10_000, parts_max: 3, limit: 4 },
         |_| sent += 1,
         |_| (),
     );
@@ -91,6 +91,7 @@ fn recorded_sequences() {
                 }
                 "get" => {
                     let take = Take {
+                        late: 0,
                         overhead: size("overhead"),
                         room: size("limit"),
                         parts_max: usize::MAX,

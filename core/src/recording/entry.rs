@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::Command;
 use crate::io::{OpId, Stored, StreamFailure, StreamId};
 use crate::msg::swim::MessageType;
+use crate::pool::NodeId;
 use crate::time::Instant;
 use crate::timers::TimerKind;
 use crate::trace::Trace;
@@ -45,6 +46,8 @@ pub(super) enum Recorded {
     PingUnsent,
     Moved(SocketAddr),
     ProfilesForgotten,
+    RejoinSeeds(OpId, Vec<SocketAddr>, bool),
+    TestPath(NodeId),
     /// No input: the admission rule refuses this member, with its port and metadata.
     Refused(Box<str>, u16, Bytes),
 }
@@ -76,6 +79,8 @@ impl fmt::Display for Entry {
             | Recorded::PingUnsent
             | Recorded::Moved(_)
             | Recorded::ProfilesForgotten
+            | Recorded::RejoinSeeds(..)
+            | Recorded::TestPath(_)
             | Recorded::Refused(..)) => write!(f, "{other:?}")?,
         }
         self.peer.map_or(Ok(()), |peer| write!(f, " from {peer}"))

@@ -8,10 +8,10 @@ use thiserror::Error;
 use super::batch::Batch;
 use super::entry::Recorded;
 use super::ring::{Header, Ring, Write};
-use crate::io::{Cx, Input, Outbox, Stored, StreamId, StreamInput};
+use crate::io::{Cx, Input, OpId, Outbox, Stored, StreamId, StreamInput};
 use crate::msg::swim::MessageType;
 use crate::node::Node;
-use crate::pool::Pool;
+use crate::pool::{NodeId, Pool};
 use crate::stats::DropReason;
 use crate::time::{Instant, SECOND};
 use crate::trace::{ProbeOutcome, Trace};
@@ -158,6 +158,23 @@ impl Recorder {
     /// To be called after [`Node::move_to`], before the outbox is drained.
     pub fn moved(&mut self, node: &Node, addr: SocketAddr, out: &Outbox) {
         self.push(node, None, Recorded::Moved(addr), Some(out));
+    }
+
+    /// To be called after [`Node::rejoin_seeds`], before the outbox is drained.
+    pub fn seeds_rejoined(
+        &mut self,
+        node: &Node,
+        op: OpId,
+        seeds: Vec<SocketAddr>,
+        replay_events: bool,
+        out: &Outbox,
+    ) {
+        self.push(node, None, Recorded::RejoinSeeds(op, seeds, replay_events), Some(out));
+    }
+
+    /// To be called after [`Node::test_path`], before the outbox is drained.
+    pub fn path_tested(&mut self, node: &Node, member: NodeId, out: &Outbox) {
+        self.push(node, None, Recorded::TestPath(member), Some(out));
     }
 
     /// To be called after [`Node::forget_old_profiles`].

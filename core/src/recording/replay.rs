@@ -204,7 +204,7 @@ impl Replayed {
                 let (number, at) = (self.inputs, entry.at);
                 return self.divergences.push(Divergence { number, at, input: entry.to_string() });
             }
-            self.evidence.observe(&self.node, source, &out);
+            self.evidence.observe_with(&self.node, &self.pool, source, &out);
             while out.pop().is_some() || out.take_note().is_some() {}
         }
     }
@@ -245,6 +245,8 @@ fn feed(entry: &Entry, node: &mut Node, cx: &mut Cx<'_>) -> Source {
         Recorded::PingUnsent => node.ping_unsent(),
         Recorded::Moved(addr) => node.move_to(addr, cx),
         Recorded::ProfilesForgotten => node.forget_old_profiles(cx.pool),
+        Recorded::RejoinSeeds(op, ref seeds, replay) => node.rejoin_seeds(op, seeds, replay, cx),
+        Recorded::TestPath(member) => node.test_path(member, cx),
         Recorded::Refused(..) => {}
     }
     entry.peer.map_or(Source::Own, Source::Stream)

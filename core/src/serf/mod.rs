@@ -20,6 +20,7 @@ pub(crate) mod outgoing;
 mod pace;
 mod pipeline;
 pub(crate) mod query;
+pub(crate) mod seeds;
 mod state;
 mod turns;
 
@@ -88,6 +89,9 @@ pub(crate) struct Serf {
     #[serde(default)]
     contacts: turns::Contacts,
     pace: pace::Pace,
+    /// Once the driver has named any.
+    #[serde(default)]
+    seeds: Option<Box<seeds::Seeds>>,
 }
 
 impl Serf {
@@ -101,6 +105,7 @@ impl Serf {
         self.pipeline.redact(redactor);
         self.internal.redact(redactor);
         self.redact_own_queries();
+        self.redact_held_queries(redactor);
     }
 
     /// `restored`: clocks of the snapshot, as they were last used. Absurd ones are not believed.
@@ -131,6 +136,7 @@ impl Serf {
             heal: None,
             contacts: turns::Contacts::default(),
             pace: pace::Pace::default(),
+            seeds: None,
             reconnect_phase: match config.timer_phase {
                 TimerPhase::Random => rng.stagger(reconnect),
                 TimerPhase::Aligned => 0,
@@ -165,6 +171,7 @@ impl Serf {
             TimerKind::QueryEnd(query) => self.on_query_end(query, swim, cx),
             TimerKind::QueryExpiry(query) => {
                 self.on_query_expiry(query);
+                self.release_query(query, swim, cx);
                 self.on_held_events_due(query, swim, cx);
             }
             TimerKind::ProbeWindow

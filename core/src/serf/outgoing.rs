@@ -59,6 +59,14 @@ impl Outgoing {
         (!self.empty).then_some(&self.queues)
     }
 
+    pub(crate) fn queues_mut(&mut self) -> impl Iterator<Item = &mut BroadcastQueue<Bytes>> {
+        self.queues.iter_mut()
+    }
+
+    pub(super) fn events_mut(&mut self) -> &mut BroadcastQueue<Bytes> {
+        &mut self.queues[QueueKind::Event as usize]
+    }
+
     /// Messages that wait in one queue.
     pub(crate) fn len(&self, kind: QueueKind) -> usize {
         self.queues[kind as usize].len()
@@ -142,7 +150,9 @@ impl Outgoing {
 
     /// Has [`Outgoing::next_released`] tell when an intent is not queued any more.
     pub(crate) fn watch_intent(&mut self, ticket: Ticket) {
-        self.queues[QueueKind::Intent as usize].watch(ticket);
+        let intents = &mut self.queues[QueueKind::Intent as usize];
+        intents.watch(ticket);
+        intents.ripen_all();
     }
 
     /// Stops watching an intent.

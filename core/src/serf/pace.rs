@@ -1,7 +1,7 @@
 //! Sends own user events, with back-pressure (`pace_events`).
 //!
-//! docs/protocol.md, "Back-pressure". Receivers refuse an event that is more than `event_buffer` Lamport times old. So an
-//! event gets its Lamport time, and its command completes, only when the event queue has room.
+//! docs/protocol.md, "Back-pressure". Receivers refuse an event that is more than `event_buffer` Lamport times old. A burst
+//! within that window is safe. Beyond it an event gets its Lamport time, and its command completes, only when earlier ones are sent.
 
 use std::collections::VecDeque;
 
@@ -9,8 +9,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::command::{OpError, Reply};
+use crate::config::Config;
 use crate::ids::OpId;
 use crate::layer::SwimCx;
+use crate::queue::Ticket;
 use crate::serf::leave::done;
 use crate::serf::{Life, Serf};
 use crate::swim::Swim;
@@ -18,10 +20,12 @@ use crate::time::{Instant, SECOND};
 use crate::trace::{EventPath, QueueKind};
 use crate::wire::redact::Redactor;
 
-/// The queue may hold this fraction of the Lamport window. The rest is for receivers that lag behind.
+/// During a flood the queue may hold this fraction of the Lamport window. The rest is for receivers that lag behind.
 const WINDOW_DIVISOR: usize = 4;
-/// One event per this time is always sent, so that the flood of another member cannot block this node's events.
+/// One event per this time is always sent, so that a queue that does not drain cannot block the sender.
 const DELAY_MAX: u64 = SECOND;
+/// A flood is over when no event had to wait for this long.
+const FLOOD_PAUSE: u64 = 5 * SECOND;
 /// Most events that wait. Beyond it the oldest are sent regardless.
 const DELAYED_MAX: usize = 65_536;
 
@@ -40,12 +44,31 @@ pub(super) struct Pace {
     delayed: VecDeque<Delayed>,
     /// From then on the next event is sent whatever the queue holds.
     free_at: Instant,
+    /// Own events from the oldest one that is still queued on; `None` for those that no longer are.
+    #[serde(default)]
+    sent: VecDeque<Option<Ticket>>,
+    /// How many of them are still queued.
+    #[serde(default)]
+    queued: usize,
+    #[serde(default)]
+    flood_until: Instant,
 }
 
 impl Pace {
     pub(super) fn redact(&mut self, redactor: &Redactor) {
         for event in &mut self.delayed {
             event.payload = redactor.secret(&event.payload);
+        }
+    }
+
+    /// An own event has left the queue.
+    fn release(&mut self, ticket: Ticket) {
+        self.queued -= 1;
+        if let Some(slot) = self.sent.iter_mut().find(|slot| **slot == Some(ticket)) {
+            *slot = None;
+        }
+        while self.sent.front() == Some(&None) {
+            self.sent.pop_front();
         }
     }
 
@@ -73,12 +96,21 @@ impl Serf {
         } else if size > limit {
             done(op, Err(OpError::EventTooLarge { size, limit }), cx);
         } else {
+            self.pace.flood_until = cx.now.plus_nanos(FLOOD_PAUSE);
             self.pace.delayed.push_back(event);
         }
     }
 
     /// Sends the waiting events for which there is room now.
     pub(crate) fn send_delayed_events(&mut self, swim: &Swim, cx: &mut SwimCx<'_>) {
+        while self.pace.queued > 0
+            && let Some(ticket) = self.outgoing.events_mut().next_released()
+        {
+            self.pace.release(ticket);
+        }
+        if !self.pace.delayed.is_empty() {
+            self.pace.flood_until = cx.now.plus_nanos(FLOOD_PAUSE);
+        }
         while !self.pace.delayed.is_empty() && self.may_send_event(swim, cx) {
             let Some(event) = self.pace.delayed.pop_front() else { return };
             self.send_event(event, swim, cx);
@@ -88,16 +120,40 @@ impl Serf {
         }
     }
 
-    fn may_send_event(&self, swim: &Swim, cx: &SwimCx<'_>) -> bool {
-        let config = cx.config;
-        let window = (config.event_buffer as usize / WINDOW_DIVISOR)
-            .clamp(1, config.queue_limit(swim.records_len()).max(1));
+    fn is_paced(&self, swim: &Swim, config: &Config) -> bool {
         let is_drained =
             swim.has_peers() && config.gossip_nodes > 0 && !config.gossip_interval.is_zero();
-        !(config.rules().pace_events && is_drained && self.life == Life::Alive)
-            || self.outgoing.len(QueueKind::Event) < window
-            || self.pace.free_at <= cx.now
-            || self.pace.delayed.len() > DELAYED_MAX
+        config.rules().pace_events && is_drained && self.life == Life::Alive
+    }
+
+    fn may_send_event(&self, swim: &Swim, cx: &SwimCx<'_>) -> bool {
+        let (config, pace) = (cx.config, &self.pace);
+        if !self.is_paced(swim, config) {
+            return true;
+        }
+        let capacity = config.queue_limit(swim.records_len()).max(1);
+        let burst = (config.event_buffer as usize).min(capacity);
+        let flood = (config.event_buffer as usize / WINDOW_DIVISOR).clamp(1, capacity);
+        let has_room = if config.rules().legacy_rules {
+            self.outgoing.len(QueueKind::Event) < flood
+        } else {
+            pace.sent.len() < burst && (pace.flood_until <= cx.now || pace.queued < flood)
+        };
+        has_room || pace.free_at <= cx.now || pace.delayed.len() > DELAYED_MAX
+    }
+
+    /// Counts an own event until it leaves the queue.
+    fn track(&mut self, ticket: Ticket, config: &Config) {
+        self.outgoing.events_mut().watch(ticket);
+        self.pace.queued += 1;
+        self.pace.sent.push_back(Some(ticket));
+        // Events that were forced out have pushed the oldest one beyond the window.
+        if self.pace.sent.len() > config.event_buffer as usize
+            && let Some(&Some(oldest)) = self.pace.sent.front()
+        {
+            self.outgoing.events_mut().unwatch(oldest);
+            self.pace.release(oldest);
+        }
     }
 
     fn send_event(&mut self, event: Delayed, swim: &Swim, cx: &mut SwimCx<'_>) {
@@ -106,7 +162,12 @@ impl Serf {
         let result = sent.map(|(event, message)| {
             let ltime = event.ltime;
             self.pace.free_at = cx.now.plus_nanos(DELAY_MAX);
-            self.outgoing.push(QueueKind::Event, message, swim, cx);
+            if let Some(ticket) = self.outgoing.push(QueueKind::Event, message, swim, cx)
+                && self.is_paced(swim, cx.config)
+                && !cx.config.rules().legacy_rules
+            {
+                self.track(ticket, cx.config);
+            }
             self.deliver_user(event, EventPath::Local, cx);
             Reply::EventSent { ltime }
         });

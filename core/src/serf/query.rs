@@ -8,6 +8,7 @@ mod answer;
 mod ask;
 mod relay;
 mod ring;
+mod stagger;
 
 use std::collections::BTreeMap;
 
@@ -42,6 +43,8 @@ pub(crate) struct Queries {
     open: BTreeMap<QueryId, Open>,
     /// Tag expressions of received queries.
     patterns: Patterns,
+    #[serde(default)]
+    stagger: stagger::Stagger,
 }
 
 impl Queries {
@@ -53,6 +56,7 @@ impl Queries {
             own: BTreeMap::new(),
             open: BTreeMap::new(),
             patterns: Patterns::default(),
+            stagger: stagger::Stagger::default(),
         }
     }
 

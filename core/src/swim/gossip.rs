@@ -4,7 +4,7 @@ use crate::config::{Config, Mutant};
 use crate::layer::{Send, SwimCx};
 use crate::math::retransmit_limit;
 use crate::pool::NodeId;
-use crate::queue::{Take, Taken};
+use crate::queue::{BroadcastQueue, Take, Taken};
 use crate::swim::{Fact, MemberTable, Swim};
 use crate::time::{Instant, duration_nanos, next_tick};
 use crate::timers::TimerKind;
@@ -59,6 +59,10 @@ impl Swim {
     /// Whether facts are queued.
     pub(crate) fn has_broadcasts(&self) -> bool {
         !self.queue.is_empty()
+    }
+
+    pub(crate) fn facts_mut(&mut self) -> &mut BroadcastQueue<Fact> {
+        &mut self.queue
     }
 
     /// Queued facts.

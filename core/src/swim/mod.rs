@@ -300,6 +300,7 @@ impl Swim {
     /// Has [`Swim::next_released`] tell when a broadcast is over.
     pub(crate) fn watch(&mut self, ticket: Ticket) {
         self.queue.watch(ticket);
+        self.queue.ripen_all();
     }
 
     /// Stops watching a broadcast.

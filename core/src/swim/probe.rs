@@ -34,6 +34,9 @@ pub(super) struct ProbeRound {
     nacks_expected: u32,
     nacks_received: u32,
     stream_acked: bool,
+    /// The ping could not leave this machine.
+    #[serde(default)]
+    is_unsent: bool,
 }
 
 impl ProbeRound {
@@ -82,6 +85,7 @@ impl Swim {
             nacks_expected: 0,
             nacks_received: 0,
             stream_acked: false,
+            is_unsent: false,
         });
         bump(&mut cx.stats.probes);
         cx.trace(Trace::ProbeStarted { target, seq_no });
@@ -99,6 +103,14 @@ impl Swim {
         if self.probe.take_if(|round| !round.indirect).is_some() {
             self.probe_missed = false;
             timers.clear(TimerKind::ProbeWindow);
+        }
+    }
+
+    /// The ping could not leave this machine. The relays are asked at once, so that their nacks arrive within the window.
+    pub(crate) fn leave_probe_to_relays(&mut self, now: Instant, timers: &mut Timers) {
+        if let Some(round) = self.probe.as_mut().filter(|round| !round.indirect) {
+            round.is_unsent = true;
+            timers.set(TimerKind::ProbeWindow, now);
         }
     }
 
@@ -161,7 +173,7 @@ impl Swim {
         for &relay in &relays {
             let relay = self.table.get(relay).map_or(profile, |member| member.profile);
             let understands = cx.pool.profile(relay).vsn.protocol_max() >= NACK_PROTOCOL;
-            let nack = understands && cx.config.lifeguard.local_health;
+            let nack = understands && (cx.config.lifeguard.local_health || round.is_unsent);
             round.nacks_expected += u32::from(nack);
             cx.send(Send::IndirectPing { relay, target: profile, seq_no, nack });
         }
@@ -184,6 +196,12 @@ impl Swim {
         if round.stream_acked {
             self.end_probe(&round, ProbeOutcome::Stream, -1, cx);
             return;
+        }
+        if round.is_unsent && round.nacks_received == 0 {
+            // Nothing shows that the fault is not this node's own.
+            cx.timers.clear(TimerKind::ProbeWindow);
+            cx.note(|| Note::ProbeUnsent { node: round.target });
+            return self.catch_up(cx);
         }
         let missing = round.nacks_expected.saturating_sub(round.nacks_received);
         let delta = if round.nacks_expected > 0 { i64::from(missing) } else { 1 };
@@ -258,6 +276,7 @@ impl Swim {
 
     /// A relay reports that it heard nothing: the path to the relay works.
     pub(crate) fn on_nack(&mut self, seq_no: u32, cx: &mut SwimCx<'_>) {
+        cx.note(|| Note::Nacked);
         match &mut self.probe {
             Some(round) if round.seq_no == seq_no => {
                 round.nacks_received = round.nacks_received.saturating_add(1);

@@ -9,6 +9,7 @@ use crate::layer::SwimCx;
 use crate::pool::NodeId;
 use crate::swim::Swim;
 use crate::time::{Instant, duration_nanos};
+use crate::timers::TimerKind;
 use crate::trace::MemberState;
 
 /// Gossip rounds in a row. Each takes the place of a later tick, so that a storm is sent at Serf's rate and in full packets. A
@@ -38,6 +39,15 @@ pub(super) struct Spread {
     /// The current input starts no eager round.
     #[serde(skip)]
     is_held: bool,
+    /// When the next batch of broadcasts ripens.
+    #[serde(default)]
+    late_at: Option<Instant>,
+    /// The gossip timer waits for that.
+    #[serde(default)]
+    is_asleep: bool,
+    /// A batch has ripened since the last round.
+    #[serde(default)]
+    is_late: bool,
 }
 
 impl Swim {
@@ -66,6 +76,34 @@ impl Swim {
         self.spread.is_held = self.has_broadcasts();
     }
 
+    pub(crate) fn has_late_round(&self) -> bool {
+        self.spread.late_at.is_some()
+    }
+
+    pub(crate) fn set_late_round(&mut self, at: Instant) {
+        self.spread.late_at = Some(at);
+    }
+
+    /// Whether the late round has become due.
+    pub(crate) fn take_late_round(&mut self, now: Instant) -> bool {
+        let is_due = self.spread.late_at.take_if(|at| *at <= now).is_some();
+        self.spread.is_late |= is_due;
+        is_due
+    }
+
+    /// Sets the gossip timer to the late round, or clears it again so that it can be armed for the next tick.
+    pub(crate) fn sleep_until_late_round(&mut self, is_idle: bool, cx: &mut SwimCx<'_>) {
+        let wake = self.spread.late_at.filter(|_| is_idle);
+        let was_asleep = core::mem::replace(&mut self.spread.is_asleep, wake.is_some());
+        match wake {
+            Some(at) => cx.timers.set(TimerKind::Gossip, at.max(self.spread.paid_at)),
+            None if was_asleep && !cx.timers.is_due(TimerKind::Gossip, cx.now) => {
+                cx.timers.clear(TimerKind::Gossip);
+            }
+            None => {}
+        }
+    }
+
     /// Accounts for a gossip round.
     pub(super) fn pay_round(&mut self, cx: &SwimCx<'_>) {
         if cx.config.rules().eager_gossip {
@@ -84,12 +122,24 @@ impl Swim {
     pub(super) fn next_neighbor(&mut self, cx: &SwimCx<'_>) -> Option<NodeId> {
         // With a fanout of 1 the first rounds would only walk along the ring, and a round that reaches everybody misses nobody.
         let fanout = cx.config.gossip_nodes as usize;
-        if !cx.config.rules().ring_gossip || fanout < 2 || self.alive_len() <= fanout + 1 {
+        let is_late = core::mem::take(&mut self.spread.is_late);
+        // The recently dead take places in a round too.
+        let members =
+            if cx.config.rules().legacy_rules { self.alive_len() } else { self.table.len() };
+        let is_small = members <= fanout + 1;
+        if !cx.config.rules().ring_gossip || fanout < 2 || is_small && !is_late {
             return None;
         }
-        self.spread.rounds = self.spread.rounds.checked_sub(1)?;
-        let neighbor = NEIGHBORS[usize::from(self.spread.turn) % NEIGHBORS.len()];
-        self.spread.turn = (self.spread.turn + 1) % 3;
+        // Every member gets a late transmission only if all choose the same neighbor for it.
+        let neighbor = if is_late && (is_small || usize::from(self.spread.rounds) < NEIGHBORS.len())
+        {
+            Neighbor::SecondNext
+        } else {
+            self.spread.rounds = self.spread.rounds.checked_sub(1)?;
+            let neighbor = NEIGHBORS[usize::from(self.spread.turn) % NEIGHBORS.len()];
+            self.spread.turn = (self.spread.turn + 1) % 3;
+            neighbor
+        };
         let is_alive =
             |id: &NodeId| self.table.get(*id).is_some_and(|it| it.state == MemberState::Alive);
         let mut ring = cx.pool.ring_after(self.me).filter(is_alive);

@@ -262,8 +262,13 @@ impl World {
 
     fn broadcasts(&mut self) -> Vec<Fact> {
         let mut facts = Vec::new();
-        let everything =
-            crate::queue::Take { overhead: 0, room: usize::MAX / 2, parts_max: 1_000, limit: 0 };
+        let everything = crate::queue::Take {
+            late: 0,
+            overhead: 0,
+            room: usize::MAX / 2,
+            parts_max: 1_000,
+            limit: 0,
+        };
         self.swim.queue.take(everything, |fact| facts.push(fact.clone()), |_| ());
         facts
     }

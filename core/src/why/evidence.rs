@@ -4,6 +4,7 @@ use core::net::SocketAddr;
 use std::collections::{BTreeMap, VecDeque};
 
 use super::View;
+use super::link::Link;
 use crate::io::{Outbox, Stored};
 use crate::node::Node;
 use crate::note::{Note, StreamPing};
@@ -61,6 +62,10 @@ pub(super) enum What {
         is_late: bool,
     },
     StreamPinged(StreamPing),
+    /// The ping of a probe could not be sent.
+    Unsent,
+    /// A datagram came from a member that is suspected or failed.
+    Heard,
     /// The observer handled its timers so many nanoseconds late.
     Stalled(u64),
 }
@@ -75,6 +80,8 @@ pub(super) struct Entry {
     /// How often it has happened again, and when last.
     pub(super) repeats: u32,
     pub(super) last: Instant,
+    /// The observer's probes of other members showed packet loss at that time.
+    pub(super) is_link_lossy: bool,
 }
 
 /// The evidence behind one node's verdicts: the last 48 observations each of up to 256 members. A cluster without trouble
@@ -88,6 +95,9 @@ pub struct Evidence {
     unanswered: VecDeque<(u32, NodeId, Instant)>,
     /// By sender: how many datagrams no key decrypted, and when the last one came.
     pub(super) undecryptable: VecDeque<(SocketAddr, u64, Instant)>,
+    pub(super) link: Link,
+    /// The members with evidence that are suspected or failed, by address.
+    accused: BTreeMap<SocketAddr, NodeId>,
     probe_started: Instant,
     /// The node's deadline after the last input.
     deadline: Option<Instant>,
@@ -138,6 +148,32 @@ impl Evidence {
         }
     }
 
+    /// Like [`Evidence::observe`], and also notes datagrams from members that are suspected or failed. They tell a firewall or
+    /// packet loss from a dead process.
+    pub fn observe_with(&mut self, node: &Node, pool: &Pool, source: Source, out: &Outbox) {
+        self.observe(node, source, out);
+        for effect in out.effects() {
+            if let Stored::Trace(Trace::Edge { subject, .. }) = *effect
+                && is_accused(node, subject)
+                && let Some(member) = node.member(subject, pool)
+            {
+                if self.accused.len() >= 2 * MEMBERS_MAX {
+                    self.accused.retain(|_, id| self.members.contains_key(id));
+                }
+                self.accused.insert(member.profile.socket_addr(), subject);
+            }
+        }
+        if let Source::Datagram(from) = source
+            && let Some(&member) = self.accused.get(&from)
+        {
+            if is_accused(node, member) {
+                self.add(node, member, source, What::Heard);
+            } else {
+                self.accused.remove(&from);
+            }
+        }
+    }
+
     #[expect(clippy::wildcard_enum_match_arm, reason = "most traces say nothing about a verdict")]
     fn of_trace(&mut self, trace: &Trace, node: &Node) -> Option<(NodeId, What)> {
         Some(match *trace {
@@ -172,10 +208,14 @@ impl Evidence {
                 self.probe_started = node.now();
                 return None;
             }
-            Trace::ProbeEnded { outcome: ProbeOutcome::Direct { .. }, .. } => return None,
             Trace::ProbeEnded { target, seq_no, outcome } => {
-                if matches!(outcome, ProbeOutcome::Failed { .. }) {
-                    push_bounded(&mut self.unanswered, (seq_no, target, self.probe_started));
+                self.link.probed(target, outcome, self.probe_started, node.now());
+                match outcome {
+                    ProbeOutcome::Direct { .. } => return None,
+                    ProbeOutcome::Failed { .. } => {
+                        push_bounded(&mut self.unanswered, (seq_no, target, self.probe_started));
+                    }
+                    ProbeOutcome::Late | ProbeOutcome::Stream => {}
                 }
                 (target, What::Probe(outcome))
             }
@@ -186,7 +226,17 @@ impl Evidence {
     #[expect(clippy::wildcard_enum_match_arm, reason = "most notes say nothing about a verdict")]
     fn of_note(&mut self, note: &Note, source: Source, node: &Node) -> Option<(NodeId, What)> {
         let now = node.now();
+        if let Note::Nacked
+        | Note::Acked { .. }
+        | Note::StreamPinged { outcome: StreamPing::Acked, .. } = note
+        {
+            self.link.answered(now);
+        }
         Some(match *note {
+            Note::ProbeUnsent { node } => {
+                self.link.unanswered(node, self.probe_started);
+                (node, What::Unsent)
+            }
             Note::Verifying { node, seq_no } => {
                 push_bounded(&mut self.unanswered, (seq_no, node, now));
                 (node, What::Verifying)
@@ -241,7 +291,9 @@ impl Evidence {
         let (at, view) = (node.now(), view(node, member));
         let entries = self.members.entry(member).or_default();
         // Attempts to reach an absent member go on for days, and must not displace the verdict.
-        let repeats = |what: &What| matches!(what, What::StreamPinged(_) | What::Probe(_));
+        let repeats = |what: &What| {
+            matches!(what, What::StreamPinged(_) | What::Probe(_) | What::Unsent | What::Heard)
+        };
         let mut recent =
             entries.iter_mut().rev().take_while(|it| repeats(&it.what) && it.view == view);
         if let Some(same) = recent.find(|entry| entry.what == what) {
@@ -251,12 +303,17 @@ impl Evidence {
         if !self.is_unbounded && entries.len() == ENTRIES_MAX {
             entries.pop_front();
         }
-        entries.push_back(Entry { at, source, what, view, repeats: 0, last: at });
+        let is_link_lossy = self.link.is_lossy(member);
+        entries.push_back(Entry { at, source, what, view, repeats: 0, last: at, is_link_lossy });
     }
 }
 
 pub(super) fn view(node: &Node, member: NodeId) -> View {
     View::of(node.member_status(member), node.member_state(member))
+}
+
+fn is_accused(node: &Node, member: NodeId) -> bool {
+    matches!(view(node, member), View::Suspect | View::Failed)
 }
 
 fn push_bounded<T>(list: &mut VecDeque<T>, item: T) {

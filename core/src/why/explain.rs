@@ -3,13 +3,15 @@
 use core::net::SocketAddr;
 use core::ops::Range;
 
+use super::case::Case;
 use super::evidence::{Entry, Evidence, Source, What, view};
-use super::{Diagnosis, Explanation, Line, View, phrase};
+use super::link::Outage;
+use super::{Explanation, Line, View, phrase};
 use crate::collections::Order as _;
 use crate::node::Node;
 use crate::note::StreamPing;
 use crate::pool::{NodeId, Pool};
-use crate::time::{Instant, MILLISECOND, SECOND};
+use crate::time::{Instant, MILLISECOND, SECOND, duration_nanos};
 use crate::trace::{Cause, MemberState, ProbeOutcome};
 
 /// Trouble that is closer than this to a verdict belongs to it.
@@ -65,24 +67,29 @@ impl Evidence {
             .iter()
             .find(|it| Some(it.0) == addr && it.2.plus_nanos(EPISODE_MARGIN) >= start);
         let writer = Writer { node, pool, clock };
-        let mut lines: Vec<_> =
-            writer.observations(subject, episode).into_iter().map(|it| (it.at, it.text)).collect();
-        lines.extend(
-            stall
-                .filter(|_| subject != node.id())
-                .map(|it| (it.at, writer.words(subject, &it, None))),
-        );
-        lines.extend(undecryptable.map(|(_, count, at)| {
-            (*at, format!("cannot decrypt the datagrams of {name}: {count} so far"))
-        }));
+        let mut lines =
+            writer.lines(subject, episode, stall.filter(|_| subject != node.id()), undecryptable);
+        let outage =
+            if subject == node.id() { self.link.last_outage() } else { self.link.outage_at(start) };
+        lines.extend(outage.filter(|it| it.is_shared()).map(|it| (it.from, writer.outage(it))));
         lines.order_by_key(|(at, _)| *at);
-        let is_accused = episode.iter().any(|it| matches!(it.what, What::Refuted { .. }));
-        let cause = match (subject == node.id(), stall.is_some()) {
-            (true, true) => Diagnosis::ObserverPaused,
-            (true, false) if is_accused => Diagnosis::Hearsay,
-            (_, is_stalled) => Diagnosis::of(episode, is_stalled, undecryptable.is_some()),
+        let case = Case {
+            earlier: &entries[..range.start],
+            episode,
+            own: &of(node.id()).collect::<Vec<_>>(),
+            link: &self.link,
+            is_stalled: stall.is_some(),
+            is_undecryptable: undecryptable.is_some(),
+            is_silent: node.is_silent_on_stream(subject),
+            now: node.now(),
+            probe_interval: duration_nanos(node.config().probe_interval),
         };
-        let changes = changes(&entries);
+        let cause = if subject == node.id() {
+            case.diagnose_self(self.link.is_lossy(subject))
+        } else {
+            case.diagnose()
+        };
+        let (changes, line) = (changes(&entries), |at, text| Line { time: clock(at), text });
         Some(Explanation {
             observer: observer.to_owned(),
             subject: name.to_owned(),
@@ -94,14 +101,11 @@ impl Evidence {
                 .rposition(|it| range.contains(it) && entries[*it].view.is_against()),
             changes: changes
                 .iter()
-                .map(|it| Line {
-                    time: clock(entries[*it].at),
-                    text: entries[*it].view.as_str().to_owned(),
-                })
+                .map(|it| line(entries[*it].at, entries[*it].view.as_str().to_owned()))
                 .collect(),
             evidence: lines
                 .into_iter()
-                .map(|(at, text)| Line { time: clock(at), text: format!("{observer} {text}") })
+                .map(|(at, text)| line(at, format!("{observer} {text}")))
                 .collect(),
         })
     }
@@ -165,6 +169,33 @@ fn latest_episode(entries: &[Entry]) -> Range<usize> {
 }
 
 impl Writer<'_> {
+    /// The sentences of an episode, with their times.
+    fn lines(
+        &self,
+        subject: NodeId,
+        episode: &[Entry],
+        stall: Option<Entry>,
+        undecryptable: Option<&(SocketAddr, u64, Instant)>,
+    ) -> Vec<(Instant, String)> {
+        let name = self.pool.name(subject);
+        let observed = self.observations(subject, episode).into_iter().map(|it| (it.at, it.text));
+        let undecryptable = undecryptable.map(|(_, count, at)| {
+            (*at, format!("cannot decrypt the datagrams of {name}: {count} so far"))
+        });
+        observed
+            .chain(stall.map(|it| (it.at, self.words(subject, &it, None))))
+            .chain(undecryptable)
+            .collect()
+    }
+
+    fn outage(&self, outage: &Outage) -> String {
+        let end = match outage.until {
+            Instant::MAX => "since then".to_owned(),
+            until => format!("until {}", (self.clock)(until)),
+        };
+        format!("gets no reply from any member or relay {end}")
+    }
+
     fn observations(&self, subject: NodeId, entries: &[Entry]) -> Vec<Observation> {
         let (mut all, mut confirmations) = (Vec::<Observation>::new(), None);
         for entry in entries {
@@ -243,18 +274,9 @@ impl Writer<'_> {
             What::Refuted { accusation, accuser, incarnation } => {
                 self.told(source, &phrase::refutation(accusation, named(accuser), incarnation))
             }
-            What::Probe(ProbeOutcome::Failed { nacks_expected, nacks_received }) => {
-                format!(
-                    "probes {name} and fails: {}",
-                    phrase::probe_failure(nacks_expected, nacks_received)
-                )
-            }
-            What::Probe(ProbeOutcome::Stream) => format!(
-                "probes {name}: no ack over UDP, directly or through relays, but one over TCP"
-            ),
-            What::Probe(ProbeOutcome::Late | ProbeOutcome::Direct { .. }) => {
-                format!("probes {name}: the ack comes late, or through a relay")
-            }
+            What::Probe(outcome) => format!("probes {name}{}", probe_words(outcome)),
+            What::Unsent => format!("cannot send its ping to {name}, and no relay answers"),
+            What::Heard => format!("receives a datagram from {name}"),
             What::Verifying => format!("pings {name} to verify the suspicion"),
             What::Deferred { accuser } => {
                 let accuser = named(accuser).unwrap_or("another node");
@@ -288,6 +310,20 @@ impl Writer<'_> {
 
 fn span(nanos: u64) -> String {
     format!("{}.{:03} s", nanos / SECOND, nanos % SECOND / MILLISECOND)
+}
+
+fn probe_words(outcome: ProbeOutcome) -> String {
+    match outcome {
+        ProbeOutcome::Failed { nacks_expected, nacks_received } => {
+            format!(" and fails: {}", phrase::probe_failure(nacks_expected, nacks_received))
+        }
+        ProbeOutcome::Stream => {
+            ": no ack over UDP, directly or through relays, but one over TCP".to_owned()
+        }
+        ProbeOutcome::Late | ProbeOutcome::Direct { .. } => {
+            ": the ack comes late, or through a relay".to_owned()
+        }
+    }
 }
 
 const fn stream_words(outcome: StreamPing) -> &'static str {

@@ -3,9 +3,11 @@
 //! An agent passes the effects of every input to its [`Evidence`], and asks that for an [`Explanation`]. The simulator knows
 //! every node and packet, and so has longer chains of causes; both use the same [`phrase`]s and [`layout`].
 
+mod case;
 mod diagnosis;
 mod evidence;
 mod explain;
+mod link;
 pub mod phrase;
 
 use serde::{Deserialize, Serialize};

@@ -24,6 +24,7 @@ pub mod packet;
 pub(crate) mod redact;
 pub mod seal;
 pub mod serf;
+pub(crate) mod standing;
 pub mod stream;
 pub mod swim;
 pub mod tags;

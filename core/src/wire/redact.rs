@@ -1,6 +1,6 @@
 //! Replaces keys and payloads by stand-ins, for flight recordings.
 //!
-//! A stand-in has the length of the original, and equal originals have equal stand-ins. That is all that the protocol
+//! A stand-in has the length of the original, and stand-ins are equal only if their originals are. That is all that the protocol
 //! observes of them: packets fill up alike, duplicates stay duplicates, and a key that is installed can be used and removed.
 
 use core::ops::Range;
@@ -16,6 +16,10 @@ use crate::wire::{serf, swim};
 
 /// Bytes of a stand-in that depend on the original. The rest is padding, which compresses.
 const DIGEST_BYTES: usize = 12;
+
+/// Secrets up to this length are permuted instead: digests so short would collide.
+const PERMUTED_BYTES_MAX: usize = 8;
+const FEISTEL_ROUNDS: u8 = 8;
 
 /// Makes stand-ins. Its salt is never stored, so that a guess at an original cannot be tested.
 pub(crate) struct Redactor {
@@ -43,7 +47,24 @@ impl Redactor {
         Self { salt }
     }
 
+    /// A Feistel network whose halves are the high and the low nibbles.
+    fn permute(&self, secret: &mut [u8]) {
+        for round in 0..FEISTEL_ROUNDS {
+            let mut low = [0; PERMUTED_BYTES_MAX];
+            low.iter_mut().zip(&*secret).for_each(|(low, byte)| *low = byte & 0x0f);
+            let keyed = Sha256::new().chain_update(self.salt).chain_update([round]);
+            let digest =
+                keyed.chain_update(low).chain_update(secret.len().to_le_bytes()).finalize();
+            for (byte, mask) in secret.iter_mut().zip(digest) {
+                *byte = (*byte ^ mask & 0xf0).rotate_left(4);
+            }
+        }
+    }
+
     fn overwrite(&self, secret: &mut [u8]) {
+        if (1..=PERMUTED_BYTES_MAX).contains(&secret.len()) {
+            return self.permute(secret);
+        }
         let digest = Sha256::new().chain_update(self.salt).chain_update(&*secret).finalize();
         secret.fill(0);
         secret

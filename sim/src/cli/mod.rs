@@ -1,5 +1,6 @@
 //! The `sim` command: verbs and exit codes.
 
+mod audit;
 mod compare;
 mod config_flags;
 mod console;
@@ -88,6 +89,8 @@ enum Verb {
     Tune(tune::TuneArgs),
     /// Reproduce published experiments and compare the results
     Papers(papers::PapersArgs),
+    /// Compare the gossip rules with Serf's, or score the agents' why, over random scenarios
+    Audit(audit::AuditArgs),
 }
 
 /// `--set` and the configuration files, shared by the verbs that read scenarios.
@@ -132,6 +135,7 @@ pub fn main() -> ExitCode {
         Verb::Merge(args) => merge::merge(&args, &mut console),
         Verb::Compare(args) => compare::compare(&args, &mut console),
         Verb::Tune(args) => tune::tune(&args, &mut console),
+        Verb::Audit(args) => audit::audit(&args, &mut console),
         Verb::Papers(args) => papers::papers(&args, &mut console),
     };
     let exit = exit.max(console.finish());

@@ -34,6 +34,11 @@ fn write_rules(rules: &StateRules, out: &mut Hasher) -> fmt::Result {
     if rules.heal_in_turns || !rules.heal_partitions {
         text = text.replace(&format!(", heal_in_turns: {}", rules.heal_in_turns), "");
     }
+    let has_versions =
+        rules.eager_gossip || rules.ring_gossip || rules.heal_partitions || rules.pace_events;
+    if rules.legacy_rules || !has_versions {
+        text = text.replace(&format!(", legacy_rules: {}", rules.legacy_rules), "");
+    }
     let text =
         LATER_RULES.iter().fold(text, |text, rule| text.replace(&format!(", {rule}: false"), ""));
     let is_first_default =

@@ -123,7 +123,7 @@ impl<'a> World<'a> {
     }
 
     /// The process is killed, if there is one.
-    fn kill(&mut self, node: NodeIndex) {
+    pub(crate) fn kill(&mut self, node: NodeIndex) {
         if self.fabric.presence(node).is_up() {
             self.streams.stop(node, &mut self.fabric);
             self.oracle.replaced(self.fabric.now, node);

@@ -5,14 +5,17 @@ use std::time::Duration;
 
 use uwasa_catalog::agent::join::JoinSchedule;
 use uwasa_core::command::Command;
+use uwasa_core::io::{Cx, OpId};
 use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::retry::{Check, JoinRetry};
 use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::{MemberState, MemberStatus};
+use uwasa_core::why::Source;
 
 use super::World;
-use super::workload::OperationKind;
+use super::workload::{Operation, OperationKind};
+use crate::fact::{Arrived, Fact};
 use crate::net::{Happening, Power};
 use crate::scenario::{JoinPlan, Nanos, NodeIndex, Start};
 
@@ -26,7 +29,9 @@ const REJOIN_RETRY: Nanos = 5_000_000_000;
 pub(crate) struct Joiner {
     schedule: Schedule,
     has_joined: bool,
-    /// The seeds that are not members and are being joined.
+    /// Its node was told the seeds.
+    knows_seeds: bool,
+    /// With `legacy_rules`: the seeds that are not members and are being joined.
     strangers: Option<Vec<SocketAddr>>,
 }
 
@@ -178,6 +183,19 @@ impl World<'_> {
         };
         joiner.has_joined |= !is_lost;
         if let Schedule::Serf(retry) = &mut joiner.schedule
+            && joiner.has_joined
+            && !self.scenario.config.rules().legacy_rules
+            && let Start::Cold { join: JoinPlan::Seeds(seeds), .. } = &self.scenario.start
+        {
+            let is_due = retry.check(now, is_lost) != Check::Idle;
+            if (!std::mem::replace(&mut joiner.knows_seeds, true) || is_due)
+                && self.fabric.presence(node).takes_input()
+            {
+                self.rejoin_seeds(node, life, seeds);
+            } else {
+                self.on_join_done(node, life, true);
+            }
+        } else if let Schedule::Serf(retry) = &mut joiner.schedule
             && retry.check(now, is_lost) == Check::FindStrangers
             && retry.wants_strangers(now, &strangers)
         {
@@ -190,6 +208,23 @@ impl World<'_> {
         }
     }
 
+    fn rejoin_seeds(&mut self, node: NodeIndex, life: u32, seeds: &[NodeIndex]) {
+        let (op, seeds, now) = (self.next_operation, self.addrs(node, seeds), self.local_now(node));
+        self.next_operation += 1;
+        self.operations
+            .insert(op, Operation { node, life, kind: OperationKind::Join, command: None });
+        self.tell(node, &Fact::Input(Arrived::Command { op }));
+        if let Some(state) = &mut self.nodes[node as usize] {
+            state.rejoin_seeds(
+                OpId(op),
+                &seeds,
+                false,
+                &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox },
+            );
+            self.after_input(node, Source::Own);
+        }
+    }
+
     fn new_joiner(&self, node: NodeIndex) -> Option<Box<Joiner>> {
         let rules = self.scenario.config.rules_of(&self.scenario.nodes[node as usize].name);
         let interval = Duration::from_nanos(self.retry_pause());
@@ -198,8 +233,9 @@ impl World<'_> {
         } else {
             Schedule::Serf(JoinRetry::new(interval, 0))
         };
-        (rules.heal_partitions && !interval.is_zero())
-            .then(|| Box::new(Joiner { schedule, has_joined: false, strangers: None }))
+        (rules.heal_partitions && !interval.is_zero()).then(|| {
+            Box::new(Joiner { schedule, has_joined: false, knows_seeds: false, strangers: None })
+        })
     }
 
     /// Whether a process that has not left sees no other member alive.

@@ -4,9 +4,11 @@
 //! all nodes; after each input it drains the outbox, hashes every effect and reads the node's next deadline.
 
 mod anomaly;
+mod application;
 mod clock;
 mod cluster;
 pub mod disk;
+mod evidence;
 mod fault;
 mod federation;
 mod finish;
@@ -31,6 +33,7 @@ use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
+use uwasa_core::why::Source;
 use uwasa_core::wire::stream::abridged_len;
 
 use crate::digest::Digest;
@@ -110,6 +113,8 @@ pub struct World<'a> {
     listener: Option<Box<dyn Listener + 'a>>,
     /// In a WAN pool: the nodes that have had member events.
     changed_views: Option<BTreeSet<NodeIndex>>,
+    /// What each node keeps for `why`, as an agent does; empty unless it was asked for.
+    evidence: Vec<uwasa_core::why::Evidence>,
 }
 
 impl<'a> World<'a> {
@@ -175,6 +180,7 @@ impl<'a> World<'a> {
             resolved: None,
             listener,
             changed_views: None,
+            evidence: Vec::new(),
         };
         world.plan_scenario();
         world.settle_cluster(true);
@@ -374,7 +380,7 @@ impl<'a> World<'a> {
             node.handle(Input::Datagram { from, bytes: &packet.bytes }, &mut cx);
         }
         self.fabric.packets.release(index);
-        self.after_input(to);
+        self.after_input(to, Source::Datagram(from));
     }
 
     fn on_stream(&mut self, connection: u32, step: Step) {
@@ -431,11 +437,14 @@ impl<'a> World<'a> {
         let now = self.local_now(node);
         if let Some(state) = self.nodes[node as usize].as_mut() {
             state.handle(input, &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox });
-            self.after_input(node);
+            self.after_input(node, Source::Own);
         }
     }
 
-    pub(crate) fn after_input(&mut self, node: NodeIndex) {
+    pub(crate) fn after_input(&mut self, node: NodeIndex, source: Source) {
+        if !self.evidence.is_empty() {
+            self.gather_evidence(node, source);
+        }
         self.drain(node);
         if let Some(reason) = self.shut_down.take() {
             self.on_shut_down(node, reason);
@@ -539,34 +548,6 @@ impl<'a> World<'a> {
             self.operations.remove(&op.0);
         }
         self.requests.clear();
-    }
-
-    /// An event that the application of a node acts on.
-    fn on_event(&mut self, node: NodeIndex, event: Event) {
-        match event {
-            Event::Query(query) => self.on_query(node, &query),
-            Event::QueryAck { op, from } => self.on_reply(op.0, &from, true),
-            Event::QueryResponse { op, from, .. } => self.on_reply(op.0, &from, false),
-            Event::KeyringChanged { keyring, answers } => {
-                self.fabric.totals.key_changes += 1;
-                self.hosts[node as usize].keyring = keyring;
-                if let Some(query) = answers {
-                    let command = Command::KeyringStored { query, error: None };
-                    self.requests.push((OperationKind::Stored, command));
-                }
-            }
-            Event::ShutDown(reason) => self.shut_down = Some(reason),
-            Event::Members(event) => {
-                if let Some(cluster) = &mut self.cluster {
-                    cluster.hear_gossip(
-                        (node, self.fabric.presence(node).life),
-                        &event,
-                        &self.pool,
-                    );
-                }
-            }
-            Event::User(_) => {}
-        }
     }
 
     /// Puts a wake into the queue unless an earlier one is there already.

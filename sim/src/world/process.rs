@@ -11,6 +11,7 @@ use uwasa_core::snapshot::Restored;
 use uwasa_core::tags::Tags;
 use uwasa_core::time::Instant;
 use uwasa_core::trace::MemberState;
+use uwasa_core::why::Source;
 use uwasa_core::wire;
 
 use super::World;
@@ -48,7 +49,7 @@ impl World<'_> {
             let built = Node::warm(config, &identities[node as usize], seed, &view, &mut cx);
             self.nodes[node as usize] = Some(built);
             self.tell(node, &Fact::Started { life: 1, restored: None });
-            self.after_input(node);
+            self.after_input(node, Source::Own);
         }
     }
 
@@ -86,7 +87,7 @@ impl World<'_> {
         self.nodes[node as usize] = Some(built);
         let clocks = restored.as_ref().map(|it| it.clocks);
         self.tell(node, &Fact::Started { life, restored: clocks });
-        self.after_input(node);
+        self.after_input(node, Source::Own);
         let own_name = self.scenario.protocol_name(node);
         restored.is_some_and(|it| it.seeds(own_name).next().is_some())
     }

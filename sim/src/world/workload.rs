@@ -16,11 +16,11 @@ const ANSWERS_TOLD: u32 = 4;
 /// A command under way.
 #[derive(Debug)]
 pub(crate) struct Operation {
-    node: NodeIndex,
-    life: u32,
-    kind: OperationKind,
+    pub(super) node: NodeIndex,
+    pub(super) life: u32,
+    pub(super) kind: OperationKind,
     /// Taken when the node is given it.
-    command: Option<Command>,
+    pub(super) command: Option<Command>,
 }
 
 /// What a command is for.

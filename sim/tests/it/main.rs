@@ -4,6 +4,7 @@
 
 mod anomalies;
 mod answers;
+mod audit;
 mod browser;
 mod cli;
 mod clusters;

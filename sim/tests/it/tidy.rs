@@ -5,10 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The rooms of `sim/src`, from the ground floor up.
-const ROOMS: [&str; 25] = [
+const ROOMS: [&str; 26] = [
     "base", "analytic", "scenario", "metrics", "net", "fact", "digest", "check", "history",
     "oracle", "tally", "outcome", "expect", "world", "runner", "report", "why", "papers", "sweep",
-    "compare", "tune", "swarm", "capsule", "shrink", "cli",
+    "compare", "tune", "swarm", "capsule", "shrink", "audit", "cli",
 ];
 /// Those of `sim/src/net`.
 const NETWORK: [&str; 14] = [

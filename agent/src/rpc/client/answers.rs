@@ -184,6 +184,10 @@ pub(super) fn why(body: &[u8]) -> Result<Option<Explanation>, DecodeError> {
     Ok(explanation)
 }
 
+pub(super) fn by_member(body: &[u8]) -> Result<Texts, DecodeError> {
+    texts(&mut Reader::new(body))
+}
+
 /// `None`: the agent has no coordinate of that node.
 pub(super) fn coordinate(body: &[u8]) -> Result<Option<Coordinate>, DecodeError> {
     let (mut known, mut bytes) = (false, vec![1]);

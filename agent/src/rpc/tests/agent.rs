@@ -44,6 +44,8 @@ async fn talk(client: &mut TcpStream, requests: &[u8], received: &mut Vec<u8>, l
 #[tokio::test]
 async fn a_real_agent_streams_answers_and_leaves() {
     let (log, dispatch) = Log::quiet(Level::TRACE);
+    // With only one dispatcher, `tracing` lets whichever thread reaches a call site first switch it off for all.
+    let _second = Log::quiet(Level::TRACE);
     let _default = dispatcher::set_default(&dispatch);
     let (tcp, udp) = loop {
         let tcp = TcpListener::bind("127.0.0.1:0").unwrap();

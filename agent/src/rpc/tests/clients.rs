@@ -120,6 +120,36 @@ async fn strangers_may_send_little() {
 }
 
 #[tokio::test]
+async fn events_that_wait_hold_up_no_request_and_outlive_their_client() {
+    let double = Double::default();
+    let (_server, addr) = start("", double.clone()).await;
+    let mut client = greeted(addr).await;
+    let event = |seq| request("event", seq, b"\x81\xa4Name\xa1e");
+    let first = [request("event", 2, b"\x81\xa4Name\xa4slow"), event(3), request("stats", 4, b"")];
+    client.write_all(&first.concat()).await.unwrap();
+    expect(&mut client, &[&ok(4)[..], b"\x80"].concat()).await;
+    client.write_all(&(5..100).flat_map(event).collect::<Vec<_>>()).await.unwrap();
+    drop(client);
+    double.slow_join.notify_one();
+    let events = || {
+        double
+            .state()
+            .calls
+            .iter()
+            .filter(|it| it.starts_with("event"))
+            .cloned()
+            .collect::<Vec<_>>()
+    };
+    let all = async {
+        while events().len() < 97 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    timeout(PATIENCE, all).await.unwrap();
+    assert!(events()[0].starts_with("event slow"));
+}
+
+#[tokio::test]
 async fn a_slow_join_holds_up_only_its_own_connection() {
     let double = Double::default();
     let (_server, addr) = start("", double.clone()).await;

@@ -43,7 +43,7 @@ pub(super) struct State {
 #[derive(Clone, Default)]
 pub(super) struct Double {
     state: Arc<Mutex<State>>,
-    /// Joins of the address `slow` end when this is notified.
+    /// A join of the address `slow`, or an event of that name, ends when this is notified.
     pub(super) slow_join: Arc<Notify>,
     /// If it is set, a leave ends when this is notified.
     slow_leave: Option<Arc<Notify>>,
@@ -107,6 +107,9 @@ impl Backend for Double {
     }
 
     async fn user_event(&self, name: &str, payload: Bytes, coalesce: bool) -> Done {
+        if name == "slow" {
+            self.slow_join.notified().await;
+        }
         let call = format!("event {name} {payload:?} {coalesce}");
         self.call(call).results.pop_front().unwrap_or(Ok(()))
     }
@@ -144,6 +147,16 @@ impl Backend for Double {
     async fn why(&self, name: &str) -> Option<Explanation> {
         drop(self.call(format!("why {name}")));
         None
+    }
+
+    async fn test_paths(&self) -> std::collections::BTreeMap<String, String> {
+        drop(self.call("test-paths".into()));
+        std::collections::BTreeMap::new()
+    }
+
+    async fn unanswered(&self) -> std::collections::BTreeMap<String, String> {
+        drop(self.call("unanswered".into()));
+        std::collections::BTreeMap::new()
     }
 
     async fn leave(&self) -> Done {

@@ -157,3 +157,24 @@ fn a_name_server_that_is_down_or_silent_is_not_an_unknown_name() {
         fails("seeds.example", "lookup seeds.example on 10.0.0.54:53: ", "connection refused");
     });
 }
+
+#[test]
+fn a_retired_seeds_address_in_another_cluster_is_listed_and_not_joined() {
+    on_own_network("a_retired_seeds_address_in_another_cluster_is_listed_and_not_joined", |lan| {
+        let [one, two, three] =
+            [1, 2, 3].map(|n| lan.host(&format!("h{n}"), &format!("10.0.0.{n}/24")));
+        let mut seed = agent(&one, &["-node=seed"]);
+        let worker = agent(&two, &["-node=worker", "-join=10.0.0.1", "-retry-interval=1s"]);
+        let _theirs = agent(&three, &["-node=theirs"]);
+        sees(&two, "seed");
+        one.serf(&["leave"]).well();
+        seed.ends();
+        worker.shows("Alone in the cluster");
+        let _stranger = agent(&one, &["-node=stranger", "-join=10.0.0.3"]);
+        worker.shows("run the command: join 10.0.0.1:7946");
+        assert!(!two.serf(&["members"]).well().contains("stranger"));
+        assert!(two.serf(&["info"]).well().contains("dialing:\n\t10.0.0.1:7946 = seed"));
+        two.serf(&["join", "10.0.0.1:7946"]).well();
+        sees(&two, "theirs");
+    });
+}

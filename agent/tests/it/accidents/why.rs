@@ -83,3 +83,50 @@ fn a_name_that_is_unknown_or_missing_is_an_error() {
         );
     }
 }
+
+#[test]
+fn a_firewall_that_rejects() {
+    staged("a_firewall_that_rejects", "rejected", |victim, _| {
+        victim.does(
+            "nft add table ip t; nft add chain ip t c '{ type filter hook input priority 0; }'
+             nft add rule ip t c udp dport 7946 reject; nft add rule ip t c tcp dport 7946 reject",
+        );
+    });
+}
+
+#[test]
+fn commands_name_the_members_and_paths_that_do_not_answer() {
+    on_own_network("commands_name_the_members_and_paths_that_do_not_answer", |lan| {
+        let [asker, other] = [1, 2].map(|n| lan.host(&format!("h{n}"), &format!("10.7.0.{n}/24")));
+        let config = lan.write("patient.json", r#"{"gossip": {"suspicion_mult": 1000}}"#);
+        let config = format!("-config-file={}", config.display());
+        let answers = "-event-handler=query=echo here";
+        let first = asker.agent(Kind::Ours, &["-node=asker", &config, "-encrypt", KEY, answers]);
+        let second =
+            other.agent(Kind::Ours, &["-node=other", "-retry-join=10.7.0.1", "-encrypt", KEY]);
+        first.shows_times("serf: EventMemberJoin", 2);
+        other.does(
+            "nft add table ip t; nft add chain ip t c '{ type filter hook input priority 0; }'
+             nft add rule ip t c udp dport 7946 udp length gt 1300 drop",
+        );
+        let said = asker.serf(&["reachability"]);
+        assert!(
+            said.code == Some(1)
+                && said.stdout.contains("other: no ack to a datagram of 1400 bytes\n"),
+            "{said:?}"
+        );
+        let query =
+            |flags: &[&str]| asker.serf(&[&["query", "-missing"], flags, &["q"]].concat()).well();
+        assert!(query(&[]).ends_with("Total Responses: 1\nNo response from 'other'\n"));
+        second.signal(Signal::SIGSTOP);
+        let found: Value =
+            serde_json::from_str(&query(&["-format=json", "-node=other", "-timeout=500ms"]))
+                .expect("JSON");
+        assert_eq!(
+            found["Missing"],
+            serde_json::json!({"Acks": ["other"], "Responses": ["other"]})
+        );
+        let said = asker.serf(&["keys", "-list", "-missing"]);
+        assert!(said.stdout.contains("No response from 'other'"), "{said:?}");
+    });
+}

@@ -83,8 +83,8 @@ fn a_death_that_another_member_declares_is_checked_against_serf() {
 }
 
 #[test]
-fn a_reaped_serf_is_found_again_and_a_stranger_at_its_address_is_not_joined() {
-    if !has_peer("a_reaped_serf_is_found_again_and_a_stranger_at_its_address_is_not_joined") {
+fn whoever_has_the_address_of_a_reaped_serf_is_not_joined() {
+    if !has_peer("whoever_has_the_address_of_a_reaped_serf_is_not_joined") {
         return;
     }
     let world = World::new(Wire::Encrypted);
@@ -101,8 +101,9 @@ fn a_reaped_serf_is_found_again_and_a_stranger_at_its_address_is_not_joined() {
     stranger.halt();
 
     let back = world.agent(Peer, "lost").at(lost.ip).start();
-    back.sees("seeker", "alive");
-    seeker.sees("lost", "alive");
+    seeker.terminal.shows("the former address of 'lost': nothing shows");
+    assert_eq!((back.members().len(), seeker.members().len()), (1, 1));
+    assert_no_complaint(&back);
 }
 
 #[test]
@@ -111,7 +112,11 @@ fn a_member_that_takes_turns_finds_both_of_its_serfs() {
         return;
     }
     let world = World::new(Wire::Encrypted);
-    let seeker = ours(&world, "middle", r#"{"reconnect_interval": "200ms"}"#);
+    let seeker = ours(
+        &world,
+        "middle",
+        r#"{"reconnect_interval": "200ms", "gossip": {"heal_in_turns": true}}"#,
+    );
     // One name sorts before the seeker's and one after, so it has both turns.
     let names = ["first", "third"];
     let mut peers = names.map(|name| world.agent(Peer, name).joining(&seeker).start());
@@ -152,5 +157,19 @@ fn a_flood_stays_within_the_lamport_window_of_serf() {
     assert!(commands.iter_mut().all(|command| command.ends() == Some(0)));
     peer.hears("flood", EVENTS);
     assert_eq!(event_clock(&peer), event_clock(&sender));
+    assert_no_complaint(&peer);
+}
+
+#[test]
+fn serf_answers_a_full_size_datagram_and_a_ping_over_tcp() {
+    if !has_peer("serf_answers_a_full_size_datagram_and_a_ping_over_tcp") {
+        return;
+    }
+    let world = World::new(Wire::Encrypted);
+    let asker = world.agent(Ours, "asker").start();
+    let peer = world.agent(Peer, "peer").joining(&asker).start();
+    asker.sees("peer", "alive");
+    let said = asker.told_by(Ours, &["reachability"]);
+    assert_eq!(said.code, Some(0), "{said:?}");
     assert_no_complaint(&peer);
 }

@@ -144,3 +144,14 @@ fn a_damaged_file_gives_an_error_or_its_intact_part() {
     assert!(partial > 40, "{partial}");
     assert!(matches!(Recording::read(b"{}"), Err(RecordingError::Header)));
 }
+
+#[test]
+fn short_payloads_get_distinct_stand_ins() {
+    let redactor = crate::wire::redact::Redactor::new([9; 32]);
+    let stand_ins = |len: usize, count: u16| {
+        let all = (0..count).map(|it| redactor.secret(&it.to_le_bytes()[..len]));
+        all.collect::<std::collections::BTreeSet<_>>().len()
+    };
+    assert_eq!((stand_ins(1, 256), stand_ins(2, 4_096)), (256, 4_096));
+    assert_ne!(redactor.secret(b"password"), b"password"[..]);
+}

@@ -234,16 +234,17 @@ fn rejoins_that_form_islands_are_made_one_by_the_second_look() {
         let member = |&other: &usize| (format!("n{other}").into(), addr(other).to_string().into());
         Restored { members: others.iter().map(member).collect(), ..Restored::default() }
     };
-    // The first one also remembers one that is not up yet; the others know of nobody beyond their island.
+    // At first, each reaches only its own island.
+    wire.cut_at = 2;
     restore(&mut wire, 0, &remembers(&[1, 2]));
     restore(&mut wire, 1, &remembers(&[0]));
-    wire.run(seconds(1));
-    restore(&mut wire, 2, &remembers(&[3]));
+    restore(&mut wire, 2, &remembers(&[3, 0]));
     restore(&mut wire, 3, &remembers(&[2]));
-    wire.run(seconds(3));
+    wire.run(seconds(4));
+    wire.cut_at = 0;
     let sizes = |wire: &Wire| [0, 1, 2, 3].map(|node| wire.node(node).members_len());
     assert_eq!(sizes(&wire), [2, 2, 2, 2], "two islands, as with Serf for ever");
-    wire.run(seconds(9));
+    wire.run(seconds(20));
     assert_eq!(sizes(&wire), [4, 4, 4, 4]);
 }
 

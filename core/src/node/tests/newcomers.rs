@@ -17,7 +17,8 @@ fn names(wire: &Wire, node: usize) -> Vec<&str> {
 
 /// A host that joins `after` milliseconds after an event, while streams take longer than datagrams.
 fn joined_after(after: u64, replay_events: bool) -> Wire {
-    let mut wire = cluster(Options::lan(), 3);
+    // On ticks, as in Go: eager gossip is over before the join.
+    let mut wire = cluster(rules::config(Options::lan(), |rules| rules.eager_gossip = false), 3);
     wire.stream_delay = 20 * DELAY;
     // Each moment of a gossip interval is somebody's.
     wire.run(Duration::from_millis(7 * after));

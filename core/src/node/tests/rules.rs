@@ -2,14 +2,14 @@
 
 use super::*;
 
-fn config(options: Options, change: impl FnOnce(&mut StateRules)) -> Config {
+pub(super) fn config(options: Options, change: impl FnOnce(&mut StateRules)) -> Config {
     let mut rules = StateRules::default();
     change(&mut rules);
     Config::from(options).with_rules(rules)
 }
 
 /// A cluster whose queues are empty.
-fn quiet(settings: impl Into<Config>, nodes: usize) -> Wire {
+pub(super) fn quiet(settings: impl Into<Config>, nodes: usize) -> Wire {
     let mut wire = cluster(settings, nodes);
     wire.run(seconds(70));
     wire
@@ -83,7 +83,7 @@ fn a_member_that_was_cut_off_gets_no_healthy_member_declared_failed() {
     assert!(innocents(false) > 0);
 }
 
-fn forgetful(is_on: bool) -> Config {
+pub(super) fn forgetful(is_on: bool) -> Config {
     let options = Options { reconnect_timeout: seconds(120), ..Options::lan() };
     config(options, |rules| rules.heal_partitions = is_on)
 }
@@ -95,7 +95,8 @@ fn halves_that_have_reaped_each_other_merge() {
         wire.cut_at = 3;
         wire.run(seconds(3_600));
         assert_eq!(wire.status(0, 5), None);
-        assert!(wire.attempts() <= 6 * 60, "{} in an hour", wire.attempts());
+        // Serf's reconnect sends eight SYNs per member and minute.
+        assert!(wire.attempts() <= 6 * 8 * 60, "{} in an hour", wire.attempts());
         wire.cut_at = 0;
         wire.run(seconds(60));
         assert_eq!(wire.is_whole(), is_on);
@@ -105,7 +106,8 @@ fn halves_that_have_reaped_each_other_merge() {
 /// A cluster of three, `cut` seconds after it was split and one of the two on the larger side crashed.
 fn two_alone(is_on: bool, cut: u64) -> Wire {
     let options = Options { reconnect_timeout: seconds(120), ..Options::lan() };
-    let mut wire = quiet(config(options, |rules| rules.heal_in_turns = is_on), 3);
+    let change = |rules: &mut StateRules| (rules.heal_in_turns, rules.legacy_rules) = (is_on, true);
+    let mut wire = quiet(config(options, change), 3);
     wire.cut_at = 1;
     wire.run(seconds(45));
     wire.crash(2);
@@ -139,7 +141,7 @@ fn a_member_that_takes_turns_makes_one_attempt_per_minute() {
 #[test]
 fn a_member_that_takes_turns_finds_either_peer_after_it_lost_its_state() {
     for back in [0, 2] {
-        let mut wire = quiet(forgetful(true), 3);
+        let mut wire = quiet(config(Options::lan(), |rules| rules.heal_in_turns = true), 3);
         wire.crash(0);
         wire.crash(2);
         wire.run(seconds(600));
@@ -208,7 +210,7 @@ fn a_flood_waits_at_its_sender_and_reaches_everybody() {
         assert!(wire.done.len() == 400 && wire.results().iter().all(Result::is_ok));
         (answered, wire.reached(400))
     };
-    assert_eq!(run(true), (16, 12));
+    assert_eq!(run(true), (64, 12));
     assert_eq!(run(false), (400, 1));
 }
 
@@ -220,4 +222,93 @@ fn events_that_wait_are_answered_when_the_node_leaves() {
     wire.command(0, Command::Leave);
     wire.run(seconds(20));
     assert_eq!(wire.done.len(), 11);
+}
+
+#[test]
+fn a_late_round_outlasts_a_blackout_of_the_sender_or_a_receiver() {
+    let reached = |is_legacy, nodes, sender| {
+        let options = Options { push_pull_interval: Duration::ZERO, ..Options::lan() };
+        let mut wire = quiet(config(options, |rules| rules.legacy_rules = is_legacy), nodes);
+        wire.cut_at = 1;
+        wire.command(
+            sender,
+            Command::UserEvent { name: "e".into(), payload: Bytes::new(), coalesce: false },
+        );
+        wire.run(Duration::from_millis(550));
+        wire.cut_at = 0;
+        wire.run(seconds(3));
+        wire.reached(1)
+    };
+    for (nodes, sender) in [(3, 0), (3, 1), (8, 1), (20, 0), (20, 1)] {
+        assert_eq!(reached(false, nodes, sender), nodes, "from n{sender}");
+        assert!(reached(true, nodes, sender) < nodes, "{nodes} nodes, from n{sender}");
+    }
+}
+
+#[test]
+fn a_command_that_waits_for_its_broadcast_has_no_late_round() {
+    let mut wire = quiet(Options::lan(), 20);
+    wire.done.clear();
+    wire.command(0, Command::SetTags([("role", "db")].into_iter().collect()));
+    wire.run(Duration::from_millis(450));
+    assert_eq!(wire.results(), [Ok(Reply::TagsSet)]);
+}
+
+#[test]
+fn queries_with_many_replies_are_delivered_staggered_and_in_order() {
+    let mut wire = quiet(Options::lan(), 40);
+    let delivered = |wire: &Wire, node| -> Vec<u64> {
+        let events = wire.events.iter().filter(|(at, _)| *at == node);
+        events
+            .filter_map(
+                |(_, it)| if let Event::Query(query) = it { Some(query.id.ltime) } else { None },
+            )
+            .collect()
+    };
+    let query = |relay_factor| crate::command::QueryParams {
+        name: "q".into(),
+        relay_factor,
+        ..Default::default()
+    };
+    wire.command(0, Command::Query(query(0)));
+    wire.run(Duration::from_millis(20));
+    assert!((0..40).all(|node| delivered(&wire, node) == [1]), "40 replies may come at once");
+    wire.run(seconds(5));
+    for relay_factor in [9, 0] {
+        wire.command(0, Command::Query(query(relay_factor)));
+    }
+    wire.run(Duration::from_millis(100));
+    assert!((0..40).filter(|node| delivered(&wire, *node).len() > 1).count() < 20);
+    wire.run(seconds(1));
+    assert!((0..40).all(|node| delivered(&wire, node) == [1, 2, 3]));
+}
+
+#[test]
+fn neither_relayed_events_nor_an_old_backlog_delay_an_event() {
+    let options = Options { event_buffer: 64, ..Options::lan() };
+    let mut wire = Wire::new(options, 3);
+    (0..300).for_each(|_| wire.send_event("old", 300, false));
+    wire.join(1, &[0]);
+    wire.join(2, &[0]);
+    wire.run(Duration::from_millis(100));
+    let event =
+        || Command::UserEvent { name: "e".into(), payload: vec![0; 300].into(), coalesce: false };
+    for node in [1, 2, 0] {
+        wire.done.clear();
+        (0..64).for_each(|_| wire.command(node, event()));
+        assert_eq!(wire.done.len(), 64, "n{node}");
+        wire.run(seconds(2));
+    }
+}
+
+#[test]
+fn a_member_that_was_cut_off_is_back_within_a_quarter_of_the_reconnect_interval() {
+    for cut in (120..150).step_by(4) {
+        let mut wire = quiet(Options::lan(), 3);
+        wire.cut_at = 1;
+        wire.run(seconds(cut));
+        wire.cut_at = 0;
+        wire.run(seconds(9));
+        assert!(wire.is_whole(), "after {cut} s");
+    }
 }

@@ -243,7 +243,8 @@ impl Script {
     fn after(&mut self) -> Value {
         let queued = [QueueKind::Intent, QueueKind::Query, QueueKind::Event].map(|_| Vec::new());
         let [mut intents, mut queries, mut events] = queued;
-        let everything = Take { overhead: 0, room: usize::MAX / 2, parts_max: 1_000, limit: 0 };
+        let everything =
+            Take { late: 0, overhead: 0, room: usize::MAX / 2, parts_max: 1_000, limit: 0 };
         self.node.serf.outgoing.take(everything, None, |message| match described(message) {
             (SerfMessageType::Query, message) => queries.push(message),
             (SerfMessageType::UserEvent, message) => events.push(message),

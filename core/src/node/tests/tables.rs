@@ -135,7 +135,8 @@ fn recorded_drain_order() {
         }
         // Our queue counts one byte of the recorded overhead as part of the message.
         let overhead = number::<usize>(&case["overhead"]) - 1;
-        let take = Take { overhead, room: number(&case["limit"]), parts_max: 100, limit: 4 };
+        let take =
+            Take { late: 0, overhead, room: number(&case["limit"]), parts_max: 100, limit: 4 };
         let mut got = Vec::new();
         alone.node.serf.outgoing.take(take, None, |message| {
             got.push(String::from_utf8_lossy(&message[..2]).into_owned());

@@ -242,11 +242,11 @@ fn failed_probe_relay_stays_silent() {
         });
         scores.collect()
     };
-    script.run(|script| scores(script).len() >= 2);
+    script.run(|script| scores(script).last().is_some_and(|(_, score)| *score == 0));
     let scores = scores(&script);
     assert_eq!(scores[0], (suspect, 1), "the missing nack counts against the own side");
-    assert_eq!(scores[1].1, 0, "the next success lowers it again");
-    assert!(scores[1].0 - suspect <= 2_000 * MS, "{scores:?}");
+    let (at, score) = scores[scores.len() - 1];
+    assert!(score == 0 && at - suspect <= 10_000 * MS, "successes lower it again: {scores:?}");
 }
 
 #[test]

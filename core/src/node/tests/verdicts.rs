@@ -230,3 +230,21 @@ fn a_node_that_cannot_send_accuses_nobody() {
     wire.run(seconds(60));
     assert_eq!([1, 2].map(|node| wire.status(0, node)), [Some(MemberStatus::Failed); 2]);
 }
+
+#[test]
+fn a_member_without_a_route_is_suspected_once_relays_cannot_reach_it_either() {
+    let mut wire = cluster(Options::lan(), 3);
+    wire.run(seconds(5));
+    wire.crash(2);
+    let ghost = wire.pool.find("n2").expect("a member");
+    for _ in 0..30_000 {
+        wire.traces.clear();
+        wire.run(Duration::from_millis(1));
+        for (node, trace) in &wire.traces {
+            if matches!(trace, Trace::ProbeStarted { target, .. } if *target == ghost) {
+                wire.nodes[*node].as_mut().expect("running").ping_unsent();
+            }
+        }
+    }
+    assert!(wire.everybody_shows(2, Some(MemberStatus::Failed)));
+}

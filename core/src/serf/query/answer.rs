@@ -79,17 +79,18 @@ impl Serf {
             cx.stats.drop(DropReason::Invalid);
             return;
         }
-        if self.handle_query(query, EventPath::Gossip, swim, cx) {
+        if self.handle_query(query, Some(message), swim, cx) {
             let message = Bytes::copy_from_slice(message);
             self.outgoing.push(QueueKind::Query, message, swim, cx);
         }
     }
 
-    /// True if the query is to be passed on, which does not depend on its filters.
+    /// True if the query is to be passed on, which does not depend on its filters. `received`: its message, unless it is this
+    /// node's own.
     pub(super) fn handle_query(
         &mut self,
         query: &QueryMessage<'_>,
-        path: EventPath,
+        received: Option<&[u8]>,
         swim: &Swim,
         cx: &mut SwimCx<'_>,
     ) -> bool {
@@ -99,10 +100,14 @@ impl Serf {
         }
         let matched =
             self.passes(&query.filters, swim, cx) || cx.config.is_mutant(Mutant::FilterIgnored);
+        let path = if received.is_some() { EventPath::Gossip } else { EventPath::Local };
         cx.trace(Trace::QueryAccepted { query: id, matched, path });
         if matched {
             match asked(query, cx.now) {
-                Some(asked) => self.take_query(asked, query, swim, cx),
+                Some(asked) => match received.zip(self.staggered_delivery(query, swim, cx)) {
+                    Some((message, at)) => self.hold_query(asked, message, at, cx),
+                    None => self.take_query(asked, query, swim, cx),
+                },
                 // Nobody could be answered.
                 None => cx.stats.drop(DropReason::Invalid),
             }
@@ -135,7 +140,7 @@ impl Serf {
     }
 
     /// Acks and delivers a query that is meant for this node.
-    fn take_query(
+    pub(super) fn take_query(
         &mut self,
         asked: Asked,
         query: &QueryMessage<'_>,

@@ -14,6 +14,7 @@ use crate::ids::{OpId, QueryId};
 use crate::layer::{Action, SwimCx};
 use crate::math::query_timeout;
 use crate::msg::serf::{Filter, QUERY_FLAG_ACK, QueryMessage, QueryResponse, RESPONSE_FLAG_ACK};
+use crate::note::Note;
 use crate::serf::filter::TagPattern;
 use crate::serf::internal::KeyTask;
 use crate::serf::{Life, Serf};
@@ -21,7 +22,7 @@ use crate::stats::{DropReason, bump};
 use crate::swim::Swim;
 use crate::time::{Instant, duration_nanos};
 use crate::timers::TimerKind;
-use crate::trace::{EventPath, QueueKind, Trace};
+use crate::trace::{MemberStatus, QueueKind, Trace};
 use crate::wire::serf::{encode_filter, encode_query, query_len};
 
 /// Most own queries under way at once.
@@ -136,7 +137,7 @@ impl Serf {
         let mut message = Vec::with_capacity(size);
         encode_query(&query, &mut message);
         let id = self.register(&query, purpose, swim, cx);
-        self.handle_query(&query, EventPath::Local, swim, cx);
+        self.handle_query(&query, None, swim, cx);
         self.outgoing.push(QueueKind::Query, message.into(), swim, cx);
         Ok(id)
     }
@@ -268,7 +269,10 @@ impl Serf {
                 let report = QueryReport { id: query, acks, responses };
                 cx.actions.push(Action::Done { op, result: Ok(Reply::QueryDone(report)) });
             }
-            Purpose::Keys(task) => self.on_keys_end(*task, swim, cx),
+            Purpose::Keys(task) => {
+                note_unanswered(&own.responses, swim, cx);
+                self.on_keys_end(*task, swim, cx);
+            }
             Purpose::Vote => self.on_vote_end(query, cx),
         }
     }
@@ -285,6 +289,13 @@ impl Queries {
         });
         waits.collect()
     }
+}
+
+fn note_unanswered(responses: &BTreeSet<Box<str>>, swim: &Swim, cx: &mut SwimCx<'_>) {
+    let live = swim.records().filter(|(_, record)| record.status == MemberStatus::Alive);
+    let nodes: Vec<_> =
+        live.map(|(id, _)| id).filter(|id| !responses.contains(cx.pool.name(*id))).collect();
+    cx.note(|| Note::Unanswered { nodes });
 }
 
 /// Refuses expressions that not every member understands, and more than members look at.

@@ -50,7 +50,10 @@ fn addr(member: u8) -> SocketAddr {
 
 impl World {
     fn new(settings: impl Into<Config>, members: u8) -> Self {
-        let config = settings.into();
+        // These tests run no timers, so no query may be staggered.
+        let config: Config = settings.into();
+        let rules = crate::config::StateRules { eager_gossip: false, ..*config.rules() };
+        let config = config.with_rules(rules);
         let identity = |member| Identity::new(&format!("n{member}"), addr(member)).expect("valid");
         let members: Vec<_> = (1..=members).map(identity).collect();
         let (mut pool, mut rng) = (Pool::new(1), Rng::from_seed([1; 32]));

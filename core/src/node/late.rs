@@ -1,0 +1,61 @@
+//! The late gossip round, which carries the last transmissions of each broadcast.
+//!
+//! docs/protocol.md, "Eager gossip". Eager gossip reaches all members at once, so their retransmissions would all end at the same
+//! time too, and a short blackout could swallow every one of them.
+
+use super::{Node, Turn};
+use crate::math::retransmit_limit;
+use crate::serf::outgoing::Outgoing;
+use crate::time::duration_nanos;
+
+/// At most this fraction of the transmit limit is late.
+const LATE_DIVISOR: u32 = 4;
+
+impl Node {
+    /// How many of `limit` transmissions are late ones.
+    pub(super) fn late_transmissions(&self, limit: u32) -> u32 {
+        if self.has_late_rounds() { self.config.gossip_nodes.min(limit / LATE_DIVISOR) } else { 0 }
+    }
+
+    fn has_late_rounds(&self) -> bool {
+        let config = &self.config;
+        config.rules().spreads_bursts()
+            && config.gossip_nodes > 0
+            && !config.gossip_interval.is_zero()
+    }
+
+    /// Releases the batch whose time has come.
+    pub(super) fn ripen_broadcasts(&mut self) {
+        if self.swim.take_late_round(self.now) {
+            self.swim.facts_mut().ripen_batch();
+            self.serf.outgoing.queues_mut().for_each(|queue| queue.ripen_batch());
+        }
+    }
+
+    /// Ends an input after which something is queued: plans the late round, and sleeps until then if nothing else can be sent.
+    pub(super) fn plan_late_round(&mut self, turn: &mut Turn<'_>) {
+        if !self.has_late_rounds() {
+            return;
+        }
+        self.ripen_broadcasts();
+        if !self.swim.has_late_round() {
+            let facts = self.swim.facts_mut().close_batch();
+            if self.serf.outgoing.queues_mut().fold(facts, |any, queue| queue.close_batch() | any) {
+                // Serf's last transmissions come after about two intervals per decimal digit of the cluster size.
+                let intervals = 2 * u64::from(retransmit_limit(1, self.swim.alive_len())) + 1;
+                let delay = duration_nanos(self.config.gossip_interval) * intervals;
+                let at = self.now.plus_nanos(delay + self.rng.stagger(delay / 2));
+                self.swim.set_late_round(at);
+            }
+        }
+        let [facts, messages] = [
+            self.swim.transmit_limit(&self.config),
+            Outgoing::transmit_limit(&self.swim, &self.config),
+        ]
+        .map(|limit| (limit - self.late_transmissions(limit)).max(1));
+        let has_sendable = self.swim.facts_mut().has_sendable(facts)
+            || self.serf.outgoing.queues_mut().any(|queue| queue.has_sendable(messages));
+        let (swim, mut cx) = self.swim(turn);
+        swim.sleep_until_late_round(!has_sendable, &mut cx);
+    }
+}

@@ -1,0 +1,124 @@
+//! An automatic rejoin needs evidence that the other side is the same cluster.
+
+use super::rules::{forgetful, quiet};
+use super::*;
+
+impl Wire {
+    /// The periodic check of a node's seeds, `times` in a row.
+    fn check_seeds(&mut self, index: usize, seeds: &[usize], times: usize) {
+        let seeds: Vec<_> = seeds.iter().map(|seed| addr(*seed)).collect();
+        for _ in 0..times {
+            self.commands += 1;
+            let mut cx = Cx { now: self.now, pool: &mut self.pool, out: &mut self.out };
+            let node = self.nodes[index].as_mut().expect("running");
+            node.rejoin_seeds(OpId(self.commands), &seeds, false, &mut cx);
+            self.drain(index);
+            self.run(seconds(30));
+        }
+    }
+
+    fn is_member(&self, observer: usize, name: &str) -> bool {
+        self.pool.find(name).and_then(|id| self.node(observer).member_status(id))
+            == Some(MemberStatus::Alive)
+    }
+}
+
+/// `nodes` members, of which the last is a seed of `n0` and has left.
+fn seed_has_left(nodes: usize) -> Wire {
+    let mut wire = quiet(forgetful(true), nodes);
+    wire.check_seeds(0, &[nodes - 1], 1);
+    wire.command(nodes - 1, Command::Leave);
+    wire.run(seconds(10));
+    wire.nodes.pop();
+    wire
+}
+
+#[test]
+fn a_reaped_members_name_and_address_in_another_cluster_merge_nothing() {
+    for has_company in [true, false] {
+        let mut wire = quiet(forgetful(true), 3);
+        wire.crash(2);
+        wire.run(seconds(600));
+        assert_eq!(wire.node(0).dialing().collect::<Vec<_>>(), [(wire.pool.find("n2"), addr(2))]);
+        wire.start(2, 2);
+        wire.start_as(3, "theirs");
+        if has_company {
+            wire.join(2, &[3]);
+        }
+        wire.run(seconds(600));
+        assert_eq!(wire.node(0).members_len(), 2);
+        assert_eq!(wire.node(0).dialing().count(), 0, "it is not dialed again");
+    }
+}
+
+#[test]
+fn a_retired_seeds_address_in_another_cluster_merges_nothing() {
+    for (nodes, name, has_company) in
+        [(3, "stranger", true), (3, "stranger", false), (3, "n2", true), (2, "stranger", true)]
+    {
+        let mut wire = seed_has_left(nodes);
+        wire.start_as(nodes - 1, name);
+        wire.start_as(nodes, "theirs");
+        if has_company {
+            wire.join(nodes - 1, &[nodes]);
+        }
+        wire.check_seeds(0, &[nodes - 1], 30);
+        assert_eq!(wire.node(0).alive_len(), nodes - 1, "{name} among {nodes}");
+        assert_eq!(wire.node(0).dialing().collect::<Vec<_>>(), [(None, addr(nodes - 1))]);
+    }
+}
+
+#[test]
+fn a_seed_that_returns_alone_is_joined_at_the_second_check() {
+    let mut wire = seed_has_left(3);
+    wire.start_as(2, "n2");
+    wire.check_seeds(0, &[2], 1);
+    assert!(!wire.is_member(0, "n2"));
+    wire.check_seeds(0, &[2], 2);
+    assert!(wire.is_member(0, "n2"));
+}
+
+#[test]
+fn a_new_address_behind_a_seed_name_is_joined() {
+    let mut wire = seed_has_left(2);
+    wire.start_as(1, "stranger");
+    wire.start_as(2, "successor");
+    wire.start_as(3, "other");
+    wire.join(2, &[3]);
+    wire.check_seeds(0, &[2], 1);
+    assert!(wire.is_member(0, "other"));
+}
+
+#[test]
+fn islands_merge_only_if_each_has_the_other_as_a_seed() {
+    let mut wire = Wire::new(Options::lan(), 4);
+    wire.join(1, &[0]);
+    wire.join(3, &[2]);
+    wire.run(seconds(1));
+    wire.check_seeds(1, &[0, 2], 3);
+    wire.check_seeds(0, &[0, 2], 3);
+    assert_eq!(wire.node(0).members_len(), 2);
+    wire.check_seeds(2, &[0, 2], 1);
+    assert_eq!(wire.node(1).alive_len(), 4);
+}
+
+#[test]
+fn the_second_look_at_a_snapshot_does_not_join_a_reused_address() {
+    let mut wire = quiet(Options { snapshot: true, ..Options::lan() }, 2);
+    wire.start_as(2, "n2");
+    wire.start_as(3, "theirs");
+    wire.join(2, &[3]);
+    let members = [1, 2].map(|node| (format!("n{node}").into(), addr(node).to_string().into()));
+    let restored = Restored { members: members.into(), ..Default::default() };
+    // Serf's own first attempts find only the right cluster.
+    wire.cut_at = 2;
+    let me = Identity::new("n0", addr(0)).expect("valid");
+    let mut cx = Cx { now: wire.now, pool: &mut wire.pool, out: &mut wire.out };
+    wire.nodes[0] = Some(Node::restore(Arc::clone(&wire.config), &me, [7; 32], &restored, &mut cx));
+    wire.drain(0);
+    wire.run(seconds(4));
+    wire.join(0, &[1]);
+    wire.cut_at = 0;
+    wire.run(seconds(300));
+    assert!(wire.is_member(0, "n1") && !wire.is_member(0, "theirs"));
+}

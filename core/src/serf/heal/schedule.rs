@@ -1,0 +1,99 @@
+//! When a node dials absent members, and which.
+//!
+//! Serf dials once per `reconnect_interval`, and the kernel sends that SYN at least four times. Here each SYN is an attempt of its
+//! own, and they are evenly spaced, so the same packets find a repaired link sooner.
+
+use super::{MERGE_RETURNS, move_push_pull};
+use crate::layer::SwimCx;
+use crate::pool::{NodeId, ring_position};
+use crate::serf::{Life, Serf};
+use crate::swim::Swim;
+use crate::time::{duration_nanos, next_tick};
+use crate::timers::TimerKind;
+
+const TICKS_PER_INTERVAL: u64 = 4;
+/// About so many members dial a member once as soon as it has failed. That gives `why` its evidence.
+const FIRST_SEEKERS: usize = 64;
+
+impl Serf {
+    /// A member has failed, or an absent one has returned.
+    pub(super) fn plan_attempts(
+        &mut self,
+        failed: Option<NodeId>,
+        interval: u64,
+        cx: &mut SwimCx<'_>,
+    ) {
+        let (heal, period) = (self.heal.get_or_insert_default(), period(interval));
+        if cx.now.nanos_since(core::mem::replace(&mut heal.changed, cx.now)) > interval {
+            heal.returns = 0;
+        }
+        if failed.is_none() {
+            heal.returns += 1;
+            if heal.returns == MERGE_RETURNS {
+                move_push_pull(interval / 2, interval / 4, cx);
+            }
+        }
+        heal.last_failed = failed.or(heal.last_failed);
+        let is_rested = heal.ticks == 0 || cx.now.nanos_since(heal.fired) >= period;
+        let next = if failed.is_some() && is_rested {
+            cx.now.plus_nanos(1 + cx.rng.stagger(period / 8))
+        } else {
+            next_tick(cx.now, period, self.reconnect_phase)
+        };
+        if !cx.timers.is_due(TimerKind::Reconnect, next) {
+            cx.timers.set(TimerKind::Reconnect, next);
+        }
+    }
+
+    pub(super) fn on_attempt_timer(&mut self, swim: &Swim, cx: &mut SwimCx<'_>) {
+        let (interval, is_over) =
+            (duration_nanos(cx.config.reconnect_interval), self.absent_len() == 0);
+        let Some(heal) = &mut self.heal else { return };
+        // The peer of the first push/pull may have missed the same member.
+        if heal.returns >= MERGE_RETURNS && cx.now.nanos_since(heal.changed) >= interval / 4 * 3 {
+            heal.returns = 0;
+            move_push_pull(interval / 8, interval / 4, cx);
+        }
+        if is_over && heal.returns < MERGE_RETURNS || self.life != Life::Alive {
+            self.heal = None;
+            return;
+        }
+        heal.ticks += 1;
+        let (fresh, fired) = (heal.last_failed.take(), core::mem::replace(&mut heal.fired, cx.now));
+        let next_turn = self.turns(cx.now, swim, cx).into_iter().flatten().map(|(_, at)| at).min();
+        let tick = next_tick(cx.now, period(interval), self.reconnect_phase);
+        cx.timers.set(TimerKind::Reconnect, next_turn.unwrap_or(tick));
+        let (alive, fresh) =
+            (swim.alive_len().max(1), fresh.filter(|it| self.absent_at(*it, swim, cx).is_some()));
+        let targets = match self.turns(fired, swim, cx) {
+            _ if fresh.is_some() && cx.rng.index(alive) < FIRST_SEEKERS => [fresh, None],
+            Some(turns) => turns.map(|(peer, at)| (at <= cx.now).then_some(peer)),
+            None => [self.next_target(alive, swim, cx), None],
+        };
+        for node in targets.into_iter().flatten() {
+            self.seek(node, swim, cx);
+        }
+    }
+
+    /// As in Serf, a node dials with the probability absent / alive. It takes the absent members in turn.
+    fn next_target(&mut self, alive: usize, swim: &Swim, cx: &mut SwimCx<'_>) -> Option<NodeId> {
+        let (heal, failed) = (self.heal.as_mut()?, self.departed.failed_len());
+        // A recent failure is more likely to be a partition than a member that was reaped long ago.
+        let is_for_reaped =
+            !heal.former.is_empty() && heal.ticks.is_multiple_of(if failed == 0 { 2 } else { 4 });
+        let (skipped, count) =
+            if is_for_reaped { (failed, heal.former.len()) } else { (0, failed) };
+        if count == 0 || cx.rng.index(alive) >= count {
+            return None;
+        }
+        let cursor = &mut heal.cursors[usize::from(is_for_reaped)];
+        *cursor += 1;
+        // Members start at different places.
+        let place = (*cursor + u64::from(ring_position(cx.pool.name(swim.me())))) % count as u64;
+        self.absent().nth(skipped + usize::try_from(place).ok()?)
+    }
+}
+
+fn period(interval: u64) -> u64 {
+    (interval / TICKS_PER_INTERVAL).max(1)
+}

@@ -1,0 +1,167 @@
+//! Decides whether the agent at a seed's address belongs to this cluster, and may be joined again.
+//!
+//! docs/protocol.md, "Same cluster". Addresses are reused, and so are names that derive from them. A join cannot be undone, so
+//! in doubt the clusters stay apart.
+
+use core::net::SocketAddr;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::collections::CollectTree as _;
+use crate::layer::SwimCx;
+use crate::note::Note;
+use crate::pool::{NodeId, Pool};
+use crate::serf::Serf;
+use crate::swim::Swim;
+use crate::time::{Instant, SECOND};
+use crate::trace::MemberStatus;
+use crate::wire::standing::Standing;
+
+/// How long a seed is left alone that answered without becoming a member.
+const ANSWERED_PAUSE: u64 = 600 * SECOND;
+/// How long a new address behind a seed's name is trusted. If no agent comes up there, it may go to anybody.
+const NEW_FOR: u64 = 3_600 * SECOND;
+/// How long an agent must have known nobody before it counts as restarted, and not as on its way into another cluster.
+const FRESH_FOR: u64 = 5 * SECOND;
+/// Beyond so many addresses, those that are no longer listed are forgotten. Until then they outlast a failed DNS lookup.
+const SEEDS_MAX: usize = 1_024;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Seed {
+    /// The member that was last seen at this address.
+    member: Option<NodeId>,
+    /// Until then it is new: a name in the seed list has begun to resolve to it, and no member was seen there yet.
+    new_until: Instant,
+    /// Since then it has answered as an agent that knows nobody.
+    fresh_since: Option<Instant>,
+    paused_until: Instant,
+    /// The last check has dialed it, or would have but for the pause.
+    is_dialed: bool,
+}
+
+/// What a node has seen at the addresses of its seeds.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Seeds {
+    by_addr: BTreeMap<SocketAddr, Seed>,
+    /// This node has known another member.
+    has_met: bool,
+}
+
+impl Serf {
+    /// Takes the addresses to which the seed list resolves now. Returns those to dial.
+    pub(crate) fn seeds_to_dial(
+        &mut self,
+        listed: &[SocketAddr],
+        swim: &Swim,
+        cx: &SwimCx<'_>,
+    ) -> Vec<SocketAddr> {
+        let has_met = !self.is_fresh(swim);
+        let seeds = self.seeds.get_or_insert_default();
+        let new_until =
+            if seeds.by_addr.is_empty() { Instant::ZERO } else { cx.now.plus_nanos(NEW_FOR) };
+        seeds.has_met |= has_met;
+        seeds.by_addr.values_mut().for_each(|seed| seed.is_dialed = false);
+        let (members, mut dialed) = (members_by_addr(swim, cx.pool), Vec::new());
+        if seeds.by_addr.len() > SEEDS_MAX {
+            seeds.by_addr.retain(|addr, _| listed.contains(addr));
+        }
+        for addr in listed {
+            let seed =
+                seeds.by_addr.entry(*addr).or_insert_with(|| Seed { new_until, ..Seed::default() });
+            match members.get(addr) {
+                Some(&(member, MemberStatus::Alive | MemberStatus::Leaving)) => {
+                    *seed = Seed { member: Some(member), ..Seed::default() };
+                    continue;
+                }
+                Some(&(member, _)) => seed.member = Some(member),
+                None => {}
+            }
+            if !core::mem::replace(&mut seed.is_dialed, true) && seed.paused_until <= cx.now {
+                dialed.push(*addr);
+            }
+        }
+        dialed
+    }
+
+    /// The seeds at whose address there is no live member.
+    pub(crate) fn dialed_seeds(&self) -> impl Iterator<Item = SocketAddr> {
+        let seeds = self.seeds.iter().flat_map(|seeds| &seeds.by_addr);
+        seeds.filter(|(_, seed)| seed.is_dialed).map(|(addr, _)| *addr)
+    }
+
+    /// An agent has answered at `addr`; Go's says nothing about its standing. Returns whether to join it.
+    pub(crate) fn trusts_seed(
+        &mut self,
+        addr: SocketAddr,
+        standing: Option<Standing<'_>>,
+        swim: &Swim,
+        cx: &mut SwimCx<'_>,
+    ) -> bool {
+        let Some(seeds) = &mut self.seeds else { return false };
+        let Some(seed) = seeds.by_addr.get_mut(&addr) else { return false };
+        let peer = standing.and_then(|it| cx.pool.find(it.name));
+        let is_fresh = standing.is_some_and(|it| it.is_fresh);
+        seed.fresh_since = is_fresh.then(|| seed.fresh_since.unwrap_or(cx.now));
+        let status = |id: Option<NodeId>| Some(swim.record(id?)?.status);
+        let is_failed = status(seed.member) == Some(MemberStatus::Failed);
+        let is_same = seed.member.is_some() && peer == seed.member;
+        let is_known = standing.is_some_and(|it| it.knows_caller) || is_failed && is_same;
+        let is_trusted = is_known || cx.now < seed.new_until || !seeds.has_met;
+        let may_be_restarted = is_fresh && (is_same || is_failed);
+        let is_settled =
+            seed.fresh_since.is_some_and(|since| cx.now.nanos_since(since) >= FRESH_FOR);
+        if !is_trusted && may_be_restarted && !is_settled {
+            return false;
+        }
+        let is_trusted = (is_trusted || may_be_restarted) && peer != Some(swim.me());
+        // A live member may answer at a second address.
+        if !is_trusted || status(peer) == Some(MemberStatus::Alive) {
+            seed.paused_until = cx.now.plus_nanos(ANSWERED_PAUSE);
+        }
+        // A failed member that runs Go's agent is found by name.
+        if !is_trusted && peer != Some(swim.me()) && (standing.is_some() || !is_failed) {
+            let former = seed.member;
+            cx.note(|| Note::Stranger { addr, former });
+        }
+        is_trusted
+    }
+
+    /// What this node tells a caller that asks for its standing.
+    pub(crate) fn standing<'a>(
+        &self,
+        (name, addr): (&str, Option<SocketAddr>),
+        swim: &Swim,
+        pool: &'a Pool,
+    ) -> Standing<'a> {
+        let is_member = |id| match swim.record(id) {
+            Some(it) => {
+                it.status != MemberStatus::Left
+                    && Some(pool.profile(it.profile).socket_addr()) == addr
+            }
+            None => self.formers().any(|(former, at)| former == id && Some(at) == addr),
+        };
+        let is_seed = self.dialed_seeds().any(|seed| Some(seed) == addr);
+        Standing {
+            name: pool.name(swim.me()),
+            knows_caller: is_seed || pool.find(name).is_some_and(is_member),
+            is_fresh: self.is_fresh(swim),
+            knows_name: pool.find(name).is_some_and(|id| swim.record(id).is_some()),
+        }
+    }
+
+    /// Whether this node knows of no other member, in any status.
+    fn is_fresh(&self, swim: &Swim) -> bool {
+        swim.records_len() <= 1 && self.absent_len() == 0
+    }
+}
+
+/// The member at each address; a live one takes precedence.
+fn members_by_addr(swim: &Swim, pool: &Pool) -> BTreeMap<SocketAddr, (NodeId, MemberStatus)> {
+    let with = |is_alive| {
+        let records =
+            swim.records().filter(move |(_, it)| (it.status == MemberStatus::Alive) == is_alive);
+        records.map(|(id, it)| (pool.profile(it.profile).socket_addr(), (id, it.status)))
+    };
+    with(false).chain(with(true)).collect_tree()
+}

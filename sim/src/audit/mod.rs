@@ -1,0 +1,6 @@
+//! Judges the gossip rules and `why` over random scenarios, against Serf's rules and against the true cause.
+
+mod draft;
+pub(crate) mod rules;
+mod situations;
+pub(crate) mod why;

@@ -1,0 +1,187 @@
+//! `sim audit`: the gossip rules against Serf's, and the agents' `why` against the true cause.
+
+use clap::{Args, Subcommand};
+
+use super::{Console, Exit, counted, grouped, interrupt, start_threads};
+use crate::audit::{rules, why};
+use crate::base::count;
+
+const RULES_HELP: &str = "\
+Measures, of which less is better:
+  missed-events    share of deliveries that take more than 4 s (40 s in a burst)
+  event-delay      mean delay in seconds; a missed delivery counts with that limit
+  missed-replies   share of a query's acks and responses that never arrive
+  detection-time   mean time until a member sees a crash, in seconds
+  false-positives  verdicts against healthy members, per run
+  time-to-heal     seconds from the last fault until all views agree
+  wrong-merges     share of runs in which an unrelated host is joined
+  datagrams        per second and node that runs at the end
+
+Exits with 1 if Uwasa's rules are significantly worse in a way that --accept does not name.";
+
+/// The shares of right and wrong causes that `why` must keep.
+const RIGHT_MIN: f64 = 0.9;
+const WRONG_MAX: f64 = 0.02;
+
+/// Arguments of `sim audit`.
+#[derive(Debug, Args)]
+pub(super) struct AuditArgs {
+    #[command(subcommand)]
+    subject: Subject,
+    /// Number of random scenarios
+    #[arg(long, global = true, value_name = "N", default_value_t = 2_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    count: u64,
+    /// Seed of the first scenario
+    #[arg(long, global = true, value_name = "S", default_value_t = 0)]
+    seed: u32,
+    /// Change a value in every scenario: config.legacy_rules=true
+    #[arg(long = "set", global = true, value_name = "KEY=VALUE")]
+    sets: Vec<String>,
+    /// Simulations to run in parallel; defaults to all cores. Does not affect the results
+    #[arg(long, global = true, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    jobs: Option<u16>,
+    /// Print all figures as JSON
+    #[arg(long, global = true)]
+    json: bool,
+}
+
+#[derive(Debug, Subcommand)]
+enum Subject {
+    /// Find the situations in which Uwasa's gossip rules are worse than Serf's
+    #[command(after_help = RULES_HELP)]
+    Rules(RulesArgs),
+    /// Score the causes that the agents' `why` names; exits with 1 below 90 % right or above 2 % wrong
+    Why,
+}
+
+#[derive(Debug, Args)]
+struct RulesArgs {
+    /// Known trade-offs, which do not fail the search
+    #[arg(long, value_name = "SITUATION/MEASURE", value_delimiter = ',', value_parser = trade_off)]
+    accept: Vec<String>,
+    /// Run only the scenarios of this situation
+    #[arg(long, value_name = "SITUATION", value_parser = situation)]
+    only: Option<String>,
+    /// Print the scenario of this seed, for `sim run`, instead of searching
+    #[arg(long, value_name = "S")]
+    print: Option<u32>,
+}
+
+fn one_of(word: &str, mut names: Vec<&str>) -> Result<String, String> {
+    names.dedup();
+    if names.contains(&word) {
+        Ok(word.to_owned())
+    } else {
+        Err(format!("\"{word}\" is none of {}", names.join(", ")))
+    }
+}
+
+fn situation(word: &str) -> Result<String, String> {
+    one_of(word, rules::situations().collect())
+}
+
+fn trade_off(text: &str) -> Result<String, String> {
+    let (kind, measure) = text.split_once('/').ok_or("write it like mass-failure/datagrams")?;
+    situation(kind)?;
+    one_of(measure, rules::MEASURES.iter().map(|(name, _)| *name).collect())?;
+    Ok(text.to_owned())
+}
+
+pub(super) fn audit(args: &AuditArgs, console: &mut Console) -> Exit {
+    if let Err(error) = start_threads(args.jobs) {
+        console.error(format!("cannot start the threads: {error}"));
+        return Exit::Failed;
+    }
+    let seeds = u64::from(args.seed)..;
+    let count = usize::try_from(args.count).unwrap_or(usize::MAX);
+    let done = match &args.subject {
+        Subject::Rules(RulesArgs { print: Some(seed), .. }) => {
+            console.lines(&rules::scenario_text((*seed).into()));
+            return Exit::Met;
+        }
+        Subject::Rules(wanted) => {
+            let is_wanted =
+                |seed: &u64| wanted.only.as_ref().is_none_or(|it| it == rules::situation_of(*seed));
+            let seeds: Vec<_> = seeds.filter(is_wanted).take(count).collect();
+            rules::search(&seeds, &args.sets, &interrupt::listen("finished scenarios are judged"))
+                .map(|found| show_rules(&found, &wanted.accept, args.json, console))
+        }
+        Subject::Why => {
+            let seeds: Vec<_> = seeds.take(count).collect();
+            why::score(&seeds, &args.sets, &interrupt::listen("finished scenarios are judged"))
+                .map(|rows| show_why(&rows, args.json, console))
+        }
+    };
+    done.unwrap_or_else(|problems| {
+        console.errors(&problems.to_string());
+        Exit::Input
+    })
+}
+
+fn show_rules(
+    all: &[rules::Comparison],
+    accepted: &[String],
+    is_json: bool,
+    console: &mut Console,
+) -> Exit {
+    let is_accepted =
+        |it: &rules::Comparison| accepted.contains(&format!("{}/{}", it.situation, it.measure));
+    let (worse, better) =
+        (all.iter().filter(|it| it.is_worse), all.iter().filter(|it| it.is_better));
+    let unlisted = worse.clone().filter(|it| !is_accepted(it)).count();
+    if is_json {
+        console.json(serde_json::json!({ "comparisons": all }));
+    } else {
+        for it in worse.clone() {
+            let (verdict, (low, high)) =
+                (if is_accepted(it) { "accepted" } else { "WORSE" }, it.nodes);
+            console.line(format!(
+                "{verdict:<8}  {}/{}, {low} to {high} nodes: {:.3} against Serf's {:.3} in {}; worst with seed {}",
+                it.situation, it.measure, it.uwasa, it.serf, counted(it.scenarios, "scenario"), it.worst_seed
+            ));
+        }
+        console.line(format!(
+            "{}: Uwasa's rules are better in {} and worse in {}, {unlisted} of them not accepted",
+            counted(all.len(), "comparison"),
+            better.count(),
+            worse.count()
+        ));
+    }
+    if unlisted == 0 { Exit::Met } else { Exit::Missed }
+}
+
+fn show_why(rows: &[why::Row], is_json: bool, console: &mut Console) -> Exit {
+    let sum = |of: fn(&why::Row) -> usize| rows.iter().map(of).sum::<usize>();
+    let all = sum(|it| it.right + it.cannot_tell + it.wrong);
+    let [right, cannot_tell, wrong] =
+        [sum(|it| it.right), sum(|it| it.cannot_tell), sum(|it| it.wrong)]
+            .map(|it| count(it) / count(all.max(1)));
+    if is_json {
+        console.json(serde_json::json!({ "rows": rows }));
+    } else {
+        console.line("| fault of the host | asked | right | cannot tell | wrong | answers |");
+        console.line("|---|---|--:|--:|--:|---|");
+        for row in rows {
+            let answers = row.answers.iter().map(|(cause, times)| {
+                format!("`{}` {times}", serde_json::json!(cause).as_str().unwrap_or_default())
+            });
+            console.line(format!(
+                "| {} | {} | {} | {} | {} | {} |",
+                row.fault,
+                if row.at_host { "the host" } else { "others" },
+                row.right,
+                row.cannot_tell,
+                row.wrong,
+                answers.collect::<Vec<_>>().join(", ")
+            ));
+        }
+        console.line(format!(
+            "{} verdicts: {:.1} % right, {:.1} % cannot tell, {:.1} % wrong",
+            grouped(all as u64),
+            100.0 * right,
+            100.0 * cannot_tell,
+            100.0 * wrong
+        ));
+    }
+    if right >= RIGHT_MIN && wrong <= WRONG_MAX { Exit::Met } else { Exit::Missed }
+}

@@ -1,0 +1,38 @@
+//! What the application on a simulated host does with the events of its node.
+
+use uwasa_core::command::Command;
+use uwasa_core::event::Event;
+
+use super::World;
+use super::workload::OperationKind;
+use crate::scenario::NodeIndex;
+
+impl World<'_> {
+    /// An event that the application of a node acts on.
+    pub(super) fn on_event(&mut self, node: NodeIndex, event: Event) {
+        match event {
+            Event::Query(query) => self.on_query(node, &query),
+            Event::QueryAck { op, from } => self.on_reply(op.0, &from, true),
+            Event::QueryResponse { op, from, .. } => self.on_reply(op.0, &from, false),
+            Event::KeyringChanged { keyring, answers } => {
+                self.fabric.totals.key_changes += 1;
+                self.hosts[node as usize].keyring = keyring;
+                if let Some(query) = answers {
+                    let command = Command::KeyringStored { query, error: None };
+                    self.requests.push((OperationKind::Stored, command));
+                }
+            }
+            Event::ShutDown(reason) => self.shut_down = Some(reason),
+            Event::Members(event) => {
+                if let Some(cluster) = &mut self.cluster {
+                    cluster.hear_gossip(
+                        (node, self.fabric.presence(node).life),
+                        &event,
+                        &self.pool,
+                    );
+                }
+            }
+            Event::User(_) => {}
+        }
+    }
+}

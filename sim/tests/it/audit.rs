@@ -1,0 +1,65 @@
+//! `sim audit` finds what the first version of the rules did worse than Serf, and nothing in today's.
+
+use crate::files::{folder, sim, text};
+
+#[test]
+fn the_search_finds_the_blackout_and_the_incast_of_the_legacy_rules() {
+    let dir = folder("audit-rules");
+    for (situation, count, measure) in
+        [("receiver-blackout", "80", "missed-events"), ("small-buffer", "20", "missed-replies")]
+    {
+        let search = |more: &[&str]| {
+            let output = sim(
+                &dir,
+                &[&["audit", "rules", "--only", situation, "--count", count], more].concat(),
+            );
+            (output.status.code(), text(&output.stdout))
+        };
+        let loss = format!("WORSE     {situation}/{measure}");
+        let (code, found) = search(&["--set", "config.legacy_rules=true"]);
+        assert!(code == Some(1) && found.contains(&loss), "{found}");
+        assert!(!search(&[]).1.contains(&loss));
+    }
+}
+
+#[test]
+fn a_scenario_of_the_search_can_be_printed_and_run() {
+    let dir = folder("audit-print");
+    std::fs::write(dir.join("case.toml"), sim(&dir, &["audit", "rules", "--print", "2"]).stdout)
+        .expect("a file");
+    let output = sim(&dir, &["run", "case.toml", "--no-report"]);
+    assert!(
+        output.status.success() && text(&output.stdout).contains("receiver-blackout"),
+        "{output:?}"
+    );
+}
+
+#[test]
+fn unknown_names_are_refused_with_the_known_ones() {
+    let dir = folder("audit-names");
+    for (flag, value, hint) in [
+        ("--only", "blackout", "receiver-blackout"),
+        ("--accept", "crash", "mass-failure/datagrams"),
+        ("--accept", "crash/speed", "detection-time"),
+        ("--set", "config.legacy=true", "legacy"),
+    ] {
+        let output = sim(&dir, &["audit", "rules", "--count", "1", flag, value]);
+        assert!(
+            output.status.code() == Some(2) && text(&output.stderr).contains(hint),
+            "{output:?}"
+        );
+    }
+}
+
+#[test]
+fn why_is_scored_for_each_kind_of_fault() {
+    let output = sim(&folder("audit-why"), &["audit", "why", "--count", "44"]);
+    let table = text(&output.stdout);
+    assert!(output.status.success(), "{table}");
+    assert!(
+        ["| host powered off | others |", "| link cut | the host |"]
+            .iter()
+            .all(|it| table.contains(it)),
+        "{table}"
+    );
+}
