@@ -23,7 +23,7 @@ static ROOM: Semaphore = Semaphore::const_new(8 << 20);
 /// What a waiting event takes besides its name and payload.
 const OVERHEAD: usize = 256;
 /// An event that takes longer may be waiting for back-pressure.
-const PATIENCE: Duration = Duration::from_millis(20);
+const INLINE_TIMEOUT: Duration = Duration::from_millis(20);
 
 type Sending = Pin<Box<dyn Future<Output = Result<(), AgentError>> + Send>>;
 
@@ -72,7 +72,7 @@ impl Events {
         let (seq, mut sending) = (event.seq, event.send(backend.clone()));
         // The node takes requests in order: once it has answered a later one, this one waits for more than a slow machine.
         let overtaken = async {
-            tokio::time::sleep(PATIENCE).await;
+            tokio::time::sleep(INLINE_TIMEOUT).await;
             backend.stats().await
         };
         tokio::select! {

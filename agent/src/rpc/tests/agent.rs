@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use tracing::{Level, dispatcher};
 use uwasa_core::config::{Identity, Options};
 
-use super::clients::{HANDSHAKE, PATIENCE, request};
+use super::clients::{HANDSHAKE, TIMEOUT, request};
 use crate::agent::{Agent, Settings};
 use crate::driver::Start;
 use crate::log::Log;
@@ -38,7 +38,7 @@ async fn talk(client: &mut TcpStream, requests: &[u8], received: &mut Vec<u8>, l
             assert_ne!(client.read_buf(received).await.unwrap(), 0, "closed");
         }
     };
-    timeout(PATIENCE, all).await.unwrap_or_else(|_| panic!("no {last:?}"));
+    timeout(TIMEOUT, all).await.unwrap_or_else(|_| panic!("no {last:?}"));
 }
 
 #[tokio::test]
@@ -86,5 +86,5 @@ async fn a_real_agent_streams_answers_and_leaves() {
     talk(client, &request("leave", 8, b""), received, b"\x82\xa5Error\xa0\xa3Seq\x08").await;
     drop(server);
     let end = async { while client.read_buf(received).await.is_ok_and(|count| count > 0) {} };
-    timeout(PATIENCE, end).await.expect("the connection ends with the server");
+    timeout(TIMEOUT, end).await.expect("the connection ends with the server");
 }

@@ -20,7 +20,7 @@ use crate::rpc::server::Server;
 
 pub(super) const HANDSHAKE: &[u8] = b"\x82\xa7Command\xa9handshake\xa3Seq\x01\x81\xa7Version\x01";
 const GREETED: &[u8] = b"\x82\xa5Error\xa0\xa3Seq\x01";
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 const PLACES: usize = 8;
 
 /// A server on a free port.
@@ -49,14 +49,14 @@ async fn greeted(addr: SocketAddr) -> TcpStream {
 
 async fn expect(client: &mut TcpStream, expected: &[u8]) {
     let mut received = vec![0; expected.len()];
-    timeout(PATIENCE, client.read_exact(&mut received)).await.expect("an answer").unwrap();
+    timeout(TIMEOUT, client.read_exact(&mut received)).await.expect("an answer").unwrap();
     assert_eq!(received, expected);
 }
 
 /// Waits for the end; a reset is one too.
 async fn expect_end(client: &mut TcpStream) {
     let mut rest = Vec::new();
-    match timeout(PATIENCE, client.read_to_end(&mut rest)).await.expect("an end") {
+    match timeout(TIMEOUT, client.read_to_end(&mut rest)).await.expect("an end") {
         Ok(_) => assert_eq!(rest, [0; 0]),
         Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset),
     }
@@ -80,7 +80,7 @@ async fn requests_may_come_byte_by_byte_or_all_at_once() {
     let mut answers = [Vec::new(), Vec::new()];
     for (client, received) in [&mut one, &mut all].into_iter().zip(&mut answers) {
         client.shutdown().await.unwrap();
-        timeout(PATIENCE, client.read_to_end(received)).await.unwrap().unwrap();
+        timeout(TIMEOUT, client.read_to_end(received)).await.unwrap().unwrap();
         assert!(received.starts_with(GREETED) && received.ends_with(&ok(3)));
     }
     assert_eq!(answers[0], answers[1]);
@@ -145,7 +145,7 @@ async fn events_that_wait_hold_up_no_request_and_outlive_their_client() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    timeout(PATIENCE, all).await.unwrap();
+    timeout(TIMEOUT, all).await.unwrap();
     assert!(events()[0].starts_with("event slow"));
 }
 
@@ -188,7 +188,7 @@ async fn a_client_that_does_not_read_holds_up_only_itself() {
     // Once it reads, nothing is missing.
     stuck.shutdown().await.unwrap();
     let mut received = Vec::new();
-    timeout(PATIENCE, stuck.read_to_end(&mut received)).await.unwrap().unwrap();
+    timeout(TIMEOUT, stuck.read_to_end(&mut received)).await.unwrap().unwrap();
     assert!(received.windows(ok(3).len()).any(|part| part == ok(3)));
 }
 
@@ -198,7 +198,7 @@ async fn a_client_that_never_reads_is_given_up() {
     let outlet = Arc::new(Outlet::with_patience(Box::new(server), Duration::from_millis(20)));
     let error = outlet.send(&[0; 1_000]).await.unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::TimedOut);
-    timeout(PATIENCE, outlet.given_up()).await.expect("a failure");
+    timeout(TIMEOUT, outlet.given_up()).await.expect("a failure");
     let error = outlet.send(&[0]).await.unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::BrokenPipe);
     drop(client);
@@ -219,7 +219,7 @@ async fn idle_connections_do_not_matter() {
             }
         }
     }
-    let mut client = timeout(PATIENCE, greeted(addr)).await.expect("an answer");
+    let mut client = timeout(TIMEOUT, greeted(addr)).await.expect("an answer");
     client.write_all(&request("stats", 2, b"")).await.unwrap();
     expect(&mut client, &[&ok(2)[..], b"\x80"].concat()).await;
     drop(server);
@@ -247,7 +247,7 @@ async fn an_invalid_expression_closes_and_a_valid_one_is_not_grouped() {
         client.write_all(&request("members-filtered", 2, body)).await.unwrap();
         client.shutdown().await.unwrap();
         let mut answer = Vec::new();
-        timeout(PATIENCE, client.read_to_end(&mut answer)).await.unwrap().unwrap();
+        timeout(TIMEOUT, client.read_to_end(&mut answer)).await.unwrap().unwrap();
         let list = answer.strip_prefix(&[&ok(2)[..], b"\x81\xa7Members"].concat()[..]).unwrap();
         assert_eq!(list[0], 0x90 | u8::try_from(found.len()).unwrap(), "{body:?}");
         for name in found {
@@ -274,7 +274,7 @@ async fn a_unix_socket_is_private_and_goes_with_the_server() {
     let mut client = UnixStream::connect(&path).await.unwrap();
     client.write_all(HANDSHAKE).await.unwrap();
     let mut received = vec![0; GREETED.len()];
-    timeout(PATIENCE, client.read_exact(&mut received)).await.unwrap().unwrap();
+    timeout(TIMEOUT, client.read_exact(&mut received)).await.unwrap().unwrap();
     assert_eq!(received, GREETED);
     let error = Listener::bind(&addr).await.unwrap_err();
     assert_eq!(
@@ -283,7 +283,7 @@ async fn a_unix_socket_is_private_and_goes_with_the_server() {
     );
     drop(server);
     assert!(!path.exists());
-    assert_eq!(timeout(PATIENCE, client.read(&mut received)).await.unwrap().unwrap(), 0);
+    assert_eq!(timeout(TIMEOUT, client.read(&mut received)).await.unwrap().unwrap(), 0);
 }
 
 #[tokio::test]
@@ -321,13 +321,13 @@ async fn the_oldest_stranger_gives_way_when_all_places_are_taken() {
     for _ in 1..PLACES {
         strangers.push(TcpStream::connect(addr).await.unwrap());
     }
-    let _second = timeout(PATIENCE, greet()).await.expect("a place");
+    let _second = timeout(TIMEOUT, greet()).await.expect("a place");
     let mut byte = [0];
-    let oldest = timeout(PATIENCE, strangers[0].read(&mut byte)).await;
+    let oldest = timeout(TIMEOUT, strangers[0].read(&mut byte)).await;
     assert_eq!(oldest.expect("an end").unwrap_or(0), 0);
     // Who is known stays.
     first.write_all(HANDSHAKE).await.unwrap();
-    timeout(PATIENCE, first.read_exact(&mut [0; 4])).await.expect("an answer").unwrap();
+    timeout(TIMEOUT, first.read_exact(&mut [0; 4])).await.expect("an answer").unwrap();
 }
 
 /// Waits until `done` holds.
@@ -337,7 +337,7 @@ async fn until(mut done: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    timeout(PATIENCE, wait).await.expect("it happens");
+    timeout(TIMEOUT, wait).await.expect("it happens");
 }
 
 #[tokio::test]

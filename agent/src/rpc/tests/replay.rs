@@ -18,7 +18,7 @@ use super::double::{Double, State, member};
 use crate::agent::{AgentError, Joined, KeyOutcome, QueryRecord};
 use crate::event::{AgentEvent, Member, MemberEventKind, QueryId};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What differs on purpose: newer agents take bytes for text, and so does this one, as a test of requests shows.
 const DIFFERENT: [&str; 1] = ["header-command-bin"];
@@ -310,7 +310,7 @@ async fn recorded_conversations_go_as_with_serf() {
         if DIFFERENT.contains(&name) {
             continue;
         }
-        let received = timeout(PATIENCE, play(conversation)).await;
+        let received = timeout(TIMEOUT, play(conversation)).await;
         let received = received.unwrap_or_else(|_| panic!("{name} does not end"));
         let sent: Vec<&str> = conversation["frames"]
             .as_array()
