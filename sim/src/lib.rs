@@ -1,44 +1,23 @@
 //! Deterministic cluster simulator.
 //!
-//! The rooms stand in one chain: each imports only rooms that are listed before it in `sim/tests/it/tidy.rs`.
+//! Each module imports only those before it: `base`, `scenario`, `engine`, `check`, `results`, `run`, `report`, `search`,
+//! `study`, `cli`, `compat`.
 
-pub mod analytic;
-mod audit;
 mod base;
-pub mod capsule;
 pub mod check;
 pub mod cli;
-pub mod compare;
-pub mod digest;
-pub mod expect;
-pub mod fact;
-pub mod history;
-pub mod metrics;
-pub mod net;
-pub mod oracle;
-pub mod outcome;
-pub mod papers;
+mod compat;
+mod engine;
 pub mod report;
-pub mod runner;
+mod results;
+mod run;
 pub mod scenario;
-pub mod shrink;
-pub mod swarm;
-pub mod sweep;
-mod tally;
-pub mod tune;
-pub mod why;
-pub mod world;
+mod search;
+mod study;
 
-pub use base::{folder, input};
-pub use net::{echo, hazards, queue, streams, topology};
-pub use world::disk;
-
-/// Older paths of what another room has. The room that had it shows it as its own, and uses nothing of it.
-mod moved {
-    pub(crate) mod check {
-        pub use crate::world::replay;
-    }
-    pub(crate) mod fact {
-        pub use crate::world::Watchers;
-    }
-}
+#[doc(hidden)]
+pub use crate::compat::{
+    analytic, capsule, compare, digest, disk, echo, expect, fact, folder, hazards, history, input,
+    metrics, net, oracle, outcome, papers, queue, runner, shrink, streams, swarm, sweep, topology,
+    tune, why, world,
+};

@@ -12,7 +12,7 @@ use uwasa_core::time::SECOND;
 use uwasa_core::trace::{ProbeOutcome, Trace};
 
 use super::{Finding, Kind, Stage};
-use crate::fact::{Arrived, Fact, Moment};
+use crate::engine::fact::{Arrived, Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex, Scenario};
 
 /// How long after a restart an ack for the former process may still arrive.

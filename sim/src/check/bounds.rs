@@ -8,7 +8,7 @@ use uwasa_core::stats::DropReason;
 use uwasa_core::trace::Trace;
 
 use super::{Finding, Kind, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Fault, FaultKind, Nanos, Scenario};
 
 /// The checksum header in front of a packet.
@@ -119,8 +119,8 @@ impl super::Checker for Checker {
 mod tests {
     use super::super::testing::Stand;
     use super::*;
-    use crate::net::Fate;
-    use crate::net::hazards::Damage;
+    use crate::engine::net::Fate;
+    use crate::engine::net::hazards::Damage;
 
     fn sent(bytes: &[u8]) -> Fact<'_> {
         Fact::Sent { serial: 1, to: Some(1), bytes, fate: Fate::Lost, damage: Damage::default() }

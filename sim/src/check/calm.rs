@@ -11,7 +11,7 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, ProbeOutcome, Trace};
 
 use super::{Finding, Kind, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
 #[derive(Debug, Default)]

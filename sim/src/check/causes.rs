@@ -9,7 +9,7 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{Accusation, Cause, MemberState, ProbeOutcome, Trace};
 
 use super::{Finding, Kind, Map, Set, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// What gave reason for what, over all nodes.

@@ -10,7 +10,7 @@
 //! holds the leave. Unknown in a scenario that is never calm for long enough.
 
 use super::{Finding, Kind, Stage, views};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::Nanos;
 
 /// The calm that was judged last.
@@ -65,7 +65,7 @@ impl super::Checker for Checker {
 #[cfg(test)]
 mod tests {
     use super::super::testing::Stand;
-    use crate::fact::{Arrived, End, Fact};
+    use crate::engine::fact::{Arrived, End, Fact};
 
     #[test]
     fn a_view_that_stays_wrong_is_found() {

@@ -14,7 +14,7 @@ use uwasa_core::event::{Event, UserEvent};
 use uwasa_core::trace::{EventPath, Trace};
 
 use super::{Finding, Kind, Map, Set, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
 type Content = (u64, Box<str>, Bytes);
@@ -103,7 +103,7 @@ mod tests {
 
     use super::super::testing::{Stand, event_accepted};
     use super::*;
-    use crate::fact::End;
+    use crate::engine::fact::End;
 
     fn sent(stand: &mut Stand) -> Event {
         let (name, payload) = (Box::from("deploy"), Bytes::from_static(b"7"));

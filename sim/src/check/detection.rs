@@ -5,7 +5,7 @@
 //! Unknown if nobody is away, or the run ends before.
 
 use super::{Finding, Kind, Stage, views};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::Nanos;
 
 /// The calm that was judged last.
@@ -60,7 +60,7 @@ impl super::Checker for Checker {
 #[cfg(test)]
 mod tests {
     use super::super::testing::Stand;
-    use crate::fact::{End, Fact};
+    use crate::engine::fact::{End, Fact};
 
     #[test]
     fn a_crash_that_nobody_notices_is_found() {

@@ -10,7 +10,7 @@ use uwasa_core::command::{Command, Reply};
 use uwasa_core::event::Event;
 
 use super::{Finding, Kind, Map, Set, Stage, views};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// One event that is to reach everybody.
@@ -108,7 +108,7 @@ impl super::Checker for Checker {
 #[cfg(test)]
 mod tests {
     use super::super::testing::Stand;
-    use crate::fact::Fact;
+    use crate::engine::fact::Fact;
     use bytes::Bytes;
     use uwasa_core::command::{Command, Reply};
 

@@ -7,7 +7,7 @@
 use uwasa_core::command::Command;
 
 use super::{Finding, Kind, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::Nanos;
 
 /// How many queued messages must drain within one bound.

@@ -9,7 +9,7 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{Cause, MemberState, MemberStatus, Trace};
 
 use super::{Finding, Kind, Map, Set, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
 /// What the observers' traces said last; pairs of a warm start are added with their first change.

@@ -9,7 +9,7 @@ use uwasa_core::pool::{NodeId, ProfileId, WireAddr};
 use uwasa_core::trace::{MemberState, Trace};
 
 use super::{Finding, Kind, Map, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
 #[derive(Clone, Copy, Debug)]

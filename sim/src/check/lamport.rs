@@ -8,7 +8,7 @@
 use uwasa_core::trace::{EventPath, Trace};
 
 use super::{Finding, Kind, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::Scenario;
 
 /// Which clock.

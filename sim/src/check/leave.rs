@@ -8,7 +8,7 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{IntentKind, MemberStatus, Trace};
 
 use super::{Finding, Kind, Map, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
 /// The newest intent of each pair, if it announces a leave.

@@ -23,6 +23,7 @@ mod incarnation;
 mod lamport;
 mod leave;
 pub mod limits;
+pub(crate) mod oracle;
 pub mod phase;
 mod profile;
 mod query;
@@ -37,9 +38,10 @@ mod wan;
 
 use uwasa_core::trace::Trace;
 
-use crate::fact::{Fact, Listener, Moment, Scene, ServerFact};
-pub use crate::metrics::{Invariant, Standing, Violation};
-pub use crate::moved::check::*;
+#[doc(hidden)]
+pub use crate::compat::check::*;
+use crate::engine::fact::{Fact, Listener, Moment, Scene, ServerFact};
+pub use crate::results::metrics::{Invariant, Standing, Violation};
 use crate::scenario::{INVARIANTS, Nanos, Scenario, WAN_INVARIANTS};
 use phase::Phase;
 pub(crate) use wan::WanCheckers;

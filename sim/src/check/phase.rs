@@ -15,7 +15,7 @@ use uwasa_core::trace::{MemberState, MemberStatus};
 
 use super::limits::Limits;
 use super::{Kind, Map, PAIRS_NODES_MAX};
-use crate::fact::{End, Fact, Moment, Scene};
+use crate::engine::fact::{End, Fact, Moment, Scene};
 use crate::scenario::{FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Start};
 
 /// When after a disturbance it is noted who knows whom: after what happened in the same instant is over.

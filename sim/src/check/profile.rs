@@ -8,7 +8,7 @@ use uwasa_core::pool::{NodeId, Profile};
 use uwasa_core::trace::Trace;
 
 use super::{Finding, Kind, Map, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
 /// One profile, by the life that issued it.

@@ -14,7 +14,7 @@ use uwasa_core::trace::{EventPath, Trace};
 use uwasa_core::wire::tags;
 
 use super::{Finding, Kind, Map, Set, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// One query of an application.

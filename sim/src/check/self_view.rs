@@ -7,7 +7,7 @@
 use uwasa_core::trace::{MemberState, Trace};
 
 use super::{Finding, Kind, Map, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// Accusations that are not answered yet: who was accused, when and at which incarnation.

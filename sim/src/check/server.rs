@@ -21,7 +21,7 @@ mod truth;
 use uwasa_core::time::SECOND;
 
 use super::{Finding, Invariant, Stage};
-use crate::fact::{Fact, Moment, ServerFact};
+use crate::engine::fact::{Fact, Moment, ServerFact};
 use crate::scenario::{ACL_INVARIANTS, CLUSTER_INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario};
 use truth::Truth;
 

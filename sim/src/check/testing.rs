@@ -10,9 +10,9 @@ use uwasa_core::trace::{
 };
 
 use super::{Invariant, Invariants, Standing};
-use crate::fact::{End, Fact, Listener as _, Moment, Scene};
+use crate::engine::fact::{End, Fact, Listener as _, Moment, Scene};
+use crate::engine::world::World;
 use crate::scenario::{Nanos, NodeIndex, Scenario, parse};
-use crate::world::World;
 
 /// One checker and a warm world of a few nodes that stand still.
 pub(super) struct Stand {
@@ -45,7 +45,7 @@ impl Stand {
             stand.hear(node, &Fact::Started { life: 1, restored: None });
         }
         stand.wait(10_000_000_000);
-        stand.hear(0, &Fact::Input(crate::fact::Arrived::Timeout));
+        stand.hear(0, &Fact::Input(crate::engine::fact::Arrived::Timeout));
         stand
     }
 

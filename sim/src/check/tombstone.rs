@@ -9,7 +9,7 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
 
 use super::{Finding, Kind, Map, Stage};
-use crate::fact::{Fact, Moment};
+use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex, Scenario};
 
 /// Since when members are gone, by observer.

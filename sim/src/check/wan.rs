@@ -4,7 +4,7 @@ mod liveness;
 mod writes;
 
 use super::{Finding, Invariant, Violation};
-use crate::fact::WanFact;
+use crate::engine::fact::WanFact;
 use crate::scenario::{Nanos, Scenario, Servers, WAN_INVARIANTS};
 use liveness::Liveness;
 use writes::Writes;

@@ -3,8 +3,8 @@
 use clap::{Args, Subcommand};
 
 use super::{Console, Exit, counted, grouped, interrupt, start_threads};
-use crate::audit::{rules, why};
 use crate::base::count;
+use crate::study::audit::{rules, why};
 
 const RULES_HELP: &str = "\
 Measures, of which less is better:

@@ -11,11 +11,11 @@ use super::config_flags::{ConfigFlags, announce};
 use super::run::Seeds;
 use super::simulate::{How, Simulated, simulate};
 use super::{Console, Exit, counted, interrupt};
-use crate::compare::{Metric, PAIRS_WANTED, Samples, compare_samples, unpaired_samples};
-use crate::outcome::figure;
+use crate::results::outcome::figure;
 use crate::scenario::Scenario;
 use crate::scenario::config_files::Configured;
-use crate::sweep::{Aftermath, ClientFigures, Figures};
+use crate::study::compare::{Metric, PAIRS_WANTED, Samples, compare_samples, unpaired_samples};
+use crate::study::sweep::{Aftermath, ClientFigures, Figures};
 
 const EXAMPLES: &str = "\
 Examples:

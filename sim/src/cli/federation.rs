@@ -6,11 +6,11 @@ use std::time::Instant;
 
 use super::simulate::{How, Simulated};
 use super::{Console, counted, progress, summary};
-use crate::outcome::{RouteFigures, Timing};
+use crate::engine::world;
 use crate::report::{self, ReportError};
-use crate::runner::{self, RunError};
+use crate::results::outcome::{RouteFigures, Timing};
+use crate::run::runner::{self, RunError};
 use crate::scenario::Scenario;
-use crate::world;
 
 /// What came of the seeds that were finished.
 pub(super) struct Federation<'a> {

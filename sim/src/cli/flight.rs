@@ -9,9 +9,9 @@ use uwasa_core::text::shown;
 
 use super::{Console, Exit, counted, grouped};
 use crate::base::input;
-use crate::history::Document;
 use crate::report::flight::{self, Summary};
-use crate::swarm::trial::caught;
+use crate::results::history::Document;
+use crate::search::swarm::trial::caught;
 
 /// Most members that the terminal lists.
 const LISTED_MAX: usize = 20;

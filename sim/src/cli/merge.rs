@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::{Console, Exit, sweep};
-use crate::sweep::merge as join;
+use crate::study::sweep::merge as join;
 
 const EXAMPLES: &str = "\
 Example:

@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 
 use super::{Console, Exit, interrupt};
 use crate::base::folder;
-use crate::papers::{self, Effort, Paper, PapersError};
+use crate::study::papers::{self, Effort, Paper, PapersError};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -11,7 +11,7 @@ use uwasa_core::text;
 
 use super::grouped;
 use super::simulate::How;
-use crate::runner::Progress;
+use crate::run::runner::Progress;
 use crate::scenario::{Nanos, Scenario};
 
 const BAR_PERIOD: Duration = Duration::from_millis(100);

@@ -8,9 +8,9 @@ use clap::Args;
 use super::federation::Federation;
 use super::simulate::{How, Simulated, simulate};
 use super::{Console, Exit, Sets, config_flags, flight, summary};
-use crate::capsule::{COMMIT, Capsule};
 use crate::scenario::{Nanos, Scenario, format_duration, parse, read};
-use crate::swarm::trial::{Trial, run_text};
+use crate::search::capsule::{COMMIT, Capsule};
+use crate::search::swarm::trial::{Trial, run_text};
 
 /// What it means that a capsule with servers passes with another trace hash.
 const OTHER_RUN: [&str; 2] = [
@@ -213,7 +213,7 @@ fn verdicts(capsule: &Capsule, trial: &Trial) -> Vec<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::swarm::trial::Failure;
+    use crate::search::swarm::trial::Failure;
 
     const SCENARIO: &str = "title = \"Two\"\nnodes = 2\nduration = \"1s\"\n";
 

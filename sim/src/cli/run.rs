@@ -12,10 +12,11 @@ use super::federation::Federation;
 use super::simulate::{How, Simulated, simulate};
 use super::{Console, Exit, Sets, config_flags, interrupt, load_all, summary};
 use crate::base::folder;
-use crate::outcome::{Aftermath, Outcome, RouteFigures, WriteFigures};
+use crate::report;
+use crate::results::history;
+use crate::results::outcome::{Aftermath, Outcome, RouteFigures, WriteFigures};
 use crate::scenario::config_files::{Account, Configured};
 use crate::scenario::parse_seeds;
-use crate::{history, report};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -8,9 +8,9 @@ use clap::Args;
 
 use super::{Console, Exit, counted, grouped, interrupt};
 use crate::base::folder;
-use crate::capsule::{Capsule, size};
 use crate::scenario::{format_duration, parse, read};
-use crate::shrink::{Limits, Step, shrink_until as make_smaller};
+use crate::search::capsule::{Capsule, size};
+use crate::search::shrink::{Limits, Step, shrink_until as make_smaller};
 
 const LINE_PERIOD: Duration = Duration::from_secs(5);
 

@@ -6,12 +6,13 @@ use std::time::Instant;
 
 use super::summary::Judged;
 use super::{Console, counted, progress};
-use crate::history::{Document, History};
-use crate::metrics::SeedResult;
-use crate::outcome::{Aftermath, Note, Outcome, Shown, Timing, WriteFigures};
-use crate::runner::{self, Played, RunError};
+use crate::engine::world;
+use crate::report;
+use crate::results::history::{Document, History};
+use crate::results::metrics::SeedResult;
+use crate::results::outcome::{Aftermath, Note, Outcome, Shown, Timing, WriteFigures};
+use crate::run::runner::{self, Played, RunError};
 use crate::scenario::Scenario;
-use crate::{report, world};
 
 /// How seeds are run.
 pub(super) struct How<'a> {

@@ -3,8 +3,8 @@
 mod clients;
 
 use super::{counted, grouped};
-use crate::metrics::SeedResult;
-use crate::outcome::{
+use crate::results::metrics::SeedResult;
+use crate::results::outcome::{
     Aftermath, CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, FalsePositives,
     InvariantOutcome, Outcome, Quantiles, WriteFigures, figure, size_in_words,
 };

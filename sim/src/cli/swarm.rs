@@ -11,11 +11,11 @@ use serde::Serialize;
 
 use super::{Console, Exit, counted, grouped, interrupt, shrink};
 use crate::base::folder;
-use crate::capsule::Capsule;
 use crate::scenario::{Nanos, parse_duration};
-use crate::swarm::campaign::{Broken, Campaign, Limit, Outcome};
-use crate::swarm::trial::Failure;
-use crate::swarm::{Bounds, Tally, generate, generate_cluster, generate_federation};
+use crate::search::capsule::Capsule;
+use crate::search::swarm::campaign::{Broken, Campaign, Limit, Outcome};
+use crate::search::swarm::trial::Failure;
+use crate::search::swarm::{Bounds, Tally, generate, generate_cluster, generate_federation};
 
 const COUNT: u64 = 200;
 const LINE_PERIOD: Duration = Duration::from_secs(5);

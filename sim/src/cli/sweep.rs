@@ -6,8 +6,8 @@ use clap::Args;
 
 use super::run::Seeds;
 use super::{Console, Exit, Sets, counted, interrupt, load_one, progress};
-use crate::runner::{self, Progress};
-use crate::sweep::{Axis, Grid, Order, Plan, Shard, Sweep, SweepError};
+use crate::run::runner::{self, Progress};
+use crate::study::sweep::{Axis, Grid, Order, Plan, Shard, Sweep, SweepError};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -9,10 +9,10 @@ use clap::Args;
 use super::run::Seeds;
 use super::{Console, Exit, counted, grouped, interrupt, progress};
 use crate::base::folder;
-use crate::outcome::{figure, shell_word};
-use crate::runner::{self, Progress};
+use crate::results::outcome::{figure, shell_word};
+use crate::run::runner::{self, Progress};
 use crate::scenario::Nanos;
-use crate::tune::{
+use crate::study::tune::{
     Ask, Pauses, Searched, Standing, TuneError, Tuned, Want, Wish, agent_words, default_detection,
     latency, loss, search, write_with,
 };

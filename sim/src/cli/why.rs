@@ -7,16 +7,16 @@ use clap::{ArgGroup, Args};
 
 use super::{Console, Exit, Sets, load_one};
 use crate::base::input::{self, InputError};
-use crate::history::document::{Document, FILE};
-use crate::history::locks::tenures;
-use crate::history::{self, History};
-use crate::metrics::servers::ServerHistory;
-use crate::outcome::in_zone;
+use crate::engine::world;
+use crate::report::why::chain::{Choice, Run};
+use crate::report::why::leaders::WhyLeader;
+use crate::report::why::{Why, locks, services};
+use crate::results::history::document::{Document, FILE};
+use crate::results::history::locks::tenures;
+use crate::results::history::{self, History};
+use crate::results::metrics::servers::ServerHistory;
+use crate::results::outcome::in_zone;
 use crate::scenario::parse_duration;
-use crate::why::chain::{Choice, Run};
-use crate::why::leaders::WhyLeader;
-use crate::why::{Why, locks, services};
-use crate::world;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -109,8 +109,8 @@ pub(super) fn why(args: &WhyArgs, console: &mut Console) -> Exit {
     if let Some(at) = at.filter(|at| *at > document.duration) {
         console.error(format!(
             "--at {} is after the end of the run at {}",
-            crate::why::seconds(at),
-            crate::why::seconds(document.duration)
+            crate::report::why::seconds(at),
+            crate::report::why::seconds(document.duration)
         ));
         return Exit::Input;
     }

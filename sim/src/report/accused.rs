@@ -7,7 +7,7 @@ use uwasa_core::collections::{CollectTree as _, Order as _};
 use super::answers::Answer;
 use super::facts::counted;
 use super::stats::number;
-use crate::history::document::{Document, view};
+use crate::results::history::document::{Document, view};
 use crate::scenario::{Scenario, named};
 
 /// Most regions, nodes and rows of neighbours that are named.

@@ -8,9 +8,9 @@ use super::facts::{counted, trimmed};
 use super::missing::{self, Returns, unlisted};
 use super::stats::{number, reached, seconds};
 use super::{accused, axis::thousands, writes};
-use crate::history::Document;
-use crate::metrics::{Departure, SeedResult};
-use crate::outcome::{Aftermath, FalsePositives, Outcome, Quantiles, WriteFigures};
+use crate::results::history::Document;
+use crate::results::metrics::{Departure, SeedResult};
+use crate::results::outcome::{Aftermath, FalsePositives, Outcome, Quantiles, WriteFigures};
 use crate::scenario::{ExpectKind, FaultKind, Nanos, Scenario, Start, named};
 
 /// Most answers on the first screen.
@@ -235,7 +235,9 @@ fn departures(run: Run<'_>) -> Vec<Answer> {
 
 fn queries(run: Run<'_>) -> Vec<Answer> {
     let asked = || run.results.iter().flat_map(|it| &it.queries).filter(|it| !it.refused);
-    let share = |pick: fn(&crate::metrics::QuerySpread) -> Option<&crate::metrics::Replies>| {
+    let share = |pick: fn(
+        &crate::results::metrics::QuerySpread,
+    ) -> Option<&crate::results::metrics::Replies>| {
         let came = asked().filter_map(pick).filter(|it| it.audience > 0);
         Quantiles::of(came.map(|it| Some(100.0 * number(it.delays.len()) / f64::from(it.audience))))
     };

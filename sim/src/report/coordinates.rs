@@ -9,7 +9,7 @@ use super::figures::{Figure, fan_curves, within_band};
 use super::flags;
 use super::stats::{Fan, fan, number, seconds};
 use super::timeline::marked;
-use crate::metrics::{CoordinateSample, SeedResult};
+use crate::results::metrics::{CoordinateSample, SeedResult};
 use crate::scenario::Scenario;
 
 /// Least error in percent at which the axis may start: what is below is as good as exact.

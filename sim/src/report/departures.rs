@@ -6,8 +6,8 @@ use super::chart::{BLUE, Chart, Curve, GREEN, ORANGE, PURPLE, SKY, SOFT, Stroke,
 use super::facts::{Facts, trimmed};
 use super::figures::{Figure, POINTS_MAX};
 use super::stats::{quantile, seconds, staircase};
-use crate::analytic::DetectionFloor;
-use crate::metrics::{Departure, SeedResult};
+use crate::results::analytic::DetectionFloor;
+use crate::results::metrics::{Departure, SeedResult};
 use crate::scenario::named;
 
 /// Most departures that get a curve of their own.

@@ -5,7 +5,7 @@ use std::path::Path;
 use uwasa_core::config::TimerPhase;
 
 use super::stats::number;
-use crate::analytic::{DetectionFloor, RandomPhase, SerfCurve};
+use crate::results::analytic::{DetectionFloor, RandomPhase, SerfCurve};
 use crate::scenario::Scenario;
 
 /// The scenario in the terms of the formulas; times in seconds.

@@ -9,7 +9,7 @@ use super::markup::{Page, escape};
 use super::stats::seconds;
 use super::{ReportError, Run, first, html, invariants};
 use crate::base::folder;
-use crate::outcome::{LONGEST, Outcome, RouteFigures};
+use crate::results::outcome::{LONGEST, Outcome, RouteFigures};
 use crate::scenario::{Fault, FaultKind, Measure, NodeIndex, Scenario, fault_label, short};
 
 /// Most faults of the WAN that the page lists.

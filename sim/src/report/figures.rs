@@ -9,7 +9,7 @@ use super::chart::{BLUE, Band, Chart, Curve, GREEN, Mark, ORANGE, PURPLE, Stroke
 use super::facts::{Facts, counted};
 use super::stats::{Fan, fan, grid, number, quantile, reached, seconds, staircase};
 use super::{coordinates, departures, missing, queries, timeline};
-use crate::metrics::{EventSpread, SeedResult};
+use crate::results::metrics::{EventSpread, SeedResult};
 use crate::scenario::Scenario;
 use crate::scenario::named;
 

@@ -10,7 +10,7 @@ use super::figures::Figure;
 use super::markup::Page;
 use super::stats::seconds;
 use super::{keys, servers, zones};
-use crate::outcome::Shown;
+use crate::results::outcome::Shown;
 use crate::scenario::short;
 
 /// The style of several pictures in one place.

@@ -12,7 +12,7 @@ use super::markup::Page;
 use super::{ReportError, is_ours, see};
 use crate::base::folder;
 use crate::base::micros_text;
-use crate::history::document::{self, Document};
+use crate::results::history::document::{self, Document};
 
 /// Name of the summary in the directory of the report.
 pub(super) const FILE: &str = "replay.json";

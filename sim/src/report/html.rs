@@ -5,7 +5,7 @@ use super::facts::{Facts, counted, portable, portable_place, trimmed};
 use super::figures::Figure;
 use super::markup::{Page, escape};
 use super::{first, invariants, see, tables, zones};
-use crate::outcome::{ExpectOutcome, Outcome};
+use crate::results::outcome::{ExpectOutcome, Outcome};
 use crate::scenario::Scenario;
 
 /// The whole page. Each figure comes with its SVG, if it has one; `first` are those on the first screen.

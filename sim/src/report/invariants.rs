@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::markup::{Page, escape};
 use super::stats::seconds;
-use crate::outcome::{InvariantOutcome, Outcome};
+use crate::results::outcome::{InvariantOutcome, Outcome};
 
 /// What each invariant says.
 const SAYS: [(&str, &str); 33] = [

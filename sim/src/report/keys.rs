@@ -13,8 +13,8 @@ use super::order::{self, Conflict};
 use super::servers::{Told, omitted, time};
 use super::stats::number;
 use super::{flags, timeline};
-use crate::history::leaders;
-use crate::metrics::servers::{Act, End, Operation};
+use crate::results::history::leaders;
+use crate::results::metrics::servers::{Act, End, Operation};
 use crate::scenario::{FaultKind, ReadMode, Verb, named, short};
 
 /// The name of the first picture; those of further keys have a number behind it.

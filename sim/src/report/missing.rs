@@ -10,7 +10,7 @@ use super::facts::{Facts, counted, trimmed};
 use super::figures::{Figure, fan_curves};
 use super::stats::{Fan, fan, grid, number, seconds};
 use super::{flags, timeline};
-use crate::metrics::{ConvergencePoint, SeedResult};
+use crate::results::metrics::{ConvergencePoint, SeedResult};
 use crate::scenario::{Effect, Nanos, Scenario};
 
 /// Name of its files.

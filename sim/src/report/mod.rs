@@ -37,6 +37,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod timeline;
+pub(crate) mod why;
 mod writes;
 mod zones;
 
@@ -51,10 +52,10 @@ pub(crate) use self::federation::Federation;
 pub(crate) use self::markup::Page;
 pub use self::summary::SCHEMA;
 use crate::base::folder;
-use crate::history;
-use crate::history::document::{Document, HistoryError};
-use crate::metrics::SeedResult;
-use crate::outcome::{Aftermath, Outcome, WriteFigures};
+use crate::results::history;
+use crate::results::history::document::{Document, HistoryError};
+use crate::results::metrics::SeedResult;
+use crate::results::outcome::{Aftermath, Outcome, WriteFigures};
 use crate::scenario::Scenario;
 
 /// Why a report could not be written.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 
-use crate::metrics::servers::{Act, End, Operation};
+use crate::results::metrics::servers::{Act, End, Operation};
 
 /// Two operations that contradict each other, by their number in the list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -13,7 +13,7 @@ use super::stats::{Fan, fan, grid, number, quantile, seconds};
 use super::{ReportError, canvas};
 use crate::base::folder;
 use crate::base::input;
-use crate::metrics::SeedResult;
+use crate::results::metrics::SeedResult;
 use crate::scenario::Scenario;
 
 /// Shares of the audience whose times are in the table, in permille.

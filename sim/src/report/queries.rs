@@ -8,7 +8,7 @@ use super::chart::{
 use super::facts::{Facts, counted, trimmed};
 use super::figures::{Figure, POINTS, fan_curves, median_of, within_band};
 use super::stats::{Fan, fan, grid, number, reached, seconds};
-use crate::metrics::{QuerySpread, Replies, SeedResult};
+use crate::results::metrics::{QuerySpread, Replies, SeedResult};
 use crate::scenario::Nanos;
 use crate::scenario::named;
 

@@ -10,8 +10,8 @@ use super::facts::trimmed;
 use super::figures::{Figure, POINTS_MAX};
 use super::stats::{number, seconds};
 use super::{flags, keys, timeline, zones};
-use crate::history::{Document, leaders};
-use crate::metrics::servers::{Role, ServerHistory, State};
+use crate::results::history::{Document, leaders};
+use crate::results::metrics::servers::{Role, ServerHistory, State};
 use crate::scenario::{Scenario, named};
 
 /// The names of the pictures.

@@ -7,12 +7,12 @@ use serde::Serialize;
 use super::facts::{Facts, portable, portable_place};
 use super::stats::{number, reached, seconds};
 use super::{ReportError, answers};
-use crate::analytic;
-use crate::metrics::{
+use crate::results::analytic;
+use crate::results::metrics::{
     self, CoordinateSample, Departure, EventSpread, FalseFailure, QuerySpread, Replies, SeedResult,
     Totals, Verdict,
 };
-use crate::outcome::{
+use crate::results::outcome::{
     Aftermath, CoordinateFigures, DepartureFigures, EventFigures, InvariantOutcome, Miss, Note,
     Outcome, Quantiles, WriteFigures,
 };

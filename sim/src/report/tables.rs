@@ -6,9 +6,9 @@ use super::facts::{Facts, counted, trimmed};
 use super::markup::Page;
 use super::stats::{number, reached, seconds};
 use super::summary;
-use crate::analytic;
-use crate::metrics::SeedResult;
-use crate::outcome::{Outcome, Quantiles, WHOLE_AGAIN};
+use crate::results::analytic;
+use crate::results::metrics::SeedResult;
+use crate::results::outcome::{Outcome, Quantiles, WHOLE_AGAIN};
 use crate::scenario::{Scenario, Start};
 
 /// Most seeds with a row of their own.

@@ -8,12 +8,12 @@ use uwasa_core::config::{Config, Options, TimerPhase};
 use uwasa_core::trace::MemberState;
 
 use super::*;
-use crate::analytic::{DetectionFloor, RandomPhase};
-use crate::metrics::{
+use crate::results::analytic::{DetectionFloor, RandomPhase};
+use crate::results::metrics::{
     ConvergencePoint, CoordinateErrors, CoordinateSample, Departure, EventSpread, FalseFailure,
     QuerySpread, Replies, Totals, Verdict,
 };
-use crate::outcome::Timing;
+use crate::results::outcome::Timing;
 use crate::scenario::{
     Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network, NodeSpec,
     OnDisk, Start, Work, WorkKind,
@@ -364,7 +364,8 @@ fn summary_of_a_tiny_run() {
         result.verdicts = vec![verdict(held, measured, held.then_some(SECOND / 4))];
         result.notes = vec!["seen".into()];
     }
-    let told = crate::metrics::Aftermath { told_by_sick: vec![false], ..Default::default() };
+    let told =
+        crate::results::metrics::Aftermath { told_by_sick: vec![false], ..Default::default() };
     let aftermath = Aftermath::of(&scenario, vec![told; 2]);
     let text = summary_of(&scenario, &results, Some(&aftermath));
     assert!(!text.contains("somebody") && !text.contains("wall"));

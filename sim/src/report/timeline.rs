@@ -8,7 +8,7 @@ use super::facts::{Facts, counted, trimmed};
 use super::figures::{Figure, POINTS, POINTS_MAX, fan_curves, median_of, within_band};
 use super::flags;
 use super::stats::{Fan, condense, fan, grid, number, quantile, seconds, staircase};
-use crate::metrics::{ConvergencePoint, SeedResult};
+use crate::results::metrics::{ConvergencePoint, SeedResult};
 use crate::scenario::{Nanos, Scenario, Start};
 
 /// From this ratio of the highest to the usual value on, bytes are drawn on a logarithmic axis.

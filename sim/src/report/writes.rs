@@ -6,7 +6,7 @@ use super::chart::{BLUE, Chart, Curve, Stroke};
 use super::facts::Facts;
 use super::figures::{Figure, POINTS_MAX};
 use super::stats::{number, staircase};
-use crate::outcome::{Quantiles, WriteFigures};
+use crate::results::outcome::{Quantiles, WriteFigures};
 
 /// The name of the picture.
 pub(super) const STEM: &str = "writes";

@@ -11,9 +11,9 @@ use super::figures::Figure;
 use super::markup::{Page, escape};
 use super::servers::{Told, omitted, time};
 use super::{flags, timeline};
-use crate::history::locks;
-use crate::metrics::impact::{LostLock, Outage};
-use crate::outcome::{LONGEST, Shown, WriteFigures, ZoneFigures, host_in_zone, length};
+use crate::results::history::locks;
+use crate::results::metrics::impact::{LostLock, Outage};
+use crate::results::outcome::{LONGEST, Shown, WriteFigures, ZoneFigures, host_in_zone, length};
 use crate::scenario::{Measure, named, short};
 
 /// The name of the chart.

@@ -7,7 +7,7 @@ use uwasa_core::time::SECOND;
 
 use super::Truth;
 use crate::check::{Finding, Map, Set};
-use crate::fact::{Agreed, Answered, Deed, Moment, ServerFact};
+use crate::engine::fact::{Agreed, Answered, Deed, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// How long after its acknowledgement a write must have been applied, if there is a leader.

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use uwasa_core::time::MILLISECOND;
 
 use super::Truth;
-use crate::fact::HostState;
+use crate::engine::fact::HostState;
 use crate::scenario::{Latency, Nanos, NodeIndex};
 
 /// A server stores its commit index within 50 ms, plus the WAL writes that are under way.

@@ -6,7 +6,7 @@ use uwasa_core::time::SECOND;
 
 use super::{Truth, seconds};
 use crate::check::{Finding, Map};
-use crate::fact::{CallResult, Moment, ServerFact, Watch};
+use crate::engine::fact::{CallResult, Moment, ServerFact, Watch};
 use crate::scenario::{Nanos, NodeIndex, Watched};
 
 /// The time for a cut link to break and for a dial to time out. Two election timeouts are added.
@@ -140,7 +140,7 @@ mod tests {
     use super::super::testing::Stand;
     use super::*;
     use crate::check::Standing;
-    use crate::fact::Version;
+    use crate::engine::fact::Version;
 
     const fn watch(began: u64, index: u64) -> Watch {
         Watch {

@@ -7,7 +7,7 @@ use uwasa_core::trace::MemberStatus;
 
 use super::{Truth, seconds};
 use crate::check::{Finding, Map};
-use crate::fact::{Health, Moment, Registered, ServerFact};
+use crate::engine::fact::{Health, Moment, Registered, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// The time to send a local change, with a broken link, a dial, `rpc_hold_timeout` and the pause before a retry.

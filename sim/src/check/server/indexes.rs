@@ -9,7 +9,7 @@
 use super::Truth;
 use super::applied::Applied;
 use crate::check::{Finding, Map};
-use crate::fact::{Answered, Deed, Moment, ServerFact, Version, Watch};
+use crate::engine::fact::{Answered, Deed, Moment, ServerFact, Version, Watch};
 use crate::scenario::{Nanos, NodeIndex, Watched};
 
 #[derive(Debug, Default)]
@@ -186,7 +186,7 @@ mod tests {
     use super::super::testing::{Stand, answer};
     use super::*;
     use crate::check::Standing;
-    use crate::fact::CallResult;
+    use crate::engine::fact::CallResult;
 
     fn stand() -> Stand {
         Stand::new("indexes")

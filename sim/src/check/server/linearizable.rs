@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use super::Truth;
 use crate::check::{Finding, Map};
-use crate::fact::{Answered, Deed, Moment, ServerFact};
+use crate::engine::fact::{Answered, Deed, Moment, ServerFact};
 use crate::scenario::{Nanos, ReadMode, Verb, Watched};
 
 /// What is known of one key.
@@ -130,7 +130,7 @@ impl super::Checker for Checker {
 mod tests {
     use super::super::testing::{Stand, answer};
     use super::*;
-    use crate::fact::{Call, CallKind, CallResult};
+    use crate::engine::fact::{Call, CallKind, CallResult};
 
     /// From when to when, the index, and what was done. The value is the index.
     fn first(history: &[(Nanos, Nanos, u64, Deed)]) -> String {

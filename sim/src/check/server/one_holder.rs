@@ -5,7 +5,7 @@
 
 use super::Truth;
 use crate::check::{Finding, Map, Set};
-use crate::fact::{Claim, LockStep, Moment, ServerFact};
+use crate::engine::fact::{Claim, LockStep, Moment, ServerFact};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {

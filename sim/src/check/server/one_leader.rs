@@ -6,7 +6,7 @@ use uwasa_catalog::raft::Ballot;
 
 use super::Truth;
 use crate::check::{Finding, Map};
-use crate::fact::{DiskDamage, Moment, ServerFact};
+use crate::engine::fact::{DiskDamage, Moment, ServerFact};
 use crate::scenario::{NodeIndex, Servers};
 
 #[derive(Debug, Default)]
@@ -75,7 +75,7 @@ mod tests {
     use super::super::Checker as _;
     use super::super::testing::Stand;
     use super::*;
-    use crate::fact::Sight;
+    use crate::engine::fact::Sight;
 
     const fn leads(term: u64) -> ServerFact {
         ServerFact::Leads { term }

@@ -4,7 +4,7 @@ use uwasa_core::time::SECOND;
 
 use super::{Truth, seconds};
 use crate::check::{Finding, Map};
-use crate::fact::{Call, CallResult, Lookup, Moment, ServerFact};
+use crate::engine::fact::{Call, CallResult, Lookup, Moment, ServerFact};
 use crate::scenario::Nanos;
 
 /// The time for a cut link to break and for a dial to time out.
@@ -82,7 +82,7 @@ mod tests {
     use super::super::testing::Stand;
     use super::*;
     use crate::check::Standing;
-    use crate::fact::CallKind;
+    use crate::engine::fact::CallKind;
 
     fn write(stand: &mut Stand, seconds: std::ops::Range<u64>, result: &CallResult) {
         for at in seconds {

@@ -9,7 +9,7 @@ use uwasa_core::trace::MemberStatus;
 
 use super::truth::Truth;
 use crate::check::Stage;
-use crate::fact::HostState;
+use crate::engine::fact::HostState;
 use crate::scenario::{Latency, Nanos, NodeIndex};
 
 /// A compare-and-set takes twelve messages and two fsyncs in a row. Each may take this part of the shortest timeout.

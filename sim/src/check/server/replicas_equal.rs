@@ -3,7 +3,7 @@
 
 use super::Truth;
 use crate::check::{Finding, Map};
-use crate::fact::{Moment, ServerFact};
+use crate::engine::fact::{Moment, ServerFact};
 use crate::scenario::NodeIndex;
 
 #[derive(Debug, Default)]

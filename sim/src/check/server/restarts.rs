@@ -2,7 +2,7 @@
 
 use super::Truth;
 use crate::check::{Finding, Set};
-use crate::fact::{DiskDamage, Moment, ServerFact};
+use crate::engine::fact::{DiskDamage, Moment, ServerFact};
 use crate::scenario::NodeIndex;
 
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 use super::progress::{ELECTIONS, REROUTE};
 use super::{Truth, seconds};
 use crate::check::{Finding, Map};
-use crate::fact::{Moment, ServerFact, TokenUse};
+use crate::engine::fact::{Moment, ServerFact, TokenUse};
 use crate::scenario::Nanos;
 
 #[derive(Debug, Default)]

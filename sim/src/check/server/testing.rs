@@ -7,7 +7,7 @@ use uwasa_core::time::SECOND;
 use super::Checkers;
 use super::truth::Truth;
 use crate::check::Standing;
-use crate::fact::{Answered, Deed, HostState, Moment, ServerFact};
+use crate::engine::fact::{Answered, Deed, HostState, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex, parse};
 
 /// Clients 0 to 2 write, read by default and read consistently, all on host4.
@@ -59,7 +59,7 @@ impl Stand {
     pub(super) fn replace_cluster(&mut self, at: u64) -> &mut Self {
         for node in 0..3 {
             self.hear(at, node, &ServerFact::Ended);
-            self.hear(at, node, &ServerFact::DiskDamaged(crate::fact::DiskDamage::Wiped));
+            self.hear(at, node, &ServerFact::DiskDamaged(crate::engine::fact::DiskDamage::Wiped));
         }
         for node in 0..3 {
             self.hear(at, node, &ServerFact::InCluster(2));

@@ -3,7 +3,7 @@
 use uwasa_core::trace::MemberStatus;
 
 use super::membership::Membership;
-use crate::fact::{DiskDamage, HostState, Moment, ServerFact};
+use crate::engine::fact::{DiskDamage, HostState, Moment, ServerFact};
 use crate::scenario::{FaultKind, Nanos, NodeIndex, ReadMode, Scenario, Servers, Verb, Watched};
 
 /// One member host.

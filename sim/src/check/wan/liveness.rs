@@ -7,7 +7,7 @@ use uwasa_core::time::SECOND;
 
 use crate::base::seconds;
 use crate::check::Finding;
-use crate::fact::{CallResult, RemoteCall, WanFact, WanPath};
+use crate::engine::fact::{CallResult, RemoteCall, WanFact, WanPath};
 use crate::scenario::{Nanos, RemoteClients, RemoteVerb};
 
 const FAILS_WITHIN: Nanos = 3 * SECOND;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::check::Finding;
-use crate::fact::{RemoteCall, WriteId};
+use crate::engine::fact::{RemoteCall, WriteId};
 use crate::scenario::{Nanos, RemoteClients, RemoteVerb};
 
 /// A datacenter, one of its Raft clusters, and a log index.

@@ -1,8 +1,8 @@
 //! What the clients of servers experienced, for the terminal.
 
 use super::{ROWS_SHOWN, grouped, row, whole};
-use crate::metrics::SeedResult;
-use crate::outcome::{
+use crate::results::metrics::SeedResult;
+use crate::results::outcome::{
     LONGEST, Outcome, Quantiles, Shown, WriteFigures, ZoneFigures, figure, host_in_zone,
 };
 use crate::scenario::{Measure, Scenario};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use uwasa_core::collections::CollectTree as _;
 
-use crate::metrics::impact::{self, HolderStop, Impact, LostLock, SessionCause};
 use crate::report::servers::time;
+use crate::results::metrics::impact::{self, HolderStop, Impact, LostLock, SessionCause};
 use crate::scenario::{Measure, Scenario};
 
 #[derive(Serialize)]

@@ -1,0 +1,74 @@
+//! Measures the requests to other datacenters.
+
+use std::collections::BTreeMap;
+
+use crate::engine::fact::{CallResult, RemoteCall, WanFact, WanPath};
+use crate::results::metrics::Route;
+use crate::scenario::{Nanos, Servers};
+
+#[derive(Debug)]
+pub(crate) struct Routes {
+    /// By datacenter and group: the datacenters that it asks, and its figures.
+    groups: Vec<Vec<(Vec<usize>, Route)>>,
+    /// When each path that is not cut last ceased to be.
+    healed: BTreeMap<(usize, usize), Nanos>,
+    /// By datacenter and client: when the first of its requests began that have failed in a row.
+    failing: BTreeMap<(usize, u32), Nanos>,
+}
+
+impl Routes {
+    pub(crate) fn new(plans: &[Servers]) -> Self {
+        let groups = |plan: &Servers| {
+            plan.remote.iter().map(|it| (it.datacenters.clone(), Route::default())).collect()
+        };
+        Self {
+            groups: plans.iter().map(groups).collect(),
+            healed: BTreeMap::new(),
+            failing: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn hear(&mut self, at: Nanos, fact: &WanFact) {
+        match *fact {
+            WanFact::Path { from, to, path: WanPath::Cut } => drop(self.healed.remove(&(from, to))),
+            WanFact::Path { from, to, .. } => drop(self.healed.entry((from, to)).or_insert(at)),
+            WanFact::Call { from, ref call } => self.hear_call(from, call),
+            WanFact::Applied { .. }
+            | WanFact::Heard { .. }
+            | WanFact::Stable { .. }
+            | WanFact::OldestServer { .. } => {}
+        }
+    }
+
+    fn hear_call(&mut self, from: usize, call: &RemoteCall) {
+        let (targets, route) = &mut self.groups[from][call.group];
+        let (client, took) = ((from, call.client), Some(call.ended - call.began));
+        if call.result == CallResult::Interrupted {
+            self.failing.remove(&client);
+            return;
+        }
+        route.requests += 1;
+        if call.result != CallResult::Ok {
+            route.failed += 1;
+            route.slowest_failure = route.slowest_failure.max(took);
+            let since = *self.failing.entry(client).or_insert(call.began);
+            route.outage = route.outage.max(call.ended - since);
+            return;
+        }
+        route.slowest_answer = route.slowest_answer.max(took);
+        if let Some(since) = self.failing.remove(&client) {
+            route.outage = route.outage.max(call.ended - since);
+            let healed = targets.iter().filter_map(|to| self.healed.get(&(from, *to)));
+            let first = healed.filter(|at| since < **at).min();
+            route.recovery = route.recovery.max(first.map(|at| call.ended.saturating_sub(*at)));
+        }
+    }
+
+    /// By datacenter and group.
+    pub(crate) fn finish(self) -> Vec<Vec<Route>> {
+        self.groups
+            .into_iter()
+            .map(|groups| groups.into_iter().map(|(_, route)| route).collect())
+            .collect()
+    }
+}

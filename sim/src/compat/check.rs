@@ -1,0 +1,3 @@
+//! Released items of `check`.
+
+pub use crate::engine::world::replay;

@@ -1,0 +1,3 @@
+//! The released module `expect`.
+
+pub use crate::results::expect::*;

@@ -1,0 +1,4 @@
+//! The released module `fact`.
+
+pub use crate::engine::fact::*;
+pub use crate::engine::world::Watchers;

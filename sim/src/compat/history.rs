@@ -1,0 +1,3 @@
+//! The released module `history`.
+
+pub use crate::results::history::*;

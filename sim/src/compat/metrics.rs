@@ -1,0 +1,3 @@
+//! The released module `metrics`.
+
+pub use crate::results::metrics::*;

@@ -1,0 +1,3 @@
+//! The released module `oracle`.
+
+pub use crate::check::oracle::*;

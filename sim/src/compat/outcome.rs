@@ -1,0 +1,3 @@
+//! The released module `outcome`.
+
+pub use crate::results::outcome::*;

@@ -1,0 +1,3 @@
+//! The released module `runner`.
+
+pub use crate::run::runner::*;

@@ -1,0 +1,3 @@
+//! The released module `swarm`.
+
+pub use crate::search::swarm::*;

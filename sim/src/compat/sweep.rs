@@ -1,0 +1,3 @@
+//! The released module `sweep`.
+
+pub use crate::study::sweep::*;

@@ -1,0 +1,3 @@
+//! The released module `world`.
+
+pub use crate::engine::world::*;

@@ -1,0 +1,325 @@
+//! What happens at servers and between them and their clients.
+
+use uwasa_catalog::consensus::Vote;
+
+use super::cluster::{
+    Call, CallResult, DiskDamage, Health, HostState, LockStep, Lookup, Registered, SessionEnd,
+    Version, Watch,
+};
+use crate::base::{Nanos, NodeIndex};
+use crate::results::metrics::servers::Operation;
+use crate::scenario::Watched;
+
+/// Something that happened at a server, at an agent, or to a client. The node of its moment is the host where it
+/// happened, unless the variant says otherwise. Keys, services and clients are positions in the lists of `Servers`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum ServerFact {
+    /// A server begins, with tables up to this place in the log.
+    Began {
+        /// The last entry in them.
+        index: u64,
+        /// Its disk has all that was ever written there: no power was cut.
+        whole: bool,
+    },
+    /// Its process ends.
+    Ended,
+    /// Its process stands still.
+    Paused,
+    /// Its process goes on.
+    GoesOn,
+    /// It leads in this term, and answers.
+    Leads {
+        /// The term.
+        term: u64,
+    },
+    /// It leads no longer.
+    Follows,
+    /// It holds this entry for agreed on.
+    Agreed(Agreed),
+    /// Its tables reach up to this place in the log.
+    Reached {
+        /// The last entry in them.
+        index: u64,
+    },
+    /// A client has its answer.
+    Answered(Answered),
+    /// A client in another datacenter has its answer from this one. The node of the moment is 0.
+    RemoteAnswered(Answered),
+    /// A client has waited in vain, or its host is gone: what it asked for may have happened.
+    Silent {
+        /// Whether it was a write.
+        writes: bool,
+    },
+    /// A client holds a lock, and works until it gives it back or until this time.
+    Holds(Claim),
+    /// It does not work any more.
+    Lets(Claim),
+    /// An operation of a client on a key is over.
+    Over(Operation),
+    /// What a server thinks of who leads changes at this moment.
+    Sees(Sight),
+    /// A server says something about who is to lead.
+    Votes {
+        /// To whom.
+        to: NodeIndex,
+        /// What.
+        vote: Vote,
+        /// Whether it gets through.
+        arrives: bool,
+    },
+    /// The last entry in the log of a server is another one, agreed on or not.
+    Written {
+        /// Its place.
+        index: u64,
+        /// The term in which it was made.
+        term: u64,
+    },
+    /// What a server sends to these others vanishes from this moment on, and only that.
+    CutOff(Vec<NodeIndex>),
+    /// A sync of its disk begins that takes unusually long.
+    SyncsSlowly {
+        /// How long.
+        takes: Nanos,
+    },
+    /// The state of a member host changes. Every host is [`HostState::Off`] until its first such fact.
+    Host(HostState),
+    /// Whether the host reaches a quorum changes; at first it does not. It does if its agent is up and has a working TCP
+    /// path to a running server that has such paths to a quorum of running voters. Servers with a full or hung disk do not
+    /// count as voters that run. Packet loss, slow CPUs and clocks are not considered.
+    ReachesQuorum(bool),
+    /// A `put`, `swap` or `read` is over.
+    Call(Call),
+    /// A DNS or HTTP lookup is over.
+    Lookup(Lookup),
+    /// A blocking query begins.
+    WatchBegan(Watch),
+    /// A blocking query is over.
+    WatchEnded {
+        /// The query.
+        watch: Watch,
+        /// How it ended.
+        result: CallResult,
+        /// What it returned, if the result is `Ok`.
+        version: Option<Version>,
+    },
+    /// A watched key or service has a new version, at the first server that applies it. Changes that a server applies in
+    /// one batch appear as one.
+    Changed {
+        /// What changed.
+        target: Watched,
+        /// The new version.
+        version: Version,
+    },
+    /// A lock client takes a step.
+    Lock {
+        /// The client.
+        client: u32,
+        /// The key.
+        key: u32,
+        /// The step.
+        step: LockStep,
+    },
+    /// The holder of a lock changes in the state store, at the first server that applies it.
+    LockHolder {
+        /// The key.
+        key: u32,
+        /// The client whose session holds it now.
+        client: Option<u32>,
+    },
+    /// The leader ends the session of a lock client. This precedes the `LockHolder` fact that it causes.
+    SessionEnded {
+        /// The client.
+        client: u32,
+        /// The key of its lock.
+        key: u32,
+        /// Whether the session held the lock.
+        held: bool,
+        /// Why.
+        cause: SessionEnd,
+    },
+    /// The true health of the service's instance on this host changes; at first it is critical. It is critical while its
+    /// process is dead or hangs, and while the host is off or paused.
+    Instance {
+        /// The service.
+        service: u32,
+        /// Its true health.
+        health: Health,
+    },
+    /// The worst status of the instance's checks changes in the local state of its agent.
+    Checked {
+        /// The service.
+        service: u32,
+        /// The status.
+        health: Health,
+    },
+    /// The catalog's view of an instance changes, at the first server that applies it.
+    Listed {
+        /// The service.
+        service: u32,
+        /// The host of the instance.
+        host: NodeIndex,
+        /// The worst status of its checks and those of its node; `None`: it is not registered.
+        health: Option<Health>,
+    },
+    /// The `serfHealth` check of a node changes in the catalog, at the first server that applies it.
+    SerfHealth {
+        /// The node.
+        host: NodeIndex,
+        /// The status; `None`: the node is not registered.
+        health: Option<Health>,
+    },
+    /// A sample of a server's state store. All servers sample at the same indexes, when they start, and at the end.
+    StateHash {
+        /// The last applied entry.
+        index: u64,
+        /// A hash of the replicated state.
+        hash: u64,
+    },
+    /// The following facts of this server belong to this Raft cluster. It precedes `Began`. Log indexes and terms of
+    /// different clusters are unrelated; a second cluster exists only after `replace_server`.
+    InCluster(u64),
+    /// The Raft membership changes, at the first server that applies it. A replaced server can appear twice.
+    Membership {
+        /// The hosts of the voters.
+        voters: Vec<NodeIndex>,
+        /// The hosts of the servers that do not vote yet.
+        learners: Vec<NodeIndex>,
+    },
+    /// A server refuses to start, or stops, with this error. Its host stays [`HostState::Down`] until the next restart.
+    Refused(String),
+    /// The files of this server were damaged.
+    DiskDamaged(DiskDamage),
+    /// The disk of this server stalls or recovers.
+    DiskHangs(bool),
+    /// The disk of this server fills up or gets space again.
+    DiskFull(bool),
+    /// A backup was taken on this server.
+    BackedUp {
+        /// Its position in `Servers::backups`.
+        backup: u32,
+        /// The last entry in it.
+        index: u64,
+    },
+    /// An attempt to restore a backup begins. From now until `Restored`, the state may be replaced.
+    RestoreBegan {
+        /// Its position in `Servers::backups`.
+        backup: u32,
+    },
+    /// The first server has applied a restore. It precedes the `Changed`, `Listed` and `LockHolder` facts that it causes.
+    Restored {
+        /// The index of the state store afterwards.
+        index: u64,
+    },
+    /// A fault or operation that names a role, such as `leader`, begins. The node of the moment is 0.
+    Resolved {
+        /// What it is, as the timeline of the report calls it: "leader down".
+        label: String,
+        /// The hosts that its roles stand for; empty: nobody has the role.
+        hosts: Vec<NodeIndex>,
+    },
+    /// At the end of the run, for each host whose agent runs.
+    Final {
+        /// What the agent holds.
+        local: Registered,
+        /// What the most advanced running server has for its node; `None`: the node is not registered, or no server runs.
+        catalog: Option<Registered>,
+    },
+    /// A request with or about an ACL token has its answer.
+    Token {
+        /// The token, by the order of creation.
+        token: u32,
+        /// When the request began.
+        began: Nanos,
+        /// What came of it.
+        used: TokenUse,
+    },
+}
+
+/// The outcome of a request with or about an ACL token.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum TokenUse {
+    /// It was deleted, or lost all its links.
+    Revoked,
+    /// It was refused.
+    Denied,
+    /// It has written a key.
+    Wrote,
+    /// It has read a key.
+    Read {
+        /// With `?stale`; otherwise with `?consistent`.
+        is_stale: bool,
+        /// When the write of the value began; 0 if there is none.
+        written: Nanos,
+    },
+    /// The agent has accepted it for one of its own endpoints.
+    Admitted,
+}
+
+/// What a server thinks of who leads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Sight {
+    /// The latest term that it knows.
+    pub term: u64,
+    /// Who leads in it, as far as it knows.
+    pub leader: Option<NodeIndex>,
+    /// It wants to lead, or was elected and does not answer yet.
+    pub stands: bool,
+}
+
+/// An entry of the log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Agreed {
+    /// Its place.
+    pub index: u64,
+    /// The term in which it was made.
+    pub term: u64,
+    /// A hash of what it says.
+    pub hash: u64,
+    /// What it writes, if that is the value of a client.
+    pub value: Option<u64>,
+}
+
+/// A request that was answered.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Answered {
+    /// When the client began with it.
+    pub began: Nanos,
+    /// The key, by its place among those of the scenario.
+    pub key: u32,
+    /// The place in the log of the write that was made or read; 0: there was none yet.
+    pub index: u64,
+    /// What was written there. Each write has a value of its own.
+    pub value: u64,
+    /// What was done.
+    pub deed: Deed,
+}
+
+/// What a client did with a key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Deed {
+    /// Wrote it.
+    Put,
+    /// Wrote it because its last write was at this place.
+    Swap {
+        /// The place of the write before.
+        after: u64,
+    },
+    /// Read what must be true.
+    Read,
+    /// Read what may be old.
+    ReadStale,
+}
+
+/// The claim of a client to a lock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Claim {
+    /// Who, by its place among all clients.
+    pub client: u32,
+    /// The key, by its place among those of the scenario.
+    pub key: u32,
+    /// Until when it may work: one life of the session after it was made or renewed last.
+    pub until: Nanos,
+}

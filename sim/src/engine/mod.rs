@@ -1,0 +1,6 @@
+//! The discrete-event engine: hosts, network and disks in virtual time. It applies faults and emits facts.
+
+pub(crate) mod digest;
+pub(crate) mod fact;
+pub(crate) mod net;
+pub(crate) mod world;

@@ -1,0 +1,247 @@
+//! The `consul` agents of a scenario, one on each member host, and the applications that use them.
+//!
+//! [`Agent`](uwasa_catalog::agent::Agent) makes every decision. This module only moves its messages, disk jobs and time.
+//! It has its own event queue and random streams, so a run without servers is unaffected by it. Faults strike hosts in the
+//! world, and [`Cluster::follow_hosts`] then brings agents, links and applications in line.
+
+mod actions;
+mod app;
+mod disk;
+pub(super) mod gateway;
+mod host;
+mod ledger;
+mod lifecycle;
+mod link;
+mod observe;
+mod operator;
+mod orders;
+mod reach;
+mod service;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use uwasa_core::node::Node;
+use uwasa_core::pool::Pool;
+use uwasa_core::rng::Rng;
+use uwasa_core::time::Instant;
+
+use super::clock::Clock;
+use super::queue::Queue;
+use super::tcp::{Links, TcpEvent};
+use crate::check::oracle::Availability;
+use crate::engine::digest::Digest;
+use crate::engine::fact::{Moment, ServerFact};
+use crate::engine::net::Fabric;
+use crate::scenario::{Nanos, NodeIndex, RoleFault, Scenario, Servers};
+
+use actions::Roles;
+use app::{Client, Timer};
+use gateway::Gateway;
+use host::Host;
+use ledger::Ledger;
+use operator::Operator;
+use orders::Order;
+
+/// The first of the world's random streams for each purpose; one per host or client follows.
+const SEED_STREAMS: u64 = 32 << 32;
+const HOST_STREAMS: u64 = 33 << 32;
+const CLIENT_STREAMS: u64 = 34 << 32;
+const ROLE_STREAM: u64 = 35 << 32;
+
+const MILLISECOND: Nanos = 1_000_000;
+const SECOND: Nanos = 1_000 * MILLISECOND;
+
+/// Something that is due. Payloads wait with their host or link, which keeps the queue cheap.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Event {
+    /// The deadline of an agent may have come.
+    Wake(NodeIndex),
+    /// A slow CPU has done the work of one input.
+    Ready {
+        host: NodeIndex,
+        life: u32,
+    },
+    /// The oldest disk job of this lane is due.
+    Disk {
+        host: NodeIndex,
+        life: u32,
+        lane: u8,
+    },
+    /// A host boots after a torn write.
+    Boot {
+        host: NodeIndex,
+        life: u32,
+    },
+    /// The run of a check on an instance that hangs times out.
+    CheckTimeout {
+        host: NodeIndex,
+        run: u32,
+    },
+    /// An instance updates its TTL check.
+    Heartbeat {
+        host: NodeIndex,
+        instance: u32,
+        check: u16,
+    },
+    Tcp(TcpEvent),
+    /// A timer of an application may have come.
+    Client(u32, Timer),
+    /// An action of the plan begins or ends.
+    Action {
+        index: u32,
+        begins: bool,
+    },
+    /// A backup or restore makes its next attempt.
+    Operator {
+        index: u32,
+        attempt: u32,
+    },
+}
+
+/// The part of the world that the cluster sees and changes.
+pub(super) struct Around<'a> {
+    scenario: &'a Scenario,
+    fabric: &'a mut Fabric,
+    clocks: &'a [Clock],
+    hosts: &'a [super::host::Host],
+    nodes: &'a [Option<Node>],
+    pool: &'a Pool,
+    digest: &'a mut Digest,
+    notes: &'a mut Vec<String>,
+}
+
+impl Around<'_> {
+    /// What the clock of a host shows.
+    fn local(&self, node: NodeIndex) -> Instant {
+        let now = self.fabric.now;
+        let clock = self.clocks.get(node as usize);
+        Instant::from_nanos(clock.map_or(now, |clock| clock.local(now)))
+    }
+
+    /// When it shows that.
+    fn when(&self, node: NodeIndex, local: Instant) -> Nanos {
+        let local = local.as_nanos();
+        self.clocks.get(node as usize).map_or(local, |clock| clock.virtual_time(local))
+    }
+}
+
+/// Facts that the listeners have not heard yet.
+#[derive(Default)]
+struct Facts {
+    now: Nanos,
+    list: Vec<(Moment, ServerFact)>,
+}
+
+impl Facts {
+    fn tell(&mut self, node: NodeIndex, fact: ServerFact) {
+        self.list.push((Moment { at: self.now, node }, fact));
+    }
+}
+
+/// All agents and applications.
+pub(crate) struct Cluster {
+    plan: Arc<Servers>,
+    key: [u8; 32],
+    queue: Queue<Event>,
+    hosts: Vec<Host>,
+    /// Hosts that have new tasks.
+    runnable: Vec<NodeIndex>,
+    links: Links,
+    /// What waits for the other datacenters; `None`: there are none.
+    gateway: Option<Gateway>,
+    clients: Vec<Client>,
+    operators: Vec<Operator>,
+    /// The encoded backups, by their position in the plan.
+    backups: BTreeMap<u32, Vec<u8>>,
+    ledger: Ledger,
+    roles: Roles,
+    /// The hosts of each action that has begun.
+    struck: BTreeMap<u32, Vec<NodeIndex>>,
+    /// What the world must do for the cluster.
+    orders: Vec<Order>,
+    /// A process has started or ended since [`Self::follow_hosts`].
+    hosts_changed: bool,
+    facts: Facts,
+    availability: Availability,
+}
+
+impl std::fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Cluster({} servers, {} clients)", self.plan.count, self.clients.len())
+    }
+}
+
+impl Cluster {
+    /// The cluster of a scenario, before any host has booted; `None`: it has no servers.
+    pub(super) fn new(scenario: &Scenario, key: [u8; 32]) -> Option<Box<Self>> {
+        let plan = Arc::new(scenario.servers()?);
+        let new_host = |node: NodeIndex| {
+            let rng = Rng::from_seed_stream(key, HOST_STREAMS + u64::from(node));
+            Host::new(scenario.node_name(node), node < plan.count, &plan, rng)
+        };
+        let mut hosts: Vec<Host> = (0..scenario.members_len()).map(new_host).collect();
+        service::place(&plan, &mut hosts);
+        let clients = app::clients(&plan, key);
+        for (number, client) in (0..).zip(&clients) {
+            hosts[client.on as usize].clients.push(number);
+        }
+        let mut queue = Queue::new();
+        for (index, action) in (0..).zip(&plan.actions) {
+            queue.push(action.at, Event::Action { index, begins: true });
+            if let Some(until) = action.until {
+                queue.push(until, Event::Action { index, begins: false });
+            }
+        }
+        Some(Box::new(Self {
+            key,
+            queue,
+            hosts,
+            runnable: Vec::new(),
+            links: Links::default(),
+            gateway: plan.federation.as_ref().map(|_| Gateway::default()),
+            clients,
+            operators: Vec::new(),
+            backups: BTreeMap::new(),
+            ledger: Ledger::new(scenario, &plan),
+            roles: Roles::new(Rng::from_seed_stream(key, ROLE_STREAM)),
+            struck: BTreeMap::new(),
+            orders: Vec::new(),
+            hosts_changed: false,
+            facts: Facts::default(),
+            availability: Availability::new(scenario, &plan),
+            plan,
+        }))
+    }
+
+    pub(super) fn role_faults(&self) -> &[RoleFault] {
+        &self.plan.role_faults
+    }
+
+    /// When something is due next.
+    pub(super) fn next(&self) -> Nanos {
+        self.queue.next()
+    }
+
+    /// Does what is due next.
+    fn step(&mut self, around: &mut Around<'_>) {
+        let Some(event) = self.queue.pop() else { return };
+        match event {
+            Event::Wake(host) => self.wake(host, around),
+            Event::Ready { host, life } => self.ready(host, life),
+            Event::Disk { host, life, lane } => self.finish_job(host, life, lane),
+            Event::Boot { host, life } => self.orders.push(Order::Boot { host, life }),
+            Event::CheckTimeout { host, run } => self.time_out_check(host, run),
+            Event::Heartbeat { host, instance, check } => self.heartbeat(host, instance, check),
+            Event::Tcp(event) => self.tcp(around.fabric).handle(event),
+            Event::Client(client, timer) => self.ring(client, timer),
+            Event::Action { index, begins } => self.act(index, begins, around),
+            Event::Operator { index, attempt } => self.attempt(index, attempt),
+        }
+    }
+
+    /// How writes fared.
+    pub(super) fn finish(self, now: Nanos) -> crate::results::metrics::Writes {
+        self.availability.finish(now)
+    }
+}

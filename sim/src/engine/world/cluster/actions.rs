@@ -1,0 +1,139 @@
+//! Roles, faults of disks and services, and the commands of operators.
+
+use uwasa_core::collections::Order as _;
+use uwasa_core::rng::Rng;
+
+use super::orders::Order;
+use super::{Around, Cluster, SECOND};
+use crate::engine::fact::{DiskDamage, HostState, ServerFact};
+use crate::results::expect::seconds;
+use crate::scenario::{ActionKind, Nanos, NodeIndex, Role, action_label};
+
+/// How long a process stays up after its leave, as for the `leave` work.
+const EXIT_AFTER: Nanos = SECOND;
+
+/// Who has which role.
+pub(super) struct Roles {
+    rng: Rng,
+    /// The server that began to lead last.
+    last_leader: Option<NodeIndex>,
+    /// The instant of the last lookup, with its leader and its followers, of which the first is "the follower".
+    resolved: Option<(Nanos, Option<NodeIndex>, Vec<NodeIndex>)>,
+}
+
+impl Roles {
+    pub(super) const fn new(rng: Rng) -> Self {
+        Self { rng, last_leader: None, resolved: None }
+    }
+
+    pub(super) const fn note_leader(&mut self, host: NodeIndex, leads: bool) {
+        if leads {
+            self.last_leader = Some(host);
+        }
+    }
+}
+
+impl Cluster {
+    /// The leader, or during an election the last one, if its process runs.
+    pub(super) fn leader(&self) -> Option<NodeIndex> {
+        self.roles.last_leader.filter(|host| self.hosts[*host as usize].server().is_some())
+    }
+
+    /// The hosts that have a role now. All lookups of one instant agree, whatever the faults between them do.
+    pub(super) fn hosts_in(&mut self, role: Role) -> Vec<NodeIndex> {
+        let now = self.facts.now;
+        if self.roles.resolved.as_ref().is_none_or(|(at, ..)| *at != now) {
+            let leader = self.leader();
+            let follows = |host: &NodeIndex| {
+                Some(*host) != leader && self.hosts[*host as usize].server().is_some()
+            };
+            let mut followers: Vec<_> = (0..self.plan.hosts()).filter(follows).collect();
+            self.roles.rng.shuffle(&mut followers);
+            self.roles.resolved = Some((now, leader, followers));
+        }
+        let Some((_, leader, followers)) = &self.roles.resolved else { return Vec::new() };
+        let mut hosts: Vec<NodeIndex> = match role {
+            Role::Leader => leader.iter().copied().collect(),
+            Role::Follower => followers.iter().copied().take(1).collect(),
+            Role::Followers => followers.clone(),
+            Role::Down => {
+                let down =
+                    (0..).zip(&self.hosts).filter(|(_, it)| it.life > 0 && it.process.is_none());
+                down.map(|(host, _)| host).collect()
+            }
+        };
+        hosts.order();
+        hosts
+    }
+
+    /// Reports the hosts for which the roles of a fault or action stand.
+    pub(super) fn tell_resolved(&mut self, label: String, roles: &[Role], around: &mut Around<'_>) {
+        let mut hosts: Vec<_> = roles.iter().flat_map(|role| self.hosts_in(*role)).collect();
+        hosts.order();
+        hosts.dedup();
+        if hosts.is_empty() && roles != [Role::Down] {
+            let at = seconds(self.facts.now);
+            around.notes.push(format!("at {at} no running server had the role in \"{label}\"."));
+        }
+        self.facts.tell(0, ServerFact::Resolved { label, hosts });
+    }
+
+    /// An action of the plan begins or ends.
+    pub(super) fn act(&mut self, index: u32, begins: bool, around: &mut Around<'_>) {
+        let plan = std::sync::Arc::clone(&self.plan);
+        let action = &plan.actions[index as usize];
+        if begins {
+            let (roles, mut hosts): (Vec<_>, Vec<_>) =
+                action.hosts.iter().partition(|it| Role::of(**it).is_some());
+            let roles: Vec<Role> =
+                roles.into_iter().filter_map(Role::of).map(|(role, _)| role).collect();
+            if !roles.is_empty() {
+                self.tell_resolved(action_label(around.scenario, &plan, action), &roles, around);
+                hosts.extend(roles.iter().flat_map(|role| self.hosts_in(*role)));
+                hosts.order();
+                hosts.dedup();
+            }
+            self.struck.insert(index, hosts);
+        }
+        if let ActionKind::Backup(_) | ActionKind::Restore(_) = action.kind {
+            return self.begin_operation(action.kind);
+        }
+        for host in self.struck.get(&index).cloned().unwrap_or_default() {
+            self.strike(host, (index, action.kind), begins);
+        }
+        self.follow_reach(around);
+    }
+
+    fn strike(&mut self, host: NodeIndex, (index, kind): (u32, ActionKind), begins: bool) {
+        let it = &mut self.hosts[host as usize];
+        match kind {
+            ActionKind::HangDisk => self.hang_disk(host, index, begins),
+            ActionKind::FillDisk => self.fill_disk(host, begins),
+            ActionKind::TearDisk => it.disk.arm_tear(index, false, begins),
+            ActionKind::TearReplacement => it.disk.arm_tear(index, true, begins),
+            ActionKind::ZeroDisk => self.damage_disk(host, DiskDamage::Zeroed),
+            ActionKind::TruncateDisk => self.damage_disk(host, DiskDamage::Truncated),
+            ActionKind::FailService { service, how } => {
+                let Some(instance) = it.instances.iter_mut().find(|it| it.service == service)
+                else {
+                    return;
+                };
+                instance.failures.retain(|(action, _)| *action != index);
+                instance.failures.extend(begins.then_some((index, how)));
+                self.follow_instances(host);
+            }
+            ActionKind::RemoveServer if it.process.is_none() => {
+                self.orders.push(Order::ForceLeave(host))
+            }
+            ActionKind::RemoveServer => _ = self.leave(host, EXIT_AFTER),
+            ActionKind::Terminate => {
+                if self.plan.agent.leave_on_terminate.unwrap_or(it.server().is_none()) {
+                    self.leave(host, 0);
+                } else if it.state != HostState::Off {
+                    self.orders.push(Order::Quit(host));
+                }
+            }
+            ActionKind::Backup(_) | ActionKind::Restore(_) => {}
+        }
+    }
+}

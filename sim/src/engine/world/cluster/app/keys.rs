@@ -1,0 +1,167 @@
+//! Clients that put, swap and read keys, one operation after the other.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use uwasa_catalog::rpc::RpcRequest;
+
+use super::{Answer, Io, Outcome, Program, Slot, Timer, mode_parameter};
+use crate::engine::fact::{Answered, Call, CallKind, CallResult, Deed, ServerFact};
+use crate::results::metrics::servers::{Act, End, Operation};
+use crate::scenario::{Nanos, ReadMode, Verb};
+
+/// The request that is in flight.
+#[derive(Clone, Copy)]
+enum Stage {
+    /// Reads the key, perhaps to swap it.
+    Reading,
+    /// Writes a value; `after`: only if this is the key's modify index.
+    Writing { value: u64, after: Option<u64> },
+}
+
+pub(super) struct KeyUser {
+    /// Its position in the plan's `clients`.
+    group: usize,
+    key: u32,
+    began: Nanos,
+    stage: Option<Stage>,
+    /// The parsed read of each key, which never changes.
+    reads: BTreeMap<u32, Result<RpcRequest, CallResult>>,
+}
+
+impl KeyUser {
+    pub(super) const fn new(group: usize) -> Self {
+        Self { group, key: 0, began: 0, stage: None, reads: BTreeMap::new() }
+    }
+
+    /// What is left of the timeout, which covers a whole swap.
+    fn time_left(&self, io: &Io<'_>) -> Nanos {
+        io.plan.clients[self.group].timeout.saturating_sub(io.now - self.began)
+    }
+
+    fn read(&mut self, mode: ReadMode, io: &mut Io<'_>) {
+        self.stage = Some(Stage::Reading);
+        let parse = || {
+            io.parse(
+                "GET",
+                &format!("{}?raw{}", io.kv(self.key), mode_parameter(mode)),
+                Bytes::new(),
+            )
+        };
+        let request = self.reads.entry(self.key).or_insert_with(parse).clone();
+        io.send(Slot::Main, request, self.time_left(io));
+    }
+
+    fn write(&mut self, after: Option<u64>, io: &mut Io<'_>) {
+        let value = io.ledger.new_value();
+        self.stage = Some(Stage::Writing { value, after });
+        let mut target = io.kv(self.key);
+        if let Some(index) = after {
+            target = format!("{target}?cas={index}");
+        }
+        let body = Bytes::copy_from_slice(&value.to_le_bytes());
+        io.http(Slot::Main, ("PUT", &target), body, self.time_left(io));
+    }
+
+    /// Reports the end of the operation. `found`: the modify index and the value that were written or read.
+    fn finish(&mut self, result: CallResult, found: Option<(u64, u64)>, io: &mut Io<'_>) {
+        let Some(stage) = self.stage.take() else { return };
+        let (client, key, began) = (io.client, self.key, self.began);
+        let (wanted, after) = match stage {
+            Stage::Reading => (0, 0),
+            Stage::Writing { value, after } => (value, after.unwrap_or(0)),
+        };
+        let (kind, act, deed) = match io.plan.clients[self.group].verb {
+            Verb::Read { mode: ReadMode::Stale, .. } => {
+                (CallKind::StaleRead, Act::ReadStale, Deed::ReadStale)
+            }
+            Verb::Read { .. } => (CallKind::Read, Act::Read, Deed::Read),
+            Verb::Swap => (CallKind::Write, Act::Swap, Deed::Swap { after }),
+            Verb::Put | Verb::Lock { .. } => (CallKind::Write, Act::Put, Deed::Put),
+        };
+        let is_ok = result == CallResult::Ok;
+        io.tell(ServerFact::Call(Call { client, key, kind, began, result }));
+        let end = if let Some((index, value)) = found {
+            io.tell(ServerFact::Answered(Answered { began, key, index, value, deed }));
+            End::Done
+        } else if is_ok {
+            End::Refused
+        } else {
+            io.tell(ServerFact::Silent { writes: matches!(stage, Stage::Writing { .. }) });
+            End::Silent
+        };
+        let (place, value) = found.unwrap_or((0, wanted));
+        let (from, ended) = (began / 1_000, io.now / 1_000);
+        io.tell(ServerFact::Over(Operation {
+            client,
+            key,
+            began: from,
+            ended,
+            act,
+            end,
+            value,
+            place,
+            after,
+        }));
+    }
+}
+
+/// The modify index and the value of a key; both are 0 if it is absent.
+pub(super) fn row(answer: &Answer) -> (u64, u64) {
+    let value = |body: &Bytes| body[..].try_into().map_or(0, u64::from_le_bytes);
+    answer.body.as_ref().map_or((0, 0), |body| (answer.index, value(body)))
+}
+
+impl Program for KeyUser {
+    fn wake(&mut self, _: Timer, io: &mut Io<'_>) {
+        let group = &io.plan.clients[self.group];
+        if io.now >= group.until {
+            return;
+        }
+        (self.key, self.began) = (group.keys[io.rng.index(group.keys.len())], io.now);
+        match group.verb {
+            Verb::Read { mode, .. } => self.read(mode, io),
+            Verb::Swap => self.read(ReadMode::Default, io),
+            Verb::Put | Verb::Lock { .. } => self.write(None, io),
+        }
+    }
+
+    fn hear(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
+        let group = &io.plan.clients[self.group];
+        match (outcome, self.stage) {
+            (Err(failure), _) => self.finish(failure, None, io),
+            (Ok(answer), Some(Stage::Writing { value, .. })) => {
+                let index = io.ledger.take_index_of(value);
+                let is_written = answer.body.is_some_and(|body| body.starts_with(b"true"));
+                self.finish(CallResult::Ok, is_written.then_some((index, value)), io);
+            }
+            (Ok(answer), _) if group.verb == Verb::Swap => {
+                return self.write(Some(row(&answer).0), io);
+            }
+            (Ok(answer), _) => self.finish(CallResult::Ok, Some(row(&answer)), io),
+        }
+        io.pause(group.every);
+    }
+
+    fn interrupt(&mut self, is_off: bool, io: &mut Io<'_>) {
+        if is_off {
+            return self.finish(CallResult::Interrupted, None, io);
+        }
+        // The end of the run is no timeout, so it stays out of the history of the key.
+        let kind = match io.plan.clients[self.group].verb {
+            Verb::Read { mode: ReadMode::Stale, .. } => CallKind::StaleRead,
+            Verb::Read { .. } => CallKind::Read,
+            Verb::Put | Verb::Swap | Verb::Lock { .. } => CallKind::Write,
+        };
+        if self.stage.take().is_some() {
+            let (client, key, began) = (io.client, self.key, self.began);
+            io.tell(ServerFact::Call(Call {
+                client,
+                key,
+                kind,
+                began,
+                result: CallResult::Interrupted,
+            }));
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! The disk of a server: real WAL and snapshot bytes in memory, with the time that syncs take and the faults that hit them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use uwasa_catalog::agent::Input;
+use uwasa_catalog::storage::{Compaction, Files, Job, Lane, MemoryFiles};
+use uwasa_core::rng::Rng;
+
+use super::host::Task;
+use super::orders::Order;
+use super::{Around, Cluster, Event, SECOND};
+use crate::engine::fact::{DiskDamage, HostState, ServerFact};
+use crate::scenario::{Nanos, NodeIndex, draw_latency};
+
+/// A sync is reported as slow if it takes this part of the election timeout.
+const SLOW: u64 = 4;
+/// How long a host stays off after a torn write.
+const REBOOT: Nanos = SECOND;
+/// About the size of a client's write in the WAL.
+const ENTRY_BYTES: u64 = 128;
+
+#[derive(Default)]
+pub(super) struct Disk {
+    files: MemoryFiles,
+    /// The jobs of the WAL's lane and of the background lane. The first of each is in progress.
+    lanes: [VecDeque<Job>; 2],
+    /// When each hang that is in force ends, by its action.
+    hangs: Vec<(u32, Nanos)>,
+    /// How many faults keep it full.
+    fills: u32,
+    /// The actions that wait for a write to tear, and whether it must replace entries.
+    tears: Vec<(u32, bool)>,
+    /// What happens to the files before the next process reads them.
+    damage: Vec<DiskDamage>,
+    /// It has lost something that was written since a server last began.
+    has_lost: bool,
+}
+
+/// Snapshots after `entries`. The real thresholds are so high that no simulated run would reach them.
+pub(super) fn compaction(entries: u64) -> Compaction {
+    let mut it = Compaction::default();
+    it.snapshot_writes = entries;
+    it.segment_bytes = entries * ENTRY_BYTES / 2;
+    it.trailing_entries = usize::try_from(entries / 2).unwrap_or(usize::MAX);
+    it
+}
+
+impl Disk {
+    pub(super) fn files(&self) -> Arc<dyn Files> {
+        self.files.shared()
+    }
+
+    pub(super) fn works(&self) -> bool {
+        self.hangs.is_empty() && self.fills == 0
+    }
+
+    /// Whether all that was ever written is still there.
+    pub(super) fn take_whole(&mut self) -> bool {
+        !std::mem::take(&mut self.has_lost)
+    }
+
+    /// The process dies in the middle of its jobs.
+    pub(super) fn abandon_jobs(&mut self, rng: &mut Rng) {
+        for lane in &mut self.lanes {
+            if let Some(job) = std::mem::take(lane).pop_front() {
+                self.files.interrupt(job, rng);
+                self.has_lost = true;
+            }
+        }
+    }
+
+    pub(super) fn lose_power(&mut self, rng: &mut Rng) {
+        self.files.power_cut(rng);
+        self.has_lost = true;
+    }
+
+    pub(super) fn arm_tear(&mut self, action: u32, replacing: bool, is_armed: bool) {
+        self.tears.retain(|(armed, _)| *armed != action);
+        self.tears.extend(is_armed.then_some((action, replacing)));
+    }
+
+    pub(super) fn wipe_before_start(&mut self) {
+        self.damage.push(DiskDamage::Wiped);
+    }
+}
+
+impl Cluster {
+    pub(super) fn queue_job(&mut self, host: NodeIndex, job: Job, around: &mut Around<'_>) {
+        around.digest.add_server(self.facts.now, host, u64::MAX, job.records());
+        let it = &mut self.hosts[host as usize];
+        let lane = u8::from(job.lane() == Lane::Background);
+        let fits =
+            |(_, replacing): &(u32, bool)| lane == 0 && (!replacing || job.replaces_entries());
+        if let Some(tear) = it.disk.tears.iter().position(fits) {
+            it.disk.tears.remove(tear);
+            self.facts.tell(host, ServerFact::DiskDamaged(DiskDamage::Torn));
+            self.orders.push(Order::Crash(host));
+            self.queue.push(self.facts.now + REBOOT, Event::Boot { host, life: it.life });
+        }
+        let jobs = &mut it.disk.lanes[usize::from(lane)];
+        jobs.push_back(job);
+        if jobs.len() == 1 {
+            self.begin_job(host, lane);
+        }
+    }
+
+    fn begin_job(&mut self, host: NodeIndex, lane: u8) {
+        let takes = draw_latency(&self.plan.sync, &mut self.hosts[host as usize].rng);
+        self.finish_after(host, lane, takes);
+    }
+
+    fn finish_after(&mut self, host: NodeIndex, lane: u8, takes: Nanos) {
+        if lane == 0 && takes >= self.plan.election / SLOW {
+            self.facts.tell(host, ServerFact::SyncsSlowly { takes });
+        }
+        if let Some(gateway) = self.gateway.as_mut().filter(|_| takes > self.plan.election) {
+            gateway.disk_stalls_until =
+                gateway.disk_stalls_until.max(self.facts.now.saturating_add(takes));
+        }
+        let life = self.hosts[host as usize].life;
+        self.queue.push(self.facts.now.saturating_add(takes), Event::Disk { host, life, lane });
+    }
+
+    pub(super) fn finish_job(&mut self, host: NodeIndex, life: u32, lane: u8) {
+        let it = &mut self.hosts[host as usize];
+        if it.life != life || it.process.is_none() {
+            return;
+        }
+        let hang = it.disk.hangs.iter().map(|(_, until)| *until).max();
+        if let Some(until) = hang.filter(|until| *until > self.facts.now) {
+            return self.finish_after(host, lane, until - self.facts.now);
+        }
+        let jobs = &mut it.disk.lanes[usize::from(lane)];
+        let Some(job) = jobs.pop_front() else { return };
+        if !jobs.is_empty() {
+            self.begin_job(host, lane);
+        }
+        self.give(host, Task::Input(Input::Disk(job.run())));
+    }
+
+    pub(super) fn hang_disk(&mut self, host: NodeIndex, action: u32, begins: bool) {
+        let hangs = &mut self.hosts[host as usize].disk.hangs;
+        let before = !hangs.is_empty();
+        hangs.retain(|(hung, _)| *hung != action);
+        let until = self.plan.actions[action as usize].until.unwrap_or(Nanos::MAX);
+        hangs.extend(begins.then_some((action, until)));
+        if before == hangs.is_empty() {
+            self.facts.tell(host, ServerFact::DiskHangs(!before));
+        }
+    }
+
+    pub(super) fn fill_disk(&mut self, host: NodeIndex, begins: bool) {
+        let disk = &mut self.hosts[host as usize].disk;
+        disk.fills = if begins { disk.fills + 1 } else { disk.fills - 1 };
+        if disk.fills == u32::from(begins) {
+            disk.files.set_capacity(begins.then_some(0));
+            self.facts.tell(host, ServerFact::DiskFull(begins));
+        }
+    }
+
+    /// Damages synced bytes, which needs the process out of the way: a running server is restarted.
+    pub(super) fn damage_disk(&mut self, host: NodeIndex, damage: DiskDamage) {
+        let it = &mut self.hosts[host as usize];
+        if it.is_server {
+            it.disk.damage.push(damage);
+            if it.state != HostState::Off && it.process.is_some() {
+                self.orders.push(Order::Restart(host));
+            }
+        }
+    }
+
+    /// Does the damage that waits for the next start.
+    pub(super) fn prepare_disk(&mut self, host: NodeIndex) {
+        let it = &mut self.hosts[host as usize];
+        for damage in std::mem::take(&mut it.disk.damage) {
+            let is_done = match damage {
+                DiskDamage::Zeroed => it.disk.files.zero_wal_block(&mut it.rng),
+                DiskDamage::Truncated | DiskDamage::Torn => it.disk.files.cut_wal_tail(&mut it.rng),
+                DiskDamage::Wiped => {
+                    it.disk.files.wipe();
+                    it.saved.clear();
+                    true
+                }
+            };
+            if is_done {
+                it.disk.has_lost = true;
+                self.facts.tell(host, ServerFact::DiskDamaged(damage));
+            }
+        }
+    }
+}

@@ -1,0 +1,396 @@
+//! An agent on its host: the tasks that wait for it, its alarm, and its outputs.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use uwasa_catalog::agent::{Agent, Input, LinkId, Member, MemberStatus, Output, RequestId};
+use uwasa_catalog::api::RequestContext;
+use uwasa_catalog::entry::Coordinate;
+use uwasa_catalog::local::{Item, Job, OUTPUT_MAX, Record};
+use uwasa_catalog::rpc::{Message, RpcRequest};
+use uwasa_core::rng::Rng;
+
+use super::super::tcp::Readable;
+use super::app::Slot;
+use super::disk::Disk;
+use super::gateway::{Inbound, Outbound};
+use super::observe::Told;
+use super::orders::Order;
+use super::service::Instance;
+use super::{Around, Cluster, Event, MILLISECOND};
+use crate::engine::fact::{Health, HostState};
+use crate::results::expect::seconds;
+use crate::scenario::{Nanos, NodeIndex, Servers};
+
+/// The name of a datacenter that is the only one.
+const DATACENTER: &str = "dc1";
+
+/// Who waits for the response to a request.
+#[derive(Clone, Copy)]
+pub(super) enum Caller {
+    /// An application, as long as the ticket of its slot is this one.
+    Client { client: u32, slot: Slot, ticket: u64 },
+    /// A backup or restore, as long as it is at this attempt.
+    Operator { index: u32, attempt: u32 },
+}
+
+/// Work for an agent's process.
+pub(super) enum Task {
+    Input(Input),
+    Read(Readable),
+    /// The same from another datacenter.
+    ReadWan(Inbound),
+    Submit(Caller, Box<RpcRequest>),
+    /// The result of a check's run.
+    Finish(Box<Job>, Health),
+    /// An update of a TTL check.
+    Report(String, Health),
+}
+
+impl Task {
+    const fn needs_socket(&self) -> bool {
+        matches!(self, Self::Read(_) | Self::ReadWan(_))
+    }
+}
+
+/// The process of an agent, and all that ends with it.
+pub(super) struct Process {
+    pub(super) agent: Agent,
+    tasks: VecDeque<Task>,
+    /// What blocked sockets hold back, in both directions.
+    unread: Vec<Task>,
+    unsent: Vec<Output>,
+    /// The link and the side behind each of the agent's ids.
+    pub(super) links: BTreeMap<LinkId, (u32, u8)>,
+    /// Its links to and from other datacenters.
+    pub(super) wan_links: BTreeSet<LinkId>,
+    pub(super) callers: BTreeMap<RequestId, Caller>,
+    /// Runs of checks that wait for their timeout.
+    pub(super) hung_checks: BTreeMap<u32, Job>,
+    /// The earliest wake in the queue.
+    wake: Nanos,
+    /// Its deadline has stayed in the past after a timeout.
+    spins: bool,
+    /// A slow CPU works on the first task, or has done so.
+    working: bool,
+    worked: bool,
+    /// How long the process stays after a graceful leave.
+    pub(super) exit_after: Nanos,
+    /// The revision of the local state that was last reported.
+    pub(super) revision: Option<u64>,
+    pub(super) told: Told,
+}
+
+impl Process {
+    pub(super) fn new(agent: Agent) -> Box<Self> {
+        Box::new(Self {
+            agent,
+            tasks: VecDeque::new(),
+            unread: Vec::new(),
+            unsent: Vec::new(),
+            links: BTreeMap::new(),
+            wan_links: BTreeSet::new(),
+            callers: BTreeMap::new(),
+            hung_checks: BTreeMap::new(),
+            wake: Nanos::MAX,
+            spins: false,
+            working: false,
+            worked: false,
+            exit_after: 0,
+            revision: None,
+            told: Told::default(),
+        })
+    }
+}
+
+/// A member host.
+pub(super) struct Host {
+    pub(super) context: RequestContext,
+    pub(super) state: HostState,
+    /// The life of its latest process, which is that of the gossip node too.
+    pub(super) life: u32,
+    pub(super) process: Option<Box<Process>>,
+    /// Whether its next process is a server.
+    pub(super) is_server: bool,
+    /// How often its data directory was deleted; the node id depends on it.
+    pub(super) generation: u32,
+    /// Its agent is not the one that the cluster first knew.
+    pub(super) is_renewed: bool,
+    pub(super) disk: Disk,
+    /// The local state that the last process has saved.
+    pub(super) saved: Vec<(Item, Record)>,
+    /// The members that agents have been told of it; all agents share them.
+    pub(super) members: Vec<(MemberStatus, SocketAddr, Arc<Member>)>,
+    /// Its address in the WAN pool, if it can run a server of a federation.
+    pub(super) wan_addr: Option<SocketAddr>,
+    pub(super) instances: Vec<Instance>,
+    pub(super) clients: Vec<u32>,
+    pub(super) reaches_quorum: bool,
+    /// The other servers to which it was last reported unable to send.
+    pub(super) cut_off: Vec<NodeIndex>,
+    pub(super) rng: Rng,
+}
+
+impl Host {
+    pub(super) fn new(name: &str, is_server: bool, plan: &Servers, rng: Rng) -> Self {
+        const BODY_BYTES: usize = 512 * 1_024;
+        let context = RequestContext {
+            datacenter: plan
+                .federation
+                .as_ref()
+                .map_or(DATACENTER, |it| &it.names[it.index])
+                .into(),
+            node: name.into(),
+            pretty: false,
+            value_bytes_max: BODY_BYTES,
+            txn_bytes_max: BODY_BYTES,
+            session_ttl_min: i64::try_from(plan.agent.session_ttl_min).unwrap_or(i64::MAX),
+            remote_scripts: false,
+            output_max: OUTPUT_MAX,
+        };
+        Self {
+            context,
+            state: HostState::Off,
+            life: 0,
+            process: None,
+            is_server,
+            generation: 0,
+            is_renewed: false,
+            disk: Disk::default(),
+            saved: Vec::new(),
+            members: Vec::new(),
+            wan_addr: None,
+            instances: Vec::new(),
+            clients: Vec::new(),
+            reaches_quorum: false,
+            cut_off: Vec::new(),
+            rng,
+        }
+    }
+
+    pub(super) fn agent(&self) -> Option<&Agent> {
+        self.process.as_ref().map(|process| &process.agent)
+    }
+
+    /// Queues a task for its agent, if one runs. Returns whether that was idle.
+    pub(super) fn give(&mut self, task: Task) -> bool {
+        let Some(process) = &mut self.process else { return false };
+        if task.needs_socket() && (self.state == HostState::Blocked || !process.unread.is_empty()) {
+            process.unread.push(task);
+            return false;
+        }
+        process.tasks.push_back(task);
+        process.tasks.len() == 1
+    }
+
+    /// Its agent, if that is a server.
+    pub(super) fn server(&self) -> Option<&Agent> {
+        self.agent().filter(|agent| agent.server().is_some())
+    }
+}
+
+impl Cluster {
+    pub(super) fn process(&mut self, host: NodeIndex) -> Option<&mut Process> {
+        self.hosts[host as usize].process.as_deref_mut()
+    }
+
+    /// Queues a task for the agent of a host, if one runs.
+    pub(super) fn give(&mut self, host: NodeIndex, task: Task) {
+        if self.hosts[host as usize].give(task) {
+            self.runnable.push(host);
+        }
+    }
+
+    /// Runs all agents that have tasks.
+    pub(super) fn settle(&mut self, around: &mut Around<'_>) {
+        while let Some(host) = self.runnable.pop() {
+            self.work(host, around);
+        }
+    }
+
+    /// The state or the clock of a host may have changed: its agent catches up.
+    pub(super) fn resume(&mut self, host: NodeIndex, around: &mut Around<'_>) {
+        let it = &mut self.hosts[host as usize];
+        let Some(process) = &mut it.process else { return };
+        if it.state == HostState::Up {
+            process.tasks.extend(process.unread.drain(..));
+            for output in std::mem::take(&mut process.unsent) {
+                self.carry_out(host, output, around);
+            }
+        }
+        self.runnable.push(host);
+    }
+
+    fn work(&mut self, host: NodeIndex, around: &mut Around<'_>) {
+        let is_slow = around.fabric.presence(host).slow;
+        loop {
+            let it = &mut self.hosts[host as usize];
+            let Some(process) = it.process.as_mut().filter(|_| it.state != HostState::Paused)
+            else {
+                return;
+            };
+            if process.working || process.tasks.is_empty() {
+                break;
+            }
+            if !std::mem::take(&mut process.worked) && is_slow {
+                process.working = true;
+                let cost = around.hosts[host as usize].processor.cost();
+                let event = Event::Ready { host, life: it.life };
+                self.queue.push(around.fabric.now.saturating_add(cost), event);
+                break;
+            }
+            let Some(task) = process.tasks.pop_front() else { break };
+            self.run(host, task, around);
+            self.drain(host, around);
+        }
+        self.plan_wake(host, around);
+    }
+
+    pub(super) fn ready(&mut self, host: NodeIndex, life: u32) {
+        let is_same = self.hosts[host as usize].life == life;
+        if let Some(process) = self.process(host).filter(|_| is_same) {
+            (process.working, process.worked) = (false, true);
+            self.runnable.push(host);
+        }
+    }
+
+    fn run(&mut self, host: NodeIndex, task: Task, around: &mut Around<'_>) {
+        let now = around.local(host);
+        let Some(process) = self.process(host) else { return };
+        match task {
+            Task::Input(Input::Timeout) => {
+                process.agent.handle(Input::Timeout, now);
+                if process.agent.deadline().is_some_and(|due| due <= now)
+                    && !std::mem::replace(&mut process.spins, true)
+                {
+                    let (at, name) = (seconds(around.fabric.now), around.scenario.node_name(host));
+                    around.notes.push(format!("at {at} the agent on {name} spun on a timer that had fired, which is a bug."));
+                }
+            }
+            Task::Input(input) => process.agent.handle(input, now),
+            Task::Read(readable) => self.read(host, readable, around),
+            Task::ReadWan(inbound) => self.read_wan(host, inbound, now),
+            Task::Submit(caller, request) => {
+                if self.is_awaited(caller)
+                    && let Some(process) = self.process(host)
+                {
+                    let id = process.agent.submit(*request, now);
+                    process.callers.insert(id, caller);
+                    self.submitted(caller, id);
+                }
+            }
+            Task::Finish(job, health) => process.agent.with_local(now, |local| {
+                local.finish(&job, super::service::status(health), String::new(), now);
+            }),
+            Task::Report(check, health) => process.agent.with_local(now, |local| {
+                // The agent may have deregistered the service, which then gets an error that it ignores.
+                let _ = local.report(&check, super::service::status(health), "", now);
+            }),
+        }
+    }
+
+    /// Reports what an input has changed, and then carries out what the agent asks for.
+    pub(super) fn drain(&mut self, host: NodeIndex, around: &mut Around<'_>) {
+        let holders = self.observe(host);
+        while let Some(output) = self.process(host).and_then(|it| it.agent.next_output()) {
+            self.carry_out(host, output, around);
+        }
+        // After the outputs, because these tell why a session has ended.
+        if holders {
+            self.observe_holders(host);
+        }
+        self.observe_checks(host);
+    }
+
+    fn carry_out(&mut self, host: NodeIndex, output: Output, around: &mut Around<'_>) {
+        let it = &mut self.hosts[host as usize];
+        let Some(process) = &mut it.process else { return };
+        match output {
+            Output::Dial(..) | Output::Close(_) | Output::Send(..) | Output::Reply(..)
+                if it.state == HostState::Blocked =>
+            {
+                process.unsent.push(output);
+            }
+            Output::Dial(id, to) if process.agent.peer_datacenter(id) != it.context.datacenter => {
+                process.wan_links.insert(id);
+                let greeting = Box::new(process.agent.hello_for(id));
+                self.pass_out(host, Outbound::Dial(id, to, greeting));
+            }
+            Output::JoinWan(to) => self.pass_out(host, Outbound::Join(to)),
+            Output::Dial(id, to) => self.dial(host, id, to, around),
+            Output::Close(id) => self.close(host, id, around),
+            Output::Send(id, message) => self.send(host, id, message, around),
+            Output::Reply(id, number, response) => {
+                self.send(host, id, Message::Reply(number, response.render()), around);
+            }
+            Output::Done(id, result) => match process.callers.remove(&id) {
+                Some(Caller::Client { client, slot, .. }) => self.respond(client, slot, result),
+                Some(Caller::Operator { index, attempt }) => {
+                    self.continue_attempt(host, index, attempt, result);
+                }
+                None => {}
+            },
+            Output::Check(job) => self.run_check(host, job),
+            Output::Disk(job) => self.queue_job(host, job, around),
+            Output::ReadMembers => {
+                let members = self.known_members(host, around);
+                self.give(host, Task::Input(Input::Members(members)));
+            }
+            Output::ReadCoordinate => {
+                let node = around.nodes[host as usize].as_ref();
+                if let Some(own) = node.and_then(|node| node.coordinate(node.id())) {
+                    let (error, adjustment, height) = (own.error, own.adjustment, own.height);
+                    let own = Coordinate { vec: own.vec.to_vec(), error, adjustment, height };
+                    self.give(host, Task::Input(Input::Coordinate(own)));
+                }
+            }
+            Output::SessionEnded(session, cause) => {
+                self.ledger.end_session(host, session, cause, &mut self.facts);
+            }
+            Output::LeaveGossip => {
+                self.pass_out(host, Outbound::Leave);
+                self.orders.push(Order::LeaveGossip(host));
+            }
+            Output::Left => {
+                let (life, after) = (it.life, process.exit_after);
+                self.orders.push(Order::Exit { host, life, after });
+            }
+            Output::ReadBootstrapReset(id) => {
+                self.give(host, Task::Input(Input::BootstrapReset(id, 0)))
+            }
+            Output::Save(name, content) => _ = it.disk.files().replace(name, content.as_bytes()),
+            Output::Server(_) | _ => {
+                unreachable!("the agent keeps its server, and has no other output")
+            }
+        }
+    }
+
+    /// Puts a wake into the queue unless an earlier one is there already.
+    fn plan_wake(&mut self, host: NodeIndex, around: &Around<'_>) {
+        let has_no_timeout =
+            |it: &&mut Process| !matches!(it.tasks.front(), Some(Task::Input(Input::Timeout)));
+        let Some(process) = self.process(host).filter(has_no_timeout) else { return };
+        let Some(deadline) = process.agent.deadline() else { return };
+        // One that has passed is looked at a moment later, so that time goes on.
+        let moment = if process.spins { MILLISECOND } else { 1 };
+        let due = around.when(host, deadline).max(around.fabric.now + moment);
+        if due < process.wake {
+            process.wake = due;
+            self.queue.push(due, Event::Wake(host));
+        }
+    }
+
+    pub(super) fn wake(&mut self, host: NodeIndex, around: &Around<'_>) {
+        let Some(process) = self.process(host).filter(|it| it.wake == around.fabric.now) else {
+            return;
+        };
+        process.wake = Nanos::MAX;
+        let is_due = process.agent.deadline().is_some_and(|due| due <= around.local(host));
+        if is_due && !matches!(process.tasks.front(), Some(Task::Input(Input::Timeout))) {
+            // Timers overtake the input that waits for a slow CPU.
+            process.tasks.push_front(Task::Input(Input::Timeout));
+        }
+        self.runnable.push(host);
+    }
+}

@@ -1,0 +1,394 @@
+//! The committed history of the cluster, as the first server that applies each entry shows it. It reports what changes in
+//! the catalog, in watched keys and in locks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use uuid::Uuid;
+use uwasa_catalog::acl::Secret;
+use uwasa_catalog::entry::{Change, Entry, KeyChange, Membership, ServerId};
+use uwasa_catalog::http::target::clean;
+use uwasa_catalog::replica::{ClusterId, Replica};
+use uwasa_catalog::store::Store;
+use uwasa_core::collections::{CollectTree as _, Order as _};
+use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
+
+use super::Facts;
+use super::service::{health, worst};
+use crate::engine::fact::{Agreed, Health, ServerFact, SessionEnd, Version, WriteId};
+use crate::scenario::{LookupKind, NodeIndex, Scenario, Servers, Verb, Watched};
+
+pub(super) const SERF_HEALTH: &str = "serfHealth";
+/// After each so many entries, samples of the state get rarer.
+const SAMPLES_FADE: u64 = 256;
+
+/// What the catalog has of one host.
+#[derive(Default)]
+struct Listing {
+    name: String,
+    serf_health: Option<Health>,
+    instances: Vec<(u32, Option<Health>)>,
+}
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    hosts: BTreeMap<String, NodeIndex>,
+    services: BTreeMap<String, u32>,
+    /// The keys of the plan, as the state store has them.
+    keys: Vec<String>,
+    servers: BTreeMap<ServerId, NodeIndex>,
+    /// The clusters in order of their bootstrap. The ledger follows the last.
+    clusters: Vec<ClusterId>,
+    /// The last entry that any of its servers has applied.
+    index: u64,
+    /// The hash of each entry and the value that it writes, by index; it spares other servers the decoding.
+    entries: Vec<(u64, Option<u64>)>,
+    /// The modify index of each committed value whose writer has not asked for it.
+    values: BTreeMap<u64, u64>,
+    restored_at: Option<u64>,
+    /// How far modify indexes are ahead of log indexes.
+    offset: u64,
+    membership: Membership,
+    pub(super) has_new_voters: bool,
+    listings: Vec<Listing>,
+    /// The hosts that new entries concern; `None`: perhaps all.
+    touched: Option<BTreeSet<NodeIndex>>,
+    watched: BTreeMap<Watched, Option<Version>>,
+    /// The session that holds each key that lock clients use.
+    holders: BTreeMap<u32, Option<Uuid>>,
+    /// The client and the key of each session that its client knows of.
+    sessions: BTreeMap<Uuid, (u32, u32)>,
+    /// About how many rows the state has.
+    rows: u64,
+    /// The last value that a client has drawn.
+    last_value: u64,
+    /// The position of the datacenter, if there are several.
+    datacenter: Option<usize>,
+    /// The accessor and secret of each ACL token whose creation was acknowledged.
+    pub(super) tokens: Vec<(String, Secret)>,
+}
+
+/// The content of a key, for [`Version`].
+pub(super) fn key_content(value: Option<&[u8]>) -> u64 {
+    value.map_or(0, |value| xxh3_64(value) | 1)
+}
+
+/// The content of the keys with a prefix, by their modify indexes, for [`Version`].
+pub(super) fn prefix_content(indexes: impl Iterator<Item = u64>) -> u64 {
+    indexes.fold(0, |hash, index| xxh3_64_with_seed(&index.to_le_bytes(), hash) | 1)
+}
+
+/// The content of a service, for [`Version`].
+pub(super) fn service_content(mut instances: Vec<(NodeIndex, Health)>) -> u64 {
+    instances.order();
+    let mut hash = Xxh3::new();
+    for (host, health) in &instances {
+        hash.update(&host.to_le_bytes());
+        hash.update(&[*health as u8]);
+    }
+    if instances.is_empty() { 0 } else { hash.digest() | 1 }
+}
+
+/// The worst status of an instance and its node; `None`: it is not registered.
+fn listed(store: &Store, node: &str, service: &str) -> Option<Health> {
+    store.services().get(node, service)?;
+    let checks =
+        store.checks().of_service(node, "").chain(store.checks().of_service(node, service));
+    Some(worst(checks.map(|row| row.check.status.as_str())))
+}
+
+/// The API redirects paths with empty or dot segments, so a key such as `/a` is stored under an escaped name.
+pub(super) fn stored_key(key: &str) -> String {
+    let path = format!("/{key}");
+    if clean(path.as_bytes()) == path.as_bytes() {
+        return key.to_owned();
+    }
+    key.replace('%', "%25").replace('/', "%2F").replace('.', "%2E")
+}
+
+impl Ledger {
+    pub(super) fn new(scenario: &Scenario, plan: &Servers) -> Self {
+        let keys = plan.keys.iter().map(|key| stored_key(key)).collect();
+        let datacenter = plan.federation.as_ref().map(|it| it.index);
+        let mut ledger = Self { keys, datacenter, ..Self::default() };
+        for (host, spec) in (0..).zip(scenario.members()) {
+            ledger.hosts.insert(spec.name.to_lowercase(), host);
+            ledger.listings.push(Listing { name: spec.name.clone(), ..Listing::default() });
+        }
+        for (service, it) in (0..).zip(&plan.services) {
+            ledger.services.insert(it.name.clone(), service);
+            it.on
+                .iter()
+                .for_each(|host| ledger.listings[*host as usize].instances.push((service, None)));
+            ledger.rows += 2 * it.on.len() as u64;
+        }
+        ledger.rows += 2 * ledger.listings.len() as u64;
+        let watches = plan.lookups.iter().filter(|it| matches!(it.kind, LookupKind::Watch { .. }));
+        ledger.watched =
+            watches.flat_map(|it| &it.targets).map(|target| (*target, None)).collect_tree();
+        let locks = plan.clients.iter().filter(|it| matches!(it.verb, Verb::Lock { .. }));
+        ledger.holders = locks.flat_map(|it| &it.keys).map(|key| (*key, None)).collect_tree();
+        ledger
+    }
+
+    pub(super) fn key(&self, key: u32) -> &str {
+        &self.keys[key as usize]
+    }
+
+    pub(super) fn service(&self, name: &str) -> Option<u32> {
+        self.services.get(name).copied()
+    }
+
+    pub(super) fn host_named(&self, name: &str) -> Option<NodeIndex> {
+        self.hosts.get(name).or_else(|| self.hosts.get(&name.to_lowercase())).copied()
+    }
+
+    pub(super) fn host_of(&self, server: ServerId) -> Option<NodeIndex> {
+        let named = || self.host_named(&self.membership.get(server)?.name);
+        self.servers.get(&server).copied().or_else(named)
+    }
+
+    pub(super) fn voters(&self) -> Vec<ServerId> {
+        self.membership.voters().collect()
+    }
+
+    /// A value that no other write has.
+    pub(super) fn new_value(&mut self) -> u64 {
+        self.new_value_for(self.datacenter.unwrap_or(0))
+    }
+
+    /// The same for a write to this datacenter.
+    pub(super) fn new_value_for(&mut self, to: usize) -> u64 {
+        self.last_value += 1;
+        self.datacenter.map_or(self.last_value, |from| WriteId::new(self.last_value, from, to).0)
+    }
+
+    /// The modify index of an acknowledged write, which its response does not tell; 0: no server has committed it.
+    pub(super) fn take_index_of(&mut self, value: u64) -> u64 {
+        self.values.remove(&value).unwrap_or(0)
+    }
+
+    /// A server with this id begins in a cluster.
+    pub(super) fn meet(&mut self, host: NodeIndex, server: ServerId, cluster: ClusterId) {
+        self.servers.insert(server, host);
+        if !self.clusters.contains(&cluster) {
+            self.clusters.push(cluster);
+            (self.index, self.offset, self.restored_at) = (0, 0, None);
+            self.entries.clear();
+            self.forget_state();
+        }
+    }
+
+    /// The whole state was replaced, so all of it is looked at again.
+    fn forget_state(&mut self) {
+        self.touched = None;
+        self.watched.values_mut().for_each(|version| *version = None);
+    }
+
+    pub(super) fn is_current(&self, cluster: ClusterId) -> bool {
+        self.clusters.last() == Some(&cluster)
+    }
+
+    /// Whether a server at this index has applied something new.
+    pub(super) fn is_behind(&self, cluster: ClusterId, index: u64) -> bool {
+        self.index < index && self.is_current(cluster)
+    }
+
+    pub(super) const fn index(&self) -> u64 {
+        self.index
+    }
+
+    /// Whether servers report their state at this index. Samples get rarer with the size of the state and of the log, so
+    /// that they stay a small part of a run.
+    pub(super) fn is_sampled(&self, index: u64) -> bool {
+        let stride = (self.rows * (1 + index / SAMPLES_FADE)).div_ceil(2);
+        index.is_multiple_of(stride.next_power_of_two())
+    }
+
+    /// An entry that a server has applied; `None`: it came within a snapshot.
+    pub(super) fn agree(
+        &mut self,
+        replica: &Replica,
+        index: u64,
+        is_first: bool,
+    ) -> Option<Agreed> {
+        let Some((term, content)) = replica.entry(index) else {
+            self.touched = self.touched.take().filter(|_| !is_first);
+            return None;
+        };
+        let (hash, place) = (xxh3_64(&content), usize::try_from(index).ok()?);
+        if let Some(&(_, value)) = self.entries.get(place).filter(|(known, _)| *known == hash) {
+            return Some(Agreed { index, term, hash, value });
+        }
+        let value = Entry::decode(&content).ok().and_then(|entry| self.note(&entry.change));
+        if let Some(value) = value {
+            // A restore in the same batch moves only the indexes after it.
+            let store = replica.store();
+            let offset = store.modify_index() - store.index();
+            let is_after = store.restored_at().is_none_or(|at| index + offset > at);
+            self.values.insert(value, index + if is_after { offset } else { self.offset });
+        }
+        if self.entries.len() <= place {
+            self.entries.resize(place + 1, (0, None));
+        }
+        self.entries[place] = (hash, value);
+        Some(Agreed { index, term, hash, value })
+    }
+
+    /// Notes which host a change concerns. Returns the value of a client that it writes.
+    fn note(&mut self, change: &Change) -> Option<u64> {
+        let node = match change {
+            Change::Key {
+                change: KeyChange::Set { value, .. } | KeyChange::SetIf { value, .. },
+                ..
+            } => {
+                return value[..].try_into().ok().map(u64::from_le_bytes);
+            }
+            Change::Register(registration) => &registration.node.name,
+            Change::Deregister(gone) => &gone.node,
+            Change::Transaction(_) | Change::Restore(_) => {
+                self.touched = None;
+                return None;
+            }
+            Change::Key { .. }
+            | Change::CreateSession(_)
+            | Change::DestroySession(_)
+            | Change::Coordinates(_)
+            | Change::PutQuery(_)
+            | Change::DeleteQuery(_) => return None,
+        };
+        if let Some((host, touched)) = self.host_named(node).zip(self.touched.as_mut()) {
+            touched.insert(host);
+        }
+        None
+    }
+
+    /// Reports what the entries have changed that this server is the first to apply.
+    pub(super) fn apply(
+        &mut self,
+        server: NodeIndex,
+        replica: &Replica,
+        plan: &Servers,
+        facts: &mut Facts,
+    ) {
+        let store = replica.store();
+        (self.index, self.offset) = (store.index(), store.modify_index() - store.index());
+        if std::mem::replace(&mut self.restored_at, store.restored_at()) != store.restored_at() {
+            facts.tell(server, ServerFact::Restored { index: store.modify_index() });
+            self.forget_state();
+        }
+        if self.membership != *replica.servers() {
+            self.membership = replica.servers().clone();
+            self.has_new_voters = true;
+            let hosts = |votes: bool| {
+                let peers = self.membership.all().filter(|(_, peer)| peer.votes == votes);
+                let mut hosts: Vec<_> =
+                    peers.filter_map(|(_, it)| self.host_named(&it.name)).collect();
+                hosts.order();
+                hosts
+            };
+            facts.tell(
+                server,
+                ServerFact::Membership { voters: hosts(true), learners: hosts(false) },
+            );
+        }
+        let touched = self.touched.replace(BTreeSet::new());
+        for host in touched.unwrap_or_else(|| (0..).take(self.listings.len()).collect_tree()) {
+            self.apply_host(server, host, store, plan, facts);
+        }
+        self.apply_watched(server, store, plan, facts);
+    }
+
+    fn apply_host(
+        &mut self,
+        server: NodeIndex,
+        host: NodeIndex,
+        store: &Store,
+        plan: &Servers,
+        facts: &mut Facts,
+    ) {
+        let Listing { name, serf_health, instances } = &mut self.listings[host as usize];
+        let now = store.checks().get(name, SERF_HEALTH).map(|row| health(&row.check.status));
+        if std::mem::replace(serf_health, now) != now {
+            facts.tell(server, ServerFact::SerfHealth { host, health: now });
+        }
+        for (service, before) in instances {
+            let health = listed(store, name, &plan.services[*service as usize].name);
+            if std::mem::replace(before, health) != health {
+                facts.tell(server, ServerFact::Listed { service: *service, host, health });
+            }
+        }
+    }
+
+    fn apply_watched(
+        &mut self,
+        server: NodeIndex,
+        store: &Store,
+        plan: &Servers,
+        facts: &mut Facts,
+    ) {
+        for (target, before) in &mut self.watched {
+            let version = match *target {
+                Watched::Key(key) => {
+                    let key = self.keys[key as usize].as_bytes();
+                    let content = key_content(store.keys().get(key).map(|row| &row.value[..]));
+                    Version { index: store.keys().index_of(key).max(1), content }
+                }
+                Watched::Prefix(key) => {
+                    let prefix = self.keys[key as usize].as_bytes();
+                    let content =
+                        prefix_content(store.keys().all(prefix).map(|(_, row)| row.modify_index));
+                    Version { index: store.keys().index_of_all(prefix).max(1), content }
+                }
+                Watched::Service(service) => {
+                    let it = &plan.services[service as usize];
+                    let index = store.services().index_of(&it.name).max(1);
+                    if before.is_some_and(|before| before.index == index) {
+                        continue;
+                    }
+                    let instances = it.on.iter().filter_map(|host| {
+                        let all = &self.listings[*host as usize].instances;
+                        let place = all.binary_search_by_key(&service, |it| it.0).ok()?;
+                        Some((*host, all[place].1?))
+                    });
+                    Version { index, content: service_content(instances.collect()) }
+                }
+            };
+            // A server that has loaded a snapshot knows only an upper bound for the index of a service or an absent key.
+            let is_exact = matches!(target, Watched::Key(_)) && version.content != 0;
+            let is_same = |it: Version| {
+                it.content == version.content && (it.index == version.index || !is_exact)
+            };
+            if !before.replace(version).is_some_and(is_same) {
+                facts.tell(server, ServerFact::Changed { target: *target, version });
+            }
+        }
+    }
+
+    pub(super) fn apply_holders(&mut self, server: NodeIndex, store: &Store, facts: &mut Facts) {
+        for (key, before) in &mut self.holders {
+            let row = store.keys().get(self.keys[*key as usize].as_bytes());
+            let session = row.and_then(|row| row.session);
+            if std::mem::replace(before, session) != session {
+                let client =
+                    session.and_then(|id| self.sessions.get(&id)).map(|(client, _)| *client);
+                facts.tell(server, ServerFact::LockHolder { key: *key, client });
+            }
+        }
+    }
+
+    pub(super) fn begin_session(&mut self, session: Uuid, client: u32, key: u32) {
+        self.sessions.insert(session, (client, key));
+    }
+
+    pub(super) fn end_session(
+        &self,
+        leader: NodeIndex,
+        session: Uuid,
+        cause: SessionEnd,
+        facts: &mut Facts,
+    ) {
+        let Some(&(client, key)) = self.sessions.get(&session) else { return };
+        let held = self.holders.get(&key) == Some(&Some(session));
+        facts.tell(leader, ServerFact::SessionEnded { client, key, held, cause });
+    }
+}

@@ -1,0 +1,242 @@
+//! Agents start and end with the gossip node of their host, and hear its member events.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use uuid::Builder;
+use uwasa_catalog::acl::DefaultPolicy;
+use uwasa_catalog::agent::{self, Agent, Input, Member, MemberStatus};
+use uwasa_catalog::entry::Peer;
+use uwasa_catalog::http::TokenKind;
+use uwasa_catalog::local::Item;
+use uwasa_catalog::mutant::Planted;
+use uwasa_catalog::server;
+use uwasa_core::event::{MemberEvent, MemberEventKind};
+use uwasa_core::pool::{NodeId, Pool};
+use uwasa_core::rng::Rng;
+
+use super::host::{Process, Task};
+use super::orders::Order;
+use super::{Around, Cluster, SEED_STREAMS};
+use crate::engine::fact::{HostState, ServerFact};
+use crate::engine::net::Power;
+use crate::results::expect::seconds;
+use crate::scenario::{Nanos, NodeIndex};
+
+fn node_id(host: NodeIndex, generation: u32) -> String {
+    let bits = (u128::from(host) + 1) << 96 | u128::from(generation);
+    Builder::from_random_bytes(bits.to_be_bytes()).into_uuid().to_string()
+}
+
+/// ACLs that deny by default and while the servers are away. Requests without a token use a management token.
+fn acl_settings(ttl: Nanos) -> agent::AclSettings {
+    let mut acl = agent::AclSettings::default();
+    (acl.is_enabled, acl.default_policy, acl.down_policy) =
+        (true, DefaultPolicy::Deny, agent::DownPolicy::Deny);
+    (acl.ttl, acl.initial_management) = (Duration::from_nanos(ttl), "management".into());
+    acl.tokens.insert(TokenKind::Default, acl.initial_management.clone());
+    acl
+}
+
+impl Cluster {
+    /// Brings agents, links, services and applications in line with what has happened to hosts and to the network.
+    pub(super) fn follow_hosts(&mut self, around: &mut Around<'_>) {
+        self.hosts_changed = false;
+        let hosts = 0..around.scenario.members_len();
+        for host in hosts.clone() {
+            let (it, presence) = (&self.hosts[host as usize], around.fabric.presence(host));
+            if it.process.is_some() && (!presence.is_up() || presence.life != it.life) {
+                self.end_agent(host, presence.power == Power::Off, around);
+            }
+            let it = &mut self.hosts[host as usize];
+            if presence.power == Power::Off && it.state != HostState::Off {
+                it.disk.lose_power(&mut it.rng);
+            }
+        }
+        self.tcp(around.fabric).follow_hosts();
+        self.gateway.iter_mut().for_each(|gateway| gateway.hosts_changed = true);
+        for host in hosts {
+            let presence = around.fabric.presence(host);
+            if presence.is_up() && presence.life != self.hosts[host as usize].life {
+                self.start_agent(host, presence.life, around);
+            }
+            let state = match presence.power {
+                Power::Off => HostState::Off,
+                _ if self.hosts[host as usize].process.is_none() => HostState::Down,
+                Power::Paused => HostState::Paused,
+                _ if presence.blocked => HostState::Blocked,
+                Power::Up | Power::Down => HostState::Up,
+            };
+            self.set_state(host, state);
+            self.resume(host, around);
+        }
+        self.follow_reach(around);
+    }
+
+    fn set_state(&mut self, host: NodeIndex, state: HostState) {
+        let it = &mut self.hosts[host as usize];
+        let before = std::mem::replace(&mut it.state, state);
+        if before == state {
+            return;
+        }
+        self.facts.tell(host, ServerFact::Host(state));
+        if it.server().is_some() && [before, state].contains(&HostState::Paused) {
+            let fact =
+                if state == HostState::Paused { ServerFact::Paused } else { ServerFact::GoesOn };
+            self.facts.tell(host, fact);
+        }
+        self.follow_instances(host);
+        self.follow_clients(host, before);
+    }
+
+    fn end_agent(&mut self, host: NodeIndex, is_off: bool, around: &Around<'_>) {
+        let it = &mut self.hosts[host as usize];
+        let Some(process) = it.process.take() else { return };
+        let local = process.agent.local();
+        let checks = local.checks().map(|check| Item::Check(check.id.clone()));
+        let records =
+            local.records(checks, around.local(host), Duration::from_nanos(around.fabric.now));
+        it.saved = records.into_iter().filter_map(|(item, record)| Some((item, record?))).collect();
+        it.disk.abandon_jobs(&mut it.rng);
+        if process.agent.server().is_some() {
+            self.facts.tell(host, ServerFact::Ended);
+        }
+        if !is_off {
+            self.set_state(host, HostState::Down);
+        }
+    }
+
+    fn start_agent(&mut self, host: NodeIndex, life: u32, around: &mut Around<'_>) {
+        self.prepare_disk(host);
+        let mut rng = Rng::from_seed_stream(self.key, SEED_STREAMS + u64::from(host));
+        let mut seeds = [[0; 32]; 2];
+        (0..life).for_each(|_| seeds.iter_mut().for_each(|seed| rng.fill(seed)));
+        let (settings, now) = (self.settings(host, around), around.local(host));
+        let it = &mut self.hosts[host as usize];
+        it.life = life;
+        let local = super::service::local_state(host, it, &self.plan, seeds[0], around);
+        let files = Some(it.disk.files());
+        let mut agent = match Agent::open(settings, local, files, seeds[1], now) {
+            Ok(agent) => agent,
+            Err(error) => {
+                let (at, name) = (seconds(around.fabric.now), &it.context.node);
+                around
+                    .notes
+                    .push(format!("at {at} the server on {name} refused to start: {error}."));
+                self.facts.tell(host, ServerFact::Refused(error.to_string()));
+                return self.orders.push(Order::Quit(host));
+            }
+        };
+        agent.handle(Input::Members(self.known_members(host, around)), now);
+        agent.start(now);
+        self.hosts[host as usize].process = Some(Process::new(agent));
+        self.set_state(host, HostState::Up);
+        self.drain(host, around);
+    }
+
+    fn settings(&self, host: NodeIndex, around: &Around<'_>) -> agent::Settings {
+        let (it, plan) = (&self.hosts[host as usize], &self.plan);
+        let (id, addr) = (node_id(host, it.generation), around.fabric.topology.advertise(host));
+        let mut settings = agent::Settings::new(it.context.clone(), id.clone(), addr.ip());
+        // A host has one port in the simulated network.
+        settings.server_port = addr.port();
+        settings.hold = Duration::from_nanos(plan.agent.rpc_hold_timeout);
+        settings.mutant = Planted::new(plan.planted);
+        settings.acl = plan.token_ttl().map(acl_settings).unwrap_or_default();
+        if it.is_server {
+            let peer = Peer { node_id: id, name: it.context.node.clone(), votes: true };
+            // Only one server may bootstrap alone, and a server that is added later never bootstraps.
+            let bootstraps = host < plan.count && (plan.bootstrap_expect > 1 || host == 0);
+            let expect = if bootstraps { plan.bootstrap_expect as usize } else { 0 };
+            let mut server =
+                server::Settings::new(peer, expect, Duration::from_nanos(plan.election));
+            server.mutant = settings.mutant;
+            server.compaction = super::disk::compaction(plan.snapshot_every);
+            settings.server = Some(server);
+        }
+        settings
+    }
+
+    /// What the gossip node of a host knows. A client keeps only the servers and itself, so it gets no others.
+    pub(super) fn known_members(
+        &mut self,
+        host: NodeIndex,
+        around: &Around<'_>,
+    ) -> Vec<Arc<Member>> {
+        let Some(node) = &around.nodes[host as usize] else { return Vec::new() };
+        let is_server = self.hosts[host as usize].is_server;
+        let all = if is_server { around.scenario.members_len() } else { self.plan.hosts() };
+        let views = (0..all).chain((host >= all).then_some(host));
+        let views = views.filter_map(|subject| node.member(NodeId(subject), around.pool));
+        views.map(|view| self.member(view.id.0, view.status, view.profile.socket_addr())).collect()
+    }
+
+    fn member(
+        &mut self,
+        subject: NodeIndex,
+        status: MemberStatus,
+        addr: SocketAddr,
+    ) -> Arc<Member> {
+        let it = &mut self.hosts[subject as usize];
+        if let Some((.., member)) = it.members.iter().find(|it| (it.0, it.1) == (status, addr)) {
+            return Arc::clone(member);
+        }
+        let (id, port) = (node_id(subject, it.generation), it.is_server.then_some(addr.port()));
+        let member = Member::new(&it.context.node, addr.ip(), status, &id, port);
+        let member = Arc::new(match it.wan_addr.filter(|_| it.is_server) {
+            Some(addr) => member.with_wan_addr(addr),
+            None => member,
+        });
+        it.members.push((status, addr, Arc::clone(&member)));
+        member
+    }
+
+    /// The gossip node of `host`, in this life, reports members.
+    pub(in crate::engine::world) fn hear_gossip(
+        &mut self,
+        (host, life): (NodeIndex, u32),
+        event: &MemberEvent,
+        pool: &Pool,
+    ) {
+        if self.hosts.get(host as usize).is_none_or(|it| it.life != life) {
+            // An agent that starts reads all members.
+            return;
+        }
+        for member in &event.members {
+            let Some(subject) = self.hosts.get(member.node.0 as usize) else { continue };
+            let input = if event.kind == MemberEventKind::Reap {
+                Input::Reaped(subject.context.node.clone())
+            } else {
+                let addr = pool.profile(member.profile).socket_addr();
+                Input::Member(self.member(member.node.0, member.status, addr))
+            };
+            self.give(host, Task::Input(input));
+        }
+    }
+
+    /// The next agent on this host is a server; `wiped`: with an empty data directory.
+    pub(super) fn renew(&mut self, host: NodeIndex, wiped: bool) {
+        let Some(it) = self.hosts.get_mut(host as usize).filter(|_| host < self.plan.hosts())
+        else {
+            return;
+        };
+        (it.is_server, it.is_renewed) = (true, true);
+        if wiped {
+            it.disk.wipe_before_start();
+            it.generation += 1;
+        }
+        it.members.clear();
+    }
+
+    /// The value of the gossip tag that tells the others that the agent of this host is a new one.
+    pub(in crate::engine::world) fn renewal_tag(&self, host: NodeIndex) -> Option<String> {
+        let it = self.hosts.get(host as usize).filter(|it| it.is_renewed)?;
+        Some(it.generation.to_string())
+    }
+
+    /// A process has started or ended on some host.
+    pub(in crate::engine::world) fn note_process(&mut self) {
+        self.hosts_changed = true;
+    }
+}

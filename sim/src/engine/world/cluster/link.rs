@@ -1,0 +1,123 @@
+//! The links between the agents of one datacenter.
+
+use std::net::SocketAddr;
+
+use uwasa_catalog::agent::{Input, LinkId};
+use uwasa_catalog::replica;
+use uwasa_catalog::rpc::Message;
+use uwasa_core::rng::Rng;
+
+use super::super::tcp::{DIALLER, Hosts, LISTENER, Readable, Tcp, TcpEvent};
+use super::host::{Host, Task};
+use super::{Around, Cluster, Event, Queue};
+use crate::engine::fact::ServerFact;
+use crate::engine::net::Fabric;
+use crate::scenario::{Nanos, NodeIndex};
+
+pub(super) struct Lan<'a> {
+    hosts: &'a mut [Host],
+    queue: &'a mut Queue<Event>,
+    runnable: &'a mut Vec<NodeIndex>,
+}
+
+impl Hosts for Lan<'_> {
+    fn rng(&mut self, host: NodeIndex) -> &mut Rng {
+        &mut self.hosts[host as usize].rng
+    }
+
+    fn process(&self, host: NodeIndex) -> Option<(u32, bool)> {
+        let it = self.hosts.get(host as usize).filter(|it| it.process.is_some())?;
+        Some((it.life, it.server().is_some()))
+    }
+
+    fn plan(&mut self, at: Nanos, event: TcpEvent) {
+        self.queue.push(at, Event::Tcp(event));
+    }
+
+    fn deliver(&mut self, host: NodeIndex, readable: Readable) {
+        if self.hosts[host as usize].give(Task::Read(readable)) {
+            self.runnable.push(host);
+        }
+    }
+}
+
+impl Cluster {
+    pub(super) fn tcp<'a>(&'a mut self, fabric: &'a mut Fabric) -> Tcp<'a, Lan<'a>> {
+        let Self { hosts, queue, runnable, links, .. } = self;
+        Tcp { links, fabric, hosts: Lan { hosts, queue, runnable } }
+    }
+
+    pub(super) fn dial(
+        &mut self,
+        host: NodeIndex,
+        id: LinkId,
+        to: SocketAddr,
+        around: &mut Around<'_>,
+    ) {
+        let it = &self.hosts[host as usize];
+        let Some((life, greeting)) = it.agent().map(|agent| (it.life, agent.hello().clone()))
+        else {
+            return;
+        };
+        let link = self.tcp(around.fabric).dial((host, life), id, to, greeting);
+        if let Some(process) = self.process(host) {
+            process.links.insert(id, (link, DIALLER));
+        }
+    }
+
+    pub(super) fn send(
+        &mut self,
+        host: NodeIndex,
+        id: LinkId,
+        message: Message,
+        around: &mut Around<'_>,
+    ) {
+        let Some(&(link, side)) = self.process(host).and_then(|it| it.links.get(&id)) else {
+            return self.send_wan(host, id, message);
+        };
+        let Some((to, arrives)) = self.links.peer(link, side, around.fabric) else { return };
+        let now = around.fabric.now;
+        if let Message::Raft(bytes) = &message {
+            around.digest.add_server(now, host, to.into(), bytes);
+            if let Some(vote) = replica::vote_in(bytes) {
+                self.facts.tell(host, ServerFact::Votes { to, vote, arrives });
+            }
+        } else {
+            around.digest.add_server(now, host, to.into(), &(message.size() as u64).to_le_bytes());
+        }
+        self.tcp(around.fabric).send(link, side, message);
+    }
+
+    /// A process reads from its sockets.
+    pub(super) fn read(&mut self, host: NodeIndex, readable: Readable, around: &mut Around<'_>) {
+        let Some(process) = &mut self.hosts[host as usize].process else { return };
+        let input = match readable {
+            Readable::Accept(link, peer) if self.links.is_open(link, LISTENER) => {
+                let sent = process.agent.hello().clone();
+                let id = process.agent.accept(&sent, *peer, around.local(host));
+                process.links.insert(id, (link, LISTENER));
+                return self.tcp(around.fabric).accept(link, id, sent);
+            }
+            Readable::Accept(..) => None,
+            Readable::Connected(_, input) => Some(input),
+            Readable::Receive(link, side, Some(message)) => {
+                self.links.id(link, side).map(|id| Input::Message(id, message))
+            }
+            Readable::Receive(link, side, None) => self.links.finish(link, side).map(|id| {
+                process.links.remove(&id);
+                Input::Closed(id)
+            }),
+        };
+        if let Some(input) = input {
+            process.agent.handle(input, around.local(host));
+        }
+    }
+
+    /// An agent closes a link.
+    pub(super) fn close(&mut self, host: NodeIndex, id: LinkId, around: &mut Around<'_>) {
+        match self.process(host).and_then(|it| it.links.remove(&id)) {
+            Some((link, side)) => self.tcp(around.fabric).release(link, side),
+            None => self.close_wan(host, id),
+        }
+    }
+}

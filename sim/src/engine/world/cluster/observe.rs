@@ -1,0 +1,135 @@
+//! Reports what changes at a server: its role, its log and its state store. Nothing here affects the run.
+
+use uwasa_catalog::raft::LogId;
+use uwasa_catalog::replica::{ClusterId, Replica};
+use uwasa_catalog::store::Store;
+use uwasa_core::collections::Order as _;
+
+use super::Cluster;
+use super::service::health;
+use crate::engine::fact::{Registered, ServerFact, Sight, WriteId};
+use crate::scenario::NodeIndex;
+
+/// How many of the entries that a server applies when it starts are reported.
+const RECOVERED_CHECKED: u64 = 256;
+
+/// What a server's process has reported last.
+#[derive(Default)]
+pub(super) struct Told {
+    /// `None` until it has a replica.
+    cluster: Option<ClusterId>,
+    leads: bool,
+    sight: Sight,
+    written: LogId,
+    reached: u64,
+}
+
+fn state_hash(store: &Store) -> ServerFact {
+    ServerFact::StateHash { index: store.index(), hash: store.digest() }
+}
+
+impl Cluster {
+    /// Reports the news of a server. Returns whether it is the first to apply something.
+    pub(super) fn observe(&mut self, host: NodeIndex) -> bool {
+        let it = &mut self.hosts[host as usize];
+        let Some(process) = &mut it.process else { return false };
+        let (agent, told, facts) = (&process.agent, &mut process.told, &mut self.facts);
+        let Some((replica, cluster)) =
+            agent.server().and_then(|it| it.replica()).zip(agent.hello().cluster)
+        else {
+            return false;
+        };
+        let (store, index) = (replica.store(), replica.store().index());
+        let mut applied = told.reached;
+        if told.cluster.replace(cluster) != Some(cluster) {
+            self.ledger.meet(host, agent.hello().id, cluster);
+            facts.tell(host, ServerFact::InCluster(cluster));
+            facts.tell(host, ServerFact::Began { index, whole: it.disk.take_whole() });
+            facts.tell(host, state_hash(store));
+            told.reached = index;
+            // What recovery has applied must be what the others have committed.
+            applied = index.saturating_sub(RECOVERED_CHECKED);
+        }
+        let (leads, term) = (replica.is_leader(), replica.last().term);
+        if std::mem::replace(&mut told.leads, leads) != leads {
+            facts.tell(host, if leads { ServerFact::Leads { term } } else { ServerFact::Follows });
+            self.roles.note_leader(host, leads);
+        }
+        let is_first = self.ledger.is_behind(cluster, index);
+        // A single server applies entries while it starts, before anybody can watch.
+        let from = if is_first { applied.min(self.ledger.index()) } else { applied };
+        for entry in from + 1..=index {
+            if let Some(agreed) = self.ledger.agree(replica, entry, is_first) {
+                facts.tell(host, ServerFact::Agreed(agreed));
+                if let Some((gateway, value)) = self.gateway.as_mut().zip(agreed.value) {
+                    gateway.applied.push(((cluster, agreed.index), WriteId(value)));
+                }
+            }
+        }
+        if std::mem::replace(&mut told.reached, index) != index {
+            facts.tell(host, ServerFact::Reached { index });
+            if self.ledger.is_sampled(index) {
+                facts.tell(host, state_hash(store));
+            }
+        }
+        if is_first {
+            self.ledger.apply(host, replica, &self.plan, facts);
+        }
+        let written = replica.last_log_id();
+        if std::mem::replace(&mut told.written, written) != written {
+            facts.tell(host, ServerFact::Written { index: written.index, term: written.term });
+        }
+        let leader = replica.leader().and_then(|id| self.ledger.host_of(id));
+        let sight = Sight { term, leader, stands: replica.is_candidate() };
+        if std::mem::replace(&mut told.sight, sight) != sight {
+            facts.tell(host, ServerFact::Sees(sight));
+        }
+        is_first
+    }
+
+    /// Reports the locks that have changed hands in what this server was the first to apply.
+    pub(super) fn observe_holders(&mut self, host: NodeIndex) {
+        if let Some(agent) = self.hosts[host as usize].server() {
+            self.ledger.apply_holders(host, &agent.view().store, &mut self.facts);
+        }
+    }
+
+    /// Reports the final state of every server and agent.
+    pub(super) fn observe_end(&mut self) {
+        let replicas = (0..).zip(&self.hosts).filter_map(|(host, it)| {
+            let agent = it.server()?;
+            Some((host, agent.hello().cluster?, agent.server()?.replica()?))
+        });
+        let replicas: Vec<(NodeIndex, ClusterId, &Replica)> = replicas.collect();
+        for (host, _, replica) in &replicas {
+            self.facts.tell(*host, state_hash(replica.store()));
+        }
+        let current = replicas.iter().filter(|(_, cluster, _)| self.ledger.is_current(*cluster));
+        let latest = current.map(|(.., replica)| replica.store()).max_by_key(|store| store.index());
+        for (host, it) in (0..).zip(&self.hosts) {
+            let Some(agent) = it.agent() else { continue };
+            let (own, name) = (agent.local(), it.context.node.as_str());
+            let local = registered(own.services(), own.checks());
+            let catalog = latest.filter(|store| store.nodes().get(name).is_some()).map(|store| {
+                let services = store.services().of_node(name).map(|row| &row.service);
+                registered(services, store.checks().of_node(name).map(|row| &row.check))
+            });
+            self.facts.tell(host, ServerFact::Final { local, catalog });
+        }
+    }
+}
+
+fn registered<'a>(
+    services: impl Iterator<Item = &'a uwasa_catalog::entry::Service>,
+    checks: impl Iterator<Item = &'a uwasa_catalog::entry::Check>,
+) -> Registered {
+    let services = services.map(|service| service.id.clone()).filter(|id| id != "consul");
+    let checks = checks.filter(|check| check.id != super::ledger::SERF_HEALTH);
+    let mut all = Registered {
+        services: services.collect(),
+        checks: checks.map(|check| (check.id.clone(), health(&check.status))).collect(),
+    };
+    all.services.order();
+    all.checks.order();
+    all
+}

@@ -1,0 +1,181 @@
+//! The boundary between the world and its cluster: the world lends its parts, and carries out what concerns a whole host.
+
+use uwasa_catalog::agent::Input;
+use uwasa_core::command::Command;
+use uwasa_core::trace::MemberState;
+
+use super::super::World;
+use super::super::workload::OperationKind;
+use super::host::Task;
+use super::{Around, Cluster};
+use crate::engine::fact::End;
+use crate::engine::net::{Happening, Power};
+use crate::scenario::{FaultKind, Nanos, NodeIndex, OnDisk, Role, fault_label};
+
+/// What the world must do for the cluster.
+pub(super) enum Order {
+    /// The agent's graceful leave has reached gossip.
+    LeaveGossip(NodeIndex),
+    /// The process has left, and exits after this time.
+    Exit { host: NodeIndex, life: u32, after: Nanos },
+    /// The process exits without leaving.
+    Quit(NodeIndex),
+    /// Some other member forces this one to leave.
+    ForceLeave(NodeIndex),
+    /// The power fails.
+    Crash(NodeIndex),
+    /// The power is back, unless something else has started the host since this life.
+    Boot { host: NodeIndex, life: u32 },
+    /// The process is killed and started again.
+    Restart(NodeIndex),
+}
+
+impl Cluster {
+    /// Asks the agent of a host to leave gracefully. Returns whether there is one.
+    pub(in crate::engine::world) fn leave(&mut self, host: NodeIndex, exit_after: Nanos) -> bool {
+        let process = self.hosts.get_mut(host as usize).and_then(|it| it.process.as_mut());
+        let Some(process) = process else { return false };
+        process.exit_after = exit_after;
+        self.give(host, Task::Input(Input::Leave));
+        true
+    }
+
+    /// The gossip node of a host has left, as its agent asked.
+    pub(in crate::engine::world) fn left_gossip(&mut self, host: NodeIndex) {
+        self.give(host, Task::Input(Input::GossipLeft));
+    }
+}
+
+impl World<'_> {
+    /// The cluster does what is due at `at`.
+    pub(in crate::engine::world) fn step_cluster(&mut self, at: Nanos) {
+        self.advance(at);
+        self.with_cluster(Cluster::step);
+        self.settle_cluster(false);
+    }
+
+    /// The cluster catches up with the world. `has_changed`: a fault has begun or ended.
+    pub(in crate::engine::world) fn settle_cluster(&mut self, mut has_changed: bool) {
+        while let Some(cluster) = &mut self.cluster {
+            if std::mem::take(&mut has_changed) || cluster.hosts_changed {
+                self.with_cluster(Cluster::follow_hosts);
+            } else if !cluster.orders.is_empty() {
+                let order = cluster.orders.remove(0);
+                self.obey(order);
+            } else if !cluster.runnable.is_empty() {
+                self.with_cluster(|_, _| {});
+            } else {
+                return;
+            }
+        }
+    }
+
+    /// The run is over: requests in flight are reported, and so is the final state.
+    pub(in crate::engine::world) fn end_cluster(&mut self) {
+        self.with_cluster(|cluster, _| {
+            cluster.interrupt_clients();
+            cluster.observe_end();
+        });
+    }
+
+    /// Prepares the fault with this index: resolves its roles, and notes the servers that it adds or replaces.
+    pub(in crate::engine::world) fn resolve_fault(&mut self, index: u32) {
+        let Some(plan) = self.cluster.as_ref().map(|it| std::sync::Arc::clone(&it.plan)) else {
+            return;
+        };
+        let new_server = plan.new_server(index);
+        if let Some(written) = plan.role_fault(index) {
+            let mut kind = written.clone();
+            self.with_cluster(|cluster, around| {
+                let roles: Vec<Role> = written.roles().into_iter().map(|(role, _)| role).collect();
+                cluster.tell_resolved(
+                    fault_label(around.scenario, Some(&plan), index),
+                    &roles,
+                    around,
+                );
+                let mut hosts = Role::ALL.map(|(role, _)| cluster.hosts_in(role));
+                // A client agent that is down is no server to replace.
+                hosts[Role::Down as usize]
+                    .retain(|host| new_server.is_none() || cluster.hosts[*host as usize].is_server);
+                kind = written.resolved(&|role| hosts[role as usize].clone());
+            });
+            let resolved = self.resolved.get_or_insert_with(|| Box::new(self.scenario.clone()));
+            resolved.faults[index as usize].kind = kind;
+            self.oracle.add_fault(&resolved.faults[index as usize]);
+        }
+        let fault = self.fault(index);
+        if let (Some(new), Some(cluster), FaultKind::Restart { nodes, .. }) =
+            (new_server, &mut self.cluster, &fault.kind)
+        {
+            nodes.iter().for_each(|host| cluster.renew(*host, new.replaces));
+        }
+    }
+
+    fn obey(&mut self, order: Order) {
+        let now = self.fabric.now;
+        match order {
+            Order::LeaveGossip(host) => self.leave_gossip(host, OperationKind::AgentLeave),
+            Order::Exit { host, life, after } => {
+                return self
+                    .fabric
+                    .queue
+                    .push(now.saturating_add(after), Happening::Exit { node: host, life });
+            }
+            Order::Quit(host) if self.fabric.presence(host).is_up() => {
+                self.depart(host, MemberState::Dead);
+                self.quit(host, End::Quit);
+            }
+            Order::ForceLeave(host) => {
+                let name = self.scenario.node_name(host);
+                let Some(from) = self.acting_node(None, &format!("remove_server of {name}")) else {
+                    return;
+                };
+                self.issue(
+                    from,
+                    OperationKind::Other,
+                    Command::ForceLeave { name: name.into(), prune: false },
+                );
+            }
+            Order::Crash(host) => self.crash(host),
+            Order::Boot { host, life } => {
+                let presence = self.fabric.presence(host);
+                if presence.life != life || presence.power != Power::Off {
+                    return;
+                }
+                self.restart(host, OnDisk::Kept);
+            }
+            Order::Restart(host) => self.restart(host, OnDisk::Kept),
+            Order::Quit(_) => return,
+        }
+        self.oracle.disturbed(now);
+    }
+
+    /// Lets the cluster act, runs the agents that got tasks, and tells the listeners what has happened.
+    pub(super) fn with_cluster(&mut self, act: impl FnOnce(&mut Cluster, &mut Around<'_>)) {
+        let Some(cluster) = &mut self.cluster else { return };
+        let scenario = self.resolved.as_deref().unwrap_or(self.scenario);
+        let mut around = Around {
+            scenario,
+            fabric: &mut self.fabric,
+            clocks: &self.clocks,
+            hosts: &self.hosts,
+            nodes: &self.nodes,
+            pool: &self.pool,
+            digest: &mut self.digest,
+            notes: &mut self.notes,
+        };
+        cluster.facts.now = around.fabric.now;
+        act(cluster, &mut around);
+        cluster.settle(&mut around);
+        if cluster.ledger.has_new_voters {
+            cluster.follow_reach(&around);
+        }
+        for (moment, fact) in cluster.facts.list.drain(..) {
+            let blocked = |from, to| self.fabric.topology.is_stream_blocked(from, to);
+            cluster.availability.hear(moment, &fact, &|a, b| !blocked(a, b) && !blocked(b, a));
+            if let Some(listener) = &mut self.listener {
+                listener.hear_server(moment, &fact, scenario);
+            }
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! Service instances: their definitions, their true health, and the checks that look at them.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use uwasa_catalog::entry::{self, CRITICAL, PASSING, WARNING};
+use uwasa_catalog::local::{
+    CheckKind, Job, Local, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinition,
+};
+
+use super::host::{Host, Task};
+use super::{Around, Cluster, Event, SECOND};
+use crate::engine::fact::{Health, HostState, ServerFact};
+use crate::scenario::{Check, Failure, Nanos, NodeIndex, Servers, Start};
+
+/// `check_update_interval`. Simulated checks have no output, so it never applies.
+const OUTPUT_INTERVAL: Nanos = 300 * SECOND;
+/// The address of the instances on the first host. Gossip addresses can move or differ only by port, so they would not tell
+/// which host a DNS answer means.
+const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(100, 64, 0, 0);
+/// The bits of an address that tell the host. Those above tell the datacenter.
+const HOST_BITS: u32 = 17;
+
+/// The instance of a service on one host. A host's instances are sorted by service.
+pub(super) struct Instance {
+    pub(super) service: u32,
+    /// The actions that make it fail now.
+    pub(super) failures: Vec<(u32, Failure)>,
+    health: Health,
+    /// The status that its agent was last reported to have.
+    checked: Option<Health>,
+    /// Whether the heartbeats of its TTL checks are in the queue.
+    beats: bool,
+}
+
+pub(super) fn place(plan: &Servers, hosts: &mut [Host]) {
+    for (service, it) in (0..).zip(&plan.services) {
+        for host in &it.on {
+            let (failures, health) = (Vec::new(), Health::Critical);
+            let instance = Instance { service, failures, health, checked: None, beats: false };
+            hosts[*host as usize].instances.push(instance);
+        }
+    }
+}
+
+pub(super) fn host_at(address: Ipv4Addr) -> NodeIndex {
+    address.to_bits() & ((1 << HOST_BITS) - 1)
+}
+
+pub(super) fn datacenter_at(address: Ipv4Addr) -> usize {
+    (address.to_bits().wrapping_sub(FIRST_ADDRESS.to_bits()) >> HOST_BITS) as usize
+}
+
+fn address_of(host: NodeIndex, plan: &Servers) -> Ipv4Addr {
+    let datacenter =
+        plan.federation.as_ref().and_then(|it| u32::try_from(it.index).ok()).unwrap_or(0);
+    Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + (datacenter << HOST_BITS) + host)
+}
+
+pub(super) const fn status(health: Health) -> &'static str {
+    match health {
+        Health::Passing => PASSING,
+        Health::Warning => WARNING,
+        Health::Critical => CRITICAL,
+    }
+}
+
+pub(super) fn health(status: &str) -> Health {
+    match status {
+        PASSING => Health::Passing,
+        WARNING => Health::Warning,
+        _ => Health::Critical,
+    }
+}
+
+/// The worst of these statuses.
+pub(super) fn worst<'a>(statuses: impl Iterator<Item = &'a str>) -> Health {
+    statuses.map(health).max().unwrap_or(Health::Passing)
+}
+
+/// The id of check number `index` of a service, or of the node if `service` is empty.
+fn check_id(service: &str, index: usize) -> String {
+    let number = index + 1;
+    if service.is_empty() {
+        format!("node:{number}")
+    } else {
+        format!("service:{service}:{number}")
+    }
+}
+
+fn definition(service: &str, index: usize, check: &Check, is_warm: bool) -> LocalCheckDefinition {
+    let signed = |nanos: Nanos| i64::try_from(nanos).unwrap_or(i64::MAX);
+    // Nothing fails the checks of a node, so they need no heartbeats.
+    let ttl = check.ttl.filter(|_| !service.is_empty());
+    let mut definition = LocalCheckDefinition {
+        id: check_id(service, index),
+        name: check_id(service, index),
+        notes: String::new(),
+        service_id: service.to_owned(),
+        status: if is_warm { PASSING } else { "" }.to_owned(),
+        way: if ttl.is_some() { CheckKind::Ttl } else { CheckKind::Tcp("localhost:80".into()) },
+        interval: if ttl.is_some() { 0 } else { signed(check.interval) },
+        timeout: signed(check.timeout),
+        ttl: ttl.map_or(0, signed),
+        success_before_passing: check.success_before_passing.into(),
+        failures_before_critical: check.failures_before_critical.into(),
+        failures_before_warning: check.failures_before_warning.into(),
+        deregister_after: check.deregister_after.map_or(0, signed),
+        output_max: OUTPUT_MAX,
+    };
+    definition.check().expect("the scenario was validated: intervals and TTLs are positive");
+    definition
+}
+
+/// What an agent loads from its configuration files and its data directory.
+pub(super) fn local_state(
+    host: NodeIndex,
+    it: &mut Host,
+    plan: &Servers,
+    seed: [u8; 32],
+    around: &Around<'_>,
+) -> Local {
+    let (now, wall) = (around.local(host), Duration::from_nanos(around.fabric.now));
+    let is_warm = it.life == 1 && matches!(around.scenario.start, Start::Warm);
+    let definitions = |service: &str, checks: &[Check]| -> Vec<_> {
+        let checks = checks.iter().enumerate();
+        checks.map(|(index, check)| definition(service, index, check, is_warm)).collect()
+    };
+    let services = it.instances.iter().map(|instance| {
+        let service = &plan.services[instance.service as usize];
+        let (id, name) = (service.name.clone(), service.name.clone());
+        let address = address_of(host, plan).to_string();
+        let checks = definitions(&name, &service.checks);
+        let service = entry::Service { id, name, address, port: 80, ..entry::Service::default() };
+        ServiceDefinition { service, checks }.into()
+    });
+    let checks = definitions("", &plan.agent.checks).into_iter().map(Into::into);
+    let mut local = Local::new(&it.context.node, seed, OUTPUT_INTERVAL);
+    local
+        .load_files(services.collect(), checks.collect(), true, now)
+        .expect("the checks of a node name no service");
+    local.restore(it.saved.clone(), now, wall);
+    local.begin();
+    local
+}
+
+impl Instance {
+    fn hangs(&self) -> bool {
+        self.failures.iter().any(|(_, how)| *how == Failure::Hang)
+    }
+}
+
+impl Cluster {
+    /// Reports the true health of the instances on a host, if it has changed.
+    pub(super) fn follow_instances(&mut self, host: NodeIndex) {
+        let it = &mut self.hosts[host as usize];
+        let runs = !matches!(it.state, HostState::Off | HostState::Paused);
+        for (index, instance) in (0..).zip(&mut it.instances) {
+            let failing = instance.failures.iter().map(|(_, how)| match how {
+                Failure::Warn => Health::Warning,
+                Failure::Exit | Failure::Hang => Health::Critical,
+            });
+            let health =
+                if runs { failing.max().unwrap_or(Health::Passing) } else { Health::Critical };
+            let service = instance.service;
+            if std::mem::replace(&mut instance.health, health) != health {
+                self.facts.tell(host, ServerFact::Instance { service, health });
+            }
+            if !std::mem::replace(&mut instance.beats, true) {
+                let checks = (0..).zip(&self.plan.services[service as usize].checks);
+                for (check, spec) in checks.filter(|(_, spec)| spec.ttl.is_some()) {
+                    let at = self.facts.now + it.rng.below(spec.interval);
+                    self.queue.push(at, Event::Heartbeat { host, instance: index, check });
+                }
+            }
+        }
+    }
+
+    pub(super) fn heartbeat(&mut self, host: NodeIndex, instance: u32, check: u16) {
+        let it = &self.hosts[host as usize].instances[instance as usize];
+        let (service, health) = (&self.plan.services[it.service as usize], it.health);
+        let next = self.facts.now.saturating_add(service.checks[usize::from(check)].interval);
+        self.queue.push(next, Event::Heartbeat { host, instance, check });
+        if health != Health::Critical {
+            self.give(host, Task::Report(check_id(&service.name, check.into()), health));
+        }
+    }
+
+    /// An agent runs a check, which takes no time unless the instance hangs.
+    pub(super) fn run_check(&mut self, host: NodeIndex, job: Job) {
+        let it = &mut self.hosts[host as usize];
+        let definition = &job.spec.definition;
+        let instance = self.ledger.service(&definition.service_id).and_then(|service| {
+            let index = it.instances.binary_search_by_key(&service, |it| it.service).ok()?;
+            it.instances.get(index)
+        });
+        if let Some(process) = it.process.as_mut().filter(|_| instance.is_some_and(Instance::hangs))
+        {
+            let run = it.rng.next_u32();
+            let at = self.facts.now.saturating_add(definition.timeout.unsigned_abs());
+            process.hung_checks.insert(run, job);
+            return self.queue.push(at, Event::CheckTimeout { host, run });
+        }
+        let health = instance.map_or(Health::Passing, |instance| instance.health);
+        self.give(host, Task::Finish(Box::new(job), health));
+    }
+
+    pub(super) fn time_out_check(&mut self, host: NodeIndex, run: u32) {
+        if let Some(job) = self.process(host).and_then(|it| it.hung_checks.remove(&run)) {
+            self.give(host, Task::Finish(Box::new(job), Health::Critical));
+        }
+    }
+
+    /// Reports the checks whose status has changed in the local state of an agent.
+    pub(super) fn observe_checks(&mut self, host: NodeIndex) {
+        let it = &mut self.hosts[host as usize];
+        let Some(process) = it.process.as_mut().filter(|_| !it.instances.is_empty()) else {
+            return;
+        };
+        let local = process.agent.local();
+        let revision = Some(local.revision().unsaved);
+        let has_changed = std::mem::replace(&mut process.revision, revision) != revision;
+        if !has_changed && !local.has_changes() {
+            return;
+        }
+        for instance in &mut it.instances {
+            let (service, name) =
+                (instance.service, &self.plan.services[instance.service as usize].name);
+            let statuses = local.checks_of(name).map(|check| check.status.as_str());
+            let health = local.service(name).map_or(Health::Critical, |_| worst(statuses));
+            if instance.checked.replace(health) != Some(health) {
+                self.facts.tell(host, ServerFact::Checked { service, health });
+            }
+        }
+    }
+}

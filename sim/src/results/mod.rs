@@ -1,0 +1,8 @@
+//! What a run measured: metrics, history, expectations, and the verdict over all seeds.
+
+pub(crate) mod analytic;
+pub(crate) mod expect;
+pub(crate) mod history;
+pub(crate) mod metrics;
+pub(crate) mod outcome;
+pub(crate) mod tally;

@@ -1,0 +1,258 @@
+//! The impact on clients over all seeds, and the words for it that the terminal, the report and `sim why` share.
+
+use serde::Serialize;
+use serde::ser::SerializeMap as _;
+use uwasa_core::collections::Order as _;
+
+use super::Quantiles;
+use super::words::short_seconds;
+use crate::results::metrics::Writes;
+use crate::results::metrics::impact::{HolderStop, LostLock, Reading, SessionCause};
+use crate::scenario::{Measure, NodeIndex, Objective, Scenario, named, short};
+
+/// What the clients in one zone experienced, over seeds.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct ZoneFigures {
+    /// The name of the region.
+    pub name: String,
+    /// Each measure that the zone has clients for, with the readings of all seeds in ascending order.
+    pub readings: Vec<(Measure, Vec<Reading>)>,
+}
+
+impl ZoneFigures {
+    /// The zones that have clients, in the order of the scenario.
+    pub(super) fn all(seeds: &[Writes]) -> Vec<Self> {
+        let zones = seeds.first().into_iter().flat_map(|seed| &seed.impact.zones);
+        let over_seeds = |measure: Measure, zone: &str| {
+            let read = |seed: &Writes| seed.impact.reading(measure, Some(zone), None);
+            let mut readings: Vec<Reading> = seeds.iter().map(read).collect();
+            readings.order_by_key(|it| (it.value, it.unresolved));
+            (measure, readings)
+        };
+        zones
+            .filter(|zone| !zone.measures.is_empty())
+            .map(|zone| Self {
+                name: zone.name.clone(),
+                readings: zone.measures.iter().map(|it| over_seeds(*it, &zone.name)).collect(),
+            })
+            .collect()
+    }
+
+    /// The median and the worst reading; `None`: the zone has no client for this measure.
+    pub(crate) fn median_and_worst(&self, measure: Measure) -> Option<[Reading; 2]> {
+        let (_, all) = self.readings.iter().find(|(known, _)| *known == measure)?;
+        Some([*all.get(all.len().checked_sub(1)? / 2)?, *all.last()?])
+    }
+
+    /// `zone a`, or `all clients` in a scenario without regions.
+    pub(crate) fn heading(&self) -> String {
+        if self.name == NO_REGION {
+            "all clients".into()
+        } else {
+            format!("zone {}", named(&self.name))
+        }
+    }
+}
+
+/// The name of the only region of a scenario that defines none.
+const NO_REGION: &str = "default";
+
+/// ` in zone a`, or nothing in a scenario without regions.
+pub(crate) fn in_zone(name: &str) -> String {
+    if name == NO_REGION { String::new() } else { format!(" in zone {}", named(name)) }
+}
+
+/// `host7 (zone a)`, or `host7` in a scenario without regions.
+pub(crate) fn host_in_zone(scenario: &Scenario, host: NodeIndex) -> String {
+    let (name, regions) = (named(scenario.node_name(host)), &scenario.network.regions);
+    match scenario.nodes.get(host as usize).filter(|_| regions.len() > 1) {
+        Some(node) => format!("{name} (zone {})", named(&regions[usize::from(node.region)])),
+        None => name,
+    }
+}
+
+impl Serialize for ZoneFigures {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Figure {
+            #[serde(flatten)]
+            quantiles: Quantiles,
+            unresolved: usize,
+        }
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("name", &self.name)?;
+        for (measure, readings) in &self.readings {
+            let quantiles = Quantiles::of(readings.iter().map(|it| Some(it.number(*measure))));
+            let unresolved = readings.iter().filter(|it| it.unresolved).count();
+            map.serialize_entry(&measure.json_key(), &Figure { quantiles, unresolved })?;
+        }
+        map.end()
+    }
+}
+
+/// How to read the times in a table of zones.
+pub(crate) const LONGEST: &str = "Each time is the longest uninterrupted period for one client";
+
+impl Measure {
+    /// Its key in JSON, where times end in `_s`.
+    pub(crate) fn json_key(self) -> String {
+        format!("{}{}", self.key(), if self.is_count() { "" } else { "_s" })
+    }
+
+    /// The label of its figure.
+    pub(crate) const fn label(self) -> &'static str {
+        match self {
+            Self::WritesUnavailable => "writes were unavailable",
+            Self::LocksLost => "locks lost by their holder",
+            Self::LockHandover => "until a lost lock was acquired again",
+            Self::DnsDead => "DNS gave a dead instance",
+            Self::DnsUnreachable => "DNS gave an unreachable instance",
+            Self::DnsWithheld => "DNS withheld a healthy instance",
+            Self::DnsFailed => "DNS lookups failed",
+            Self::HttpDead => "HTTP gave a dead instance",
+            Self::HttpUnreachable => "HTTP gave an unreachable instance",
+            Self::HttpWithheld => "HTTP withheld a healthy instance",
+            Self::HttpFailed => "HTTP lookups failed",
+        }
+    }
+
+    /// The measures that at least one of the zones has.
+    pub(crate) fn among(zones: &[ZoneFigures]) -> Vec<Self> {
+        let has = |it: &Self| zones.iter().any(|zone| zone.median_and_worst(*it).is_some());
+        Self::ALL.iter().copied().filter(has).collect()
+    }
+}
+
+impl Reading {
+    /// `61.2 s`, `≥ 61.2 s` or `2`.
+    pub(crate) fn words(self, measure: Measure) -> String {
+        match (measure.is_count(), self.unresolved) {
+            (true, _) => self.value.to_string(),
+            (false, true) => format!("≥ {}", length(self.value)),
+            (false, false) => length(self.value),
+        }
+    }
+}
+
+/// A length of time in microseconds, with at least two significant digits from 10 ms on.
+pub(crate) fn length(micros: u64) -> String {
+    let decimals = match micros {
+        0 => 0,
+        1..100_000 => 3,
+        100_000..10_000_000 => 2,
+        _ => 1,
+    };
+    format!("{:.decimals$} s", micros as f64 / 1e6)
+}
+
+impl Objective {
+    /// `writes in zone b are unavailable for at most 5 s`.
+    pub(super) fn words(&self) -> String {
+        let bound = |value: u64| {
+            if self.measure.is_count() {
+                value.to_string()
+            } else {
+                format!("{} s", short_seconds(value))
+            }
+        };
+        let bounds = match (self.at_least.map(bound), self.at_most.map(bound)) {
+            (Some(low), Some(high)) if low == high => format!("exactly {low}"),
+            (Some(low), Some(high)) => format!("{low} to {high}"),
+            (Some(low), None) => format!("at least {low}"),
+            (None, high) => format!("at most {}", high.unwrap_or_default()),
+        };
+        let zone = self.zone.as_deref().map(in_zone).unwrap_or_default();
+        let subject = |kind: &str| {
+            self.subject
+                .as_ref()
+                .map_or(format!("any {kind}"), |it| format!("{kind} \"{}\"", named(it)))
+        };
+        let via = if Measure::of_lookups(true).contains(&self.measure) { "DNS" } else { "HTTP" };
+        let answers =
+            |does: &str| format!("{via}{zone} {does} of {} for {bounds}", subject("service"));
+        match self.measure {
+            Measure::WritesUnavailable => {
+                format!("the longest wait of a client{zone} for a write is {bounds}")
+            }
+            Measure::LocksLost => {
+                format!("losses of {} by holders{zone}: {bounds}", subject("lock"))
+            }
+            Measure::LockHandover => {
+                format!("{} that is lost{zone} is acquired again after {bounds}", subject("lock"))
+            }
+            Measure::DnsDead | Measure::HttpDead => answers("gives a dead instance"),
+            Measure::DnsUnreachable | Measure::HttpUnreachable => {
+                answers("gives an unreachable instance")
+            }
+            Measure::DnsWithheld | Measure::HttpWithheld => answers("withholds a healthy instance"),
+            Measure::DnsFailed | Measure::HttpFailed => answers("fails lookups"),
+        }
+    }
+}
+
+impl HolderStop {
+    /// Why the holder stopped, with the holder as "it".
+    pub(crate) fn words(&self) -> String {
+        match self {
+            Self::HostOff => "its host went down".into(),
+            Self::NoAgent => "its agent exited".into(),
+            Self::NotRenewed => "it could not renew its session for a whole TTL".into(),
+            Self::MonitorFailed(error) => {
+                format!("its watch on the key failed ({})", short(error, 60))
+            }
+            Self::Revoked => "it saw that the lock was gone".into(),
+            Self::Finished => "it finished, unaware of the loss".into(),
+        }
+    }
+}
+
+impl SessionCause {
+    /// Why the session ended.
+    pub(crate) fn words(&self) -> String {
+        match self {
+            Self::Destroyed => "its client destroyed it".into(),
+            Self::Expired => "its TTL expired".into(),
+            Self::NodeGone => "its node was deregistered".into(),
+            Self::CheckRemoved(check) => format!("{} was deregistered", named(check)),
+            Self::CheckCritical(check) => format!("{} became critical", named(check)),
+        }
+    }
+}
+
+impl LostLock {
+    /// Why it was lost: what happened to the holder and to its session, in order of time.
+    pub(crate) fn why(&self) -> String {
+        let stopped = self.stopped.as_ref().map(|(at, stop)| (*at, stop.words()));
+        let ended = self.session_ended.as_ref();
+        let ended =
+            ended.map(|(at, cause)| (*at, format!("its session ended because {}", cause.words())));
+        let mut steps: Vec<(u64, String)> = ended.into_iter().chain(stopped).collect();
+        steps.order_by_key(|(at, _)| *at);
+        if steps.first().is_none_or(|(at, _)| *at > self.at) {
+            steps.insert(0, (self.at, "the servers freed the key".into()));
+        }
+        let step = |(at, text): (u64, String)| match at - self.at {
+            0 => text,
+            later => format!("{} later {text}", length(later)),
+        };
+        let mut text = steps.into_iter().map(step).collect::<Vec<_>>().join("; ");
+        if self.stopped.is_none() {
+            text.push_str("; it still worked when the run ended");
+        }
+        text
+    }
+
+    /// Who lost it when, and who got it next. `host` describes a host.
+    pub(crate) fn movement(&self, host: impl Fn(u32) -> String) -> String {
+        let next = self.next.map_or("nobody acquired it again".to_owned(), |(_, next)| {
+            format!("{} acquired it {} later", host(next), length(self.handover))
+        });
+        format!(
+            "{} lost \"{}\" at {}, and {next}",
+            host(self.host),
+            named(&self.key),
+            length(self.at)
+        )
+    }
+}

@@ -1,0 +1,95 @@
+//! How the requests to other datacenters fared, over all seeds.
+
+use serde::Serialize;
+
+use super::{Quantiles, figure, seconds};
+use crate::results::metrics::Route;
+use crate::scenario::{Nanos, ReadMode, RemoteClients, RemoteVerb, Scenario, named};
+
+/// One group of clients that ask other datacenters. Each figure is over the seeds that have it.
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub(crate) struct RouteFigures {
+    /// The datacenter of the clients.
+    from: String,
+    /// The datacenters that they ask.
+    to: Vec<String>,
+    /// What they ask, in words.
+    request: String,
+    /// Of all seeds together.
+    requests: u64,
+    failed: u64,
+    slowest_answer_s: Quantiles,
+    slowest_failure_s: Quantiles,
+    outage_s: Quantiles,
+    recovery_s: Quantiles,
+}
+
+impl RouteFigures {
+    /// The labels of [`Self::cells`].
+    pub(crate) const LABELS: [&str; 5] = [
+        "failed requests",
+        "slowest answer",
+        "slowest failure",
+        "longest outage",
+        "answered after a heal",
+    ];
+
+    /// All groups of all datacenters. `seeds` has the routes of each seed, by datacenter and group.
+    pub(crate) fn all(datacenters: &[Scenario], seeds: &[Vec<Vec<Route>>]) -> Vec<Self> {
+        let mut all = Vec::new();
+        for (from, scenario) in datacenters.iter().enumerate() {
+            for (index, group) in scenario.servers().iter().flat_map(|it| &it.remote).enumerate() {
+                let routes = || seeds.iter().map(|seed| &seed[from][index]);
+                let over = |pick: fn(&Route) -> Option<Nanos>| {
+                    Quantiles::of(routes().filter_map(pick).map(|time| Some(seconds(time))))
+                };
+                all.push(Self {
+                    from: scenario.name.clone(),
+                    to: group.datacenters.iter().map(|to| datacenters[*to].name.clone()).collect(),
+                    request: request(group),
+                    requests: routes().map(|it| it.requests).sum(),
+                    failed: routes().map(|it| it.failed).sum(),
+                    slowest_answer_s: over(|it| it.slowest_answer),
+                    slowest_failure_s: over(|it| it.slowest_failure),
+                    outage_s: over(|it| (it.failed > 0).then_some(it.outage)),
+                    recovery_s: over(|it| it.recovery),
+                });
+            }
+        }
+        all
+    }
+
+    /// `dc1 → dc2: put "a"`.
+    pub(crate) fn heading(&self) -> String {
+        format!("{} → {}: {}", self.from, self.to.join(", "), self.request)
+    }
+
+    /// The share of failed requests, and the worst times of all seeds.
+    pub(crate) fn cells(&self) -> [String; 5] {
+        let worst =
+            |it: &Quantiles| if it.seeds == 0 { "–".to_owned() } else { figure(it.max, 2, " s") };
+        let share = 100.0 * self.failed as f64 / self.requests.max(1) as f64;
+        [
+            if self.failed == 0 { "none".to_owned() } else { format!("{share:.1} %") },
+            worst(&self.slowest_answer_s),
+            worst(&self.slowest_failure_s),
+            worst(&self.outage_s),
+            worst(&self.recovery_s),
+        ]
+    }
+}
+
+fn request(group: &RemoteClients) -> String {
+    let verb = match group.verb {
+        RemoteVerb::Put => "put",
+        RemoteVerb::Read(ReadMode::Default) => "read",
+        RemoteVerb::Read(ReadMode::Consistent) => "consistent read",
+        RemoteVerb::Read(ReadMode::Stale) => "stale read",
+        RemoteVerb::Dns => "DNS",
+        RemoteVerb::Failover => "DNS failover",
+    };
+    match &group.names[..] {
+        [only] => format!("{verb} \"{}\"", named(only)),
+        names => format!("{verb}, {} keys", names.len()),
+    }
+}

@@ -1,0 +1,107 @@
+//! How events spread and departures were noticed, each over the seeds in which it happened.
+
+use std::collections::BTreeMap;
+
+use super::{DepartureFigures, EventFigures, PPM, Quantiles, seconds, share_reached};
+use crate::results::metrics::{Departure, EventSpread, SeedResult};
+use crate::scenario::Nanos;
+
+/// What tells two items of a run apart: the second leave of a node is not its first, nor its crash.
+type Key<'a> = (&'a str, &'a str);
+
+/// Each item of the first run, with the same one of every run that has it. What happens differs from seed to seed where
+/// nodes stop themselves, so places in the list do not tell who is who.
+fn columns<'a, T>(
+    results: &'a [SeedResult],
+    items: fn(&SeedResult) -> &[T],
+    key: fn(&T) -> Key<'_>,
+) -> Vec<(&'a T, Vec<&'a T>)> {
+    let grouped: Vec<BTreeMap<Key<'a>, Vec<&'a T>>> = results
+        .iter()
+        .map(|result| {
+            let mut groups: BTreeMap<Key<'a>, Vec<&'a T>> = BTreeMap::new();
+            for item in items(result) {
+                groups.entry(key(item)).or_default().push(item);
+            }
+            groups
+        })
+        .collect();
+    let mut before: BTreeMap<Key<'a>, usize> = BTreeMap::new();
+    let first = results.first().map(items).unwrap_or_default();
+    let column = |item: &'a T| {
+        let nth = before.entry(key(item)).or_default();
+        let same = |run: &BTreeMap<Key<'a>, Vec<&'a T>>| run.get(&key(item))?.get(*nth).copied();
+        let column = grouped.iter().filter_map(same).collect();
+        *nth += 1;
+        (item, column)
+    };
+    first.iter().map(column).collect()
+}
+
+pub(super) fn events(results: &[SeedResult]) -> Vec<EventFigures> {
+    let columns =
+        columns::<EventSpread>(results, |run| run.events.as_slice(), |it| (it.name.as_str(), ""));
+    let figures = |(index, (event, column)): (usize, (&EventSpread, Vec<&EventSpread>))| {
+        let reached = |ppm: u32| {
+            let time = |it: &&EventSpread| share_reached(&it.delays, it.audience, ppm).map(seconds);
+            Quantiles::of(column.iter().map(time))
+        };
+        EventFigures {
+            name: event.name.clone(),
+            index,
+            t50: reached(PPM / 2),
+            t95: reached(PPM / 100 * 95),
+            t99: reached(PPM / 100 * 99),
+            t100: reached(PPM),
+            packets_per_node: Quantiles::of(column.iter().map(|it| Some(it.packets_per_node))),
+        }
+    };
+    columns.into_iter().enumerate().map(figures).collect()
+}
+
+pub(super) fn departures(results: &[SeedResult]) -> Vec<DepartureFigures> {
+    let columns = columns::<Departure>(
+        results,
+        |run| run.departures.as_slice(),
+        |it| (it.node.as_str(), it.kind),
+    );
+    let figures = |(index, (departure, column)): (usize, (&Departure, Vec<&Departure>))| {
+        let over_seeds = |pick: &dyn Fn(&Departure) -> Option<Nanos>| {
+            Quantiles::of(column.iter().map(|it| pick(it).map(seconds)))
+        };
+        DepartureFigures {
+            node: departure.node.clone(),
+            kind: departure.kind,
+            index,
+            first_suspicion: over_seeds(&|it| it.first_suspicion),
+            first: over_seeds(&|it| it.delays.first().copied()),
+            t50: over_seeds(&|it| share_reached(&it.delays, it.observers, PPM / 2)),
+            t100: over_seeds(&|it| share_reached(&it.delays, it.observers, PPM)),
+        }
+    };
+    columns.into_iter().enumerate().map(figures).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::engine::world::run;
+    use crate::scenario::parse;
+
+    /// The second departure of one seed was taken for the second of the other, whoever it was.
+    #[test]
+    fn figures_of_a_node_are_of_that_node_in_every_seed() {
+        let text = "title = \"t\"\nnodes = 6\nduration = \"40s\"\n\
+                    [[fault]]\nat = \"1s\"\ncrash = [\"host2\"]\n\
+                    [[work]]\nat = \"20s\"\nleave = [\"host3\"]\n";
+        let scenario = parse(text, Path::new("t.toml"), &[]).expect("a valid scenario");
+        let mut results: Vec<_> = (1..=2).map(|seed| run(&scenario, seed, &mut |_| ())).collect();
+        results[1].departures.remove(0);
+        let figures = departures(&results);
+        let seeds = |index: usize| (figures[index].node.as_str(), figures[index].t100.seeds);
+        assert_eq!([seeds(0), seeds(1)], [("host2", 1), ("host3", 2)]);
+        assert!(figures[0].t100.median > Some(1.0) && figures[1].t100.max < Some(2.0));
+    }
+}

@@ -1,0 +1,151 @@
+//! How writes fared where a scenario has servers, over all seeds.
+
+use serde::Serialize;
+
+use super::words::short_seconds;
+use super::{ExpectOutcome, Quantiles, ZoneFigures, counted, seconds, times, times_in_words};
+use crate::results::metrics::impact::Impact;
+use crate::results::metrics::servers::ServerHistory;
+use crate::results::metrics::{SeedResult, Verdict, Writes};
+use crate::scenario::{Measure, Objective, Scenario, WritesAgain};
+
+/// Figures over seeds that stand beside those of an [`Outcome`](super::Outcome).
+#[derive(Clone, PartialEq, Debug, Serialize)]
+#[non_exhaustive]
+pub struct WriteFigures {
+    /// How long after the loss of a leader a write of any client was acknowledged again, in seconds over all losses of all seeds: `seeds`
+    /// counts them, and `never` those after which none was.
+    pub writes_again_s: Quantiles,
+    /// Writes that were acknowledged, over seeds.
+    pub writes_acknowledged: Quantiles,
+    /// Terms in which somebody led, over seeds.
+    pub leaders: Quantiles,
+    /// Requests without an answer in time, over seeds.
+    pub requests_unanswered: Quantiles,
+    /// What the clients in each zone experienced.
+    pub zones: Vec<ZoneFigures>,
+    /// What each seed measured, in the order of the results.
+    #[serde(skip)]
+    pub seeds: Vec<Writes>,
+}
+
+impl WriteFigures {
+    /// The figures of these runs; `None`: there are no servers.
+    #[must_use]
+    pub fn of(seeds: Vec<Writes>) -> Option<Self> {
+        seeds.first()?;
+        let over = |pick: fn(&Writes) -> u64| {
+            let count = |seed| super::count(usize::try_from(pick(seed)).unwrap_or(usize::MAX));
+            Quantiles::of(seeds.iter().map(|seed| Some(count(seed))))
+        };
+        let again = seeds.iter().flat_map(|seed| &seed.again);
+        Some(Self {
+            writes_again_s: Quantiles::of(again.map(|time| time.map(seconds))),
+            writes_acknowledged: over(|seed| seed.acknowledged),
+            leaders: over(|seed| seed.leaders),
+            requests_unanswered: over(|seed| seed.unanswered),
+            zones: ZoneFigures::all(&seeds),
+            seeds,
+        })
+    }
+
+    /// The position of the seed that was worst for clients: by lost locks, then by the sum of the times of all zones.
+    pub(super) fn worst_seed(&self) -> Option<usize> {
+        let harm = |impact: &Impact| {
+            let times = impact.zones.iter().flat_map(|zone| {
+                let read =
+                    |measure: &Measure| impact.reading(*measure, Some(&zone.name), None).value;
+                zone.measures.iter().filter(|it| !it.is_count()).map(read)
+            });
+            (impact.locks_lost.len(), times.sum::<u64>())
+        };
+        self.zones.first()?;
+        (0..self.seeds.len()).rev().max_by_key(|index| harm(&self.seeds[*index].impact))
+    }
+
+    /// What servers did in the run that was recorded; `None`: nobody kept it.
+    #[must_use]
+    pub fn recorded(&self) -> Option<&ServerHistory> {
+        self.seeds.iter().find_map(|seed| seed.history.as_ref())
+    }
+
+    /// Another run was recorded in place of the first.
+    pub fn record(&mut self, history: Option<ServerHistory>) {
+        self.seeds.iter_mut().for_each(|seed| seed.history = None);
+        if let Some(first) = self.seeds.first_mut() {
+            first.history = history;
+        }
+    }
+}
+
+/// How each expectation about servers fared. Their verdicts stand behind those of the others.
+pub(super) fn judge(scenario: &Scenario, results: &[SeedResult]) -> Vec<ExpectOutcome> {
+    let Some(servers) = scenario.servers() else { return Vec::new() };
+    let first = scenario.expects.len();
+    let failovers = (first..).zip(&servers.expects).map(|it| failover(scenario, results, it));
+    let objectives = (first + servers.expects.len()..).zip(&servers.objectives);
+    failovers.chain(objectives.map(|it| objective(scenario, results, it))).collect()
+}
+
+fn verdicts(results: &[SeedResult], index: usize) -> impl Iterator<Item = &Verdict> {
+    results.iter().filter_map(move |result| result.verdicts.get(index))
+}
+
+fn failover(
+    scenario: &Scenario,
+    results: &[SeedResult],
+    (index, expect): (usize, &WritesAgain),
+) -> ExpectOutcome {
+    // A verdict that holds without a time is that of a seed in which the leader survived.
+    let with_loss = verdicts(results, index).filter(|it| !it.held || it.at.is_some());
+    let figures = Quantiles::of(with_loss.map(|it| it.at.map(seconds)));
+    let measured = match results.len() - figures.seeds {
+        _ if results.len() == 1 || figures.seeds == 0 => {
+            verdicts(results, index).next().map_or_else(String::new, |it| it.measured.clone())
+        }
+        0 => times_in_words(&figures),
+        calm => format!("{}; the leader survived in {calm} of them", times_in_words(&figures)),
+    };
+    ExpectOutcome {
+        place: scenario.place(expect.line),
+        expected: format!(
+            "some client writes again within {} s whenever the leader is lost",
+            short_seconds(expect.within)
+        ),
+        reason: expect.reason.clone(),
+        measured,
+        figures: Some(figures),
+        ..counted(results, index, expect.seeds_ppm)
+    }
+}
+
+fn objective(
+    scenario: &Scenario,
+    results: &[SeedResult],
+    (index, objective): (usize, &Objective),
+) -> ExpectOutcome {
+    let is_count = objective.measure.is_count();
+    // A verdict has no field for a count, so its text is the number.
+    let counts = || Quantiles::of(verdicts(results, index).map(|it| it.measured.parse().ok()));
+    let figures = if is_count { counts() } else { times(results, index) };
+    let words = |value: Option<f64>| match value {
+        None => "did not end".to_owned(),
+        Some(count) if is_count => format!("{count}"),
+        Some(time) => format!("{time:.2} s"),
+    };
+    let measured = match (results.len(), verdicts(results, index).next()) {
+        (1, Some(only)) => only.measured.clone(),
+        _ => {
+            let [least, median, most] = [figures.min, figures.median, figures.max].map(words);
+            format!("minimum {least}, median {median}, maximum {most}")
+        }
+    };
+    ExpectOutcome {
+        place: scenario.place(objective.line),
+        expected: objective.words(),
+        reason: objective.reason.clone(),
+        measured,
+        figures: Some(figures),
+        ..counted(results, index, objective.seeds_ppm)
+    }
+}

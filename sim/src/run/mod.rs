@@ -1,0 +1,3 @@
+//! Connects the engine to its listeners, and runs seeds in parallel.
+
+pub(crate) mod runner;

@@ -1,0 +1,260 @@
+//! A capsule: one readable file with everything that is needed to see a broken invariant again.
+
+use std::path::Path;
+
+use serde::Deserialize;
+use thiserror::Error;
+use toml::{Table, Value};
+
+use crate::base::input::other_version;
+use crate::scenario::{LATER_RULES, Nanos, format_duration};
+use crate::search::swarm::document::Document;
+use crate::search::swarm::trial::Failure;
+
+/// Version of the format.
+const FORMAT: u32 = 1;
+/// First line of every capsule.
+const HEAD: &str = "# A run that broke an invariant. See it again: sim replay FILE. Make it smaller: sim shrink FILE.";
+
+/// The commit that this program was built from: 40 hexadecimal digits, or `unknown`.
+pub const COMMIT: &str = env!("UWASA_COMMIT");
+
+/// A run that broke an invariant.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Capsule {
+    /// Version of the program that wrote it.
+    pub version: String,
+    /// Commit of the program that wrote it, or `unknown`.
+    pub commit: String,
+    /// Seed of the run.
+    pub seed: u64,
+    /// Its trace hash; `None`: it panicked before it had one.
+    pub hash: Option<u64>,
+    /// The broken invariant.
+    pub invariant: String,
+    /// When it was broken first, as a duration.
+    pub at: String,
+    /// How, in words.
+    pub text: String,
+    /// The scenario.
+    pub scenario: String,
+}
+
+/// Why a file is no capsule.
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
+pub enum CapsuleError {
+    /// It is no TOML, or a key is missing or of the wrong kind.
+    #[error("{0}")]
+    Syntax(String),
+    /// It was written by another version of the program.
+    #[error("{}", other_version(*.0, FORMAT))]
+    Format(u32),
+    /// The hash is no number.
+    #[error("hash = \"{0}\" is invalid: expected 16 hexadecimal digits")]
+    Hash(String),
+}
+
+/// What every version has.
+#[derive(Deserialize)]
+struct Versioned {
+    capsule: Version,
+}
+
+#[derive(Deserialize)]
+struct Version {
+    format: u32,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    capsule: Head,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Head {
+    #[serde(rename = "format")]
+    _known: u32,
+    version: String,
+    commit: String,
+    seed: u64,
+    hash: Option<String>,
+    invariant: String,
+    at: String,
+    text: String,
+    scenario: String,
+}
+
+impl Capsule {
+    /// The capsule of a run by this program.
+    #[must_use]
+    pub fn new(scenario: &str, seed: u64, hash: Option<u64>, failure: &Failure) -> Self {
+        Self {
+            version: env!("CARGO_PKG_VERSION").into(),
+            commit: COMMIT.into(),
+            seed,
+            hash,
+            invariant: failure.invariant.clone(),
+            at: format_duration(failure.at),
+            text: failure.text.clone(),
+            scenario: with_later_rules(scenario, true),
+        }
+    }
+
+    /// The scenario as it has to be run. A rule that the capsule does not name did not exist when it was written, and is off.
+    #[must_use]
+    pub fn runnable_scenario(&self) -> String {
+        with_later_rules(&self.scenario, false)
+    }
+
+    /// Whether a text claims to be a capsule and not a scenario.
+    #[must_use]
+    pub fn is_one(text: &str) -> bool {
+        text.lines().any(|line| line.trim() == "[capsule]")
+    }
+
+    /// Reads a capsule.
+    ///
+    /// # Errors
+    /// [`CapsuleError`] in words.
+    pub fn parse(text: &str) -> Result<Self, CapsuleError> {
+        let syntax = |error: toml::de::Error| CapsuleError::Syntax(error.to_string());
+        // A later version may have other keys.
+        let Versioned { capsule: Version { format } } = toml::from_str(text).map_err(syntax)?;
+        if format != FORMAT {
+            return Err(CapsuleError::Format(format));
+        }
+        let File { capsule: head } = toml::from_str(text).map_err(syntax)?;
+        let hash = match head.hash {
+            Some(text) => {
+                Some(u64::from_str_radix(&text, 16).map_err(|_| CapsuleError::Hash(text.clone()))?)
+            }
+            None => None,
+        };
+        Ok(Self {
+            version: head.version,
+            commit: head.commit,
+            seed: head.seed,
+            hash,
+            invariant: head.invariant,
+            at: head.at,
+            text: head.text,
+            scenario: head.scenario,
+        })
+    }
+
+    /// The text of the file.
+    #[must_use]
+    pub fn render(&self) -> String {
+        let quoted = |text: &str| Value::String(text.into()).to_string();
+        // A literal keeps the scenario readable; what cannot stand in one is escaped.
+        let plain = |c: char| c == '\n' || !c.is_control();
+        let scenario = if self.scenario.contains("'''") || !self.scenario.chars().all(plain) {
+            quoted(&self.scenario)
+        } else {
+            format!("'''\n{}'''", self.scenario)
+        };
+        let hash = self.hash.map_or_else(String::new, |hash| format!("hash = \"{hash:016x}\"\n"));
+        format!(
+            "{HEAD}\n\n[capsule]\nformat = {FORMAT}\nversion = {}\ncommit = {}\nseed = {}\n\
+             {hash}invariant = {}\nat = {}\ntext = {}\nscenario = {scenario}\n",
+            quoted(&self.version),
+            quoted(&self.commit),
+            self.seed,
+            quoted(&self.invariant),
+            quoted(&self.at),
+            quoted(&self.text),
+        )
+    }
+
+    /// The command that shows the run again.
+    #[must_use]
+    pub fn replay_command(file: &Path) -> String {
+        format!("sim replay {}", file.display())
+    }
+}
+
+/// The scenario with each rule that is newer than the format, and that it does not name, in every gossip pool: with today's
+/// default, or else as it was before the rule existed.
+fn with_later_rules(scenario: &str, is_today: bool) -> String {
+    let Ok(written) = Document::parse(scenario) else { return scenario.into() };
+    let mut document = written.clone();
+    let set = |pool: &mut Table| {
+        let config = pool.entry("config").or_insert_with(|| Table::new().into()).as_table_mut();
+        let Some(config) = config else { return };
+        // `rules` is as new as `LATER_RULES`.
+        if !config.contains_key("rules") {
+            for rule in LATER_RULES {
+                config.entry(rule).or_insert(is_today.into());
+            }
+        }
+        config.entry("legacy_rules").or_insert((!is_today).into());
+    };
+    set(&mut document.0);
+    if document.0.contains_key("datacenter") {
+        document.0.entry("wan").or_insert_with(|| Table::new().into()).as_table_mut().map(set);
+    }
+    if document == written { scenario.into() } else { document.render() }
+}
+
+/// How large a scenario text is: hosts, `[[fault]]` blocks, and virtual time; `None`: the parser refuses it.
+#[must_use]
+pub fn size(text: &str) -> Option<(usize, usize, Nanos)> {
+    let scenario = crate::scenario::parse(text, Path::new("capsule.toml"), &[]).ok()?;
+    let document = Document::parse(text).ok()?;
+    let faults = document.parts().iter().map(|part| part.blocks("fault").count()).sum();
+    Some((scenario.hosts().max(scenario.nodes.len()), faults, scenario.duration))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn capsule(scenario: &str) -> Capsule {
+        let failure =
+            Failure { invariant: "incarnation".into(), at: 1_500_000_000, text: "\"a\"\nb".into() };
+        Capsule::new(scenario, 7, Some(0xab), &failure)
+    }
+
+    #[test]
+    fn a_capsule_survives_its_own_text() {
+        for scenario in ["title = \"T\"\n", "title = '''T'''\n", "title = \"µ\"\r\n"] {
+            let capsule = capsule(scenario);
+            assert!(Capsule::is_one(&capsule.render()));
+            assert_eq!(Capsule::parse(&capsule.render()), Ok(capsule));
+        }
+    }
+
+    #[test]
+    fn a_capsule_runs_with_the_rules_of_the_build_that_wrote_it() {
+        let is_legacy = |capsule: &Capsule| {
+            let text = capsule.runnable_scenario();
+            let scenario = crate::scenario::parse(&text, Path::new("capsule.toml"), &[]);
+            scenario.expect("a scenario").config.rules().legacy_rules
+        };
+        for config in
+            ["heal_partitions = true", "rules = \"uwasa\"", "rules = \"serf\", eager_gossip = true"]
+        {
+            let scenario = format!(
+                "title = \"T\"\nnodes = 3\nduration = \"1s\"\nstart = \"warm\"\nconfig = {{ {config} }}\n"
+            );
+            let today = capsule(&scenario);
+            assert!(!is_legacy(&today), "{config}");
+            assert!(is_legacy(&Capsule { scenario, ..today }), "{config}");
+        }
+    }
+
+    #[test]
+    fn a_scenario_is_no_capsule_and_a_later_format_is_refused() {
+        assert!(!Capsule::is_one("title = \"T\"\n"));
+        let text = capsule("").render().replace("format = 1", "format = 2\nphase = \"new\"");
+        let error = Capsule::parse(&text).expect_err("a later format");
+        assert_eq!(error, CapsuleError::Format(2));
+        assert!(
+            error
+                .to_string()
+                .contains("a later version of sim (format 2, this one reads 1): update")
+        );
+    }
+}

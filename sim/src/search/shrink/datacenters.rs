@@ -1,0 +1,26 @@
+//! Fewer datacenters, and plainer ones.
+
+use super::Search;
+use crate::search::swarm::document::Document;
+
+/// Keys of a datacenter or of `wan` that are tried without.
+const OPTIONAL: [&str; 7] = ["network", "link", "regions", "node", "start", "agent", "config"];
+
+pub(super) fn remove(search: &mut Search<'_>) {
+    while search.take_first(candidates(&search.best.document)).is_some() {}
+}
+
+fn candidates(document: &Document) -> Vec<Document> {
+    let datacenters: Vec<_> = document.blocks("datacenter").cloned().collect();
+    let fewer = (0..datacenters.len()).map(|gone| {
+        let (mut smaller, mut rest) = (document.clone(), datacenters.clone());
+        rest.remove(gone);
+        smaller.set_blocks("datacenter", rest);
+        smaller
+    });
+    let keys = (1..document.parts().len()).flat_map(|part| OPTIONAL.map(|key| (part, key)));
+    let plainer = keys.map(|(wanted, key)| {
+        document.with_parts(|number, part| part.0.retain(|name, _| (number, name) != (wanted, key)))
+    });
+    fewer.chain(plainer).filter(|it| it != document).collect()
+}

@@ -1,0 +1,63 @@
+//! `sim sweep`: a scenario at every point of a grid, over seeds; parallel, resumable, divisible among machines.
+
+mod grid;
+mod merge;
+mod places;
+mod plan;
+mod row;
+mod run;
+mod store;
+mod table;
+mod whole;
+mod zones;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use thiserror::Error;
+use uwasa_core::text::shown;
+
+use crate::base::folder;
+use crate::run::runner::RunError;
+
+pub use grid::{Axis, Grid, Point, Shard};
+pub use merge::merge;
+pub use plan::{Manifest, Order, Plan};
+pub use row::{Aftermath, Event, Figures, Gone, Invariant, Row, Sizes, Verdict};
+pub use run::{Done, Sweep};
+pub use store::{CSV, MARKDOWN, RESULTS, Store};
+pub use whole::{Finished, Lines, read};
+pub(crate) use zones::ClientFigures;
+
+/// Why a sweep could not be done.
+#[derive(Debug, Error)]
+pub enum SweepError {
+    /// What was asked for is wrong; every problem, ready to print.
+    #[error("{}", .0.iter().map(|it| shown(it, "")).collect::<Vec<_>>().join("\n"))]
+    Input(Vec<String>),
+    /// A file could not be read or written.
+    #[error("{}: {source}: {}", path.display(), folder::remedy(source))]
+    Disk {
+        /// The file.
+        path: PathBuf,
+        /// What the system said.
+        source: io::Error,
+    },
+    /// Some runs failed; what is finished is kept.
+    #[error("{}", lines(.0))]
+    Runs(Vec<(String, RunError)>),
+    /// The worker threads could not be started.
+    #[error("the worker threads could not be started: {0}")]
+    Threads(#[from] rayon::ThreadPoolBuildError),
+}
+
+impl SweepError {
+    fn disk(path: &Path, source: io::Error) -> Self {
+        Self::Disk { path: path.to_owned(), source }
+    }
+}
+
+fn lines(failed: &[(String, RunError)]) -> String {
+    let line = |(unit, error): &(String, RunError)| format!("{unit}: {error}");
+    failed.iter().map(line).collect::<Vec<String>>().join("\n")
+}

@@ -1,0 +1,138 @@
+//! Runs the units of a sweep that are not finished yet.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use super::places::Places;
+use super::plan::Plan;
+use super::row::{Aftermath, Figures, Line, Row};
+use super::store::Store;
+use super::{ClientFigures, SweepError};
+use crate::base::parallel;
+use crate::run::runner::{self, Progress, RunError};
+
+/// What came of a sweep.
+#[derive(Clone, Debug)]
+pub struct Done {
+    /// The summary table.
+    pub table: String,
+    /// Units of this part.
+    pub units: usize,
+    /// Units that an earlier start had finished.
+    pub resumed: usize,
+    /// Units that missed an expectation.
+    pub missed: usize,
+    /// Units that broke an invariant.
+    pub broken: usize,
+}
+
+/// Where finished rows go, and what went wrong.
+struct Sink {
+    store: Store,
+    places: Places,
+    failed: Option<SweepError>,
+    panics: Vec<(String, RunError)>,
+}
+
+/// A sweep and its folder.
+#[derive(Debug)]
+pub struct Sweep<'a> {
+    plan: &'a Plan,
+    store: Store,
+    places: Places,
+}
+
+impl<'a> Sweep<'a> {
+    /// Opens the folder, or makes it, and finds what is finished.
+    ///
+    /// # Errors
+    /// [`SweepError`] if the folder holds another sweep, or cannot be used.
+    pub fn open(plan: &'a Plan, dir: &Path) -> Result<Self, SweepError> {
+        let (store, places) = Store::resume(dir, plan.manifest.clone())?;
+        Ok(Self { plan, store, places })
+    }
+
+    /// Units that are not finished, in order.
+    #[must_use]
+    pub fn pending(&self) -> Vec<usize> {
+        self.plan.manifest.own_units().filter(|unit| !self.places.contains(*unit)).collect()
+    }
+
+    /// Runs what is pending, at most `jobs` units at once, and writes results and tables.
+    ///
+    /// # Errors
+    /// [`SweepError`]; whatever is finished stays in the folder, and the next start goes on from there.
+    pub fn run(self, jobs: usize, progress: &Progress) -> Result<Done, SweepError> {
+        let (plan, pending, resumed) = (self.plan, self.pending(), self.places.len());
+        let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs.max(1)).build()?;
+        let (store, places) = (self.store, self.places);
+        let sink = Mutex::new(Sink { store, places, failed: None, panics: Vec::new() });
+        let stop = AtomicBool::new(false);
+        pool.install(|| {
+            parallel::for_each(pending.len(), &|at| {
+                if !stop.load(Ordering::Relaxed) && !progress.stopped() {
+                    keep(&sink, &stop, pending[at], run_unit(plan, pending[at], progress));
+                }
+            });
+        });
+        let sink = sink.into_inner().unwrap_or_else(PoisonError::into_inner);
+        if let Some(error) = sink.failed {
+            return Err(error);
+        }
+        if !sink.panics.is_empty() {
+            return Err(SweepError::Runs(sink.panics));
+        }
+        let (finished, units) = (sink.places.len(), resumed + pending.len());
+        if finished < units {
+            return Err(SweepError::Input(vec![format!(
+                "interrupted: {finished} of {units} units are finished; rerun the same command to resume"
+            )]));
+        }
+        let (mut missed, mut broken) = (0, 0);
+        let table = sink.store.complete(sink.places.lines()?, |row| {
+            missed += usize::from(!row.figures.held);
+            broken += usize::from(row.figures.broken() > 0);
+        })?;
+        Ok(Done { table, units, resumed, missed, broken })
+    }
+}
+
+/// The row of one unit; `None`: it was given up.
+fn run_unit(plan: &Plan, unit: usize, progress: &Progress) -> Result<Option<String>, SweepError> {
+    let Some((point, seed)) = plan.manifest.unit(unit) else {
+        return Err(SweepError::Input(vec![format!("unit {unit} is not in the sweep")]));
+    };
+    // Read anew for each unit: a thousand worlds of ten thousand nodes are not kept for later.
+    let scenario = plan.scenario(&point).map_err(|errors| SweepError::Input(errors.messages))?;
+    let failed = |error| SweepError::Runs(vec![(plan.manifest.unit_in_words(unit), error)]);
+    let done = runner::run_one(&scenario, seed, None, progress).map_err(failed)?;
+    let Some((done, writes)) = done else { return Ok(None) };
+    let figures = Figures::of(&scenario, &done.result);
+    let row = Row { unit, point: point.values(), seed, figures };
+    let aftermath = Some(Aftermath::of(&scenario, &done.aftermath));
+    let line = Line { row, aftermath, clients: writes.as_ref().map(ClientFigures::of) };
+    serde_json::to_string(&line).map(Some).map_err(|error| {
+        SweepError::Input(vec![format!("cannot encode unit {unit} as JSON: {error}")])
+    })
+}
+
+/// Puts a row away. A full disk stops the sweep; a unit that failed does not stop the others.
+fn keep(
+    sink: &Mutex<Sink>,
+    stop: &AtomicBool,
+    unit: usize,
+    row: Result<Option<String>, SweepError>,
+) {
+    let mut sink = sink.lock().unwrap_or_else(PoisonError::into_inner);
+    let Sink { store, places, .. } = &mut *sink;
+    let kept = row.and_then(|line| line.map_or(Ok(()), |line| store.keep(unit, &line, places)));
+    match kept {
+        Ok(()) => {}
+        Err(SweepError::Runs(panics)) => sink.panics.extend(panics),
+        Err(error @ (SweepError::Input(_) | SweepError::Disk { .. } | SweepError::Threads(_))) => {
+            stop.store(true, Ordering::Relaxed);
+            sink.failed.get_or_insert(error);
+        }
+    }
+}

@@ -1,0 +1,355 @@
+//! `sim tune`: settings that meet wishes, found by formulas first and by simulation then.
+//!
+//! The formulas look at every point of a lattice and leave out what cannot meet the wishes. What remains is simulated:
+//! all with one seed, the better half with more, and so on, until one is left that is run until its wishes are proven or
+//! the budget is used up. Nothing that is reported comes from a formula unless it says so.
+
+mod bounds;
+mod output;
+mod page;
+mod pareto;
+mod space;
+mod trial;
+mod wish;
+
+use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::path::Path;
+
+use serde::Serialize;
+use thiserror::Error;
+use uwasa_core::collections::Order as _;
+
+use crate::base::parallel;
+use crate::report::trimmed;
+use crate::results::outcome::Quantiles;
+use crate::run::runner::{self, Progress, RunError};
+use crate::scenario::{Nanos, ScenarioErrors, parse};
+use crate::study::sweep::{Aftermath, Figures};
+
+pub use crate::base::folder::Unwritable as WriteError;
+pub use bounds::{binomial_upper, poisson_upper};
+pub(crate) use output::write_with;
+pub use output::{agent_words, fresh_seeds, write, write_all};
+pub use space::{Guess, Setting};
+pub use trial::{Answer, Standing, Trial, WEEK, scenario};
+pub use wish::{Pauses, Want, Wish, latency, loss};
+
+/// What is asked for.
+#[derive(Clone, Debug)]
+pub struct Ask {
+    /// Members.
+    pub nodes: u32,
+    /// Share of lost datagrams and segments of streams, 0 to below 1.
+    pub loss: f64,
+    /// Median and 99th percentile of the one-way delay.
+    pub latency: (Nanos, Nanos),
+    /// Nodes that stop for moments.
+    pub pauses: Option<Pauses>,
+    /// The wishes, at least one.
+    pub wants: Vec<Want>,
+    /// Seeds to search with; no setting runs with a seed twice.
+    pub seeds: Vec<u64>,
+    /// Most runs.
+    pub budget: usize,
+}
+
+impl Ask {
+    /// The loss as people wrote it: a hundred times 0.07 is not quite 7.
+    pub(crate) fn loss_percent(&self) -> String {
+        trimmed(100.0 * self.loss, 6)
+    }
+}
+
+/// One setting that was simulated.
+#[derive(Clone, Debug, Serialize)]
+pub struct Tried {
+    /// The setting.
+    pub setting: Setting,
+    /// What the formulas said.
+    pub guess: Guess,
+    /// What its runs showed.
+    pub trial: Trial,
+    /// Whether no other setting was better in every respect: detection, false failures, bytes.
+    pub pareto: bool,
+}
+
+/// What the search found.
+#[derive(Clone, Debug)]
+pub struct Tuned {
+    /// Every setting that was simulated, best first.
+    pub tried: Vec<Tried>,
+    /// Settings that the formulas looked at.
+    pub looked_at: f64,
+    /// Runs.
+    pub runs: usize,
+}
+
+impl Tuned {
+    /// The settings that nothing beats, the fastest to detect first.
+    pub(crate) fn front(&self) -> Vec<&Tried> {
+        let time = |it: &Tried| it.trial.detect_p95().unwrap_or(f64::INFINITY);
+        let mut front: Vec<_> = self.tried.iter().filter(|it| it.pareto).collect();
+        front.order_by(|a, b| time(a).total_cmp(&time(b)));
+        front
+    }
+}
+
+/// The same, and what stands beside it.
+#[derive(Clone, Debug)]
+pub struct Searched {
+    /// What the search found.
+    pub tuned: Tuned,
+    /// How long after the last crash of a run the cluster was whole again, in seconds, for each of [`Tuned::tried`]. Of no
+    /// run if pauses go on to the end.
+    pub whole_again_s: Vec<Quantiles>,
+}
+
+impl Deref for Searched {
+    type Target = Tuned;
+
+    fn deref(&self) -> &Tuned {
+        &self.tuned
+    }
+}
+
+/// Why there is no answer.
+#[derive(Debug, Error)]
+pub enum TuneError {
+    /// The conditions make no scenario.
+    #[error("the options do not give a valid scenario: {0}")]
+    Scenario(#[from] ScenarioErrors),
+    /// A run failed.
+    #[error(transparent)]
+    Run(#[from] RunError),
+    /// The worker threads could not be started.
+    #[error("the worker threads could not be started: {0}")]
+    Threads(#[from] rayon::ThreadPoolBuildError),
+}
+
+/// Settings in the first round, and how the rounds go on: seeds more for each, how many stay.
+const FIRST_ROUND: usize = 28;
+const ROUNDS: [(usize, usize); 4] = [(1, 10), (2, 6), (4, 3), (8, 3)];
+/// Settings of which variants are tried after the first round.
+const VARIED: usize = 2;
+/// Seeds at a time for the one that is to be proven.
+const PROOF_STEP: usize = 8;
+
+/// Searches, at most `jobs` runs at once. The answer does not depend on `jobs`. If it is stopped, the answer is the best
+/// that the finished runs tell.
+///
+/// # Errors
+/// [`TuneError`].
+pub fn tune(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Tuned, TuneError> {
+    search(ask, jobs, progress).map(|it| it.tuned)
+}
+
+/// The same, with what stands beside it.
+///
+/// # Errors
+/// [`TuneError`].
+pub fn search(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Searched, TuneError> {
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs.max(1)).build()?;
+    let chosen = space::candidates(ask, FIRST_ROUND);
+    let mut search =
+        Search { ask, pool, progress, tried: Vec::new(), whole: BTreeMap::new(), runs: 0 };
+    search.tried.extend(chosen.into_iter().map(untried));
+    let mut alive: Vec<usize> = (0..search.tried.len()).collect();
+    for (round, (seeds, keep)) in ROUNDS.into_iter().enumerate() {
+        search.run(&alive, seeds)?;
+        if round == 0 {
+            alive = search.ranked(alive);
+            let best: Vec<Setting> =
+                alive.iter().take(VARIED).map(|at| search.tried[*at].setting.clone()).collect();
+            let first = search.tried.len();
+            let variants = best.iter().flat_map(|setting| space::variants(ask, setting));
+            search.tried.extend(variants.map(untried));
+            let added: Vec<usize> = (first..search.tried.len()).collect();
+            search.run(&added, seeds)?;
+            alive.extend(added);
+        }
+        alive = search.ranked(alive);
+        alive.truncate(keep);
+    }
+    loop {
+        alive = search.ranked(alive);
+        let Some(&best) = alive.first() else { break };
+        let answers = search.tried[best].trial.answers(ask);
+        let proven = answers.iter().all(|answer| answer.standing == Standing::Met);
+        if proven || search.run(&[best], PROOF_STEP)? == 0 {
+            break;
+        }
+    }
+    let order = search.ranked((0..search.tried.len()).collect());
+    // What ran with many seeds stands before what was dropped after one lucky one.
+    let (last, dropped): (Vec<usize>, Vec<usize>) =
+        order.into_iter().partition(|at| alive.contains(at));
+    let Search { mut tried, mut whole, runs, .. } = search;
+    let objectives: Vec<[f64; 3]> = tried.iter().map(|it| objectives(&it.trial)).collect();
+    for (it, undominated) in tried.iter_mut().zip(pareto(&objectives)) {
+        it.pareto = undominated;
+    }
+    let order = [last, dropped].concat();
+    let tried = order.iter().map(|at| tried[*at].clone()).collect();
+    let times = order.iter().map(|at| Quantiles::of(whole.remove(at).unwrap_or_default()));
+    let whole_again_s = times.collect();
+    Ok(Searched { tuned: Tuned { tried, looked_at: space::looked_at(ask), runs }, whole_again_s })
+}
+
+/// Runs that tell how fast the default settings are.
+const DEFAULT_RUNS: usize = 8;
+
+/// How long it takes with the profile `lan`, under the conditions asked for, until 95 of 100 crashes are known to every living
+/// node; `None`: longer than is looked at. Also tells how many runs that took.
+///
+/// # Errors
+/// [`TuneError`].
+pub fn default_detection(
+    ask: &Ask,
+    jobs: usize,
+    progress: &Progress,
+) -> Result<(Option<f64>, usize), TuneError> {
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs.max(1)).build()?;
+    // Without a wish that names a time, crashes are looked at for long enough.
+    let ask = Ask { wants: Vec::new(), ..ask.clone() };
+    let guess = Guess::new(&ask, &Setting::LAN);
+    let tried = vec![untried((Setting::LAN, guess))];
+    let mut search = Search { ask: &ask, pool, progress, tried, whole: BTreeMap::new(), runs: 0 };
+    search.run(&[0], DEFAULT_RUNS)?;
+    let trial = &search.tried[0].trial;
+    Ok((trial.detect_p95().filter(|_| trial.runs > 0), search.runs))
+}
+
+fn untried((setting, guess): (Setting, Guess)) -> Tried {
+    Tried { setting, guess, trial: Trial::default(), pareto: false }
+}
+
+/// Which setting ran, and what its run showed.
+type Measured = (usize, Figures, Aftermath);
+
+struct Search<'a> {
+    ask: &'a Ask,
+    pool: rayon::ThreadPool,
+    progress: &'a Progress,
+    tried: Vec<Tried>,
+    /// Of each that ran, seconds from the last crash of each run until the cluster was whole again.
+    whole: BTreeMap<usize, Vec<Option<f64>>>,
+    runs: usize,
+}
+
+impl Search<'_> {
+    /// Runs each of these settings with so many more seeds, as far as seeds and budget go; returns how many runs that
+    /// were.
+    fn run(&mut self, which: &[usize], seeds: usize) -> Result<usize, TuneError> {
+        let mut units: Vec<(usize, u64)> = Vec::new();
+        for step in 0..seeds {
+            for at in which {
+                let seed = self.ask.seeds.get(self.tried[*at].trial.runs + step);
+                units.extend(seed.map(|seed| (*at, *seed)));
+            }
+        }
+        units.truncate(self.ask.budget.saturating_sub(self.runs));
+        let run = |(at, seed): &(usize, u64)| {
+            let text = scenario(self.ask, &self.tried[*at].setting, "1");
+            let scenario = parse(&text, Path::new("tuned.toml"), &[])?;
+            let done = runner::run_one(&scenario, *seed, None, self.progress)?;
+            Ok(done.map(|(it, _)| {
+                let aftermath = Aftermath::of(&scenario, &it.aftermath);
+                (*at, Figures::of(&scenario, &it.result), aftermath)
+            }))
+        };
+        let done: Vec<Result<Option<Measured>, TuneError>> =
+            self.pool.install(|| parallel::map(&units, &|_, unit| run(unit)));
+        let before = self.runs;
+        for one in done {
+            // A run that was given up says nothing.
+            let Some((at, figures, aftermath)) = one? else { continue };
+            self.tried[at].trial.add(&figures);
+            let whole = aftermath.last_fault_s.map(|_| aftermath.whole_again_s);
+            self.whole.entry(at).or_default().extend(whole);
+            self.runs += 1;
+        }
+        Ok(self.runs - before)
+    }
+
+    /// These settings, best first: nearest to the wishes, then the fewest false failures by the formulas, then the fewest
+    /// bytes. Those without a run are last.
+    fn ranked(&self, mut which: Vec<usize>) -> Vec<usize> {
+        let key = |at: usize| {
+            let it = &self.tried[at];
+            let distance =
+                if it.trial.runs == 0 { f64::INFINITY } else { it.trial.distance(self.ask) };
+            (distance, it.guess.false_failure_rate, it.trial.bytes_mean())
+        };
+        which.order_by(|left, right| {
+            let (left, right) = (key(*left), key(*right));
+            left.0
+                .total_cmp(&right.0)
+                .then(left.1.total_cmp(&right.1))
+                .then(left.2.total_cmp(&right.2))
+        });
+        which
+    }
+}
+
+/// What is to be small: seconds of detection, false failures, bytes.
+fn objectives(trial: &Trial) -> [f64; 3] {
+    if trial.runs == 0 {
+        return [f64::INFINITY; 3];
+    }
+    let detect = trial.detect_p95().unwrap_or(f64::INFINITY);
+    [detect, trial.false_failures_per_node_week(), trial.bytes_mean()]
+}
+
+/// Which points no other point beats: as good in every respect and better in one.
+#[must_use]
+pub fn pareto(points: &[[f64; 3]]) -> Vec<bool> {
+    let beats = |a: &[f64; 3], b: &[f64; 3]| {
+        a.iter().zip(b).all(|(a, b)| a <= b) && a.iter().zip(b).any(|(a, b)| a < b)
+    };
+    let possible = |point: &[f64; 3]| point.iter().all(|value| value.is_finite());
+    points
+        .iter()
+        .map(|point| possible(point) && points.iter().all(|other| !beats(other, point)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_front_holds_what_nothing_beats() {
+        let points = [
+            [1.0, 0.0, 9.0],
+            [2.0, 0.0, 5.0],
+            [2.0, 1.0, 5.0],
+            [3.0, 0.0, 5.0],
+            [3.0, 0.0, 1.0],
+            [f64::INFINITY, 0.0, 0.0],
+            [1.0, 0.0, 9.0],
+        ];
+        assert_eq!(pareto(&points), [true, true, false, false, true, false, true]);
+        assert!(pareto(&[]).is_empty());
+    }
+
+    #[test]
+    fn a_search_stays_within_its_budget_and_does_not_depend_on_jobs() {
+        let ask = Ask {
+            nodes: 8,
+            loss: 0.0,
+            latency: (500_000, 3_000_000),
+            pauses: None,
+            wants: vec!["detect=8s".parse().unwrap(), "bytes=20kB/s".parse().unwrap()],
+            seeds: (1..=40).collect(),
+            budget: 45,
+        };
+        let progress = Progress::default();
+        let tuned = tune(&ask, 1, &progress).unwrap();
+        assert!(tuned.runs <= 45, "{}", tuned.runs);
+        assert_eq!(progress.seeds_done(), tuned.runs);
+        let again = tune(&ask, 3, &Progress::default()).unwrap();
+        assert_eq!(tuned.tried[0].setting, again.tried[0].setting);
+        assert!(tuned.tried[0].trial.distance(&ask) < 1e-9);
+    }
+}
