@@ -4,4 +4,3 @@ mod examples;
 mod golden;
 mod interop;
 mod properties;
-mod tidy;

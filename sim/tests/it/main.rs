@@ -33,7 +33,6 @@ mod servers;
 mod swarm;
 mod swarm_servers;
 mod sweep;
-mod tidy;
 mod why;
 mod worlds;
 

@@ -1,0 +1,117 @@
+//! Lengths of files and functions, module documentation, and banned words.
+
+use crate::assert_none;
+use crate::sources::{production, without_tests};
+
+const FILE_LINES_MAX: usize = 600;
+const FUNCTION_LINES_MAX: usize = 70;
+
+#[test]
+fn files_and_functions_stay_readable() {
+    let violations = production().flat_map(|source| {
+        too_long(&source.code).into_iter().map(|what| format!("{}:{what}", source.path))
+    });
+    assert_none("too long", violations);
+}
+
+#[test]
+fn every_file_says_what_it_is_for() {
+    let undocumented = production().filter(|source| !source.code.starts_with("//! "));
+    assert_none("no module documentation", undocumented.map(|source| source.path.clone()));
+}
+
+#[test]
+fn no_leftovers() {
+    // In pieces, so that a search for these words does not find this file.
+    let words = [
+        concat!("TO", "DO"),
+        concat!("FIX", "ME"),
+        concat!("XX", "X"),
+        concat!("unimpl", "emented!"),
+    ];
+    assert_none("unfinished code", occurrences(&words, |_| true));
+}
+
+/// Tests are built with debug assertions only in `core`, so elsewhere one would never run.
+#[test]
+fn only_core_has_debug_assertions() {
+    assert_none("use assert!", occurrences(&["debug_assert"], |path| !path.starts_with("core/")));
+}
+
+#[test]
+fn only_the_driver_of_the_agent_runs_a_node() {
+    let applies = |path: &str| path.starts_with("agent/") && !path.starts_with("agent/src/driver/");
+    assert_none("only the driver names the node", occurrences(&["uwasa_core::node"], applies));
+}
+
+#[test]
+fn tasks_of_the_agent_start_in_one_place() {
+    let words = ["tokio::spawn", "spawn_local", "JoinSet", "tokio::task::spawn("];
+    let applies = |path: &str| path.starts_with("agent/") && path != "agent/src/task.rs";
+    assert_none("use agent/src/task.rs", occurrences(&words, applies));
+}
+
+fn occurrences(words: &[&str], applies: fn(&str) -> bool) -> impl Iterator<Item = String> {
+    production().filter(move |source| applies(&source.path)).flat_map(|source| {
+        let found = words.iter().filter(|word| source.code.contains(*word));
+        found.map(|word| format!("{}: {word}", source.path))
+    })
+}
+
+/// Each item that is too long, with its line number.
+fn too_long(text: &str) -> Vec<String> {
+    let lines: Vec<&str> = text.lines().collect();
+    let mut wrong = Vec::new();
+    if lines.len() > FILE_LINES_MAX {
+        wrong.push(format!("1: {} lines", lines.len()));
+    }
+    for (start, line) in lines.iter().enumerate() {
+        let indent = line.len() - line.trim_start().len();
+        let closing = format!("{}}}", " ".repeat(indent));
+        let length = lines[start..].iter().position(|line| *line == closing);
+        if declares_function(line) && length.is_some_and(|l| l >= FUNCTION_LINES_MAX) {
+            wrong.push(format!("{}: function too long", start + 1));
+        }
+    }
+    wrong
+}
+
+fn declares_function(line: &str) -> bool {
+    let Some((before, _)) = line.trim_start().split_once("fn ") else { return false };
+    // `pub(in crate::serf)` has a space in it.
+    let before = before.replace("(in ", "(");
+    !line.ends_with(';') && before.split(' ').all(is_modifier)
+}
+
+fn is_modifier(word: &str) -> bool {
+    matches!(word, "" | "const" | "async" | "unsafe" | "extern" | "\"C\"")
+        || word.starts_with("pub")
+}
+
+#[test]
+fn test_modules_do_not_hide_what_follows_them() {
+    let long = format!("fn long() {{\n{}}}\n", "    step();\n".repeat(FUNCTION_LINES_MAX));
+    assert_eq!(too_long(&long), ["1: function too long"]);
+    let after_a_declaration = format!("//! Docs.\n\n#[cfg(test)]\nmod tests;\n\n{long}");
+    assert_eq!(too_long(&without_tests(&after_a_declaration)), ["6: function too long"]);
+    let body = "    fn helper() {}\n".repeat(FILE_LINES_MAX);
+    let after_a_module = format!("#[cfg(test)]\nmod tests {{\n{body}}}\n\n{long}");
+    let lines = FILE_LINES_MAX + 5;
+    let found = too_long(&without_tests(&after_a_module));
+    assert_eq!(found.last(), Some(&format!("{lines}: function too long")));
+    let at_the_end =
+        format!("{}#[cfg(test)]\nmod tests {{\n{body}}}\n", "const X: u8 = 1;\n".repeat(9));
+    assert!(too_long(&without_tests(&at_the_end)).is_empty(), "tests may be long");
+}
+
+#[test]
+fn functions_are_found_behind_every_word() {
+    let words =
+        ["", "pub ", "pub(crate) ", "pub(in crate::serf) ", "pub const ", "async ", "unsafe "];
+    for word in words {
+        assert!(declares_function(&format!("    {word}fn name(")), "{word}");
+    }
+    for other in ["// the fn is", "    let call: fn (u8) = x;", "    fn only_declared();"] {
+        assert!(!declares_function(other), "{other}");
+    }
+}
