@@ -1,4 +1,4 @@
-//! What the application may ask of a node, and the answers.
+//! The commands that an application gives a node, and their replies and errors.
 
 use core::fmt;
 use core::net::SocketAddr;
@@ -15,54 +15,55 @@ use crate::tags::Tags;
 /// A request of the application.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Command {
-    /// Push/pull with every seed. Reply: how many answered. Error: none did.
+    /// Joins a cluster by a push/pull with every seed. Replies with the number of seeds reached, and fails if there is none.
     Join {
-        /// Where to try, in order; the next one when one has ended, or has been silent for a moment.
+        /// The addresses to try, in order. The next attempt starts when one ends or stalls briefly.
         seeds: Vec<SocketAddr>,
         /// Deliver user events that happened before the join.
         replay_events: bool,
     },
-    /// Leave the cluster: intent, departure, and a last wait. Bounded by `broadcast_timeout` twice plus
-    /// `leave_propagate_delay`. Final: the node answers until it is dropped, but never joins again.
+    /// Leaves the cluster: broadcasts the leave intent and the departure, then waits for them to spread. Takes at most twice
+    /// `broadcast_timeout` plus `leave_propagate_delay`. The node responds until it is dropped, but cannot join again.
     Leave,
-    /// Turn a failed member into one that left. Done when the request was transmitted to its limit, at once if nobody
-    /// is there to be told. An unknown name is no error.
+    /// Marks a failed member as left. Completes when the broadcast reaches its transmit limit, or at once if there is no peer. An
+    /// unknown name is not an error.
     ForceLeave {
-        /// Whom.
+        /// The member's name.
         name: Box<str>,
         /// Erase its record too.
         prune: bool,
     },
-    /// Replace the own tags. Done when the news was transmitted to its limit, at once if nobody is there to be told.
+    /// Replaces this node's tags. Completes when the broadcast reaches its transmit limit, or at once if there is no peer.
     SetTags(Tags),
-    /// Reply: its Lamport time; with `pace_events` it comes when the event queue has room. Error: too large.
+    /// Broadcasts a user event, and replies with its Lamport time. With `pace_events` the reply waits for space in the event
+    /// queue. Fails if the event is too large.
     UserEvent {
-        /// Name.
+        /// The event's name.
         name: Box<str>,
-        /// Payload.
+        /// The event's payload.
         payload: Bytes,
         /// Whether receivers may coalesce it.
         coalesce: bool,
     },
-    /// Ask every member that passes the filters. Acks and answers arrive as events; `Done` comes at the deadline.
+    /// Queries every member that passes the filters. Acks and responses arrive as events; `Done` follows at the deadline.
     Query(QueryParams),
-    /// Answer a query delivered to this node.
+    /// Responds to a query that was delivered to this node.
     Respond {
-        /// Which query.
+        /// The query's id.
         query: QueryId,
-        /// The answer.
+        /// The response.
         payload: Bytes,
     },
-    /// Change or list the keys of every member. `Done` comes when all answered, or at the query's deadline.
+    /// Changes or lists the keys of every member. `Done` follows when all have responded, or at the query's deadline.
     Keys {
-        /// What to do.
+        /// The key operation.
         op: KeyOp,
-        /// Members that pass on each answer besides the direct copy; 0: none.
+        /// How many members relay each reply, in addition to the direct copy.
         relay_factor: u8,
     },
-    /// The keyring of an `Event::KeyringChanged` with `answers` was stored, or could not be.
+    /// Reports whether the keyring of an `Event::KeyringChanged` with `answers` was stored.
     KeyringStored {
-        /// The query whose answer waits.
+        /// The query whose response is pending.
         query: QueryId,
         /// Why it could not be stored. The change is undone.
         error: Option<Box<str>>,
@@ -72,9 +73,9 @@ pub enum Command {
 /// A query to send.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct QueryParams {
-    /// Name. Names that start with `_serf_` are answered by the members themselves and never shown to applications.
+    /// The query's name. Nodes handle names that start with `_serf_` themselves, and never deliver them to the application.
     pub name: Box<str>,
-    /// Payload.
+    /// The query's payload.
     pub payload: Bytes,
     /// Only members with these names; empty: all.
     pub filter_nodes: Vec<Box<str>>,
@@ -82,7 +83,7 @@ pub struct QueryParams {
     pub filter_tags: Vec<TagFilter>,
     /// Ask for acks.
     pub ack: bool,
-    /// Members that pass on each ack and answer besides the direct copy; 0: none.
+    /// How many members relay each reply, in addition to the direct copy.
     pub relay_factor: u8,
     /// How long to wait; zero: the default for the cluster's size.
     pub timeout: Duration,
@@ -97,7 +98,7 @@ pub struct TagFilter {
     pub expr: Box<str>,
 }
 
-/// What to do with the cluster's keys.
+/// An operation on the keyrings of all members.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyOp {
     /// Add a key.
@@ -122,19 +123,19 @@ impl fmt::Debug for KeyOp {
     }
 }
 
-/// A successful answer.
+/// The result of a successful command.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Reply {
-    /// How many seeds answered the join.
+    /// The join succeeded.
     Joined {
-        /// At least 1.
+        /// The number of seeds reached, at least 1.
         contacted: u32,
     },
     /// The node has left.
     Left,
-    /// The request to force a member out is spread.
+    /// The forced leave was broadcast.
     LeaveForced,
-    /// The new tags are in effect and spread.
+    /// The new tags are in effect and were broadcast.
     TagsSet,
     /// The event was accepted and queued.
     EventSent {
@@ -143,18 +144,18 @@ pub enum Reply {
     },
     /// The query is over.
     QueryDone(QueryReport),
-    /// The answer to a query is on its way.
+    /// The response to a query was sent.
     Responded,
-    /// Every member did as asked.
+    /// Every member carried out the key operation.
     Keys(Box<KeyReport>),
-    /// The waiting answer is on its way.
+    /// The pending response was sent.
     KeyringStored,
 }
 
 /// How a query ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct QueryReport {
-    /// Names the query on the wire.
+    /// The query's id on the wire.
     pub id: QueryId,
     /// Members that acked.
     pub acks: u32,
@@ -162,20 +163,20 @@ pub struct QueryReport {
     pub responses: u32,
 }
 
-/// What the members answered to a key operation.
+/// The members' responses to a key operation.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct KeyReport {
     /// Members that were alive when it was sent.
     pub nodes: u32,
-    /// Answers.
+    /// Responses received.
     pub responses: u32,
-    /// Answers that reported a failure.
+    /// Responses that reported a failure.
     pub errors: u32,
-    /// What members had to say, by name.
+    /// The messages in the responses, by member name.
     pub messages: BTreeMap<Box<str>, Box<str>>,
-    /// Members that listed a key, by the key in base64.
+    /// How many members hold each key, by the key in base64.
     pub keys: BTreeMap<Box<str>, u32>,
-    /// Members by primary key in base64. Only a listing names keys; other operations count under the empty text.
+    /// How many members use each primary key, by the key in base64. Operations other than a listing count under the empty string.
     pub primary_keys: BTreeMap<Box<str>, u32>,
 }
 
@@ -189,7 +190,7 @@ impl fmt::Display for KeyReport {
     }
 }
 
-/// Why one seed of a join does not count.
+/// Why joining one seed failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum JoinFailure {
     /// The stream could not be opened, or broke.
@@ -198,9 +199,9 @@ pub enum JoinFailure {
     Closed,
     /// `tcp_timeout` passed.
     TimedOut,
-    /// The reply cannot be read: another key, or no Serf at all.
+    /// The reply cannot be decoded: the seed has another key, or is not a Serf agent.
     Unreadable(&'static str),
-    /// The seed cannot read us and says so, or the admission rule refuses a member of its pool.
+    /// The seed replied with an error, or the admission rule refuses a member of its pool.
     Refused(Box<str>),
     /// The seed's state does not decode, or it holds members that speak no common protocol version.
     Incompatible,
@@ -227,23 +228,23 @@ pub enum OpError {
     /// Event too large. State unchanged, no Lamport time was used.
     #[error("user event is {size} bytes, the limit is {limit} bytes: shorten name or payload")]
     EventTooLarge {
-        /// Size found: name plus payload, or the encoded message.
+        /// The size in bytes of name plus payload, or of the encoded message.
         size: usize,
-        /// The limit that was broken.
+        /// The limit that was exceeded.
         limit: usize,
     },
-    /// A clock has run out of numbers: somebody forged absurd Lamport times. State unchanged.
+    /// A Lamport clock is exhausted, which takes forged times. State unchanged.
     #[error("the Lamport clock has reached its limit; restart the cluster's nodes")]
     LamportTimeExhausted,
     /// Tags too large. State unchanged.
     #[error("encoded tags are {size} bytes, the limit is {limit} bytes: shorten or remove some")]
     TagsTooLarge {
-        /// Size found.
+        /// The encoded size in bytes.
         size: usize,
-        /// 512.
+        /// The limit: 512 bytes.
         limit: usize,
     },
-    /// The news was not transmitted to its limit within `broadcast_timeout`. It is in effect here, and goes on
+    /// The broadcast did not reach its transmit limit within `broadcast_timeout`. The change is in effect locally, and keeps
     /// spreading by gossip and push/pull.
     #[error("timed out waiting for the broadcast; it goes on spreading")]
     BroadcastTimeout,
@@ -258,7 +259,7 @@ pub enum OpError {
     /// Queries need Serf protocol 4. State unchanged.
     #[error("queries need serf_protocol_version 4 or more, this node speaks {version}")]
     QueryUnsupported {
-        /// What this node speaks.
+        /// This node's Serf protocol version.
         version: u8,
     },
     /// A filter's expression is not understood by every member. State unchanged.
@@ -269,13 +270,13 @@ pub enum OpError {
         /// What is wrong with it.
         reason: Box<str>,
     },
-    /// Too many own queries are under way. State unchanged.
+    /// This node has too many queries in progress. State unchanged.
     #[error("{limit} queries are under way already: wait for one to end")]
     QueriesFull {
         /// The limit.
         limit: usize,
     },
-    /// Answer too large. State unchanged: a shorter one may follow.
+    /// Response too large. State unchanged: a shorter one may follow.
     #[error("response is {size} bytes, the limit is {limit} bytes: shorten it")]
     ResponseTooLarge {
         /// Size of the encoded message.
@@ -283,7 +284,7 @@ pub enum OpError {
         /// `query_response_bytes_max`.
         limit: usize,
     },
-    /// The direct copy is on its way, but the copy for relays is too large. A second answer is possible.
+    /// The direct copy was sent, but the copy for relays is too large. A second response is allowed.
     #[error(
         "response is sent, but is {size} bytes with its relay header, the limit is {limit} bytes: \
          no member relays it"

@@ -36,7 +36,7 @@ const NANOS_PER_SECOND: i64 = 1_000_000_000;
 pub struct Coordinate {
     /// Euclidean position, in seconds per axis.
     pub vec: [f64; DIMENSIONS],
-    /// How little the owner trusts it: 0 is certain, 1.5 knows nothing.
+    /// The estimated error, from 0 (certain) to 1.5 (no information).
     pub error: f64,
     /// Correction for what the space cannot express, in seconds; of either sign.
     pub adjustment: f64,
@@ -45,14 +45,14 @@ pub struct Coordinate {
 }
 
 impl Coordinate {
-    /// Where everyone starts, and where gravity pulls to.
+    /// The initial coordinate, and the center of gravity.
     pub const ORIGIN: Self =
         Self { vec: [0.0; DIMENSIONS], error: ERROR_MAX, adjustment: 0.0, height: HEIGHT_MIN };
 
     /// The estimated round-trip time between two members, in nanoseconds, cut off towards zero.
     ///
-    /// Honest coordinates give a positive number. Negative heights can make it negative, and what does not fit an
-    /// `i64`, or is not a number, is `i64::MIN`, as on Go's usual machines. The algorithm itself works with this number.
+    /// The result is positive for valid coordinates, and can be negative for negative heights. NaN and overflow give `i64::MIN`,
+    /// as in Go on common hardware. The algorithm uses this same number.
     #[must_use]
     pub fn distance(&self, other: &Self) -> i64 {
         let raw = self.raw_distance(other);
@@ -166,19 +166,19 @@ pub struct Vivaldi<const WINDOW: usize = 20> {
 }
 
 impl<const WINDOW: usize> Vivaldi<WINDOW> {
-    /// The own coordinate. Its numbers are always finite.
+    /// The local coordinate. Its numbers are always finite.
     #[must_use]
     pub fn own(&self) -> &Coordinate {
         &self.own
     }
 
-    /// How often the own coordinate had stopped being finite and started anew.
+    /// How often the local coordinate was reset because it was no longer finite.
     #[must_use]
     pub fn resets(&self) -> u64 {
         self.resets
     }
 
-    /// Puts the own coordinate elsewhere; what the adjustment is computed from stays.
+    /// Replaces the local coordinate, and keeps the adjustment samples.
     ///
     /// # Errors
     /// [`Rejected::NotFinite`].
@@ -192,8 +192,8 @@ impl<const WINDOW: usize> Vivaldi<WINDOW> {
 
     /// Learns from one round trip of `rtt` nanoseconds to the peer that is at `other` and whose filter is `latencies`.
     ///
-    /// A peer may send absurd numbers. If they make the own coordinate infinite, it starts anew at the origin, and does
-    /// so again until its infinite error has left the window.
+    /// If a peer's extreme values make the local coordinate infinite, it is reset to the origin. That repeats until the infinite
+    /// sample has left the adjustment window.
     ///
     /// # Errors
     /// [`Rejected`]; neither the coordinate nor the filter has changed then.

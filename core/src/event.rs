@@ -1,4 +1,4 @@
-//! What a node tells the application.
+//! The events that a node delivers to the application.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -16,44 +16,44 @@ pub enum Event {
     Members(MemberEvent),
     /// A user event.
     User(UserEvent),
-    /// A query of somebody, or an own one, that this node may answer with `Command::Respond`.
+    /// A query from any member, this one included. Respond with `Command::Respond`.
     Query(Box<QueryEvent>),
-    /// A member received an own query.
+    /// A member acked a query of this node.
     QueryAck {
-        /// Number of the command that asked.
+        /// The id of the command that sent the query.
         op: OpId,
-        /// Who; not authenticated.
+        /// The sender's name; not authenticated.
         from: Box<str>,
     },
-    /// A member answered an own query.
+    /// A member responded to a query of this node.
     QueryResponse {
-        /// Number of the command that asked.
+        /// The id of the command that sent the query.
         op: OpId,
-        /// Who; not authenticated.
+        /// The sender's name; not authenticated.
         from: Box<str>,
-        /// The answer.
+        /// The response.
         payload: Bytes,
     },
-    /// The keyring changed, by a key query or because a change was undone; whoever keeps it in a file writes it now.
+    /// A key query or a rollback changed the keyring. An application that persists the keyring must write it now.
     KeyringChanged {
         /// The new ring.
         keyring: Keyring,
-        /// Set by a query with `Options::keyring_file`: its answer waits for `Command::KeyringStored`.
+        /// With `Options::keyring_file`, the query whose response waits for `Command::KeyringStored`.
         answers: Option<QueryId>,
     },
     /// This node stopped itself. It ignores all further input; peers will see it fail.
     ShutDown(ShutDownReason),
 }
 
-/// What happened to members.
+/// The kind of a membership change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[repr(u8)]
 pub enum MemberEventKind {
     /// Joined, came back, or was seen to join again.
     Join = 0,
-    /// Left on its own announcement, or was forced out while failed.
+    /// Left gracefully, or was forced to leave after it failed.
     Leave = 1,
-    /// Was declared dead without having announced to leave.
+    /// Was declared dead without a leave intent.
     Failed = 2,
     /// Changed tags or address.
     Update = 3,
@@ -64,18 +64,18 @@ pub enum MemberEventKind {
 /// A change of one member, or of several after coalescing.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MemberEvent {
-    /// What happened.
+    /// The kind of change.
     pub kind: MemberEventKind,
-    /// To whom, never empty; more than one only after coalescing.
+    /// The affected members: one, or several after coalescing.
     pub members: SmallVec<[EventMember; 1]>,
 }
 
 /// A member as it was when the event happened.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EventMember {
-    /// Who.
+    /// The member's id.
     pub node: NodeId,
-    /// What it said about itself.
+    /// The member's address, versions and tags.
     pub profile: ProfileId,
     /// Its status after the event; a join may show `Leaving`.
     pub status: MemberStatus,
@@ -86,7 +86,7 @@ pub struct EventMember {
 pub struct UserEvent {
     /// Event-clock Lamport time.
     pub ltime: u64,
-    /// Name.
+    /// The event's name.
     pub name: Box<str>,
     /// Payload, possibly empty.
     pub payload: Bytes,
@@ -97,30 +97,29 @@ pub struct UserEvent {
 /// A delivered query.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QueryEvent {
-    /// Names the query in `Command::Respond`.
+    /// The id to pass to `Command::Respond`.
     pub id: QueryId,
-    /// Name.
+    /// The query's name.
     pub name: Box<str>,
     /// Payload, possibly empty.
     pub payload: Bytes,
-    /// Who asks; empty from very old peers.
+    /// The originator's name; empty from very old peers.
     pub source: Box<str>,
-    /// Answers after this time are refused.
+    /// Responses after this time are refused.
     pub deadline: Instant,
 }
 
 /// Why a node stopped itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ShutDownReason {
-    /// Another node carries the same name, and the vote went to it. Or, with a note ([`Note::NameRefused`]) and no responses:
-    /// the own name breaks the rule of `Options::validate_node_names`, by which this node would refuse any other member;
-    /// `Identity::check_name` says so before a node is built.
+    /// Another node has the same name and won the vote. With [`Note::NameRefused`] and no responses, it means instead that this
+    /// node's name is invalid under `Options::validate_node_names`; `Identity::check_name` detects that beforehand.
     ///
     /// [`Note::NameRefused`]: crate::note::Note::NameRefused
     NameConflict {
         /// Members that answered the vote.
         responses: u32,
-        /// Those that know this node under the name.
+        /// Responses that map the name to this node.
         matching: u32,
     },
 }

@@ -1,17 +1,17 @@
-//! Small values that name things: members, profiles, versions, addresses, streams, operations.
+//! Identifiers of members, profiles, streams and commands; versions and addresses.
 
 use core::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// A stream's number. Even: dialed by the node. Odd: accepted, numbered by the driver. Never reused.
+/// A stream's id: even if the node dialed it, odd if the driver accepted and numbered it. Never reused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct StreamId(pub u64);
 
 /// Why a stream ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum StreamFailure {
-    /// Nobody listens there.
+    /// The connection was refused.
     Refused,
     /// The peer reset it.
     Reset,
@@ -19,18 +19,18 @@ pub enum StreamFailure {
     Unreachable,
 }
 
-/// A command's number, chosen by the caller; comes back once, in `Output::Done`.
+/// A command's id. The caller chooses it, and `Output::Done` returns it once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OpId(pub u64);
 
-/// Names a query: unique while its Lamport time is within the query buffer.
+/// A query's id, unique while its Lamport time is within the query buffer.
 #[derive(
     Clone, Copy, PartialEq, Eq, Debug, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
 )]
 pub struct QueryId {
     /// Query-clock Lamport time.
     pub ltime: u64,
-    /// Random number of the asker.
+    /// A random id that the originator chose.
     pub id: u32,
 }
 

@@ -1,4 +1,4 @@
-//! The boundary vocabulary: what goes into a node and what comes out.
+//! The inputs and outputs of a node.
 
 use core::net::SocketAddr;
 use core::ops::Range;
@@ -19,10 +19,10 @@ use crate::wire::packet::{Packer, Unpacked};
 use crate::wire::stream::{StreamError, StreamMessage};
 use crate::wire::told::Tables;
 
-/// What one call may touch besides the node itself.
+/// The context of one call to a node: the time, the pool and the outbox.
 #[derive(Debug)]
 pub struct Cx<'a> {
-    /// Now; for a datagram, when it was received. The node clamps: its time never runs back.
+    /// The current time, or a datagram's arrival time. The node clamps it, so its clock never runs backwards.
     pub now: Instant,
     /// Interned names and profiles: one per process, shared by every node in it.
     pub pool: &'a mut Pool,
@@ -44,16 +44,16 @@ pub enum Input<'a> {
     },
     /// Progress on a byte stream; chunk boundaries carry no meaning.
     Stream {
-        /// Which stream.
+        /// The stream's id.
         id: StreamId,
-        /// What happened.
+        /// The event on the stream.
         event: StreamInput<'a>,
     },
-    /// The application asks. Exactly one `Output::Done` with the same `op` follows, now or later.
+    /// A command of the application. Exactly one `Output::Done` with the same `op` follows, now or later.
     Command {
         /// Chosen by the caller.
         op: OpId,
-        /// What to do.
+        /// The command.
         command: Command,
     },
 }
@@ -63,16 +63,16 @@ pub enum Input<'a> {
 pub enum StreamInput<'a> {
     /// A peer opened this stream (odd id, numbered by the driver).
     Accepted {
-        /// Remote address; tells nothing about the member behind it.
+        /// The remote address, which does not identify the member.
         from: SocketAddr,
     },
     /// A dial succeeded.
     Connected,
     /// Bytes arrived.
     Data(&'a [u8]),
-    /// The peer sends no more; we still may.
+    /// The peer closed its sending side. This node may still send.
     Finished,
-    /// Both directions ended; a refused dial too.
+    /// The stream broke, or the dial failed.
     Failed(StreamFailure),
 }
 
@@ -88,22 +88,21 @@ pub enum Output<'a> {
     },
     /// Act on a stream.
     Stream {
-        /// Which stream.
+        /// The stream's id.
         id: StreamId,
-        /// What to do.
+        /// The action to carry out.
         action: StreamAction<'a>,
     },
     /// For the application, in causal order.
     Event(Event),
-    /// The answer to one command.
+    /// A command has completed.
     Done {
-        /// The caller's number.
+        /// The id that the caller chose.
         op: OpId,
-        /// How it ended.
+        /// The reply or error.
         result: Result<Reply, OpError>,
     },
-    /// One line of the snapshot to append; losing the last ones is harmless by protocol. Only when `Options::snapshot`
-    /// is set.
+    /// A line to append to the snapshot, if `Options::snapshot` is set. The protocol tolerates the loss of the last lines.
     Persist(Record),
     /// A state change, for oracles, metrics and logs. Only when `Options::trace` is set.
     Trace(Trace),
@@ -119,8 +118,8 @@ pub enum StreamAction<'a> {
     },
     /// Append bytes.
     Send(&'a [u8]),
-    /// We send no more; the peer still may. The driver closes the stream once the peer finished too. If it does not, a
-    /// `Reset` follows for a stream that the peer opened; for a dialed one the driver gives up after a while.
+    /// Close the sending side. The driver closes the stream once the peer has finished too. If the peer does not, the node resets
+    /// an accepted stream, and the driver must time out a dialed one.
     Finish,
     /// End both directions and forget the id. No further input for it is expected; late ones are ignored.
     Reset,
@@ -175,11 +174,10 @@ impl Outbox {
         Self::default()
     }
 
-    /// From now on keeps up to `bytes` of compressed messages, so that equal ones are neither compressed nor inflated
-    /// again. What is sent stays the same to the byte.
+    /// Caches up to `bytes` of compressed messages, so that equal ones are compressed and decompressed once. The output is
+    /// unchanged.
     ///
-    /// For whoever drives many nodes with one outbox: members that know the same say the same. A node by itself has
-    /// little use for it.
+    /// This helps a driver that runs many nodes with one outbox, since they send many identical messages.
     pub fn cache_compressed(&mut self, bytes: usize) {
         self.scratch.get_or_insert_default().cache.set_room(bytes);
     }
@@ -231,12 +229,12 @@ impl Outbox {
         })
     }
 
-    /// From now on collects notes too, to be taken after every call.
+    /// Enables notes. Drain them after every call.
     pub fn listen(&mut self) {
         self.notes.get_or_insert_default();
     }
 
-    /// The next note, if somebody listens. Notes are in order among themselves.
+    /// The next note in order, if notes are enabled.
     pub fn take_note(&mut self) -> Option<Note> {
         self.notes.as_mut()?.pop_front()
     }

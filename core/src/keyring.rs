@@ -1,11 +1,11 @@
-//! Encryption keys: an ordered ring whose first key seals, while every key may open.
+//! Encryption keys. The first key of a keyring encrypts, and every key can decrypt.
 
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Most keys that key queries put into a ring. Every key is tried on every packet that no other one opens.
+/// The maximum number of keys that key queries install. An undecryptable packet costs one attempt per key.
 pub const KEYS_MAX: usize = 256;
 
 /// One AES key of 16, 24 or 32 bytes.
@@ -44,7 +44,7 @@ pub enum KeyError {
     /// Wrong length.
     #[error("key is {len} bytes, it must be 16, 24 or 32 bytes")]
     Length {
-        /// Length found.
+        /// The length in bytes.
         len: usize,
     },
     /// Not in the ring.
@@ -74,13 +74,13 @@ impl Keyring {
         !self.keys.is_empty()
     }
 
-    /// The sealing key.
+    /// The key that encrypts.
     #[must_use]
     pub fn primary(&self) -> Option<&Key> {
         self.keys.first()
     }
 
-    /// All keys, primary first: the order in which opening tries them.
+    /// All keys in the order in which decryption tries them, primary first.
     #[must_use]
     pub fn keys(&self) -> &[Key] {
         &self.keys
@@ -103,7 +103,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// Removes a key that is not primary; an absent key is no error.
+    /// Removes a key that is not primary; an absent key is not an error.
     ///
     /// # Errors
     /// [`KeyError::RemovePrimary`].

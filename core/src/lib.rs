@@ -25,7 +25,7 @@
 //! let (mut pool, mut out) = (Pool::new(1), Outbox::new());
 //! let mut cx = Cx { now: Instant::ZERO, pool: &mut pool, out: &mut out };
 //! let mut node = Node::new(config, me, [7; 32], &mut cx);
-//! // The application hears that the first member has joined: the node itself.
+//! // The first event is the join of the node itself.
 //! assert!(matches!(cx.out.pop(), Some(Output::Event(Event::Members(_)))));
 //! assert!(cx.out.pop().is_none());
 //!
@@ -38,8 +38,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Whole drivers are in the package's folder `examples`: `udp.rs` on the sockets of the standard library, `pair.rs` in
-//! memory and virtual time.
+//! The package's `examples` directory has complete drivers: `udp.rs` on the standard library's sockets, and `pair.rs` in memory
+//! and virtual time.
 // The program in the README is compiled and run like those above.
 #![cfg_attr(doctest, doc = include_str!("../README.md"))]
 
@@ -68,7 +68,7 @@ pub mod msg;
 pub mod node;
 pub mod note;
 pub mod pattern {
-    //! Regular expressions with the meaning they have in Go, within bounds.
+    //! Regular expressions with Go's semantics and bounded cost.
 
     pub use crate::serf::filter::{Limits, PatternError, Refusal, TagPattern};
 }

@@ -1,7 +1,7 @@
-//! What a log tells although no state changes: messages as they come and go, exchanges as they begin and fail.
+//! Diagnostics for logs that change no state: messages received and sent, and exchanges that start or fail.
 //!
-//! An [`Outbox`](crate::io::Outbox) collects notes for whoever listens; nothing depends on them, and a node nobody
-//! listens to makes none.
+//! An [`Outbox`](crate::io::Outbox) collects notes only after [`listen`](crate::io::Outbox::listen). The protocol does not depend
+//! on them.
 
 use core::net::SocketAddr;
 
@@ -11,7 +11,7 @@ use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::MessageType;
 use crate::wire::msgpack::DecodeErrorKind;
 
-/// What a stream that ended before its time was for.
+/// The purpose of the stream.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Purpose {
     /// A peer opened it.
@@ -20,7 +20,7 @@ pub enum Purpose {
     Ping,
     /// To exchange states with a member.
     PushPull,
-    /// To join, or to reach a member that is failed or remembered.
+    /// To join, or to reconnect to a member that has failed or is in the snapshot.
     Join,
 }
 
@@ -28,7 +28,7 @@ pub enum Purpose {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum Fault {
-    /// No message of this number may come this way.
+    /// This message type is unknown, or not allowed on this transport.
     Number(u8),
     /// The body of a message of this type does not decode.
     Body {
@@ -36,10 +36,10 @@ pub enum Fault {
         kind: MessageType,
         /// The first byte of the body, if it has any.
         first: Option<u8>,
-        /// Why not.
+        /// The decoding error.
         error: DecodeErrorKind,
     },
-    /// No Serf message of this number may come this way.
+    /// This Serf message type is unknown, or not allowed on this transport.
     SerfNumber(u8),
     /// The body of a Serf message of this type does not decode.
     SerfBody {
@@ -47,7 +47,7 @@ pub enum Fault {
         kind: SerfMessageType,
         /// The first byte of the body, if it has any.
         first: Option<u8>,
-        /// Why not.
+        /// The decoding error.
         error: DecodeErrorKind,
     },
 }
@@ -70,27 +70,27 @@ pub enum StreamPing {
     WrongKey,
 }
 
-/// One of them.
+/// One diagnostic.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Note {
-    /// The own name breaks the rule that is set for names: this node stops.
+    /// This node's name is invalid, so it stops.
     NameRefused,
-    /// Somebody else held the own name, and does not answer: this node keeps it and announces itself.
+    /// The other holder of this node's name does not respond. This node keeps the name and announces itself.
     NameKept {
-        /// Where nobody answers.
+        /// The other holder's address.
         rival: SocketAddr,
     },
-    /// A Serf message came, be it new or not.
+    /// A Serf message arrived, possibly a duplicate.
     Heard {
         /// Its type.
         kind: SerfMessageType,
-        /// Whom or what it is about: a member, an event, a query.
+        /// The name of the member, event or query.
         name: Box<str>,
         /// Its length.
         bytes: usize,
     },
-    /// A Serf message leaves with a datagram.
+    /// A Serf message was sent in a datagram.
     Said {
         /// Its length.
         bytes: usize,
@@ -102,7 +102,7 @@ pub enum Note {
         /// The name.
         name: Box<str>,
     },
-    /// Somebody claimed something else about this node than it says itself, which answers.
+    /// This node refutes an alive message about itself that differs from its profile.
     Contradicted {
         /// The metadata claimed.
         meta: Box<[u8]>,
@@ -111,14 +111,14 @@ pub enum Note {
     },
     /// This node offers its state on a stream that it has opened.
     Syncing {
-        /// Which stream.
+        /// The stream's id.
         stream: StreamId,
-        /// What for.
+        /// The purpose of the stream.
         purpose: Purpose,
     },
     /// States were exchanged on a stream that this node has opened.
     Synced {
-        /// Which stream.
+        /// The stream's id.
         stream: StreamId,
     },
     /// A suspect is pinged before it is declared dead.
@@ -144,7 +144,7 @@ pub enum Note {
     StreamPinged {
         /// The member.
         node: NodeId,
-        /// How.
+        /// The result of the ping.
         outcome: StreamPing,
     },
     /// A relay's nack arrived, in time or not.
@@ -174,15 +174,15 @@ pub enum Note {
     },
     /// No key decrypts the datagram.
     Undecryptable,
-    /// A stream ends before its time.
+    /// A stream ended prematurely.
     Broken {
-        /// Which stream.
+        /// The stream's id.
         stream: StreamId,
-        /// What it was for.
+        /// The purpose of the stream.
         purpose: Purpose,
-        /// The number of the message that came on it, as far as one came.
+        /// The type byte of the message on it, if one arrived.
         number: Option<u8>,
-        /// Why.
+        /// The reason for the failure.
         failure: JoinFailure,
     },
 }

@@ -13,14 +13,14 @@ pub use crate::ids::{NodeId, ProfileId, Vsn, WireAddr};
 use crate::msg::swim::{Alive, PushPullNode};
 use crate::wire::swim::{NodeTemplate, encode_node_template};
 
-/// What a member says about itself, apart from its incarnation. Immutable and deduplicated.
+/// A member's advertised address, versions and metadata. Immutable and deduplicated.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Profile {
-    /// Whose profile.
+    /// The member's id.
     pub node: NodeId,
     /// Address exactly as received.
     pub addr: WireAddr,
-    /// Port.
+    /// The gossip port.
     pub port: u16,
     /// Version bytes.
     pub vsn: Vsn,
@@ -29,7 +29,7 @@ pub struct Profile {
 }
 
 impl Profile {
-    /// Where to send to.
+    /// The member's gossip address.
     #[must_use]
     pub fn socket_addr(&self) -> SocketAddr {
         SocketAddr::new(self.addr.ip(), self.port)
@@ -241,8 +241,8 @@ impl Pool {
         index
     }
 
-    /// Forgets all profiles but those in `used`, whose ids stay what they are. The ids of the others will be given
-    /// again, so `used` must hold every id that anybody still has.
+    /// Frees all profiles except those in `used`, whose ids stay valid. Freed ids are reused, so `used` must hold every id that
+    /// is still referenced.
     pub fn retain_profiles(&mut self, used: impl IntoIterator<Item = ProfileId>) {
         let mut keep = vec![false; self.profiles.len()];
         for id in used {

@@ -1,4 +1,5 @@
-//! When an agent joins its configured seeds: until the first join succeeds, whenever it is alone, and when a seed is no member.
+//! The schedule on which an agent joins its seeds: until the first success, whenever it is alone, and when a seed is not a member
+//! (a *stranger*).
 //!
 //! The driver resolves names and runs the joins; every pause and decision is made here.
 

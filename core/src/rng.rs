@@ -1,15 +1,15 @@
-//! Seeded randomness: the only ways the core may draw.
+//! The seeded RNG, the core's only source of randomness.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use serde::{Deserialize, Serialize};
 
-/// A node's own random stream. Equal seeds give equal draws on every machine.
+/// A node's RNG. Equal seeds give equal numbers on every machine.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rng(ChaCha8Rng);
 
 impl Rng {
-    /// The stream that `seed` fixes.
+    /// Creates an RNG from `seed`.
     #[must_use]
     pub fn from_seed(seed: [u8; 32]) -> Self {
         Self(ChaCha8Rng::from_seed(seed))

@@ -1,4 +1,4 @@
-//! Saturating counters, one per drop reason.
+//! A node's counters of traffic, protocol activity and dropped input.
 
 /// Why a piece of input was dropped without effect.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -8,7 +8,7 @@ pub enum DropReason {
     Empty,
     /// Label header missing, malformed or not ours.
     Label,
-    /// No key opens it, or it is not encrypted while encryption is required.
+    /// No key decrypts it, or it is plaintext while encryption is required.
     Decrypt,
     /// Checksum mismatch.
     Checksum,
@@ -26,7 +26,7 @@ pub enum DropReason {
     WrongName,
     /// Address not in the allow-list, or member refused by the admission rule.
     NotAllowed,
-    /// Ack or nack nobody waits for.
+    /// Ack or nack that matches no pending probe.
     UnknownSeqNo,
     /// The member table is full.
     MembersFull,
@@ -50,9 +50,9 @@ pub enum DropReason {
     QueryTooOld,
     /// Too many queries share one Lamport time, too many wait to be answered, or too many names replied to one.
     QueriesFull,
-    /// Ack or answer to no query of ours, or after its end.
+    /// Ack or response to an unknown or finished query.
     UnknownQuery,
-    /// Relay request whose content is no ack or answer, or whose address is no address.
+    /// Relay request with an invalid address, or whose content is not an ack or response.
     Relay,
     /// Coordinate that is malformed, of another version, or refused by the algorithm.
     Coordinate,
@@ -114,9 +114,9 @@ pub struct Stats {
     pub probes_indirect: u64,
     /// Probe rounds not answered at all.
     pub probes_failed: u64,
-    /// Suspicions started here, by own probe or by message.
+    /// Suspicions started here, by local probe or by message.
     pub suspicions: u64,
-    /// Members declared dead by an own suspicion timer.
+    /// Members declared dead by a local suspicion timer.
     pub deaths_declared: u64,
     /// Accusations refuted.
     pub refutations: u64,
@@ -132,7 +132,7 @@ pub struct Stats {
     pub event_duplicates: u64,
     /// Broadcasts dropped by the queue's depth limit.
     pub broadcasts_pruned: u64,
-    /// Members that joined, as the application hears it.
+    /// Member joins reported to the application.
     pub member_joins: u64,
     /// Members that left.
     pub member_leaves: u64,
@@ -144,35 +144,35 @@ pub struct Stats {
     pub member_reaps: u64,
     /// Failed members that came back within `flap_timeout`.
     pub flaps: u64,
-    /// Join and leave intents that were new here.
+    /// Join and leave intents accepted for the first time.
     pub intents_accepted: u64,
     /// Leaves of this node that it refuted.
     pub intents_refuted: u64,
-    /// Queries that were new here.
+    /// Queries accepted for the first time.
     pub queries_accepted: u64,
     /// Queries seen again.
     pub query_duplicates: u64,
     /// Queries delivered to the application.
     pub queries_delivered: u64,
-    /// Answers given to queries.
+    /// Responses given to queries.
     pub query_answers: u64,
-    /// Acks to own queries.
+    /// Acks to local queries.
     pub query_acks: u64,
-    /// Answers to own queries.
+    /// Responses to local queries.
     pub query_responses: u64,
-    /// Acks that came again, or were not asked for.
+    /// Duplicate or unrequested acks.
     pub query_duplicate_acks: u64,
-    /// Answers that came again.
+    /// Duplicate responses.
     pub query_duplicate_responses: u64,
-    /// Messages passed on for others.
+    /// Messages relayed for other members.
     pub relayed: u64,
-    /// Votes about the own name.
+    /// Votes about this node's name.
     pub conflict_votes: u64,
     /// Attempts to reach failed members.
     pub reconnects: u64,
-    /// Round-trip times that improved the own coordinate.
+    /// Round-trip times that improved the local coordinate.
     pub coordinate_updates: u64,
-    /// Times the own coordinate had become infinite and started anew.
+    /// Resets of the local coordinate after it became infinite.
     pub coordinate_resets: u64,
     drops: [u64; DropReason::COUNT],
 }

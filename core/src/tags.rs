@@ -1,4 +1,4 @@
-//! Tags: what a member says about itself, as ordered pairs of text.
+//! Tags: the key-value pairs that a member advertises.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::collections::CollectTree as _;
 
-/// Tags of a member, in order of their names. Unique names; empty values are values.
+/// A member's tags, sorted by name. Names are unique, and values may be empty.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct Tags(BTreeMap<Box<str>, Box<str>>);
 
@@ -46,14 +46,14 @@ impl Tags {
         self.0.is_empty()
     }
 
-    /// All tags, in order of their names.
+    /// All tags, sorted by name.
     #[must_use]
     pub fn iter(&self) -> Iter<'_> {
         Iter(self.0.iter())
     }
 }
 
-/// Tags in order of their names.
+/// Tags sorted by name.
 #[derive(Clone, Debug)]
 pub struct Iter<'a>(btree_map::Iter<'a, Box<str>, Box<str>>);
 

@@ -1,13 +1,12 @@
-//! Text of others, for a log or a terminal: shown, never obeyed.
+//! Escaping and truncation of untrusted text for logs and terminals.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-/// `text` with everything that a terminal or a reader of lines would obey written out, as in JSON: `\n`, `\u001b`.
+/// Escapes the characters that a terminal or log parser would interpret, as in JSON: `\n`, `\u001b`.
 ///
-/// That are control characters, separators of lines and paragraphs, and characters that turn the direction of what
-/// follows. Those in `kept` stay: `"\n\t"` where a text may have several lines. Names, tags and payloads are chosen by
-/// others; all that is ordinary in them stays as it is, so nothing can be turned back.
+/// These are control characters, line and paragraph separators, and bidirectional controls, except those in `kept`: pass `"\n\t"`
+/// for multi-line text. Backslashes are not escaped, so the result cannot be decoded.
 ///
 /// ```
 /// use uwasa_core::text::shown;
@@ -43,7 +42,7 @@ fn is_obeyed(c: char) -> bool {
         || matches!(c, '\u{2028}' | '\u{2029}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// The first `max` bytes of a text, without a character that they would cut.
+/// The longest prefix of at most `max` bytes that ends at a character boundary.
 ///
 /// ```
 /// assert_eq!(uwasa_core::text::start("噂噂", 4), "噂");

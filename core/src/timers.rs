@@ -18,13 +18,13 @@ pub enum TimerKind {
     Gossip,
     /// The next full state exchange is due.
     PushPull,
-    /// The next search for records to erase is due.
+    /// The next reap of expired member records is due.
     Reap,
     /// The next attempt to reach a failed member is due.
     Reconnect,
-    /// The next look at members that the snapshot remembers is due.
+    /// The next attempt to rejoin the members in the snapshot is due.
     Rejoin,
-    /// The next look at the depth of the queues is due.
+    /// The next check of the queue depths is due.
     QueueCheck,
     /// Collected member events are due.
     Coalesce,
@@ -32,15 +32,14 @@ pub enum TimerKind {
     UserCoalesce,
     /// The member clock is to be recorded in the snapshot.
     SnapshotClock,
-    /// The next step of a leave is due: it gives up waiting for a broadcast, or its last wait is over. Or that of a contest
-    /// about the own name, which a node that leaves has given up.
+    /// The next step of a leave is due: its broadcast timed out, or its propagation delay is over. A node that is not leaving
+    /// uses this timer for name conflicts.
     Leave,
-    /// A command gives up waiting for its broadcast; a join tries its next seed, whether the ones before have answered or
-    /// not.
+    /// A command's broadcast times out, or a join tries its next seed without waiting for the earlier ones.
     Broadcast(OpId),
-    /// A member that was forced out is to be erased, or told again that it leaves.
+    /// A member that was forced to leave is erased, or its leave intent is sent again.
     Prune(NodeId),
-    /// An own query ends.
+    /// A local query ends.
     QueryEnd(QueryId),
     /// A delivered query can no longer be answered.
     QueryExpiry(QueryId),

@@ -1,4 +1,4 @@
-//! Typed taps on state changes, for oracles, metrics and logs. Cheap enough to leave on.
+//! Typed records of state changes, for checkers, metrics and logs. Cheap enough to leave on.
 
 use core::net::SocketAddr;
 
@@ -78,7 +78,7 @@ impl MemberStatus {
 /// What an intent announces.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum IntentKind {
-    /// A member is here.
+    /// A member joins.
     Join,
     /// A member is about to leave, or is forced out.
     Leave,
@@ -94,14 +94,14 @@ pub enum Cause {
     },
     /// An entry of a push/pull exchange.
     PushPull,
-    /// The own failed probe with this sequence number.
+    /// This node's failed probe with this sequence number.
     Probe {
         /// Sequence number.
         seq_no: u32,
     },
     /// A suspicion timer expired.
     SuspicionTimer,
-    /// The own start, leave or metadata change.
+    /// This node's start, leave or metadata change.
     Local,
     /// The probe ring wrapped and the record was too old.
     Reap,
@@ -142,11 +142,11 @@ pub enum EventPath {
 /// What a node was accused of.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 pub enum Accusation {
-    /// A profile or incarnation that it did not announce: a former life of its own, mostly.
+    /// An alive message with a profile or incarnation that it did not announce, usually from its previous run.
     Alive,
-    /// Somebody suspects it.
+    /// A member suspects it.
     Suspect,
-    /// Somebody declared it dead.
+    /// A member declared it dead.
     Dead,
 }
 
@@ -168,37 +168,37 @@ pub enum KeyQuery {
 pub enum Trace {
     /// The record of `subject` changed state; `None` means "no record".
     Edge {
-        /// Whose record.
+        /// The member's id.
         subject: NodeId,
-        /// Before.
+        /// The previous state.
         from: Option<MemberState>,
-        /// After.
+        /// The new state.
         to: Option<MemberState>,
         /// Incarnation after the change.
         incarnation: u32,
-        /// Why.
+        /// The input that caused the change.
         cause: Cause,
     },
-    /// A claim that `subject` is alive was accepted, an own one included: what its record holds now. For checkers only; not
-    /// part of any trace hash.
+    /// An alive message about `subject`, which may be this node, was accepted into its record. For checkers only; not part of any
+    /// trace hash.
     Record {
-        /// Whose record.
+        /// The member's id.
         subject: NodeId,
         /// Its incarnation.
         incarnation: u32,
-        /// What it says about itself.
+        /// The member's address, versions and tags.
         profile: ProfileId,
     },
     /// A probe round began.
     ProbeStarted {
-        /// Whom.
+        /// The probed member.
         target: NodeId,
         /// Sequence number.
         seq_no: u32,
     },
     /// The direct ping was not answered in time; relays and stream were asked.
     ProbeIndirect {
-        /// Whom.
+        /// The probed member.
         target: NodeId,
         /// Sequence number.
         seq_no: u32,
@@ -209,11 +209,11 @@ pub enum Trace {
     },
     /// A probe round ended.
     ProbeEnded {
-        /// Whom.
+        /// The probed member.
         target: NodeId,
         /// Sequence number.
         seq_no: u32,
-        /// How.
+        /// The result of the probe.
         outcome: ProbeOutcome,
     },
     /// A suspicion timer started or was shortened.
@@ -227,20 +227,20 @@ pub enum Trace {
         /// When it will expire.
         deadline: Instant,
     },
-    /// Somebody accuses this node, which must answer. For checkers only; not part of any trace hash.
+    /// This node was accused, and must refute. For checkers only; not part of any trace hash.
     Accused {
-        /// At this incarnation.
+        /// The accused incarnation.
         accused: u32,
     },
     /// This node refuted an accusation.
     Refuted {
-        /// Of what.
+        /// The kind of accusation.
         accusation: Accusation,
         /// The accuser the message names, if it names one this process knows.
         from: Option<NodeId>,
         /// Incarnation that was accused.
         accused: u32,
-        /// The new own incarnation.
+        /// This node's new incarnation.
         incarnation: u32,
     },
     /// The local health score changed.
@@ -257,32 +257,32 @@ pub enum Trace {
         /// The other address.
         theirs: SocketAddr,
     },
-    /// A join that nobody asked for began: of a member that the snapshot remembers.
+    /// An automatic rejoin of a member in the snapshot began.
     RejoinStarted {
-        /// Where.
+        /// The dialed address.
         to: SocketAddr,
     },
-    /// It ended. The first success is the last attempt.
+    /// An automatic rejoin ended. No attempt follows a success.
     RejoinEnded {
-        /// Where.
+        /// The dialed address.
         to: SocketAddr,
         /// Whether states were exchanged.
         joined: bool,
     },
-    /// No member that the snapshot remembers was reached, or it remembers none.
+    /// No member in the snapshot was reached, or the snapshot has none.
     RejoinFailed,
     /// This node tries to reach a failed member.
     Reconnecting {
-        /// Whom.
+        /// The failed member.
         subject: NodeId,
-        /// Where.
+        /// The dialed address.
         to: SocketAddr,
     },
     /// A query about keys reached this node.
     KeyQuery {
-        /// Which.
+        /// The key operation.
         query: KeyQuery,
-        /// Why it did not do as asked.
+        /// Why this node refused, if it did.
         refused: Option<&'static str>,
     },
     /// A push/pull exchange ended.
@@ -298,103 +298,103 @@ pub enum Trace {
     EventAccepted {
         /// Its Lamport time.
         ltime: u64,
-        /// How it came.
+        /// How it reached this node.
         path: EventPath,
     },
     /// The Serf status of `subject` changed; `None` means "no record".
     Status {
-        /// Whose record.
+        /// The member's id.
         subject: NodeId,
-        /// Before.
+        /// The previous status.
         from: Option<MemberStatus>,
-        /// After.
+        /// The new status.
         to: Option<MemberStatus>,
         /// Status Lamport time after the change.
         ltime: u64,
     },
-    /// Something happened to a member, as the application will hear it, before coalescing.
+    /// A member event for the application, before coalescing.
     Member {
-        /// What.
+        /// The kind of change.
         kind: MemberEventKind,
-        /// To whom.
+        /// The member's id.
         subject: NodeId,
-        /// What it says about itself.
+        /// The member's address, versions and tags.
         profile: ProfileId,
     },
-    /// An intent was new here.
+    /// An intent was accepted for the first time.
     IntentAccepted {
-        /// About whom; `None` for a name without a record, which is buffered.
+        /// The member; `None` for an unknown name, whose intent is buffered.
         subject: Option<NodeId>,
-        /// What it announces.
+        /// Join or leave.
         kind: IntentKind,
         /// Its Lamport time.
         ltime: u64,
-        /// How it came.
+        /// How it reached this node.
         path: EventPath,
     },
-    /// An own leave that is not meant was answered with a newer join.
+    /// This node refuted a leave intent about itself with a newer join intent.
     IntentRefuted {
         /// Lamport time of the join.
         ltime: u64,
     },
     /// A query was accepted for the first time.
     QueryAccepted {
-        /// Which.
+        /// The query's id.
         query: QueryId,
         /// Whether its filters match this node.
         matched: bool,
-        /// How it came.
+        /// How it reached this node.
         path: EventPath,
     },
     /// This node answered a query.
     QueryAnswered {
-        /// Which.
+        /// The query's id.
         query: QueryId,
     },
-    /// An own query was acked or answered.
+    /// A local query was acked or answered.
     QueryReplied {
-        /// Which.
+        /// The query's id.
         query: QueryId,
-        /// By whom, if this process knows the name.
+        /// The sender, if this process knows the name.
         from: Option<NodeId>,
-        /// An ack; otherwise an answer.
+        /// Whether it is an ack rather than a response.
         ack: bool,
-        /// This member did so before.
+        /// Whether this member has sent the same kind of reply before.
         duplicate: bool,
     },
-    /// An own query ended.
+    /// A local query ended.
     QueryEnded {
-        /// Which.
+        /// The query's id.
         query: QueryId,
         /// Members that acked.
         acks: u32,
         /// Members that answered.
         responses: u32,
     },
-    /// A message was passed on for somebody.
+    /// A message was relayed for another member.
     Relayed,
     /// The keyring changed.
     KeyringChanged {
         /// Keys in it.
         keys: u32,
     },
-    /// A vote about the own name ended.
+    /// A vote about this node's name ended.
     ConflictVote {
         /// Members that answered.
         responses: u32,
-        /// Those that know this node under the name.
+        /// Responses that map the name to this node.
         matching: u32,
         /// Whether this node stays.
         stays: bool,
     },
     /// A member that had failed came back within `flap_timeout`.
     Flapped {
-        /// Who.
+        /// The member's id.
         subject: NodeId,
     },
     /// A queue is deeper than `queue_depth_warning`.
     QueueDeep {
-        /// Which.
+        /// The queue.
         queue: QueueKind,
         /// Messages in it.
         depth: u32,

@@ -1,4 +1,4 @@
-//! A rule on who may be a member. It keeps two pools apart that share a key, such as those of two datacenters.
+//! Admission of members. It separates pools that share a key, such as those of two datacenters.
 
 use core::fmt;
 use core::panic::RefUnwindSafe;

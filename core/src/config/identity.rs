@@ -1,4 +1,4 @@
-//! Who a node is.
+//! A node's name, advertised address and initial tags.
 
 use core::net::{IpAddr, SocketAddr};
 
@@ -7,14 +7,14 @@ use thiserror::Error;
 
 use super::{META_BYTES_MAX, Options};
 
-/// Who a node is.
+/// A node's name, advertised address and initial tags.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Identity {
     /// Unique name.
     pub name: Box<str>,
-    /// Announced address.
+    /// Advertised address.
     pub addr: IpAddr,
-    /// Announced port.
+    /// Advertised port.
     pub port: u16,
     /// Port this node listens on; stands in for a received port of 0.
     pub bind_port: u16,
@@ -46,8 +46,7 @@ impl Identity {
         })
     }
 
-    /// Whether the name keeps the rules of `options`. A node that is built with one that does not shuts itself down at
-    /// once.
+    /// Checks the name against `options`. A node that is built with an invalid name shuts down at once.
     ///
     /// # Errors
     /// [`IdentityError::Strict`] if `validate_node_names` is on and the name has other characters or is too long.
@@ -76,23 +75,23 @@ const STRICT_NAME_BYTES_MAX: usize = 128;
 /// Metadata of a member without tags: the mark of encoded tags and an empty map.
 const NO_TAGS: &[u8] = b"\xff\x80";
 
-/// Whether a name keeps the rule of `validate_node_names`. The empty name does.
+/// Whether a name is valid under `validate_node_names`. The empty name is.
 #[must_use]
 pub fn is_strict_name(name: &str) -> bool {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'.';
     name.len() <= STRICT_NAME_BYTES_MAX && name.bytes().all(allowed)
 }
 
-/// A refused identity.
+/// Why an identity is invalid.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub enum IdentityError {
-    /// Empty or too long.
+    /// The name is empty or too long.
     #[error("node name is {len} bytes, it must be 1 to 255 bytes")]
     Name {
-        /// Length found.
+        /// The length in bytes.
         len: usize,
     },
-    /// Breaks the rule of `validate_node_names`.
+    /// The name is invalid under `validate_node_names`.
     #[error(
         "node name {name:?} breaks the rule of validate_node_names: only A-Z, a-z, 0-9, - and ., at most 128 bytes"
     )]
@@ -109,10 +108,10 @@ pub enum IdentityError {
         /// The address.
         addr: IpAddr,
     },
-    /// Too large.
+    /// The metadata is too large.
     #[error("metadata is {len} bytes, the limit is 512 bytes")]
     Meta {
-        /// Length found.
+        /// The length in bytes.
         len: usize,
     },
 }

@@ -1,4 +1,4 @@
-//! Settings of a node: public `Options` with presets, validated once into a sealed `Config`.
+//! A node's settings: [`Options`] with presets, validated once into an immutable [`Config`].
 
 mod admission;
 mod identity;
@@ -47,8 +47,7 @@ const DAY: Duration = Duration::from_secs(24 * 3_600);
 /// Where periodic timers start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum TimerPhase {
-    /// Each timer at a phase drawn from the node's own stream: what a cluster looks like that was not booted in one
-    /// instant.
+    /// Each timer starts at a random phase, as in a cluster whose nodes booted at different times.
     #[default]
     Random,
     /// First tick one full interval after start, as Go's tickers do. Nodes started in the same instant then gossip in
@@ -56,8 +55,8 @@ pub enum TimerPhase {
     Aligned,
 }
 
-/// Switches for the parts of Lifeguard (Dadgar, Phillips, Currey 2018). By default all parts are on, as memberlist has
-/// them; two more settings are for what the paper has otherwise.
+/// Switches for the parts of Lifeguard (Dadgar, Phillips, Currey 2018). By default all parts are on, as in memberlist. Two more
+/// settings cover where the paper differs from memberlist.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Lifeguard {
     /// LHA-Probe: the probe window grows with the local health score; relays send nacks.
@@ -66,8 +65,8 @@ pub struct Lifeguard {
     pub suspicion_shrink: bool,
     /// Buddy system: a ping to a suspected member carries the suspicion, so that it can refute at once.
     pub buddy: bool,
-    /// LHA-Probe as in the paper: the local health score stretches the whole period, the wait for the direct ack and the
-    /// time to the next probe with it. Off by default: memberlist stretches the window alone, and its ticks go on.
+    /// LHA-Probe as in the paper: the local health score scales the probe interval and the probe timeout. Off by default:
+    /// memberlist scales only the probe window, and keeps its tick.
     pub scaled_period: bool,
     /// Confirmations that bring a suspicion to its shortest timeout, K; the paper has 3. `None`, the default: as
     /// memberlist, `suspicion_mult` − 2.
@@ -86,7 +85,8 @@ impl Default for Lifeguard {
     }
 }
 
-/// All settings of a node. Start from a preset, change fields, then [`Options::validate`].
+/// All settings of a node. Start from a preset, change fields, then call [`Options::validate`]. Each field states its default;
+/// three values are those of the LAN, WAN and local presets.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Options {
     /// Spoken memberlist protocol version, 1 to 5. Default 2.
@@ -142,20 +142,20 @@ pub struct Options {
     pub lifeguard: Lifeguard,
     /// Where periodic timers start.
     pub timer_phase: TimerPhase,
-    /// Longest wait of a leave, a forced leave or new tags for their broadcast. 5 s.
+    /// How long a leave, a forced leave or a tag update waits for its broadcast. 5 s.
     pub broadcast_timeout: Duration,
-    /// Last wait of a leave, for the news to spread. 1 s.
+    /// How long a leave finally waits for the departure to spread. 1 s.
     pub leave_propagate_delay: Duration,
-    /// Longest time that member events are collected before they are delivered together; zero, or a zero
-    /// `quiescent_period`: each at once. Zero (agents of Serf: 3 s).
+    /// Longest time that member events are collected before they are delivered together; zero, or a zero `quiescent_period`: each
+    /// at once. Zero (Serf's agent: 3 s).
     pub coalesce_period: Duration,
-    /// Quiet time after which collected member events are delivered. Zero (agents of Serf: 1 s).
+    /// Quiet time after which collected member events are delivered. Zero (Serf's agent: 1 s).
     pub quiescent_period: Duration,
-    /// As `coalesce_period`, for user events that allow it. Zero (agents of Serf: 3 s).
+    /// As `coalesce_period`, for user events that allow it. Zero (Serf's agent: 3 s).
     pub user_coalesce_period: Duration,
-    /// As `quiescent_period`, for user events that allow it. Zero (agents of Serf: 1 s).
+    /// As `quiescent_period`, for user events that allow it. Zero (Serf's agent: 1 s).
     pub user_quiescent_period: Duration,
-    /// Period of the search for records to erase; zero: never. 15 s.
+    /// How often expired member records are reaped; zero: never. 15 s.
     pub reap_interval: Duration,
     /// Period of attempts to reach failed members; zero: never. 30 s.
     pub reconnect_interval: Duration,
@@ -167,11 +167,12 @@ pub struct Options {
     pub flap_timeout: Duration,
     /// Age at which intents about unknown members are forgotten. 5 min.
     pub recent_intent_timeout: Duration,
-    /// Period of the look at the depth of the queues; zero: never. 30 s.
+    /// How often the queue depths are checked; zero: never. 30 s.
     pub queue_check_interval: Duration,
     /// Depth of a queue from which `Trace::QueueDeep` warns. 128 messages.
     pub queue_depth_warning: usize,
-    /// Most messages in each queue of intents, queries and events; the most transmitted are dropped first. 4,096.
+    /// The maximum number of messages in each queue of intents, queries and events; the most transmitted are dropped first.
+    /// 4,096.
     pub queue_depth_max: usize,
     /// Unless zero, replaces `queue_depth_max` by twice the number of members, but at least this. 0.
     pub queue_depth_min: usize,
@@ -193,20 +194,20 @@ pub struct Options {
     pub snapshot: bool,
     /// A leave keeps the members in the snapshot, so that the next start joins them again. Off.
     pub rejoin_after_leave: bool,
-    /// Vote when another node claims the own name, and shut down if the vote is lost. On.
+    /// Vote when another node claims this node's name, and shut down if the vote is lost. On.
     pub name_conflict_resolution: bool,
-    /// Estimate network coordinates and send the own one with every ack. On.
+    /// Estimate network coordinates, and send the local coordinate with every ack. On.
     pub coordinates: bool,
     /// Key queries are answered only after `Command::KeyringStored`. Off.
     pub keyring_file: bool,
-    /// Refuse names with characters outside `A-Z a-z 0-9 - .` or above 128 bytes, the own one and those of others. Off.
+    /// Refuse local and remote names with characters outside `A-Z a-z 0-9 - .`, or longer than 128 bytes. Off.
     pub validate_node_names: bool,
-    /// Most members kept; alive messages about others are dropped and counted. 131,072.
+    /// The maximum number of members kept; alive messages about others are dropped and counted. 131,072.
     ///
-    /// Names of former members count too, at twice this number, and profiles at four times, those that were not forgotten
-    /// (a node can forget old profiles).
+    /// The pool holds at most twice as many names, those of former members included, and four times as many profiles (see
+    /// [`Node::forget_old_profiles`](crate::node::Node::forget_old_profiles)).
     pub members_max: usize,
-    /// Most streams that peers may hold open at once; further ones are reset. 1,024.
+    /// The maximum number of streams that peers may hold open at once; further ones are reset. 1,024.
     pub streams_max: usize,
     /// Emit `Output::Trace`.
     pub trace: bool,
@@ -217,7 +218,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Settings for nodes in one data centre (memberlist's LAN profile, Serf's default).
+    /// Settings for nodes in one datacenter (memberlist's LAN profile, Serf's default).
     #[must_use]
     pub fn lan() -> Self {
         Self {
@@ -353,7 +354,7 @@ impl Options {
         room::room(self.packet_bytes_max, self.wrapping_bytes())
     }
 
-    /// Most messages a queue of intents, queries or events may hold in a cluster of `members`.
+    /// The maximum number of messages a queue of intents, queries or events may hold in a cluster of `members`.
     #[must_use]
     pub fn queue_limit(&self, members: usize) -> usize {
         if self.queue_depth_min == 0 {
@@ -370,10 +371,10 @@ impl Options {
             || self.cidrs_allowed.iter().any(|net| net.contains(&addr.to_canonical()))
     }
 
-    /// All problems at once, each with field, value, rule and unit.
+    /// Validates the settings, and reports all problems at once.
     ///
     /// # Errors
-    /// [`ConfigErrors`] listing every broken rule; at least one.
+    /// [`ConfigErrors`] with at least one invalid setting.
     pub fn validate(self) -> Result<Config, ConfigErrors> {
         let mut problems = Problems(Vec::new());
         self.check_counts(&mut problems);
@@ -392,11 +393,11 @@ impl Options {
     }
 }
 
-/// One broken rule.
+/// One invalid setting.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[error("{field} = {value}: {rule}")]
 pub struct ConfigError {
-    /// Which field of [`Options`].
+    /// The name of the field of [`Options`].
     pub field: &'static str,
     /// The refused value with its unit.
     pub value: String,
@@ -404,7 +405,7 @@ pub struct ConfigError {
     pub rule: String,
 }
 
-/// Every broken rule of one [`Options::validate`] call.
+/// All invalid settings that [`Options::validate`] found.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub struct ConfigErrors(pub Vec<ConfigError>);
 
@@ -420,7 +421,7 @@ impl fmt::Display for ConfigErrors {
     }
 }
 
-/// Validated, immutable settings. Reads like [`Options`].
+/// Validated, immutable settings. Dereferences to [`Options`].
 #[derive(Clone, PartialEq, Debug)]
 pub struct Config {
     options: Options,
@@ -450,20 +451,20 @@ impl Config {
         self.admission.as_ref()?.0(Candidate { name, port, meta })
     }
 
-    /// The same settings with other rules of state.
+    /// The same settings with other protocol rules.
     #[must_use]
     pub fn with_rules(self, rules: StateRules) -> Self {
         Self { rules, ..self }
     }
 
-    /// Where the rules of state differ from those of Go's programs.
+    /// The protocol rules that differ from those of memberlist and Serf.
     #[must_use]
     pub fn rules(&self) -> &StateRules {
         &self.rules
     }
 
-    /// The same settings, and a note that one of the nodes which share them has rules of its own. Whoever builds that node
-    /// asks for them with [`Config::rules_of`].
+    /// The same settings, with different rules for one of the nodes that share them. Get them with [`Config::rules_of`] when
+    /// building that node.
     #[must_use]
     pub fn with_rules_of(mut self, name: &str, rules: StateRules) -> Self {
         self.own_rules.insert(name.into(), rules);

@@ -13,11 +13,11 @@ pub enum Mutant {
     RefutesWithSameIncarnation,
     /// A user event is delivered twice.
     EventDeliveredTwice,
-    /// A user event is passed on with another name.
+    /// A user event is forwarded with another name.
     EventForwardedChanged,
-    /// The member clock does not move past what was seen.
+    /// The member clock does not witness received Lamport times.
     LamportNotWitnessed,
-    /// A second copy of an ack or answer counts too.
+    /// A second copy of an ack or response counts too.
     QueryAnswerCountedTwice,
     /// Every query matches, whatever its filters say.
     FilterIgnored,
@@ -37,13 +37,13 @@ pub enum Mutant {
     AckForAnyName,
     /// The leave intents of others are ignored.
     IntentsIgnored,
-    /// Failed members are never called again.
+    /// Failed members are never reconnected.
     ReconnectNever,
-    /// A node that goes on from its snapshot forgets the clocks in it.
+    /// A node that restores its snapshot ignores the clocks in it.
     SnapshotForgetsClock,
     /// A claim with a greater incarnation is accepted, and the profile in it is not.
     StaleProfileKept,
-    /// Records of failed members are erased at the first search for old ones.
+    /// Failed members are erased at the first reap.
     ReapsTooEarly,
     /// Gossip packets are filled to twice their size.
     PacketsTooLarge,

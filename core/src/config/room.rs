@@ -1,4 +1,4 @@
-//! Room for messages in a datagram. docs/protocol.md, "Room".
+//! The space for messages in a datagram.
 
 /// Bytes of a label header in front of the label.
 pub(crate) const LABEL_HEADER_BYTES: usize = 2;

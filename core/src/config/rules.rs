@@ -1,4 +1,4 @@
-//! The rules that settings must keep.
+//! Validation of settings.
 
 use core::fmt;
 use core::time::Duration;

@@ -1,4 +1,4 @@
-//! The settings of the protocol by name, for whoever reads them from a file: scenario files and agents have one table.
+//! The protocol settings by name. Scenario files and agent configurations share this table.
 
 use core::fmt;
 use core::time::Duration;
@@ -6,12 +6,12 @@ use core::time::Duration;
 use super::{Options, StateRules};
 use crate::duration;
 
-/// What a setting may be given.
+/// The type of a setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// A span of time.
+    /// A duration.
     Duration,
-    /// A whole number from 0 to this one; [`Options::validate`] knows closer limits.
+    /// An integer from 0 to this maximum; [`Options::validate`] may be stricter.
     Number(u32),
     /// A number of bytes.
     Bytes,
@@ -19,7 +19,7 @@ pub enum Kind {
     Switch,
 }
 
-/// What a setting is given.
+/// The value of a setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Value {
     /// For [`Kind::Duration`].
@@ -71,7 +71,7 @@ impl Setting {
         SETTINGS.iter().find(|setting| setting.name == name)
     }
 
-    /// What it may be given.
+    /// The type of its value.
     #[must_use]
     pub fn kind(&self) -> Kind {
         match self.slot {
@@ -84,8 +84,7 @@ impl Setting {
         }
     }
 
-    /// Writes a value where it belongs: a number beyond what fits as the largest that does. A value of another kind
-    /// changes nothing.
+    /// Stores a value in the setting's field. A number that is too large saturates; a value of another type is ignored.
     pub fn put(&self, value: Value, options: &mut Options, rules: &mut StateRules) {
         match (self.slot, value) {
             (Slot::Duration(of), Value::Duration(time)) => *of(options) = time,
@@ -116,7 +115,7 @@ const fn setting(name: &'static str, slot: Slot) -> Setting {
 pub const LIFEGUARD: [&str; 3] =
     ["lifeguard.local_health", "lifeguard.suspicion_shrink", "lifeguard.buddy"];
 
-/// All of them. Those that are texts, lists or keys are missing, and what only a simulator decides.
+/// All named settings. Strings, lists, keys and the settings only for simulators are not included.
 pub const SETTINGS: &[Setting] = &[
     setting("tcp_timeout", Slot::Duration(|o| &mut o.tcp_timeout)),
     setting("push_pull_interval", Slot::Duration(|o| &mut o.push_pull_interval)),

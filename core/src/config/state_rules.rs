@@ -1,25 +1,24 @@
-//! The rules of state that are not those of memberlist and Serf, each with a switch.
+//! Switches for the protocol rules that differ from those of memberlist and Serf.
 
 use serde::{Deserialize, Serialize};
 
-/// Where this node keeps to rules of its own. docs/compatibility/gossip.md gives the reasons.
+/// The protocol rules that differ from those of memberlist and Serf. docs/compatibility/gossip.md gives the reasons.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 // A rule that is newer than a flight recording was off when it was recorded.
 #[serde(default = "StateRules::serf")]
 #[non_exhaustive]
 pub struct StateRules {
-    /// Before this node gives way to another of its name: look whether somebody answers at the other address. If nobody
-    /// does, that is the past of this node, the others are told so, and it stays. Of two that answer at most one stops.
-    /// Off: Serf's rule, the vote alone.
+    /// Before yielding in a name conflict, ping the other address. If nothing responds, that was an earlier run of this node,
+    /// which then announces itself and stays. Of two live nodes at most one stops. Off: the vote alone decides, as in Serf.
     pub name_conflict_looks: bool,
     /// Let the name of a dead member go to another address as soon as it refutes the death from there. Off: memberlist's
     /// rule, only after `dead_node_reclaim`, or when the record is reaped.
     pub dead_names_move: bool,
-    /// Answer leaves that were not meant and never came here: a forced leave is sent even if only the member that it is
-    /// about is there to hear it, and again until that answers; a member to which others hold a newer intent than it knows
-    /// announces itself. Off: Serf's rules, under which such a member is shown as leaving until it ends.
+    /// Let a live member refute a forced leave that it missed. The leave is sent even if its subject is the only peer, and
+    /// repeated until the subject responds; a member announces itself when peers hold a newer intent about it than it does. Off:
+    /// as in Serf, such a member shows as leaving until it stops.
     pub refute_unheard_leaves: bool,
-    /// Say that this node leaves at once. Off: memberlist's rule, at the next tick of gossip.
+    /// Gossip this node's leave at once. Off: at the next gossip tick, as in memberlist.
     pub leaves_at_once: bool,
     /// Send and deliver user events and queries in the order of their Lamport times. Off: they are sent in the order of
     /// memberlist's queue, and delivered as they stand in a packet or a push/pull.
@@ -35,8 +34,8 @@ pub struct StateRules {
     /// Keep dialing failed and reaped members by name. Off: Serf's reconnect, which joins whatever
     /// answers at the address of a failed member, and ends when the member is reaped.
     pub heal_partitions: bool,
-    /// Delay own user events that would outrun gossip. Off: they are sent at once, and a flood outruns the receivers'
-    /// Lamport window.
+    /// Delay local user events that would outrun gossip. Off: they are sent at once, and a flood outruns the receivers' Lamport
+    /// window.
     pub pace_events: bool,
     /// With `heal_partitions`: two members of a cluster of three that are both alone alternate their attempts for each other.
     /// That takes one attempt per member and minute, and heals more slowly. Off by default.

@@ -1,4 +1,4 @@
-//! Message values, borrowed from the packet they came in. No byte-level code here.
+//! The protocol's messages, borrowed from their packet. [`wire`](crate::wire) encodes and decodes them.
 
 pub mod serf;
 pub mod swim;

@@ -70,29 +70,29 @@ pub struct StateClocks {
     pub query: u64,
 }
 
-/// Type 0: somebody leaves, or is forced out.
+/// Type 0: a member leaves, or is forced to leave.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LeaveIntent<'a> {
     /// Member-clock Lamport time.
     pub ltime: u64,
-    /// Who.
+    /// The member's name.
     pub node: &'a str,
     /// Whether the record is to be erased too; absent from old peers.
     pub prune: bool,
 }
 
-/// Type 1: somebody joined.
+/// Type 1: a member joined.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct JoinIntent<'a> {
     /// Member-clock Lamport time.
     pub ltime: u64,
-    /// Who.
+    /// The member's name.
     pub node: &'a str,
 }
 
 /// Bit of [`QueryMessage::flags`]: acks are wanted.
 pub const QUERY_FLAG_ACK: u32 = 1;
-/// Bit of [`QueryMessage::flags`]: not to be passed on by gossip.
+/// Bit of [`QueryMessage::flags`]: not to be forwarded by gossip.
 pub const QUERY_FLAG_NO_BROADCAST: u32 = 2;
 /// Bit of [`QueryResponse::flags`]: an ack.
 pub const RESPONSE_FLAG_ACK: u32 = 1;
@@ -102,36 +102,36 @@ pub const RESPONSE_FLAG_ACK: u32 = 1;
 pub struct QueryMessage<'a> {
     /// Query-clock Lamport time.
     pub ltime: u64,
-    /// Random number of the asker.
+    /// A random id that the originator chose.
     pub id: u32,
-    /// Address to answer to, 4 or 16 bytes if sane.
+    /// Address to answer to, 4 or 16 bytes if valid.
     pub addr: &'a [u8],
     /// Port to answer to.
     pub port: u16,
-    /// Who asks; empty from very old peers.
+    /// The originator's name; empty from very old peers.
     pub source_node: &'a str,
-    /// Encoded filters, each as [`Filter`] reads; empty: everybody.
+    /// Encoded [`Filter`]s. Without any, the query is for all members.
     pub filters: Vec<&'a [u8]>,
     /// [`QUERY_FLAG_ACK`], [`QUERY_FLAG_NO_BROADCAST`]; other bits are ignored.
     pub flags: u32,
-    /// Members that pass on each ack and answer.
+    /// How many members relay each reply, in addition to the direct copy.
     pub relay_factor: u8,
     /// How long answers are wanted, in nanoseconds from receipt; may be negative from hostile peers.
     pub timeout: i64,
-    /// Name.
+    /// The query's name.
     pub name: &'a str,
     /// Payload; `None` is the wire's nil.
     pub payload: Option<&'a [u8]>,
 }
 
-/// Type 5: an ack or answer to a query.
+/// Type 5: an ack or response to a query.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct QueryResponse<'a> {
     /// Lamport time of the query.
     pub ltime: u64,
-    /// Number of the query.
+    /// The query's id.
     pub id: u32,
-    /// Who answers; not authenticated.
+    /// The sender's name; not authenticated.
     pub from: &'a str,
     /// [`RESPONSE_FLAG_ACK`]; other bits are ignored.
     pub flags: u32,
@@ -139,10 +139,10 @@ pub struct QueryResponse<'a> {
     pub payload: Option<&'a [u8]>,
 }
 
-/// Type 9: the header in front of a message that is to be passed on byte for byte.
+/// Type 9: the header in front of a message that is to be forwarded byte for byte.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RelayHeader<'a> {
-    /// Destination address, 4 or 16 bytes if sane.
+    /// Destination address, 4 or 16 bytes if valid.
     pub addr: &'a [u8],
     /// Destination port (signed on the wire).
     pub port: u16,
@@ -164,14 +164,14 @@ pub enum Filter<'a> {
     },
 }
 
-/// Type 6: how a member knows a name.
+/// Type 6: the responder's record of a contested name.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ConflictResponse<'a> {
     /// The name.
     pub name: &'a str,
-    /// Address, 4 or 16 bytes if sane; empty if the name is unknown.
+    /// Address, 4 or 16 bytes if valid; empty if the name is unknown.
     pub addr: &'a [u8],
-    /// Port.
+    /// The gossip port.
     pub port: u16,
     /// Tags in wire order.
     pub tags: Vec<(&'a str, &'a str)>,
@@ -186,7 +186,7 @@ pub struct ConflictResponse<'a> {
 pub struct KeyResponse<'a> {
     /// Whether it was carried out.
     pub result: bool,
-    /// What the member has to say; empty: nothing.
+    /// The member's message, possibly empty.
     pub message: &'a str,
     /// Keys in base64, primary first; `None` is the wire's nil.
     pub keys: Option<Vec<&'a str>>,

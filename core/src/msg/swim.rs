@@ -9,7 +9,7 @@
 pub enum MessageType {
     /// Direct probe.
     Ping = 0,
-    /// Request to probe somebody else.
+    /// Request to probe another member.
     IndirectPing = 1,
     /// Answer to a probe.
     Ack = 2,
@@ -64,14 +64,14 @@ impl MessageType {
     }
 }
 
-/// Where an answer should go: raw address (4 or 16 bytes), name and port of the asker. Each part may be missing.
+/// The address, port and name to reply to. Each part may be missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Source<'a> {
     /// Raw IP; left out when empty.
     pub addr: &'a [u8],
     /// Port; left out when 0.
     pub port: u16,
-    /// Name of the asker; left out when empty.
+    /// Name of the sender; left out when empty.
     pub node: &'a str,
 }
 
@@ -86,10 +86,10 @@ pub struct Ping<'a> {
     pub source: Source<'a>,
 }
 
-/// Type 1: please probe `node` for me.
+/// Type 1: a request to probe `node` on the sender's behalf.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct IndirectPing<'a> {
-    /// The asker's number, to be used in ack and nack.
+    /// The sender's sequence number, for the ack or nack.
     pub seq_no: u32,
     /// Raw IP of the target.
     pub target: Option<&'a [u8]>,
@@ -99,7 +99,7 @@ pub struct IndirectPing<'a> {
     pub node: &'a str,
     /// Whether a nack is wanted when the target stays silent.
     pub nack: bool,
-    /// The asker.
+    /// The sender.
     pub source: Source<'a>,
 }
 
@@ -112,7 +112,7 @@ pub struct Ack<'a> {
     pub payload: Option<&'a [u8]>,
 }
 
-/// Type 11: the relay heard nothing yet.
+/// Type 11: the relay has received no ack yet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Nack {
     /// Number of the indirect ping.
@@ -126,7 +126,7 @@ pub struct Suspect<'a> {
     pub incarnation: u32,
     /// The suspect.
     pub node: &'a str,
-    /// The accuser; travels on unchanged.
+    /// The accuser's name, which is forwarded unchanged.
     pub from: &'a str,
 }
 
@@ -154,7 +154,7 @@ pub struct Dead<'a> {
     pub incarnation: u32,
     /// The member.
     pub node: &'a str,
-    /// Who says so; travels on unchanged.
+    /// The accuser's name, which is forwarded unchanged.
     pub from: &'a str,
 }
 

@@ -1,4 +1,4 @@
-//! Abridged states: a push/pull between simulated nodes that costs what differs. See `Outbox::abridge_states`.
+//! Abridged states: a push/pull between simulated nodes that carries only differences. See `Outbox::abridge_states`.
 //!
 //! ```text
 //! ABRIDGED | u32 full length | u8 join | u32 length | Serf state without statuses | differences from the baseline

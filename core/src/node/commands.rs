@@ -1,4 +1,4 @@
-//! What the application asks: join, leave, metadata, user events.
+//! Executes the application's commands.
 
 use core::net::SocketAddr;
 use std::collections::BTreeMap;

@@ -1,12 +1,12 @@
-//! The figures that Serf shows under `info`.
+//! The statistics that `serf info` shows.
 
 use super::Node;
 use crate::trace::QueueKind;
 
-/// State of a node in the figures that Serf's `info` shows, in its words.
+/// The statistics that `serf info` shows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Info {
-    /// Records in every status, the own one included.
+    /// Members in any status, this node included.
     pub members: usize,
     /// Members that failed.
     pub failed: usize,
@@ -14,11 +14,11 @@ pub struct Info {
     pub left: usize,
     /// Local health; 0 is healthy.
     pub health_score: u32,
-    /// Lamport time the next own intent will carry.
+    /// The Lamport time of this node's next intent.
     pub member_time: u64,
-    /// Lamport time the next own user event will carry.
+    /// The Lamport time of this node's next user event.
     pub event_time: u64,
-    /// Lamport time the next own query will carry.
+    /// The Lamport time of this node's next query.
     pub query_time: u64,
     /// Queued intents.
     pub intent_queue: usize,
@@ -28,12 +28,12 @@ pub struct Info {
     pub query_queue: usize,
     /// Whether there is a keyring.
     pub encrypted: bool,
-    /// How often the own coordinate has started anew; `None` when coordinates are switched off.
+    /// How often the local coordinate was reset; `None` if coordinates are disabled.
     pub coordinate_resets: Option<u64>,
 }
 
 impl Info {
-    /// Names and values as Serf's clients see them, in order of the names.
+    /// Names and values as Serf's clients see them, sorted by name.
     #[must_use]
     pub fn pairs(&self) -> Vec<(&'static str, String)> {
         let mut pairs = vec![
@@ -57,7 +57,7 @@ impl Info {
 }
 
 impl Node {
-    /// The figures that Serf shows under `info`.
+    /// The statistics that `serf info` shows.
     #[must_use]
     pub fn info(&self) -> Info {
         Info {

@@ -1,4 +1,4 @@
-//! `Node`: the only place that holds bytes and state together, and that fixes the order of work inside one input.
+//! [`Node`], the state machine of one cluster member. It connects the wire format to the SWIM and Serf layers.
 
 mod abridged;
 mod checkpoint;
@@ -49,7 +49,7 @@ pub use crate::swim::WarmView;
 pub(crate) use checkpoint::{Checkpoint, Decoded};
 pub use info::Info;
 
-/// One cluster member as a value.
+/// The state machine of one cluster member.
 #[derive(Debug)]
 pub struct Node {
     now: Instant,
@@ -75,11 +75,11 @@ pub struct Node {
 /// A record lives longer than the SWIM state below it: failed and left members are shown for a day.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MemberView<'a> {
-    /// Who.
+    /// The member's id.
     pub id: NodeId,
-    /// Name.
+    /// The member's name.
     pub name: &'a str,
-    /// What the member says about itself.
+    /// The member's address, versions and tags.
     pub profile: &'a Profile,
     /// Status this observer shows.
     pub status: MemberStatus,
@@ -87,7 +87,7 @@ pub struct MemberView<'a> {
     pub status_ltime: u64,
     /// Incarnation this observer holds; 0 without a SWIM state.
     pub incarnation: u32,
-    /// SWIM state this observer holds; `None`: reaped there already.
+    /// The SWIM state at this observer; `None` once SWIM has reaped it.
     pub state: Option<MemberState>,
 }
 
@@ -99,8 +99,8 @@ struct Turn<'a> {
 }
 
 impl Node {
-    /// Builds a member that knows only itself. Its own `MemberJoin` is in `cx.out` afterwards; if its name breaks the
-    /// rule of `Options::validate_node_names`, so is `Event::ShutDown` with the reason.
+    /// Creates a node that knows only itself, and pushes its join event to `cx.out`. If its name is invalid under
+    /// `Options::validate_node_names`, it also pushes `Event::ShutDown`.
     ///
     /// `seed` fixes every random choice, AES-GCM nonces included, so production must draw it from the operating
     /// system.
@@ -110,8 +110,8 @@ impl Node {
         node
     }
 
-    /// Builds a member that goes on from a snapshot: its clocks are ahead of what it said before, events and queries of
-    /// then are not delivered again, and it joins the members it remembers, in random order, until one answers.
+    /// Creates a node from a snapshot. Its clocks continue after the recorded ones, earlier events and queries are not delivered
+    /// again, and it joins the recorded members in random order until one responds.
     ///
     /// `Options::snapshot` should be set; otherwise only the members count.
     pub fn restore(
@@ -135,8 +135,8 @@ impl Node {
         node
     }
 
-    /// Builds a member in the middle of a converged cluster: it knows everybody in `view` and has nothing to tell. All that
-    /// it does by the clock is somewhere in its period, as after days.
+    /// Creates a node of a converged cluster: it knows every member in `view`, its broadcast queues are empty, and its periodic
+    /// timers are mid-period.
     ///
     /// `view` must contain `me`. No events are reported about the members already known.
     pub fn warm(
@@ -202,7 +202,7 @@ impl Node {
         node
     }
 
-    /// Advances by exactly one input. Never blocks, never fails; panics only on our own bugs.
+    /// Processes one input. It never blocks or fails, and panics only on a bug in this crate.
     pub fn handle(&mut self, input: Input<'_>, cx: &mut Cx<'_>) {
         debug_assert!(cx.out.is_empty(), "drain the outbox after every call");
         if self.shut_down {
@@ -254,9 +254,9 @@ impl Node {
         cx.out.return_scratch(scratch);
     }
 
-    /// From now on this node is reached at another address: its machine got a new one. The others are told that it has left
-    /// the old one, and some gossip intervals later where it is, so that Go's members too let the name move; they see it
-    /// fail and join. Whoever drives the node must have sockets there already.
+    /// Changes the advertised address; the driver must already listen there. The node announces its departure from the old
+    /// address, and the new address a few gossip intervals later. That lets Serf's agents accept the move, which they see as a
+    /// failure and a join.
     pub fn move_to(&mut self, addr: SocketAddr, cx: &mut Cx<'_>) {
         if self.shut_down {
             return;
@@ -267,9 +267,8 @@ impl Node {
         });
     }
 
-    /// Stops without a goodbye: tells what coalescing holds back and the last clock for the snapshot, and answers every
-    /// command that waits with [`OpError::ShutDown`]. All further input is ignored; peers will see a failure, unless a
-    /// leave came first.
+    /// Stops without leaving. Flushes coalesced events and the snapshot's clock, and fails every pending command with
+    /// [`OpError::ShutDown`]. Further input is ignored. Peers see a failure unless the node has left before.
     pub fn stop(&mut self, cx: &mut Cx<'_>) {
         if self.shut_down {
             return;
@@ -287,8 +286,8 @@ impl Node {
         self.carry_out(turn);
     }
 
-    /// Forgets what members said about themselves before they said what they say now. `pool` must serve this node alone,
-    /// its outbox must be empty, and nobody else may hold a profile's id.
+    /// Frees the members' superseded profiles. `pool` must serve only this node, the outbox must be empty, and the caller must
+    /// hold no profile id.
     pub fn forget_old_profiles(&self, pool: &mut Pool) {
         let held = self.swim.profiles().chain(self.serf.profiles());
         pool.retain_profiles(held.chain(self.streams.profiles()));
@@ -300,11 +299,11 @@ impl Node {
         if self.shut_down { None } else { self.timers.next() }
     }
 
-    /// Tells the node that sends block, or no longer do: for simulators that show how memberlist behaves in this case.
+    /// Sets whether sends block, for simulators that model memberlist's behavior in that case.
     ///
-    /// memberlist probes, gossips and exchanges states in a loop each. A loop whose send blocks is stuck in it, and so
-    /// are its ticks, while timers of suspicions go on. What the node sends meanwhile is for the caller to hold back.
-    /// Afterwards the caller lets it go, calls this with `false` and hands in [`Input::Timeout`].
+    /// memberlist runs probes, gossip and push/pull in one loop each. A blocked send stalls its loop, while suspicion timers keep
+    /// running. The caller holds back what the node sends meanwhile. To unblock, it releases that, calls this with `false`, and
+    /// passes [`Input::Timeout`].
     pub fn set_sends_block(&mut self, on: bool, now: Instant) {
         self.timers.set_sends_block(on, now);
     }
@@ -317,7 +316,7 @@ impl Node {
         }
     }
 
-    /// The own id.
+    /// This node's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.swim.me()
@@ -371,7 +370,7 @@ impl Node {
         self.swim.alive_len()
     }
 
-    /// Queued membership facts.
+    /// The number of queued membership broadcasts.
     #[must_use]
     pub fn facts_len(&self) -> usize {
         self.swim.broadcasts_len()
@@ -389,8 +388,7 @@ impl Node {
         &self.serf.keyring
     }
 
-    /// The coordinate of a member: the own one, or that of a member this node has probed. `None` for others, and when
-    /// coordinates are switched off.
+    /// The coordinate of this node, or of a member that it has probed. `None` for other members, or if coordinates are disabled.
     #[must_use]
     pub fn coordinate(&self, id: NodeId) -> Option<Coordinate> {
         let coordinates = self.serf.coordinates.as_ref()?;
@@ -398,17 +396,17 @@ impl Node {
     }
 
     /// The estimated round-trip time between two members in nanoseconds, without a packet being sent; `None` unless the
-    /// coordinates of both are known here. See [`Coordinate::distance`] for absurd peers.
+    /// coordinates of both are known here. See [`Coordinate::distance`] for invalid coordinates.
     #[must_use]
     pub fn rtt(&self, one: NodeId, other: NodeId) -> Option<i64> {
         Some(self.coordinate(one)?.distance(&self.coordinate(other)?))
     }
 
-    /// From now on nonces are drawn from the stream that `seed` fixes, and nothing else is.
+    /// Reseeds the RNG that generates only nonces.
     ///
-    /// A virtual machine that is cloned or set back repeats whatever its memory foretells, and a nonce that is used
-    /// twice with one key gives that key's secrets away. A driver on real sockets therefore hands in fresh chance of
-    /// the operating system before each input. Without it nonces come from the node's own stream, as all else.
+    /// A cloned or restored virtual machine repeats its RNG's output, and reusing a nonce with one key breaks AES-GCM. A driver
+    /// on real sockets therefore passes fresh entropy from the operating system before each input. Otherwise nonces come from the
+    /// node's main RNG.
     pub fn renew_nonces(&mut self, seed: [u8; 32]) {
         match &mut self.nonces {
             Some(nonces) => **nonces = Rng::from_seed(seed),

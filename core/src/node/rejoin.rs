@@ -1,9 +1,8 @@
-//! Joining again the members that a snapshot remembers, and saying who of them is absent.
+//! Rejoins the members in a snapshot, and reports those that are absent.
 //!
-//! First as Serf does: in random order, until one answers. Members that start at the same time can form islands that way,
-//! none of which knows of another: each of them has joined one of its own. So, unlike in Serf, every remembered member
-//! that is still unknown a little later is tried once more; the first that answers makes one of two islands. Whoever is
-//! unknown even then is told to have failed: somebody may wait for it.
+//! As in Serf, they are tried in random order until one responds. Members that start together can form separate clusters that
+//! way. So, unlike in Serf, each recorded member that is still unknown a little later is tried again, which merges those
+//! clusters. A member that is unknown even then is reported as failed.
 
 use core::net::SocketAddr;
 

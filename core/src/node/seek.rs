@@ -31,8 +31,8 @@ pub(super) struct SeedCheck {
 }
 
 impl Node {
-    /// Joins those of the configured `seeds` that are no live members, if they belong to this cluster. A driver calls this
-    /// after its first join and then periodically, each time with all addresses. It ends like [`Command::Join`], with
+    /// Joins those of the configured `seeds` that are not live members, if they belong to this cluster. A driver calls this after
+    /// its first join and then periodically, each time with all addresses. It ends like [`Command::Join`], with
     /// [`OpError::NoSeeds`] if there is none to join.
     ///
     /// [`Command::Join`]: crate::command::Command::Join
@@ -60,7 +60,8 @@ impl Node {
         });
     }
 
-    /// Whom this node dials besides its failed members: reaped members with their ids, and seeds that are no live members.
+    /// The addresses that this node dials besides failed members: reaped members with their ids, and seeds that are not live
+    /// members.
     pub fn dialing(&self) -> impl Iterator<Item = (Option<NodeId>, SocketAddr)> {
         let reaped = self.serf.formers().map(|(node, addr)| (Some(node), addr));
         reaped.chain(self.serf.dialed_seeds().map(|addr| (None, addr)))

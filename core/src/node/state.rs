@@ -1,4 +1,4 @@
-//! Full state exchange: writing the own state, merging a remote one.
+//! Full state exchange: writing the local state, merging a remote one.
 
 use smallvec::SmallVec;
 

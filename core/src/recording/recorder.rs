@@ -150,17 +150,17 @@ impl Recorder {
         self.push(node, peer, recorded, Some(cx.out));
     }
 
-    /// To be called after [`Node::ping_unsent`].
+    /// Call this after [`Node::ping_unsent`].
     pub fn ping_unsent(&mut self, node: &Node) {
         self.push(node, None, Recorded::PingUnsent, None);
     }
 
-    /// To be called after [`Node::move_to`], before the outbox is drained.
+    /// Call this after [`Node::move_to`], before the outbox is drained.
     pub fn moved(&mut self, node: &Node, addr: SocketAddr, out: &Outbox) {
         self.push(node, None, Recorded::Moved(addr), Some(out));
     }
 
-    /// To be called after [`Node::rejoin_seeds`], before the outbox is drained.
+    /// Call this after [`Node::rejoin_seeds`], before the outbox is drained.
     pub fn seeds_rejoined(
         &mut self,
         node: &Node,
@@ -172,12 +172,12 @@ impl Recorder {
         self.push(node, None, Recorded::RejoinSeeds(op, seeds, replay_events), Some(out));
     }
 
-    /// To be called after [`Node::test_path`], before the outbox is drained.
+    /// Call this after [`Node::test_path`], before the outbox is drained.
     pub fn path_tested(&mut self, node: &Node, member: NodeId, out: &Outbox) {
         self.push(node, None, Recorded::TestPath(member), Some(out));
     }
 
-    /// To be called after [`Node::forget_old_profiles`].
+    /// Call this after [`Node::forget_old_profiles`].
     pub fn profiles_forgotten(&mut self, node: &Node) {
         self.push(node, None, Recorded::ProfilesForgotten, None);
     }

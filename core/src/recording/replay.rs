@@ -29,7 +29,7 @@ pub struct Recording<'a> {
     is_blank: bool,
 }
 
-/// An input to which the core reacts otherwise than it did when it was recorded.
+/// An input whose effects in the replay differ from the recorded ones.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Divergence {
@@ -37,7 +37,7 @@ pub struct Divergence {
     pub number: u64,
     /// When the node got it.
     pub at: Instant,
-    /// What it was.
+    /// A description of the input.
     pub input: String,
 }
 
@@ -69,7 +69,7 @@ impl<'a> Recording<'a> {
     /// Finds the intact frames of a file.
     ///
     /// # Errors
-    /// [`RecordingError`] if it is no recording of this version.
+    /// [`RecordingError`] if it is not a recording of this version.
     pub fn read(file: &'a [u8]) -> Result<Self, RecordingError> {
         let (header, frames) = ring::read(file)?;
         let is_blank = ring::is_blank(file, file.len() as u64);

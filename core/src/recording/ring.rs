@@ -72,7 +72,7 @@ pub enum RecordingError {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Write {
-    /// Where they go.
+    /// The offset in the file.
     pub offset: u64,
     /// The bytes.
     pub bytes: Vec<u8>,

@@ -66,18 +66,18 @@ pub enum PatternError {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 #[error("{error}: {part}")]
 pub struct Refusal<'e> {
-    /// Why.
+    /// The kind of error.
     pub error: PatternError,
-    /// The part of the expression at fault, as far as that can be told; the whole one otherwise.
+    /// The invalid part of the expression, or all of it if the part is unknown.
     pub part: &'e str,
 }
 
-/// What an expression may cost.
+/// Limits on the cost of an expression.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Limits {
     /// Longest expression, in bytes.
     pub pattern_bytes_max: usize,
-    /// Most memory of the compiled expression, in bytes; the time to compile grows with it.
+    /// The maximum memory of the compiled expression, in bytes; the time to compile grows with it.
     pub program_bytes_max: usize,
 }
 

@@ -1,4 +1,4 @@
-//! The life of a snapshot file: buffering, syncing, compaction, recovery from errors.
+//! Maintains a snapshot file: buffering, syncing, compaction and error recovery.
 
 use core::mem;
 use core::time::Duration;
@@ -30,14 +30,13 @@ pub enum DiskAction {
     },
     /// Append these bytes; they need not end with a whole line.
     Write(Vec<u8>),
-    /// Wait until all that was written is on the medium.
+    /// Sync all written data to disk.
     Sync,
-    /// Exchange the content for this one, so that a crash leaves either the old or the new file: write a new file
-    /// beside, sync it, rename it over the old one, sync the directory.
+    /// Replace the content atomically: write a temporary file, sync it, rename it over the old one, and sync the directory.
     Replace(Vec<u8>),
 }
 
-/// How to keep the file.
+/// Settings of a [`Journal`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct JournalOptions {
     /// A leave keeps the members, so that the next start joins them again.
@@ -46,17 +45,15 @@ pub struct JournalOptions {
     pub compact_bytes_min: u64,
 }
 
-/// Keeps a snapshot file, without touching it: the driver carries out the [`DiskAction`]s.
+/// Maintains a snapshot file without I/O: the driver carries out the [`DiskAction`]s.
 ///
-/// Records wait in a buffer until it is full (4,096 bytes), or an append comes more than 500 ms after the one that
-/// flushed last, or the node leaves, or the driver finds them due, or the journal is shut down. The clocks of events and
-/// queries are due at once, or 5 ms after the last flush: whoever is killed must not be told the same again. A file that
-/// outgrew its members is replaced by one that holds only the present state.
+/// Records are buffered. The buffer is flushed when it holds 4,096 bytes, on an append more than 500 ms after the last flush, on
+/// a leave or shutdown, and when the driver finds a flush due. Event and query clocks are due at once, but at least 5 ms after
+/// the last flush, so that a killed process does not deliver events again. A file that has grown too large is compacted.
 ///
-/// If an action fails, the driver drops all actions up to the next [`DiskAction::Replace`] and calls
-/// [`Journal::write_failed`]. Nothing is appended to a file whose end is unknown, so it still restores to a state that
-/// once was. The next append replaces the file as a whole, or the driver, which finds that due; if that fails too, the
-/// next attempt comes 5 s later.
+/// If an action fails, the driver drops all actions up to the next [`DiskAction::Replace`] and calls [`Journal::write_failed`].
+/// Nothing more is appended, so the file still restores to an earlier state. The next append or due flush replaces the file; if
+/// that fails too, it is retried after 5 s.
 #[derive(Clone, Debug)]
 pub struct Journal {
     options: JournalOptions,
@@ -77,7 +74,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// Goes on with the file that says `restored`, or with an empty one (the default of [`Restored`]).
+    /// Continues the file that was read as `restored`. Pass the default [`Restored`] for an empty file.
     ///
     /// Unlike Serf it cuts a torn last line off, which otherwise would swallow the next record.
     #[must_use]
@@ -134,10 +131,9 @@ impl Journal {
         }
     }
 
-    /// When what waits should be written, or a damaged file replaced, although nothing follows; `None` if nothing waits.
+    /// When to flush the buffer or replace a damaged file if no record follows; `None` if nothing is pending.
     ///
-    /// Serf has no such time: there a line can wait for ever, and an event that came soon after another one is handled a
-    /// second time by a process that was killed.
+    /// Serf has no such deadline, so its lines can stay buffered indefinitely, and a killed process may handle an event twice.
     #[must_use]
     pub fn flush_due(&self) -> Option<Instant> {
         if self.is_broken {
@@ -148,7 +144,7 @@ impl Journal {
         Some(clock.unwrap_or(at + FLUSH_INTERVAL))
     }
 
-    /// Writes what waits; a damaged file is replaced.
+    /// Flushes the buffer, or replaces a damaged file.
     pub fn flush_now(&mut self, now: Instant, actions: &mut Vec<DiskAction>) {
         if self.is_broken {
             self.recovered_at = Some(now);
@@ -158,7 +154,7 @@ impl Journal {
         self.flush(actions);
     }
 
-    /// Writes all that waits; for the end of the process. A broken file is replaced without regard to the pause.
+    /// Flushes everything before the process exits. A damaged file is replaced without waiting for the retry delay.
     pub fn shut_down(&mut self, actions: &mut Vec<DiskAction>) {
         if self.is_broken {
             self.compact(actions);

@@ -1,7 +1,7 @@
 //! The snapshot: a text file that lets a node rejoin its cluster after a restart.
 //!
-//! docs/protocol.md, "Snapshot". Nothing here touches a disk. The node decides with its [`Recorder`] which [`Record`]s
-//! are due and emits them; the driver's [`Journal`] turns them into [`DiskAction`]s; [`Restored`] is what a file says.
+//! This module does no I/O. The node's [`Recorder`] emits [`Record`]s, the driver's [`Journal`] turns them into [`DiskAction`]s,
+//! and [`Restored`] is a parsed file. See docs/protocol.md, "Snapshot".
 
 mod journal;
 mod recorder;
@@ -46,8 +46,8 @@ pub enum Record {
 impl Record {
     /// Appends the line with its newline.
     ///
-    /// Appends nothing for a name with a newline in it ([`Record::fits_a_line`]): whoever may choose a name must not
-    /// be able to write records of his own. Such a member is not joined again after a restart.
+    /// Appends nothing for a name that contains a newline ([`Record::fits_a_line`]), since it could inject records. Such a member
+    /// is not rejoined after a restart.
     pub fn write(&self, out: &mut Vec<u8>) {
         if !self.fits_a_line() {
             return;

@@ -1,4 +1,4 @@
-//! Which happenings are worth a record.
+//! Decides which events are recorded in the snapshot.
 
 use core::net::SocketAddr;
 use core::time::Duration;
@@ -11,8 +11,8 @@ use super::{Clocks, Record};
 /// [`Recorder::clock_tick`] this much later. 500 ms.
 pub const CLOCK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Turns what happens to a node into records, each clock value at most once. `clock` is always the member clock as it
-/// is after the happening: the time the next own intent will carry. Each call emits its records in order.
+/// Turns a node's events into records, in order, and each clock value at most once. `clock` is always the member clock after the
+/// event: the Lamport time of this node's next intent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Recorder {
     last: Clocks,
@@ -20,8 +20,8 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// A recorder whose file says `last`: the clocks of [`Restored`](super::Restored) as far as the node accepted
-    /// them, or the default without a file.
+    /// Creates a recorder. `last` holds the clocks of [`Restored`](super::Restored) that the node accepted, or the default if
+    /// there is no file.
     #[must_use]
     pub const fn new(last: Clocks) -> Self {
         Self { last, left: false }

@@ -5,29 +5,28 @@ use std::collections::BTreeMap;
 
 use super::Clocks;
 
-/// What a snapshot says: the members to join again and the clocks to go on from.
+/// The content of a snapshot: the members to rejoin and the clocks to continue from.
 ///
-/// These are the words of a file, which may be old, damaged or forged. Clocks may be as great as 2^64-1; the node
-/// refuses absurd ones as it does those of messages.
+/// The file may be old, damaged or forged. Clocks can be up to 2^64-1; the node rejects implausible ones, as it does in messages.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Restored {
-    /// Members last recorded as alive, with the text of their addresses, which need not be addresses.
+    /// The members last recorded as alive, with their addresses as unvalidated text.
     pub members: BTreeMap<Box<str>, Box<str>>,
     /// The clocks as last recorded, even if smaller than before.
     pub clocks: Clocks,
-    /// Lines that were skipped because they mean nothing; worth a warning if there are any.
+    /// The number of malformed lines that were skipped. Log a warning if there are any.
     pub skipped: u32,
-    /// Bytes up to and with the last newline.
+    /// Bytes up to and including the last newline.
     pub whole_bytes: u64,
-    /// Bytes after the last newline: a record cut off by a crash. They count for nothing.
+    /// Bytes after the last newline: a record torn by a crash, which is ignored.
     pub torn_bytes: u64,
 }
 
 impl Restored {
     /// Reads a file. Never fails: what it does not understand it skips and counts.
     ///
-    /// A `leave` line forgets all before it, except with `rejoin_after_leave`. Member lines that are no UTF-8 are
-    /// skipped: a node accepts no such names, so it can neither have written nor join them.
+    /// A `leave` line discards everything before it, except with `rejoin_after_leave`. Member lines that are not UTF-8 are
+    /// skipped, since a node accepts no such names.
     ///
     /// After an error while reading, pass what was read, and call [`Journal::write_failed`](super::Journal) right after
     /// opening the journal: the file must be replaced, not cut where reading ended.
@@ -47,7 +46,7 @@ impl Restored {
         restored
     }
 
-    /// The members to try to join, in order of their names: all but `own_name` and those whose address is none.
+    /// The members to join, sorted by name, without `own_name` and those with an invalid address.
     pub fn seeds<'a>(
         &'a self,
         own_name: &'a str,

@@ -339,7 +339,7 @@ impl Swim {
     }
 }
 
-/// A converged view that warm nodes start from: everybody alive at incarnation 1.
+/// The converged view that warm nodes start from: all members alive at incarnation 1.
 #[derive(Clone, Debug)]
 pub struct WarmView {
     table: MemberTable,

@@ -21,9 +21,9 @@ const EPISODE_MARGIN: u64 = 10 * SECOND;
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Observation {
-    /// When.
+    /// The time of the observation.
     pub at: Instant,
-    /// About whom.
+    /// The member's id.
     pub subject: NodeId,
     /// The observer's view of the subject afterwards.
     pub view: View,
@@ -38,8 +38,8 @@ struct Writer<'a> {
 }
 
 impl Evidence {
-    /// Explains the latest verdict of `node` about the member `name`, or later trouble with it. `clock` formats times. `None`: the
-    /// node has never heard of that name.
+    /// Explains the latest verdict of `node` about the member `name`, or later trouble with it. `clock` formats times. Returns
+    /// `None` for an unknown name.
     #[must_use]
     pub fn explain(
         &self,

@@ -66,9 +66,9 @@ impl View {
 /// Something that happened, or a view, with its time.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Line {
-    /// When, as it is shown.
+    /// The formatted time.
     pub time: String,
-    /// What.
+    /// The description.
     pub text: String,
 }
 
@@ -106,7 +106,7 @@ impl Explanation {
     }
 }
 
-/// The views that an observer had of a subject, with a mark at the one that is explained, and then the causes of that.
+/// Lays out an observer's successive views of a subject, marks the one that is explained, and lists its causes.
 #[must_use]
 pub fn layout(
     (observer, subject): (&str, &str),

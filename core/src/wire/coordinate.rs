@@ -53,7 +53,7 @@ pub fn encode_ping_payload(coordinate: &Coordinate, out: &mut Vec<u8>) {
 /// Decodes the payload; ignores what follows it. The numbers may be of any kind, also infinite.
 ///
 /// # Errors
-/// [`DecodeError`] if it is malformed, of another version (`Range`), or has not [`DIMENSIONS`] dimensions (`Type`).
+/// [`DecodeError`] if it is malformed, of another version (`Range`), or does not have [`DIMENSIONS`] dimensions (`Type`).
 pub fn decode_ping_payload(payload: &[u8]) -> Result<Coordinate, DecodeError> {
     let mut reader = Reader::new(payload);
     if let Some(coordinate) = read_canonical(&mut reader) {

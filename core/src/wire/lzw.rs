@@ -32,7 +32,7 @@ pub enum DecompressError {
     /// More output than allowed.
     #[error("LZW output is above its limit")]
     Limit,
-    /// No output at all, which no sender means.
+    /// The output is empty, which no valid message is.
     #[error("LZW output is empty")]
     Empty,
 }

@@ -93,7 +93,7 @@ impl<'a> Reader<'a> {
         DecodeError { kind, offset: u32::try_from(self.offset()).unwrap_or(u32::MAX) }
     }
 
-    /// Steps over `expected` if it comes next; otherwise stays and returns false.
+    /// Skips `expected` if it comes next; otherwise stays and returns false.
     #[inline(always)]
     pub fn literal<const N: usize>(&mut self, expected: &[u8; N]) -> bool {
         match self.rest.split_first_chunk::<N>() {
@@ -117,8 +117,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Steps over the header of a map with exactly `pairs` pairs, at most 15, in its shortest form; otherwise stays and
-    /// returns false.
+    /// Skips the header of a map with exactly `pairs` pairs, at most 15, in its shortest form; otherwise stays and returns false.
     #[inline(always)]
     pub fn fixed_map(&mut self, pairs: u8) -> bool {
         self.literal(&[0x80 | pairs])
@@ -217,7 +216,7 @@ impl<'a> Reader<'a> {
     /// encoding, so the bytes can be borrowed); `None` for nil.
     ///
     /// # Errors
-    /// `End`, `Type` (also for an array with larger integers, which nobody sends).
+    /// `End`, `Type` (also for an array with larger integers, which no peer sends).
     #[inline(always)]
     pub fn bytes(&mut self) -> Result<Option<&'a [u8]>, DecodeError> {
         match self.short_raw() {
@@ -324,7 +323,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Steps over one value of any type, containers with all they hold.
+    /// Skips one value of any type, containers with all they hold.
     ///
     /// # Errors
     /// `End`, `Type` for the reserved byte `c1`, `Depth`.
@@ -482,7 +481,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Steps over a number of values, one item at a time; can stop where the input ends and go on when there is more.
+/// Skips a number of values. It can stop at the end of the input and resume when more arrives.
 #[derive(Clone, Debug)]
 pub struct Skipper {
     /// Items left in the innermost open container.
@@ -492,14 +491,14 @@ pub struct Skipper {
 }
 
 impl Skipper {
-    /// About to step over `values` values.
+    /// Creates a skipper for `values` values.
     #[must_use]
     pub fn new(values: u64) -> Self {
         Self { left: values, outer: SmallVec::new() }
     }
 
-    /// Steps on to the end of the last value. After `End` the reader stands before the first incomplete item: run
-    /// again from there once more input has come.
+    /// Skips to the end of the last value. After `End` the reader stands before the first incomplete item: run again from there
+    /// once more input has come.
     ///
     /// # Errors
     /// `End`, `Type` for the reserved byte `c1`, `Depth`.

@@ -14,11 +14,11 @@ use crate::wire::seal::Sealer;
 use crate::wire::swim::{ALGO_LZW, decode_compress};
 pub use packer::Packer;
 
-/// Most messages in one compound that we send: old receivers miscount from 128 upward.
+/// The maximum number of messages in one compound that we send: old receivers miscount from 128 upward.
 pub const PARTS_MAX: usize = 127;
-/// Most messages, containers included, looked at in one received datagram; the rest is dropped.
+/// The maximum number of messages, containers included, looked at in one received datagram; the rest is dropped.
 pub const VISITS_MAX: usize = 1_024;
-/// Most bytes inflated from one received datagram, all compressed messages in it together: 1 MiB.
+/// The maximum number of bytes inflated from one received datagram, all compressed messages in it together: 1 MiB.
 pub const INFLATED_BYTES_MAX: usize = 1024 * 1024;
 /// Deepest nesting of compounds, and of compressed messages, that is followed.
 pub const NESTING_MAX: usize = 2;
@@ -28,7 +28,7 @@ const CRC_HEADER_BYTES: usize = 5;
 /// Bytes per part in the compound header.
 const PART_LEN_BYTES: usize = 2;
 
-/// What a node's configuration says about packets and streams.
+/// The settings that apply to packets and streams.
 #[derive(Clone, Copy, Debug)]
 pub struct PacketRules<'a> {
     /// Cluster label, at most 255 bytes; empty: none.
@@ -220,7 +220,7 @@ impl Unpacked {
         self.parts.is_empty()
     }
 
-    /// The last type byte, if any, that made a message be dropped: for people.
+    /// The type byte of the last message that was dropped for its type, for logs.
     #[must_use]
     pub fn refused(&self) -> Option<u8> {
         self.refused

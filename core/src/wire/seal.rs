@@ -24,7 +24,7 @@ const TAG_BYTES: usize = 16;
 /// Block length that version 0 pads to.
 const BLOCK_BYTES: u8 = 16;
 
-/// A blob that no key opens, or whose version, length or padding is wrong. Nothing more is told, on purpose.
+/// No key decrypts the blob, or its version, length or padding is wrong. The error deliberately does not say which.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 #[error("cannot be opened with any key")]
 pub struct OpenError;

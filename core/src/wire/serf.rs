@@ -38,8 +38,8 @@ pub use state::{
 };
 pub use user_event::{decode_user_event, encode_user_event, user_event_len};
 
-/// Most names in a filter, keys in an answer and tags of a member that are decoded. A datagram has fewer bytes, so only
-/// a hostile stream announces more.
+/// The maximum number of names in a filter, keys in an answer and tags of a member that are decoded. A datagram has fewer bytes,
+/// so only a hostile stream announces more.
 pub const ITEMS_MAX: u32 = 65_536;
 
 /// Reads the array that comes next, of at most `max` elements. Space is taken as they are read, not as announced.

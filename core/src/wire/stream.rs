@@ -23,12 +23,12 @@ use crate::wire::swim::{
 
 /// Largest sealed blob in a frame: 20 MiB.
 pub const FRAME_BYTES_MAX: u32 = 20 * 1024 * 1024;
-/// Most bytes inflated from one message: 40 MiB.
+/// The maximum number of bytes inflated from one message: 40 MiB.
 pub const INFLATED_BYTES_MAX: usize = 40 * 1024 * 1024;
 /// Largest message that comes unencrypted, as on the wire: 64 MiB.
 pub const MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// What is said of a message whose bytes make no sense.
+/// The error text for a malformed message.
 pub const UNREADABLE: &str = "message cannot be read";
 const NO_KEY: &str = "Remote state is encrypted and encryption is not configured";
 const NOT_ENCRYPTED: &str = "Encryption is configured but remote state is not encrypted";
@@ -41,12 +41,12 @@ const FRAME_HEADER_BYTES: usize = 5;
 /// Most bytes kept of one stream.
 const STREAM_BYTES_MAX: usize = MESSAGE_BYTES_MAX + LABEL_BYTES_MAX + 2;
 
-/// Why a stream is given up.
+/// Why a stream is aborted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StreamError {
-    /// For the counters.
+    /// The counter to increment.
     pub reason: DropReason,
-    /// In the peers' words, for people.
+    /// The message for logs, in memberlist's wording.
     pub text: &'static str,
     /// Whether to send the text as an error reply before closing.
     pub reply: bool,
@@ -161,7 +161,7 @@ impl StreamReader {
         self.buffer.len()
     }
 
-    /// The type byte of the innermost layer that was reached, if any byte came: for people.
+    /// The type byte of the innermost layer that was reached, if any, for logs.
     #[must_use]
     pub fn number(&self) -> Option<u8> {
         self.given_up_at.or_else(|| self.buffer.get(self.start).copied())

@@ -14,7 +14,7 @@ use crate::wire::msgpack::{
     unsigned_len,
 };
 
-/// Most bytes of user state in one push/pull message, and of one user message on a stream: 20 MiB.
+/// The maximum number of bytes of user state in one push/pull message, and of one user message on a stream: 20 MiB.
 pub const USER_BYTES_MAX: u32 = 20 * 1024 * 1024;
 
 /// The one compression algorithm there is.

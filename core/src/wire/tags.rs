@@ -18,14 +18,14 @@ const ROLE: &str = "role";
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 #[error("the encoded tags are {len} bytes, at most {limit} fit into the metadata")]
 pub struct TagsTooLarge {
-    /// Their bytes when encoded.
+    /// The encoded size in bytes.
     pub len: usize,
-    /// Most bytes that are allowed.
+    /// The maximum number of bytes that are allowed.
     pub limit: usize,
 }
 
-/// The metadata of a member with these tags, which are written in order of their names. Below version 3 of the Serf
-/// protocol it is the value of the tag `role` alone.
+/// The metadata of a member with these tags, which are written sorted by name. Below version 3 of the Serf protocol it is the
+/// value of the tag `role` alone.
 ///
 /// # Errors
 /// [`TagsTooLarge`] if it has more than [`META_BYTES_MAX`] bytes.
@@ -48,9 +48,8 @@ pub fn encode(tags: &Tags, serf_protocol: u8) -> Result<Bytes, TagsTooLarge> {
     Ok(out.into())
 }
 
-/// The tags that a member's metadata stands for. Text that is not UTF-8 has its broken parts replaced. A map that is
-/// malformed somewhere has the tags before that place; metadata that is no map is the value of the tag `role`, even
-/// when it is empty.
+/// The tags that a member's metadata stands for. Text that is not UTF-8 has its broken parts replaced. A map that is malformed
+/// somewhere has the tags before that place; metadata that is not a map is the value of the tag `role`, even when it is empty.
 #[must_use]
 pub fn decode(meta: &[u8]) -> Tags {
     let mut tags = Tags::new();

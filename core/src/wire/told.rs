@@ -1,5 +1,4 @@
-//! The long lists of a full state as some node has written them, for processes that run many: those know the same, and
-//! say it in the same bytes.
+//! A cache of the encoded lists of a full state, for processes that run many nodes with equal states.
 
 /// The lists of a full state.
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! Messages beside their compressed forms, for processes that run many nodes: those say the same over and over.
+//! A cache of compressed messages, for processes that run many nodes.
 
 use core::hash::BuildHasher as _;
 use std::sync::Arc;

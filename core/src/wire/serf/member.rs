@@ -1,4 +1,4 @@
-//! A member as a map of eleven fields: what members tell each other of a contested name, and agents their clients.
+//! A member as a map of eleven fields, used in name conflict responses and in the agent's RPC.
 
 use crate::wire::msgpack::{Writer, key};
 
@@ -20,11 +20,11 @@ pub const MEMBER: [&str; 11] = [
 /// Fields that look the same in every such map. The status is a number among members and a word for clients.
 #[derive(Clone, Copy, Debug)]
 pub struct MemberFields<'a> {
-    /// Name.
+    /// The member's name.
     pub name: &'a str,
     /// Address, 4 or 16 bytes; `None` is written as nil.
     pub addr: Option<&'a [u8]>,
-    /// Port.
+    /// The gossip port.
     pub port: u16,
     /// Version bytes: protocol min, max, current; delegate min, max, current.
     pub vsn: [u8; 6],

@@ -7,7 +7,7 @@ use crate::wire::msgpack::{
     key, raw_len, signed_len, unsigned_len,
 };
 
-/// Most filters of a query that is decoded.
+/// The maximum number of filters of a query that is decoded.
 pub const FILTERS_MAX: u32 = 4_096;
 
 /// First byte of a filter by name.
@@ -166,7 +166,7 @@ fn read_tag_filter<'a>(reader: &mut Reader<'a>) -> Result<Filter<'a>, DecodeErro
     Ok(Filter::Tag { tag, expr })
 }
 
-/// Appends an ack or answer to a query: Serf type byte 5 and its map.
+/// Appends an ack or response to a query: Serf type byte 5 and its map.
 pub fn encode_query_response(response: &QueryResponse<'_>, out: &mut Vec<u8>) {
     let mut writer = Writer::new(out, Dialect::Gossip);
     writer.message(SerfMessageType::QueryResponse as u8, 5);
@@ -194,7 +194,7 @@ pub fn query_response_len(response: &QueryResponse<'_>) -> usize {
         + bytes_len(response.payload)
 }
 
-/// Decodes an ack or answer from what follows its Serf type byte; bytes after it are ignored.
+/// Decodes an ack or response from what follows its Serf type byte; bytes after it are ignored.
 ///
 /// # Errors
 /// [`DecodeError`] if the body is malformed.
@@ -214,8 +214,8 @@ pub fn decode_query_response(body: &[u8]) -> Result<QueryResponse<'_>, DecodeErr
     Ok(response)
 }
 
-/// Appends a relay: Serf type byte 9, the header, and the message to be passed on with its own type byte. An empty
-/// address is written as nil.
+/// Appends a relay: Serf type byte 9, the header, and the message to be forwarded with its own type byte. An empty address is
+/// written as nil.
 pub fn encode_relay(header: &RelayHeader<'_>, inner: &[u8], out: &mut Vec<u8>) {
     let mut writer = Writer::new(out, Dialect::Gossip);
     writer.message(SerfMessageType::Relay as u8, 2);
@@ -245,7 +245,7 @@ pub fn relay_len(header: &RelayHeader<'_>, inner_len: usize) -> usize {
         + inner_len
 }
 
-/// Decodes a relay from what follows its Serf type byte: its header, and what is to be passed on byte for byte.
+/// Decodes a relay from what follows its Serf type byte: its header, and what is to be forwarded byte for byte.
 ///
 /// # Errors
 /// [`DecodeError`] if the header is malformed or its port is not in `0..=65535`, where nothing could be sent.

@@ -7,7 +7,7 @@ use crate::msg::serf::{SerfMessageType, StateClocks};
 use crate::wire::msgpack::{DecodeError, Dialect, Reader, Writer, key};
 use crate::wire::swim::usize_from;
 
-/// One remembered user event: its Lamport time, name and payload.
+/// One buffered user event: its Lamport time, name and payload.
 pub type StateEvent<'a> = (u64, &'a str, Option<&'a [u8]>);
 
 /// Writes the push/pull user state (Serf type 2) piece by piece, in the order of its keys: [`StateEncoder::start`],
@@ -102,8 +102,8 @@ impl<'o> StateEncoder<'o> {
         self.writer.unsigned(ltime);
     }
 
-    /// The Lamport times of the `count` members' states, own one and those that left included; ends the state. Returns
-    /// how many bytes they take at its end, the header of their map not counted.
+    /// The Lamport times of the `count` members' states, the local one and those that left included; ends the state. Returns how
+    /// many bytes they take at its end, the header of their map not counted.
     pub fn status_ltimes<'e>(
         mut self,
         count: usize,
@@ -161,7 +161,7 @@ pub struct State<'a> {
 }
 
 impl<'a> State<'a> {
-    /// All remembered user events, slot by slot.
+    /// All buffered user events, slot by slot.
     #[must_use]
     pub fn events(&self) -> StateEvents<'a> {
         StateEvents { slots: self.events.clone(), ltime: 0, events: Items::default() }
@@ -288,7 +288,7 @@ impl<'a> Items<'a> {
     }
 }
 
-/// Remembered user events of a [`State`].
+/// Buffered user events of a [`State`].
 #[derive(Clone, Debug)]
 pub struct StateEvents<'a> {
     slots: Items<'a>,

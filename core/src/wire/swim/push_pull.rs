@@ -4,7 +4,7 @@ use super::{USER_BYTES_MAX, bounded, usize_from};
 use crate::msg::swim::{MessageType, PushPullHeader, PushPullNode};
 use crate::wire::msgpack::{DecodeError, Dialect, Reader, Writer, key};
 
-/// Most member entries in one push/pull message.
+/// The maximum number of member entries in one push/pull message.
 pub const PUSH_PULL_NODES_MAX: u32 = 1_048_576;
 
 /// Appends the header of a push/pull message (type 6); the entries and the user state follow.
