@@ -4,10 +4,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::ids::{NodeId, OpId, ProfileId, QueryId};
+use crate::ids::{MemberStatus, NodeId, OpId, ProfileId, QueryId};
 use crate::keyring::Keyring;
 use crate::time::Instant;
-use crate::trace::MemberStatus;
 
 /// One application event, in causal order.
 #[derive(Clone, PartialEq, Eq, Debug)]

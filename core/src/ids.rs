@@ -1,4 +1,4 @@
-//! Identifiers of members, profiles, streams and commands; versions and addresses.
+//! Identifiers of members, profiles, streams and commands; statuses, versions and addresses.
 
 use core::net::IpAddr;
 
@@ -32,6 +32,45 @@ pub struct QueryId {
     pub ltime: u64,
     /// A random id that the originator chose.
     pub id: u32,
+}
+
+/// A member's status as Serf keeps it. The numbers are the wire's; 0 is "none".
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[repr(u8)]
+pub enum MemberStatus {
+    /// A member of the cluster.
+    Alive = 1,
+    /// Announced its departure, still answers.
+    Leaving = 2,
+    /// Left, on its own announcement or forced out.
+    Left = 3,
+    /// Declared dead without an announcement.
+    Failed = 4,
+}
+
+impl MemberStatus {
+    /// The status for a wire number, if it is one.
+    #[must_use]
+    pub const fn from_wire(number: i64) -> Option<Self> {
+        Some(match number {
+            1 => Self::Alive,
+            2 => Self::Leaving,
+            3 => Self::Left,
+            4 => Self::Failed,
+            _ => return None,
+        })
+    }
+
+    /// The word Serf shows.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Alive => "alive",
+            Self::Leaving => "leaving",
+            Self::Left => "left",
+            Self::Failed => "failed",
+        }
+    }
 }
 
 /// Index of a member name. Dense, private to one process, never on the wire.
