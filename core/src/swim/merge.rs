@@ -77,7 +77,7 @@ impl Swim {
         match self.weigh(node, old, Claim { incarnation: claim.incarnation, says }, cx.config) {
             Verdict::Conflict => {
                 on_conflict(node, old, claim, cx);
-                self.keep_heir(node, old, claim, cause, cx);
+                self.keep_pending_address(node, old, claim, cause, cx);
             }
             Verdict::Refuted => {
                 cx.note(|| Note::Contradicted { meta: claim.meta.into(), vsn: claim.vsn });
@@ -86,7 +86,7 @@ impl Swim {
             Verdict::Becomes(_) => {
                 let Some(profile) = self.new_profile(claim, old, address, cx) else { return };
                 self.end_suspicion(node, cx);
-                self.heirs.remove(&node);
+                self.pending_addresses.remove(&node);
                 let (incarnation, state) = (claim.incarnation, MemberState::Alive);
                 let member = Member { profile, incarnation, state };
                 self.accept_alive(node, Some(old), member, cause, cx);
@@ -300,7 +300,7 @@ impl Swim {
         trace_suspicion(node, &suspicion, cx);
         self.suspicions.insert(node, suspicion);
         self.plan_first_check(node, cx);
-        if self.has_heir(node, cx.now) {
+        if self.has_pending_address(node, cx.now) {
             self.hasten_suspicion(node, cx);
         }
     }
@@ -338,12 +338,12 @@ impl Swim {
         self.broadcast_suspect(node, incarnation, from, cx);
     }
 
-    /// A suspicion ran out: the suspect is dead. The timer of a dead member calls its heir.
+    /// A suspicion ran out: the suspect is dead. The timer of a dead member applies its pending address.
     pub(super) fn on_suspicion_expired(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
         self.run_due_check(node, cx);
         match self.suspicions.get(&node) {
-            None => return self.hear_heir(node, cx),
-            // The timer was that of a check, or of an heir that was called before this suspicion began.
+            None => return self.apply_pending_address(node, cx),
+            // The timer was that of a check, or of a pending address that was scheduled before this suspicion began.
             Some(suspicion) if cx.now < suspicion.deadline() => return,
             Some(_) => self.end_suspicion(node, cx),
         }
@@ -392,7 +392,7 @@ impl Swim {
             cause,
         });
         cx.actions.push(Action::Upcall(Upcall::Departed(node)));
-        self.call_heir(node, cx);
+        self.schedule_pending_address(node, cx);
         Some(ticket)
     }
 

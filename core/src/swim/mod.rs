@@ -4,8 +4,8 @@
 
 mod awareness;
 mod gossip;
-mod heir;
 mod merge;
+mod pending_address;
 mod precedence;
 mod probe;
 mod push_pull;
@@ -65,7 +65,8 @@ pub(crate) struct Swim {
     has_left: bool,
     table: MemberTable,
     suspicions: IdMap<Suspicion>,
-    heirs: IdMap<heir::Heir>,
+    #[serde(rename = "heirs")]
+    pending_addresses: IdMap<pending_address::PendingAddress>,
     awareness: Awareness,
     probe: Option<ProbeRound>,
     probe_missed: bool,
@@ -110,7 +111,7 @@ impl Swim {
             has_left: false,
             table,
             suspicions: IdMap::default(),
-            heirs: IdMap::default(),
+            pending_addresses: IdMap::default(),
             awareness: Awareness::new(cx.config.awareness_max_multiplier),
             probe: None,
             probe_missed: false,

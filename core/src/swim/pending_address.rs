@@ -1,7 +1,7 @@
-//! Members that have moved, as seen by a node that missed their farewell (docs/protocol.md, "Name conflicts").
+//! The new address of a member whose departure from the old one this node missed (docs/protocol.md, "Name conflicts").
 //!
-//! It refuses the new address while the old one is not known to be dead, and nobody confirms its suspicion of that: the others
-//! know better. So it keeps the refused claim, waits for no confirmations, and weighs the claim again after the death.
+//! The node refuses the new address until the old one is dead, and no peer confirms that suspicion, because the peers have
+//! seen the move. So it keeps the refused claim, waits for no confirmations, and applies the claim after the death.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ const PROBES: u64 = 30;
 
 /// A claim of a name, from another address and with a greater incarnation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Heir {
+pub(super) struct PendingAddress {
     profile: Profile,
     incarnation: u32,
     cause: Cause,
@@ -26,7 +26,7 @@ pub(super) struct Heir {
 
 impl Swim {
     /// Keeps a claim that is in conflict with the record `old`, if only the death of that stands in its way.
-    pub(super) fn keep_heir(
+    pub(super) fn keep_pending_address(
         &mut self,
         node: NodeId,
         old: Member,
@@ -40,28 +40,35 @@ impl Swim {
         }
         let until =
             cx.now.plus_nanos(duration_nanos(cx.config.probe_interval).saturating_mul(PROBES));
-        self.heirs.insert(node, Heir { profile: claim.profile(node), incarnation, cause, until });
+        self.pending_addresses.insert(
+            node,
+            PendingAddress { profile: claim.profile(node), incarnation, cause, until },
+        );
         self.hasten_suspicion(node, cx);
     }
 
     /// Whether a claim is kept that is newer than the record.
-    pub(super) fn has_heir(&self, node: NodeId, now: Instant) -> bool {
-        let both = self.heirs.get(&node).zip(self.table.get(node));
-        both.is_some_and(|(heir, member)| now < heir.until && heir.incarnation > member.incarnation)
+    pub(super) fn has_pending_address(&self, node: NodeId, now: Instant) -> bool {
+        let both = self.pending_addresses.get(&node).zip(self.table.get(node));
+        both.is_some_and(|(pending, member)| {
+            now < pending.until && pending.incarnation > member.incarnation
+        })
     }
 
-    /// A member has died. Its heir comes with the next input: the departure is told with the old address first.
-    pub(super) fn call_heir(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
-        if self.has_heir(node, cx.now) {
+    /// Defers a dead member's pending address to the next input, so that its failure is reported with the old address.
+    pub(super) fn schedule_pending_address(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
+        if self.has_pending_address(node, cx.now) {
             cx.timers.add(cx.now.plus_nanos(1), TimerKind::Suspicion(node));
         } else {
-            self.heirs.remove(&node);
+            self.pending_addresses.remove(&node);
         }
     }
 
-    /// Weighs the kept claim as if it came now.
-    pub(super) fn hear_heir(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
-        let Some(Heir { profile, incarnation, cause, .. }) = self.heirs.remove(&node) else {
+    /// Applies the kept claim as if it had just arrived.
+    pub(super) fn apply_pending_address(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
+        let Some(PendingAddress { profile, incarnation, cause, .. }) =
+            self.pending_addresses.remove(&node)
+        else {
             return;
         };
         let Profile { addr, port, vsn, meta, .. } = profile;
