@@ -17,14 +17,14 @@ use std::fmt::Write as _;
 pub fn shown<'a>(text: &'a str, kept: &str) -> Cow<'a, str> {
     // The first bytes of all characters in question; almost no text has one.
     let suspicious = |byte: u8| byte < 0x20 || matches!(byte, 0x7f | 0xc2 | 0xe2);
-    let obeyed = |c: char| is_obeyed(c) && !kept.contains(c);
-    if !text.bytes().any(suspicious) || !text.contains(obeyed) {
+    let interpreted = |c: char| is_interpreted(c) && !kept.contains(c);
+    if !text.bytes().any(suspicious) || !text.contains(interpreted) {
         return Cow::Borrowed(text);
     }
     let mut out = String::with_capacity(text.len() + 16);
     for c in text.chars() {
         match c {
-            c if !obeyed(c) => out.push(c),
+            c if !interpreted(c) => out.push(c),
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
@@ -37,7 +37,7 @@ pub fn shown<'a>(text: &'a str, kept: &str) -> Cow<'a, str> {
     Cow::Owned(out)
 }
 
-fn is_obeyed(c: char) -> bool {
+fn is_interpreted(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{2028}' | '\u{2029}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -56,9 +56,59 @@ pub fn start(text: &str, max: usize) -> &str {
     &text[..end]
 }
 
+/// Rewrites valid JSON with the escapes of Go's encoder: for `<`, `>`, `&`, U+2028, U+2029, backspace and form feed.
+#[doc(hidden)]
+#[must_use]
+pub fn escape_json_like_go(json: Vec<u8>) -> Vec<u8> {
+    const BLOCK: usize = 64;
+    let is_suspect = |byte: &u8| matches!(byte, b'<' | b'>' | b'&' | b'\\' | 0xe2);
+    let (mut out, mut copied, mut at) = (Vec::new(), 0, 0);
+    while at < json.len() {
+        let end = json.len().min(at + BLOCK);
+        // Without an early exit, the compiler vectorizes the scan.
+        if !json[at..end].iter().fold(false, |found, byte| found | is_suspect(byte)) {
+            at = end;
+        }
+        // These bytes occur only in strings, so the structure need not be parsed.
+        while at < end {
+            let (len, escape) = match json[at..] {
+                [b'<', ..] => (1, Some(br"\u003c")),
+                [b'>', ..] => (1, Some(br"\u003e")),
+                [b'&', ..] => (1, Some(br"\u0026")),
+                [0xe2, 0x80, 0xa8, ..] => (3, Some(br"\u2028")),
+                [0xe2, 0x80, 0xa9, ..] => (3, Some(br"\u2029")),
+                [b'\\', b'b', ..] => (2, Some(br"\u0008")),
+                [b'\\', b'f', ..] => (2, Some(br"\u000c")),
+                [b'\\', ..] => (2, None),
+                _ => (1, None),
+            };
+            if let Some(escape) = escape {
+                out.reserve(json.len() - copied);
+                out.extend_from_slice(&json[copied..at]);
+                out.extend_from_slice(escape);
+                copied = at + len;
+            }
+            at += len;
+        }
+    }
+    if copied == 0 {
+        return json;
+    }
+    out.extend_from_slice(&json[copied..]);
+    out
+}
+
 #[cfg(test)]
 mod tests {
-    use super::shown;
+    use super::{escape_json_like_go, shown};
+
+    #[test]
+    fn json_escapes_are_found_across_block_boundaries() {
+        for pad in (0..130).map(|len| "x".repeat(len)) {
+            let escaped = escape_json_like_go(format!("\"{pad}\\\\b\\b\u{2028}€{pad}<\"").into());
+            assert_eq!(escaped, format!(r#""{pad}\\b\u0008\u2028€{pad}\u003c""#).as_bytes());
+        }
+    }
 
     #[test]
     fn ordinary_text_stays_and_is_not_copied() {
@@ -69,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_be_obeyed_is_written_out() {
+    fn what_would_be_interpreted_is_written_out() {
         let cases = [
             ("a\nb\r\n\tc", r"a\nb\r\n\tc"),
             ("\0\u{7}\u{1b}[31m\u{7f}", r"\u0000\u0007\u001b[31m\u007f"),

@@ -1,6 +1,7 @@
 //! JSON as Go writes it: two blanks of indent, `<`, `>`, `&` and U+2028/9 escaped.
 
 use serde::Serialize;
+use uwasa_core::text::escape_json_like_go;
 
 /// Writes `value` with an indent of two blanks and without a final newline.
 ///
@@ -8,33 +9,9 @@ use serde::Serialize;
 /// hold U+FFFD per bad byte already; see [`lossy`]. A value that JSON cannot hold is written as `null`.
 #[must_use]
 pub(crate) fn pretty<T: Serialize>(value: &T) -> String {
-    let text = serde_json::to_string_pretty(value).unwrap_or_else(|_| "null".to_owned());
-    escape(&text)
-}
-
-/// Replaces what Go escapes otherwise. All of it occurs within strings only, so the structure need not be known.
-fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    let mut chars = text.chars();
-    while let Some(c) = chars.next() {
-        match c {
-            '<' => escaped.push_str("\\u003c"),
-            '>' => escaped.push_str("\\u003e"),
-            '&' => escaped.push_str("\\u0026"),
-            '\u{2028}' => escaped.push_str("\\u2028"),
-            '\u{2029}' => escaped.push_str("\\u2029"),
-            // Go escapes only those that stand for a bad byte; here nearly all do.
-            '\u{fffd}' => escaped.push_str("\\ufffd"),
-            '\\' => match chars.next() {
-                Some('b') => escaped.push_str("\\u0008"),
-                Some('f') => escaped.push_str("\\u000c"),
-                Some(other) => escaped.extend(['\\', other]),
-                None => escaped.push('\\'),
-            },
-            _ => escaped.push(c),
-        }
-    }
-    escaped
+    let json = serde_json::to_vec_pretty(value).unwrap_or_else(|_| b"null".into());
+    // Go escapes U+FFFD only where it stands for an invalid byte, as it nearly always does here.
+    String::from_utf8_lossy(&escape_json_like_go(json)).replace('\u{fffd}', r"\ufffd")
 }
 
 /// Bytes as the text that Go's encoder writes: each byte that is not part of valid UTF-8 becomes U+FFFD.
