@@ -10,7 +10,7 @@
 //! | [`lzw`], [`seal`] | compression and AES-GCM |
 //! | [`packet`] | the datagram pipeline: label, seal, checksum, compression, compound |
 //! | [`stream`] | framing of the one message a stream carries |
-//! | `told` | lists that many nodes of one process write alike |
+//! | `told` | a cache of encoded member lists, shared by the nodes of one process |
 //!
 //! Nothing here keeps protocol state, and nothing read from the network can panic, recurse or allocate beyond a
 //! stated limit.

@@ -20,7 +20,7 @@ const ROLE: &str = "role";
 pub struct TagsTooLarge {
     /// The encoded size in bytes.
     pub len: usize,
-    /// The maximum number of bytes that are allowed.
+    /// The limit in bytes.
     pub limit: usize,
 }
 
