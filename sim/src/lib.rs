@@ -10,7 +10,8 @@ mod compat;
 mod engine;
 pub mod report;
 mod results;
-mod run;
+#[doc(hidden)]
+pub mod run;
 pub mod scenario;
 mod search;
 mod study;

@@ -4,6 +4,11 @@ use std::sync::{Mutex, PoisonError};
 
 use rayon::prelude::*;
 
+/// A pool of `jobs` threads, at least one.
+pub(crate) fn pool(jobs: usize) -> Result<rayon::ThreadPool, rayon::ThreadPoolBuildError> {
+    rayon::ThreadPoolBuilder::new().num_threads(jobs.max(1)).build()
+}
+
 /// Calls `work` with each index below `count`.
 pub(crate) fn for_each(count: usize, work: &(dyn Fn(usize) + Sync)) {
     // One index at a time: the default hands out long stretches, and a slow one would leave the other threads idle.

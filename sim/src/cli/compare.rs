@@ -9,10 +9,11 @@ use uwasa_core::collections::CollectTree as _;
 
 use super::config_flags::{ConfigFlags, announce};
 use super::run::Seeds;
-use super::simulate::{How, Simulated, simulate};
+use super::simulate::Batch;
 use super::{Console, Exit, counted, interrupt};
 use crate::results::outcome::figure;
-use crate::scenario::Scenario;
+use crate::run::Run;
+use crate::scenario::Spec;
 use crate::scenario::config_files::Configured;
 use crate::study::compare::{Metric, PAIRS_WANTED, Samples, compare_samples, unpaired_samples};
 use crate::study::sweep::{Aftermath, ClientFigures, Figures};
@@ -104,7 +105,7 @@ fn load_sides(
     let shared = args.config.read(console)?;
     let [a, b] = [(0, &args.config_a), (1, &args.config_b)].map(|(side, own)| {
         let config = shared.and(own).map_err(|error| console.error(error.to_string())).ok()?;
-        announce(config.load(files[side], &sets[side]).and_then(Configured::single), console)
+        announce(config.load(files[side], &sets[side]), console)
     });
     Some([a?, b?])
 }
@@ -118,8 +119,8 @@ pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
         return Exit::Input;
     }
     let Some([a, b]) = load_sides(args, files, &sets, console) else { return Exit::Input };
-    let (sets, a, b) = ([a.sets, b.sets], a.scenario, b.scenario);
-    let seeds = args.seeds.as_ref().map_or_else(|| a.seeds.clone(), |seeds| seeds.0.clone());
+    let (sets, a, b) = ([a.sets, b.sets], a.spec, b.spec);
+    let seeds = args.seeds.as_ref().map_or_else(|| a.root().seeds.clone(), |seeds| seeds.0.clone());
     let (seeds, figures) = match both_sides(args, [&a, &b], seeds, console) {
         Ok(done) => done,
         Err(exit) => return exit,
@@ -127,7 +128,7 @@ pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
     let metrics = compare_samples(&figures[0], &figures[1]);
     let [only_a, only_b] = unpaired_samples(&figures[0], &figures[1]);
     if args.json {
-        let side = |scenario: &'_ Scenario| format!("{:016x}", scenario.config_hash);
+        let side = |spec: &Spec| format!("{:016x}", spec.root().config_hash);
         let document = Document {
             schema: 1,
             a: Side { file: files[0], sets: &sets[0], config_hash: side(&a) },
@@ -166,43 +167,42 @@ pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
 /// Runs both sides; returns the seeds that were finished on both, and their figures side by side.
 fn both_sides(
     args: &CompareArgs,
-    scenarios: [&Scenario; 2],
+    scenarios: [&Spec; 2],
     seeds: Vec<u64>,
     console: &mut Console,
 ) -> Result<(Vec<u64>, Vec<Vec<Samples>>), Exit> {
     let stop = interrupt::listen("comparing the seeds that finished on both sides");
-    let how = How { jobs: args.jobs, history: None, quiet: args.json || args.quiet, stop: &stop };
+    let batch =
+        Batch { jobs: args.jobs, history: None, quiet: args.json || args.quiet, stop: &stop };
     let mut sides = Vec::new();
-    for scenario in scenarios {
-        match simulate(scenario, &seeds, &how, console) {
-            Ok(done) => sides.push(done),
-            Err(error) => {
-                console.error(format!("{}: {error}", scenario.file.display()));
-                return Err(Exit::Failed);
-            }
-        }
+    for spec in scenarios {
+        sides.push(batch.runs(spec, &seeds, console)?.0);
     }
     let finished =
-        |side: &Simulated| side.outcome.seeds.iter().copied().collect_tree::<BTreeSet<u64>>();
+        |side: &[Run]| side.iter().map(|it| it.root().result.seed).collect_tree::<BTreeSet<u64>>();
     let both = &finished(&sides[0]) & &finished(&sides[1]);
     let seeds: Vec<u64> = seeds.into_iter().filter(|seed| both.contains(seed)).collect();
     if seeds.is_empty() {
         console.error("no seed finished on both sides: there is nothing to compare");
         return Err(Exit::Failed);
     }
-    let paired_seeds = |(scenario, side): (&Scenario, &Simulated)| -> Vec<Samples> {
-        let all = side.results.iter().zip(&side.aftermath.seeds).enumerate();
-        let paired = all.filter(|(_, (result, _))| both.contains(&result.seed));
-        let samples = |(index, (result, seed)): (usize, _)| {
-            let writes = side.writes.as_ref().and_then(|it| it.seeds.get(index));
-            let clients = writes.map(|it| ClientFigures::of(it).samples()).unwrap_or_default();
-            [
-                clients,
-                Figures::of(scenario, result).samples(),
-                Aftermath::of(scenario, seed).samples(),
-            ]
-        };
-        paired.map(|it| samples(it).concat()).collect()
+    let paired_seeds = |(spec, side): (&Spec, &Vec<Run>)| -> Vec<Samples> {
+        let paired = side.iter().map(Run::root).filter(|it| both.contains(&it.result.seed));
+        paired
+            .map(|it| {
+                let clients = it
+                    .writes
+                    .as_ref()
+                    .map(|it| ClientFigures::of(it).samples())
+                    .unwrap_or_default();
+                [
+                    clients,
+                    Figures::of(spec.root(), &it.result).samples(),
+                    Aftermath::of(spec.root(), &it.recovery).samples(),
+                ]
+                .concat()
+            })
+            .collect()
     };
     let figures: Vec<Vec<Samples>> = scenarios.into_iter().zip(&sides).map(paired_seeds).collect();
     Ok((seeds, figures))

@@ -7,7 +7,7 @@ use clap::Args;
 use uwasa_core::collections::Order as _;
 
 use super::{Console, Exit, counted, grouped};
-use crate::scenario::{FOLDER, format_duration, library, load};
+use crate::scenario::{FOLDER, Spec, format_duration, library, read};
 
 /// Arguments of `sim list`.
 #[derive(Debug, Args)]
@@ -39,13 +39,13 @@ pub(super) fn list(args: &ListArgs, console: &mut Console) -> Exit {
     let mut rows = vec![["name", "nodes", "duration", "seeds", "title"].map(String::from)];
     let mut broken = Vec::new();
     for file in &files {
-        match load(file, &[]) {
-            Ok(scenario) => rows.push([
-                scenario.name.clone(),
-                grouped(scenario.hosts().max(scenario.nodes.len()) as u64),
-                format_duration(scenario.duration),
-                grouped(scenario.seeds.len() as u64),
-                scenario.title,
+        match read(file).and_then(|text| Spec::parse(&text, file, &[])) {
+            Ok(spec) => rows.push([
+                spec.root().name.clone(),
+                grouped(spec.hosts_len() as u64),
+                format_duration(spec.root().duration),
+                grouped(spec.root().seeds.len() as u64),
+                spec.root().title.clone(),
             ]),
             Err(errors) => broken.push(format!(
                 "{}: has {}; see sim validate {}",

@@ -4,7 +4,6 @@ mod audit;
 mod compare;
 mod config_flags;
 mod console;
-mod federation;
 mod flight;
 mod interrupt;
 mod list;
@@ -161,7 +160,7 @@ fn load_all(files: &[PathBuf], sets: &Sets, console: &mut Console) -> Option<Vec
 /// Loads one file. Its problems, or what became of the keys of the configuration files, go to standard error.
 fn load_one(file: &Path, sets: &Sets, console: &mut Console) -> Option<Configured> {
     let loaded = sets.config.read(console)?.load(file, &sets.sets);
-    config_flags::announce(loaded.and_then(Configured::single), console)
+    config_flags::announce(loaded, console)
 }
 
 /// `1 seed`, `3 seeds`.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::run::Seeds;
-use super::simulate::{How, simulate};
+use super::simulate::Batch;
 use super::{Console, Exit, Sets, interrupt, load_one};
 use crate::base::folder;
 use crate::report::overlay::{self, Measured, OverlayError};
@@ -31,7 +31,11 @@ pub(super) struct OverlayArgs {
 
 pub(super) fn overlay(args: &OverlayArgs, console: &mut Console) -> Exit {
     let Some(configured) = load_one(&args.file, &args.sets, console) else { return Exit::Input };
-    // What would be noticed after the last seed is noticed before the first.
+    let [scenario] = &configured.spec.datacenters[..] else {
+        console.error(format!("{}: has several datacenters, and `agent swarm` measures one: use the scenario that it ran", args.file.display()));
+        return Exit::Input;
+    };
+    // Bad input is refused before the first seed runs.
     let measured = match Measured::read(&args.measured) {
         Ok(measured) => measured,
         Err(error) => {
@@ -44,16 +48,12 @@ pub(super) fn overlay(args: &OverlayArgs, console: &mut Console) -> Exit {
         return Exit::Failed;
     }
     let stop = interrupt::listen("plotting the finished seeds");
-    let how = How { jobs: None, history: None, quiet: false, stop: &stop };
-    let scenario = &configured.scenario;
+    let batch = Batch { jobs: None, history: None, quiet: false, stop: &stop };
     let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
-    let results = match simulate(scenario, seeds, &how, console) {
-        Ok(done) if done.results.is_empty() => return Exit::Met,
-        Ok(done) => done.results,
-        Err(error) => {
-            console.error(format!("{}: {error}", scenario.file.display()));
-            return Exit::Failed;
-        }
+    let results: Vec<_> = match batch.runs(&configured.spec, seeds, console) {
+        Ok((runs, _)) if runs.is_empty() => return Exit::Met,
+        Ok((runs, _)) => runs.into_iter().map(|it| it.into_root().result).collect(),
+        Err(exit) => return exit,
     };
     match overlay::draw(scenario, &results, &measured, &args.out) {
         Ok(overlay) => {

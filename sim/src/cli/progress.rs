@@ -10,9 +10,8 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use uwasa_core::text;
 
 use super::grouped;
-use super::simulate::How;
 use crate::run::runner::Progress;
-use crate::scenario::{Nanos, Scenario};
+use crate::scenario::Nanos;
 
 const BAR_PERIOD: Duration = Duration::from_millis(100);
 const LINE_PERIOD: Duration = Duration::from_secs(5);
@@ -27,18 +26,6 @@ pub(super) struct Work {
     pub(super) runs: usize,
     /// Virtual time of all of them; 0: not known before the end.
     pub(super) total: Nanos,
-}
-
-/// Runs the seeds of a scenario while another thread shows how far they are.
-pub(super) fn shown<T>(
-    scenario: &Scenario,
-    seeds: usize,
-    how: &How<'_>,
-    work: impl FnOnce(&Progress) -> T,
-) -> T {
-    let total = scenario.duration.saturating_mul(seeds as u64);
-    let todo = Work { name: scenario.name.clone(), noun: "seeds", runs: seeds, total };
-    shown_work(todo, how.quiet, how.stop, work)
 }
 
 /// Runs `work`, which `stop` ends early, while another thread shows how far it is.

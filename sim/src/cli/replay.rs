@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use clap::Args;
 
-use super::federation::Federation;
-use super::simulate::{How, Simulated, simulate};
+use super::simulate::Batch;
 use super::{Console, Exit, Sets, config_flags, flight, summary};
-use crate::scenario::{Nanos, Scenario, format_duration, parse, read};
+use crate::scenario::{Nanos, Spec, format_duration, read};
 use crate::search::capsule::{COMMIT, Capsule};
-use crate::search::swarm::trial::{Trial, run_text};
+use crate::search::swarm::trial::{REPLAY, Trial};
 
 /// What it means that a capsule with servers passes with another trace hash.
 const OTHER_RUN: [&str; 2] = [
@@ -80,42 +79,28 @@ pub(super) fn replay(args: &ReplayArgs, console: &mut Console) -> Exit {
     }
     let Some(config) = args.sets.config.read(console) else { return Exit::Input };
     match config_flags::announce(config.parse(&text, &args.file, &args.sets.sets), console) {
-        Some(configured) => replay_seed(args, &configured.scenario, console),
+        Some(configured) => replay_seed(args, &configured.spec, console),
         None => Exit::Input,
     }
 }
 
-fn replay_seed(args: &ReplayArgs, scenario: &Scenario, console: &mut Console) -> Exit {
+fn replay_seed(args: &ReplayArgs, spec: &Spec, console: &mut Console) -> Exit {
     let Some(seed) = args.seed else {
         console.error(format!(
             "{}: is a scenario, not a capsule, so it needs a seed: add --seed {}",
             args.file.display(),
-            scenario.seeds.first().unwrap_or(&1)
+            spec.root().seeds.first().unwrap_or(&1)
         ));
         return Exit::Input;
     };
     // One seed cannot be finished in part: Ctrl-C ends the process.
-    let how = How { jobs: Some(1), history: None, quiet: false, stop: &Arc::default() };
-    let done = if scenario.datacenters().is_empty() {
-        let lines = |it: &Simulated| {
-            it.results
-                .iter()
-                .flat_map(|seed| summary::of_seed(scenario, it.judged(), seed))
-                .collect()
-        };
-        simulate(scenario, &[seed], &how, console).map(|it| (lines(&it), it))
-    } else {
-        Federation::simulate(scenario, &[seed], &how, console).map(|it| (it.lines(&[]), it.whole))
-    };
-    match done {
-        Ok((lines, simulated)) => {
-            lines.into_iter().for_each(|line| console.line(line));
-            if simulated.has_no_miss() { Exit::Met } else { Exit::Missed }
+    let batch = Batch { jobs: Some(1), history: None, quiet: false, stop: &Arc::default() };
+    match batch.summary(spec, &[seed], console) {
+        Ok(summary) => {
+            summary::of_seed(&summary).into_iter().for_each(|line| console.line(line));
+            if summary.has_no_miss() { Exit::Met } else { Exit::Missed }
         }
-        Err(error) => {
-            console.error(format!("{}: {error}", scenario.file.display()));
-            Exit::Failed
-        }
+        Err(exit) => exit,
     }
 }
 
@@ -128,21 +113,21 @@ fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -
         ));
         return Exit::Input;
     }
-    let text = capsule.runnable_scenario();
-    let parsed = parse(&text, &args.file, &[]);
-    let (Ok(scenario), Some(trial)) = (&parsed, run_text(&text, capsule.seed, &capsule.invariant))
-    else {
-        if let Err(errors) = &parsed {
+    let spec = match Spec::parse(&capsule.runnable_scenario(), &args.file, &[]) {
+        Ok(spec) => spec,
+        Err(errors) => {
             console.error("the scenario in the capsule is invalid:");
             console.errors(&errors.to_string());
+            return Exit::Input;
         }
-        return Exit::Input;
     };
+    let (scenario, trial) =
+        (spec.root(), Trial::of(&spec, capsule.seed, capsule.invariant == REPLAY));
     let row = |label: &str, text: &str| format!("  {label:<16} {text}");
     console.line(format!("{}: {}", args.file.display(), scenario.title));
     let size = format!(
         "{}, {} of virtual time, seed {}",
-        super::counted(scenario.hosts(), "node"),
+        super::counted(spec.members_len(), "node"),
         format_duration(scenario.duration),
         capsule.seed
     );
@@ -153,7 +138,7 @@ fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -
         console.line(row(label, &text));
     }
     let is_other_run = capsule.hash.is_some() && capsule.hash != trial.hash();
-    let has_servers = scenario.servers().is_some() || !scenario.datacenters().is_empty();
+    let has_servers = spec.pools().any(|it| it.servers().is_some());
     if is_other_run && has_servers && trial.failure(&capsule.invariant).is_none() {
         console.line(row("note", OTHER_RUN[0]));
         console.line(row("", OTHER_RUN[1]));
@@ -213,7 +198,7 @@ fn verdicts(capsule: &Capsule, trial: &Trial) -> Vec<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::search::swarm::trial::Failure;
+    use crate::search::swarm::trial::{Failure, run_text};
 
     const SCENARIO: &str = "title = \"Two\"\nnodes = 2\nduration = \"1s\"\n";
 

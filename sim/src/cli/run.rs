@@ -8,15 +8,14 @@ use clap::Args;
 use serde::Serialize;
 use uwasa_core::collections::Order as _;
 
-use super::federation::Federation;
-use super::simulate::{How, Simulated, simulate};
+use super::simulate::Batch;
 use super::{Console, Exit, Sets, config_flags, interrupt, load_all, summary};
 use crate::base::folder;
-use crate::report;
-use crate::results::history;
 use crate::results::outcome::{Aftermath, Outcome, RouteFigures, WriteFigures};
+use crate::results::{PoolSummary, Summary, history};
 use crate::scenario::config_files::{Account, Configured};
-use crate::scenario::parse_seeds;
+use crate::scenario::{Spec, parse_seeds};
+use crate::{report, run};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -91,7 +90,7 @@ struct JsonRun<'a> {
     #[serde(flatten)]
     outcome: &'a Outcome,
     #[serde(flatten)]
-    aftermath: &'a Aftermath,
+    recovery: &'a Aftermath,
     #[serde(flatten)]
     writes: Option<&'a WriteFigures>,
     /// Trace hash of each seed, in the order of `seeds`.
@@ -132,7 +131,7 @@ pub(super) fn run(args: &RunArgs, console: &mut Console) -> Exit {
     let mut documents = Vec::new();
     for (index, configured) in scenarios.iter().enumerate() {
         if stop.load(Ordering::Relaxed) {
-            console.error(format!("{}: not run", configured.scenario.file.display()));
+            console.error(format!("{}: not run", configured.spec.root().file.display()));
             continue;
         }
         if index > 0 && !args.json && !args.quiet {
@@ -151,7 +150,7 @@ pub(super) fn run(args: &RunArgs, console: &mut Console) -> Exit {
 /// Whether every report can be written, tried before the first seed runs.
 fn can_write(scenarios: &[Configured], args: &RunArgs, console: &mut Console) -> bool {
     let mut all = true;
-    for Configured { scenario, .. } in scenarios {
+    for scenario in scenarios.iter().map(|it| it.spec.root()) {
         let out = args.out.join(&scenario.name);
         if let Err(error) = folder::check(&out) {
             all = false;
@@ -171,37 +170,22 @@ fn run_one(
     stop: &Arc<AtomicBool>,
     console: &mut Console,
 ) -> (Exit, Option<serde_json::Value>) {
-    let Configured { scenario, sets, account } = configured;
+    let Configured { spec, sets, account } = configured;
+    let scenario = spec.root();
     let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
-    let quiet = args.quiet || args.json;
-    let limit = Some(args.history).filter(|limit| *limit > 0 && !args.no_report);
-    let how = How { jobs: args.jobs, history: limit, quiet, stop };
-    let finished = if scenario.datacenters().is_empty() {
-        simulate(scenario, seeds, &how, console)
-            .and_then(|it| {
-                if args.no_report { Ok(it) } else { it.compare_with_serf(scenario, &how, console) }
-            })
-            .map(|it| Finished::One(Box::new(it)))
-    } else {
-        Federation::simulate(scenario, seeds, &how, console)
-            .map(|it| Finished::Several(Box::new(it)))
-    };
-    let mut finished = match finished {
-        Ok(finished) if finished.whole().results.is_empty() => return (Exit::Met, None),
-        Ok(finished) => finished,
-        Err(error) => {
-            console.error(format!("{}: {error}", scenario.file.display()));
-            return (Exit::Failed, None);
-        }
+    let summary = match simulate(spec, seeds, args, stop, console) {
+        Ok(summary) if summary.root().results.is_empty() => return (Exit::Met, None),
+        Ok(summary) => summary,
+        Err(exit) => return (exit, None),
     };
     let (met, unfinished) =
-        (finished.whole().outcome.met, seeds.len() - finished.whole().results.len());
+        (summary.root().outcome.met, seeds.len() - summary.root().results.len());
     let mut exit = if met { Exit::Met } else { Exit::Missed };
     let mut files = Vec::new();
     if !args.no_report {
         let out = args.out.join(&scenario.name);
-        // Whoever interrupts a run does not wait for one more.
-        match finished.write_report(configured, limit.filter(|_| unfinished == 0), &out) {
+        let configuration = account.as_ref().map(Account::rows).unwrap_or_default();
+        match report::save(&summary, &configuration, &out) {
             Ok(written) => files = written,
             Err(error) => {
                 console.error(format!(
@@ -215,16 +199,13 @@ fn run_one(
     }
     if args.json {
         let (unfinished, configuration) = (Some(unfinished).filter(|it| *it > 0), account.as_ref());
-        let run = JsonRun { report: files, unfinished, configuration, ..finished.json(sets) };
+        let run =
+            JsonRun { report: files, unfinished, configuration, ..JsonRun::of(&summary, sets) };
         let complain = |error| console.error(format!("cannot encode the results as JSON: {error}"));
         return (exit, serde_json::to_value(&run).map_err(complain).ok());
     }
     if !args.quiet || !met {
-        let lines = match &finished {
-            Finished::One(it) => summary::of_run(scenario, it.judged(), &it.results, sets),
-            Finished::Several(it) => it.lines(sets),
-        };
-        lines
+        summary::of_run(&summary, sets)
             .into_iter()
             .chain(config_flags::lines(account.as_ref()))
             .for_each(|line| console.line(line));
@@ -236,62 +217,49 @@ fn run_one(
     (exit, None)
 }
 
-/// A run with one datacenter or none, or with several.
-enum Finished<'a> {
-    One(Box<Simulated>),
-    Several(Box<Federation<'a>>),
-}
-
-impl Finished<'_> {
-    fn whole(&self) -> &Simulated {
-        match self {
-            Self::One(it) => it,
-            Self::Several(it) => &it.whole,
-        }
+/// Runs the seeds, and what only the report needs: Serf's rules, and the history of the seed that the verdict is about.
+fn simulate<'s>(
+    spec: &'s Spec,
+    seeds: &[u64],
+    args: &RunArgs,
+    stop: &Arc<AtomicBool>,
+    console: &mut Console,
+) -> Result<Summary<'s>, Exit> {
+    let history = Some(args.history).filter(|limit| *limit > 0 && !args.no_report);
+    let batch = Batch { jobs: args.jobs, history, quiet: args.quiet || args.json, stop };
+    let mut summary = batch.summary(spec, seeds, console)?;
+    if args.no_report || summary.root().results.len() < seeds.len() {
+        return Ok(summary);
     }
-
-    /// `again`: most records of a seed that is run again for its history; `None`: none is.
-    fn write_report(
-        &mut self,
-        configured: &Configured,
-        again: Option<usize>,
-        out: &Path,
-    ) -> Result<Vec<PathBuf>, report::ReportError> {
-        let configuration = configured.account.as_ref().map(Account::rows).unwrap_or_default();
-        match self {
-            Self::One(it) => {
-                again
-                    .into_iter()
-                    .for_each(|limit| it.record_shown_seed(&configured.scenario, limit));
-                report::write_run(it.run(&configured.scenario, &configuration), out)
-            }
-            Self::Several(it) => {
-                again.into_iter().for_each(|limit| it.record_shown_seeds(limit));
-                it.write_report(&configuration, out)
-            }
-        }
+    if let Some(serf) = spec.with_serf_rules() {
+        let (runs, _) = Batch { history: None, ..batch }.runs(&serf, seeds, console)?;
+        summary.root_mut().under_serf = runs.into_iter().map(|it| it.into_root().result).collect();
     }
-
-    fn json(&self, sets: &[String]) -> JsonRun<'_> {
-        let whole = JsonRun::of(self.whole(), sets);
-        let Self::Several(it) = self else { return whole };
-        let datacenters: Vec<_> =
-            it.datacenters.iter().map(|(_, it)| JsonRun::of(it, sets)).collect();
-        let replay = datacenters.iter().find_map(|it| it.replay.clone());
-        JsonRun { replay, datacenters, routes: &it.routes, ..whole }
+    if history.is_some() {
+        let options = run::Options { history, ..run::Options::default() };
+        summary.record_shown_seeds(|seed| run::run(spec, seed, &options));
     }
+    Ok(summary)
 }
 
 impl<'a> JsonRun<'a> {
-    fn of(
-        Simulated { results, outcome, aftermath, writes, .. }: &'a Simulated,
-        sets: &[String],
-    ) -> Self {
+    fn of(summary: &'a Summary<'_>, sets: &[String]) -> Self {
+        let mut run = Self::of_pool(summary.root(), sets);
+        if summary.wan.is_some() {
+            run.datacenters =
+                summary.datacenters.iter().map(|it| Self::of_pool(it, sets)).collect();
+            run.replay = run.datacenters.iter().find_map(|it| it.replay.clone());
+        }
+        Self { routes: &summary.routes, ..run }
+    }
+
+    fn of_pool(pool: &'a PoolSummary<'_>, sets: &[String]) -> Self {
+        let PoolSummary { results, outcome, recovery, writes, .. } = pool;
         let missed = outcome.expects.iter().filter(|expect| !expect.met);
         let first = missed.flat_map(|expect| &expect.misses).next();
         Self {
             outcome,
-            aftermath,
+            recovery,
             writes: writes.as_ref(),
             trace_hashes: results.iter().map(|it| format!("{:016x}", it.trace_hash)).collect(),
             replay: first.map(|miss| outcome.replay_command(miss.seed, sets)),
@@ -311,7 +279,7 @@ fn page(files: &[PathBuf]) -> Option<&Path> {
 }
 
 fn same_name(scenarios: &[Configured]) -> Option<&str> {
-    let mut names: Vec<&str> = scenarios.iter().map(|it| it.scenario.name.as_str()).collect();
+    let mut names: Vec<&str> = scenarios.iter().map(|it| it.spec.root().name.as_str()).collect();
     names.order();
     names.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
 }

@@ -8,7 +8,7 @@ use clap::Args;
 
 use super::{Console, Exit, counted, grouped, interrupt};
 use crate::base::folder;
-use crate::scenario::{format_duration, parse, read};
+use crate::scenario::{Spec, format_duration, read};
 use crate::search::capsule::{Capsule, size};
 use crate::search::shrink::{Limits, Step, shrink_until as make_smaller};
 
@@ -123,10 +123,10 @@ pub(super) fn smaller(
             let runs = latest.map_or(1, |step| step.runs);
             words(Step { runs, nodes, faults, duration })
         });
-        let servers = parse(&smaller.scenario, Path::new("capsule.toml"), &[])
-            .ok()
-            .and_then(|it| it.servers());
-        let servers = servers
+        let spec = Spec::parse(&smaller.scenario, Path::new("capsule.toml"), &[]).ok();
+        let servers = spec
+            .as_ref()
+            .and_then(|it| it.root().servers())
             .map_or_else(String::new, |it| format!("; {}", counted(it.count as usize, "server")));
         console.line(format!("      smallest: {end}{servers}"));
         console.line(format!("      {}", smaller.text));

@@ -6,8 +6,9 @@ use super::{counted, grouped};
 use crate::results::metrics::SeedResult;
 use crate::results::outcome::{
     Aftermath, CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, FalsePositives,
-    InvariantOutcome, Outcome, Quantiles, WriteFigures, figure, size_in_words,
+    InvariantOutcome, Outcome, Quantiles, RouteFigures, WriteFigures, figure, size_in_words,
 };
+use crate::results::{PoolSummary, Summary};
 use crate::scenario::{Nanos, Scenario, format_duration};
 
 /// Most missed seeds that are named one by one.
@@ -19,14 +20,22 @@ const ROWS_SHOWN: usize = 12;
 pub(super) type Judged<'a> = (&'a Outcome, &'a Aftermath, Option<&'a WriteFigures>);
 
 /// Summary of a run over seeds.
-pub(super) fn of_run(
-    scenario: &Scenario,
-    judged: Judged<'_>,
-    results: &[SeedResult],
-    sets: &[String],
-) -> Vec<String> {
-    let outcome = judged.0;
-    let mut lines = head(scenario, outcome);
+pub(super) fn of_run(summary: &Summary<'_>, sets: &[String]) -> Vec<String> {
+    let PoolSummary { scenario, results, outcome, recovery, writes, .. } = summary.root();
+    let (judged, mut lines) = ((outcome, recovery, writes.as_ref()), head(summary));
+    if summary.wan.is_some() {
+        lines.extend(summary.datacenters.iter().flat_map(|it| of_datacenter(it, sets)));
+        lines.push("all datacenters".into());
+        lines.extend(invariants(outcome, sets));
+        lines.extend(notes(outcome));
+        lines.extend(route_lines(&summary.routes));
+        lines.push(String::new());
+        if let [only] = &results[..] {
+            lines.push(row("trace hash", format!("{:016x}", only.trace_hash)));
+        }
+        lines.push(speed(outcome));
+        return lines;
+    }
     for expect in &outcome.expects {
         lines.extend(expectation(expect, outcome, sets));
     }
@@ -40,21 +49,35 @@ pub(super) fn of_run(
 }
 
 /// Summary of one of several datacenters: its expectations, and what its clients saw.
-pub(super) fn of_datacenter(
-    scenario: &Scenario,
-    (outcome, _, writes): Judged<'_>,
-    results: &[SeedResult],
-    sets: &[String],
-) -> Vec<String> {
-    let mut lines: Vec<String> =
-        outcome.expects.iter().flat_map(|it| expectation(it, outcome, sets)).collect();
+fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
+    let PoolSummary { scenario, results, outcome, writes, .. } = pool;
+    let nodes = counted(scenario.members().len(), "node");
+    let mut lines = vec![format!("datacenter {}, {nodes}", scenario.name)];
+    lines.extend(outcome.expects.iter().flat_map(|it| expectation(it, outcome, sets)));
     if let Some(writes) = writes {
         lines.extend(clients::by_zone(scenario, (outcome, results), writes));
         lines.pop_if(|line| line.is_empty());
         lines.extend(clients::cluster(writes));
     }
     lines.extend(notes(outcome));
+    lines.push(String::new());
     lines
+}
+
+fn route_lines(routes: &[RouteFigures]) -> Vec<String> {
+    let Some(width) = routes.iter().map(|it| it.heading().chars().count()).max() else {
+        return Vec::new();
+    };
+    let line = |heading: &str, cells: [String; 5]| {
+        let cell = |(cell, label): (&String, &str)| format!("  {cell:>0$}", label.len());
+        format!(
+            "  {heading:<width$}{}",
+            cells.iter().zip(RouteFigures::LABELS).map(cell).collect::<String>()
+        )
+    };
+    let head = [String::new(), line("clients", RouteFigures::LABELS.map(String::from))];
+    let rows = routes.iter().map(|it| line(&it.heading(), it.cells()));
+    head.into_iter().chain(rows).chain(["  Times are the worst of all seeds.".into()]).collect()
 }
 
 /// One line if all held, and what broke them otherwise.
@@ -100,9 +123,11 @@ pub(super) fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
 }
 
 /// Summary of one seed, with more detail.
-pub(super) fn of_seed(scenario: &Scenario, judged: Judged<'_>, result: &SeedResult) -> Vec<String> {
-    let (outcome, aftermath, _) = judged;
-    let mut lines = head(scenario, outcome);
+pub(super) fn of_seed(summary: &Summary<'_>) -> Vec<String> {
+    let PoolSummary { scenario, results, outcome, recovery: aftermath, writes, .. } =
+        summary.root();
+    let (None, [result]) = (&summary.wan, &results[..]) else { return of_run(summary, &[]) };
+    let (judged, mut lines) = ((outcome, aftermath, writes.as_ref()), head(summary));
     for (expect, verdict) in outcome.expects.iter().zip(&result.verdicts) {
         let word = if verdict.held { "PASS" } else { "MISS" };
         lines.push(format!("  {word}  {}", expect.expected));
@@ -121,7 +146,8 @@ pub(super) fn of_seed(scenario: &Scenario, judged: Judged<'_>, result: &SeedResu
     lines
 }
 
-pub(super) fn head(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
+fn head(summary: &Summary<'_>) -> Vec<String> {
+    let PoolSummary { scenario, outcome, .. } = summary.root();
     let seeds = match outcome.seeds.as_slice() {
         [only] => format!("seed {only}"),
         many => counted(many.len(), "seed"),
@@ -130,7 +156,7 @@ pub(super) fn head(scenario: &Scenario, outcome: &Outcome) -> Vec<String> {
         format!("{}: {}", outcome.scenario, outcome.title),
         format!(
             "  {}, {} of virtual time, {seeds}, config {}",
-            counted(scenario.hosts(), "node"),
+            counted(summary.spec.members_len(), "node"),
             format_duration(scenario.duration),
             outcome.config_hash
         ),

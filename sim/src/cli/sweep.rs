@@ -6,7 +6,8 @@ use clap::Args;
 
 use super::run::Seeds;
 use super::{Console, Exit, Sets, counted, interrupt, load_one, progress};
-use crate::run::runner::{self, Progress};
+use crate::run::memory::Footprint;
+use crate::run::runner::Progress;
 use crate::study::sweep::{Axis, Grid, Order, Plan, Shard, Sweep, SweepError};
 
 const EXAMPLES: &str = "\
@@ -92,7 +93,7 @@ fn run(plan: &Plan, args: &SweepArgs, console: &mut Console) -> Result<(), Sweep
     let sweep = Sweep::open(plan, &args.out)?;
     let pending = sweep.pending();
     let (bytes, nodes) = plan.largest;
-    let jobs = runner::jobs_here((nodes, bytes), pending.len(), args.jobs);
+    let jobs = Footprint { bytes, nodes }.jobs(pending.len(), args.jobs);
     if let Some(limited) = jobs.limited.filter(|_| !args.quiet) {
         console.error(format!("{}: {limited}", plan.manifest.scenario));
     }

@@ -10,7 +10,8 @@ use super::run::Seeds;
 use super::{Console, Exit, counted, grouped, interrupt, progress};
 use crate::base::folder;
 use crate::results::outcome::{figure, shell_word};
-use crate::run::runner::{self, Progress};
+use crate::run::memory::{Footprint, bytes_of};
+use crate::run::runner::Progress;
 use crate::scenario::Nanos;
 use crate::study::tune::{
     Ask, Pauses, Searched, Standing, TuneError, Tuned, Want, Wish, agent_words, default_detection,
@@ -109,8 +110,8 @@ pub(super) fn tune(args: &TuneArgs, console: &mut Console) -> Exit {
         return Exit::Failed;
     }
     let nodes = usize::try_from(args.nodes).unwrap_or(usize::MAX);
-    let world = (nodes, runner::bytes_of(nodes, false, PEERS.min(nodes)));
-    let jobs = runner::jobs_here(world, ask.budget, args.jobs);
+    let world = Footprint { nodes, bytes: bytes_of(nodes, false, PEERS.min(nodes)) };
+    let jobs = world.jobs(ask.budget, args.jobs);
     let stop = interrupt::listen("reporting the best settings so far");
     if let Some(limited) = jobs.limited.filter(|_| !args.quiet) {
         console.error(limited);

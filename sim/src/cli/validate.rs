@@ -23,14 +23,15 @@ pub(super) fn validate(args: &ValidateArgs, console: &mut Console) -> Exit {
     let Some(config) = args.sets.config.read(console) else { return Exit::Input };
     for file in &args.files {
         match config.load(file, &args.sets.sets) {
-            Ok(Configured { scenario, account, .. }) => {
+            Ok(Configured { spec, account, .. }) => {
+                let scenario = spec.root();
                 console.line(format!(
                     "{}: fine ({}, {}, {}, {}, config {:016x})",
                     file.display(),
-                    counted(scenario.hosts(), "node"),
+                    counted(spec.members_len(), "node"),
                     format_duration(scenario.duration),
                     counted(scenario.seeds.len(), "seed"),
-                    counted(scenario.expectations(), "expectation"),
+                    counted(spec.expectations(), "expectation"),
                     scenario.config_hash
                 ));
                 config_flags::lines(account.as_ref()).for_each(|line| console.line(line));

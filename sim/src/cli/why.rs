@@ -1,21 +1,23 @@
 //! `sim why`: the causes behind one node's view of another, a lost leader or lock, and wrong answers about a service.
 
+use std::fmt::Display;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
+use serde_json::Value;
 
 use super::{Console, Exit, Sets, load_one};
 use crate::base::input::{self, InputError};
-use crate::engine::world;
 use crate::report::why::chain::{Choice, Run};
 use crate::report::why::leaders::WhyLeader;
 use crate::report::why::{Why, locks, services};
+use crate::results::history;
 use crate::results::history::document::{Document, FILE};
 use crate::results::history::locks::tenures;
-use crate::results::history::{self, History};
 use crate::results::metrics::servers::ServerHistory;
 use crate::results::outcome::in_zone;
+use crate::run::{Options, run};
 use crate::scenario::parse_duration;
 
 const EXAMPLES: &str = "\
@@ -36,10 +38,12 @@ Examples:
       who held the lock, why it was last lost, and what the next holder waited for
   sim why reports/zone-outage --service web --zone a
       when lookups in zone a were wrong or failed, and the causes of the longest period
+  sim why reports/three-datacenters --datacenter us --leader
+      the leaders of one of several datacenters
 
 Exit codes:
   0  success
-  2  invalid input: a missing file, history, node, lock, service or zone, or a scenario without servers
+  2  invalid input: a missing file, history, datacenter, node, lock, service or zone, or a scenario without servers
   3  system error";
 
 /// Arguments of `sim why`.
@@ -77,6 +81,9 @@ pub(super) struct WhyArgs {
     /// With --lock or --service: only the clients in this region
     #[arg(long, value_name = "NAME", requires = "clients")]
     zone: Option<String>,
+    /// The datacenter to look at; required if the scenario has several
+    #[arg(long, value_name = "NAME")]
+    datacenter: Option<String>,
     /// The time to explain; defaults to the latest verdict against the subject, the latest loss of a leader or lock, or
     /// the longest period of wrong lookups
     #[arg(long, value_name = "T", value_parser = parse_duration)]
@@ -100,7 +107,7 @@ pub(super) fn why(args: &WhyArgs, console: &mut Console) -> Exit {
             );
             return Exit::Input;
         }
-        read(&args.source, console)
+        report_of(args).map_err(|error| console.error(error)).ok().and_then(|it| read(&it, console))
     } else {
         record(args, console)
     };
@@ -210,7 +217,7 @@ fn clients(run: Run<'_>, args: &WhyArgs, at: Option<u64>) -> Result<String, Stri
     Ok(services::text(run, service, choice))
 }
 
-/// The position of the zone, lock or service that the flag `--{kind}` names.
+/// The position of the datacenter, zone, lock or service that the flag `--{kind}` names.
 fn find<T: Copy>(name: &str, kind: &str, known: &[(T, &String)]) -> Result<T, String> {
     let found = known.iter().find(|(_, it)| *it == name).map(|(index, _)| *index);
     found.ok_or_else(|| {
@@ -253,11 +260,47 @@ fn read(folder: &Path, console: &mut Console) -> Option<Recorded> {
 
 /// Runs one seed of a scenario and records it.
 fn record(args: &WhyArgs, console: &mut Console) -> Option<Recorded> {
-    let scenario = load_one(&args.source, &args.sets, console)?.scenario;
-    let seed = args.seed.or_else(|| scenario.seeds.first().copied()).unwrap_or(1);
-    let history = History::new(&scenario, args.history);
-    let (recorded, writes) = world::play(&scenario, seed, Some(history), &mut |_| {});
-    Some((recorded.history?, writes.and_then(|it| it.history)))
+    let spec = load_one(&args.source, &args.sets, console)?.spec;
+    let names = spec.datacenters.iter().filter(|_| spec.wan.is_some()).map(|it| it.name.clone());
+    let index =
+        datacenter(args, &names.collect::<Vec<_>>()).map_err(|it| console.error(it)).ok()?;
+    let seed = args.seed.or_else(|| spec.root().seeds.first().copied()).unwrap_or(1);
+    let options = Options { history: Some(args.history), ..Options::default() };
+    let recorded = run(&spec, seed, &options).datacenters.swap_remove(index.unwrap_or(0));
+    Some((recorded.history?, recorded.writes.and_then(|it| it.history)))
+}
+
+/// The position of `--datacenter` in `names`; `None`: there are no `[[datacenter]]` blocks.
+fn datacenter(args: &WhyArgs, names: &[String]) -> Result<Option<usize>, String> {
+    let source = args.source.display();
+    match (&args.datacenter, names) {
+        (None, []) => Ok(None),
+        (Some(_), []) => Err(format!("{source} has only one datacenter: leave out --datacenter")),
+        (None, _) => Err(format!(
+            "{source} has several datacenters: add --datacenter with one of {}",
+            names.join(", ")
+        )),
+        (Some(name), _) => {
+            find(name, "datacenter", &(0..).zip(names).collect::<Vec<_>>()).map(Some)
+        }
+    }
+}
+
+/// The report of the chosen datacenter.
+fn report_of(args: &WhyArgs) -> Result<PathBuf, String> {
+    let (path, mut names) = (args.source.join("federation.json"), Vec::new());
+    if path.exists() {
+        let unreadable = |error: &dyn Display| {
+            format!("cannot read {}: {error}; rerun the scenario", path.display())
+        };
+        let bytes = input::bytes(&path, input::DATA_MAX).map_err(|it| unreadable(&it))?;
+        let index: Value = serde_json::from_slice(&bytes).map_err(|it| unreadable(&it))?;
+        let all = index["datacenters"]
+            .as_array()
+            .ok_or_else(|| unreadable(&"it lists no datacenters"))?;
+        names.extend(all.iter().filter_map(|it| it["name"].as_str()).map(String::from));
+    }
+    Ok(datacenter(args, &names)?.map_or(args.source.clone(), |at| args.source.join(&names[at])))
 }
 
 fn unknown(name: &str, role: &str, document: &Document) -> String {

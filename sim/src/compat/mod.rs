@@ -10,6 +10,7 @@ pub mod metrics;
 pub mod oracle;
 pub mod outcome;
 pub mod runner;
+pub(crate) mod scenario;
 pub mod swarm;
 pub mod sweep;
 pub mod world;

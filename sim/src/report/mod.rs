@@ -52,10 +52,10 @@ pub(crate) use self::federation::Federation;
 pub(crate) use self::markup::Page;
 pub use self::summary::SCHEMA;
 use crate::base::folder;
-use crate::results::history;
 use crate::results::history::document::{Document, HistoryError};
 use crate::results::metrics::SeedResult;
 use crate::results::outcome::{Aftermath, Outcome, WriteFigures};
+use crate::results::{Summary, history};
 use crate::scenario::Scenario;
 
 /// Why a report could not be written.
@@ -159,6 +159,35 @@ pub fn write_with_servers(
         },
         out,
     )
+}
+
+/// Writes the report of all datacenters. `configuration` has the rows about the agents' configuration files.
+pub(crate) fn save(
+    summary: &Summary<'_>,
+    configuration: &[(&'static str, String)],
+    out: &Path,
+) -> Result<Vec<PathBuf>, ReportError> {
+    let runs = summary.datacenters.iter().map(|it| Run {
+        scenario: it.scenario,
+        results: &it.results,
+        under_serf: &it.under_serf,
+        outcome: &it.outcome,
+        aftermath: Some(&it.recovery),
+        writes: it.writes.as_ref(),
+        recorded: it.history.as_ref(),
+        configuration,
+    });
+    let runs: Vec<_> = runs.collect();
+    match &summary.wan {
+        None => write_run(runs[0], out),
+        Some(wan) => Federation {
+            pool: wan.scenario,
+            outcome: &wan.outcome,
+            datacenters: &runs,
+            routes: &summary.routes,
+        }
+        .write(out),
+    }
 }
 
 /// Writes the report of `run`, as [`write()`] describes.

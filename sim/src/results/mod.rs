@@ -5,4 +5,10 @@ pub(crate) mod expect;
 pub(crate) mod history;
 pub(crate) mod metrics;
 pub(crate) mod outcome;
+mod run;
+mod summary;
 pub(crate) mod tally;
+
+pub(crate) use run::PoolRun;
+pub use run::Run;
+pub(crate) use summary::{PoolSummary, Summary};

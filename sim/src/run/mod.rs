@@ -1,3 +1,9 @@
 //! Connects the engine to its listeners, and runs seeds in parallel.
 
+pub(crate) mod memory;
 pub(crate) mod runner;
+mod seed;
+
+pub use seed::{Options, run};
+
+pub use crate::results::Run;

@@ -1,10 +1,8 @@
-//! Scenarios with several datacenters. Each `[[datacenter]]` block becomes a [`Scenario`] of its own, whose defaults are the
-//! file's top-level keys. The scenario of the file itself is the WAN pool of their servers.
+//! Scenarios with several datacenters. Each `[[datacenter]]` block becomes a [`Datacenter`], whose defaults are the file's
+//! top-level keys. Their servers form the WAN pool.
 
 mod merge;
 mod pool;
-
-use std::path::Path;
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -12,14 +10,14 @@ use super::document::Item;
 use super::field::Field;
 use super::problem::{Place, Problems};
 use super::servers::{Federation, RemoteVerb};
-use super::{Nanos, Scenario, Servers, Start, text};
+use super::{Datacenter, Nanos, Servers, Source, Spec, Start};
 
 /// Most datacenters: each has a range of service addresses in 100.64.0.0/10.
 const DATACENTERS_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 63;
 
 /// Builds one scenario from a document.
-pub(super) type Build = fn(&Part, &str, &Path, &mut Problems<'_>) -> Option<Scenario>;
+pub(super) type Build = fn(&Part, Source<'_>, &mut Problems<'_>) -> Option<Datacenter>;
 
 /// The document of a plain scenario, of one datacenter, or of the WAN pool.
 pub(super) struct Part {
@@ -94,12 +92,12 @@ pub(super) fn datacenter(root: &Item, index: usize, problems: &mut Problems<'_>)
 }
 
 /// Builds all datacenters. It stops at the first one with problems, as the others would repeat those of the defaults.
-pub(super) fn datacenters(
+fn datacenters(
     root: &Item,
-    (text, file): (&str, &Path),
+    source: Source<'_>,
     build: Build,
     problems: &mut Problems<'_>,
-) -> Option<Vec<Scenario>> {
+) -> Option<Vec<Datacenter>> {
     let mut all = Vec::new();
     for (index, name) in names(root, problems)?.into_iter().enumerate() {
         let part = datacenter(root, index, problems)?;
@@ -109,37 +107,38 @@ pub(super) fn datacenters(
                 problems,
             );
         }
-        let built = build(&part, &text::of_datacenter(index, text), file, problems);
-        all.push(Scenario { name, ..built.filter(|_| problems.is_empty())? });
+        let mut built = build(&part, source, problems).filter(|_| problems.is_empty())?;
+        built.scenario.name = name;
+        all.push(built);
     }
     Some(all)
 }
 
-/// Checks the whole file, and builds the WAN pool.
+/// Builds the datacenters and the WAN pool.
 pub(super) fn read(
     root: &Item,
-    source: (&str, &Path),
+    source: Source<'_>,
     build: Build,
     problems: &mut Problems<'_>,
-) -> Option<Scenario> {
+) -> Option<Spec> {
     let datacenters = datacenters(root, source, build, problems)?;
-    let plans: Vec<Servers> = datacenters.iter().map(Scenario::servers).collect::<Option<_>>()?;
+    let plans: Vec<&Servers> =
+        datacenters.iter().map(Datacenter::servers).collect::<Option<_>>()?;
     check_services(&datacenters, &plans, problems);
     let root = pool::document(root, &datacenters, &plans, problems)?;
-    let mut pool =
-        build(&Part { root, path: "wan".into(), federation: None }, source.0, source.1, problems)?;
-    if let Start::Cold { boot, .. } = &mut pool.start {
+    let mut pool = build(&Part { root, path: "wan".into(), federation: None }, source, problems)?;
+    if let Start::Cold { boot, .. } = &mut pool.scenario.start {
         // A member of the pool starts with its server.
         boot.fill(Nanos::MAX);
     }
-    pool.unchecked = datacenters.iter().flat_map(|it| it.unchecked.clone()).collect();
+    pool.scenario.unchecked = datacenters.iter().flat_map(|it| it.unchecked.clone()).collect();
     let hashes = datacenters.iter().chain([&pool]).flat_map(|it| it.config_hash.to_le_bytes());
-    pool.config_hash = xxh3_64(&hashes.collect::<Vec<_>>());
-    Some(pool)
+    pool.scenario.config_hash = xxh3_64(&hashes.collect::<Vec<_>>());
+    Some(Spec { datacenters, wan: Some(Datacenter { is_wan: true, ..pool }) })
 }
 
 /// Refuses lookups of a service that none of the asked datacenters has.
-fn check_services(datacenters: &[Scenario], plans: &[Servers], problems: &mut Problems<'_>) {
+fn check_services(datacenters: &[Datacenter], plans: &[&Servers], problems: &mut Problems<'_>) {
     for (index, plan) in plans.iter().enumerate() {
         for group in plan
             .remote

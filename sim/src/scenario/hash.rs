@@ -9,9 +9,9 @@ use crate::scenario::{FaultKind, LATER_RULES, RemoteClients, Scenario, Servers};
 
 /// Hashes everything that decides how a run goes, in resolved form: defaults filled in, durations in nanoseconds, nodes
 /// by index. Title, comments, spelling, seeds and expectations leave it unchanged.
-pub(super) fn config_hash(scenario: &Scenario) -> u64 {
+pub(super) fn config_hash(scenario: &Scenario, servers: Option<&Servers>) -> u64 {
     let mut hasher = Hasher(Xxh3::new());
-    let written = canonical(scenario, &mut hasher);
+    let written = canonical(scenario, servers, &mut hasher);
     assert!(written.is_ok(), "hashing never fails");
     hasher.0.digest()
 }
@@ -46,7 +46,7 @@ fn write_rules(rules: &StateRules, out: &mut Hasher) -> fmt::Result {
     if is_first_default { Ok(()) } else { writeln!(out, "{text}") }
 }
 
-fn canonical(scenario: &Scenario, out: &mut Hasher) -> fmt::Result {
+fn canonical(scenario: &Scenario, servers: Option<&Servers>, out: &mut Hasher) -> fmt::Result {
     writeln!(out, "form {FORM}")?;
     writeln!(out, "duration {} bucket {}", scenario.duration, scenario.series_bucket)?;
     for node in &scenario.nodes {
@@ -77,16 +77,16 @@ fn canonical(scenario: &Scenario, out: &mut Hasher) -> fmt::Result {
     for work in &scenario.workload {
         writeln!(out, "work {} {:?}", work.at, work.kind)?;
     }
-    if let Some(servers) = scenario.servers() {
+    if let Some(servers) = servers {
         let Servers { count, spare, bootstrap_expect, election, sync, snapshot_every, .. } =
-            &servers;
+            servers;
         writeln!(
             out,
             "servers {count} {spare} {bootstrap_expect} {election} {sync:?} {snapshot_every}"
         )?;
-        let Servers { planted, agent, services, keys, clients, lookups, .. } = &servers;
+        let Servers { planted, agent, services, keys, clients, lookups, .. } = servers;
         writeln!(out, "{planted:?} {agent:?} {services:?} {keys:?} {clients:?} {lookups:?}")?;
-        let Servers { actions, role_faults, new_servers, .. } = &servers;
+        let Servers { actions, role_faults, new_servers, .. } = servers;
         writeln!(out, "{actions:?} {role_faults:?} {new_servers:?}")?;
         if !servers.tokens.is_empty() {
             writeln!(out, "{:?}", servers.tokens)?;

@@ -1,6 +1,6 @@
 //! A scenario: one validated description of a world, its faults, its workload and what is expected of it.
 //!
-//! `parse` turns a TOML file into this value; everything in here is resolved, checked and in base units
+//! `Spec::parse` turns a TOML file into one [`Scenario`] for each datacenter. Everything in it is resolved, checked and in base units
 //! (nanoseconds, bytes, node indexes), so the world never has to refuse anything.
 
 pub(crate) mod config_files;
@@ -23,10 +23,11 @@ mod problem;
 mod select;
 mod servers;
 mod settings;
+mod source;
+mod spec;
 mod start;
 mod story;
 mod tags;
-mod text;
 mod units;
 mod work;
 
@@ -38,6 +39,8 @@ use uwasa_core::tags::Tags;
 use uwasa_core::trace::{MemberState, MemberStatus};
 
 pub use crate::base::{Nanos, NodeIndex};
+#[doc(hidden)]
+pub use crate::compat::scenario::{load, parse};
 pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
 pub(crate) use file::{FOLDER, read};
 pub use invariants::{
@@ -46,13 +49,16 @@ pub use invariants::{
 pub use latency::draw_latency;
 pub(crate) use latency::normal_quantile;
 pub use objective::{Measure, Objective};
-pub use parse::{load, parse, parse_seeds};
+pub use parse::parse_seeds;
 pub use problem::ScenarioErrors;
 pub use servers::{
     Action, ActionKind, AgentSettings, Check, Clients, Failure, Federation, Hang, LookupKind,
     Lookups, NewServer, ReadMode, RemoteClients, RemoteVerb, Role, RoleFault, ServerMutant,
     Servers, Service, SessionSettings, TokenClients, Verb, Watched, WritesAgain,
 };
+pub(crate) use source::Source;
+#[doc(hidden)]
+pub use spec::{Datacenter, Spec};
 pub(crate) use story::{Act, action_label, acts, fault_label, happenings, named, short};
 pub(crate) use units::parse_size;
 pub use units::{format_duration, parse_duration};
@@ -76,7 +82,7 @@ pub struct Scenario {
     pub title: String,
     /// A few lines: what it teaches.
     pub description: String,
-    /// The text of the file, and above it `--set` changes, as shown in the report. [`Scenario::servers`] reads it.
+    /// The text of the file, and above it `--set` changes, as shown in the report.
     pub text: String,
     /// xxh3 of the resolved scenario text: two runs with the same hash and seed are the same run.
     pub config_hash: u64,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::field::{Field, Table};
 use super::problem::{Problems, closest, one_of};
 use super::units::PPM;
-use crate::scenario::{LookupKind, Nanos, NodeIndex, Scenario, Servers, Verb, Watched};
+use crate::scenario::{LookupKind, Nanos, NodeIndex, Servers, Verb, Watched};
 
 /// The keys of these blocks, in the order of [`Measure::ALL`].
 pub(super) const KEYS: [&str; 11] = [
@@ -171,16 +171,6 @@ impl Servers {
             probes.extend(Measure::of_lookups(group.kind == LookupKind::Dns).map(probe));
         }
         probes
-    }
-}
-
-impl Scenario {
-    /// How many `[[expect]]` blocks it has, including those about servers and their clients.
-    pub(crate) fn expectations(&self) -> usize {
-        let of_servers = self.servers().map_or(0, |it| it.expects.len() + it.objectives.len());
-        self.expects.len()
-            + of_servers
-            + self.datacenters().iter().map(Self::expectations).sum::<usize>()
     }
 }
 

@@ -1,87 +1,45 @@
-//! From a TOML file to a validated [`Scenario`], or to every problem the file has.
+//! From a TOML file to a validated [`Spec`], or to every problem the file has.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
-use uwasa_core::config::{Config, StateRules};
-use uwasa_core::text::shown;
 
 use super::document::{self, Item, Value};
 use super::fault::{self, Placed};
 use super::federation::{self, Part};
 use super::field::{Field, Table};
-use super::file::read;
 use super::problem::{Problems, ScenarioErrors};
-use super::{expect, hash, lives, network, nodes, servers, settings, start, text, work};
+use super::{expect, hash, lives, network, nodes, servers, settings, start, work};
 use crate::scenario::{
-    ACL_INVARIANTS, CLUSTER_INVARIANTS, INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario, Servers,
-    Start, WAN_INVARIANTS,
+    ACL_INVARIANTS, CLUSTER_INVARIANTS, Datacenter, INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario,
+    Servers, Source, Spec, Start, WAN_INVARIANTS,
 };
 
 /// Most seeds of one run.
 const SEEDS_MAX: u64 = 1_000_000;
 const SERIES_BUCKET: Nanos = 1_000_000_000;
 
-/// Reads and checks a scenario file, with `key=value` changes from the command line applied first.
-///
-/// # Errors
-/// Every problem of the file and the changes, each with place, key, rule and fix.
-pub fn load(file: &Path, sets: &[String]) -> Result<Scenario, ScenarioErrors> {
-    parse(&read(file)?, file, sets)
-}
-
-/// Checks a scenario text; `file` is the name used in messages and for the report.
-///
-/// # Errors
-/// Every problem of the text and the changes, each with place, key, rule and fix.
-pub fn parse(text: &str, file: &Path, sets: &[String]) -> Result<Scenario, ScenarioErrors> {
-    let mut problems = Problems::new(file, sets);
-    let scenario = document::read_with(text, sets, &mut problems).and_then(|root| {
-        let text = text::shown(text, sets);
-        if federation::is_federation(&root) {
-            return federation::read(&root, (&text, file), build, &mut problems);
-        }
-        build(&Part::whole(root), &text, file, &mut problems)
-    });
-    match scenario {
-        Some(scenario) if problems.is_empty() => Ok(scenario),
-        _ => Err(problems.into_errors()),
-    }
-}
-
-impl Scenario {
-    /// The datacenters, if the file has `[[datacenter]]` blocks. Then this scenario is the WAN pool of their servers.
-    #[must_use]
-    pub fn datacenters(&self) -> Vec<Self> {
-        if !self.text.contains("datacenter") || text::datacenter(&self.text).is_some() {
-            return Vec::new();
-        }
-        let (sets, text) = text::changes(&self.text);
-        let problems = &mut Problems::new(&self.file, &sets);
-        let root = document::read_with(text, &sets, problems);
-        let all = root
-            .and_then(|it| federation::datacenters(&it, (&self.text, &self.file), build, problems));
-        all.unwrap_or_default()
-    }
-
+impl Spec {
+    /// Validates a scenario after applying the `key=value` changes in `sets`. `file` names it in messages and in the report.
+    ///
     /// # Errors
-    /// It has several datacenters, which the calling command does not handle.
-    pub(crate) fn require_single(&self) -> Result<(), ScenarioErrors> {
-        if self.datacenters().is_empty() {
-            return Ok(());
-        }
-        let (file, name) = (self.file.display(), &self.name);
-        let message = format!(
-            "{file}: has several datacenters, and this command takes one: use sim run, and then sim why reports/{name}/DATACENTER"
-        );
-        Err(ScenarioErrors { file: self.file.clone(), messages: vec![shown(&message, "").into()] })
+    /// Every problem of the text and the changes, each with place, key, rule and fix.
+    pub fn parse(text: &str, file: &Path, sets: &[String]) -> Result<Self, ScenarioErrors> {
+        let (source, mut problems) = (Source { text, file, sets }, Problems::new(file, sets));
+        let spec = document::read_with(text, sets, &mut problems).and_then(|root| {
+            if federation::is_federation(&root) {
+                return federation::read(&root, source, build, &mut problems);
+            }
+            build(&Part::whole(root), source, &mut problems).map(Self::from)
+        });
+        spec.filter(|_| problems.is_empty()).ok_or_else(|| problems.into_errors())
     }
 
-    /// How many members it has, or all its datacenters together.
-    pub(crate) fn hosts(&self) -> usize {
-        let in_datacenters: usize = self.datacenters().iter().map(|it| it.members().len()).sum();
-        in_datacenters.max(self.members().len())
+    /// Parses a text that must be valid.
+    #[cfg(test)]
+    pub(crate) fn of(text: &str) -> Self {
+        Self::parse(text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
     }
 }
 
@@ -112,7 +70,7 @@ pub fn parse_seeds(text: &str) -> Result<Vec<u64>, String> {
     Ok((low..=high).collect())
 }
 
-fn build(part: &Part, text: &str, file: &Path, problems: &mut Problems<'_>) -> Option<Scenario> {
+fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option<Datacenter> {
     let (root, federation) = (&part.root, part.federation.as_ref());
     let mut table = part.field().table("a table", problems)?;
     let title = table
@@ -125,8 +83,8 @@ fn build(part: &Part, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
         .required("duration", "duration = \"60s\", the virtual time to simulate", problems)
         .and_then(|field| field.positive(problems));
     let series_bucket = series_bucket(&mut table, duration, problems);
-    // `Scenario::with_serf_rules` reads it again.
-    table.field(COMPARE_WITH_SERF).and_then(|field| field.boolean(problems));
+    let compare_with_serf =
+        table.field("compare_with_serf").and_then(|field| field.boolean(problems));
     let nodes::Nodes { specs, names, regions, takers, like_serf } =
         nodes::read(&mut table, duration, problems);
     let mut settings = settings::read(&mut table, problems);
@@ -161,11 +119,11 @@ fn build(part: &Part, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
     table.finish(&TOP_HINTS, problems);
     settings.let_keep_serf_rules(&like_serf);
     let mut scenario = Scenario {
-        name: file.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
-        file: file.to_owned(),
+        name: source.file.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
+        file: source.file.to_owned(),
         title: title?.trim().into(),
         description: description.unwrap_or_default().trim().into(),
-        text: text.into(),
+        text: source.listing(federation.map(|it| it.index)),
         config_hash: 0,
         seeds: seeds?,
         duration: duration?,
@@ -179,26 +137,13 @@ fn build(part: &Part, text: &str, file: &Path, problems: &mut Problems<'_>) -> O
         unchecked,
         series_bucket: series_bucket?,
     };
-    scenario.config_hash = hash::config_hash(&scenario);
-    Some(scenario)
-}
-
-const COMPARE_WITH_SERF: &str = "compare_with_serf";
-
-impl Scenario {
-    /// The same scenario under Serf's rules, if its report is to show that too.
-    pub(crate) fn with_serf_rules(&self) -> Option<Self> {
-        let is_serf = *self.config.rules() == StateRules::serf();
-        if is_serf || !self.text.contains(COMPARE_WITH_SERF) {
-            return None;
-        }
-        let (sets, text) = text::changes(&self.text);
-        let problems = &mut Problems::new(&self.file, &sets);
-        let root = document::read_with(text, &sets, problems)?;
-        let is_wanted = matches!(root.get(COMPARE_WITH_SERF)?.value, Value::Bool(true));
-        let config = Config::clone(&self.config).with_rules(StateRules::serf());
-        is_wanted.then(|| Self { config: config.into(), ..self.clone() })
-    }
+    scenario.config_hash = hash::config_hash(&scenario, servers.as_ref());
+    Some(Datacenter {
+        scenario,
+        servers: servers.map(Into::into),
+        is_wan: false,
+        compare_with_serf: compare_with_serf == Some(true),
+    })
 }
 
 /// Keys that people look for at the top and that live elsewhere.

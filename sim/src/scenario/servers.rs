@@ -1,6 +1,4 @@
 //! The cluster of a scenario: servers, client agents, services, and the applications that use them.
-//!
-//! Programs build a [`Scenario`] field by field, so it has no place for them: they are read from its text.
 
 mod actions;
 mod agent;
@@ -20,7 +18,7 @@ use super::document;
 use super::federation::{self, Part};
 use super::problem::Problems;
 use super::select::Names;
-use super::{fault, text};
+use super::{Source, fault};
 use crate::scenario::{FaultKind, Latency, Nanos, NodeIndex, NodeSpec, Scenario};
 
 pub(super) use actions::{FAULTS, OPERATIONS, RESTARTS};
@@ -277,26 +275,24 @@ impl<'a> Around<'a> {
     }
 }
 
-impl Scenario {
-    /// The servers that the text of the scenario describes; `None`: it has only gossip.
-    #[must_use]
-    pub fn servers(&self) -> Option<Servers> {
-        // Most scenarios have none, and need not be read again.
-        if !self.text.contains("servers") {
-            return None;
-        }
-        let (sets, text) = text::changes(&self.text);
-        let mut problems = Problems::new(&self.file, &sets);
-        let root = document::read_with(text, &sets, &mut problems)?;
-        let part = match text::datacenter(&self.text) {
-            Some((index, _)) => federation::datacenter(&root, index, &mut problems)?,
+impl Source<'_> {
+    /// Reads only the servers, for the hosts and the duration of a scenario that a program has built or changed.
+    pub(crate) fn servers_for(
+        self,
+        scenario: &Scenario,
+        datacenter: Option<usize>,
+    ) -> Option<Servers> {
+        let mut problems = Problems::new(self.file, self.sets);
+        let root = document::read_with(self.text, self.sets, &mut problems)?;
+        let part = match datacenter {
+            Some(index) => federation::datacenter(&root, index, &mut problems)?,
             None if federation::is_federation(&root) => return None,
             None => Part::whole(root),
         };
-        let mut names = Names::new(&self.nodes, true);
-        names.add_regions(&self.network.regions, &self.nodes);
+        let mut names = Names::new(&scenario.nodes, true);
+        names.add_regions(&scenario.network.regions, &scenario.nodes);
         let mut table = part.field().table("a table", &mut problems)?;
-        let duration = Some(self.duration);
+        let duration = Some(scenario.duration);
         // Faults can have many phases, and matter here only if they name roles or change servers.
         let mut words = Role::ALL.iter().map(|(_, name)| name).chain(&RESTARTS);
         let faults = if words.any(|word| self.text.contains(word)) {
@@ -305,7 +301,7 @@ impl Scenario {
             Vec::new()
         };
         let context = (&faults[..], part.federation.as_ref());
-        let servers = read(&mut table, duration, (&names, &self.nodes), context, &mut problems);
+        let servers = read(&mut table, duration, (&names, &scenario.nodes), context, &mut problems);
         servers.filter(|_| problems.is_empty())
     }
 }
@@ -314,8 +310,7 @@ impl Scenario {
 mod tests {
     use std::path::Path;
 
-    use super::*;
-    use crate::scenario::parse;
+    use crate::scenario::{Datacenter, Spec};
 
     const TEXT: &str = "title = \"t\"\nnodes = 5\nduration = \"20s\"\nservers = 3\n\
                         [[work]]\nat = \"2s\"\nput = [\"a\", \"b\"]\nclients = 3\n\
@@ -323,9 +318,12 @@ mod tests {
                         [[work]]\nat = \"3s\"\nevent = \"deploy\"\n\
                         [[expect]]\nwrites_again = { within = \"3s\" }\n";
 
-    fn parsed(text: &str, sets: &[&str]) -> Scenario {
+    fn parsed(text: &str, sets: &[&str]) -> Datacenter {
         let sets: Vec<String> = sets.iter().map(ToString::to_string).collect();
-        parse(text, Path::new("t.toml"), &sets).unwrap_or_else(|errors| panic!("{errors}"))
+        Spec::parse(text, Path::new("t.toml"), &sets)
+            .unwrap_or_else(|errors| panic!("{errors}"))
+            .root()
+            .clone()
     }
 
     #[test]
@@ -346,10 +344,7 @@ mod tests {
         let servers = |text: &str, sets: &[&str]| parsed(text, sets).servers().map(|it| it.count);
         assert_eq!(servers(TEXT, &["servers=5"]), Some(5));
         assert_eq!(servers(TEXT, &["title=\"\"\"a\nb\"\"\"", "servers=1"]), Some(1));
-        // A text that was copied from a report begins with changes that are none any more.
-        let copied = parsed(TEXT, &["servers=5"]).text;
-        assert_eq!(servers(&copied, &[]), Some(3));
-        assert_eq!(servers(&copied, &["servers=2"]), Some(2));
+        assert_eq!(servers(TEXT, &["fault=[\n]"]), Some(3));
         assert_eq!(servers("title = \"t\"\nnodes = 3\nduration = \"9s\"\n", &[]), None);
     }
 

@@ -201,10 +201,10 @@ fn with_later_rules(scenario: &str, is_today: bool) -> String {
 /// How large a scenario text is: hosts, `[[fault]]` blocks, and virtual time; `None`: the parser refuses it.
 #[must_use]
 pub fn size(text: &str) -> Option<(usize, usize, Nanos)> {
-    let scenario = crate::scenario::parse(text, Path::new("capsule.toml"), &[]).ok()?;
+    let spec = crate::scenario::Spec::parse(text, Path::new("capsule.toml"), &[]).ok()?;
     let document = Document::parse(text).ok()?;
     let faults = document.parts().iter().map(|part| part.blocks("fault").count()).sum();
-    Some((scenario.hosts().max(scenario.nodes.len()), faults, scenario.duration))
+    Some((spec.hosts_len(), faults, spec.root().duration))
 }
 
 #[cfg(test)]

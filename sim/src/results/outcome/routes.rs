@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::{Quantiles, figure, seconds};
 use crate::results::metrics::Route;
-use crate::scenario::{Nanos, ReadMode, RemoteClients, RemoteVerb, Scenario, named};
+use crate::scenario::{Datacenter, Nanos, ReadMode, RemoteClients, RemoteVerb, named};
 
 /// One group of clients that ask other datacenters. Each figure is over the seeds that have it.
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -35,7 +35,7 @@ impl RouteFigures {
     ];
 
     /// All groups of all datacenters. `seeds` has the routes of each seed, by datacenter and group.
-    pub(crate) fn all(datacenters: &[Scenario], seeds: &[Vec<Vec<Route>>]) -> Vec<Self> {
+    pub(crate) fn all(datacenters: &[Datacenter], seeds: &[Vec<Vec<Route>>]) -> Vec<Self> {
         let mut all = Vec::new();
         for (from, scenario) in datacenters.iter().enumerate() {
             for (index, group) in scenario.servers().iter().flat_map(|it| &it.remote).enumerate() {

@@ -22,7 +22,7 @@ pub(crate) use error::ConfigError;
 pub(crate) use sources::ConfigPath;
 use sources::{Agent, Source};
 
-use super::{Scenario, ScenarioErrors, parse, read};
+use super::{ScenarioErrors, Spec, read};
 
 /// The configuration files of a command, each read once; there may be none.
 #[derive(Debug)]
@@ -33,19 +33,11 @@ pub(crate) struct ConfigFiles {
 /// A scenario with configuration files applied.
 #[derive(Debug)]
 pub(crate) struct Configured {
-    pub(crate) scenario: Scenario,
+    pub(crate) spec: Spec,
     /// The changes that stand for the files, then those of the user.
     pub(crate) sets: Vec<String>,
     /// What became of each key; `None` without files.
     pub(crate) account: Option<Account>,
-}
-
-impl Configured {
-    /// # Errors
-    /// Those of [`Scenario::require_single`].
-    pub(crate) fn single(self) -> Result<Self, ScenarioErrors> {
-        self.scenario.require_single().map(|()| self)
-    }
 }
 
 impl ConfigFiles {
@@ -88,16 +80,16 @@ impl ConfigFiles {
         // `parse` reports a scenario that is not TOML.
         let changes = (!self.sources.is_empty()).then(|| Changes::to(text, file, sets)).flatten();
         let Some(mut changes) = changes else {
-            let scenario = parse(text, file, sets)?;
-            return Ok(Configured { scenario, sets: sets.to_vec(), account: None });
+            let spec = Spec::parse(text, file, sets)?;
+            return Ok(Configured { spec, sets: sets.to_vec(), account: None });
         };
         let mut account = self
             .translate(&mut changes)
             .map_err(|error| ScenarioErrors { file: file.to_owned(), messages: error.lines() })?;
         account.replaced = changes.replaced;
         let all = [changes.sets.as_slice(), sets].concat();
-        match parse(text, file, &all) {
-            Ok(scenario) => Ok(Configured { scenario, sets: all, account: Some(account) }),
+        match Spec::parse(text, file, &all) {
+            Ok(spec) => Ok(Configured { spec, sets: all, account: Some(account) }),
             Err(mut errors) => {
                 let files = account.file_names();
                 for message in &mut errors.messages {

@@ -46,7 +46,7 @@ fn check_key(scenario: &str, key: &str, file: &Json) -> Configured {
     let account = set.account.as_ref().expect("there is a file");
     let listed = account.not_simulated.iter().flat_map(|it| &it.keys);
     assert_eq!(account.simulated.iter().chain(listed).collect::<Vec<_>>(), [key]);
-    let has_effect = set.scenario.config_hash != base.scenario.config_hash;
+    let has_effect = set.spec.root().config_hash != base.spec.root().config_hash;
     assert_eq!(has_effect, !account.simulated.is_empty(), "{key}");
     set
 }
@@ -79,7 +79,7 @@ fn every_key_of_consul_changes_the_run_or_is_listed() {
         let mut raw = file::parse(&written.to_string(), false).expect("a valid file").raw;
         raw.retain(|key| !key.starts_with("gossip_wan") && !key.starts_with("encrypt_verify"));
         let real = Options { snapshot: true, ..GossipConfig::read(&raw).lan_options() };
-        assert_eq!(comparable(&set.scenario.config), real, "{key}");
+        assert_eq!(comparable(&set.spec.root().config), real, "{key}");
     }
 }
 
@@ -87,7 +87,7 @@ fn every_key_of_consul_changes_the_run_or_is_listed() {
 fn every_key_of_services_and_checks_changes_the_run_or_is_listed() {
     let hash = |service: &Json| {
         let set = with(CLUSTER, "a.json", &json!({ "service": service }).to_string());
-        (set.scenario.config_hash, rows(&set))
+        (set.spec.root().config_hash, rows(&set))
     };
     let base = json!({ "name": "web", "check": { "tcp": "x:1", "interval": "5s" } });
     let simulated = json!({
@@ -118,8 +118,8 @@ fn every_key_of_serf_changes_the_run_or_is_listed() {
         let config = serf::Config::defaults().merge(file).merge(flags);
         let profile = serf::profile(&config.profile).expect("a profile");
         let real = config.options(profile, Keyring::default()).expect("valid options");
-        assert_eq!(comparable(&set.scenario.config), *real, "{written}");
-        assert_eq!(set.scenario.config.rules(), real.rules(), "{written}");
+        assert_eq!(comparable(&set.spec.root().config), *real, "{written}");
+        assert_eq!(set.spec.root().config.rules(), real.rules(), "{written}");
     };
     for key in serf::keys().filter(|key| *key != "gossip") {
         let values = match key {
@@ -164,15 +164,16 @@ fn files_replace_the_scenario_s_agent_settings_and_set_overrides_both() {
         ("b.json", r#"{"gossip_lan": {"suspicion_mult": 7}}"#),
     ];
     let set = apply(scenario, &files, &["config.retransmit_mult=6", "servers=5"]).expect("valid");
-    let (config, servers) = (&set.scenario.config, set.scenario.servers().expect("servers"));
+    let (config, servers) = (&set.spec.root().config, set.spec.root().servers().expect("servers"));
     assert_eq!((config.suspicion_mult, config.retransmit_mult, config.gossip_nodes), (7, 6, 3));
     assert_eq!(config.probe_interval, Options::lan().probe_interval);
     assert_eq!((servers.count, servers.election), (5, 1_000_000_000));
     let replaced =
         "replaced: the scenario's config.gossip_nodes, config.preset, servers.election\n";
     assert!(rows(&set).contains(replaced), "{}", rows(&set));
-    let again = parse(scenario, Path::new("t.toml"), &set.sets).expect("valid without the files");
-    assert_eq!(again.config_hash, set.scenario.config_hash);
+    let again =
+        Spec::parse(scenario, Path::new("t.toml"), &set.sets).expect("valid without the files");
+    assert_eq!(again.root().config_hash, set.spec.root().config_hash);
 }
 
 #[test]
@@ -188,7 +189,7 @@ fn services_keep_the_scenario_s_hosts_and_get_the_checks_of_the_files() {
         check { id = "disk" tcp = "x:1" interval = "30s" }
         check { id = "mirror" alias_service = "db" }"#;
     let set = with(&scenario, "a.hcl", file);
-    let servers = set.scenario.servers().expect("servers");
+    let servers = set.spec.root().servers().expect("servers");
     let [web, db] = &servers.services[..] else { panic!("{:?}", servers.services) };
     const SECOND: u64 = 1_000_000_000;
     assert_eq!(
@@ -211,7 +212,7 @@ fn tags_of_any_spelling_join_those_of_the_scenario() {
     let scenario =
         "title = \"t\"\nduration = \"10s\"\nnodes = { count = 3, tags = { role = \"db\" } }\n";
     let set = with(scenario, "a.json", r#"{"role": "web", "tags": {"a.b": "\"é\\ = #"}}"#);
-    let tags = &set.scenario.nodes[2].tags;
+    let tags = &set.spec.root().nodes[2].tags;
     assert_eq!((tags.get("role"), tags.get("a.b")), (Some("db"), Some("\"é\\ = #")));
     let named = with(
         "title = \"t\"\nduration = \"10s\"\nnodes = [\"a\"]\n",
@@ -236,7 +237,7 @@ fn the_keys_show_which_agent_a_file_is_for() {
             .contains("and c.hcl is for consul (it is HCL)")
     );
     let gossip_only = with(GOSSIP, "c.json", consul);
-    assert_eq!(gossip_only.scenario.config.gossip_nodes, 5);
+    assert_eq!(gossip_only.spec.root().config.gossip_nodes, 5);
     assert!(
         rows(&gossip_only).contains("performance.raft_multiplier: the scenario has no servers")
     );

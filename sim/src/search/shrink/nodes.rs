@@ -7,7 +7,7 @@ use toml::{Table, Value};
 use uwasa_core::collections::CollectTree as _;
 
 use super::Search;
-use crate::scenario::{Scenario, parse};
+use crate::scenario::{Scenario, Spec};
 use crate::search::swarm::document::{Document, texts};
 
 /// Keys whose texts are no names of nodes, whatever they say.
@@ -68,8 +68,8 @@ pub(super) fn remove(search: &mut Search<'_>) {
 
 /// The same scenario with its nodes as a list of names, and every group of nodes written out.
 pub(super) fn listed(document: &Document) -> Option<Document> {
-    let scenario = parse(&document.render(), std::path::Path::new("capsule.toml"), &[]).ok()?;
-    let mut listed = document.clone();
+    let spec = Spec::parse(&document.render(), std::path::Path::new("capsule.toml"), &[]).ok()?;
+    let (scenario, mut listed) = (spec.root(), document.clone());
     let nodes = listed.0.get("nodes")?;
     if nodes.as_table().is_some_and(|table| table.keys().any(|key| key != "count" && key != "name"))
     {
@@ -80,7 +80,7 @@ pub(super) fn listed(document: &Document) -> Option<Document> {
     listed.0.insert("nodes".into(), texts(names));
     for (key, value) in &mut listed.0 {
         if key != "nodes" && !NOT_NODES.contains(&key.as_str()) {
-            expand(value, &scenario);
+            expand(value, scenario);
         }
     }
     Some(listed)

@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use super::trial::{Trial, run, run_twice};
+use super::trial::Trial;
 use super::{Bounds, Generated, Tally, generate};
 use crate::base::parallel;
-use crate::scenario::{ScenarioErrors, parse};
+use crate::scenario::{ScenarioErrors, Spec};
 
 /// Seeds between two looks at whether to go on. Fixed, so that it does not depend on the machine where a swarm stops.
 const BATCH: u64 = 32;
@@ -128,7 +128,6 @@ fn is_twice(seed: u64) -> bool {
 fn one(generated: Generated) -> Result<(Generated, Trial), ScenarioErrors> {
     let seed = generated.seed;
     let name = format!("swarm-{seed}.toml");
-    let scenario = parse(&generated.document.render(), Path::new(&name), &[])?;
-    let trial = if is_twice(seed) { run_twice(&scenario, seed) } else { run(&scenario, seed) };
-    Ok((generated, trial))
+    let spec = Spec::parse(&generated.document.render(), Path::new(&name), &[])?;
+    Ok((generated, Trial::of(&spec, seed, is_twice(seed))))
 }

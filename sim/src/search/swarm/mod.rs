@@ -15,7 +15,7 @@ mod last;
 mod servers;
 mod shape;
 mod tally;
-pub mod trial;
+pub(crate) mod trial;
 mod work;
 
 use std::collections::BTreeSet;
@@ -31,7 +31,7 @@ pub use tally::{Tally, Verdicts};
 use uwasa_core::collections::Order as _;
 
 use crate::check::limits::Limits;
-use crate::scenario::{Nanos, format_duration, parse};
+use crate::scenario::{Nanos, Spec, format_duration};
 use document::Document;
 use draft::Draft;
 use draw::{Draws, SECOND};
@@ -126,8 +126,8 @@ struct Due {
 impl Due {
     /// Of a scenario in which so many nodes go for good.
     fn of(document: &Document, gone: usize) -> Self {
-        let parsed = parse(&document.render(), Path::new("swarm.toml"), &[]);
-        let limits = parsed.ok().as_ref().and_then(Limits::of);
+        let parsed = Spec::parse(&document.render(), Path::new("swarm.toml"), &[]);
+        let limits = parsed.ok().and_then(|it| Limits::of(it.root()));
         let agreed = limits.map_or(CALM_MAX, |limits| limits.convergence(gone.max(1)));
         let agreed = agreed.saturating_add(CALM_MARGIN);
         let spread = limits.filter(|_| agreed <= CALM_MAX);

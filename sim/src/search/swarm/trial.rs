@@ -1,6 +1,6 @@
 //! One run of one scenario with one seed, and what was wrong with it.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Once;
@@ -8,10 +8,10 @@ use std::sync::Once;
 use serde::Serialize;
 use uwasa_core::collections::Order as _;
 
-use crate::check::{Standing, replay};
-use crate::engine::world;
+use crate::check::Standing;
 use crate::results::metrics::SeedResult;
-use crate::scenario::{Nanos, Scenario, parse};
+use crate::run::{Options, run};
+use crate::scenario::{Nanos, Spec};
 
 /// Invariant that a world never panics.
 pub const PANIC: &str = "panic";
@@ -39,6 +39,36 @@ pub struct Trial {
 }
 
 impl Trial {
+    /// Runs a seed. With `twice` it runs again without checkers, and another trace hash violates `replay`.
+    pub(crate) fn of(spec: &Spec, seed: u64, twice: bool) -> Self {
+        let reached = Cell::new(0);
+        let progress = |now| reached.set(now);
+        let once = |unchecked| {
+            let options = Options { unchecked, progress: Some(&progress), ..Options::default() };
+            caught(|| run(spec, seed, &options).into_root().result)
+        };
+        let result = match once(false) {
+            Ok(result) => result,
+            Err(text) => {
+                let failure = Failure { invariant: PANIC.into(), at: reached.get(), text };
+                return Self { result: None, failures: vec![failure] };
+            }
+        };
+        let (mut failures, one) = (failures(&result), result.trace_hash);
+        let text = match twice.then(|| once(true).map(|it| it.trace_hash)) {
+            Some(Ok(other)) if other != one => Some(format!(
+                "the first run has the trace hash {one:016x} and the second {other:016x}"
+            )),
+            Some(Err(panic)) => {
+                Some(format!("only the second run, without checkers, panics: {panic}"))
+            }
+            Some(Ok(_)) | None => None,
+        };
+        let at = spec.root().duration;
+        failures.extend(text.map(|text| Failure { invariant: REPLAY.into(), at, text }));
+        Self { result: Some(result), failures }
+    }
+
     /// The trace hash; `None`: it panicked.
     #[must_use]
     pub fn hash(&self) -> Option<u64> {
@@ -52,41 +82,11 @@ impl Trial {
     }
 }
 
-/// Runs a scenario.
-#[must_use]
-pub fn run(scenario: &Scenario, seed: u64) -> Trial {
-    let mut reached = 0;
-    match caught(|| world::run(scenario, seed, &mut |now| reached = now)) {
-        Ok(result) => Trial { failures: failures(&result), result: Some(result) },
-        Err(text) => {
-            let failure = Failure { invariant: PANIC.into(), at: reached, text };
-            Trial { result: None, failures: vec![failure] }
-        }
-    }
-}
-
-/// Runs a scenario twice, the second time with nobody listening; two different hashes break `replay`.
-#[must_use]
-pub fn run_twice(scenario: &Scenario, seed: u64) -> Trial {
-    let mut trial = run(scenario, seed);
-    let Some(hash) = trial.hash() else { return trial };
-    let text = match caught(|| replay::check(scenario, seed, hash)) {
-        Ok(Ok(())) => return trial,
-        Ok(Err((one, other))) => {
-            format!("the first run has the trace hash {one:016x} and the second {other:016x}")
-        }
-        Err(panic) => format!("only the second run, without checkers, panics: {panic}"),
-    };
-    let at = scenario.duration;
-    trial.failures.push(Failure { invariant: REPLAY.into(), at, text });
-    trial
-}
-
 /// Runs a scenario text as often as its invariant asks for; `None`: the parser refuses it.
 #[must_use]
 pub fn run_text(text: &str, seed: u64, invariant: &str) -> Option<Trial> {
-    let scenario = parse(text, Path::new("capsule.toml"), &[]).ok()?;
-    Some(if invariant == REPLAY { run_twice(&scenario, seed) } else { run(&scenario, seed) })
+    let spec = Spec::parse(text, Path::new("capsule.toml"), &[]).ok()?;
+    Some(Trial::of(&spec, seed, invariant == REPLAY))
 }
 
 fn failures(result: &SeedResult) -> Vec<Failure> {

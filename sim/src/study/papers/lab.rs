@@ -8,8 +8,9 @@ use super::{Effort, PapersError, Tally};
 use crate::base::parallel;
 use crate::engine::world::World;
 use crate::results::metrics::SeedResult;
-use crate::run::runner::{self, GivenUp};
-use crate::scenario::{Scenario, parse};
+use crate::run::memory::{Footprint, memory_available};
+use crate::run::runner::GivenUp;
+use crate::scenario::{Scenario, Spec};
 
 /// A scenario of the library. The text is in the program, so that it runs anywhere.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +63,7 @@ impl<'a> Lab<'a> {
         stop: &'a AtomicBool,
     ) -> Result<Self, PapersError> {
         let jobs = jobs.max(1);
-        let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs).build()?;
+        let pool = parallel::pool(jobs)?;
         Ok(Self { effort, jobs, pool, log, stop })
     }
 
@@ -104,7 +105,7 @@ impl<'a> Lab<'a> {
     ) -> Result<Vec<SeedResult>, PapersError> {
         let scenario = scenario(file, sets)?;
         Ok(self.each(&scenario, seeds, |seed| {
-            let mut world = World::new(&scenario, seed);
+            let mut world = World::new(scenario.root(), seed);
             self.run_to_the_end(&mut world);
             world.finish()
         }))
@@ -118,7 +119,7 @@ impl<'a> Lab<'a> {
         seeds: u64,
     ) -> Result<Vec<Run>, PapersError> {
         let scenario = scenario(file, sets)?;
-        Ok(self.each(&scenario, seeds, |seed| self.counted(&scenario, seed)))
+        Ok(self.each(&scenario, seeds, |seed| self.counted(scenario.root(), seed)))
     }
 
     /// One seed of each of many cells; `keep` takes what is needed of a run.
@@ -129,10 +130,12 @@ impl<'a> Lab<'a> {
         seed: u64,
         keep: impl Fn(usize, Run) -> T + Sync,
     ) -> Result<Vec<T>, PapersError> {
-        let scenarios: Vec<Scenario> =
+        let scenarios: Vec<Spec> =
             cells.iter().map(|sets| scenario(file, sets)).collect::<Result<_, _>>()?;
         Ok(self.pool.install(|| {
-            parallel::map(&scenarios, &|index, scenario| keep(index, self.counted(scenario, seed)))
+            parallel::map(&scenarios, &|index, scenario| {
+                keep(index, self.counted(scenario.root(), seed))
+            })
         }))
     }
 
@@ -160,15 +163,9 @@ impl<'a> Lab<'a> {
         Run { result: world.finish(), tally }
     }
 
-    fn each<T: Send>(
-        &self,
-        scenario: &Scenario,
-        seeds: u64,
-        one: impl Fn(u64) -> T + Sync,
-    ) -> Vec<T> {
+    fn each<T: Send>(&self, spec: &Spec, seeds: u64, one: impl Fn(u64) -> T + Sync) -> Vec<T> {
         let count = usize::try_from(seeds).unwrap_or(usize::MAX);
-        let available = runner::memory_available();
-        let jobs = runner::jobs_that_fit(scenario, count, self.jobs, available).count;
+        let jobs = Footprint::of(spec).jobs_within(count, self.jobs, memory_available()).count;
         let seeds: Vec<u64> = (1..=seeds).collect();
         self.pool.install(|| {
             // What does not fit into memory together runs one after the other.
@@ -183,8 +180,8 @@ fn run_batch<T: Send>(seeds: &[u64], one: &(impl Fn(u64) -> T + Sync)) -> Vec<T>
 }
 
 /// The scenario of a cell.
-pub(super) fn scenario(file: File, sets: &[String]) -> Result<Scenario, PapersError> {
-    Ok(parse(file.text, Path::new(file.path), sets)?)
+pub(super) fn scenario(file: File, sets: &[String]) -> Result<Spec, PapersError> {
+    Ok(Spec::parse(file.text, Path::new(file.path), sets)?)
 }
 
 /// `--set` values from pairs.

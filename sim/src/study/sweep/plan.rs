@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::grid::{Grid, Point, Shard};
-use crate::engine::world;
-use crate::run::runner::world_bytes;
-use crate::scenario::{Nanos, Scenario, ScenarioErrors, parse, read};
+use crate::run::memory::Footprint;
+use crate::run::{Options, run};
+use crate::scenario::{Nanos, ScenarioErrors, Spec, read};
 
 /// Most units of one sweep.
 const UNITS_MAX: usize = 1_000_000;
@@ -146,7 +146,7 @@ impl Plan {
             }
             let point = order.grid.point(index);
             match parse_point(&text, &order, &point) {
-                Ok(scenario) => checked.take(scenario),
+                Ok(spec) => checked.take(&spec),
                 Err(errors) => checked.refuse(&point, errors),
             }
             // The first point knows the seeds of the file: a sweep that is too large need not wait for the others.
@@ -185,7 +185,7 @@ impl Plan {
     ///
     /// # Errors
     /// None for a point of this plan, which was checked.
-    pub fn scenario(&self, point: &Point) -> Result<Scenario, ScenarioErrors> {
+    pub(crate) fn spec(&self, point: &Point) -> Result<Spec, ScenarioErrors> {
         parse_point(&self.text, &self.order, point)
     }
 
@@ -214,9 +214,9 @@ fn limited(points: usize, seeds: usize, problems: &mut Vec<String>) -> usize {
     units
 }
 
-fn parse_point(text: &str, order: &Order, point: &Point) -> Result<Scenario, ScenarioErrors> {
+fn parse_point(text: &str, order: &Order, point: &Point) -> Result<Spec, ScenarioErrors> {
     let sets: Vec<String> = order.sets.iter().cloned().chain(point.sets()).collect();
-    parse(text, &order.file, &sets).and_then(|it| it.require_single().map(|()| it))
+    Spec::parse(text, &order.file, &sets)
 }
 
 /// What the points have in common, and what is wrong with them.
@@ -233,12 +233,13 @@ struct Checked {
 }
 
 impl Checked {
-    fn take(&mut self, scenario: Scenario) {
+    fn take(&mut self, spec: &Spec) {
+        let scenario = spec.root();
         self.hasher.update(&scenario.config_hash.to_le_bytes());
-        for expect in &scenario.expects {
+        for expect in spec.pools().flat_map(|it| &it.expects) {
             self.hasher.update(format!("{:?} {}\n", expect.kind, expect.seeds_ppm).as_bytes());
         }
-        if let Some(servers) = scenario.servers() {
+        for servers in spec.pools().filter_map(|it| it.servers()) {
             for it in &servers.expects {
                 self.hasher.update(format!("again {} {}\n", it.within, it.seeds_ppm).as_bytes());
             }
@@ -247,11 +248,11 @@ impl Checked {
                 self.hasher.update(format!("{} {bounds:?}\n", it.measure.key()).as_bytes());
             }
         }
-        let largest = (world_bytes(&scenario), scenario.nodes.len());
-        self.largest = self.largest.max(largest);
+        let Footprint { bytes, nodes } = Footprint::of(spec);
+        self.largest = self.largest.max((bytes, nodes));
         self.durations.push(scenario.duration);
         if self.seeds.is_empty() {
-            self.seeds = scenario.seeds;
+            self.seeds.clone_from(&scenario.seeds);
         }
     }
 
@@ -289,8 +290,8 @@ impl Checked {
 
 /// Trace hash of the small run that every manifest carries.
 fn behaviour() -> String {
-    match parse(CANARY, Path::new("canary.toml"), &[]) {
-        Ok(scenario) => format!("{:016x}", world::run(&scenario, 1, &mut |_| {}).trace_hash),
+    match Spec::parse(CANARY, Path::new("canary.toml"), &[]) {
+        Ok(spec) => format!("{:016x}", run(&spec, 1, &Options::default()).root().result.trace_hash),
         Err(errors) => errors.to_string(),
     }
 }

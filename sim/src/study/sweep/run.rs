@@ -10,7 +10,7 @@ use super::row::{Aftermath, Figures, Line, Row};
 use super::store::Store;
 use super::{ClientFigures, SweepError};
 use crate::base::parallel;
-use crate::run::runner::{self, Progress, RunError};
+use crate::run::runner::{Progress, RunError};
 
 /// What came of a sweep.
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ impl<'a> Sweep<'a> {
     /// [`SweepError`]; whatever is finished stays in the folder, and the next start goes on from there.
     pub fn run(self, jobs: usize, progress: &Progress) -> Result<Done, SweepError> {
         let (plan, pending, resumed) = (self.plan, self.pending(), self.places.len());
-        let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs.max(1)).build()?;
+        let pool = parallel::pool(jobs)?;
         let (store, places) = (self.store, self.places);
         let sink = Mutex::new(Sink { store, places, failed: None, panics: Vec::new() });
         let stop = AtomicBool::new(false);
@@ -104,14 +104,14 @@ fn run_unit(plan: &Plan, unit: usize, progress: &Progress) -> Result<Option<Stri
         return Err(SweepError::Input(vec![format!("unit {unit} is not in the sweep")]));
     };
     // Read anew for each unit: a thousand worlds of ten thousand nodes are not kept for later.
-    let scenario = plan.scenario(&point).map_err(|errors| SweepError::Input(errors.messages))?;
+    let spec = plan.spec(&point).map_err(|errors| SweepError::Input(errors.messages))?;
     let failed = |error| SweepError::Runs(vec![(plan.manifest.unit_in_words(unit), error)]);
-    let done = runner::run_one(&scenario, seed, None, progress).map_err(failed)?;
-    let Some((done, writes)) = done else { return Ok(None) };
-    let figures = Figures::of(&scenario, &done.result);
+    let done = progress.run(&spec, seed, None).map_err(failed)?;
+    let Some(done) = done.map(crate::run::Run::into_root) else { return Ok(None) };
+    let figures = Figures::of(spec.root(), &done.result);
     let row = Row { unit, point: point.values(), seed, figures };
-    let aftermath = Some(Aftermath::of(&scenario, &done.aftermath));
-    let line = Line { row, aftermath, clients: writes.as_ref().map(ClientFigures::of) };
+    let aftermath = Some(Aftermath::of(spec.root(), &done.recovery));
+    let line = Line { row, aftermath, clients: done.writes.as_ref().map(ClientFigures::of) };
     serde_json::to_string(&line).map(Some).map_err(|error| {
         SweepError::Input(vec![format!("cannot encode unit {unit} as JSON: {error}")])
     })

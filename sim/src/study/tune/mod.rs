@@ -23,8 +23,8 @@ use uwasa_core::collections::Order as _;
 use crate::base::parallel;
 use crate::report::trimmed;
 use crate::results::outcome::Quantiles;
-use crate::run::runner::{self, Progress, RunError};
-use crate::scenario::{Nanos, ScenarioErrors, parse};
+use crate::run::runner::{Progress, RunError};
+use crate::scenario::{Nanos, ScenarioErrors, Spec};
 use crate::study::sweep::{Aftermath, Figures};
 
 pub use crate::base::folder::Unwritable as WriteError;
@@ -149,7 +149,7 @@ pub fn tune(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Tuned, TuneEr
 /// # Errors
 /// [`TuneError`].
 pub fn search(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Searched, TuneError> {
-    let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs.max(1)).build()?;
+    let pool = parallel::pool(jobs)?;
     let chosen = space::candidates(ask, FIRST_ROUND);
     let mut search =
         Search { ask, pool, progress, tried: Vec::new(), whole: BTreeMap::new(), runs: 0 };
@@ -209,7 +209,7 @@ pub fn default_detection(
     jobs: usize,
     progress: &Progress,
 ) -> Result<(Option<f64>, usize), TuneError> {
-    let pool = rayon::ThreadPoolBuilder::new().num_threads(jobs.max(1)).build()?;
+    let pool = parallel::pool(jobs)?;
     // Without a wish that names a time, crashes are looked at for long enough.
     let ask = Ask { wants: Vec::new(), ..ask.clone() };
     let guess = Guess::new(&ask, &Setting::LAN);
@@ -251,11 +251,11 @@ impl Search<'_> {
         units.truncate(self.ask.budget.saturating_sub(self.runs));
         let run = |(at, seed): &(usize, u64)| {
             let text = scenario(self.ask, &self.tried[*at].setting, "1");
-            let scenario = parse(&text, Path::new("tuned.toml"), &[])?;
-            let done = runner::run_one(&scenario, *seed, None, self.progress)?;
-            Ok(done.map(|(it, _)| {
-                let aftermath = Aftermath::of(&scenario, &it.aftermath);
-                (*at, Figures::of(&scenario, &it.result), aftermath)
+            let spec = Spec::parse(&text, Path::new("tuned.toml"), &[])?;
+            let done = self.progress.run(&spec, *seed, None)?;
+            Ok(done.map(|it| {
+                let aftermath = Aftermath::of(spec.root(), &it.root().recovery);
+                (*at, Figures::of(spec.root(), &it.root().result), aftermath)
             }))
         };
         let done: Vec<Result<Option<Measured>, TuneError>> =

@@ -1,0 +1,36 @@
+//! The result of one seed.
+
+use super::history::Document;
+use super::metrics::{Aftermath, Route, SeedResult, Writes};
+
+/// The result of one seed, in the shape of its [`Spec`](crate::scenario::Spec).
+#[derive(Clone, Debug)]
+pub struct Run {
+    pub(crate) datacenters: Vec<PoolRun>,
+    /// The WAN pool, with the trace hash, the verdicts and the invariants of the whole run.
+    pub(crate) wan: Option<PoolRun>,
+    /// For each datacenter, what the groups in its `Servers::remote` saw; empty without a WAN pool.
+    pub(crate) routes: Vec<Vec<Route>>,
+}
+
+/// What one seed measured in one datacenter, or in the WAN pool.
+#[derive(Clone, Debug)]
+pub(crate) struct PoolRun {
+    pub(crate) result: SeedResult,
+    pub(crate) recovery: Aftermath,
+    /// `None` without servers.
+    pub(crate) writes: Option<Writes>,
+    /// `None` unless it was recorded.
+    pub(crate) history: Option<Document>,
+}
+
+impl Run {
+    /// The pool that has the trace hash, the verdicts and the invariants of the whole run.
+    pub(crate) fn root(&self) -> &PoolRun {
+        self.wan.as_ref().unwrap_or(&self.datacenters[0])
+    }
+
+    pub(crate) fn into_root(mut self) -> PoolRun {
+        self.wan.unwrap_or_else(|| self.datacenters.swap_remove(0))
+    }
+}

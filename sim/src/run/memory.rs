@@ -1,0 +1,183 @@
+//! The memory that a simulation needs, and how many fit into this machine at once.
+
+use crate::base::machine;
+use crate::scenario::{FaultKind, Scenario, Spec, Start};
+
+/// Memory of one observer's own row about one subject, with probe ring and slack; see reports/speed.md.
+const BYTES_PER_PAIR: u64 = 24;
+/// Pairs of which one byte of ground truth says who sees whom, once views differ much.
+const PAIRS_PER_BYTE: u64 = 8;
+/// Memory of a node apart from its table and coordinates: timers, generators, queues, what the world keeps about it.
+const BYTES_PER_NODE: u64 = 10 << 10;
+/// Memory of a peer's coordinate, in a hash table that is at most seven eighths full.
+const BYTES_PER_PEER: u64 = 128;
+/// Loss from which on members are suspected so often that in the end every row of a table differs from the start.
+const LOSS_THAT_DIFFERS: u32 = 50_000;
+
+/// How many worlds to run at once, and why not more.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Jobs {
+    /// Worlds at once; at least one.
+    pub count: usize,
+    /// A sentence for the user when memory is the limit.
+    pub limited: Option<String>,
+}
+
+/// The size of one simulation. Sizes are ordered by memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Footprint {
+    pub(crate) bytes: u64,
+    pub(crate) nodes: usize,
+}
+
+impl Footprint {
+    /// An estimate for all its pools together.
+    pub(crate) fn of(spec: &Spec) -> Self {
+        let each = spec.pools().map(|it| {
+            bytes_of(it.nodes.len(), shares_tables(it), peers_met(it).min(it.nodes.len()))
+        });
+        Self { bytes: each.fold(0, u64::saturating_add), nodes: spec.hosts_len() }
+    }
+
+    /// Limits `wanted` jobs, by default one per CPU, to the memory that this process can get.
+    pub(crate) fn jobs(self, seeds: usize, wanted: Option<u16>) -> Jobs {
+        let cpus = || std::thread::available_parallelism().map_or(1, usize::from);
+        let memory = machine::memory();
+        let jobs = self.jobs_within(
+            seeds,
+            wanted.map_or_else(cpus, usize::from),
+            memory.as_ref().map(|it| it.bytes),
+        );
+        let why = memory.map_or_else(String::new, |memory| format!(" ({})", memory.limit));
+        Jobs { limited: jobs.limited.map(|text| text + &why), ..jobs }
+    }
+
+    /// Limits `wanted` jobs to half of the `available` bytes.
+    pub(crate) fn jobs_within(self, seeds: usize, wanted: usize, available: Option<u64>) -> Jobs {
+        let Self { nodes, bytes: world } = self;
+        let wanted = wanted.min(seeds).max(1);
+        let Some(available) = available else { return Jobs { count: wanted, limited: None } };
+        let fitting = usize::try_from(available / 2 / world.max(1)).unwrap_or(usize::MAX);
+        if fitting >= wanted {
+            return Jobs { count: wanted, limited: None };
+        }
+        let about = format!("a simulation of {nodes} nodes needs about {}", gibibytes(world));
+        let free = gibibytes(available);
+        let limited = if world > available {
+            format!("{about} of memory and only {free} are free: it may not fit")
+        } else if wanted == 1 {
+            return Jobs { count: 1, limited: None };
+        } else {
+            let count = fitting.max(1);
+            let seeds = if count == 1 { "seed runs".into() } else { format!("{count} seeds run") };
+            let only = if count == 1 { "one " } else { "" };
+            format!("{about} and {free} are free: only {only}{seeds} at a time instead of {wanted}")
+        };
+        Jobs { count: fitting.clamp(1, wanted), limited: Some(limited) }
+    }
+}
+
+/// How many peers a node probes in the whole run at most, if it keeps their coordinates.
+fn peers_met(scenario: &Scenario) -> usize {
+    let interval = scenario.config.probe_interval.as_nanos();
+    if !scenario.config.coordinates || interval == 0 {
+        return 0;
+    }
+    usize::try_from(u128::from(scenario.duration) / interval).unwrap_or(usize::MAX)
+}
+
+/// Memory of a world of so many nodes, whether their tables are `shared` or each has its own. Each keeps the coordinates
+/// of so many `peers`.
+#[must_use]
+pub fn bytes_of(nodes: usize, shared: bool, peers: usize) -> u64 {
+    let count = |it: usize| u64::try_from(it).unwrap_or(u64::MAX);
+    let (nodes, peers) = (count(nodes), count(peers));
+    let pairs = nodes.saturating_mul(nodes);
+    let differing = pairs.saturating_mul(BYTES_PER_PAIR).saturating_add(pairs / PAIRS_PER_BYTE);
+    let tables = if shared { 0 } else { differing };
+    let capacity = (peers.saturating_mul(8) / 7).checked_next_power_of_two().unwrap_or(u64::MAX);
+    let coordinates = if peers == 0 { 0 } else { capacity.saturating_mul(BYTES_PER_PEER) };
+    let each = BYTES_PER_NODE.saturating_add(coordinates);
+    tables.saturating_add(nodes.saturating_mul(each))
+}
+
+/// Whether the nodes will hold most of their tables in common to the end: they start with the same one, and nothing in
+/// the scenario changes much of it.
+fn shares_tables(scenario: &Scenario) -> bool {
+    let links = &scenario.network.links;
+    let lossy = |ppm: u32| ppm >= LOSS_THAT_DIFFERS;
+    let changed =
+        scenario.faults.iter().map(|fault| match (fault.kind.nature().nodes, &fault.kind) {
+            (Some(nodes), _) => nodes.len(),
+            (None, FaultKind::Degrade(how))
+                if how.burst.is_none() && !how.loss_ppm.is_some_and(lossy) =>
+            {
+                0
+            }
+            (None, _) => scenario.nodes.len(),
+        });
+    matches!(scenario.start, Start::Warm)
+        && !links.iter().any(|link| lossy(link.loss_ppm))
+        && changed.sum::<usize>() <= scenario.nodes.len() / 8
+}
+
+/// Memory that this process can still get, if the system says (Linux does): the smallest of what is free and what limits
+/// of containers and users leave.
+#[must_use]
+pub fn memory_available() -> Option<u64> {
+    machine::memory().map(|memory| memory.bytes)
+}
+
+fn gibibytes(bytes: u64) -> String {
+    let tenths = bytes / ((1 << 30) / 10);
+    format!("{}.{} GiB", tenths / 10, tenths % 10)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GIB: u64 = 1 << 30;
+
+    fn footprint(nodes: u32, rest: &str) -> Footprint {
+        let text = format!("title = \"t\"\nnodes = {nodes}\nduration = \"1s\"\n{rest}");
+        Footprint::of(&Spec::of(&text))
+    }
+
+    #[test]
+    fn small_worlds_are_not_limited() {
+        let small = footprint(52, "start = \"cold\"");
+        let jobs = small.jobs_within(100, 8, Some(16 * GIB));
+        assert_eq!(jobs, Jobs { count: 8, limited: None });
+        assert_eq!(small.jobs_within(3, 8, None).count, 3);
+    }
+
+    #[test]
+    fn huge_worlds_run_one_after_the_other_and_say_so() {
+        let jobs = footprint(10_000, "start = \"cold\"").jobs_within(20, 8, Some(8 * GIB));
+        assert_eq!(jobs.count, 1);
+        let text = jobs.limited.expect("a reason");
+        assert!(text.contains("only one seed runs at a time instead of 8"), "{text}");
+    }
+
+    #[test]
+    fn a_world_beyond_the_memory_is_tried_with_a_warning() {
+        let jobs = footprint(100_000, "start = \"cold\"").jobs_within(1, 1, Some(8 * GIB));
+        assert_eq!(jobs.count, 1);
+        assert!(jobs.limited.expect("a warning").contains("may not fit"));
+    }
+
+    #[test]
+    fn tables_in_common_are_not_counted_for_everybody() {
+        let calm = "[[fault]]\nat = \"0s\"\ncrash = [\"host5\"]\n";
+        let split = "[[fault]]\nat = \"0s\"\npartition = [0.5, 0.5]\n";
+        let lossy = "network = { loss = 0.1 }\n";
+        let bytes = |rest| footprint(10_000, rest).bytes;
+        let shared = bytes("");
+        assert!(shared < GIB / 4, "{shared} bytes");
+        assert_eq!(bytes(calm), shared);
+        for rest in ["start = \"cold\"", split, lossy] {
+            assert!(bytes(rest) > 2 * GIB, "{rest}");
+        }
+    }
+}

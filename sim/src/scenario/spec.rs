@@ -1,0 +1,89 @@
+//! A parsed scenario file: its datacenters, and the WAN pool between them.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use uwasa_core::config::{Config, StateRules};
+
+use super::{Scenario, Servers};
+
+/// Everything that a scenario file and its `--set` values describe.
+#[derive(Clone, Debug)]
+pub struct Spec {
+    /// At least one. A file without `[[datacenter]]` blocks has exactly one.
+    pub(crate) datacenters: Vec<Datacenter>,
+    /// The gossip pool of all servers, if there are several datacenters. It has no servers of its own.
+    pub(crate) wan: Option<Datacenter>,
+}
+
+/// One gossip pool, with the cluster that runs on it.
+#[derive(Clone, Debug)]
+pub struct Datacenter {
+    pub(crate) scenario: Scenario,
+    pub(crate) servers: Option<Arc<Servers>>,
+    pub(crate) is_wan: bool,
+    /// Whether the report also shows the run under Serf's rules.
+    pub(crate) compare_with_serf: bool,
+}
+
+impl Spec {
+    /// The pool that stands for the file and has its name, seeds and hash: the WAN pool, or else the only datacenter.
+    #[must_use]
+    pub fn root(&self) -> &Datacenter {
+        self.wan.as_ref().unwrap_or(&self.datacenters[0])
+    }
+
+    /// The datacenters, then the WAN pool.
+    pub(crate) fn pools(&self) -> impl Iterator<Item = &Datacenter> {
+        self.datacenters.iter().chain(&self.wan)
+    }
+
+    /// The members of all datacenters.
+    pub(crate) fn members_len(&self) -> usize {
+        self.datacenters.iter().map(|it| it.members().len()).sum()
+    }
+
+    /// The size of the simulation. With one datacenter it includes the hosts that claim a name or an address.
+    pub(crate) fn hosts_len(&self) -> usize {
+        self.members_len().max(self.root().nodes.len())
+    }
+
+    /// The number of `[[expect]]` blocks.
+    pub(crate) fn expectations(&self) -> usize {
+        let of_servers = |it: &Servers| it.expects.len() + it.objectives.len();
+        self.pools().map(|it| it.expects.len() + it.servers().map_or(0, of_servers)).sum()
+    }
+
+    /// The same scenario under Serf's rules, if the report is to show that too.
+    pub(crate) fn with_serf_rules(&self) -> Option<Self> {
+        let root = self.root();
+        (root.compare_with_serf && *root.config.rules() != StateRules::serf()).then(|| {
+            let mut copy = root.clone();
+            copy.scenario.config =
+                Config::clone(&root.config).with_rules(StateRules::serf()).into();
+            copy.into()
+        })
+    }
+}
+
+impl From<Datacenter> for Spec {
+    fn from(only: Datacenter) -> Self {
+        Self { datacenters: vec![only], wan: None }
+    }
+}
+
+impl Datacenter {
+    /// Its servers and their clients; `None`: it runs only gossip.
+    #[must_use]
+    pub fn servers(&self) -> Option<&Servers> {
+        self.servers.as_deref()
+    }
+}
+
+impl Deref for Datacenter {
+    type Target = Scenario;
+
+    fn deref(&self) -> &Scenario {
+        &self.scenario
+    }
+}
