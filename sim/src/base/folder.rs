@@ -15,7 +15,7 @@ const WAITING: &str = ".sim-new.part";
 #[derive(Debug, Error)]
 #[error("cannot write {}: {source}: {}", path.display(), remedy(source))]
 pub struct Unwritable {
-    /// Which.
+    /// The file or directory.
     pub path: PathBuf,
     /// The system's reason.
     pub source: io::Error,
@@ -96,7 +96,7 @@ fn write_aside(waiting: &Path, files: &[(String, Vec<u8>)]) -> Result<(), Unwrit
     Ok(())
 }
 
-/// Renames only, which need no room on the disk; if one fails, those before it are turned back.
+/// Renames only, which need no space on the disk; if one fails, those before it are turned back.
 fn swap(
     folder: &Path,
     waiting: &Path,

@@ -57,7 +57,7 @@ impl Console {
     /// One line on standard error, after everything on standard output.
     pub(super) fn error(&mut self, text: impl AsRef<str>) {
         self.flush();
-        // Nobody is left to hear that standard error is closed.
+        // A closed standard error cannot be reported.
         let _closed = writeln!(io::stderr().lock(), "{}", shown(text.as_ref(), ""));
     }
 

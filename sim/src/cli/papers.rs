@@ -75,7 +75,7 @@ pub(super) fn papers(args: &PapersArgs, console: &mut Console) -> Exit {
     }
     let log = |text: &str| {
         use std::io::Write as _;
-        // Nobody is left to hear that standard error is closed.
+        // A closed standard error cannot be reported.
         let _closed = writeln!(std::io::stderr().lock(), "{text}");
     };
     for paper in &chosen {

@@ -122,7 +122,7 @@ pub(super) fn why(args: &WhyArgs, console: &mut Console) -> Exit {
         return Exit::Input;
     }
     let text = match (&args.observer, &args.subject) {
-        (Some(observer), Some(subject)) => view(&document, (observer, subject), at, console),
+        (Some(observer), Some(subject)) => view(&document, observer, subject, at, console),
         (server, _) => {
             let Some(servers) = &servers else {
                 console.error(
@@ -146,10 +146,11 @@ pub(super) fn why(args: &WhyArgs, console: &mut Console) -> Exit {
     Exit::Met
 }
 
-/// Why one node thought so of another.
+/// Explains one node's view of another.
 fn view(
     document: &Document,
-    (observer, subject): (&str, &str),
+    observer: &str,
+    subject: &str,
     at: Option<u64>,
     console: &mut Console,
 ) -> Option<String> {

@@ -275,7 +275,7 @@ mod tests {
         let mut problems = Problems::new(Path::new("x.toml"), &sets);
         let mut root = read(text, &mut problems).expect("valid TOML");
         set(&mut root, 0, flag, &mut problems);
-        (root, problems.into_errors().messages)
+        (root, problems.into_errors(&|_, _| None).messages)
     }
 
     fn find<'a>(item: &'a Item, path: &[&str]) -> &'a Value {

@@ -50,6 +50,7 @@ pub use latency::draw_latency;
 pub(crate) use latency::normal_quantile;
 pub use objective::{Measure, Objective};
 pub use parse::parse_seeds;
+pub(crate) use problem::Message;
 pub use problem::ScenarioErrors;
 pub use servers::{
     Action, ActionKind, AgentSettings, Check, Clients, Failure, Federation, Hang, LookupKind,
@@ -92,7 +93,7 @@ pub struct Scenario {
     pub duration: Nanos,
     /// Every node: the members, then hosts that start with the name of one of them, or take over its address.
     pub nodes: Vec<NodeSpec>,
-    /// How the cluster comes to be.
+    /// How the cluster starts.
     pub start: Start,
     /// Settings all nodes share (`trace` is on).
     pub config: std::sync::Arc<Config>,
@@ -203,7 +204,7 @@ pub enum Claimed {
     Address,
 }
 
-/// How the cluster comes to be.
+/// How the cluster starts.
 #[derive(Clone, Debug)]
 pub enum Start {
     /// At time zero every node already knows every other; nothing is queued.
@@ -291,9 +292,9 @@ pub enum Latency {
 /// One piece of workload.
 #[derive(Clone, Debug)]
 pub struct Work {
-    /// When.
+    /// The virtual time.
     pub at: Nanos,
-    /// What.
+    /// The operation.
     pub kind: WorkKind,
 }
 
@@ -302,7 +303,7 @@ pub struct Work {
 pub enum WorkKind {
     /// A user event is sent.
     Event {
-        /// By whom; `None`: a live node drawn from the workload stream.
+        /// The sender; `None`: a live node drawn from the workload stream.
         from: Option<NodeIndex>,
         /// Name.
         name: String,
@@ -311,30 +312,30 @@ pub enum WorkKind {
     },
     /// A graceful leave; the process exits `exit_after` later.
     Leave {
-        /// Who.
+        /// The nodes concerned.
         nodes: Vec<NodeIndex>,
         /// How long the process stays up after the leave is done.
         exit_after: Nanos,
     },
     /// Tries to join the given nodes.
     Join {
-        /// Who.
+        /// The nodes concerned.
         nodes: Vec<NodeIndex>,
-        /// Whom.
+        /// The nodes to join.
         seeds: Vec<NodeIndex>,
     },
     /// A query is sent.
     Query(Query),
     /// Tags are replaced.
     SetTags {
-        /// Whose.
+        /// The tagged nodes.
         nodes: Vec<NodeIndex>,
         /// The new ones.
         tags: Tags,
     },
     /// The keys of all members are changed or listed.
     Keys {
-        /// By whom; `None`: a live node drawn from the workload stream.
+        /// The sender; `None`: a live node drawn from the workload stream.
         from: Option<NodeIndex>,
         /// What to do.
         verb: KeyVerb,
@@ -345,9 +346,9 @@ pub enum WorkKind {
     },
     /// A failed member is turned into one that left.
     ForceLeave {
-        /// By whom; `None`: a live node drawn from the workload stream.
+        /// The sender; `None`: a live node drawn from the workload stream.
         from: Option<NodeIndex>,
-        /// Whom.
+        /// The failed member.
         node: NodeIndex,
         /// Whether its record is erased too.
         prune: bool,
@@ -357,7 +358,7 @@ pub enum WorkKind {
 /// A query of the workload.
 #[derive(Clone, Debug)]
 pub struct Query {
-    /// By whom; `None`: a live node drawn from the workload stream.
+    /// The sender; `None`: a live node drawn from the workload stream.
     pub from: Option<NodeIndex>,
     /// Name.
     pub name: String,
@@ -439,7 +440,7 @@ pub enum ExpectKind {
     },
     /// Every live node has marked `node` failed (or left) within this time of its crash (or leave).
     Detected {
-        /// Who.
+        /// The node concerned.
         node: NodeIndex,
         /// `Dead` or `Left`.
         state: MemberState,
@@ -459,18 +460,18 @@ pub enum ExpectKind {
     StateAt {
         /// Time from the start of the run.
         at: Nanos,
-        /// Who looks; `None`: every live node but the subject.
+        /// The observing node; `None`: every live node but the subject.
         observer: Option<NodeIndex>,
-        /// Who is looked at.
+        /// The observed node.
         subject: NodeIndex,
         /// What must be seen.
         state: Option<MemberState>,
     },
     /// `observer` sees `subject` join and then fail, in this order (the wrong-interface accident).
     JoinedThenFailed {
-        /// Who looks.
+        /// The observing node.
         observer: NodeIndex,
-        /// Who is looked at.
+        /// The observed node.
         subject: NodeIndex,
         /// By this time of the run.
         by: Nanos,
@@ -507,7 +508,7 @@ pub enum ExpectKind {
     },
     /// Every live node knows these tags of the given nodes.
     Tags {
-        /// Whose.
+        /// The tagged nodes.
         nodes: Vec<NodeIndex>,
         /// Tags that must be among them.
         tags: Tags,
@@ -516,7 +517,7 @@ pub enum ExpectKind {
     },
     /// Every live node but the subject keeps it under this status; `None`: has no record of it.
     Status {
-        /// Who is looked at.
+        /// The observed node.
         subject: NodeIndex,
         /// What must be seen.
         status: Option<MemberStatus>,
@@ -525,7 +526,7 @@ pub enum ExpectKind {
     },
     /// A node has shut itself down.
     ShutDown {
-        /// Who.
+        /// The node concerned.
         node: NodeIndex,
         /// Time from the start of the run.
         by: Nanos,
@@ -534,7 +535,7 @@ pub enum ExpectKind {
     ToldOnce {
         /// Event name.
         event: String,
-        /// Who.
+        /// The nodes concerned.
         nodes: Vec<NodeIndex>,
     },
     /// No broadcast queue of a live node (intents, queries, events) is deeper than this.
@@ -546,7 +547,7 @@ pub enum ExpectKind {
     },
     /// These processes run at the end.
     Up {
-        /// Who.
+        /// The nodes concerned.
         nodes: Vec<NodeIndex>,
     },
 }

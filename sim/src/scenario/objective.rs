@@ -219,7 +219,7 @@ pub(super) fn read(
         None => None,
     };
     if scope.complete {
-        check_clients(&field, (measure, subject), zone, scope, problems);
+        check_clients(&field, measure, subject, zone, scope, problems);
     }
     Some(Objective {
         line,
@@ -277,7 +277,8 @@ fn read_zone<'a>(
 /// Refuses an objective that no client measures: it would hold whatever happens.
 fn check_clients(
     field: &Field<'_>,
-    (measure, subject): (Measure, Option<&str>),
+    measure: Measure,
+    subject: Option<&str>,
     zone: Option<&(String, Vec<NodeIndex>)>,
     scope: &Scope<'_>,
     problems: &mut Problems<'_>,

@@ -26,14 +26,19 @@ impl Spec {
     /// # Errors
     /// Every problem of the text and the changes, each with place, key, rule and fix.
     pub fn parse(text: &str, file: &Path, sets: &[String]) -> Result<Self, ScenarioErrors> {
-        let (source, mut problems) = (Source { text, file, sets }, Problems::new(file, sets));
-        let spec = document::read_with(text, sets, &mut problems).and_then(|root| {
+        Self::read(Source { text, file, sets }).map_err(|it| it.into_errors(&|_, _| None))
+    }
+
+    /// The same, for a caller that words the problems itself.
+    pub(crate) fn read(source: Source<'_>) -> Result<Self, Problems<'_>> {
+        let mut problems = Problems::new(source.file, source.sets);
+        let spec = document::read_with(source.text, source.sets, &mut problems).and_then(|root| {
             if federation::is_federation(&root) {
                 return federation::read(&root, source, build, &mut problems);
             }
             build(&Part::whole(root), source, &mut problems).map(Self::from)
         });
-        spec.filter(|_| problems.is_empty()).ok_or_else(|| problems.into_errors())
+        spec.filter(|_| problems.is_empty()).ok_or(problems)
     }
 
     /// Parses a text that must be valid.

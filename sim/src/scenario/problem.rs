@@ -67,7 +67,7 @@ impl Lines {
 }
 
 /// Collects problems while a document is read.
-pub(super) struct Problems<'a> {
+pub(crate) struct Problems<'a> {
     file: &'a Path,
     sets: &'a [String],
     found: Vec<(Place, String)>,
@@ -80,21 +80,22 @@ impl<'a> Problems<'a> {
 
     /// A problem of the value under `path`.
     pub(super) fn add(&mut self, place: Place, path: &str, text: impl fmt::Display) {
-        let whence = match place {
-            Place::Text { line, column } => format!("{}:{line}:{column}", self.file.display()),
-            Place::Flag(index) => {
-                format!("--set {}", shortened(self.sets.get(index).map_or("", String::as_str)))
-            }
-        };
-        let message = if path.is_empty() {
-            format!("{whence}: {text}")
-        } else {
-            format!("{whence}: {path}: {text}")
-        };
-        let message = shown(&message, "").into_owned();
-        if !self.found.iter().any(|(_, known)| *known == message) {
-            self.found.push((place, message));
+        let text = if path.is_empty() { text.to_string() } else { format!("{path}: {text}") };
+        let is_same = |other| self.origin(other) == self.origin(place);
+        if !self.found.iter().any(|(other, known)| *known == text && is_same(*other)) {
+            self.found.push((place, text));
         }
+    }
+
+    fn origin(&self, place: Place) -> String {
+        match place {
+            Place::Text { line, column } => format!("{}:{line}:{column}", self.file.display()),
+            Place::Flag(index) => format!("--set {}", self.set(index)),
+        }
+    }
+
+    fn set(&self, index: usize) -> String {
+        shortened(self.sets.get(index).map_or("", String::as_str))
     }
 
     /// How many so far.
@@ -106,14 +107,41 @@ impl<'a> Problems<'a> {
         self.found.is_empty()
     }
 
-    /// All of them, in order of the file, those of the command line last.
-    pub(super) fn into_errors(mut self) -> ScenarioErrors {
+    /// The messages in the order of the file, then those about changes. For a change that the user did not type after
+    /// `--set`, `rename` returns the real origin from its index and text.
+    pub(crate) fn messages(
+        mut self,
+        rename: &dyn Fn(usize, &str) -> Option<String>,
+    ) -> Vec<Message> {
         self.found.order_by_key(|(place, _)| *place);
+        let message = |(place, text): &(Place, String)| {
+            let renamed =
+                if let Place::Flag(at) = *place { rename(at, &self.set(at)) } else { None };
+            let is_renamed = renamed.is_some();
+            let origin = renamed.unwrap_or_else(|| self.origin(*place));
+            Message { text: shown(&format!("{origin}: {text}"), "").into_owned(), is_renamed }
+        };
+        self.found.iter().map(message).collect()
+    }
+
+    /// The same as an error.
+    pub(super) fn into_errors(
+        self,
+        rename: &dyn Fn(usize, &str) -> Option<String>,
+    ) -> ScenarioErrors {
+        let file = self.file.to_owned();
         ScenarioErrors {
-            file: self.file.to_owned(),
-            messages: self.found.into_iter().map(|(_, message)| message).collect(),
+            file,
+            messages: self.messages(rename).into_iter().map(|it| it.text).collect(),
         }
     }
+}
+
+/// One problem, ready to print.
+pub(crate) struct Message {
+    pub(crate) text: String,
+    /// Whether the caller supplied its origin.
+    pub(crate) is_renamed: bool,
 }
 
 /// The text, or as much of it as one line of a message can take.

@@ -88,19 +88,11 @@ impl ConfigFiles {
             .map_err(|error| ScenarioErrors { file: file.to_owned(), messages: error.lines() })?;
         account.replaced = changes.replaced;
         let all = [changes.sets.as_slice(), sets].concat();
-        match Spec::parse(text, file, &all) {
-            Ok(spec) => Ok(Configured { spec, sets: all, account: Some(account) }),
-            Err(mut errors) => {
-                let files = account.file_names();
-                for message in &mut errors.messages {
-                    if let Some(rest) = changes.sets.iter().find_map(|set| after_set(message, set))
-                    {
-                        *message = format!("{} with {files}{rest}", file.display());
-                    }
-                }
-                Err(errors)
-            }
-        }
+        let origin = format!("{} with {}", file.display(), account.file_names());
+        let spec = Spec::read(super::Source { text, file, sets: &all }).map_err(|it| {
+            it.into_errors(&|at, _| (at < changes.sets.len()).then(|| origin.clone()))
+        })?;
+        Ok(Configured { spec, sets: all, account: Some(account) })
     }
 
     fn translate(&self, changes: &mut Changes) -> Result<Account, ConfigError> {
@@ -113,14 +105,6 @@ impl ConfigFiles {
             Some((Agent::Serf, _)) | None => serf::translate(&self.sources, changes),
         }
     }
-}
-
-/// The rest of a message about this change, which the user never typed. Messages shorten long changes with `…`.
-fn after_set<'a>(message: &'a str, set: &str) -> Option<&'a str> {
-    let quoted = message.strip_prefix("--set ")?;
-    let shortened = || quoted.split_once('…').filter(|(start, _)| set.starts_with(start));
-    let rest = quoted.strip_prefix(set).or_else(|| Some(shortened()?.1))?;
-    rest.starts_with(':').then_some(rest)
 }
 
 #[cfg(test)]

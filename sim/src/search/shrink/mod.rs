@@ -90,19 +90,19 @@ struct Search<'a> {
     /// Seeds to try each candidate with: the best one's own, then so many others.
     others: u64,
     stop: &'a AtomicBool,
-    heard: &'a mut dyn FnMut(Step),
+    progress: &'a mut dyn FnMut(Step),
 }
 
-/// Makes a capsule smaller. `heard` is told about each step forward.
+/// Makes a capsule smaller. `progress` is called after each reduction.
 ///
 /// # Errors
 /// [`ShrinkError`] if there is nothing to start from.
 pub fn shrink(
     capsule: &Capsule,
     limits: Limits,
-    heard: &mut dyn FnMut(Step),
+    progress: &mut dyn FnMut(Step),
 ) -> Result<Capsule, ShrinkError> {
-    shrink_until(capsule, limits, &AtomicBool::new(false), heard)
+    shrink_until(capsule, limits, &AtomicBool::new(false), progress)
 }
 
 /// The same; when `stop` becomes true, the smallest so far is the answer.
@@ -113,7 +113,7 @@ pub fn shrink_until(
     capsule: &Capsule,
     limits: Limits,
     stop: &AtomicBool,
-    heard: &mut dyn FnMut(Step),
+    progress: &mut dyn FnMut(Step),
 ) -> Result<Capsule, ShrinkError> {
     let document = Document::parse(&capsule.runnable_scenario()).map_err(ShrinkError::Scenario)?;
     let invariant = capsule.invariant.as_str();
@@ -124,7 +124,7 @@ pub fn shrink_until(
     let holds = || ShrinkError::Holds { seed: capsule.seed, invariant: invariant.into() };
     let trial = broken(&document.render()).ok_or_else(holds)?;
     let best = Best { document, seed: capsule.seed, trial };
-    let mut search = Search { invariant, best, runs: 1, limits, others: 0, stop, heard };
+    let mut search = Search { invariant, best, runs: 1, limits, others: 0, stop, progress };
     search.rounds();
     if search.is_large() {
         search.others = OTHER_SEEDS;
@@ -195,7 +195,7 @@ impl Search<'_> {
                 self.best = Best { document: candidates[*one].clone(), seed: *seed, trial };
                 let text = self.best.document.render();
                 let (nodes, faults, duration) = size(&text).unwrap_or((0, 0, 0));
-                (self.heard)(Step { runs: self.runs, nodes, faults, duration });
+                (self.progress)(Step { runs: self.runs, nodes, faults, duration });
                 return Some(*one);
             }
         }

@@ -58,12 +58,12 @@ pub struct Outcome {
 }
 
 impl Campaign {
-    /// Runs it on the current thread pool; `heard` is told after each batch how many scenarios are done.
+    /// Runs it on the current thread pool; `progress` gets the number of finished scenarios after each batch.
     ///
     /// # Errors
     /// The parser refused a generated scenario: the generator is wrong.
-    pub fn run(&self, heard: &mut dyn FnMut(&Outcome)) -> Result<Outcome, ScenarioErrors> {
-        self.run_until(&AtomicBool::new(false), heard)
+    pub fn run(&self, progress: &mut dyn FnMut(&Outcome)) -> Result<Outcome, ScenarioErrors> {
+        self.run_until(&AtomicBool::new(false), progress)
     }
 
     /// The same, ended after the batch in which `stop` becomes true.
@@ -73,9 +73,9 @@ impl Campaign {
     pub fn run_until(
         &self,
         stop: &AtomicBool,
-        heard: &mut dyn FnMut(&Outcome),
+        progress: &mut dyn FnMut(&Outcome),
     ) -> Result<Outcome, ScenarioErrors> {
-        self.run_with(generate, stop, heard)
+        self.run_with(generate, stop, progress)
     }
 
     /// The same with the scenarios of this generator, such as [`generate_cluster`](super::generate_cluster).
@@ -86,7 +86,7 @@ impl Campaign {
         &self,
         generator: Generator,
         stop: &AtomicBool,
-        heard: &mut dyn FnMut(&Outcome),
+        progress: &mut dyn FnMut(&Outcome),
     ) -> Result<Outcome, ScenarioErrors> {
         let mut outcome = Outcome::default();
         let mut next = self.seed;
@@ -108,7 +108,7 @@ impl Campaign {
                 }
             }
             next = last;
-            heard(&outcome);
+            progress(&outcome);
             if !outcome.broken.is_empty() && !self.keep_going {
                 outcome.broken.truncate(1);
                 break;

@@ -45,7 +45,7 @@ pub fn generate_cluster(seed: u64, bounds: &Bounds) -> Generated {
     let mut times = draws.of(TIMES);
     let mut shape = Shape::plain(u32::try_from(size.nodes).unwrap_or(u32::MAX));
     (shape.begin, shape.rough, shape.pace) = (3 * SECOND, times.time(8 * SECOND, 20 * SECOND), 3);
-    settings(&mut draws.of(SETTINGS), (size, bounds), &mut shape.top, &mut labels);
+    settings(&mut draws.of(SETTINGS), size, bounds, &mut shape.top, &mut labels);
     shape::network(&mut draws.of(NETWORK), &mut shape, &mut labels);
     let mut start = draws.of(START);
     if start.percent(40) {
@@ -122,7 +122,8 @@ fn calm(dice: &mut Dice, labels: &mut BTreeSet<&'static str>) -> Nanos {
 /// The tables `servers`, `agent` and `config`.
 fn settings(
     dice: &mut Dice,
-    (size, bounds): (Size, &Bounds),
+    size: Size,
+    bounds: &Bounds,
     top: &mut Table,
     labels: &mut BTreeSet<&'static str>,
 ) {

@@ -62,7 +62,7 @@ pub fn generate_federation(seed: u64, bounds: &Bounds) -> Generated {
     ]);
     labels.insert(label);
     let mut all: Vec<_> = (1..=count)
-        .map(|number| datacenter(number, &mut dice, bounds, (&mut labels, &mut duration)))
+        .map(|number| datacenter(number, &mut dice, bounds, &mut labels, &mut duration))
         .collect();
     let mut wan = Document(table([("network", network(&mut draws.of(NETWORK), &mut labels))]));
     wan.set_blocks("fault", faults(&mut draws.of(FAULTS), &all, &mut labels));
@@ -86,7 +86,8 @@ fn datacenter(
     number: usize,
     dice: &mut Dice,
     bounds: &Bounds,
-    (labels, duration): (&mut Labels, &mut Nanos),
+    labels: &mut Labels,
+    duration: &mut Nanos,
 ) -> Datacenter {
     let Generated { mut document, labels: own, .. } =
         generate_cluster(u64::from_le_bytes(dice.bytes()), bounds);

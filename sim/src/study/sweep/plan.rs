@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::grid::{Grid, Point, Shard};
 use crate::run::memory::Footprint;
 use crate::run::{Options, run};
-use crate::scenario::{Nanos, ScenarioErrors, Spec, read};
+use crate::scenario::{Message, Nanos, ScenarioErrors, Source, Spec, read};
 
 /// Most units of one sweep.
 const UNITS_MAX: usize = 1_000_000;
@@ -186,7 +186,10 @@ impl Plan {
     /// # Errors
     /// None for a point of this plan, which was checked.
     pub(crate) fn spec(&self, point: &Point) -> Result<Spec, ScenarioErrors> {
-        parse_point(&self.text, &self.order, point)
+        parse_point(&self.text, &self.order, point).map_err(|all| ScenarioErrors {
+            file: self.order.file.clone(),
+            messages: all.into_iter().map(|it| it.text).collect(),
+        })
     }
 
     /// Virtual time of a unit.
@@ -214,9 +217,10 @@ fn limited(points: usize, seeds: usize, problems: &mut Vec<String>) -> usize {
     units
 }
 
-fn parse_point(text: &str, order: &Order, point: &Point) -> Result<Spec, ScenarioErrors> {
+fn parse_point(text: &str, order: &Order, point: &Point) -> Result<Spec, Vec<Message>> {
     let sets: Vec<String> = order.sets.iter().cloned().chain(point.sets()).collect();
-    Spec::parse(text, &order.file, &sets)
+    let of_grid = |at, set: &str| (at >= order.sets.len()).then(|| format!("--grid {set}"));
+    Spec::read(Source { text, file: &order.file, sets: &sets }).map_err(|it| it.messages(&of_grid))
 }
 
 /// What the points have in common, and what is wrong with them.
@@ -228,7 +232,7 @@ struct Checked {
     largest: (u64, usize),
     durations: Vec<Nanos>,
     /// Each message once, in order, with the first point that has it and how many have it.
-    refused: Vec<(String, Point, usize)>,
+    refused: Vec<(Message, Point, usize)>,
     known: BTreeMap<String, usize>,
 }
 
@@ -256,9 +260,9 @@ impl Checked {
         }
     }
 
-    fn refuse(&mut self, point: &Point, errors: ScenarioErrors) {
-        for message in errors.messages {
-            let at = *self.known.entry(message.clone()).or_insert(self.refused.len());
+    fn refuse(&mut self, point: &Point, messages: Vec<Message>) {
+        for message in messages {
+            let at = *self.known.entry(message.text.clone()).or_insert(self.refused.len());
             match self.refused.get_mut(at) {
                 Some((_, _, points)) => *points += 1,
                 None => self.refused.push((message, point.clone(), 1)),
@@ -267,23 +271,16 @@ impl Checked {
     }
 
     fn problems(&self, grid: &Grid) -> Vec<String> {
-        let of_axis = |message: &str| {
-            let flag = message.strip_prefix("--set ");
-            let axis = |flag: &str| grid.0.iter().any(|axis| flag.starts_with(&axis.key));
-            flag.filter(|flag| axis(flag)).map(|flag| format!("--grid {flag}"))
-        };
-        let words = |(message, first, count): &(String, Point, usize)| {
-            // The message says all if it names the value itself.
-            if let Some(message) = of_axis(message) {
-                return message;
-            }
-            match count {
-                _ if *count == grid.len() => message.clone(),
-                1 => format!("{message} (at {first})"),
-                2 => format!("{message} (at {first} and 1 other point)"),
-                more => format!("{message} (at {first} and {} other points)", more - 1),
-            }
-        };
+        let words =
+            |(Message { text: message, is_renamed }, first, count): &(Message, Point, usize)| {
+                match count {
+                    // A message about a `--grid` value names the point itself.
+                    _ if *is_renamed || *count == grid.len() => message.clone(),
+                    1 => format!("{message} (at {first})"),
+                    2 => format!("{message} (at {first} and 1 other point)"),
+                    more => format!("{message} (at {first} and {} other points)", more - 1),
+                }
+            };
         self.refused.iter().map(words).collect()
     }
 }
