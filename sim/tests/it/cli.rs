@@ -292,3 +292,23 @@ fn the_hash_names_the_run_and_not_the_spelling() {
     assert_ne!(first, hash(&["validate", "a.toml", "--set", "network.loss=0.1"]));
     assert_ne!(first, hash(&["validate", "a.toml", "--set", "nodes=4"]));
 }
+
+#[test]
+fn a_line_break_in_a_set_value_keeps_the_servers() {
+    let dir = folder("set-over-lines");
+    let cluster = r#"
+        title = "Three servers and a writer"
+        nodes = 4
+        servers = 3
+        duration = "15s"
+        work = [{ at = "0s", put = "a", every = "200ms" }]
+        expect = [{ writes_again = { within = "5s" } }]"#;
+    write(&dir, "cluster.toml", cluster);
+    let [one, several] = [" ", "\n"].map(|gap| {
+        let set = format!(r#"fault=[{gap}{{ at = "6s", crash = "host1..host3" }}{gap}]"#);
+        let output = sim(&dir, &["run", "cluster.toml", "--no-report", "--json", "--set", &set]);
+        assert_eq!(output.status.code(), Some(1), "{}", text(&output.stderr));
+        json(&output)["runs"][0]["trace_hashes"].clone()
+    });
+    assert!(one.is_array() && one == several, "{one} and {several}");
+}
