@@ -40,7 +40,7 @@ impl Member {
     }
 }
 
-/// One event, shared by everyone who hears it.
+/// One event, shared by all subscribers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AgentEvent {
     /// Members changed.
@@ -98,4 +98,23 @@ impl AgentEvent {
             Self::Query { name, .. } => format!("query: {name}"),
         }
     }
+}
+
+/// One result of a query. `Done` always comes, and comes last.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum QueryRecord {
+    /// A member received the query.
+    Ack {
+        /// The member's name.
+        from: Box<str>,
+    },
+    /// A member responded.
+    Response {
+        /// The member's name.
+        from: Box<str>,
+        /// The response.
+        payload: Bytes,
+    },
+    /// The deadline has passed.
+    Done,
 }

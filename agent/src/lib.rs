@@ -7,8 +7,11 @@
 pub mod agent;
 mod answer;
 mod cli;
+mod compat;
 #[doc(hidden)]
 pub mod config;
+#[doc(hidden)]
+pub mod daemon;
 #[doc(hidden)]
 pub mod descriptors;
 #[doc(hidden)]
@@ -26,8 +29,6 @@ pub mod handlers;
 #[doc(hidden)]
 pub mod keyring_file;
 #[doc(hidden)]
-pub mod life;
-#[doc(hidden)]
 pub mod log;
 #[doc(hidden)]
 pub mod manual;
@@ -41,6 +42,9 @@ mod tags_file;
 pub mod task;
 
 use std::process::ExitCode;
+
+#[doc(hidden)]
+pub use crate::compat::life;
 
 /// The whole program: reads the command line and runs it.
 #[must_use]

@@ -5,10 +5,10 @@ use std::io;
 use std::path::Path;
 
 use serde_json::Value;
+use uwasa_config::serf::json;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::tags::Tags;
 
-use crate::config::json;
 use crate::file::{ReadError, read_text, write_atomically};
 use crate::go;
 use crate::go::errors::os_text;

@@ -31,6 +31,7 @@ use self::shown::{EVENT_BYTES_MAX, QUERY_BYTES_MAX, shown};
 pub(crate) use self::stats::Census;
 pub(crate) use self::tags::log_restored;
 use crate::driver::{self, Ended, FlightFile, Handle, Request, Subscriber};
+pub use crate::event::QueryRecord;
 use crate::event::{AgentEvent, Member};
 use crate::filter::Filter;
 
@@ -46,25 +47,6 @@ pub struct Joined {
     pub contacted: u32,
     /// Set when none answered.
     pub error: Option<AgentError>,
-}
-
-/// What comes of a query, in order. `Done` is the last, and always comes.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum QueryRecord {
-    /// A member received it.
-    Ack {
-        /// Who.
-        from: Box<str>,
-    },
-    /// A member answered.
-    Response {
-        /// Who.
-        from: Box<str>,
-        /// What.
-        payload: Bytes,
-    },
-    /// Its time is over.
-    Done,
 }
 
 /// What to do with the cluster's keys; a key is base64 text as the client sent it.

@@ -3,11 +3,11 @@
 use std::process::ExitCode;
 
 use super::call::{Call, print, print_error};
-use crate::life;
+use crate::daemon;
 
 /// Runs the command.
 pub(super) fn run(call: &Call<'_>) -> ExitCode {
-    life::run(call.words()).unwrap_or_else(|error| {
+    daemon::run(call.words()).unwrap_or_else(|error| {
         if !error.0.is_empty() {
             print_error(&format!("{error}\n"));
         }

@@ -6,13 +6,13 @@
 //! takes, so none can starve another or the timers. When a turn leaves datagrams behind, all other tasks come first:
 //! the runtime has one thread, and a socket that always has more would never give it back.
 
-mod complaints;
 mod disk;
 mod flight;
 mod keys;
 mod narrate;
 mod notes;
 mod paths;
+mod peer_errors;
 mod requests;
 mod seeds;
 mod streams;
@@ -43,8 +43,7 @@ use uwasa_core::trace::Trace;
 use uwasa_core::why::{Evidence, Source};
 use uwasa_core::wire::tags;
 
-use crate::agent::QueryRecord;
-use crate::event::{AgentEvent, Member, MemberStatus};
+use crate::event::{AgentEvent, Member, MemberStatus, QueryRecord};
 use crate::go::address::canonical;
 use crate::task;
 use disk::Disk;

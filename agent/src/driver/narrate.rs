@@ -15,7 +15,7 @@ use uwasa_core::trace::{
     Accusation, Cause, KeyQuery, MemberState, MemberStatus, ProbeOutcome, QueueKind, Trace,
 };
 
-use super::complaints::Complaints;
+use super::peer_errors::PeerErrors;
 use crate::event::AgentEvent;
 use crate::go::errors::os_text;
 
@@ -52,7 +52,7 @@ pub(super) struct Narrator {
     forced: Option<NodeId>,
     /// Names behind the addresses that the snapshot remembers.
     remembered: BTreeMap<SocketAddr, String>,
-    pub(super) complaints: Complaints,
+    pub(super) peer_errors: PeerErrors,
     /// The next datagram is a ping of the own probe.
     pinging: bool,
     /// What was counted of the node's drops, in the order of [`DropReason::ALL`], and the sum.
@@ -88,7 +88,7 @@ impl Narrator {
             probing_since: Instant::now(),
             forced: None,
             remembered,
-            complaints: Complaints::new(),
+            peer_errors: PeerErrors::new(),
             pinging: false,
             counted: [0; DropReason::COUNT],
             counted_total: 0,
@@ -109,7 +109,7 @@ impl Narrator {
         if error.kind() == io::ErrorKind::WouldBlock {
             return false;
         }
-        if !self.complaints.may_speak(Level::ERROR) {
+        if !self.peer_errors.may_log(Level::ERROR) {
             return ping;
         }
         let why = format!("write udp {}->{to}: sendto: {}", self.own, os_text(error));
@@ -152,7 +152,7 @@ impl Narrator {
                     );
                 }
             } else if let (false, Some(from)) = (told, from) {
-                self.complaints.dropped(reason, name, from);
+                self.peer_errors.dropped(reason, name, from);
             }
         }
     }

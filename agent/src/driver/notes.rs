@@ -15,9 +15,9 @@ use uwasa_core::time::Instant;
 use uwasa_core::wire::stream::UNREADABLE;
 
 use super::Driver;
-use super::complaints::Complaints;
 use super::narrate::milliseconds;
 use super::paths::Path;
+use super::peer_errors::PeerErrors;
 
 /// How often the depths of the queues are sampled, as in Serf.
 pub(super) const QUEUE_INTERVAL: Duration = Duration::from_secs(30);
@@ -31,19 +31,19 @@ impl Driver {
             match note {
                 Note::Heard { kind, name, bytes } => {
                     self.narrator.counters.serf_received.record(size(bytes));
-                    heard(kind, &name, &mut self.narrator.complaints);
+                    heard(kind, &name, &mut self.narrator.peer_errors);
                 }
                 Note::Said { bytes } => self.narrator.counters.serf_sent.record(size(bytes)),
                 Note::Dropped(fault) => {
                     told = true;
                     if let Some(from) = from {
-                        self.narrator.complaints.fault(fault, from);
+                        self.narrator.peer_errors.fault(fault, from);
                     }
                 }
                 Note::Misdirected { name } => {
                     told = true;
                     if let Some(from) = from {
-                        self.narrator.complaints.misdirected(&name, from);
+                        self.narrator.peer_errors.misdirected(&name, from);
                     }
                 }
                 Note::Contradicted { meta, vsn } => self.contradicted(&meta, vsn),
@@ -115,7 +115,7 @@ impl Driver {
             self.streams.why(id, why)
         };
         match purpose {
-            Purpose::Inbound => self.narrator.complaints.broken(number, &why, peer),
+            Purpose::Inbound => self.narrator.peer_errors.broken(number, &why, peer),
             Purpose::PushPull => {
                 let name = self.name_at(peer);
                 tracing::error!(
@@ -190,8 +190,8 @@ fn size(count: usize) -> f64 {
 }
 
 /// A message of the Serf layer came. The log has a bounded part of them, `serf.msgs.received` counts all.
-fn heard(kind: SerfMessageType, name: &str, complaints: &mut Complaints) {
-    if !complaints.may_speak(Level::DEBUG) {
+fn heard(kind: SerfMessageType, name: &str, peer_errors: &mut PeerErrors) {
+    if !peer_errors.may_log(Level::DEBUG) {
         return;
     }
     let kind = match kind {

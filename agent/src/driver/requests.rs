@@ -24,8 +24,7 @@ use super::flight::{Flight, FlightFile};
 use super::narrate::Narrator;
 use super::streams::{StreamEvent, Streams, words};
 use super::{Driver, Ended, Family, Flow, PathFault, describe};
-use crate::agent::QueryRecord;
-use crate::event::{AgentEvent, Member, QueryId};
+use crate::event::{AgentEvent, Member, QueryId, QueryRecord};
 use crate::filter::Filter;
 
 /// Records of one query that may wait for whoever asked; further ones are dropped and counted.
@@ -259,7 +258,7 @@ pub(super) fn publish(
             Ok(()) => true,
             Err(TrySendError::Full(_)) => {
                 metrics::counter!("agent.events.dropped").increment(1);
-                if narrator.complaints.may_speak(Level::WARN) {
+                if narrator.peer_errors.may_log(Level::WARN) {
                     tracing::warn!(target: "agent.ipc", "Dropping event to {}", subscriber.label);
                 }
                 true
@@ -419,7 +418,7 @@ impl Driver {
     pub(super) fn on_stream_event(&mut self, event: StreamEvent) -> Flow {
         match event {
             StreamEvent::Accepted { stream, from } => {
-                if self.narrator.complaints.may_speak(Level::DEBUG) {
+                if self.narrator.peer_errors.may_log(Level::DEBUG) {
                     tracing::debug!(target: "memberlist", "Stream connection from={from}");
                 }
                 self.narrator.counters.tcp_accept.increment(1);

@@ -1,6 +1,7 @@
 //! Habits of Go's standard library that users of Serf see: addresses, names, flags, durations, JSON, quoted text, columns.
 
 pub mod address;
+pub(crate) mod codec;
 pub mod columns;
 mod dns;
 pub mod errors;

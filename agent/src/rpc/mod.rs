@@ -2,6 +2,7 @@
 
 mod answers;
 mod backend;
+mod batching;
 pub mod client;
 mod errors;
 mod events;
@@ -17,7 +18,3 @@ mod session;
 mod streams;
 #[cfg(test)]
 mod tests;
-mod thick;
-mod wording;
-
-pub(crate) use wording::unreadable;

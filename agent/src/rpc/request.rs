@@ -8,8 +8,8 @@ use uwasa_core::command::{QueryParams, TagFilter};
 use uwasa_core::tags::Tags;
 use uwasa_core::wire::msgpack::{DecodeErrorKind, Reader};
 
-use super::wording::{Refusal, Wanted};
 use crate::agent::KeyRequest;
+use crate::go::codec::{Refusal, Wanted};
 
 /// Most elements of a list or a map in a request.
 const ELEMENTS_MAX: u32 = 65_536;

@@ -24,10 +24,10 @@ use super::inbox::{FrameError, Inbox};
 use super::pace::Pace;
 use super::request::{Command, Header, Request};
 use super::streams::{self, Connection, Stream, Task};
-use super::wording::Refusal;
 use super::{filter, records};
 use crate::agent::KeyRequest;
 use crate::filter::Filter;
+use crate::go::codec::Refusal;
 
 /// The version of the protocol.
 const VERSION: i32 = 1;

@@ -11,9 +11,9 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::backend::Lines;
+use super::batching::{BATCH_DELAY, Batching};
 use super::outlet::{Outlet, WriteHalf};
 use super::records;
-use super::thick::{GATHER, Thick};
 use crate::agent::{QueryRecord, Subscription};
 use crate::event::{AgentEvent, QueryId};
 use crate::go::errors::os_text;
@@ -168,7 +168,7 @@ pub(super) fn events(
 ) -> Stream {
     let (stop, mut stopped) = oneshot::channel();
     let task = Task::spawn(async move {
-        let mut thick = Thick::new();
+        let mut batching = Batching::new();
         loop {
             let event = tokio::select! {
                 biased;
@@ -186,7 +186,7 @@ pub(super) fn events(
             if !connection.stream("event", &records).await {
                 break;
             }
-            if thick.wrote(count) && timeout(GATHER, &mut stopped).await.is_ok() {
+            if batching.wrote(count) && timeout(BATCH_DELAY, &mut stopped).await.is_ok() {
                 break;
             }
         }

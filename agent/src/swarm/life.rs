@@ -10,15 +10,15 @@ use tracing::instrument::WithSubscriber as _;
 use tracing::{Dispatch, dispatcher};
 use uwasa_core::config::Identity;
 
-use super::chance;
 use super::ledger::{Ledger, Life};
 use super::plan::{self, Plan};
+use super::random;
 use super::traffic::Traffic;
 use crate::agent::{Agent, Settings, Subscription};
 use crate::config::address::Endpoint;
+use crate::daemon::bind;
 use crate::driver;
 use crate::filter::Filter;
-use crate::life::bind;
 use crate::log::Log;
 use crate::rpc::server::Server;
 use crate::task;
@@ -60,7 +60,7 @@ impl Shared {
     /// Members to join by way of: agents of the swarm at random, and those from outside.
     fn contacts(&self, own: usize) -> Vec<String> {
         let mut others: Vec<usize> = self.ledger().up().filter(|&seat| seat != own).collect();
-        let chosen = chance::some_of(&mut others, self.plan.contacts);
+        let chosen = random::some_of(&mut others, self.plan.contacts);
         let inside = chosen.iter().map(|&seat| self.plan.addr(seat).to_string());
         inside.chain(self.plan.seeds.iter().cloned()).collect()
     }

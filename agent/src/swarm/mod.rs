@@ -3,11 +3,11 @@
 //! One loop owns the agents and does what the [`Plan`] says; each agent has a listener that writes down what it sees in
 //! the ledger, from which everything shown and reported is taken.
 
-mod chance;
 mod ledger;
 mod life;
 pub mod plan;
 mod process;
+mod random;
 pub mod report;
 pub mod show;
 mod stop;
@@ -146,7 +146,7 @@ impl Agenda {
 
 /// A random pause, on average as long as the rate says.
 fn churn_pause(per_minute: u32) -> Duration {
-    chance::time_below(Duration::from_secs(120) / per_minute.max(1))
+    random::time_below(Duration::from_secs(120) / per_minute.max(1))
 }
 
 /// Where an agent is.
@@ -323,7 +323,7 @@ impl Swarm<'_> {
         let mut fitting: Vec<usize> = fitting.map(|(number, _)| number).collect();
         match whom {
             Whom::Seat(seat) => fitting.retain(|&it| it == seat),
-            Whom::Random(count) => fitting = chance::some_of(&mut fitting, count).to_vec(),
+            Whom::Random(count) => fitting = random::some_of(&mut fitting, count).to_vec(),
             Whom::All => {}
         }
         fitting
@@ -347,10 +347,10 @@ impl Swarm<'_> {
         if up.len() < 2 || up.len() <= self.seats.len() / 2 {
             return;
         }
-        if let Some(&seat) = up.get(chance::below(up.len())) {
-            let how = if chance::below(2) == 0 { How::Crash } else { How::Leave };
+        if let Some(&seat) = up.get(random::below(up.len())) {
+            let how = if random::below(2) == 0 { How::Crash } else { How::Leave };
             self.stop(seat, how);
-            let again = now + chance::time_below(CHURN_DOWN_MAX);
+            let again = now + random::time_below(CHURN_DOWN_MAX);
             self.agenda.enter(again, Step::Start(seat));
         }
     }

@@ -19,11 +19,11 @@ use tokio::signal::unix::Signal;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tracing::dispatcher;
 use uwasa_agent::config::interface::Interfaces;
+use uwasa_agent::daemon::service;
 use uwasa_agent::descriptors;
 use uwasa_agent::driver::FlightGuard;
 use uwasa_agent::file::{ReadError, read_text, write_atomically};
 use uwasa_agent::go::errors::os_text;
-use uwasa_agent::life::service;
 use uwasa_agent::metrics::{self, Sinks};
 use uwasa_catalog::agent::{ClusterError, Settings, outcome};
 use uwasa_catalog::entry::Peer;
@@ -97,7 +97,7 @@ async fn run_agent(
 ) -> Result<ExitCode, DaemonError> {
     console::say("==> Starting Consul agent...");
     let telemetry = metrics::start_for("consul", &sinks(&config))?;
-    uwasa_agent::life::watch_early(telemetry.clone()).map_err(DaemonError::Signals)?;
+    uwasa_agent::daemon::watch_early(telemetry.clone()).map_err(DaemonError::Signals)?;
     let followed = definition::read(config.watch_definitions())?;
     let _pid_file = PidFile::write(&config.agent.pid_file)?;
     let identity = identity(&config)?;

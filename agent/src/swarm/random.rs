@@ -1,10 +1,10 @@
-//! Chance, from the system.
+//! Random choices from the operating system's RNG.
 
 use std::time::Duration;
 
 /// A number below `end`; 0 if that is 0.
 pub(super) fn below(end: usize) -> usize {
-    // Without chance the first one is as good as any.
+    // If the RNG fails, the first one is as good as any.
     let drawn = getrandom::u64().unwrap_or(0);
     let end = u64::try_from(end).unwrap_or(u64::MAX).max(1);
     usize::try_from(drawn % end).unwrap_or(0)

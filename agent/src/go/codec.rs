@@ -1,4 +1,4 @@
-//! What the log says of requests that cannot be read: the words of Go's codec, by what was wanted and what came.
+//! The error messages of Go's MessagePack codec, by expected and actual type.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use uwasa_core::wire::msgpack::{DecodeError, DecodeErrorKind, Reader};
 /// Why an object is no request, in words for the log.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]
-pub(super) struct Refusal(String);
+pub(crate) struct Refusal(String);
 
 impl From<DecodeError> for Refusal {
     fn from(error: DecodeError) -> Self {
@@ -17,7 +17,7 @@ impl From<DecodeError> for Refusal {
 
 /// What a request has at a place.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Wanted {
+pub(crate) enum Wanted {
     Structure,
     /// A list, or a byte string in one of its forms.
     List,
@@ -29,7 +29,7 @@ pub(super) enum Wanted {
 
 impl Wanted {
     /// Reads a value; a refusal names what came instead.
-    pub(super) fn read<'a, T>(
+    pub(crate) fn read<'a, T>(
         self,
         value: &mut Reader<'a>,
         read: impl FnOnce(&mut Reader<'a>) -> Result<T, DecodeError>,
@@ -39,7 +39,7 @@ impl Wanted {
     }
 
     /// The words for a value that `start` stands before.
-    pub(super) fn refusal(self, start: &Reader<'_>, error: DecodeError) -> Refusal {
+    pub(crate) fn refusal(self, start: &Reader<'_>, error: DecodeError) -> Refusal {
         let Some(&tag) = start.rest().first() else { return error.into() };
         match error.kind {
             // The structure is one; what is wrong is a key in it.

@@ -1,11 +1,11 @@
-//! The life of an agent that is a process of its own: start, signals, reload, leave, and how it ends.
+//! The agent as a process: start, signals, reload, leave and exit.
 
 pub mod advertise;
-mod alike;
 pub mod bind;
 mod join;
 mod moves;
 pub mod service;
+mod settings_check;
 mod signals;
 mod start;
 mod ui;
@@ -31,8 +31,8 @@ use crate::mdns::{self, Discovery};
 use crate::metrics::{self, Sinks};
 use crate::rpc::server::Server;
 use crate::task;
-use alike::Told;
 use moves::{Changes, Place};
+use settings_check::SettingsTag;
 pub use signals::watch_early;
 use signals::{Caught, Signals};
 use start::Started;
@@ -103,10 +103,10 @@ fn run_loaded(words: &[String], loaded: Loaded, interfaces: &Interfaces, ui: Ui)
             fail(ui, &[problems, later].concat())
         }
         Ok((log, dispatch)) => {
-            let life = Life { words, interfaces, loaded, log, ui };
+            let daemon = Daemon { words, interfaces, loaded, log, ui };
             // Boxed: each copy on the way into the runtime would take its pages of the stack for good.
-            let life = Box::pin(life.run());
-            let end = dispatcher::with_default(&dispatch, || runtime.block_on(life));
+            let daemon = Box::pin(daemon.run());
+            let end = dispatcher::with_default(&dispatch, || runtime.block_on(daemon));
             match end {
                 Ok(End::Success) => ExitCode::SUCCESS,
                 Ok(End::Failure) => ExitCode::FAILURE,
@@ -134,8 +134,8 @@ fn prepare(config: &Config, format: Format) -> Result<(Log, Dispatch), Vec<Strin
     Ok((log, dispatch))
 }
 
-/// An agent on its way up.
-struct Life<'a> {
+/// An agent that is starting.
+struct Daemon<'a> {
     words: &'a [String],
     interfaces: &'a Interfaces,
     loaded: Loaded,
@@ -143,14 +143,14 @@ struct Life<'a> {
     ui: Ui,
 }
 
-impl Life<'_> {
+impl Daemon<'_> {
     /// Starts, runs and ends the agent. Problems are those of the start.
     async fn run(self) -> Result<End, Vec<String>> {
         let (one, ui) = (|problem: String| vec![problem], self.ui);
         let mut config = self.loaded.config.clone();
-        let told = Told::of(&config);
-        if let Some(told) = &told {
-            told.add_to(&mut config);
+        let settings_tag = SettingsTag::of(&config);
+        if let Some(settings_tag) = &settings_tag {
+            settings_tag.add_to(&mut config);
         }
         descriptors::raise_limit();
         let telemetry = metrics::start(&sinks(&config)).map_err(|error| one(error.to_string()))?;
@@ -175,8 +175,8 @@ impl Life<'_> {
         telemetry.show(&agent);
         let runner = Runner::start(&agent, handlers, handler_settings(&config)).await;
         advertise::watch(&agent).await;
-        if let Some(told) = told.clone() {
-            told.watch(&agent).await;
+        if let Some(settings_tag) = settings_tag.clone() {
+            settings_tag.watch(&agent).await;
         }
         let discovery = discovery(&agent, &config, resolved.bind, self.interfaces)
             .await
@@ -194,7 +194,7 @@ impl Life<'_> {
             words: self.words,
             started: config.clone(),
             config,
-            told,
+            settings_tag,
             log: self.log,
             ui,
             agent: &agent,
@@ -306,7 +306,7 @@ struct Running<'a> {
     /// What it was started with, for what only a restart changes.
     started: Config,
     config: Config,
-    told: Option<Told>,
+    settings_tag: Option<SettingsTag>,
     log: Log,
     ui: Ui,
     agent: &'a Agent,
@@ -401,8 +401,8 @@ impl Running<'_> {
             let keys = changed.join(", ");
             tracing::warn!(target: "agent", "Changed, but takes effect only after a restart: {keys}");
         }
-        if let Some(told) = &self.told {
-            told.add_to(&mut loaded.config);
+        if let Some(settings_tag) = &self.settings_tag {
+            settings_tag.add_to(&mut loaded.config);
         }
         let before = std::mem::replace(&mut self.config, loaded.config).tags;
         match level(&self.config.log_level) {

@@ -1,4 +1,4 @@
-//! Whether all members have the same settings of the protocol, as far as they tell each other.
+//! Warns when members advertise different gossip settings.
 
 use uwasa_core::trace::MemberStatus;
 
@@ -8,31 +8,31 @@ use crate::event::Member;
 use crate::filter::Filter;
 use crate::task;
 
-/// Events that may wait: each is answered by a look at all members, so that one that is lost does no harm.
+/// The capacity of the event queue. Each event triggers a check of all members, so a lost one does no harm.
 const EVENTS: usize = 64;
 /// Members that are named in one warning.
 const NAMED: usize = 5;
 
-/// The tag that tells the settings of this agent, and its value.
+/// The tag that advertises the settings of this agent, and its value.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Told {
+pub(super) struct SettingsTag {
     tag: String,
     value: String,
 }
 
-impl Told {
-    /// What this configuration says; nothing if it names no tag.
+impl SettingsTag {
+    /// `None` if the configuration names no tag.
     pub(super) fn of(config: &Config) -> Option<Self> {
         let tag = config.gossip_tag.clone();
         (!tag.is_empty()).then(|| Self { tag, value: summary(config) })
     }
 
-    /// Puts it among the configured tags.
+    /// Adds it to the configured tags.
     pub(super) fn add_to(&self, config: &mut Config) {
         config.tags.insert(self.tag.clone(), self.value.clone());
     }
 
-    /// Warns of members that tell other settings or none, each time that they are others than before.
+    /// Warns whenever the set of members with different or missing settings changes.
     pub(super) async fn watch(self, agent: &Agent) {
         let kinds = "member-join,member-update,member-leave,member-failed";
         let filters = Filter::parse_list(kinds).unwrap_or_default();
@@ -43,14 +43,14 @@ impl Told {
             while events.next().await.is_some() {
                 let others = self.others(&agent.members().await);
                 if others != known {
-                    self.tell(&others);
+                    self.log(&others);
                     known = others;
                 }
             }
         });
     }
 
-    /// Who lives and tells something else, and what.
+    /// The live members that differ, with their values.
     fn others(&self, members: &[Member]) -> Vec<String> {
         let alive = members.iter().filter(|member| member.status == Some(MemberStatus::Alive));
         alive
@@ -62,7 +62,7 @@ impl Told {
             .collect()
     }
 
-    fn tell(&self, others: &[String]) {
+    fn log(&self, others: &[String]) {
         if others.is_empty() {
             tracing::info!(target: "agent", "All members advertise the same gossip settings");
             return;

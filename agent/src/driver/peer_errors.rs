@@ -1,4 +1,4 @@
-//! What is said about what others sent, in Serf's words and at a bounded rate.
+//! Logs invalid input from peers, with Serf's messages and a rate limit.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -10,56 +10,56 @@ use uwasa_core::note::Fault;
 use uwasa_core::stats::DropReason;
 use uwasa_core::wire::stream::UNREADABLE;
 
-use crate::rpc::unreadable;
+use crate::go::codec::unreadable;
 
-/// Records that others can cause, written per second; what they are about is counted always.
+/// The limit on log records that peers can cause. Metrics count the suppressed errors too.
 const RECORDS_PER_SECOND: u32 = 10;
-/// As many of them may be of the level `DEBUG`: chatter must not hide complaints.
-const CHATTER_PER_SECOND: u32 = 7;
+/// The lower limit for `DEBUG` records, which must not crowd out errors.
+const DEBUG_RECORDS_PER_SECOND: u32 = 7;
 /// The number of a compressed message.
 const COMPRESS: u8 = MessageType::Compress as u8;
 
-/// How many records others may cause: strangers too, as long as a datagram or a connection of theirs gets here.
+/// The rate limiter. Any host that reaches the gossip port can cause records.
 #[derive(Debug)]
-pub(super) struct Complaints {
+pub(super) struct PeerErrors {
     second: Instant,
     written: u32,
-    /// Records not written in this second, and whether one of them was more than chatter.
-    silenced: u64,
+    /// Records not written in this second, and whether one of them was above `DEBUG`.
+    suppressed: u64,
     serious: bool,
 }
 
-impl Complaints {
+impl PeerErrors {
     pub(super) fn new() -> Self {
-        Self { second: Instant::now(), written: 0, silenced: 0, serious: false }
+        Self { second: Instant::now(), written: 0, suppressed: 0, serious: false }
     }
 
     /// Whether a record of this level may be written now.
-    pub(super) fn may_speak(&mut self, level: Level) -> bool {
+    pub(super) fn may_log(&mut self, level: Level) -> bool {
         let now = Instant::now();
         if now.duration_since(self.second) >= Duration::from_secs(1) {
-            let (silenced, serious) = (self.silenced, self.serious);
+            let (suppressed, serious) = (self.suppressed, self.serious);
             *self = Self { second: now, ..Self::new() };
-            if silenced > 0 {
+            if suppressed > 0 {
                 self.written = 1;
-                tell_silenced(silenced, serious);
+                log_suppressed(suppressed, serious);
             }
         }
-        let chatter = level >= Level::DEBUG;
-        let most = if chatter { CHATTER_PER_SECOND } else { RECORDS_PER_SECOND };
+        let is_debug = level >= Level::DEBUG;
+        let most = if is_debug { DEBUG_RECORDS_PER_SECOND } else { RECORDS_PER_SECOND };
         if self.written < most {
             self.written += 1;
             return true;
         }
-        self.silenced += 1;
-        self.serious |= !chatter;
+        self.suppressed += 1;
+        self.serious |= !is_debug;
         false
     }
 
     /// A message that was dropped.
     pub(super) fn fault(&mut self, fault: Fault, from: SocketAddr) {
         let level = if matches!(fault, Fault::SerfNumber(_)) { Level::WARN } else { Level::ERROR };
-        if !self.may_speak(level) {
+        if !self.may_log(level) {
             return;
         }
         match fault {
@@ -106,9 +106,9 @@ impl Complaints {
         }
     }
 
-    /// A ping for somebody else: a member that had this address before, mostly.
+    /// A ping for another name, usually that of this address's previous owner.
     pub(super) fn misdirected(&mut self, name: &str, from: SocketAddr) {
-        if self.may_speak(Level::WARN) {
+        if self.may_log(Level::WARN) {
             tracing::warn!(
                 target: "memberlist",
                 address = %from,
@@ -128,7 +128,7 @@ impl Complaints {
             DropReason::Compound => "Failed to decode compound request: truncated len slice",
             DropReason::Label => "Discarding packet with a label that is not ours",
             DropReason::Checksum => {
-                if self.may_speak(Level::WARN) {
+                if self.may_log(Level::WARN) {
                     tracing::warn!(
                         target: "memberlist",
                         address = %from,
@@ -138,7 +138,7 @@ impl Complaints {
                 return;
             }
             DropReason::UnknownQuery => {
-                if self.may_speak(Level::WARN) {
+                if self.may_log(Level::WARN) {
                     tracing::warn!(
                         target: "serf",
                         address = %from,
@@ -169,7 +169,7 @@ impl Complaints {
             | DropReason::QueriesFull
             | DropReason::Relay
             | DropReason::Coordinate => {
-                if self.may_speak(Level::DEBUG) {
+                if self.may_log(Level::DEBUG) {
                     tracing::debug!(
                         target: "memberlist",
                         address = %from,
@@ -179,7 +179,7 @@ impl Complaints {
                 return;
             }
         };
-        if self.may_speak(Level::ERROR) {
+        if self.may_log(Level::ERROR) {
             tracing::error!(target: "memberlist", address = %from, "{text} from={from}");
         }
     }
@@ -187,8 +187,8 @@ impl Complaints {
     /// A stream that a peer opened ended before its time; `number` is that of the message on it, if one came.
     pub(super) fn broken(&mut self, number: Option<u8>, why: &str, from: SocketAddr) {
         let Some(number) = number else {
-            // Whoever looks whether the port is open says nothing, and neither does Serf.
-            if why != "EOF" && self.may_speak(Level::ERROR) {
+            // Like Serf, ignore port checks, which close without sending.
+            if why != "EOF" && self.may_log(Level::ERROR) {
                 tracing::error!(
                     target: "memberlist",
                     address = %from,
@@ -197,7 +197,7 @@ impl Complaints {
             }
             return;
         };
-        if !self.may_speak(Level::ERROR) {
+        if !self.may_log(Level::ERROR) {
             return;
         }
         let what = match MessageType::from_byte(number) {
@@ -219,7 +219,7 @@ impl Complaints {
     }
 }
 
-fn tell_silenced(records: u64, serious: bool) {
+fn log_suppressed(records: u64, serious: bool) {
     if serious {
         tracing::warn!(
             target: "memberlist", "{records} more log lines about invalid messages were suppressed"
