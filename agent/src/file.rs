@@ -6,6 +6,6 @@ mod read;
 mod replace;
 
 pub use leftovers::remove_leftovers;
-pub use read::{Kind, ReadError, read_text};
+pub use read::{Kind, ReadError, read_bytes, read_text};
 pub use replace::{sync, write_atomically};
 pub use uwasa_config::text::decode as decode_text;

@@ -1,56 +1,35 @@
-//! Which configuration files are read, and how.
+//! Merges the configuration files, and reports their problems with Serf's messages.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use uwasa_config::serf::{decode, is_config_file};
-use uwasa_core::collections::{CollectTree as _, Order as _};
+use uwasa_config::files::{Select, Source, Unread, load};
+use uwasa_config::serf::decode;
+use uwasa_core::collections::CollectTree as _;
 
 use super::Config;
-use crate::file::{ReadError, read_text};
+use crate::file::{ReadError, read_bytes};
 use crate::go::errors::os_text;
 
-/// One file, or a path that leads to none.
-struct Source {
-    path: PathBuf,
-    /// It was found in a folder, not named itself.
-    is_found: bool,
-    content: Result<Config, Vec<String>>,
-}
-
-/// Reads files and directories in order, and lays each file over those before it.
+/// Reads files and directories in order; later files override earlier ones.
 ///
-/// A folder may also hold the files that the agent itself writes: those that `flags` or one of the files names as
-/// tags file, keyring or snapshot are no configuration.
+/// A directory may also hold the tags file, keyring or snapshot that `flags` or a file names. Those are ignored.
 ///
 /// # Errors
 ///
 /// Serf's text for the first problem, then a text for each further one.
 pub(super) fn read(paths: &[String], flags: &Config) -> Result<Config, Vec<String>> {
-    let mut sources = Vec::new();
-    for path in paths {
-        match files_of(path) {
-            Ok((files, is_found)) => sources.extend(files.into_iter().map(|path| {
-                let content = read_one(&path);
-                Source { path, is_found, content }
-            })),
-            Err(problem) => {
-                let content = Err(vec![problem]);
-                sources.push(Source { path: path.into(), is_found: false, content });
-            }
-        }
-    }
-    let read = sources.iter().filter_map(|source| source.content.as_ref().ok());
-    let own: BTreeSet<_> = read.chain([flags]).flat_map(own_files).collect_tree();
-    sources.retain(|source| {
-        !source.is_found || identity(&source.path).is_none_or(|file| !own.contains(&file))
-    });
+    let files: Vec<_> = load(paths, Select::Serf, read_bytes)
+        .filter_map(|source| Some((parse(&source)?, source)))
+        .collect();
+    let valid = files.iter().filter_map(|(content, _)| content.as_ref().ok());
+    let own: BTreeSet<_> = valid.chain([flags]).flat_map(own_files).collect_tree();
     let (mut config, mut problems) = (Config::default(), Vec::new());
-    for source in sources {
-        match source.content {
+    for (content, Source { path, is_found, .. }) in files {
+        match content {
+            _ if is_found && identity(&path).is_some_and(|file| own.contains(&file)) => {}
             Ok(one) => config = config.merge(one),
             Err(mut more) => problems.append(&mut more),
         }
@@ -64,63 +43,42 @@ fn own_files(config: &Config) -> impl Iterator<Item = (u64, u64)> {
     paths.into_iter().filter_map(|path| identity(Path::new(path)))
 }
 
-/// Device and number of a file: it may have several names.
+/// Device and inode, because a file may have several names.
 fn identity(path: &Path) -> Option<(u64, u64)> {
     let found = fs::metadata(path).ok()?;
     Some((found.dev(), found.ino()))
 }
 
-/// The files that a path of the command line stands for: itself, or the `.json` files in it by name, and then true.
-fn files_of(path: &str) -> Result<(Vec<PathBuf>, bool), String> {
-    let failed = |what: &str, error: &io::Error| {
-        format!("Error reading '{path}': {what} {path}: {}", os_text(error))
-    };
-    // Not opened: whoever writes to a pipe does so once.
-    if !fs::metadata(path).map_err(|error| failed("open", &error))?.is_dir() {
-        return Ok((vec![path.into()], false));
-    }
-    let mut files = Vec::new();
-    for entry in fs::read_dir(path).map_err(|error| failed("open", &error))? {
-        let entry = entry.map_err(|error| failed("readdirent", &error))?;
-        let name = entry.file_name();
-        let is_file = entry.file_type().is_ok_and(|kind| !kind.is_dir());
-        if is_file && is_config_file(&name) {
-            files.push(entry.path());
-        }
-    }
-    files.order_by(|a, b| a.file_name().cmp(&b.file_name()));
-    Ok((files, true))
-}
-
-/// What the last of the files that can be read says of the form of the log, even if the rest of it is wrong.
+/// The `log_format` of the last readable file that sets it, even if that file is otherwise invalid.
 pub(super) fn log_format(paths: &[String]) -> Option<String> {
-    let files = paths.iter().filter_map(|path| files_of(path).ok()).flat_map(|(files, _)| files);
-    // Whoever wrote to a pipe has done so.
-    let texts = files.filter(|path| path.is_file()).filter_map(|path| read_text(&path).ok());
-    let mut said = texts.filter_map(|text| {
-        let text = text.to_lowercase();
+    // A pipe has already been drained.
+    let read = |path: &Path| if path.is_file() { read_bytes(path) } else { Ok(Vec::new()) };
+    let formats = load(paths, Select::Serf, read).filter_map(|source| {
+        let text = source.text.ok()?.to_lowercase();
         let (_, rest) = text.rsplit_once("\"log_format\"")?;
         let value = rest.trim_start().strip_prefix(':')?.trim_start().strip_prefix('"')?;
         Some(value.split_once('"')?.0.to_owned())
     });
-    said.next_back()
+    formats.last()
 }
 
-fn read_one(path: &Path) -> Result<Config, Vec<String>> {
-    let shown = path.display();
-    let text = read_text(path).map_err(|error| {
-        vec![match error {
-            ReadError::Open(error) => {
-                format!("Error reading '{shown}': open {shown}: {}", os_text(&error))
-            }
-            ReadError::Read(error) => {
-                format!("Error decoding '{shown}': read {shown}: {}", os_text(&error))
-            }
-        }]
-    })?;
-    decode(&text).map_err(|errors| {
-        errors.into_iter().map(|error| format!("Error decoding '{shown}': {error}")).collect()
-    })
+/// The settings of one file; `None` if it is skipped.
+fn parse(source: &Source<ReadError>) -> Option<Result<Config, Vec<String>>> {
+    let path = source.path.display();
+    let (step, call, reason) = match &source.text {
+        Ok(text) => {
+            let describe = |error| format!("Error decoding '{path}': {error}");
+            return Some(decode(text).map_err(|errors| errors.into_iter().map(describe).collect()));
+        }
+        Err(Unread::Skipped) => return None,
+        Err(Unread::Open(error) | Unread::Read(ReadError::Open(error))) => {
+            ("reading", "open", os_text(error))
+        }
+        Err(Unread::List(error)) => ("reading", "readdirent", os_text(error)),
+        Err(Unread::Read(ReadError::Read(error))) => ("decoding", "read", os_text(error)),
+        Err(Unread::Encoding(reason)) => ("decoding", "read", reason.clone()),
+    };
+    Some(Err(vec![format!("Error {step} '{path}': {call} {path}: {reason}")]))
 }
 
 #[cfg(test)]

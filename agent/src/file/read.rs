@@ -9,10 +9,7 @@ use std::time::{Duration, Instant};
 
 use nix::libc::O_NONBLOCK;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use uwasa_config::text;
-
-/// Largest text file that is read, in bytes.
-const TEXT_BYTES_MAX: u64 = 16 << 20;
+use uwasa_config::{files, text};
 
 /// How long a pipe may take until its end. A program that fetches a secret needs a moment.
 const PIPE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -65,8 +62,17 @@ impl Kind {
 ///
 /// The operating system's; a device, a pipe that does not end, more than 16 MiB, text in another encoding.
 pub fn read_text(path: &Path) -> Result<String, ReadError> {
-    let bytes = read(path, TEXT_BYTES_MAX)?;
+    let bytes = read_bytes(path)?;
     text::decode(bytes).map_err(|error| ReadError::Read(io::Error::other(error)))
+}
+
+/// [`read_text`] without the decoding.
+///
+/// # Errors
+/// As [`read_text`].
+#[doc(hidden)]
+pub fn read_bytes(path: &Path) -> Result<Vec<u8>, ReadError> {
+    read(path, files::BYTES_MAX)
 }
 
 /// Reads a whole file of at most `bytes_max` bytes.

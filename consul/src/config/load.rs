@@ -1,12 +1,11 @@
 //! Loads the configuration from the command line and its files.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::io;
 
 use serde_json::{Map, Value};
-use uwasa_agent::file::{ReadError, read_text};
+use uwasa_agent::file::{ReadError, read_bytes};
 use uwasa_config::consul::file::{self, File};
-use uwasa_core::collections::Order as _;
+use uwasa_config::files::{self, Select, Source, Unread};
 
 use super::declare::key;
 use super::error::{ConfigError, LoadError, SHOWN_MAX, Summary};
@@ -81,25 +80,25 @@ pub(crate) fn services(
     warnings: &mut Vec<Warning>,
 ) -> Result<Vec<Map<String, Value>>, ConfigError> {
     let mut found = Vec::new();
-    for path in paths {
-        for path in files(Path::new(path), "", warnings)? {
-            let File { value, raw, is_blank, .. } = read(&path, "", warnings)?;
-            let errors: Vec<_> = rules::service_errors(&raw).collect();
-            if !errors.is_empty() {
-                return Err(ConfigError::Services { path, errors: Summary::new(errors) });
-            }
-            warnings.extend(is_blank.then(|| Warning::EmptyFile(path.clone())));
-            warnings.extend(super::notes::of_services(&raw));
-            for (name, value) in value.as_object().into_iter().flatten() {
-                match (name.to_lowercase().as_str(), value) {
-                    ("services", Value::Array(all)) => {
-                        found.extend(all.iter().filter_map(Value::as_object).cloned());
-                    }
-                    ("service", Value::Object(one)) => found.push(one.clone()),
-                    (_, Value::Null) => {}
-                    _ => warnings
-                        .push(Warning::NotAService { path: path.clone(), key: name.clone() }),
+    for source in sources(paths, "") {
+        let path = source.path.clone();
+        let Some(File { value, raw, is_blank, .. }) = parse(source, "", warnings)? else {
+            continue;
+        };
+        let errors: Vec<_> = rules::service_errors(&raw).collect();
+        if !errors.is_empty() {
+            return Err(ConfigError::Services { path, errors: Summary::new(errors) });
+        }
+        warnings.extend(is_blank.then(|| Warning::EmptyFile(path.clone())));
+        warnings.extend(super::notes::of_services(&raw));
+        for (name, value) in value.as_object().into_iter().flatten() {
+            match (name.to_lowercase().as_str(), value) {
+                ("services", Value::Array(all)) => {
+                    found.extend(all.iter().filter_map(Value::as_object).cloned());
                 }
+                ("service", Value::Object(one)) => found.push(one.clone()),
+                (_, Value::Null) => {}
+                _ => warnings.push(Warning::NotAService { path: path.clone(), key: name.clone() }),
             }
         }
     }
@@ -108,53 +107,50 @@ pub(crate) fn services(
 
 fn read_all(paths: &[String], format: &str) -> Result<(RawConfig, Vec<Warning>), ConfigError> {
     let (mut raw, mut warnings) = (RawConfig::default(), Vec::new());
-    for path in paths {
-        for path in files(Path::new(path), format, &mut warnings)? {
-            raw.merge(read(&path, format, &mut warnings)?.raw);
+    for source in sources(paths, format) {
+        if let Some(file) = parse(source, format, &mut warnings)? {
+            raw.merge(file.raw);
         }
     }
     Ok((raw, warnings))
 }
 
-/// Reads a file in `format`; if that is empty, in the format of its name, or else as JSON.
-fn read(path: &Path, format: &str, warnings: &mut Vec<Warning>) -> Result<File, ConfigError> {
-    let text = read_text(path).map_err(|(ReadError::Open(error) | ReadError::Read(error))| {
-        ConfigError::Read { path: path.to_owned(), error }
-    })?;
-    let is_hcl = format == "hcl" || format.is_empty() && file::format_of(path) == Some("hcl");
-    let file = file::parse(&text, is_hcl)
-        .map_err(|error| ConfigError::Parse { path: path.to_owned(), error })?;
-    let repeated = file.repeated.iter().cloned();
-    warnings.extend(repeated.map(|(key, position)| Warning::RepeatedKey {
-        path: path.to_owned(),
-        key,
-        position,
-    }));
-    Ok(file)
+/// With a `format`, every file of a directory is configuration, whatever its name.
+fn sources(paths: &[String], format: &str) -> impl Iterator<Item = Source<ReadError>> {
+    let select = match format {
+        "" => Select::Matching(|path| file::format_of(path).is_some()),
+        _ => Select::Matching(|_| true),
+    };
+    files::load(paths, select, read_bytes)
 }
 
-/// The files of a directory in the order of their names, or the file itself.
-fn files(
-    path: &Path,
+/// Parses a file in `format`; if that is empty, in the format of its name, or else as JSON. `None` if it is skipped.
+fn parse(
+    Source { path, text, .. }: Source<ReadError>,
     format: &str,
     warnings: &mut Vec<Warning>,
-) -> Result<Vec<PathBuf>, ConfigError> {
-    let failed = |error| ConfigError::Open { path: path.to_owned(), error };
-    if !fs::metadata(path).map_err(failed)?.is_dir() {
-        return Ok(vec![path.to_owned()]);
-    }
-    let mut found = Vec::new();
-    for entry in fs::read_dir(path).map_err(failed)? {
-        let file = entry.map_err(failed)?.path();
-        if file.is_dir() {
-            continue;
+) -> Result<Option<File>, ConfigError> {
+    let text = match text {
+        Ok(text) => text,
+        Err(Unread::Skipped) => {
+            warnings.push(Warning::SkippedFile(path));
+            return Ok(None);
         }
-        if !format.is_empty() || file::format_of(&file).is_some() {
-            found.push(file);
-        } else {
-            warnings.push(Warning::SkippedFile(file));
+        Err(Unread::Open(error) | Unread::List(error)) => {
+            return Err(ConfigError::Open { path, error });
         }
+        Err(Unread::Read(ReadError::Open(error) | ReadError::Read(error))) => {
+            return Err(ConfigError::Read { path, error });
+        }
+        Err(Unread::Encoding(reason)) => {
+            return Err(ConfigError::Read { path, error: io::Error::other(reason) });
+        }
+    };
+    let is_hcl = format == "hcl" || format.is_empty() && file::format_of(&path) == Some("hcl");
+    let file = file::parse(&text, is_hcl)
+        .map_err(|error| ConfigError::Parse { path: path.clone(), error })?;
+    for (key, position) in file.repeated.iter().cloned() {
+        warnings.push(Warning::RepeatedKey { path: path.clone(), key, position });
     }
-    found.order();
-    Ok(found)
+    Ok(Some(file))
 }

@@ -145,10 +145,11 @@ fn decoded(bytes: Vec<u8>) -> Result<String, InputError> {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
             Err(InputError::Binary(", or it is UTF-32"))
         }
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [1..=255, 0, 1..=255, 0, ..] => utf16(&bytes, u16::from_le_bytes),
-        [0, 1..=255, 0, 1..=255, ..] => utf16(&bytes, u16::from_be_bytes),
+        [0xff, 0xfe, ..]
+        | [0xfe, 0xff, ..]
+        | [1..=255, 0, 1..=255, 0, ..]
+        | [0, 1..=255, 0, 1..=255, ..] => uwasa_config::text::decode(bytes)
+            .map_err(|_| InputError::Binary(", or it is corrupt UTF-16")),
         all if all.contains(&0) => Err(InputError::Binary("")),
         _ => utf8(bytes),
     }
@@ -161,13 +162,6 @@ fn utf8(bytes: Vec<u8>) -> Result<String, InputError> {
         InputError::Encoding { line, byte: bytes.get(valid).copied().unwrap_or_default() }
     })?;
     Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text))
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, InputError> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let text: Result<String, _> =
-        char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect();
-    text.ok().filter(|_| rest.is_empty()).ok_or(InputError::Binary(", or it is corrupt UTF-16"))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use uwasa_core::collections::Order as _;
 
 use super::Console;
 use crate::scenario::ScenarioErrors;
-use crate::scenario::config_files::{Account, ConfigFiles, ConfigPath, Configured};
+use crate::scenario::config_files::{Account, ConfigFiles, Configured};
 
 /// Flag, name of its value, and help.
 const FLAGS: [(&str, &str, &str); 2] = [
@@ -27,7 +27,7 @@ const FLAGS: [(&str, &str, &str); 2] = [
 /// The values of both flags in the order of the command line, which clap's derive would lose.
 #[derive(Clone, Debug)]
 pub(super) struct ConfigFlags {
-    paths: Vec<ConfigPath>,
+    paths: Vec<PathBuf>,
 }
 
 impl ConfigFlags {
@@ -74,7 +74,6 @@ impl FromArgMatches for ConfigFlags {
         let mut placed = Vec::new();
         for (flag, ..) in FLAGS {
             let paths = matches.get_many::<PathBuf>(flag).unwrap_or_default().cloned();
-            let paths = paths.map(|path| ConfigPath { path, is_dir_flag: flag == "config-dir" });
             placed.extend(matches.indices_of(flag).unwrap_or_default().zip(paths));
         }
         placed.order_by_key(|(index, _)| *index);

@@ -80,7 +80,7 @@ fn secrets_reach_neither_the_terminal_nor_the_report() {
 }
 
 #[test]
-fn files_are_merged_in_the_order_of_each_agent() {
+fn files_and_directories_override_each_other_in_command_line_order() {
     let serf = |nodes| format!(r#"{{"gossip": {{"gossip_nodes": {nodes}}}}}"#);
     let consul = |nodes| format!("gossip_lan {{ gossip_nodes = {nodes} }}");
     let dir = directory(
@@ -96,10 +96,12 @@ fn files_are_merged_in_the_order_of_each_agent() {
         ],
     );
     assert_ne!(hash(&dir, "--config-dir serf.d"), hash(&dir, "--config-file serf.json"));
+    assert_ne!(hash(&dir, "--config-dir consul.d"), hash(&dir, "--config-file consul.hcl"));
     for (flags, winner) in [
         ("--config-dir serf.d --config-file serf.json", "serf.json"),
         ("--config-file serf.json --config-dir serf.d", "serf.d/b.json"),
-        ("--config-dir consul.d --config-file consul.hcl", "consul.d/b.hcl"),
+        ("--config-dir consul.d --config-file consul.hcl", "consul.hcl"),
+        ("--config-file consul.hcl --config-dir consul.d", "consul.d/b.hcl"),
     ] {
         assert_eq!(hash(&dir, flags), hash(&dir, &format!("--config-file {winner}")), "{flags}");
     }

@@ -8,7 +8,6 @@ use uwasa_config::consul::declare::key;
 use uwasa_config::consul::keys::{AgentConfig, DnsConfig, GossipConfig, LimitsConfig, RaftConfig};
 use uwasa_config::consul::{RawConfig, file, values};
 use uwasa_config::serf::Gossip;
-use uwasa_core::collections::Order as _;
 use uwasa_core::config::Options;
 
 use super::account::{Account, PROGRAMS, WARM};
@@ -20,9 +19,7 @@ use super::{ConfigError, services};
 
 pub(super) fn translate(sources: &[Source], changes: &mut Changes) -> Result<Account, ConfigError> {
     let is_read = |source: &&Source| !source.is_found || file::format_of(&source.path).is_some();
-    let mut sources: Vec<&Source> = sources.iter().filter(is_read).collect();
-    // `consul` reads all of `-config-file` before any of `-config-dir`.
-    sources.order_by_key(|source| source.is_dir_flag);
+    let sources: Vec<&Source> = sources.iter().filter(is_read).collect();
     let mut account = Account::new(Agent::Consul, &sources);
     let (mut raw, documents) = merge(&sources, &mut account)?;
     sort_keys(&mut raw, changes, &mut account);

@@ -19,7 +19,6 @@ use std::path::{Path, PathBuf};
 pub(crate) use account::Account;
 use changes::Changes;
 pub(crate) use error::ConfigError;
-pub(crate) use sources::ConfigPath;
 use sources::{Agent, Source};
 
 use super::{ScenarioErrors, Spec, read};
@@ -45,7 +44,7 @@ impl ConfigFiles {
     ///
     /// # Errors
     /// One cannot be read, or a directory holds no configuration.
-    pub(crate) fn read(paths: &[ConfigPath]) -> Result<Self, ConfigError> {
+    pub(crate) fn read(paths: &[PathBuf]) -> Result<Self, ConfigError> {
         sources::read(paths).map(|sources| Self { sources })
     }
 
@@ -54,9 +53,7 @@ impl ConfigFiles {
     /// # Errors
     /// Those of [`Self::read`].
     pub(crate) fn and(&self, more: &[PathBuf]) -> Result<Self, ConfigError> {
-        let more: Vec<_> =
-            more.iter().map(|path| ConfigPath { path: path.clone(), is_dir_flag: true }).collect();
-        Ok(Self { sources: [self.sources.clone(), sources::read(&more)?].concat() })
+        Ok(Self { sources: [self.sources.clone(), sources::read(more)?].concat() })
     }
 
     /// Loads a scenario, applies the files, and then the user's `sets`.

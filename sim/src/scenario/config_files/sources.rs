@@ -3,53 +3,52 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use uwasa_config::consul::file::format_of;
 use uwasa_config::consul::{DEFINITION_KEYS, keys::KEYS};
-use uwasa_config::{serf, text};
-use uwasa_core::collections::Order as _;
+use uwasa_config::files::{self, Select, Unread};
+use uwasa_config::serf;
 
 use super::ConfigError;
-use crate::base::input::{self, InputError};
-
-/// The agents' limit for one file.
-const BYTES_MAX: u64 = 16 << 20;
-
-/// The value of one flag. Like the agents, both flags take a file or a directory.
-#[derive(Clone, Debug)]
-pub(crate) struct ConfigPath {
-    pub(crate) path: PathBuf,
-    /// It was given with `--config-dir`.
-    pub(crate) is_dir_flag: bool,
-}
+use crate::base::input;
 
 /// One file.
 #[derive(Clone, Debug)]
 pub(super) struct Source {
     pub(super) path: PathBuf,
-    /// Its flag was `--config-dir`.
-    pub(super) is_dir_flag: bool,
     /// It was found in a directory, not named itself.
     pub(super) is_found: bool,
     pub(super) text: String,
 }
 
 /// Reads the named files, and those in the named directories that either agent would read.
-pub(super) fn read(paths: &[ConfigPath]) -> Result<Vec<Source>, ConfigError> {
+pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Source>, ConfigError> {
+    let either = Select::Matching(|path| {
+        format_of(path).is_some() || path.file_name().is_some_and(serf::is_config_file)
+    });
     let mut sources = Vec::new();
-    for ConfigPath { path, is_dir_flag } in paths {
-        let is_found = path.is_dir();
-        for path in if is_found { files_in(path)? } else { vec![path.clone()] } {
-            if path.extension().is_some_and(|extension| extension == "toml") {
-                return Err(ConfigError::Toml(path));
+    for named in paths {
+        if named.extension().is_some_and(|extension| extension == "toml") && !named.is_dir() {
+            return Err(ConfigError::Toml(named.clone()));
+        }
+        let before = sources.len();
+        let read = |path: &Path| input::bytes(path, files::BYTES_MAX);
+        for files::Source { path, is_found, text } in files::load(&[named], either, read) {
+            match text {
+                Ok(text) => sources.push(Source { path, is_found, text }),
+                Err(Unread::Skipped) => {}
+                Err(Unread::Open(error) | Unread::List(error)) => {
+                    return Err(ConfigError::Read { path, error: error.into() });
+                }
+                Err(Unread::Read(error)) => return Err(ConfigError::Read { path, error }),
+                Err(Unread::Encoding(reason)) => {
+                    return Err(ConfigError::Encoding { path, reason });
+                }
             }
-            let bytes = input::bytes(&path, BYTES_MAX)
-                .map_err(|error| ConfigError::Read { path: path.clone(), error })?;
-            let text = text::decode(bytes)
-                .map_err(|reason| ConfigError::Encoding { path: path.clone(), reason })?;
-            sources.push(Source { path, is_dir_flag: *is_dir_flag, is_found, text });
+        }
+        if sources.len() == before {
+            return Err(ConfigError::EmptyDirectory(named.clone()));
         }
     }
     let own = own_files(&sources);
@@ -70,25 +69,6 @@ fn own_files(sources: &[Source]) -> BTreeSet<OsString> {
         );
     }
     names
-}
-
-fn files_in(directory: &Path) -> Result<Vec<PathBuf>, ConfigError> {
-    let failed =
-        |error| ConfigError::Read { path: directory.into(), error: InputError::System(error) };
-    let mut files = Vec::new();
-    for entry in fs::read_dir(directory).map_err(failed)? {
-        let entry = entry.map_err(failed)?;
-        let path = entry.path();
-        let is_config = format_of(&path).is_some() || serf::is_config_file(&entry.file_name());
-        if is_config && !path.is_dir() {
-            files.push(path);
-        }
-    }
-    if files.is_empty() {
-        return Err(ConfigError::EmptyDirectory(directory.into()));
-    }
-    files.order();
-    Ok(files)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -18,7 +18,6 @@ const SECRET: &str = "c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0";
 fn apply(scenario: &str, files: &[(&str, &str)], sets: &[&str]) -> Result<Configured, String> {
     let source = |&(path, text): &(&str, &str)| Source {
         path: path.into(),
-        is_dir_flag: false,
         is_found: false,
         text: text.to_owned(),
     };
