@@ -105,11 +105,7 @@ pub(crate) fn start(
         file: "local",
     };
     let lan = lan.start(config, identity, config.gossip.lan_options(), keys)?;
-    let flight = flight.as_ref().map(FlightSettings::create).transpose()?.map(|file| {
-        let guard = file.guard();
-        lan.record(file);
-        guard
-    });
+    let flight = flight.map(|settings| lan.start_recorder(&settings)).transpose()?;
     let wan = (config.server && config.ports.serf_wan > 0)
         .then(|| start_wan(config, identity, self::keys(config, WAN_FILE)?));
     let wan = RwLock::new(wan.transpose()?);

@@ -30,7 +30,9 @@ use uwasa_core::why::Explanation;
 use self::shown::{EVENT_BYTES_MAX, QUERY_BYTES_MAX, shown};
 pub(crate) use self::stats::Census;
 pub(crate) use self::tags::log_restored;
-use crate::driver::{self, Ended, FlightFile, Handle, Request, Subscriber};
+use crate::driver::{
+    self, Ended, FlightError, FlightFile, FlightGuard, FlightSettings, Handle, Request, Subscriber,
+};
 pub use crate::event::QueryRecord;
 use crate::event::{AgentEvent, Member};
 use crate::filter::Filter;
@@ -318,7 +320,19 @@ impl Agent {
         self.driver.why(name.to_owned()).await
     }
 
-    /// Starts the flight recorder. To be called directly after [`Agent::start`].
+    /// Creates the recording and starts the flight recorder. Call it directly after [`Agent::start`].
+    ///
+    /// # Errors
+    /// The file cannot be created.
+    #[doc(hidden)]
+    pub fn start_recorder(&self, settings: &FlightSettings) -> Result<FlightGuard, FlightError> {
+        let file = settings.create()?;
+        let guard = file.guard();
+        self.record(file);
+        Ok(guard)
+    }
+
+    /// Starts the flight recorder on a file that has been created.
     pub fn record(&self, file: FlightFile) {
         self.driver.record(file);
     }

@@ -23,7 +23,7 @@ use crate::config::interface::Interfaces;
 use crate::config::resolve::{Resolved, resolve};
 use crate::config::{Config, LoadError, Loaded, changed, level, load, log_format};
 use crate::descriptors;
-use crate::driver::{FlightGuard, FlightSettings};
+use crate::driver::FlightGuard;
 use crate::go::flags::FlagError;
 use crate::handlers::{Runner, Settings as HandlerSettings};
 use crate::log::{Format, Log, Syslog};
@@ -165,13 +165,9 @@ impl Daemon<'_> {
         let handlers = self.loaded.handlers.clone();
         let started =
             start::start(&config, resolved.clone(), &handlers, self.interfaces).map_err(one)?;
-        let flight = self.loaded.flight.as_ref().map(FlightSettings::create).transpose();
-        let flight = flight.map_err(|error| one(format!("Error: {error}")))?.map(|file| {
-            let guard = file.guard();
-            started.agent.record(file);
-            guard
-        });
         let agent = started.agent.clone();
+        let flight = self.loaded.flight.as_ref().map(|settings| agent.start_recorder(settings));
+        let flight = flight.transpose().map_err(|error| one(format!("Error: {error}")))?;
         telemetry.show(&agent);
         let runner = Runner::start(&agent, handlers, handler_settings(&config)).await;
         advertise::watch(&agent).await;
