@@ -15,6 +15,14 @@ use crate::task;
 /// Longest time that a client gets to replace an answer that was too long.
 const RETRY_WAIT_MAX: Duration = Duration::from_secs(1);
 
+/// What became of an RPC client's valid response.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Delivery {
+    Sent,
+    /// The query's deadline has passed.
+    TooLate,
+}
+
 impl Agent {
     /// Answers a query that came as an event.
     ///
@@ -31,7 +39,7 @@ impl Agent {
         &self,
         query: QueryId,
         payload: Bytes,
-    ) -> Result<(), AgentError> {
+    ) -> Result<Delivery, AgentError> {
         let result = self.respond_whole(query, payload.clone()).await;
         if result.as_ref().is_err_and(|error| excess(error).is_some()) {
             let start = payload.len().saturating_sub(self.driver.config.query_response_bytes_max);
@@ -44,7 +52,11 @@ impl Agent {
                 agent.respond_truncated(query, &answer).await;
             });
         }
-        result.map_err(errors::response)
+        match result {
+            Ok(()) => Ok(Delivery::Sent),
+            Err(OpError::QueryOver) => Ok(Delivery::TooLate),
+            Err(error) => Err(errors::response(error)),
+        }
     }
 
     async fn respond_whole(&self, query: QueryId, payload: Bytes) -> Result<(), OpError> {

@@ -27,6 +27,7 @@ use uwasa_core::command::{Command, KeyReport, OpError, QueryParams};
 use uwasa_core::coordinate::Coordinate;
 use uwasa_core::why::Explanation;
 
+pub(crate) use self::answers::Delivery;
 use self::shown::{EVENT_BYTES_MAX, QUERY_BYTES_MAX, shown};
 pub(crate) use self::stats::Census;
 pub(crate) use self::tags::log_restored;

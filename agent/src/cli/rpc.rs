@@ -11,6 +11,7 @@ use uwasa_core::text::shown;
 
 use super::call::{Call, fit, print, print_error};
 use crate::go::flags;
+use crate::rpc::client::dial::dial;
 use crate::rpc::client::{Client, ClientError};
 
 /// Where an agent listens if nobody says otherwise.
@@ -105,8 +106,10 @@ pub(super) fn remark(line: impl Display) {
 
 /// Connects to the agent that flags or environment name.
 pub(super) async fn connect(matches: &ArgMatches) -> Result<Client, Stop> {
+    const WHAT: &str = "Error connecting to Serf agent";
     let (addr, auth) = endpoint(matches);
-    Client::connect(&addr, &auth).await.map_err(failed("Error connecting to Serf agent"))
+    let wire = dial(&addr).await.map_err(|error| Stop::Failed(format!("{WHAT}: {error}")))?;
+    Client::start(&addr, wire, &auth).await.map_err(failed(WHAT))
 }
 
 /// Address and token of the agent that flags or environment name.
@@ -123,7 +126,7 @@ pub(super) fn endpoint(matches: &ArgMatches) -> (String, String) {
     (setting("rpc-addr", "SERF_RPC_ADDR", ADDR), setting("rpc-auth", "SERF_RPC_AUTH", ""))
 }
 
-/// Makes the end of a command out of an error: `WHAT: ERROR`.
+/// Ends a command with an error of an established connection: `WHAT: ERROR`.
 pub(super) fn failed(what: &str) -> impl Fn(ClientError) -> Stop {
     move |error| {
         if error.is_silence() {

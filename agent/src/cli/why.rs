@@ -27,7 +27,7 @@ async fn why(matches: &ArgMatches) -> Outcome {
     };
     let mut client = rpc::connect(matches).await?;
     let explanation = client.why(node).await.map_err(|error| {
-        if error.to_string().contains("Unsupported command") {
+        if error.is_unsupported_command() {
             rpc::remark("That agent keeps no evidence: it is HashiCorp Serf, or an older version of this program");
         }
         rpc::failed("Error querying agent")(error)

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use crate::go::address::{lookup, parse_port, split_host_port};
+use crate::go::address::{lookup, parse_port, split_host_port, split_if_port};
 
 /// Gossip port if none is given.
 pub const GOSSIP_PORT: u16 = 7_946;
@@ -53,11 +53,7 @@ impl fmt::Display for Endpoint {
 /// Go's text.
 pub fn resolve(text: &str) -> Result<Endpoint, String> {
     let with_port = format!("{text}:{GOSSIP_PORT}");
-    let (host, port) = match split_host_port(text) {
-        Ok(parts) => parts,
-        Err(error) if error.ends_with("missing port in address") => split_host_port(&with_port)?,
-        Err(error) => return Err(error),
-    };
+    let (host, port) = split_if_port(text)?.map_or_else(|| split_host_port(&with_port), Ok)?;
     let port = parse_port(port)?;
     if host.is_empty() {
         return Ok(Endpoint { ip: None, port });

@@ -107,15 +107,21 @@ impl Driver {
     }
 
     /// A stream ended before its time.
-    fn broken(&mut self, id: StreamId, purpose: Purpose, number: Option<u8>, why: &JoinFailure) {
+    fn broken(
+        &mut self,
+        id: StreamId,
+        purpose: Purpose,
+        number: Option<u8>,
+        failure: &JoinFailure,
+    ) {
         let Some(peer) = self.streams.peer(id) else { return };
-        let why = if purpose == Purpose::Inbound && *why == JoinFailure::Incompatible {
+        let why = if purpose == Purpose::Inbound && *failure == JoinFailure::Incompatible {
             UNREADABLE.to_owned()
         } else {
-            self.streams.why(id, why)
+            self.streams.why(id, failure)
         };
         match purpose {
-            Purpose::Inbound => self.narrator.peer_errors.broken(number, &why, peer),
+            Purpose::Inbound => self.narrator.peer_errors.broken(number, failure, &why, peer),
             Purpose::PushPull => {
                 let name = self.name_at(peer);
                 tracing::error!(

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use tracing::Level;
+use uwasa_core::command::JoinFailure;
 use uwasa_core::msg::serf::SerfMessageType;
 use uwasa_core::msg::swim::MessageType;
 use uwasa_core::note::Fault;
@@ -185,10 +186,16 @@ impl PeerErrors {
     }
 
     /// A stream that a peer opened ended before its time; `number` is that of the message on it, if one came.
-    pub(super) fn broken(&mut self, number: Option<u8>, why: &str, from: SocketAddr) {
+    pub(super) fn broken(
+        &mut self,
+        number: Option<u8>,
+        failure: &JoinFailure,
+        why: &str,
+        from: SocketAddr,
+    ) {
         let Some(number) = number else {
             // Like Serf, ignore port checks, which close without sending.
-            if why != "EOF" && self.may_log(Level::ERROR) {
+            if *failure != JoinFailure::Closed && self.may_log(Level::ERROR) {
                 tracing::error!(
                     target: "memberlist",
                     address = %from,
@@ -205,7 +212,11 @@ impl PeerErrors {
             Some(MessageType::PushPull) => "Failed to read remote state",
             Some(MessageType::User) => "Failed to receive user message",
             Some(MessageType::Compress | MessageType::Encrypt) => "failed to receive",
-            _ if why == UNREADABLE => {
+            _ if matches!(
+                failure,
+                JoinFailure::Incompatible | JoinFailure::Unreadable(UNREADABLE)
+            ) =>
+            {
                 tracing::error!(
                     target: "memberlist",
                     address = %from,

@@ -17,14 +17,18 @@ const SERVICES: &str = "/etc/services";
 ///
 /// Go's text.
 pub fn split_host_port(text: &str) -> Result<(&str, &str), String> {
+    split_if_port(text)?.ok_or_else(|| format!("address {text}: missing port in address"))
+}
+
+/// As [`split_host_port`], but a missing port gives `None`.
+pub(crate) fn split_if_port(text: &str) -> Result<Option<(&str, &str)>, String> {
     let fail = |why: &str| Err(format!("address {text}: {why}"));
-    let Some(colon) = text.rfind(':') else { return fail("missing port in address") };
+    let Some(colon) = text.rfind(':') else { return Ok(None) };
     let (host, hosts_rest, ports_rest) = if let Some(rest) = text.strip_prefix('[') {
         let Some(end) = text.find(']') else { return fail("missing ']' in address") };
         if end + 1 != colon {
             let many = text[end + 1..].starts_with(':');
-            let why = if many { "too many colons in address" } else { "missing port in address" };
-            return fail(why);
+            return if many { fail("too many colons in address") } else { Ok(None) };
         }
         (&text[1..end], rest, &text[end + 1..])
     } else {
@@ -40,7 +44,7 @@ pub fn split_host_port(text: &str) -> Result<(&str, &str), String> {
     if ports_rest.contains(']') {
         return fail("unexpected ']' in address");
     }
-    Ok((host, &text[colon + 1..]))
+    Ok(Some((host, &text[colon + 1..])))
 }
 
 /// Reads a port: a number or the name of a service.

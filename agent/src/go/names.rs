@@ -139,7 +139,7 @@ fn in_hosts(list: &str, host: &str) -> Vec<IpAddr> {
 
 async fn ask_system(host: &str) -> Result<Vec<IpAddr>, String> {
     let found = tokio::net::lookup_host((host, 0)).await.map_err(|error| {
-        // What the system says comes behind what Rust says.
+        // The standard library keeps only the text of getaddrinfo's error, after a prefix of its own.
         match error.to_string().rsplit(": ").next().unwrap_or_default() {
             "Name or service not known" | "No address associated with hostname" => {
                 no_such_host(host)

@@ -12,7 +12,7 @@ use uwasa_core::tags::Tags;
 use uwasa_core::why::Explanation;
 
 use crate::agent::{
-    Agent, AgentError, Joined, KeyOutcome, KeyRequest, QueryRecord, Stats, Subscription,
+    Agent, AgentError, Delivery, Joined, KeyOutcome, KeyRequest, QueryRecord, Stats, Subscription,
 };
 use crate::event::{Member, QueryId};
 use crate::filter::Filter;
@@ -53,7 +53,7 @@ pub(super) trait Backend: Clone + Send + Sync + 'static {
         &self,
         query: QueryId,
         payload: Bytes,
-    ) -> impl Future<Output = Result<(), AgentError>> + Send;
+    ) -> impl Future<Output = Result<Delivery, AgentError>> + Send;
     fn force_leave(
         &self,
         name: &str,
@@ -150,7 +150,7 @@ impl Backend for Running {
         self.agent.query(query).await
     }
 
-    async fn respond(&self, query: QueryId, payload: Bytes) -> Result<(), AgentError> {
+    async fn respond(&self, query: QueryId, payload: Bytes) -> Result<Delivery, AgentError> {
         self.agent.respond_for_client(query, payload).await
     }
 

@@ -3,7 +3,7 @@
 //! One request at a time. Streams, monitors and queries stay open and give records until the connection ends.
 
 mod answers;
-mod dial;
+pub(crate) mod dial;
 mod objects;
 pub mod syntax;
 
@@ -17,6 +17,7 @@ use uwasa_core::coordinate::Coordinate;
 use uwasa_core::why::Explanation;
 use uwasa_core::wire::msgpack::{DecodeError, Dialect, Writer};
 
+use super::errors::{AUTH_REQUIRED, HANDSHAKE_REQUIRED, UNSUPPORTED_COMMAND};
 pub use answers::{Header, KeyReport, Member, QueryRecord, Stats, Texts};
 use dial::Wire;
 use objects::Objects;
@@ -44,8 +45,7 @@ const PATIENT: [&str; 9] = [
 const VERSION: i64 = 1;
 
 /// Errors after which no body follows, whatever the command.
-const WITHOUT_BODY: [&str; 3] =
-    ["Handshake required", "Authentication required", "Unsupported command"];
+const WITHOUT_BODY: [&str; 3] = [HANDSHAKE_REQUIRED, AUTH_REQUIRED, UNSUPPORTED_COMMAND];
 
 /// Why a request failed, in the words that Serf's client has for it.
 #[derive(Debug, thiserror::Error)]
@@ -73,17 +73,19 @@ pub enum ClientError {
     TooLarge,
 }
 
-/// How the text of an error begins that is about an agent which accepted the connection and owes an answer.
-const NO_ANSWER: &str = "no answer from ";
-
 impl ClientError {
     fn silent(addr: &str) -> Self {
-        Self::Dial(format!("{NO_ANSWER}{addr} within {} s", SILENCE_MAX.as_secs()))
+        Self::Dial(format!("no answer from {addr} within {} s", SILENCE_MAX.as_secs()))
     }
 
-    /// Whether an agent accepted the connection and keeps silent.
+    /// For an error on an established connection: whether the agent failed to respond in time.
     pub(crate) fn is_silence(&self) -> bool {
-        matches!(self, Self::Dial(text) if text.starts_with(NO_ANSWER))
+        matches!(self, Self::Dial(_))
+    }
+
+    /// Whether the agent replied that it does not know the command.
+    pub(crate) fn is_unsupported_command(&self) -> bool {
+        matches!(self, Self::Agent(text) if text == UNSUPPORTED_COMMAND)
     }
 }
 
@@ -167,7 +169,12 @@ impl Client {
         Self::start(addr, wire, auth).await
     }
 
-    async fn start(addr: &str, wire: Box<dyn Wire>, auth: &str) -> Result<Self, ClientError> {
+    /// Does the handshake on an established connection.
+    pub(crate) async fn start(
+        addr: &str,
+        wire: Box<dyn Wire>,
+        auth: &str,
+    ) -> Result<Self, ClientError> {
         let mut client = Self {
             addr: addr.to_owned(),
             wire,

@@ -23,9 +23,6 @@ pub(super) const AUTH_REQUIRED: &str = "Authentication required";
 /// The wrong token.
 pub(super) const INVALID_AUTH: &str = "Invalid authentication token";
 
-/// How an agent's refusal of an answer ends when the query's time is over.
-pub(super) const PAST_DEADLINE: &str = "past the deadline";
-
 /// Longest piece of a client's text that is repeated in the log, in bytes.
 const SHOWN_MAX: usize = 256;
 

@@ -25,7 +25,7 @@ use super::pace::Pace;
 use super::request::{Command, Header, Request};
 use super::streams::{self, Connection, Stream, Task};
 use super::{filter, records};
-use crate::agent::KeyRequest;
+use crate::agent::{Delivery, KeyRequest};
 use crate::filter::Filter;
 use crate::go::codec::Refusal;
 
@@ -381,11 +381,11 @@ impl<B: Backend> Session<B> {
             return self.answer(errors::NO_SUCH_QUERY).await;
         };
         let responded = self.backend.respond(query, payload).await;
-        if responded.as_ref().is_err_and(|error| error.0.ends_with(errors::PAST_DEADLINE)) {
+        if responded == Ok(Delivery::TooLate) {
             pending().remove(id);
             return self.answer(errors::NO_SUCH_QUERY).await;
         }
-        self.answer_with(responded).await
+        self.answer_with(responded.map(drop)).await
     }
 
     async fn leave(&mut self) -> Result<(), End> {

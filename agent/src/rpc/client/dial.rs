@@ -17,7 +17,7 @@ use crate::go::names::{look_up, no_such_host};
 const DIAL_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// A connection of either kind.
-pub(super) trait Wire: AsyncRead + AsyncWrite + Unpin + Send {}
+pub(crate) trait Wire: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Wire for T {}
 
@@ -25,7 +25,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Wire for T {}
 ///
 /// # Errors
 /// Go's text, such as `dial tcp 127.0.0.1:7373: connect: connection refused`.
-pub(super) async fn dial(address: &str) -> Result<Box<dyn Wire>, String> {
+pub(crate) async fn dial(address: &str) -> Result<Box<dyn Wire>, String> {
     let deadline = Instant::now() + DIAL_TIME_MAX;
     if let Some(path) = address.strip_prefix("unix:") {
         let attempt = timeout_at(deadline, UnixStream::connect(path)).await;

@@ -12,7 +12,9 @@ use uwasa_core::pool::Vsn;
 use uwasa_core::tags::Tags;
 use uwasa_core::why::Explanation;
 
-use crate::agent::{AgentError, Joined, KeyOutcome, KeyRequest, QueryRecord, Stats, Subscription};
+use crate::agent::{
+    AgentError, Delivery, Joined, KeyOutcome, KeyRequest, QueryRecord, Stats, Subscription,
+};
 use crate::event::{AgentEvent, Member, QueryId};
 use crate::filter::Filter;
 use crate::rpc::backend::{Age, Backend, Lines};
@@ -25,8 +27,9 @@ pub(super) struct State {
     pub(super) members: Vec<Member>,
     pub(super) stats: VecDeque<Stats>,
     pub(super) joins: VecDeque<Joined>,
-    /// Of user events, forced leaves, tags, answers, and the leave.
+    /// Of user events, forced leaves, tags, and the leave.
     pub(super) results: VecDeque<Done>,
+    pub(super) responses: VecDeque<Result<Delivery, AgentError>>,
     pub(super) queries: VecDeque<Result<Vec<QueryRecord>, AgentError>>,
     pub(super) keys: VecDeque<KeyOutcome>,
     pub(super) coordinates: VecDeque<Option<Coordinate>>,
@@ -123,9 +126,9 @@ impl Backend for Double {
         Ok(receiver)
     }
 
-    async fn respond(&self, query: QueryId, payload: Bytes) -> Done {
+    async fn respond(&self, query: QueryId, payload: Bytes) -> Result<Delivery, AgentError> {
         let call = format!("respond {} {payload:?}", query.ltime);
-        self.call(call).results.pop_front().unwrap_or(Ok(()))
+        self.call(call).responses.pop_front().unwrap_or(Ok(Delivery::Sent))
     }
 
     async fn force_leave(&self, name: &str, prune: bool) -> Done {

@@ -15,7 +15,7 @@ use uwasa_core::wire::msgpack::Reader;
 
 use super::clients::start;
 use super::double::{Double, State, member};
-use crate::agent::{AgentError, Joined, KeyOutcome, QueryRecord};
+use crate::agent::{AgentError, Delivery, Joined, KeyOutcome, QueryRecord};
 use crate::event::{AgentEvent, Member, MemberEventKind, QueryId};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -243,10 +243,10 @@ fn agent_of(conversation: &Value) -> State {
         match text(&request["Command"]) {
             "respond" if error == "No pending queries matching ID" => {
                 let is_late = requests.peek().is_some_and(|body| body["ID"] == 1);
-                let text = "failed to respond to key query: response is past the deadline";
-                state.results.extend(is_late.then(|| failure(text)));
+                state.responses.extend(is_late.then_some(Ok(Delivery::TooLate)));
             }
-            "event" | "force-leave" | "tags" | "respond" | "leave" => {
+            "respond" => state.responses.push_back(failure(error).map(|()| Delivery::Sent)),
+            "event" | "force-leave" | "tags" | "leave" => {
                 state.results.push_back(failure(error));
             }
             "stream" if error.is_empty() => {
