@@ -9,6 +9,6 @@ pub(crate) mod parallel;
 mod prefetch;
 
 pub use nodes::{NodeIndex, NodeSet};
-pub use number::Nanos;
+pub use number::{Nanos, nanos_text};
 pub(crate) use number::{PPM, count, micros_text, quota, seconds};
 pub(crate) use prefetch::{prefetch, prefetch_span};

@@ -28,3 +28,9 @@ pub(crate) fn micros_text(micros: u64) -> String {
     let millis = micros / 1_000;
     format!("{}.{:03} s", millis / 1_000, millis % 1_000)
 }
+
+/// Nanoseconds as `0.612 s`.
+#[must_use]
+pub fn nanos_text(nanos: Nanos) -> String {
+    micros_text(nanos / 1_000)
+}

@@ -9,30 +9,14 @@
     reason = "a checker is told the kinds of facts it names, and picks what it wants of them"
 )]
 
-mod ack_identity;
-mod bounds;
-mod calm;
-mod causes;
-mod convergence;
-mod delivery;
-mod detection;
-mod dissemination;
-mod drained;
-mod edges;
-mod incarnation;
-mod lamport;
-mod leave;
+mod invariants;
 pub mod limits;
 pub(crate) mod oracle;
 pub mod phase;
-mod profile;
-mod query;
-mod resurrection;
-mod self_view;
 mod server;
 #[cfg(test)]
 mod testing;
-mod tombstone;
+mod verdict;
 mod views;
 mod wan;
 
@@ -41,9 +25,9 @@ use uwasa_core::trace::Trace;
 #[doc(hidden)]
 pub use crate::compat::check::*;
 use crate::engine::fact::{Fact, Listener, Moment, Scene, ServerFact};
-pub use crate::results::metrics::{Invariant, Standing, Violation};
 use crate::scenario::{INVARIANTS, Nanos, Scenario, WAN_INVARIANTS};
 use phase::Phase;
+pub use verdict::{Invariant, Standing, Violation};
 pub(crate) use wan::WanCheckers;
 
 /// Nodes above which invariants that keep something per pair of nodes are not checked.
@@ -217,24 +201,24 @@ type Builder = fn(&Scenario) -> Box<dyn Checker>;
 /// How the checker of each invariant is built, in the order of [`INVARIANTS`], and whether it keeps something per pair
 /// of nodes.
 const CHECKERS: [(Builder, bool); INVARIANTS.len()] = [
-    (|_| Box::<incarnation::Checker>::default(), true),
-    (|_| Box::<edges::Checker>::default(), true),
-    (|_| Box::<resurrection::Checker>::default(), true),
-    (|_| Box::<self_view::Checker>::default(), false),
-    (|_| Box::<profile::Checker>::default(), false),
-    (|scenario| Box::new(lamport::Checker::new(scenario)), false),
-    (|_| Box::<delivery::Checker>::default(), false),
-    (|_| Box::<query::Checker>::default(), false),
-    (|scenario| Box::new(bounds::Checker::new(scenario)), false),
-    (|_| Box::<causes::Checker>::default(), true),
-    (|_| Box::<leave::Checker>::default(), true),
-    (|scenario| Box::new(tombstone::Checker::new(scenario)), true),
-    (|scenario| Box::new(ack_identity::Checker::new(scenario)), false),
-    (|_| Box::<convergence::Checker>::default(), true),
-    (|_| Box::<detection::Checker>::default(), true),
-    (|_| Box::<dissemination::Checker>::default(), true),
-    (|_| Box::<calm::Checker>::default(), false),
-    (|_| Box::<drained::Checker>::default(), false),
+    (|_| Box::<invariants::incarnation::Checker>::default(), true),
+    (|_| Box::<invariants::edges::Checker>::default(), true),
+    (|_| Box::<invariants::resurrection::Checker>::default(), true),
+    (|_| Box::<invariants::self_view::Checker>::default(), false),
+    (|_| Box::<invariants::profile::Checker>::default(), false),
+    (|scenario| Box::new(invariants::lamport::Checker::new(scenario)), false),
+    (|_| Box::<invariants::delivery::Checker>::default(), false),
+    (|_| Box::<invariants::query::Checker>::default(), false),
+    (|scenario| Box::new(invariants::bounds::Checker::new(scenario)), false),
+    (|_| Box::<invariants::causes::Checker>::default(), true),
+    (|_| Box::<invariants::leave::Checker>::default(), true),
+    (|scenario| Box::new(invariants::tombstone::Checker::new(scenario)), true),
+    (|scenario| Box::new(invariants::ack_identity::Checker::new(scenario)), false),
+    (|_| Box::<invariants::convergence::Checker>::default(), true),
+    (|_| Box::<invariants::detection::Checker>::default(), true),
+    (|_| Box::<invariants::dissemination::Checker>::default(), true),
+    (|_| Box::<invariants::calm::Checker>::default(), false),
+    (|_| Box::<invariants::drained::Checker>::default(), false),
 ];
 
 /// The names of all invariants, in the order of verdicts.

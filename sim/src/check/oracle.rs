@@ -2,29 +2,24 @@
 //!
 //! Every number is kept up to date edge by edge, so that reading one never means walking the cluster.
 
-mod availability;
 mod coordinates;
 mod events;
 mod matrix;
+pub(crate) mod measurements;
 mod queries;
 mod reach;
-mod routes;
 mod series;
 mod sick;
 mod sight;
 mod size;
 mod whole;
-mod writes;
 
-pub(crate) use availability::Availability;
 pub use coordinates::{Coordinates, Within};
 pub use events::{Events, Sent};
 pub use matrix::{Matrix, NodeSet};
 pub use queries::{Asked, Queries};
 pub use reach::Reach;
-pub(crate) use routes::Routes;
 pub use series::{ByteSeries, Curve};
-pub use writes::Outages;
 
 use uwasa_core::node::Node;
 use uwasa_core::rng::Rng;
@@ -32,8 +27,8 @@ use uwasa_core::trace::{Cause, MemberState, Trace};
 
 use crate::engine::fact::Scene;
 use crate::engine::net::Fabric;
-use crate::results::metrics::{Aftermath, Departure, FalseFailure};
 use crate::scenario::{ExpectKind, Fault, Nanos, NodeIndex, Scenario};
+use measurements::{Aftermath, Departure, FalseFailure};
 use sick::Sick;
 use size::Sizes;
 use whole::Whole;

@@ -1,21 +1,10 @@
 //! Invariants of a cluster of servers and agents, one per file. They share one model of the ground truth.
 
-mod acknowledged;
-mod applied;
-mod blocking_queries;
-mod catalog_converges;
-mod indexes;
-mod linearizable;
+pub(super) mod applied;
 mod membership;
-mod one_holder;
-mod one_leader;
-mod progress;
 mod quorum;
-mod replicas_equal;
-mod restarts;
-mod revocation;
 #[cfg(test)]
-mod testing;
+pub(super) mod testing;
 mod truth;
 
 use uwasa_core::time::SECOND;
@@ -23,13 +12,13 @@ use uwasa_core::time::SECOND;
 use super::{Finding, Invariant, Stage};
 use crate::engine::fact::{Fact, Moment, ServerFact};
 use crate::scenario::{ACL_INVARIANTS, CLUSTER_INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario};
-use truth::Truth;
+pub(super) use truth::Truth;
 
 /// The time between two looks at the network and at the deadlines of liveness properties.
 const TICK: Nanos = SECOND;
 
 /// One invariant of a cluster.
-trait Checker: std::fmt::Debug + Send {
+pub(super) trait Checker: std::fmt::Debug + Send {
     /// Its name, as scenarios and reports call it.
     fn name(&self) -> &'static str;
 
@@ -49,17 +38,17 @@ trait Checker: std::fmt::Debug + Send {
 /// How the checker of each invariant is built, in the order of [`names`].
 const CHECKERS: [fn() -> Box<dyn Checker>;
     SERVER_INVARIANTS.len() + CLUSTER_INVARIANTS.len() + ACL_INVARIANTS.len()] = [
-    || Box::<one_leader::Checker>::default(),
-    || Box::<acknowledged::Checker>::default(),
-    || Box::<linearizable::Checker>::default(),
-    || Box::<one_holder::Checker>::default(),
-    || Box::<indexes::Checker>::default(),
-    || Box::<replicas_equal::Checker>::default(),
-    || Box::<blocking_queries::Checker>::default(),
-    || Box::<catalog_converges::Checker>::default(),
-    || Box::<progress::Checker>::default(),
-    || Box::<restarts::Checker>::default(),
-    || Box::<revocation::Checker>::default(),
+    || Box::<super::invariants::one_leader::Checker>::default(),
+    || Box::<super::invariants::acknowledged::Checker>::default(),
+    || Box::<super::invariants::linearizable::Checker>::default(),
+    || Box::<super::invariants::one_holder::Checker>::default(),
+    || Box::<super::invariants::indexes::Checker>::default(),
+    || Box::<super::invariants::replicas_equal::Checker>::default(),
+    || Box::<super::invariants::blocking_queries::Checker>::default(),
+    || Box::<super::invariants::catalog_converges::Checker>::default(),
+    || Box::<super::invariants::progress::Checker>::default(),
+    || Box::<super::invariants::restarts::Checker>::default(),
+    || Box::<super::invariants::revocation::Checker>::default(),
 ];
 
 /// The invariants that need servers, in the order of verdicts.
@@ -133,6 +122,6 @@ impl Checkers {
 }
 
 /// A time in whole seconds, for messages.
-fn seconds(time: Nanos) -> String {
+pub(super) fn seconds(time: Nanos) -> String {
     format!("{} s", time / SECOND)
 }

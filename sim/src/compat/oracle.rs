@@ -1,3 +1,4 @@
 //! The released module `oracle`.
 
 pub use crate::check::oracle::*;
+pub use crate::results::failover::Outages;

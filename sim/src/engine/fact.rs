@@ -4,6 +4,7 @@
 //! not. Every [`Fact::Input`] is followed by the facts that it caused, up to the next input of any node.
 
 mod cluster;
+pub(crate) mod operation;
 mod server;
 mod wan;
 

@@ -3,4 +3,5 @@
 pub(crate) mod digest;
 pub(crate) mod fact;
 pub(crate) mod net;
+pub(crate) mod totals;
 pub(crate) mod world;

@@ -11,20 +11,13 @@ use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::trace::MemberState;
 
-use crate::base::{PPM, quota};
+use crate::base::{PPM, nanos_text, quota};
 use crate::check::oracle::{Asked, Gone, NodeSet, Oracle, Reach, Sent};
 use crate::results::metrics::Verdict;
 use crate::results::outcome::state_word;
 use crate::scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
 
 pub use writes::judge_writes;
-
-/// A time in words: `0.612 s`.
-#[must_use]
-pub fn seconds(nanos: Nanos) -> String {
-    let millis = nanos / 1_000_000;
-    format!("{}.{:03} s", millis / 1_000, millis % 1_000)
-}
 
 /// What judging needs to look at.
 #[derive(Clone, Copy, Debug)]
@@ -356,9 +349,9 @@ fn judge_coverage(sent: &Sent, ppm: u32, within: Nanos) -> Verdict {
     let (audience, reached) = (sent.reach.steady().len(), sent.reach.steady_heard());
     let needed = needed(audience, ppm);
     let at = sent.reach.time_of(sent.reach.steady(), needed);
-    let mut measured = format!("{reached} of {audience} nodes after {}", seconds(within));
+    let mut measured = format!("{reached} of {audience} nodes after {}", nanos_text(within));
     if let Some(at) = at {
-        measured += &format!("; the {} needed after {}", nodes(needed), seconds(at));
+        measured += &format!("; the {} needed after {}", nodes(needed), nanos_text(at));
     }
     Verdict { held: at.is_some(), measured, at }
 }
@@ -371,11 +364,12 @@ fn judge_detection(gone: &Gone, ppm: u32, within: Nanos, scene: Evidence<'_>) ->
     let mut measured = format!(
         "{noticed} of {observers} observers marked {} {word} within {}",
         scene.name(gone.node),
-        seconds(within)
+        nanos_text(within)
     );
     let delays = || gone.noticed.delays_among(steady);
     if let (Some(first), Some(last)) = (delays().next(), delays().last()) {
-        measured += &format!(" (first after {}, last after {})", seconds(first), seconds(last));
+        measured +=
+            &format!(" (first after {}, last after {})", nanos_text(first), nanos_text(last));
     }
     Verdict { held: at.is_some(), measured, at }
 }
@@ -387,7 +381,7 @@ fn judge_false_failures(scene: Evidence<'_>) -> Verdict {
         Some((at, observer, subject)) => format!(
             "{count} false positive{}, the first at {}: {} declared {} dead",
             if count == 1 { "" } else { "s" },
-            seconds(at),
+            nanos_text(at),
             scene.name(observer),
             scene.name(subject)
         ),
@@ -400,14 +394,14 @@ fn judge_convergence(by: Nanos, scene: Evidence<'_>) -> Verdict {
     let matrix = scene.oracle.matrix();
     let live = matrix.live_count();
     if let Some(since) = scene.oracle.exact_since() {
-        let measured = format!("all {live} live nodes see each other since {}", seconds(since));
+        let measured = format!("all {live} live nodes see each other since {}", nanos_text(since));
         return Verdict { held: true, measured, at: Some(since) };
     }
     let (pairs, seen) = matrix.pairs();
     let stale = matrix.stale();
     let measured = format!(
         "at {}: {seen} of {pairs} pairs of live nodes see each other, {stale} entries for departed nodes",
-        seconds(by)
+        nanos_text(by)
     );
     Verdict { held: false, measured, at: None }
 }
@@ -430,7 +424,7 @@ fn judge_state(
     let subject_name = scene.name(subject);
     let mut measured = format!(
         "at {}: {agreeing} of {} observers see {subject_name} as {word}",
-        seconds(at),
+        nanos_text(at),
         observers.len()
     );
     let odd = observers.iter().find(|observer| !(running(observer) && agree(observer)));
@@ -456,13 +450,21 @@ fn judge_accident(
     let (held, measured) = match (sighting.joined, sighting.failed) {
         (Some(joined), Some(failed)) => (
             failed <= by,
-            format!("{who} saw {whom} join at {} and fail at {}", seconds(joined), seconds(failed)),
+            format!(
+                "{who} saw {whom} join at {} and fail at {}",
+                nanos_text(joined),
+                nanos_text(failed)
+            ),
         ),
         (Some(joined), None) => (
             false,
-            format!("{who} saw {whom} join at {}, not fail by {}", seconds(joined), seconds(by)),
+            format!(
+                "{who} saw {whom} join at {}, not fail by {}",
+                nanos_text(joined),
+                nanos_text(by)
+            ),
         ),
-        (None, _) => (false, format!("{who} had not seen {whom} join by {}", seconds(by))),
+        (None, _) => (false, format!("{who} had not seen {whom} join by {}", nanos_text(by))),
     };
     Verdict { held, measured, at: sighting.failed }
 }
@@ -477,8 +479,8 @@ mod tests {
 
     #[test]
     fn times_are_told_in_seconds_with_milliseconds() {
-        assert_eq!(seconds(612_400_000), "0.612 s");
-        assert_eq!(seconds(61_000_000_000), "61.000 s");
+        assert_eq!(nanos_text(612_400_000), "0.612 s");
+        assert_eq!(nanos_text(61_000_000_000), "61.000 s");
     }
 
     #[test]

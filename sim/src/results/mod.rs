@@ -1,12 +1,15 @@
 //! What a run measured: metrics, history, expectations, and the verdict over all seeds.
 
 pub(crate) mod analytic;
+pub(crate) mod availability;
 pub(crate) mod expect;
+pub(crate) mod failover;
 pub(crate) mod history;
 pub(crate) mod metrics;
 pub(crate) mod outcome;
 mod run;
 mod summary;
+pub(crate) mod routes;
 pub(crate) mod tally;
 
 pub(crate) use run::PoolRun;

@@ -10,9 +10,9 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
 
 use super::matrix::NodeSet;
+use super::measurements::{CoordinateErrors, CoordinateSample};
 use crate::base::{PPM, quota};
 use crate::engine::net::topology::Topology;
-use crate::results::metrics::{CoordinateErrors, CoordinateSample};
 use crate::scenario::{Nanos, NodeIndex, Scenario, coordinate_run_min};
 
 /// Parts that the run is divided into; a sample is taken at each of their ends, and at the very start.

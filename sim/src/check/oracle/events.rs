@@ -7,8 +7,8 @@ use uwasa_core::trace::EventPath;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::matrix::NodeSet;
+use super::measurements::EventSpread;
 use super::reach::Reach;
-use crate::results::metrics::EventSpread;
 use crate::scenario::{Nanos, NodeIndex};
 
 /// One sent user event.

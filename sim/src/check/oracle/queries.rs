@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use uwasa_core::trace::{EventPath, Trace};
 
 use super::matrix::NodeSet;
+use super::measurements::{QuerySpread, Replies};
 use super::reach::Reach;
-use crate::results::metrics::{QuerySpread, Replies};
 use crate::scenario::{Answer, Nanos, NodeIndex, Scenario, WorkKind};
 
 /// One query that a node was told to send.

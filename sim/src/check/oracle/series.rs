@@ -1,6 +1,6 @@
 //! Time series: the convergence curve and bytes per node.
 
-use crate::results::metrics::ConvergencePoint;
+use super::measurements::ConvergencePoint;
 use crate::scenario::Nanos;
 
 /// Steps that the whole run is divided into where nothing special happens.

@@ -1,7 +1,7 @@
 //! How many members there are over time, and how many the living ones see.
 
 use super::Matrix;
-use crate::results::metrics::ClusterSize;
+use super::measurements::ClusterSize;
 use crate::scenario::Nanos;
 
 /// Steps that a run is divided into.

@@ -14,11 +14,11 @@ const LINGER: Nanos = 100 * MILLISECOND;
 const SYNCS: u64 = 4;
 
 #[derive(Debug)]
-pub(super) struct Applied {
+pub(crate) struct Applied {
     /// The last applied entry.
-    pub(super) index: u64,
+    pub(crate) index: u64,
     /// The last entry whose commit has had the time to reach the disk.
-    pub(super) stored: u64,
+    pub(crate) stored: u64,
     /// Later entries, with the time since when nothing has kept them from the disk.
     recent: VecDeque<(Nanos, u64)>,
     /// Whether something kept them from the disk at the last look.
@@ -27,17 +27,17 @@ pub(super) struct Applied {
 
 impl Applied {
     /// A process begins at this index.
-    pub(super) const fn new(index: u64) -> Self {
+    pub(crate) const fn new(index: u64) -> Self {
         Self { index, stored: index, recent: VecDeque::new(), is_held: false }
     }
 
-    pub(super) fn reach(&mut self, at: Nanos, index: u64) {
+    pub(crate) fn reach(&mut self, at: Nanos, index: u64) {
         self.index = index;
         self.recent.push_back((at, index));
     }
 
     /// Notes what has reached the disk by now. It must be called whenever the host, its disk or its terms change.
-    pub(super) fn settle(&mut self, at: Nanos, node: NodeIndex, truth: &Truth) {
+    pub(crate) fn settle(&mut self, at: Nanos, node: NodeIndex, truth: &Truth) {
         let host = truth.host(node);
         let is_stalled = host.state != HostState::Up || host.disk_hangs || host.disk_full;
         // Recovery trusts a commit index only if the log ends in the same term, because the write may have been torn.

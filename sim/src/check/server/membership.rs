@@ -12,7 +12,7 @@ struct Configuration {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Membership {
+pub(crate) struct Membership {
     /// Oldest first.
     configurations: Vec<Configuration>,
     /// The hosts whose present data directory is that of a voter.
@@ -21,7 +21,7 @@ pub(super) struct Membership {
 
 impl Membership {
     /// A new configuration was committed. `has_data` tells whether a host's present data directory is in a cluster.
-    pub(super) fn change(&mut self, voters: &[NodeIndex], has_data: impl Fn(NodeIndex) -> bool) {
+    pub(crate) fn change(&mut self, voters: &[NodeIndex], has_data: impl Fn(NodeIndex) -> bool) {
         let count = |voters: &[NodeIndex], node| voters.iter().filter(|it| **it == node).count();
         let before = self.configurations.last().map(|last| &last.voters);
         // Of two ids of one host, the removed one may be the present one only if none remains.
@@ -37,17 +37,17 @@ impl Membership {
     }
 
     /// Whether the server on a host is a voter.
-    pub(super) fn votes(&self, node: NodeIndex) -> bool {
+    pub(crate) fn votes(&self, node: NodeIndex) -> bool {
         self.voting.contains(&node)
     }
 
     /// The data directory of a host was deleted, so its next server is no voter.
-    pub(super) fn forget(&mut self, node: NodeIndex) {
+    pub(crate) fn forget(&mut self, node: NodeIndex) {
         self.voting.retain(|it| *it != node);
     }
 
     /// Notes that the configurations so far lie at or before this log index.
-    pub(super) fn settle(&mut self, highest: u64) {
+    pub(crate) fn settle(&mut self, highest: u64) {
         for configuration in &mut self.configurations {
             configuration.index.get_or_insert(highest);
         }
@@ -55,7 +55,7 @@ impl Membership {
 
     /// Whether these hosts are a quorum in every configuration that one of them may still use, if each has applied the
     /// log up to `applied`.
-    pub(super) fn is_quorum(&self, hosts: &[NodeIndex], applied: u64) -> bool {
+    pub(crate) fn is_quorum(&self, hosts: &[NodeIndex], applied: u64) -> bool {
         let is_applied = |it: &Configuration| it.index.is_some_and(|index| index <= applied);
         let oldest = self.configurations.iter().rposition(is_applied).unwrap_or(0);
         let is_majority = |Configuration { voters, .. }: &Configuration| {

@@ -18,7 +18,7 @@ const STEPS: u64 = 20;
 const LOSS_MAX: u32 = 10_000;
 
 /// Updates since when each host has been served, and what the leader's gossip says of it.
-pub(super) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
+pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
     let current = truth.servers().filter(|(node, _)| truth.is_current(*node));
     let highest = current.map(|(_, host)| host.applied).max().unwrap_or(0);
     truth.membership.settle(highest);

@@ -26,15 +26,15 @@ work = [
 "#;
 
 /// A cluster of three servers and two clients, whose leader is host1. Times are in seconds.
-pub(super) struct Stand(Checkers);
+pub(crate) struct Stand(Checkers);
 
 impl Stand {
-    pub(super) fn new(name: &str) -> Self {
+    pub(crate) fn new(name: &str) -> Self {
         Self::with(name, "")
     }
 
     /// With more lines in the scenario.
-    pub(super) fn with(name: &str, more: &str) -> Self {
+    pub(crate) fn with(name: &str, more: &str) -> Self {
         let scenario = parse(&format!("{SCENARIO}{more}"), Path::new("t.toml"), &[])
             .unwrap_or_else(|errors| panic!("{errors}"));
         let mut checkers = Checkers::new(&scenario, |it| it == name).expect("it has servers");
@@ -50,13 +50,13 @@ impl Stand {
         Self(checkers)
     }
 
-    pub(super) fn hear(&mut self, at: u64, node: NodeIndex, fact: &ServerFact) -> &mut Self {
+    pub(crate) fn hear(&mut self, at: u64, node: NodeIndex, fact: &ServerFact) -> &mut Self {
         self.0.hear_server(Moment { at: at * SECOND, node }, fact);
         self
     }
 
     /// All servers stop, and empty ones form another cluster.
-    pub(super) fn replace_cluster(&mut self, at: u64) -> &mut Self {
+    pub(crate) fn replace_cluster(&mut self, at: u64) -> &mut Self {
         for node in 0..3 {
             self.hear(at, node, &ServerFact::Ended);
             self.hear(at, node, &ServerFact::DiskDamaged(crate::engine::fact::DiskDamage::Wiped));
@@ -69,38 +69,38 @@ impl Stand {
     }
 
     /// From this time on, a stable quorum serves every host.
-    pub(super) fn serve(&mut self, at: u64) -> &mut Self {
+    pub(crate) fn serve(&mut self, at: u64) -> &mut Self {
         self.0.truth.hosts.iter_mut().for_each(|host| host.served_since = Some(at * SECOND));
         self
     }
 
-    pub(super) fn truth(&mut self) -> &mut Truth {
+    pub(crate) fn truth(&mut self) -> &mut Truth {
         &mut self.0.truth
     }
 
-    pub(super) fn tick(&mut self, at: u64) -> &mut Self {
+    pub(crate) fn tick(&mut self, at: u64) -> &mut Self {
         self.0.tick(at * SECOND);
         self
     }
 
     /// The verdict if the run ends at this time, and its first violation.
-    pub(super) fn verdict(&mut self, at: u64) -> (Standing, String) {
+    pub(crate) fn verdict(&mut self, at: u64) -> (Standing, String) {
         let verdict = self.0.verdicts(at * SECOND).remove(0);
         (verdict.standing, verdict.first.map(|first| first.text).unwrap_or_default())
     }
 
-    pub(super) fn standing(&mut self) -> Standing {
+    pub(crate) fn standing(&mut self) -> Standing {
         self.verdict(0).0
     }
 
     /// The first violation; empty if there is none.
-    pub(super) fn first(&mut self) -> String {
+    pub(crate) fn first(&mut self) -> String {
         self.verdict(0).1
     }
 }
 
 /// An answer about key `a`, to a request that began at this second.
-pub(super) fn answer(began: Nanos, index: u64, value: u64, deed: Deed) -> ServerFact {
+pub(crate) fn answer(began: Nanos, index: u64, value: u64, deed: Deed) -> ServerFact {
     ServerFact::Answered(Answered { began: began * SECOND, key: 0, index, value, deed })
 }
 

@@ -8,65 +8,65 @@ use crate::scenario::{FaultKind, Nanos, NodeIndex, ReadMode, Scenario, Servers, 
 
 /// One member host.
 #[derive(Clone, Debug)]
-pub(super) struct Host {
-    pub(super) name: String,
-    pub(super) state: HostState,
+pub(crate) struct Host {
+    pub(crate) name: String,
+    pub(crate) state: HostState,
     /// Whether its agent is configured as a server.
-    pub(super) is_server: bool,
+    pub(crate) is_server: bool,
     /// The Raft cluster of its data directory.
-    pub(super) cluster: Option<u64>,
+    pub(crate) cluster: Option<u64>,
     /// Whether its server runs as a member of that cluster.
-    pub(super) has_replica: bool,
+    pub(crate) has_replica: bool,
     /// The last log entry that it has applied.
-    pub(super) applied: u64,
+    pub(crate) applied: u64,
     /// Its current term, and that of the last entry in its log.
-    pub(super) term: u64,
-    pub(super) log_term: u64,
-    pub(super) disk_hangs: bool,
-    pub(super) disk_full: bool,
+    pub(crate) term: u64,
+    pub(crate) log_term: u64,
+    pub(crate) disk_hangs: bool,
+    pub(crate) disk_full: bool,
     /// An fsync that takes longer than an election lasts until then.
-    pub(super) slow_sync_until: Nanos,
+    pub(crate) slow_sync_until: Nanos,
     /// It may have lost synced entries, until it has applied this index.
-    pub(super) lost_until: u64,
+    pub(crate) lost_until: u64,
     /// When its data directory was last deleted.
-    pub(super) wiped_at: Option<Nanos>,
+    pub(crate) wiped_at: Option<Nanos>,
     /// The open faults that make its clock drift, or that stop it now and then.
-    pub(super) open_faults: u32,
+    pub(crate) open_faults: u32,
     /// Since when it has been healthy, with working links to a stable quorum.
-    pub(super) served_since: Option<Nanos>,
+    pub(crate) served_since: Option<Nanos>,
     /// Its status in the leader's gossip, at the last tick with a quorum.
-    pub(super) gossip: Option<MemberStatus>,
+    pub(crate) gossip: Option<MemberStatus>,
 }
 
 /// What the facts so far say about the cluster.
 #[derive(Debug)]
-pub(super) struct Truth {
-    pub(super) plan: Servers,
-    pub(super) hosts: Vec<Host>,
+pub(crate) struct Truth {
+    pub(crate) plan: Servers,
+    pub(crate) hosts: Vec<Host>,
     /// All Raft clusters so far. The last is the current one.
-    pub(super) clusters: Vec<u64>,
-    pub(super) membership: Membership,
+    pub(crate) clusters: Vec<u64>,
+    pub(crate) membership: Membership,
     /// The leader of the highest term in the current cluster, and since when.
-    pub(super) leader: Option<(NodeIndex, Nanos)>,
+    pub(crate) leader: Option<(NodeIndex, Nanos)>,
     term: u64,
     /// When a restore or another cluster last replaced the state store.
-    pub(super) replaced_at: Option<Nanos>,
+    pub(crate) replaced_at: Option<Nanos>,
     /// Whether a backup was restored in the current cluster.
-    pub(super) is_restored: bool,
+    pub(crate) is_restored: bool,
     /// A server of an earlier cluster runs, so a client may talk to either cluster.
     is_split: bool,
     /// Whether no server is paused or blocked, or has a disk that stalls or is full.
-    pub(super) are_servers_responsive: bool,
+    pub(crate) are_servers_responsive: bool,
     /// Leases and session TTLs hold only if this does.
-    pub(super) has_true_clocks: bool,
+    pub(crate) has_true_clocks: bool,
     /// Whether no clock is ever wrong and no CPU slow.
-    pub(super) has_punctual_timers: bool,
+    pub(crate) has_punctual_timers: bool,
     /// The position in `plan.clients` of the group of each client that uses keys.
     groups: Vec<usize>,
 }
 
 impl Truth {
-    pub(super) fn new(scenario: &Scenario, plan: Servers) -> Self {
+    pub(crate) fn new(scenario: &Scenario, plan: Servers) -> Self {
         let host = |node| Host {
             name: scenario.node_name(node).to_owned(),
             state: HostState::Off,
@@ -105,16 +105,16 @@ impl Truth {
         }
     }
 
-    pub(super) fn host(&self, node: NodeIndex) -> &Host {
+    pub(crate) fn host(&self, node: NodeIndex) -> &Host {
         &self.hosts[node as usize]
     }
 
-    pub(super) fn name(&self, node: NodeIndex) -> &str {
+    pub(crate) fn name(&self, node: NodeIndex) -> &str {
         &self.host(node).name
     }
 
     /// "key a" or "service web".
-    pub(super) fn describe(&self, target: Watched) -> String {
+    pub(crate) fn describe(&self, target: Watched) -> String {
         match target {
             Watched::Key(key) => format!("key {}", self.plan.keys[key as usize]),
             Watched::Prefix(key) => format!("prefix {}", self.plan.keys[key as usize]),
@@ -123,7 +123,7 @@ impl Truth {
     }
 
     /// The read mode of a client; `None` if it is no `read` client.
-    pub(super) fn read_mode(&self, client: u32) -> Option<ReadMode> {
+    pub(crate) fn read_mode(&self, client: u32) -> Option<ReadMode> {
         match self.plan.clients[*self.groups.get(client as usize)?].verb {
             Verb::Read { mode, .. } => Some(mode),
             _ => None,
@@ -131,32 +131,32 @@ impl Truth {
     }
 
     /// The hosts that can run a server.
-    pub(super) fn servers(&self) -> impl Iterator<Item = (NodeIndex, &Host)> + Clone {
+    pub(crate) fn servers(&self) -> impl Iterator<Item = (NodeIndex, &Host)> + Clone {
         (0..self.plan.hosts()).zip(&self.hosts)
     }
 
     /// Whether a host's data belongs to the current cluster.
-    pub(super) fn is_current(&self, node: NodeIndex) -> bool {
+    pub(crate) fn is_current(&self, node: NodeIndex) -> bool {
         self.host(node).cluster.is_some_and(|cluster| self.clusters.last() == Some(&cluster))
     }
 
     /// Whether one state store answers all clients.
-    pub(super) fn has_one_history(&self) -> bool {
+    pub(crate) fn has_one_history(&self) -> bool {
         !self.is_split
     }
 
     /// Whether the current state store, and only that one, can have answered a request that began then.
-    pub(super) fn is_in_history(&self, began: Nanos) -> bool {
+    pub(crate) fn is_in_history(&self, began: Nanos) -> bool {
         self.has_one_history() && self.replaced_at.is_none_or(|at| at < began)
     }
 
     /// Since when a host has been served by a quorum with one leader.
-    pub(super) fn led_since(&self, node: NodeIndex) -> Option<Nanos> {
+    pub(crate) fn led_since(&self, node: NodeIndex) -> Option<Nanos> {
         Some(self.host(node).served_since?.max(self.leader?.1))
     }
 
     /// Notes a fact. Returns whether it has replaced the state store that clients see.
-    pub(super) fn hear(&mut self, Moment { at, node }: Moment, fact: &ServerFact) -> bool {
+    pub(crate) fn hear(&mut self, Moment { at, node }: Moment, fact: &ServerFact) -> bool {
         let was_split = self.is_split;
         let mut is_replaced = false;
         match fact {
@@ -239,7 +239,7 @@ impl Truth {
     }
 
     /// A fault of the scenario begins or ends.
-    pub(super) fn hear_fault(&mut self, fault: u32, begins: bool, scenario: &Scenario) {
+    pub(crate) fn hear_fault(&mut self, fault: u32, begins: bool, scenario: &Scenario) {
         let kind = &scenario.faults[fault as usize].kind;
         let Some(nodes) = kind.nature().nodes else { return self.disturb_all() };
         let adds_server = self.plan.new_servers.iter().any(|new| new.fault == fault);

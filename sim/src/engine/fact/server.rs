@@ -7,7 +7,7 @@ use super::cluster::{
     Version, Watch,
 };
 use crate::base::{Nanos, NodeIndex};
-use crate::results::metrics::servers::Operation;
+use crate::engine::fact::operation::Operation;
 use crate::scenario::Watched;
 
 /// Something that happened at a server, at an agent, or to a client. The node of its moment is the host where it

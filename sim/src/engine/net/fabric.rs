@@ -9,7 +9,7 @@ use super::packets::{Packets, Posted};
 use super::presence::Presence;
 use super::queue::EventQueue;
 use super::topology::{Hazards, Topology};
-use crate::results::metrics::Totals;
+use crate::engine::totals::Totals;
 use crate::scenario::{Nanos, NodeIndex, Scenario};
 
 /// Delay of a packet that never leaves its host.

@@ -29,10 +29,10 @@ use uwasa_core::time::Instant;
 use super::clock::Clock;
 use super::queue::Queue;
 use super::tcp::{Links, TcpEvent};
-use crate::check::oracle::Availability;
 use crate::engine::digest::Digest;
 use crate::engine::fact::{Moment, ServerFact};
 use crate::engine::net::Fabric;
+use crate::results::availability::Availability;
 use crate::scenario::{Nanos, NodeIndex, RoleFault, Scenario, Servers};
 
 use actions::Roles;

@@ -41,8 +41,8 @@ use crate::engine::digest::Digest;
 use crate::engine::fact::{Arrived, Fact, Listener, Moment, Refusal, Scene};
 use crate::engine::net::streams::{Delivered, Delivery, Step, Streams};
 use crate::engine::net::{Fabric, Happening, Power, Sending};
+use crate::engine::totals::Totals;
 use crate::results::expect::{Checks, Evidence};
-use crate::results::metrics::Totals;
 use crate::scenario::{Nanos, NodeIndex, Scenario, Start};
 
 use anomaly::Held;

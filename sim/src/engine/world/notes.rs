@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use super::World;
-use crate::results::expect::seconds;
+use crate::base::nanos_text;
 use crate::scenario::NodeIndex;
 
 /// Notes about one wrong address before the rest is summed up.
@@ -19,9 +19,9 @@ impl World<'_> {
                 "event `{}` sent at {} by {} has the same Lamport time, name and payload as that sent at {} by {}, so \
                  the protocol treats both as one event.",
                 second.name,
-                seconds(second.sent_at),
+                nanos_text(second.sent_at),
                 name(second.from),
-                seconds(first.sent_at),
+                nanos_text(first.sent_at),
                 name(first.from)
             ));
         }
@@ -79,10 +79,10 @@ impl World<'_> {
                 accident += &match sighting.failed {
                     Some(failed) => format!(
                         ": {who} declared {whom} failed at {}, {} after it joined",
-                        seconds(failed),
-                        seconds(failed - joined)
+                        nanos_text(failed),
+                        nanos_text(failed - joined)
                     ),
-                    None => format!(": {who} saw {whom} join at {}", seconds(joined)),
+                    None => format!(": {who} saw {whom} join at {}", nanos_text(joined)),
                 };
                 accidents.push(accident);
             }
@@ -94,7 +94,7 @@ impl World<'_> {
     pub(crate) fn note_queries(&mut self) {
         for asked in self.oracle.queries.asked() {
             let name = &asked.name;
-            let sent = seconds(asked.sent_at);
+            let sent = nanos_text(asked.sent_at);
             for (count, what) in [
                 (asked.late, "arrived after its deadline"),
                 (asked.strangers, "came from nodes that it did not target"),

@@ -16,11 +16,11 @@ use uwasa_core::wire;
 
 use super::World;
 use super::host::Alarm;
+use crate::base::nanos_text;
 use crate::engine::fact::{End, Fact, Refusal};
 use crate::engine::net::streams::Delivered;
 use crate::engine::net::{Power, Presence, Waiting};
-use crate::results::expect::seconds;
-use crate::results::metrics::Totals;
+use crate::engine::totals::Totals;
 use crate::scenario::NodeIndex;
 
 /// Larger warm worlds abridge their push/pulls. That changes only the trace hash, which smaller ones keep for their capsules.
@@ -101,7 +101,7 @@ impl World<'_> {
         self.notes.push(format!(
             "at {} {handle} shut itself down: another host has the name {name}, and {matching} of {responses} members \
              voted for {handle}.",
-            seconds(now)
+            nanos_text(now)
         ));
         self.oracle.shut_down(now, node);
         self.depart(node, MemberState::Dead);

@@ -6,8 +6,8 @@ use uwasa_core::event::QueryEvent;
 
 use super::World;
 use super::workload::OperationKind;
-use crate::check::oracle::NodeSet;
-use crate::results::expect::seconds;
+use crate::base::NodeSet;
+use crate::base::nanos_text;
 use crate::scenario::{Answer, NodeIndex, Query, WorkKind};
 
 impl World<'_> {
@@ -80,7 +80,7 @@ impl World<'_> {
 
     /// Who carries out a piece of work: the node that is named, or a drawn one. A note says so if there is none.
     pub(crate) fn acting_node(&mut self, from: Option<NodeIndex>, what: &str) -> Option<NodeIndex> {
-        let now = seconds(self.fabric.now);
+        let now = nanos_text(self.fabric.now);
         let Some(from) = from.or_else(|| self.draw_live_node()) else {
             self.notes.push(format!("{what} at {now} was not sent: no node is running."));
             return None;

@@ -5,9 +5,9 @@ use uwasa_core::command::{Command, KeyOp, OpError, Reply};
 use uwasa_core::trace::MemberState;
 
 use super::World;
+use crate::base::nanos_text;
 use crate::engine::fact::{End, Fact};
 use crate::engine::net::{Happening, Power, Waiting};
-use crate::results::expect::seconds;
 use crate::scenario::{Claim, Claimed, KeyVerb, Nanos, NodeIndex, WorkKind};
 
 /// Notes about refused answers to queries before they are only counted.
@@ -148,7 +148,7 @@ impl World<'_> {
     }
 
     fn note_refusal(&mut self, node: NodeIndex, result: Result<Reply, OpError>) {
-        let (at, name) = (seconds(self.fabric.now), self.scenario.node_name(node));
+        let (at, name) = (nanos_text(self.fabric.now), self.scenario.node_name(node));
         match result {
             Ok(_) => {}
             Err(error @ OpError::BroadcastTimeout) => {
@@ -160,7 +160,7 @@ impl World<'_> {
 
     /// Tells what came of a key operation, if it failed or was a listing.
     fn note_keys(&mut self, node: NodeIndex, verb: KeyVerb, result: Result<Reply, OpError>) {
-        let (at, name) = (seconds(self.fabric.now), self.scenario.node_name(node));
+        let (at, name) = (nanos_text(self.fabric.now), self.scenario.node_name(node));
         let word = match verb {
             KeyVerb::Install => "install",
             KeyVerb::Use => "use",

@@ -7,7 +7,7 @@ use uwasa_core::tags::Tags;
 use uwasa_core::trace::MemberStatus;
 use uwasa_core::wire;
 
-use super::{Evidence, needed, seconds};
+use super::{Evidence, nanos_text, needed};
 use crate::check::oracle::{Asked, Reach};
 use crate::results::metrics::Verdict;
 use crate::results::outcome::{percent, status_word};
@@ -19,7 +19,7 @@ pub(super) fn judge_query(
     responses_ppm: Option<u32>,
     now: Nanos,
 ) -> Verdict {
-    let after = seconds(now.saturating_sub(asked.sent_at));
+    let after = nanos_text(now.saturating_sub(asked.sent_at));
     let matching = asked.acks.steady().len();
     let mut parts = Vec::new();
     let mut slowest = Some(0);
@@ -72,8 +72,10 @@ pub(super) fn judge_coordinates(
         error(within.last)
     );
     let measured = match (within.since, within.missed) {
-        (Some(since), _) => format!("met since {}; {end}", seconds(since)),
-        (None, Some((at, missed))) => format!("at {} still {}; {end}", seconds(at), error(missed)),
+        (Some(since), _) => format!("met since {}; {end}", nanos_text(since)),
+        (None, Some((at, missed))) => {
+            format!("at {} still {}; {end}", nanos_text(at), error(missed))
+        }
         (None, None) => end,
     };
     let held = within.since.is_some_and(|since| since <= by);
@@ -150,7 +152,7 @@ fn every_live_node(
             }
         }
     }
-    let mut measured = format!("at {}: {agreeing} of {live} live nodes {what}", seconds(by));
+    let mut measured = format!("at {}: {agreeing} of {live} live nodes {what}", nanos_text(by));
     if let Some((node, instead)) = first {
         measured += &format!("; {} has {instead}", scene.name(node));
     }
@@ -190,11 +192,11 @@ pub(super) fn judge_shut_down(node: NodeIndex, by: Nanos, scene: Evidence<'_>) -
     let name = scene.name(node);
     match scene.oracle.shut_down_at(node) {
         Some(at) => {
-            let measured = format!("{name} shut itself down at {}", seconds(at));
+            let measured = format!("{name} shut itself down at {}", nanos_text(at));
             Verdict { held: at <= by, measured, at: Some(at) }
         }
         None => {
-            let measured = format!("{name} had not shut itself down by {}", seconds(by));
+            let measured = format!("{name} had not shut itself down by {}", nanos_text(by));
             Verdict { held: false, measured, at: None }
         }
     }

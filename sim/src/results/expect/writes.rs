@@ -1,6 +1,6 @@
 //! Judging what is expected of servers.
 
-use super::{objectives, seconds};
+use super::{nanos_text, objectives};
 use crate::results::metrics::{Verdict, Writes};
 use crate::scenario::{Nanos, Scenario, WritesAgain};
 
@@ -19,8 +19,8 @@ fn judge(expect: &WritesAgain, writes: &Writes) -> Verdict {
     let measured = match (losses, slowest) {
         (0, _) if writes.acknowledged == 0 => "no write was ever acknowledged".to_owned(),
         (0, _) => "the leader was never lost".to_owned(),
-        (1, Some(time)) => format!("after {}", seconds(time)),
-        (_, Some(time)) => format!("after at most {}, in {losses} losses", seconds(time)),
+        (1, Some(time)) => format!("after {}", nanos_text(time)),
+        (_, Some(time)) => format!("after at most {}, in {losses} losses", nanos_text(time)),
         (_, None) => {
             "after the last loss, writes did not resume before the end of the run".to_owned()
         }

@@ -5,8 +5,8 @@ use uwasa_core::rng::Rng;
 
 use super::orders::Order;
 use super::{Around, Cluster, SECOND};
+use crate::base::nanos_text;
 use crate::engine::fact::{DiskDamage, HostState, ServerFact};
-use crate::results::expect::seconds;
 use crate::scenario::{ActionKind, Nanos, NodeIndex, Role, action_label};
 
 /// How long a process stays up after its leave, as for the `leave` work.
@@ -72,7 +72,7 @@ impl Cluster {
         hosts.order();
         hosts.dedup();
         if hosts.is_empty() && roles != [Role::Down] {
-            let at = seconds(self.facts.now);
+            let at = nanos_text(self.facts.now);
             around.notes.push(format!("at {at} no running server had the role in \"{label}\"."));
         }
         self.facts.tell(0, ServerFact::Resolved { label, hosts });

@@ -19,8 +19,8 @@ use super::observe::Told;
 use super::orders::Order;
 use super::service::Instance;
 use super::{Around, Cluster, Event, MILLISECOND};
+use crate::base::nanos_text;
 use crate::engine::fact::{Health, HostState};
-use crate::results::expect::seconds;
 use crate::scenario::{Nanos, NodeIndex, Servers};
 
 /// The name of a datacenter that is the only one.
@@ -264,7 +264,8 @@ impl Cluster {
                 if process.agent.deadline().is_some_and(|due| due <= now)
                     && !std::mem::replace(&mut process.spins, true)
                 {
-                    let (at, name) = (seconds(around.fabric.now), around.scenario.node_name(host));
+                    let (at, name) =
+                        (nanos_text(around.fabric.now), around.scenario.node_name(host));
                     around.notes.push(format!("at {at} the agent on {name} spun on a timer that had fired, which is a bug."));
                 }
             }

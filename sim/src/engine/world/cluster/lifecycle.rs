@@ -19,9 +19,9 @@ use uwasa_core::rng::Rng;
 use super::host::{Process, Task};
 use super::orders::Order;
 use super::{Around, Cluster, SEED_STREAMS};
+use crate::base::nanos_text;
 use crate::engine::fact::{HostState, ServerFact};
 use crate::engine::net::Power;
-use crate::results::expect::seconds;
 use crate::scenario::{Nanos, NodeIndex};
 
 fn node_id(host: NodeIndex, generation: u32) -> String {
@@ -120,7 +120,7 @@ impl Cluster {
         let mut agent = match Agent::open(settings, local, files, seeds[1], now) {
             Ok(agent) => agent,
             Err(error) => {
-                let (at, name) = (seconds(around.fabric.now), &it.context.node);
+                let (at, name) = (nanos_text(around.fabric.now), &it.context.node);
                 around
                     .notes
                     .push(format!("at {at} the server on {name} refused to start: {error}."));

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use uwasa_catalog::rpc::RpcRequest;
 
 use super::{Answer, Io, Outcome, Program, Slot, Timer, mode_parameter};
+use crate::engine::fact::operation::{Act, End, Operation};
 use crate::engine::fact::{Answered, Call, CallKind, CallResult, Deed, ServerFact};
-use crate::results::metrics::servers::{Act, End, Operation};
 use crate::scenario::{Nanos, ReadMode, Verb};
 
 /// The request that is in flight.

@@ -1,0 +1,31 @@
+//! The checkers, one per file.
+
+pub(super) mod ack_identity;
+pub(super) mod acknowledged;
+pub(super) mod blocking_queries;
+pub(super) mod bounds;
+pub(super) mod calm;
+pub(super) mod catalog_converges;
+pub(super) mod causes;
+pub(super) mod convergence;
+pub(super) mod delivery;
+pub(super) mod detection;
+pub(super) mod dissemination;
+pub(super) mod drained;
+pub(super) mod edges;
+pub(super) mod incarnation;
+pub(super) mod indexes;
+pub(super) mod lamport;
+pub(super) mod leave;
+pub(super) mod linearizable;
+pub(super) mod one_holder;
+pub(super) mod one_leader;
+pub(super) mod profile;
+pub(super) mod progress;
+pub(super) mod query;
+pub(super) mod replicas_equal;
+pub(super) mod restarts;
+pub(super) mod resurrection;
+pub(super) mod revocation;
+pub(super) mod self_view;
+pub(super) mod tombstone;

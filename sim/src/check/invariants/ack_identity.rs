@@ -1,0 +1,161 @@
+//! `ack_identity`: only the named member answers a probe. An ack on the direct path came in a datagram of a host that
+//! carries the target's name, and no probe that began while nobody carried it is answered at all.
+//!
+//! docs/protocol.md, "Probe": a ping for another name is dropped. Excused: replayed and corrupted datagrams; acks that
+//! go astray where a host announces an address that is not its own, or two hosts have had the same, and those for a former
+//! life of the host: an ack carries no name, only a number, and may be taken for that of another probe with this number. That holds for
+//! the host that probes, and for one that relays the probe.
+
+use uwasa_core::collections::Order as _;
+use uwasa_core::pool::NodeId;
+use uwasa_core::time::SECOND;
+use uwasa_core::trace::{ProbeOutcome, Trace};
+
+use crate::check::{Finding, Kind, Stage};
+use crate::engine::fact::{Arrived, Fact, Moment};
+use crate::scenario::{Nanos, NodeIndex, Scenario};
+
+/// How long after a restart an ack for the former process may still arrive.
+const STRAY: Nanos = 5 * SECOND;
+
+/// One node and its probe round.
+#[derive(Clone, Copy, Debug)]
+struct Host {
+    /// The id that it had last.
+    id: Option<NodeId>,
+    /// When its running round began.
+    began: Nanos,
+    /// The number of its last round, and the greatest one of its lives before.
+    number: u32,
+    spent: u32,
+    /// When its last process ended; [`Nanos::MAX`]: one runs, or none ever did.
+    ended: Nanos,
+}
+
+/// What all nodes do.
+#[derive(Debug)]
+pub(crate) struct Checker {
+    hosts: Vec<Host>,
+    /// The sender of the datagram that is being handled.
+    sender: Option<NodeIndex>,
+    /// Every address has always been that of one host, who announces it.
+    distinct: bool,
+    /// Until when some host may take an ack for its former process for one that it is to relay.
+    strays_until: Nanos,
+}
+
+impl Checker {
+    pub(crate) fn new(scenario: &Scenario) -> Self {
+        let count = scenario.nodes.len();
+        let mut addresses: Vec<_> = scenario.nodes.iter().map(|spec| spec.addr).collect();
+        addresses.order();
+        addresses.dedup();
+        let fresh = Host { id: None, began: 0, number: 0, spent: 0, ended: Nanos::MAX };
+        let honest = scenario.nodes.iter().all(|spec| spec.addr == spec.advertise);
+        Self {
+            distinct: honest && addresses.len() == count,
+            hosts: vec![fresh; count],
+            sender: None,
+            strays_until: 0,
+        }
+    }
+
+    /// Whether a former life of a host may have sent pings with this number, for itself or for others: each asks it for one
+    /// at a time.
+    fn is_spent(&self, node: usize, number: u32) -> bool {
+        let spent = self.hosts[node].spent;
+        spent > 0 && number as usize <= spent as usize + self.hosts.len()
+    }
+
+    /// Whether nobody has carried this name since `since`.
+    fn is_vacant(&self, id: NodeId, since: Nanos) -> bool {
+        // Mostly a name is that of the host with this number, which spares a look at all of them.
+        let usual = self.hosts.get(id.index());
+        if usual.is_some_and(|host| host.id == Some(id) && host.ended >= since) {
+            return false;
+        }
+        let mut owners = self.hosts.iter().filter(|host| host.id == Some(id)).peekable();
+        owners.peek().is_some() && owners.all(|host| host.ended < since)
+    }
+}
+
+impl crate::check::Checker for Checker {
+    fn name(&self) -> &'static str {
+        "ack_identity"
+    }
+
+    fn hears(&self) -> &'static [Kind] {
+        &[Kind::Process, Kind::Input, Kind::Probe]
+    }
+
+    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+        let node = moment.node as usize;
+        match *fact {
+            Fact::Started { .. } => {
+                let host = &mut self.hosts[node];
+                host.id = stage.own_id(moment.node);
+                host.spent = host.spent.max(std::mem::take(&mut host.number));
+                if std::mem::replace(&mut host.ended, Nanos::MAX) != Nanos::MAX {
+                    self.strays_until = moment.at + STRAY;
+                }
+            }
+            Fact::Ended(_) => self.hosts[node].ended = moment.at,
+            Fact::Input(arrived) => {
+                self.sender = match arrived {
+                    Arrived::Datagram { from, .. } => Some(from),
+                    Arrived::Timeout | Arrived::Stream { .. } | Arrived::Command { .. } => None,
+                };
+            }
+            Fact::Trace(&Trace::ProbeStarted { seq_no, .. }) => {
+                (self.hosts[node].began, self.hosts[node].number) = (moment.at, seq_no);
+            }
+            Fact::Trace(&Trace::ProbeEnded { target, seq_no, outcome }) => {
+                if self.is_spent(node, seq_no) {
+                    return;
+                }
+                finding.exercise();
+                let by_another = match outcome {
+                    ProbeOutcome::Direct { .. } => {
+                        let sender = self.sender.and_then(|from| self.hosts[from as usize].id);
+                        self.distinct && sender.is_some_and(|sender| sender != target)
+                    }
+                    ProbeOutcome::Late if moment.at < self.strays_until => return,
+                    ProbeOutcome::Late | ProbeOutcome::Stream => false,
+                    ProbeOutcome::Failed { .. } => return,
+                };
+                let vacant = self.is_vacant(target, self.hosts[node].began);
+                if (by_another || vacant) && stage.phase.is_faithful() {
+                    finding.violate(moment.at, || {
+                        let (host, member) = (stage.host(moment.node), stage.member(target));
+                        format!(
+                            "{host} accepted an ack as coming from {member}, which did not send it"
+                        )
+                    });
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::testing::{Stand, probe_acked};
+
+    fn datagram(from: NodeIndex) -> Fact<'static> {
+        let (damaged, replayed) = (false, false);
+        Fact::Input(Arrived::Datagram { from, serial: 1, sent_at: 0, damaged, replayed })
+    }
+
+    #[test]
+    fn an_ack_of_another_host_is_found() {
+        let mut stand = Stand::new("ack_identity", 3);
+        stand.hear(0, &datagram(1));
+        stand.trace(0, probe_acked(1));
+        assert!(stand.passes());
+        stand.hear(0, &datagram(2));
+        stand.trace(0, probe_acked(1));
+        assert!(stand.fails_with("accepted an ack as coming from host2"));
+    }
+}

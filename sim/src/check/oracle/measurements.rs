@@ -1,0 +1,157 @@
+//! What the oracle has measured at the end of a run. Plain data.
+
+use serde::Serialize;
+
+use crate::scenario::Nanos;
+
+/// The recovery after the last fault, and the cluster size over time.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Aftermath {
+    /// How long after the last fault (`Scenario::last_fault`) the cluster was whole again: every living member sees exactly
+    /// the living members as alive, and it stays so. `None`: never, or there is no such fault.
+    pub whole_again: Option<Nanos>,
+    /// How many members there were and were seen, from the start to the end in even steps.
+    pub cluster_size: Vec<ClusterSize>,
+    /// Of each entry of `SeedResult::false_failures`, whether a fault made the one who said so sick at that time: see
+    /// `FaultKind::sick`.
+    pub told_by_sick: Vec<bool>,
+}
+
+impl Aftermath {
+    /// How many of the false failures sick members told, or healthy ones.
+    #[must_use]
+    pub fn false_failures_told_by(&self, sick: bool) -> usize {
+        self.told_by_sick.iter().filter(|told| **told == sick).count()
+    }
+}
+
+/// How one user event spread.
+#[derive(Clone, Debug, Serialize)]
+pub struct EventSpread {
+    /// Name.
+    pub name: String,
+    /// Name of the sender.
+    pub from: String,
+    /// When it was sent.
+    pub sent_at: Nanos,
+    /// Live nodes that the sender saw as members when it was sent, itself included; less those that stopped before
+    /// they had it.
+    pub audience: u32,
+    /// Delay after sending of each delivery in the audience, ascending; the sender's own 0 included.
+    pub delays: Vec<Nanos>,
+    /// Deliveries that came by push/pull.
+    pub by_push_pull: u32,
+    /// Datagrams sent by all nodes between sending and the last gossip delivery, per live node.
+    pub packets_per_node: f64,
+}
+
+/// How one query was acked and answered.
+#[derive(Clone, Debug, Serialize)]
+pub struct QuerySpread {
+    /// Name.
+    pub name: String,
+    /// Name of the node that asked.
+    pub from: String,
+    /// When it was sent.
+    pub sent_at: Nanos,
+    /// How long the asking node waited; `None`: the run ended first.
+    pub ended_after: Option<Nanos>,
+    /// Whether the asking node refused to send it.
+    pub refused: bool,
+    /// Acks; `None`: none were asked for.
+    pub acks: Option<Replies>,
+    /// Answers; `None`: applications do not answer this query.
+    pub responses: Option<Replies>,
+    /// Acks and answers that came again.
+    pub duplicates: u32,
+}
+
+/// Acks or answers that came back.
+#[derive(Clone, Debug, Serialize)]
+pub struct Replies {
+    /// Live nodes that matched when the query was sent; less those that stopped before they had replied.
+    pub audience: u32,
+    /// Delay after sending of each first reply, ascending.
+    pub delays: Vec<Nanos>,
+}
+
+/// How far estimated round-trip times are off at one moment.
+///
+/// The true time is what a datagram and its answer take on average, jitter and reordering included, without loss and
+/// without waiting behind other datagrams of the same host. Pairs whose nodes do not both live, or cannot reach each
+/// other, are left out.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct CoordinateSample {
+    /// Time of the run.
+    pub at: Nanos,
+    /// Estimated from the coordinates that both nodes have at this moment.
+    pub own: CoordinateErrors,
+    /// Estimated by one of the two, from the coordinate that the other had when it was last probed; of pairs that have
+    /// met. `None`: none has.
+    pub cached: Option<CoordinateErrors>,
+}
+
+/// Relative errors, |estimate - true| / true, over pairs of nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct CoordinateErrors {
+    /// Pairs.
+    pub pairs: u32,
+    /// Median.
+    pub p50: f64,
+    /// 95th percentile.
+    pub p95: f64,
+}
+
+/// How one crash or leave was noticed.
+#[derive(Clone, Debug, Serialize)]
+pub struct Departure {
+    /// Who.
+    pub node: String,
+    /// `crash` or `leave`.
+    pub kind: &'static str,
+    /// When.
+    pub at: Nanos,
+    /// Live observers at that moment that knew the node; less those that stopped before they had noticed.
+    pub observers: u32,
+    /// Delay until each observer marked it failed (left), ascending; those that never did are missing.
+    pub delays: Vec<Nanos>,
+    /// Delay until the first observer suspected it (`crash` only).
+    pub first_suspicion: Option<Nanos>,
+}
+
+/// One point of the convergence curve.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct ConvergencePoint {
+    /// Time of the run.
+    pub at: Nanos,
+    /// Share of pairs, 0 to 1; 1 if fewer than two nodes live, so that there is no pair.
+    pub share: f64,
+    /// Nodes that live.
+    pub live: u64,
+}
+
+/// A node declared dead although up and reachable.
+#[derive(Clone, Debug, Serialize)]
+pub struct FalseFailure {
+    /// When.
+    pub at: Nanos,
+    /// Who said so.
+    pub observer: String,
+    /// About whom.
+    pub subject: String,
+}
+
+/// How many members there are at one moment, and how many the living ones see, themselves included.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct ClusterSize {
+    /// Time of the run.
+    pub at: Nanos,
+    /// Members that live.
+    pub living: u64,
+    /// As many does the living member see that sees the fewest.
+    pub seen_least: u64,
+    /// The median one.
+    pub seen_median: u64,
+    /// The one that sees the most.
+    pub seen_most: u64,
+}
