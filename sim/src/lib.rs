@@ -7,7 +7,8 @@ mod base;
 pub mod check;
 pub mod cli;
 mod compat;
-mod engine;
+#[doc(hidden)]
+pub mod engine;
 pub mod report;
 mod results;
 #[doc(hidden)]

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use criterion::{Criterion, Throughput};
-use uwasa_sim::echo::EchoWorld;
+use uwasa_sim::engine::net::echo::EchoWorld;
 
 use crate::settings::long;
 use crate::world::scenario;
@@ -20,7 +20,7 @@ pub(crate) fn benches(criterion: &mut Criterion) {
     let scenario = scenario(NODES, "", false);
     let (mut world, mut now) = (None, 0);
     group.bench_function(format!("echo/{NODES}"), |bencher| {
-        let world = world.get_or_insert_with(|| EchoWorld::new(&scenario, 1));
+        let world = world.get_or_insert_with(|| EchoWorld::new(scenario.root(), 1));
         bencher.iter_custom(|seconds| {
             let start = Instant::now();
             now += seconds * SECOND;

@@ -4,7 +4,7 @@
 use std::io::{self, Write as _};
 use std::process::Command;
 
-use uwasa_sim::world::World;
+use uwasa_sim::run::{Options, Simulation};
 
 use crate::world::{Load, scenario};
 
@@ -26,7 +26,7 @@ pub(crate) fn asked() -> Option<Load> {
 pub(crate) fn answer(load: &Load) -> io::Result<()> {
     let scenario = scenario(load.nodes, load.network, load.coordinates);
     let before = resident_bytes()?;
-    let mut world = World::new(&scenario, 1);
+    let mut world = Simulation::new(&scenario, 1, &Options::unchecked());
     world.run_until(SECOND);
     let after = resident_bytes()?;
     writeln!(io::stdout().lock(), "{}", after.saturating_sub(before))

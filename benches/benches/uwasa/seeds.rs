@@ -3,16 +3,16 @@
 use std::path::Path;
 
 use criterion::{Criterion, Throughput};
-use uwasa_sim::scenario::{Scenario, parse};
-use uwasa_sim::world::{self, World};
+use uwasa_sim::run::{Options, run};
+use uwasa_sim::scenario::Spec;
 
 /// Sixteen nodes that boot, join, send an event and lose one of them, with one packet in a hundred lost.
-fn scenario() -> Scenario {
+fn scenario() -> Spec {
     let text = "title = \"bench\"\nnodes = 16\nduration = \"60s\"\nstart = \"cold\"\n\
                 network = { latency = { median = \"500us\", p99 = \"3ms\" }, loss = 0.01 }\n\
                 [[work]]\nat = \"10s\"\nevent = \"deploy\"\n\
                 [[fault]]\nat = \"20s\"\ncrash = [\"host5\"]\n";
-    parse(text, Path::new("bench.toml"), &[]).expect("a valid scenario")
+    Spec::parse(text, Path::new("bench.toml"), &[]).expect("a valid scenario")
 }
 
 /// One iteration is one seed, so sixty times the elements per second are seeds per minute and core.
@@ -24,15 +24,13 @@ pub(crate) fn benches(criterion: &mut Criterion) {
     group.bench_function("16_nodes_60_s/checked", |bencher| {
         bencher.iter(|| {
             seed += 1;
-            world::run(&scenario, seed, &mut |_| ())
+            run(&scenario, seed, &Options::default())
         });
     });
     group.bench_function("16_nodes_60_s/unchecked", |bencher| {
         bencher.iter(|| {
             seed += 1;
-            let mut world = World::new(&scenario, seed);
-            world.run_until(scenario.duration);
-            world.finish()
+            run(&scenario, seed, &Options::unchecked())
         });
     });
     group.finish();

@@ -5,9 +5,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use criterion::{Criterion, Throughput};
-use uwasa_sim::metrics::Totals;
-use uwasa_sim::scenario::{Scenario, parse};
-use uwasa_sim::world::World;
+use uwasa_sim::run::{Options, Simulation};
+use uwasa_sim::scenario::Spec;
 
 use crate::resident;
 use crate::settings::long;
@@ -58,13 +57,13 @@ pub(crate) struct Row {
 }
 
 /// A warm cluster with the LAN profile, compression off.
-pub(crate) fn scenario(nodes: u32, network: &str, coordinates: bool) -> Scenario {
+pub(crate) fn scenario(nodes: u32, network: &str, coordinates: bool) -> Spec {
     let text = format!(
         "title = \"bench\"\nnodes = {nodes}\nduration = \"24h\"\nstart = \"warm\"\n\
          config = {{ compression = false, coordinates = {coordinates} }}\n\
          network = {{ latency = {{ low = \"300us\", high = \"1ms\" }}{network} }}\n"
     );
-    parse(&text, Path::new("bench.toml"), &[]).expect("a valid scenario")
+    Spec::parse(&text, Path::new("bench.toml"), &[]).expect("a valid scenario")
 }
 
 /// Measures every selected load.
@@ -76,7 +75,7 @@ pub(crate) fn benches(criterion: &mut Criterion) -> Vec<Row> {
     group.throughput(Throughput::Elements(1));
     for load in Load::all() {
         let scenario = scenario(load.nodes, load.network, load.coordinates);
-        let mut running: Option<(World<'_>, Row)> = None;
+        let mut running: Option<(Simulation<'_>, Row)> = None;
         group.bench_function(load.name, |bencher| {
             let (world, row) = running.get_or_insert_with(|| start(&scenario, &load));
             bencher.iter_custom(|seconds| measure(world, row, seconds));
@@ -87,10 +86,10 @@ pub(crate) fn benches(criterion: &mut Criterion) -> Vec<Row> {
     rows
 }
 
-fn start<'s>(scenario: &'s Scenario, load: &Load) -> (World<'s>, Row) {
+fn start<'s>(scenario: &'s Spec, load: &Load) -> (Simulation<'s>, Row) {
     // First, because two worlds of 10,000 nodes at once may be too much for the machine.
     let resident = resident::measure(load).map(|bytes| bytes / u64::from(load.nodes));
-    let mut world = World::new(scenario, 1);
+    let mut world = Simulation::new(scenario, 1, &Options::unchecked());
     world.run_until(SETTLE * SECOND);
     let row = Row {
         name: load.name,
@@ -103,17 +102,16 @@ fn start<'s>(scenario: &'s Scenario, load: &Load) -> (World<'s>, Row) {
     (world, row)
 }
 
-fn measure(world: &mut World<'_>, row: &mut Row, seconds: u64) -> Duration {
-    let count = |totals: &Totals| (totals.datagrams_delivered, totals.engine_events);
-    let before = count(world.totals());
+fn measure(world: &mut Simulation<'_>, row: &mut Row, seconds: u64) -> Duration {
+    let before = world.totals().clone();
     let start = Instant::now();
     world.run_until(world.now() + seconds * SECOND);
     let spent = start.elapsed();
-    let after = count(world.totals());
+    let after = world.totals();
     row.virtual_seconds += seconds;
     row.wall += spent;
-    row.delivered += after.0 - before.0;
-    row.events += after.1 - before.1;
+    row.delivered += after.datagrams_delivered - before.datagrams_delivered;
+    row.events += after.engine_events - before.engine_events;
     spent
 }
 

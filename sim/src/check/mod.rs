@@ -24,8 +24,9 @@ use uwasa_core::trace::Trace;
 
 #[doc(hidden)]
 pub use crate::compat::check::*;
-use crate::engine::fact::{Fact, Listener, Moment, Scene, ServerFact};
-use crate::scenario::{INVARIANTS, Nanos, Scenario, WAN_INVARIANTS};
+use crate::engine::fact::{Fact, Moment, Scene, ServerFact};
+use crate::scenario::{Datacenter, Nanos};
+use invariants::{Definition, INVARIANTS, Scope};
 use phase::Phase;
 pub use verdict::{Invariant, Standing, Violation};
 pub(crate) use wan::WanCheckers;
@@ -177,11 +178,8 @@ impl Stage<'_> {
     }
 }
 
-/// One invariant.
-pub trait Checker: std::fmt::Debug + Send {
-    /// Its name, as scenarios and reports call it.
-    fn name(&self) -> &'static str;
-
+/// One invariant of gossip.
+trait GossipChecker: std::fmt::Debug + Send {
     /// The kinds of facts it wants to hear.
     fn hears(&self) -> &'static [Kind];
 
@@ -196,144 +194,110 @@ pub trait Checker: std::fmt::Debug + Send {
 type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::FixedState>;
 type Set<K> = hashbrown::HashSet<K, foldhash::fast::FixedState>;
 
-type Builder = fn(&Scenario) -> Box<dyn Checker>;
-
-/// How the checker of each invariant is built, in the order of [`INVARIANTS`], and whether it keeps something per pair
-/// of nodes.
-const CHECKERS: [(Builder, bool); INVARIANTS.len()] = [
-    (|_| Box::<invariants::incarnation::Checker>::default(), true),
-    (|_| Box::<invariants::edges::Checker>::default(), true),
-    (|_| Box::<invariants::resurrection::Checker>::default(), true),
-    (|_| Box::<invariants::self_view::Checker>::default(), false),
-    (|_| Box::<invariants::profile::Checker>::default(), false),
-    (|scenario| Box::new(invariants::lamport::Checker::new(scenario)), false),
-    (|_| Box::<invariants::delivery::Checker>::default(), false),
-    (|_| Box::<invariants::query::Checker>::default(), false),
-    (|scenario| Box::new(invariants::bounds::Checker::new(scenario)), false),
-    (|_| Box::<invariants::causes::Checker>::default(), true),
-    (|_| Box::<invariants::leave::Checker>::default(), true),
-    (|scenario| Box::new(invariants::tombstone::Checker::new(scenario)), true),
-    (|scenario| Box::new(invariants::ack_identity::Checker::new(scenario)), false),
-    (|_| Box::<invariants::convergence::Checker>::default(), true),
-    (|_| Box::<invariants::detection::Checker>::default(), true),
-    (|_| Box::<invariants::dissemination::Checker>::default(), true),
-    (|_| Box::<invariants::calm::Checker>::default(), false),
-    (|_| Box::<invariants::drained::Checker>::default(), false),
-];
-
 /// The names of all invariants, in the order of verdicts.
 #[must_use]
 pub fn names() -> Vec<&'static str> {
-    INVARIANTS.into_iter().chain(server::names()).chain(WAN_INVARIANTS.iter().copied()).collect()
+    INVARIANTS.iter().map(|it| it.name).collect()
 }
 
-/// The names of those that this scenario can put to the test, in the order of verdicts.
-#[must_use]
-pub fn names_of(scenario: &Scenario) -> Vec<&'static str> {
-    if scenario.servers().is_none() && scenario.datacenters().is_empty() {
-        return INVARIANTS.to_vec();
+/// The names of those that apply to a datacenter. For the WAN pool, those of the whole federation.
+pub(crate) fn names_for(datacenter: &Datacenter) -> Vec<&'static str> {
+    let applies = |scope| match scope {
+        Scope::Gossip(_) | Scope::Pairs(_) => true,
+        Scope::Cluster(_) => datacenter.is_wan || datacenter.servers().is_some(),
+        Scope::Acl(_) => datacenter.servers().is_some_and(|it| !it.tokens.is_empty()),
+        Scope::Wan(_) => datacenter.is_wan,
+    };
+    INVARIANTS.iter().filter(|it| applies(it.scope)).map(|it| it.name).collect()
+}
+
+/// What an invariant states, in one sentence; empty for an unknown name.
+pub(crate) fn statement_of(name: &str) -> &'static str {
+    INVARIANTS.iter().find(|it| it.name == name).map_or("", |it| it.statement)
+}
+
+/// The checker of one invariant during a run.
+#[derive(Debug)]
+struct Active<C: ?Sized> {
+    name: &'static str,
+    checker: Box<C>,
+    finding: Finding,
+}
+
+/// The checkers that `build` makes for the `wanted` invariants.
+fn activate<C: ?Sized>(
+    wanted: &dyn Fn(&str) -> bool,
+    build: impl Fn(Scope) -> Option<Box<C>>,
+) -> Vec<Active<C>> {
+    let mut all = Vec::new();
+    for &Definition { name, scope, .. } in INVARIANTS.iter().filter(|it| wanted(it.name)) {
+        all.extend(build(scope).map(|checker| Active {
+            name,
+            checker,
+            finding: Finding::default(),
+        }));
     }
-    let servers = scenario.servers();
-    let wan = if servers.is_some() { &[] } else { WAN_INVARIANTS };
-    let has_acls = servers.is_some_and(|it| !it.tokens.is_empty());
-    INVARIANTS.into_iter().chain(server::names_if(has_acls)).chain(wan.iter().copied()).collect()
+    all
 }
 
-/// All checkers of one run.
+/// The checkers of one datacenter.
 #[derive(Debug)]
 pub struct Invariants {
-    checkers: Vec<(Box<dyn Checker>, Finding)>,
-    /// Those of servers.
+    gossip: Vec<Active<dyn GossipChecker>>,
     servers: Option<server::Checkers>,
-    /// Who hears what.
+    /// For each kind of fact, the positions of its checkers in `gossip`.
     by_kind: [Vec<usize>; KINDS],
     phase: Phase,
 }
 
 impl Invariants {
-    /// Every checker that the scenario does not exclude; in a very large one only those that keep nothing per pair of
-    /// nodes.
-    #[must_use]
-    pub fn all(scenario: &Scenario) -> Self {
-        Self::some(scenario, |name| !scenario.unchecked.iter().any(|it| it == name))
+    /// All that apply and that the scenario does not exclude.
+    pub(crate) fn of(datacenter: &Datacenter) -> Self {
+        Self::only(datacenter, &|name| !datacenter.unchecked.iter().any(|it| it == name))
     }
 
-    /// The checkers whose names pass `wanted`.
-    #[must_use]
-    pub fn some(scenario: &Scenario, wanted: impl Fn(&str) -> bool) -> Self {
-        let large = scenario.nodes.len() > PAIRS_NODES_MAX;
-        let checkers: Vec<_> = INVARIANTS
-            .iter()
-            .zip(CHECKERS)
-            .filter(|(name, (_, pairs))| wanted(name) && !(large && *pairs))
-            .map(|(_, (build, _))| (build(scenario), Finding::default()))
-            .collect();
-        let mut by_kind: [Vec<usize>; KINDS] = std::array::from_fn(|_| Vec::new());
-        for (index, (checker, _)) in checkers.iter().enumerate() {
-            for kind in checker.hears() {
-                by_kind[*kind as usize].push(index);
-            }
+    pub(crate) fn only(datacenter: &Datacenter, wanted: &dyn Fn(&str) -> bool) -> Self {
+        let gossip = activate(wanted, |scope| match scope {
+            Scope::Pairs(_) if datacenter.nodes.len() > PAIRS_NODES_MAX => None,
+            Scope::Gossip(build) | Scope::Pairs(build) => Some(build(datacenter)),
+            _ => None,
+        });
+        let mut by_kind: [Vec<usize>; KINDS] = Default::default();
+        for (index, it) in gossip.iter().enumerate() {
+            it.checker.hears().iter().for_each(|kind| by_kind[*kind as usize].push(index));
         }
-        let servers = server::Checkers::new(scenario, wanted);
-        Self { checkers, servers, by_kind, phase: Phase::new(scenario) }
+        let servers = server::Checkers::new(datacenter, wanted);
+        Self { gossip, servers, by_kind, phase: Phase::new(datacenter) }
     }
 
-    /// Tells every checker that wants to hear it.
     pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
         let kind = Kind::of(fact);
         self.phase.hear(kind, moment, fact, scene);
-        let Self { checkers, servers, by_kind, phase } = self;
-        if let Some(servers) = servers {
-            servers.hear(moment, fact, Stage { scene, phase });
+        let stage = Stage { scene, phase: &self.phase };
+        if let Some(servers) = &mut self.servers {
+            servers.hear(moment, fact, stage);
         }
-        for &index in &by_kind[kind as usize] {
-            let (checker, finding) = &mut checkers[index];
-            checker.hear(moment, fact, Stage { scene, phase }, finding);
+        for &index in &self.by_kind[kind as usize] {
+            let Active { checker, finding, .. } = &mut self.gossip[index];
+            checker.hear(moment, fact, stage, finding);
         }
     }
 
-    /// The verdicts, in the order of the checkers, of those that were built.
-    #[must_use]
-    pub fn finish(mut self, at: Nanos, scene: Scene<'_>) -> Vec<Invariant> {
-        self.verdicts(at, scene)
-    }
-}
-
-impl Listener for Invariants {
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
-        Self::hear(self, moment, fact, scene);
-    }
-
-    fn hear_server(&mut self, moment: Moment, fact: &ServerFact, _scenario: &Scenario) {
+    pub(crate) fn hear_server(&mut self, moment: Moment, fact: &ServerFact) {
         if let Some(servers) = &mut self.servers {
             servers.hear_server(moment, fact);
         }
     }
 
-    fn verdicts(&mut self, at: Nanos, scene: Scene<'_>) -> Vec<Invariant> {
+    /// The verdicts if the run ends at this time.
+    pub(crate) fn judge(&mut self, at: Nanos, scene: Scene<'_>) -> Vec<Invariant> {
         let stage = Stage { scene, phase: &self.phase };
-        let judge = |(checker, finding): &mut (Box<dyn Checker>, Finding)| {
-            let mut finding = finding.clone();
-            checker.finish(at, stage, &mut finding);
-            finding.verdict(checker.name())
+        let judge = |it: &mut Active<dyn GossipChecker>| {
+            let mut finding = it.finding.clone();
+            it.checker.finish(at, stage, &mut finding);
+            finding.verdict(it.name)
         };
         let of_servers = self.servers.iter_mut().flat_map(|servers| servers.verdicts(at));
-        self.checkers.iter_mut().map(judge).chain(of_servers).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-    use crate::scenario::parse;
-
-    #[test]
-    fn each_checker_stands_where_its_invariant_is_named() {
-        let text = "title = \"t\"\nnodes = 3\nduration = \"9s\"\n";
-        let scenario = parse(text, Path::new("t.toml"), &[]).expect("a valid scenario");
-        let built = CHECKERS.map(|(build, _)| build(&scenario).name());
-        assert_eq!(built, INVARIANTS);
+        self.gossip.iter_mut().map(judge).chain(of_servers).collect()
     }
 }

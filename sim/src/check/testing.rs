@@ -1,7 +1,5 @@
 //! Histories by hand: a quiet world in which a test says what happens.
 
-use std::path::Path;
-
 use uwasa_core::command::{Command, Reply};
 use uwasa_core::io::Input;
 use uwasa_core::pool::{NodeId, ProfileId};
@@ -10,36 +8,40 @@ use uwasa_core::trace::{
 };
 
 use super::{Invariant, Invariants, Standing};
-use crate::engine::fact::{End, Fact, Listener as _, Moment, Scene};
-use crate::engine::world::World;
-use crate::scenario::{Nanos, NodeIndex, Scenario, parse};
+use crate::engine::fact::{End, Fact, Moment, Scene};
+use crate::engine::world::{Setup, World};
+use crate::run::{Options, monitor};
+use crate::scenario::{Datacenter, Nanos, NodeIndex, Spec};
 
 /// One checker and a warm world of a few nodes that stand still.
 pub(super) struct Stand {
     world: World<'static>,
-    scenario: &'static Scenario,
+    scenario: &'static Datacenter,
     invariants: Option<Invariants>,
     verdict: Option<Invariant>,
     at: Nanos,
 }
 
-fn scenario(nodes: usize, seconds: u64, rest: &str) -> &'static Scenario {
+fn scenario(nodes: usize, seconds: u64, rest: &str) -> &'static Datacenter {
     let config = "config = { snapshot = true }";
     let text = format!(
         "title = \"t\"\nnodes = {nodes}\nduration = \"{seconds}s\"\nstart = \"warm\"\n{config}\n{rest}"
     );
-    let scenario = parse(&text, Path::new("t.toml"), &[]).expect("a valid scenario");
-    Box::leak(Box::new(scenario))
+    Box::leak(Box::new(Spec::of(&text))).root()
+}
+
+fn start(datacenter: &'static Datacenter, options: &Options<'_>) -> World<'static> {
+    monitor::start(datacenter, Setup::new(datacenter, 1, 0), options, None)
 }
 
 impl Stand {
     pub(super) fn new(name: &str, nodes: usize) -> Self {
         let scenario = scenario(nodes, 10_000, "");
-        Self::of(name, World::new(scenario, 1), scenario)
+        Self::of(name, start(scenario, &Options::unchecked()), scenario)
     }
 
-    fn of(name: &str, world: World<'static>, scenario: &'static Scenario) -> Self {
-        let invariants = Some(Invariants::some(scenario, |it| it == name));
+    fn of(name: &str, world: World<'static>, scenario: &'static Datacenter) -> Self {
+        let invariants = Some(Invariants::only(scenario, &|it| it == name));
         let mut stand = Self { world, scenario, invariants, verdict: None, at: 0 };
         for node in 0..scenario.members_len() {
             stand.hear(node, &Fact::Started { life: 1, restored: None });
@@ -52,16 +54,22 @@ impl Stand {
     /// A real run of three nodes.
     pub(super) fn run(name: &str, rest: &str, seconds: u64) -> Self {
         let scenario = scenario(3, seconds, rest);
-        let invariants = Invariants::some(scenario, |it| it == name);
-        let mut world = World::watched(scenario, 1, invariants);
+        let mut world = start(scenario, &Options::default());
         world.run_until(scenario.duration);
-        let verdict = world.finish().invariants.pop();
-        Self { world: World::new(scenario, 1), scenario, invariants: None, verdict, at: 0 }
+        let verdicts = monitor::finish(world, scenario, 1).result.invariants;
+        let verdict = verdicts.into_iter().find(|it| it.name == name);
+        Self {
+            world: start(scenario, &Options::unchecked()),
+            scenario,
+            invariants: None,
+            verdict,
+            at: 0,
+        }
     }
 
     /// A quiet world with the nodes as a real run of three has them at a time before its end, both in seconds.
     pub(super) fn after(name: &str, rest: &str, (until, end): (u64, u64)) -> Self {
-        let mut world = World::new(scenario(3, end, rest), 1);
+        let mut world = start(scenario(3, end, rest), &Options::unchecked());
         world.run_until(until * 1_000_000_000);
         Self::of(name, world, scenario(3, 10_000, ""))
     }
@@ -137,7 +145,7 @@ impl Stand {
             return verdict.clone();
         }
         let mut invariants = self.invariants.take().expect("not finished");
-        let verdict = invariants.verdicts(self.at, self.scene()).pop().expect("one checker");
+        let verdict = invariants.judge(self.at, self.scene()).pop().expect("one checker");
         self.invariants = Some(invariants);
         verdict
     }

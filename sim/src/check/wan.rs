@@ -1,48 +1,46 @@
-//! Invariants between datacenters. Each datacenter has its own checkers too, which also hear the requests of the others.
+//! Runs the checkers of a federation. Each datacenter also has its own, which see the requests of the others too.
 
-mod liveness;
-mod writes;
+#[cfg(test)]
+mod tests;
+mod truth;
 
-use super::{Finding, Invariant, Violation};
+use super::{Active, Finding, Invariant, Scope, Violation, activate};
 use crate::engine::fact::WanFact;
-use crate::scenario::{Nanos, Scenario, Servers, WAN_INVARIANTS};
-use liveness::Liveness;
-use writes::Writes;
+use crate::scenario::{Datacenter, Nanos};
+pub(super) use truth::Truth;
+
+/// One invariant between datacenters.
+pub(super) trait WanChecker: std::fmt::Debug {
+    /// `truth` is the state before this fact.
+    fn hear(&mut self, at: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding);
+}
 
 /// The checkers of one run.
 #[derive(Debug)]
 pub(crate) struct WanCheckers<'a> {
-    datacenters: &'a [Scenario],
-    plans: &'a [Servers],
-    writes: Writes,
-    liveness: Liveness,
+    truth: Truth<'a>,
+    all: Vec<Active<dyn WanChecker>>,
 }
 
 impl<'a> WanCheckers<'a> {
-    pub(crate) fn new(datacenters: &'a [Scenario], plans: &'a [Servers]) -> Self {
-        Self { datacenters, plans, writes: Writes::default(), liveness: Liveness::new(plans.len()) }
+    pub(crate) fn new(datacenters: &'a [Datacenter]) -> Self {
+        let wanted =
+            |name: &str| !datacenters.iter().flat_map(|it| &it.unchecked).any(|it| it == name);
+        let build = |scope| if let Scope::Wan(build) = scope { Some(build()) } else { None };
+        Self { truth: Truth::new(datacenters), all: activate(&wanted, build) }
     }
 
     pub(crate) fn hear(&mut self, at: Nanos, fact: &WanFact) {
-        let name =
-            |index: usize| self.datacenters.get(index).map_or("no datacenter", |it| &it.name);
-        match fact {
-            WanFact::Applied { datacenter, entry, write } => {
-                self.writes.apply(at, (*datacenter, *entry), *write, &name)
-            }
-            WanFact::Call { from, call } => {
-                let group = &self.plans[*from].remote[call.group];
-                self.writes.answer((*from, group), call, &name);
-                self.liveness.judge((*from, group), call, &name);
-            }
-            _ => self.liveness.hear(at, fact),
+        for Active { checker, finding, .. } in &mut self.all {
+            checker.hear(at, fact, &self.truth, finding);
         }
+        self.truth.hear(at, fact);
     }
 
     /// The verdicts of all datacenters as one list, followed by those between them.
     pub(crate) fn verdicts(self, of_datacenters: &[&[Invariant]]) -> Vec<Invariant> {
         let mut all: Vec<(&'static str, Finding)> = Vec::new();
-        for (datacenter, verdicts) in self.datacenters.iter().zip(of_datacenters) {
+        for (datacenter, verdicts) in self.truth.datacenters.iter().zip(of_datacenters) {
             for verdict in *verdicts {
                 let known =
                     all.iter().position(|(name, _)| *name == verdict.name).unwrap_or(all.len());
@@ -52,17 +50,7 @@ impl<'a> WanCheckers<'a> {
                 add(&mut all[known].1, verdict, &datacenter.name);
             }
         }
-        let (Writes { right_datacenter, at_most_once, .. }, Liveness { fails_fast, recovers, .. }) =
-            (self.writes, self.liveness);
-        let own = WAN_INVARIANTS.iter().copied().zip([
-            right_datacenter,
-            at_most_once,
-            fails_fast,
-            recovers,
-        ]);
-        let is_checked =
-            |name: &str| !self.datacenters.iter().flat_map(|it| &it.unchecked).any(|it| it == name);
-        all.extend(own.filter(|(name, _)| is_checked(name)));
+        all.extend(self.all.into_iter().map(|it| (it.name, it.finding)));
         all.into_iter().map(|(name, finding)| finding.verdict(name)).collect()
     }
 }

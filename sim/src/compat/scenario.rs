@@ -63,7 +63,7 @@ impl Scenario {
         Spec::parse(text, &self.file, &sets).ok().filter(|it| it.wan.is_some())
     }
 
-    pub(super) fn to_datacenter(&self) -> Datacenter {
+    pub(crate) fn to_datacenter(&self) -> Datacenter {
         self.to_spec().root().clone()
     }
 

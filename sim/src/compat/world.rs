@@ -1,3 +1,175 @@
 //! The released module `world`.
 
-pub use crate::engine::world::*;
+use std::any::Any;
+use std::cell::RefCell;
+use std::sync::{Arc, OnceLock};
+
+use uwasa_core::node::Node;
+
+pub use super::check::replay;
+use super::fact::Listener;
+pub use super::fact::Watchers;
+use super::runner::{federated, played};
+use crate::check::oracle::Oracle;
+use crate::engine::fact::{Fact, Moment, Scene, ServerFact};
+use crate::engine::observer::Observer;
+pub use crate::engine::world::disk;
+use crate::engine::world::{self, Setup};
+use crate::results::Run;
+use crate::results::history::{Document, History};
+use crate::results::metrics::{Aftermath, Invariant, Route, SeedResult, Totals, Writes};
+use crate::run::{Options, monitor};
+use crate::scenario::{Datacenter, Nanos, NodeIndex, Scenario, Spec};
+
+type Progress<'a> = &'a mut dyn FnMut(Nanos);
+
+#[derive(Clone, Debug)]
+pub struct Recorded {
+    pub result: SeedResult,
+    pub aftermath: Aftermath,
+    pub history: Option<Document>,
+}
+
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Federated {
+    pub whole: Recorded,
+    pub datacenters: Vec<(Recorded, Option<Writes>)>,
+    pub routes: Vec<Vec<Route>>,
+}
+
+fn run_spec(spec: &Spec, seed: u64, history: Option<usize>, progress: Progress<'_>) -> Run {
+    let progress = RefCell::new(progress);
+    let progress = |now| progress.borrow_mut()(now);
+    crate::run::run(spec, seed, &Options { unchecked: false, history, progress: Some(&progress) })
+}
+
+pub fn run(scenario: &Scenario, seed: u64, progress: Progress<'_>) -> SeedResult {
+    record(scenario, seed, None, progress).result
+}
+
+pub fn run_recorded(
+    scenario: &Scenario,
+    seed: u64,
+    history: Option<History>,
+    progress: Progress<'_>,
+) -> (SeedResult, Option<Document>) {
+    let Recorded { result, history, .. } = record(scenario, seed, history, progress);
+    (result, history)
+}
+
+pub fn record(
+    scenario: &Scenario,
+    seed: u64,
+    history: Option<History>,
+    progress: Progress<'_>,
+) -> Recorded {
+    play(scenario, seed, history, progress).0
+}
+
+pub fn play(
+    scenario: &Scenario,
+    seed: u64,
+    history: Option<History>,
+    progress: Progress<'_>,
+) -> (Recorded, Option<Writes>) {
+    played(run_spec(&scenario.to_spec(), seed, history.map(|it| it.limit), progress).into_root())
+}
+
+pub fn play_federation(
+    scenario: &Scenario,
+    seed: u64,
+    history: Option<usize>,
+    progress: Progress<'_>,
+) -> Option<Federated> {
+    let spec = Some(scenario.to_spec()).filter(|it| it.wan.is_some())?;
+    federated(run_spec(&spec, seed, history, progress))
+}
+
+type Verdicts = Arc<OnceLock<Vec<Invariant>>>;
+
+#[derive(Debug)]
+struct Adapter<L>(L, Verdicts);
+
+impl<L: Listener> Observer for Adapter<L> {
+    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+        self.0.hear(moment, fact, scene);
+    }
+
+    fn hear_server(&mut self, moment: Moment, fact: &ServerFact, scene: Scene<'_>) {
+        self.0.hear_server(moment, fact, scene.scenario);
+    }
+
+    fn hear_end(&mut self, scene: Scene<'_>) {
+        self.1.get_or_init(|| self.0.verdicts(scene.fabric.now, scene));
+    }
+}
+
+#[derive(Debug)]
+pub struct World<'a> {
+    world: world::World<'a>,
+    datacenter: Datacenter,
+    seed: u64,
+    verdicts: Verdicts,
+}
+
+impl<'a> World<'a> {
+    pub fn new(scenario: &'a Scenario, seed: u64) -> Self {
+        Self::start(scenario, seed, None)
+    }
+
+    pub fn watched(scenario: &'a Scenario, seed: u64, listener: impl Listener + 'a) -> Self {
+        let verdicts = Verdicts::default();
+        let adapter = Box::new(Adapter(listener, Arc::clone(&verdicts)));
+        Self { verdicts, ..Self::start(scenario, seed, Some(adapter)) }
+    }
+
+    fn start(scenario: &'a Scenario, seed: u64, extra: Option<Box<dyn Observer + 'a>>) -> Self {
+        let datacenter = scenario.to_datacenter();
+        // The world must borrow from the caller, not from `datacenter`.
+        let Setup { servers, key, .. } = Setup::new(&datacenter, seed, 0);
+        let setup = Setup { scenario, servers, key };
+        let world = monitor::start(&datacenter, setup, &Options::unchecked(), extra);
+        Self { world, datacenter, seed, verdicts: Verdicts::default() }
+    }
+
+    pub const fn now(&self) -> Nanos {
+        self.world.now()
+    }
+
+    pub const fn totals(&self) -> &Totals {
+        &self.world.fabric.totals
+    }
+
+    pub fn oracle(&self) -> &Oracle {
+        let monitor: &dyn Any = &*self.world.observers.monitor;
+        &monitor.downcast_ref::<monitor::PoolMonitor>().expect("`start` has built the world").oracle
+    }
+
+    pub fn node(&self, node: NodeIndex) -> Option<&Node> {
+        self.world.node(node)
+    }
+
+    pub fn run_until(&mut self, until: Nanos) {
+        self.world.run_until(until);
+    }
+
+    pub fn step(&mut self, limit: Nanos) -> bool {
+        self.world.step(limit)
+    }
+
+    pub fn finish(self) -> SeedResult {
+        self.finish_with_writes().0
+    }
+
+    pub fn finish_with_aftermath(self) -> (SeedResult, Aftermath) {
+        let (result, aftermath, _) = self.finish_with_writes();
+        (result, aftermath)
+    }
+
+    pub fn finish_with_writes(self) -> (SeedResult, Aftermath, Option<Writes>) {
+        let run = monitor::finish(self.world, &self.datacenter, self.seed);
+        let invariants = self.verdicts.get().cloned().unwrap_or_default();
+        (SeedResult { invariants, ..run.result }, run.recovery, run.writes)
+    }
+}

@@ -6,6 +6,7 @@
 mod cluster;
 pub(crate) mod operation;
 mod server;
+mod truth;
 mod wan;
 
 use uwasa_core::command::{Command, OpError, Reply};
@@ -17,13 +18,13 @@ use uwasa_core::trace::Trace;
 
 use crate::engine::net::hazards::Damage;
 use crate::engine::net::{Fabric, Fate};
-use crate::results::metrics::Invariant;
 use crate::scenario::{Nanos, NodeIndex, Scenario};
 pub use cluster::{
     Call, CallKind, CallResult, DiskDamage, Health, HostState, LockLoss, LockStep, Lookup,
     Registered, SessionEnd, Version, Watch,
 };
 pub use server::{Agreed, Answered, Claim, Deed, ServerFact, Sight, TokenUse};
+pub(crate) use truth::GroundTruth;
 pub(crate) use wan::{KeyAccess, RemoteCall, WanFact, WanPath, WriteId};
 
 /// Where and when a fact holds.
@@ -182,32 +183,4 @@ pub enum Refusal {
     Down,
     /// The receive buffer is full.
     Full,
-}
-
-/// Somebody who hears what happens in a run. The world knows nothing else of those who judge, keep or count.
-pub trait Listener: std::fmt::Debug + Send {
-    /// Something happened.
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>);
-
-    /// Something happened at a server, or to one of its clients.
-    fn hear_server(&mut self, _moment: Moment, _fact: &ServerFact, _scenario: &Scenario) {}
-
-    /// The run is over, at this time: the verdicts about invariants, of those who judge them.
-    fn verdicts(&mut self, _at: Nanos, _scene: Scene<'_>) -> Vec<Invariant> {
-        Vec::new()
-    }
-}
-
-impl<L: Listener + ?Sized> Listener for &mut L {
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
-        (**self).hear(moment, fact, scene);
-    }
-
-    fn hear_server(&mut self, moment: Moment, fact: &ServerFact, scenario: &Scenario) {
-        (**self).hear_server(moment, fact, scenario);
-    }
-
-    fn verdicts(&mut self, at: Nanos, scene: Scene<'_>) -> Vec<Invariant> {
-        (**self).verdicts(at, scene)
-    }
 }

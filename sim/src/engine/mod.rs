@@ -2,6 +2,7 @@
 
 pub(crate) mod digest;
 pub(crate) mod fact;
-pub(crate) mod net;
+pub mod net;
+pub(crate) mod observer;
 pub(crate) mod totals;
 pub(crate) mod world;

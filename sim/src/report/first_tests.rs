@@ -2,11 +2,11 @@
 
 use super::answers::{self, Answer, Run};
 use super::flags;
-use crate::engine::world;
 use crate::results::history::document::{Document, Rows, view};
 use crate::results::metrics::{self, Departure, SeedResult};
 use crate::results::outcome::{Aftermath, Outcome, Timing};
 use crate::scenario::{Nanos, Scenario, parse};
+use crate::world;
 
 const SECOND: Nanos = 1_000_000_000;
 

@@ -19,7 +19,7 @@ const GAP: u64 = 4;
 /// flag; what is repeated is one span with its count.
 pub(super) fn of(scenario: &Scenario) -> Vec<Flag> {
     let mut kinds: Vec<(&str, Vec<Act>)> = Vec::new();
-    for mut act in acts(scenario) {
+    for mut act in acts(&scenario.to_datacenter()) {
         if let Some(times) = act.times {
             act.label = format!("{}, {} times", act.label, group_digits(&times.to_string()));
         }

@@ -6,11 +6,11 @@ use super::canvas::{self, FILE};
 use super::figures::Figure;
 use super::servers::{Told, figures};
 use crate::check::Standing;
-use crate::engine::world;
 use crate::results::history::{Document, History, LIMIT};
 use crate::results::metrics::SeedResult;
 use crate::results::metrics::servers::ServerHistory;
 use crate::scenario::{Scenario, load, parse};
+use crate::world;
 
 fn scenario(text: &str) -> Scenario {
     let text = format!("title = \"t\"\nnodes = 5\nservers = 3\n{text}");

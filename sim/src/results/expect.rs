@@ -17,7 +17,7 @@ use crate::results::metrics::Verdict;
 use crate::results::outcome::state_word;
 use crate::scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
 
-pub use writes::judge_writes;
+pub(crate) use writes::judge_servers;
 
 /// What judging needs to look at.
 #[derive(Clone, Copy, Debug)]
@@ -31,9 +31,6 @@ pub struct Evidence<'a> {
     /// Names and profiles.
     pub pool: &'a Pool,
 }
-
-/// The older name of [`Evidence`].
-pub type Scene<'a> = Evidence<'a>;
 
 impl Evidence<'_> {
     fn name(&self, node: NodeIndex) -> &str {

@@ -6,10 +6,11 @@ pub(crate) mod expect;
 pub(crate) mod failover;
 pub(crate) mod history;
 pub(crate) mod metrics;
+pub(crate) mod notes;
 pub(crate) mod outcome;
+pub(crate) mod routes;
 mod run;
 mod summary;
-pub(crate) mod routes;
 pub(crate) mod tally;
 
 pub(crate) use run::PoolRun;

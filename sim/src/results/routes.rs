@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::engine::fact::{CallResult, RemoteCall, WanFact, WanPath};
 use crate::results::metrics::Route;
-use crate::scenario::{Nanos, Servers};
+use crate::scenario::{Datacenter, Nanos, Servers};
 
 #[derive(Debug)]
 pub(crate) struct Routes {
@@ -17,12 +17,12 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
-    pub(crate) fn new(plans: &[Servers]) -> Self {
+    pub(crate) fn new(datacenters: &[Datacenter]) -> Self {
         let groups = |plan: &Servers| {
             plan.remote.iter().map(|it| (it.datacenters.clone(), Route::default())).collect()
         };
         Self {
-            groups: plans.iter().map(groups).collect(),
+            groups: datacenters.iter().filter_map(Datacenter::servers).map(groups).collect(),
             healed: BTreeMap::new(),
             failing: BTreeMap::new(),
         }

@@ -3,8 +3,9 @@
 use uwasa_core::event::MemberEventKind;
 use uwasa_core::trace::{ProbeOutcome, Trace};
 
-use crate::engine::fact::{Arrived, Fact, Listener, Moment, Scene};
+use crate::engine::fact::{Arrived, Fact, Moment, Scene};
 use crate::engine::net::Power;
+use crate::engine::observer::Observer;
 use crate::scenario::{Nanos, NodeIndex, Scenario};
 
 /// Datagrams per member and period beyond which only "many" is kept.
@@ -124,8 +125,35 @@ impl Tally {
         }
     }
 
-    /// Something happened.
-    pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+    fn probe(&mut self, observer: usize, target: NodeIndex) {
+        let target = target as usize;
+        if target >= self.nodes {
+            return;
+        }
+        self.probes += 1;
+        self.chosen_now[target] = true;
+        self.probes_of[observer] += 1;
+        let number = self.probes_of[observer];
+        let latest = &mut self.latest_probe[observer * self.nodes + target];
+        if *latest > 0 {
+            self.gap_max = self.gap_max.max(number - *latest);
+        }
+        *latest = number;
+    }
+
+    fn end_period(&mut self) {
+        self.current += 1;
+        for node in 0..self.nodes {
+            self.sent.add(std::mem::take(&mut self.sent_now[node]));
+            self.received.add(std::mem::take(&mut self.received_now[node]));
+            self.chosen += u64::from(std::mem::take(&mut self.chosen_now[node]));
+            self.member_periods += 1;
+        }
+    }
+}
+
+impl Observer for &mut Tally {
+    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
         while moment.at / self.period > self.current {
             self.end_period();
         }
@@ -162,38 +190,6 @@ impl Tally {
             | Fact::FaultEnded(_) => {}
         }
     }
-
-    fn probe(&mut self, observer: usize, target: NodeIndex) {
-        let target = target as usize;
-        if target >= self.nodes {
-            return;
-        }
-        self.probes += 1;
-        self.chosen_now[target] = true;
-        self.probes_of[observer] += 1;
-        let number = self.probes_of[observer];
-        let latest = &mut self.latest_probe[observer * self.nodes + target];
-        if *latest > 0 {
-            self.gap_max = self.gap_max.max(number - *latest);
-        }
-        *latest = number;
-    }
-
-    fn end_period(&mut self) {
-        self.current += 1;
-        for node in 0..self.nodes {
-            self.sent.add(std::mem::take(&mut self.sent_now[node]));
-            self.received.add(std::mem::take(&mut self.received_now[node]));
-            self.chosen += u64::from(std::mem::take(&mut self.chosen_now[node]));
-            self.member_periods += 1;
-        }
-    }
-}
-
-impl Listener for Tally {
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
-        Self::hear(self, moment, fact, scene);
-    }
 }
 
 /// Whether the process of a member runs, be it slow or stopped for a moment.
@@ -204,16 +200,15 @@ fn runs(scene: Scene<'_>, node: NodeIndex) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
-    use crate::engine::world::World;
-    use crate::scenario::parse;
+    use crate::run::{Options, Simulation};
+    use crate::scenario::Spec;
 
     fn tally(text: &str) -> Tally {
-        let scenario = parse(text, Path::new("tally.toml"), &[]).expect("a scenario");
-        let mut tally = Tally::new(&scenario);
-        World::watched(&scenario, 1, &mut tally).run_until(scenario.duration);
+        let spec = Spec::of(text);
+        let mut tally = Tally::new(spec.root());
+        Simulation::observed(&spec, 1, &Options::unchecked(), Some(Box::new(&mut tally)))
+            .run_until(spec.root().duration);
         tally
     }
 

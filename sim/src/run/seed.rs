@@ -1,11 +1,20 @@
-//! One seed from start to end.
+//! One seed from start to end, with one datacenter or several.
 
-use crate::engine::world::{self, Recorded};
-use crate::results::history::History;
+use xxhash_rust::xxh3::Xxh3;
+
+use super::monitor;
+use crate::check::WanCheckers;
+use crate::engine::observer::Observer;
+use crate::engine::totals::Totals;
+use crate::engine::world::{Federation, Setup, World};
+use crate::results::routes::Routes;
 use crate::results::{PoolRun, Run};
 use crate::scenario::{Nanos, Spec};
 
-/// Who observes a run. No option changes its trace hash.
+/// How often a run reports its progress.
+const PROGRESS_STEPS: u64 = 200;
+
+/// What observes a run. No option changes its trace hash.
 #[derive(Clone, Copy, Default)]
 pub struct Options<'a> {
     /// Runs no invariant checker.
@@ -16,21 +25,167 @@ pub struct Options<'a> {
     pub(crate) progress: Option<&'a dyn Fn(Nanos)>,
 }
 
+impl Options<'_> {
+    /// Only measures, without invariant checkers.
+    #[must_use]
+    pub fn unchecked() -> Self {
+        Self { unchecked: true, ..Self::default() }
+    }
+}
+
 /// Runs one seed to its end.
 #[must_use]
 pub fn run(spec: &Spec, seed: u64, options: &Options<'_>) -> Run {
-    let progress = &mut |now| options.progress.into_iter().for_each(|report| report(now));
-    let pool = |(Recorded { result, aftermath, history }, writes)| PoolRun {
-        result,
-        recovery: aftermath,
-        writes,
-        history,
-    };
-    if let Some(it) = world::play_federation(spec.root(), seed, options.history, progress) {
-        let datacenters = it.datacenters.into_iter().map(pool).collect();
-        return Run { datacenters, wan: Some(pool((it.whole, None))), routes: it.routes };
+    Simulation::new(spec, seed, options).finish()
+}
+
+/// A run that the caller advances step by step.
+pub struct Simulation<'a> {
+    spec: &'a Spec,
+    seed: u64,
+    progress: Option<&'a dyn Fn(Nanos)>,
+    worlds: Worlds<'a>,
+}
+
+enum Worlds<'a> {
+    Single(Box<World<'a>>),
+    Federated(Box<Wan<'a>>),
+}
+
+/// A federation, and the observers of what happens between its datacenters.
+struct Wan<'a> {
+    federation: Federation<'a>,
+    checkers: Option<WanCheckers<'a>>,
+    routes: Routes,
+}
+
+impl<'a> Simulation<'a> {
+    /// The run at time zero.
+    #[must_use]
+    pub fn new(spec: &'a Spec, seed: u64, options: &Options<'a>) -> Self {
+        Self::observed(spec, seed, options, None)
     }
-    let history = options.history.map(|limit| History::new(spec.root(), limit));
-    let only = pool(world::play(spec.root(), seed, history, progress));
-    Run { datacenters: vec![only], wan: None, routes: Vec::new() }
+
+    /// `extra` also gets the facts of [`Spec::root`].
+    pub(crate) fn observed(
+        spec: &'a Spec,
+        seed: u64,
+        options: &Options<'a>,
+        extra: Option<Box<dyn Observer + 'a>>,
+    ) -> Self {
+        let root =
+            |options| monitor::start(spec.root(), Setup::new(spec.root(), seed, 0), options, extra);
+        let worlds = if spec.wan.is_none() {
+            Worlds::Single(Box::new(root(options)))
+        } else {
+            let all = &spec.datacenters;
+            let start = |(salt, it)| monitor::start(it, Setup::new(it, seed, salt), options, None);
+            let datacenters = (1..).zip(all).map(start).collect();
+            Worlds::Federated(Box::new(Wan {
+                // The nodes of the WAN pool follow the faults of their servers, which its checkers would not know of.
+                federation: Federation::new(all, datacenters, root(&Options::unchecked())),
+                checkers: (!options.unchecked).then(|| WanCheckers::new(all)),
+                routes: Routes::new(all),
+            }))
+        };
+        Self { spec, seed, progress: options.progress, worlds }
+    }
+
+    /// The world of [`Spec::root`].
+    pub(crate) fn root(&self) -> &World<'a> {
+        match &self.worlds {
+            Worlds::Single(world) => world,
+            Worlds::Federated(wan) => &wan.federation.wan,
+        }
+    }
+
+    pub(crate) fn root_mut(&mut self) -> &mut World<'a> {
+        match &mut self.worlds {
+            Worlds::Single(world) => world,
+            Worlds::Federated(wan) => &mut wan.federation.wan,
+        }
+    }
+
+    /// Virtual time.
+    #[must_use]
+    pub fn now(&self) -> Nanos {
+        self.root().now()
+    }
+
+    /// The engine's counters for [`Spec::root`] so far. Those of the protocol are added at the end.
+    #[must_use]
+    pub fn totals(&self) -> &Totals {
+        &self.root().fabric.totals
+    }
+
+    /// Processes every event up to and including `until`.
+    pub fn run_until(&mut self, until: Nanos) {
+        match &mut self.worlds {
+            Worlds::Single(world) => world.run_until(until),
+            Worlds::Federated(wan) => wan.run_until(until),
+        }
+    }
+
+    /// Runs to the end of the scenario, and judges.
+    pub(crate) fn finish(mut self) -> Run {
+        let Self { spec, seed, progress, .. } = self;
+        let duration = spec.root().duration;
+        let step = (duration / PROGRESS_STEPS).max(1);
+        while self.now() < duration {
+            self.run_until(self.now().saturating_add(step).min(duration));
+            progress.into_iter().for_each(|report| report(self.now()));
+        }
+        match self.worlds {
+            Worlds::Single(world) => {
+                let only = monitor::finish(*world, spec.root(), seed);
+                Run { datacenters: vec![only], wan: None, routes: Vec::new() }
+            }
+            Worlds::Federated(wan) => wan.finish(spec, seed),
+        }
+    }
+}
+
+impl Wan<'_> {
+    fn run_until(&mut self, until: Nanos) {
+        self.federation.run_until(until);
+        for (at, fact) in self.federation.facts.drain(..) {
+            self.checkers.iter_mut().for_each(|it| it.hear(at, &fact));
+            self.routes.hear(at, &fact);
+        }
+    }
+
+    /// The result of the WAN pool gets the trace hash, the verdicts and the invariants of the whole run.
+    fn finish(self, spec: &Spec, seed: u64) -> Run {
+        let worlds = self.federation.datacenters.into_iter().zip(&spec.datacenters);
+        let datacenters: Vec<PoolRun> =
+            worlds.map(|(world, it)| monitor::finish(world, it, seed)).collect();
+        let mut wan = monitor::finish(self.federation.wan, spec.root(), seed);
+        let (mut hash, mut invariants) = (Xxh3::new(), Vec::new());
+        for PoolRun { result, .. } in &datacenters {
+            hash.update(&result.trace_hash.to_le_bytes());
+            invariants.push(&result.invariants[..]);
+            wan.result.verdicts.extend_from_slice(&result.verdicts);
+            wan.result.totals.engine_events += result.totals.engine_events;
+        }
+        hash.update(&wan.result.trace_hash.to_le_bytes());
+        wan.result.trace_hash = hash.digest();
+        wan.result.invariants = self.checkers.map_or_else(Vec::new, |it| it.verdicts(&invariants));
+        Run { datacenters, wan: Some(wan), routes: self.routes.finish() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checkers_do_not_change_the_trace_hash() {
+        for more in ["", "servers = 1\ndatacenter = [{ name = 'a' }, { name = 'b' }]"] {
+            let spec = Spec::of(&format!("title = 't'\nnodes = 5\nduration = '9s'\n{more}"));
+            let [checked, unchecked] = [Options::default(), Options::unchecked()]
+                .map(|it| run(&spec, 3, &it).into_root().result);
+            assert_eq!(checked.trace_hash, unchecked.trace_hash);
+            assert!(!checked.invariants.is_empty() && unchecked.invariants.is_empty());
+        }
+    }
 }

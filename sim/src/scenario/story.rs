@@ -3,8 +3,8 @@
 use uwasa_core::collections::Order as _;
 
 use super::{
-    Action, ActionKind, Claimed, Fault, FaultKind, KeyVerb, Nanos, Nature, NodeIndex, Role,
-    Scenario, Servers, WorkKind,
+    Action, ActionKind, Claimed, Datacenter, Fault, FaultKind, KeyVerb, Nanos, Nature, NodeIndex,
+    Role, Scenario, Servers, WorkKind,
 };
 
 /// One thing that a scenario does.
@@ -39,7 +39,7 @@ pub(crate) fn short(text: &str, most: usize) -> String {
 }
 
 /// Everything that the scenario does, and every end of it, in order of time.
-pub(crate) fn happenings(scenario: &Scenario) -> Vec<(Nanos, String)> {
+pub(crate) fn happenings(scenario: &Datacenter) -> Vec<(Nanos, String)> {
     let mut all = Vec::new();
     for act in acts(scenario) {
         all.push((act.at, act.label));
@@ -52,11 +52,11 @@ pub(crate) fn happenings(scenario: &Scenario) -> Vec<(Nanos, String)> {
 }
 
 /// Everything that the scenario does: faults, claims, work.
-pub(crate) fn acts(scenario: &Scenario) -> Vec<Act> {
+pub(crate) fn acts(scenario: &Datacenter) -> Vec<Act> {
     let servers = scenario.servers();
     let faults = (0..).zip(&scenario.faults).map(|(index, fault)| {
         let Nature { ends, several, .. } = fault.kind.nature();
-        let label = fault_label(scenario, servers.as_ref(), index);
+        let label = fault_label(scenario, servers, index);
         let until = if ends.is_empty() { None } else { fault.until };
         let times = times(fault, scenario.duration);
         let count = touched(fault).max(1);

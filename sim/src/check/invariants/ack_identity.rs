@@ -11,7 +11,7 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::{ProbeOutcome, Trace};
 
-use crate::check::{Finding, Kind, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Stage};
 use crate::engine::fact::{Arrived, Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex, Scenario};
 
@@ -34,7 +34,7 @@ struct Host {
 
 /// What all nodes do.
 #[derive(Debug)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     hosts: Vec<Host>,
     /// The sender of the datagram that is being handled.
     sender: Option<NodeIndex>,
@@ -45,7 +45,7 @@ pub(crate) struct Checker {
 }
 
 impl Checker {
-    pub(crate) fn new(scenario: &Scenario) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
         let count = scenario.nodes.len();
         let mut addresses: Vec<_> = scenario.nodes.iter().map(|spec| spec.addr).collect();
         addresses.order();
@@ -79,11 +79,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "ack_identity"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Input, Kind::Probe]
     }

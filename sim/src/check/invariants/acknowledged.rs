@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 
-use crate::check::server::Truth;
+use crate::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map, Set};
 use crate::engine::fact::{Agreed, Answered, Deed, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
@@ -14,7 +14,7 @@ use crate::scenario::{Nanos, NodeIndex};
 const APPLY_TIMEOUT: Nanos = 5 * SECOND;
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// By cluster and log index: the entry, and the first server that committed it.
     committed: Map<(Option<u64>, u64), (NodeIndex, Agreed)>,
     /// The values that committed entries write. Each write has a value of its own.
@@ -87,11 +87,7 @@ fn lost(at: Nanos, index: u64, value: u64, finding: &mut Finding) {
     });
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "acknowledged"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         match fact {
             ServerFact::Agreed(entry) => self.commit(moment, *entry, truth, finding),

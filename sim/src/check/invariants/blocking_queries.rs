@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 
-use crate::check::server::{Truth, seconds};
+use crate::check::server::{ClusterChecker, Truth, seconds};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{CallResult, Moment, ServerFact, Watch};
 use crate::scenario::{Nanos, NodeIndex, Watched};
@@ -33,7 +33,7 @@ struct Pending {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// The hash of the committed data.
     contents: Map<Watched, u64>,
     known: Map<u32, Known>,
@@ -78,11 +78,7 @@ impl Checker {
     }
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "blocking_queries"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         if truth.replaced_at == Some(moment.at)
             && matches!(

@@ -7,7 +7,7 @@
 use uwasa_core::stats::DropReason;
 use uwasa_core::trace::Trace;
 
-use crate::check::{Finding, Kind, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Fault, FaultKind, Nanos, Scenario};
 
@@ -29,7 +29,7 @@ const LOOK_EVERY: u64 = 16;
 
 /// Sizes that hold in this scenario.
 #[derive(Debug)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     bytes_max: usize,
     looked: u64,
     /// Everybody has the same keys and label, from start to end.
@@ -37,7 +37,7 @@ pub(crate) struct Checker {
 }
 
 impl Checker {
-    pub(crate) fn new(scenario: &Scenario) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
         let config = &scenario.config;
         // Label, nonce and tag come on top of a message of its own that is as large as it may be.
         let wrapping = 2 + config.packet_bytes_max - config.gossip_room();
@@ -52,11 +52,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "bounds"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Sent, Kind::Other]
     }

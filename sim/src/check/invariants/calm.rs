@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, ProbeOutcome, Trace};
 
-use crate::check::{Finding, Kind, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// Who probes under which number at an address that the member has left. It may learn the new one meanwhile.
     astray: BTreeSet<(NodeIndex, u32)>,
 }
@@ -33,11 +33,7 @@ fn has_moved(node: NodeIndex, target: NodeId, stage: Stage<'_>) -> bool {
     view.is_none_or(|view| view.profile.socket_addr() != place)
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "calm"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Record, Kind::Probe]
     }

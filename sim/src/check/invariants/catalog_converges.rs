@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::MemberStatus;
 
-use crate::check::server::{Truth, seconds};
+use crate::check::server::{ClusterChecker, Truth, seconds};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{Health, Moment, Registered, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
@@ -66,7 +66,7 @@ fn word(health: Option<Health>) -> &'static str {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// By host and service.
     instances: BTreeMap<(NodeIndex, u32), Pair>,
     /// The `serfHealth` of each host.
@@ -174,11 +174,7 @@ impl Checker {
     }
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "catalog_converges"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         let Moment { at, node } = moment;
         match *fact {

@@ -8,13 +8,13 @@
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{Accusation, Cause, MemberState, ProbeOutcome, Trace};
 
-use crate::check::{Finding, Kind, Map, Set, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// What gave reason for what, over all nodes.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// The last failed probe of each node: whom and which.
     failed: Map<NodeIndex, (NodeId, u32)>,
     accused: Set<(NodeId, u32)>,
@@ -57,11 +57,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "causes"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Record, Kind::Probe]
     }

@@ -9,13 +9,13 @@
 //! member that left, at an observer that has the Lamport time of the leave, or if nobody whom the observer can find
 //! holds the leave. Unknown in a scenario that is never calm for long enough.
 
-use crate::check::{Finding, Kind, Stage, views};
+use crate::check::{Finding, GossipChecker, Kind, Stage, views};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::Nanos;
 
 /// The calm that was judged last.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     judged: Option<Nanos>,
 }
 
@@ -40,11 +40,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "convergence"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Input]
     }

@@ -13,7 +13,7 @@ use uwasa_core::command::Command;
 use uwasa_core::event::{Event, UserEvent};
 use uwasa_core::trace::{EventPath, Trace};
 
-use crate::check::{Finding, Kind, Map, Set, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
@@ -21,7 +21,7 @@ type Content = (u64, Box<str>, Bytes);
 
 /// What was sent, and who had it.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// Numbers of the events that were sent.
     sent: Map<Content, u32>,
     /// By node and operation: the events that were asked for and not sent yet.
@@ -66,11 +66,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "delivery"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Command, Kind::Message, Kind::Event]
     }

@@ -4,13 +4,13 @@
 //! Source: SWIM 4.3 (time-bounded completeness); Lifeguard for the longest suspicion. The bound is in `limits.rs`.
 //! Unknown if nobody is away, or the run ends before.
 
-use crate::check::{Finding, Kind, Stage, views};
+use crate::check::{Finding, GossipChecker, Kind, Stage, views};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::Nanos;
 
 /// The calm that was judged last.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     judged: Option<Nanos>,
 }
 
@@ -35,11 +35,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "detection"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Input]
     }

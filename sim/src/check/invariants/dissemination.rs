@@ -9,7 +9,7 @@
 use uwasa_core::command::{Command, Reply};
 use uwasa_core::event::Event;
 
-use crate::check::{Finding, Kind, Map, Set, Stage, views};
+use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage, views};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
@@ -25,7 +25,7 @@ struct Sent {
 
 /// Events under way and who has had what.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     asked: Map<u64, Box<str>>,
     open: Vec<Sent>,
     had: Set<(NodeIndex, u64, Box<str>)>,
@@ -71,11 +71,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "dissemination"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Input, Kind::Command, Kind::Event]
     }

@@ -6,7 +6,7 @@
 
 use uwasa_core::command::Command;
 
-use crate::check::{Finding, Kind, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::Nanos;
 
@@ -15,15 +15,11 @@ const BATCH: usize = 128;
 
 /// When the last message was put into the world.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     sent_at: Nanos,
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "drained"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Command, Kind::Record, Kind::Status]
     }

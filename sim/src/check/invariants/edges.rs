@@ -8,13 +8,13 @@
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{Cause, MemberState, MemberStatus, Trace};
 
-use crate::check::{Finding, Kind, Map, Set, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
 /// What the observers' traces said last; pairs of a warm start are added with their first change.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     states: Map<(NodeIndex, NodeId), Option<MemberState>>,
     statuses: Map<(NodeIndex, NodeId), Option<MemberStatus>>,
     /// Observers that started from a snapshot: whom it remembers and nobody has heard of since is shown as failed.
@@ -56,11 +56,7 @@ const fn is_legal_status(from: Option<MemberStatus>, to: Option<MemberStatus>) -
     )
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "edges"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record, Kind::Status]
     }

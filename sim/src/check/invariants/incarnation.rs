@@ -8,7 +8,7 @@
 use uwasa_core::pool::{NodeId, ProfileId, WireAddr};
 use uwasa_core::trace::{MemberState, Trace};
 
-use crate::check::{Finding, Kind, Map, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
@@ -22,7 +22,7 @@ struct Held {
 
 /// Incarnations as the observers' own traces tell them.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// By observer and subject; a warm pair is added with its first change.
     known: Map<(NodeIndex, NodeId), Held>,
     /// The greatest that any life of a subject has issued; 1 unless it is here.
@@ -74,11 +74,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "incarnation"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record]
     }

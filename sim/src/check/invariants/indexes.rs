@@ -6,14 +6,14 @@
 //! - A restore, and every write after it, gets an index above all earlier ones and all in the backup.
 //! - A blocking query that is not stale returns no lower index than the one before, except after a restore.
 
-use crate::check::server::Truth;
 use crate::check::server::applied::Applied;
+use crate::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{Answered, Deed, Moment, ServerFact, Version, Watch};
 use crate::scenario::{Nanos, NodeIndex, Watched};
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     applied: Map<NodeIndex, Applied>,
     /// The index of each backup.
     backups: Map<u32, u64>,
@@ -129,11 +129,7 @@ impl Checker {
     }
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "indexes"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         let Moment { at, node } = moment;
         match fact {

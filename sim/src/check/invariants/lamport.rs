@@ -7,7 +7,7 @@
 
 use uwasa_core::trace::{EventPath, Trace};
 
-use crate::check::{Finding, Kind, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::Scenario;
 
@@ -23,12 +23,12 @@ const NAMES: [&str; 3] = ["member", "event", "query"];
 
 /// Of each host, the greatest time that was accepted, by clock.
 #[derive(Debug)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     seen: Vec<[u64; 3]>,
 }
 
 impl Checker {
-    pub(crate) fn new(scenario: &Scenario) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
         Self { seen: vec![[0; 3]; scenario.nodes.len()] }
     }
 
@@ -62,11 +62,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "lamport"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Status, Kind::Message]
     }

@@ -7,21 +7,17 @@
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{IntentKind, MemberStatus, Trace};
 
-use crate::check::{Finding, Kind, Map, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
 /// The newest intent of each pair, if it announces a leave.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     leaving: Map<(NodeIndex, NodeId), u64>,
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "leave"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Status]
     }

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::server::Truth;
+use crate::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{Answered, Deed, Moment, ServerFact};
 use crate::scenario::{Nanos, ReadMode, Verb, Watched};
@@ -24,7 +24,7 @@ struct Key {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     keys: Map<u32, Key>,
     /// The mode of the read whose `Call` came last. Its `Answered` follows at once.
     mode: Option<ReadMode>,
@@ -90,11 +90,7 @@ impl Checker {
     }
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "linearizable"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(
         &mut self,
         Moment { at, .. }: Moment,

@@ -3,23 +3,19 @@
 //! A claim lasts as long as the servers guarantee it. That is the session's TTL from its last renewal, or the lock delay if
 //! that is shorter and `serfHealth` can end the session.
 
-use crate::check::server::Truth;
+use crate::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map, Set};
 use crate::engine::fact::{Claim, LockStep, Moment, ServerFact};
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// Who holds each lock.
     claims: Map<u32, Claim>,
     /// The clients that have begun to compete for a lock since the state store was last replaced.
     current: Set<u32>,
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "one_holder"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(
         &mut self,
         Moment { at, .. }: Moment,

@@ -4,13 +4,13 @@
 
 use uwasa_catalog::raft::Ballot;
 
-use crate::check::server::Truth;
+use crate::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{DiskDamage, Moment, ServerFact};
 use crate::scenario::{NodeIndex, Servers};
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// By cluster and term.
     leaders: Map<(Option<u64>, u64), NodeIndex>,
     /// The term of each server's last vote, for itself or another.
@@ -22,11 +22,7 @@ fn may_bootstrap_twice(plan: &Servers) -> bool {
     !plan.new_servers.is_empty() || plan.count >= 2 * plan.bootstrap_expect
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "one_leader"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(
         &mut self,
         Moment { at, node }: Moment,
@@ -73,7 +69,6 @@ impl crate::check::server::Checker for Checker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::server::Checker as _;
     use crate::check::server::testing::Stand;
     use crate::engine::fact::Sight;
 

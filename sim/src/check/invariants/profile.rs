@@ -7,7 +7,7 @@
 use uwasa_core::pool::{NodeId, Profile};
 use uwasa_core::trace::Trace;
 
-use crate::check::{Finding, Kind, Map, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
@@ -20,7 +20,7 @@ struct Issue {
 
 /// Everything that was issued.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     issued: Map<(NodeId, u32), Vec<Issue>>,
 }
 
@@ -48,11 +48,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "profile"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record]
     }

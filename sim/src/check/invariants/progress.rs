@@ -2,15 +2,15 @@
 
 use uwasa_core::time::SECOND;
 
-use crate::check::server::{Truth, seconds};
+use crate::check::server::{ClusterChecker, Truth, seconds};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{Call, CallResult, Lookup, Moment, ServerFact};
 use crate::scenario::Nanos;
 
 /// The time for a cut link to break and for a dial to time out.
-pub(crate) const REROUTE: Nanos = 10 * SECOND;
+pub(super) const REROUTE: Nanos = 10 * SECOND;
 /// Election timeouts within which a leader is elected, even after several split votes.
-pub(crate) const ELECTIONS: u64 = 15;
+pub(super) const ELECTIONS: u64 = 15;
 /// Failures in a row that are no accident.
 const FAILURES: u32 = 3;
 
@@ -22,15 +22,11 @@ struct Streak {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     streaks: Map<u32, Streak>,
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "progress"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(
         &mut self,
         Moment { at, node }: Moment,

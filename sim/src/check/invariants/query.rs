@@ -13,7 +13,7 @@ use uwasa_core::math::query_timeout;
 use uwasa_core::trace::{EventPath, Trace};
 use uwasa_core::wire::tags;
 
-use crate::check::{Finding, Kind, Map, Set, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
@@ -35,7 +35,7 @@ struct Asked {
 
 /// Every query of an application so far.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// By the number of the command that asked.
     asked: Map<u64, Asked>,
     by_id: Map<QueryId, u64>,
@@ -121,11 +121,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "query"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Command, Kind::Message, Kind::Event]
     }

@@ -1,22 +1,18 @@
 //! Servers that have applied the log up to the same index have the same state (Raft, "State machine safety"), whether they
 //! got there by replication, by WAL recovery or by a snapshot.
 
-use crate::check::server::Truth;
+use crate::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{Moment, ServerFact};
 use crate::scenario::NodeIndex;
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// By cluster and log index: the hash of the state, and the first server that had it.
     hashes: Map<(Option<u64>, u64), (u64, NodeIndex)>,
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "replicas_equal"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(
         &mut self,
         Moment { at, node }: Moment,

@@ -1,23 +1,19 @@
 //! A server whose disk has lost nothing that was synced starts again, however its last write was torn.
 
-use crate::check::server::Truth;
+use crate::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Set};
 use crate::engine::fact::{DiskDamage, Moment, ServerFact};
 use crate::scenario::NodeIndex;
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// The servers that have data from an earlier process.
     with_data: Set<NodeIndex>,
     /// The servers whose synced data was damaged since their last start.
     damaged: Set<NodeIndex>,
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "restarts"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(
         &mut self,
         Moment { at, node }: Moment,

@@ -8,7 +8,7 @@
 use uwasa_core::pool::{NodeId, WireAddr};
 use uwasa_core::trace::{MemberState, Trace};
 
-use crate::check::{Finding, Kind, Map, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;
 
@@ -22,15 +22,11 @@ struct Death {
 
 /// Deaths that stand.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     deaths: Map<(NodeIndex, NodeId), Death>,
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "resurrection"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record]
     }

@@ -1,22 +1,18 @@
 //! Once its revocation is acknowledged, a token writes nothing and reads nothing newer, and it leaves the caches in time.
 
 use super::progress::{ELECTIONS, REROUTE};
-use crate::check::server::{Truth, seconds};
+use crate::check::server::{ClusterChecker, Truth, seconds};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{Moment, ServerFact, TokenUse};
 use crate::scenario::Nanos;
 
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     /// When the revocation of each token was acknowledged.
     revoked: Map<u32, Nanos>,
 }
 
-impl crate::check::server::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "revocation"
-    }
-
+impl ClusterChecker for Checker {
     fn hear(
         &mut self,
         Moment { at, node }: Moment,

@@ -6,13 +6,13 @@
 
 use uwasa_core::trace::{MemberState, Trace};
 
-use crate::check::{Finding, Kind, Map, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// Accusations that are not answered yet: who was accused, when and at which incarnation.
 #[derive(Debug, Default)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     open: Map<NodeIndex, (Nanos, u32)>,
 }
 
@@ -30,11 +30,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "self_view"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record]
     }

@@ -8,13 +8,13 @@
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
 
-use crate::check::{Finding, Kind, Map, Stage};
+use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex, Scenario};
 
 /// Since when members are gone, by observer.
 #[derive(Debug)]
-pub(crate) struct Checker {
+pub(super) struct Checker {
     dead: Map<(NodeIndex, NodeId), Nanos>,
     departed: Map<(NodeIndex, NodeId), Nanos>,
     /// Least ages of records that are erased: of SWIM, of failed and of left members.
@@ -22,7 +22,7 @@ pub(crate) struct Checker {
 }
 
 impl Checker {
-    pub(crate) fn new(scenario: &Scenario) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
         let config = &scenario.config;
         let ages = [config.gossip_to_the_dead, config.reconnect_timeout, config.tombstone_timeout];
         let nanos =
@@ -81,11 +81,7 @@ impl Checker {
     }
 }
 
-impl crate::check::Checker for Checker {
-    fn name(&self) -> &'static str {
-        "tombstone"
-    }
-
+impl GossipChecker for Checker {
     fn hears(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record, Kind::Status]
     }

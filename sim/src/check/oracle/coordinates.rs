@@ -203,18 +203,24 @@ fn quantile(values: &mut [f64], ppm: u32) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
+    use std::any::Any;
 
     use super::*;
     use crate::results::metrics::SeedResult;
+    use crate::run::monitor::PoolMonitor;
+    use crate::run::{Options, Simulation};
+    use crate::scenario::Spec;
 
-    fn scenario(rest: &str) -> Scenario {
-        let text = format!("title = \"T\"\n{rest}");
-        crate::scenario::parse(&text, Path::new("x.toml"), &[]).expect("a scenario")
+    fn scenario(rest: &str) -> Spec {
+        Spec::of(&format!("title = \"T\"\n{rest}"))
+    }
+
+    fn run_seed(spec: &Spec, seed: u64) -> SeedResult {
+        crate::run::run(spec, seed, &Options::default()).into_root().result
     }
 
     fn run(rest: &str) -> SeedResult {
-        crate::engine::world::run(&scenario(rest), 1, &mut |_| {})
+        run_seed(&scenario(rest), 1)
     }
 
     #[test]
@@ -251,7 +257,7 @@ mod tests {
             "nodes = 2\nduration = \"60s\"\n[[node]]\nname = \"host1\"\nadvertise = \"10.0.2.15\"\n",
             "nodes = 8\nduration = \"60s\"\nconfig = { probe_interval = \"0s\" }\n",
         ] {
-            let sampler = Coordinates::new(&scenario(rest), &mut Rng::from_seed([1; 32]));
+            let sampler = Coordinates::new(scenario(rest).root(), &mut Rng::from_seed([1; 32]));
             assert_eq!(sampler.next(), Nanos::MAX, "{rest}");
         }
     }
@@ -262,11 +268,12 @@ mod tests {
                     [[work]]\nat = \"9s\"\nevent = \"deploy\"\n\
                     [[fault]]\nat = \"10s\"\nfor = \"5s\"\ndegrade = { loss = 0.2 }\n";
         let scenario = scenario(rest);
-        let looked_at = crate::engine::world::run(&scenario, 7, &mut |_| {});
-        let mut world = crate::engine::world::World::new(&scenario, 7);
-        world.oracle.coordinates.next = Nanos::MAX;
-        world.run_until(scenario.duration);
-        let alone = world.finish();
+        let looked_at = run_seed(&scenario, 7);
+        let mut simulation = Simulation::new(&scenario, 7, &Options::unchecked());
+        let monitor: &mut dyn Any = &mut *simulation.root_mut().observers.monitor;
+        monitor.downcast_mut::<PoolMonitor>().expect("of a run").oracle.coordinates.next =
+            Nanos::MAX;
+        let alone = simulation.finish().into_root().result;
         assert!(looked_at.coordinates.len() > 50 && alone.coordinates.is_empty());
         assert_eq!(looked_at.trace_hash, alone.trace_hash);
         let rest = |result: SeedResult| {
@@ -274,7 +281,7 @@ mod tests {
             format!("{unseen:?}")
         };
         assert_eq!(rest(looked_at.clone()), rest(alone));
-        let again = crate::engine::world::run(&scenario, 7, &mut |_| {});
+        let again = run_seed(&scenario, 7);
         assert_eq!(again.coordinates, looked_at.coordinates);
     }
 
@@ -293,7 +300,7 @@ mod tests {
     #[test]
     fn an_expectation_holds_from_the_last_miss_on() {
         let mut sampler = Coordinates::new(
-            &scenario("nodes = 2\nduration = \"1s\"\n"),
+            scenario("nodes = 2\nduration = \"1s\"\n").root(),
             &mut Rng::from_seed([1; 32]),
         );
         assert!(sampler.within(PPM / 2, PPM).is_none());

@@ -63,11 +63,10 @@ pub(super) fn longest_suspicion(scenario: &Scenario) -> Nanos {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
-    use crate::engine::world::{Recorded, record};
-    use crate::scenario::parse;
+    use crate::results::PoolRun;
+    use crate::run::{Options, run};
+    use crate::scenario::Spec;
 
     const SECOND: Nanos = 1_000_000_000;
     const FAULT: Nanos = 100;
@@ -107,12 +106,12 @@ mod tests {
     }
 
     /// Twelve members that know each other, for 200 s.
-    fn go(rest: &str) -> Recorded {
+    fn go(rest: &str) -> PoolRun {
         let text = format!(
             "title = \"t\"\nnodes = 12\nduration = \"200s\"\nnetwork = {{ latency = \"1ms\" }}\n{rest}"
         );
-        let scenario = parse(&text, Path::new("t.toml"), &[]).expect("a valid scenario");
-        record(&scenario, 1, None, &mut |_| ())
+        let scenario = Spec::of(&text);
+        run(&scenario, 1, &Options::default()).into_root()
     }
 
     /// The figure people read stood still from the first fault on: a network split for a minute was "agreed after 0.00 s".
@@ -121,11 +120,11 @@ mod tests {
         let healed = go("[[fault]]\nat = \"10s\"\nfor = \"60s\"\npartition = [0.5, 0.5]\n\
                          [[expect]]\nwhole_again = { within = \"130s\" }\n");
         assert_eq!(healed.result.converged_at, Some(0));
-        let after = healed.aftermath.whole_again.expect("failed members are called again");
+        let after = healed.recovery.whole_again.expect("failed members are called again");
         assert!(0 < after && after < 130 * SECOND, "{after}");
         let verdict = &healed.result.verdicts[0];
         assert_eq!((verdict.held, verdict.at), (true, Some(70 * SECOND + after)));
-        let seen = |at: usize| healed.aftermath.cluster_size[at].seen_median;
+        let seen = |at: usize| healed.recovery.cluster_size[at].seen_median;
         assert_eq!([seen(0), seen(10), seen(30)], [12, 6, 12]);
     }
 
@@ -133,7 +132,7 @@ mod tests {
     fn a_network_that_stays_split_is_never_whole_again_and_says_so() {
         let split = go("[[fault]]\nat = \"10s\"\npartition = [0.5, 0.5]\n\
                         [[expect]]\nwhole_again = { within = \"130s\" }\n");
-        assert_eq!(split.aftermath.whole_again, None);
+        assert_eq!(split.recovery.whole_again, None);
         let verdict = &split.result.verdicts[0];
         assert!(!verdict.held);
         assert_eq!(
@@ -144,11 +143,10 @@ mod tests {
 
     #[test]
     fn a_leave_after_the_last_fault_is_another_story() {
-        let Recorded { result, aftermath, .. } =
-            go("[[fault]]\nat = \"10s\"\ncrash = [\"host3\"]\n\
+        let PoolRun { result, recovery, .. } = go("[[fault]]\nat = \"10s\"\ncrash = [\"host3\"]\n\
                          [[work]]\nat = \"100s\"\nleave = [\"host5\"]\n");
         let noticed = result.departures[0].delays.last().copied();
-        assert_eq!(aftermath.whole_again, noticed, "when the last one had noticed the crash");
+        assert_eq!(recovery.whole_again, noticed, "when the last one had noticed the crash");
     }
 
     /// Half an hour of pauses has no time after the last one, unless it ends before the run does.
@@ -159,7 +157,7 @@ mod tests {
                 "title = \"t\"\nnodes = 3\nduration = \"60s\"\n[[fault]]\nat = \"10s\"\n{end}\
                  pause = [\"host2\"]\ncycle = {{ on = \"1s\", off = \"1s\" }}\n"
             );
-            parse(&text, Path::new("t.toml"), &[]).expect("a valid scenario").last_fault()
+            Spec::of(&text).root().last_fault()
         };
         assert_eq!(last(""), None);
         assert_eq!(last("for = \"20s\"\n"), Some(30 * SECOND));
@@ -169,12 +167,12 @@ mod tests {
     /// A member that cannot send calls others failed; those that hear of it from it, once it can, are not sick.
     #[test]
     fn false_failures_are_told_apart_by_who_told_them() {
-        let Recorded { result, aftermath, .. } =
+        let PoolRun { result, recovery, .. } =
             go("[[fault]]\nat = \"10s\"\nfor = \"60s\"\nblock = [\"host3\"]\n");
         let by_host3 = result.false_failures.iter().filter(|it| it.observer == "host3").count();
         assert!(by_host3 > 0, "{:?}", result.false_failures);
-        assert_eq!(aftermath.false_failures_told_by(true), by_host3);
+        assert_eq!(recovery.false_failures_told_by(true), by_host3);
         let others = result.false_failures.len() - by_host3;
-        assert_eq!(aftermath.false_failures_told_by(false), others);
+        assert_eq!(recovery.false_failures_told_by(false), others);
     }
 }

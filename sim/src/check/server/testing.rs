@@ -1,14 +1,12 @@
 //! One checker that hears the facts that a test makes up.
 
-use std::path::Path;
-
 use uwasa_core::time::SECOND;
 
 use super::Checkers;
 use super::truth::Truth;
-use crate::check::Standing;
+use crate::check::{INVARIANTS, Scope, Standing};
 use crate::engine::fact::{Answered, Deed, HostState, Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex, parse};
+use crate::scenario::{Nanos, NodeIndex, Spec};
 
 /// Clients 0 to 2 write, read by default and read consistently, all on host4.
 const SCENARIO: &str = r#"
@@ -35,9 +33,8 @@ impl Stand {
 
     /// With more lines in the scenario.
     pub(crate) fn with(name: &str, more: &str) -> Self {
-        let scenario = parse(&format!("{SCENARIO}{more}"), Path::new("t.toml"), &[])
-            .unwrap_or_else(|errors| panic!("{errors}"));
-        let mut checkers = Checkers::new(&scenario, |it| it == name).expect("it has servers");
+        let spec = Spec::of(&format!("{SCENARIO}{more}"));
+        let mut checkers = Checkers::new(spec.root(), &|it| it == name).expect("it has servers");
         let mut tell = |node, fact| checkers.truth.hear(Moment { at: 0, node }, &fact);
         for node in 0..5 {
             tell(node, ServerFact::Host(HostState::Up));
@@ -106,7 +103,9 @@ pub(crate) fn answer(began: Nanos, index: u64, value: u64, deed: Deed) -> Server
 
 #[test]
 fn each_checker_has_its_name_and_says_when_nothing_has_tested_it() {
-    for name in super::names() {
+    let of_clusters =
+        INVARIANTS.iter().filter(|it| matches!(it.scope, Scope::Cluster(_) | Scope::Acl(_)));
+    for name in of_clusters.map(|it| it.name) {
         let verdict = Stand::new(name).serve(0).tick(500).0.verdicts(500 * SECOND).remove(0);
         assert_eq!((verdict.name, verdict.standing), (name, Standing::Unknown));
     }

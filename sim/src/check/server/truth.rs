@@ -1,5 +1,7 @@
 //! The ground truth that all cluster checkers share: hosts, disks, clusters, and who has been served since when.
 
+use std::sync::Arc;
+
 use uwasa_core::trace::MemberStatus;
 
 use super::membership::Membership;
@@ -41,7 +43,7 @@ pub(crate) struct Host {
 /// What the facts so far say about the cluster.
 #[derive(Debug)]
 pub(crate) struct Truth {
-    pub(crate) plan: Servers,
+    pub(crate) plan: Arc<Servers>,
     pub(crate) hosts: Vec<Host>,
     /// All Raft clusters so far. The last is the current one.
     pub(crate) clusters: Vec<u64>,
@@ -66,7 +68,7 @@ pub(crate) struct Truth {
 }
 
 impl Truth {
-    pub(crate) fn new(scenario: &Scenario, plan: Servers) -> Self {
+    pub(crate) fn new(scenario: &Scenario, plan: Arc<Servers>) -> Self {
         let host = |node| Host {
             name: scenario.node_name(node).to_owned(),
             state: HostState::Off,

@@ -251,7 +251,7 @@ impl World<'_> {
         let now = self.fabric.now;
         let (id, action) = match &held {
             Held::Datagram { to, bytes } => {
-                self.oracle.bytes.add(now, bytes.len());
+                self.observers.monitor.count_bytes(now, bytes.len());
                 let Sending { to, fate, damage } = self.fabric.send_datagram(node, *to, bytes);
                 let serial = self.fabric.totals.datagrams_sent;
                 self.tell(node, &Fact::Sent { serial, to, bytes, fate, damage });
@@ -259,7 +259,7 @@ impl World<'_> {
             }
             Held::Dial { id, to } => (*id, StreamAction::Dial { to: *to }),
             Held::Send { id, bytes } => {
-                self.oracle.bytes.add(now, bytes.len());
+                self.observers.monitor.count_bytes(now, bytes.len());
                 (*id, StreamAction::Send(bytes))
             }
             Held::Finish(id) => (*id, StreamAction::Finish),

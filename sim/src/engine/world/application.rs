@@ -5,6 +5,7 @@ use uwasa_core::event::Event;
 
 use super::World;
 use super::workload::OperationKind;
+use crate::engine::fact::GroundTruth;
 use crate::scenario::NodeIndex;
 
 impl World<'_> {
@@ -12,8 +13,12 @@ impl World<'_> {
     pub(super) fn on_event(&mut self, node: NodeIndex, event: Event) {
         match event {
             Event::Query(query) => self.on_query(node, &query),
-            Event::QueryAck { op, from } => self.on_reply(op.0, &from, true),
-            Event::QueryResponse { op, from, .. } => self.on_reply(op.0, &from, false),
+            Event::QueryAck { op, from } => {
+                self.tell_truth(GroundTruth::QueryReply { op: op.0, from: &from, is_ack: true });
+            }
+            Event::QueryResponse { op, from, .. } => {
+                self.tell_truth(GroundTruth::QueryReply { op: op.0, from: &from, is_ack: false });
+            }
             Event::KeyringChanged { keyring, answers } => {
                 self.fabric.totals.key_changes += 1;
                 self.hosts[node as usize].keyring = keyring;

@@ -32,7 +32,6 @@ use super::tcp::{Links, TcpEvent};
 use crate::engine::digest::Digest;
 use crate::engine::fact::{Moment, ServerFact};
 use crate::engine::net::Fabric;
-use crate::results::availability::Availability;
 use crate::scenario::{Nanos, NodeIndex, RoleFault, Scenario, Servers};
 
 use actions::Roles;
@@ -163,7 +162,6 @@ pub(crate) struct Cluster {
     /// A process has started or ended since [`Self::follow_hosts`].
     hosts_changed: bool,
     facts: Facts,
-    availability: Availability,
 }
 
 impl std::fmt::Debug for Cluster {
@@ -173,9 +171,8 @@ impl std::fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// The cluster of a scenario, before any host has booted; `None`: it has no servers.
-    pub(super) fn new(scenario: &Scenario, key: [u8; 32]) -> Option<Box<Self>> {
-        let plan = Arc::new(scenario.servers()?);
+    /// The cluster of a scenario, before any host has booted.
+    pub(super) fn new(scenario: &Scenario, plan: Arc<Servers>, key: [u8; 32]) -> Box<Self> {
         let new_host = |node: NodeIndex| {
             let rng = Rng::from_seed_stream(key, HOST_STREAMS + u64::from(node));
             Host::new(scenario.node_name(node), node < plan.count, &plan, rng)
@@ -193,7 +190,7 @@ impl Cluster {
                 queue.push(until, Event::Action { index, begins: false });
             }
         }
-        Some(Box::new(Self {
+        Box::new(Self {
             key,
             queue,
             hosts,
@@ -209,9 +206,8 @@ impl Cluster {
             orders: Vec::new(),
             hosts_changed: false,
             facts: Facts::default(),
-            availability: Availability::new(scenario, &plan),
             plan,
-        }))
+        })
     }
 
     pub(super) fn role_faults(&self) -> &[RoleFault] {
@@ -238,10 +234,5 @@ impl Cluster {
             Event::Action { index, begins } => self.act(index, begins, around),
             Event::Operator { index, attempt } => self.attempt(index, attempt),
         }
-    }
-
-    /// How writes fared.
-    pub(super) fn finish(self, now: Nanos) -> crate::results::metrics::Writes {
-        self.availability.finish(now)
     }
 }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use uwasa_core::trace::MemberState;
 
 use super::World;
-use crate::engine::fact::{End, Fact};
+use crate::engine::fact::{End, Fact, GroundTruth};
 use crate::engine::net::Power;
 use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk};
 
@@ -23,7 +23,7 @@ impl<'a> World<'a> {
         self.resolve_fault(index);
         self.tell(0, &Fact::FaultBegan(index));
         let fault = self.fault(index);
-        self.oracle.disturbed(self.fabric.now);
+        self.tell_truth(GroundTruth::Disturbed);
         match &fault.kind {
             FaultKind::Crash { nodes } => nodes.iter().for_each(|&node| self.crash(node)),
             FaultKind::Restart { nodes, snapshot, .. } => {
@@ -69,7 +69,7 @@ impl<'a> World<'a> {
     /// Fault number `index` ends.
     pub(crate) fn end_fault(&mut self, index: u32) {
         self.tell(0, &Fact::FaultEnded(index));
-        self.oracle.disturbed(self.fabric.now);
+        self.tell_truth(GroundTruth::Disturbed);
         match &self.fault(index).kind {
             FaultKind::Partition { .. } | FaultKind::Ring { .. } | FaultKind::Cut { .. } => {
                 self.fabric.topology.heal(index);
@@ -126,7 +126,8 @@ impl<'a> World<'a> {
     pub(crate) fn kill(&mut self, node: NodeIndex) {
         if self.fabric.presence(node).is_up() {
             self.streams.stop(node, &mut self.fabric);
-            self.oracle.replaced(self.fabric.now, node);
+            self.live.set(node, false);
+            self.tell_truth(GroundTruth::Killed(node));
             self.end_node(node, Power::Down, End::Killed);
         }
         let now = self.local_now(node);

@@ -17,7 +17,7 @@ use uwasa_core::wire;
 use super::World;
 use super::host::Alarm;
 use crate::base::nanos_text;
-use crate::engine::fact::{End, Fact, Refusal};
+use crate::engine::fact::{End, Fact, GroundTruth, Refusal};
 use crate::engine::net::streams::Delivered;
 use crate::engine::net::{Power, Presence, Waiting};
 use crate::engine::totals::Totals;
@@ -39,8 +39,9 @@ impl World<'_> {
         if count > FULL_STATES_MAX {
             self.outbox.abridge_states(&view, &self.pool);
         }
-        self.oracle.start_warm();
+        self.tell_truth(GroundTruth::StartedWarm);
         for node in 0..count {
+            self.live.set(node, true);
             self.fabric.presence[node as usize] = Presence::running(1);
             self.fill_disk(node);
             let seed = self.node_seed(node, 1);
@@ -67,7 +68,8 @@ impl World<'_> {
         let presence = &mut self.fabric.presence[node as usize];
         *presence = Presence { slow: presence.slow, ..Presence::running(presence.life + 1) };
         let life = presence.life;
-        self.oracle.started(self.fabric.now, node, life);
+        self.live.set(node, true);
+        self.tell_truth(GroundTruth::Started { node, life });
         let rejoin_after_leave = self.scenario.config.rejoin_after_leave;
         self.note_process();
         let tags = self.first_tags(node);
@@ -103,7 +105,7 @@ impl World<'_> {
              voted for {handle}.",
             nanos_text(now)
         ));
-        self.oracle.shut_down(now, node);
+        self.tell_truth(GroundTruth::ShutDown(node));
         self.depart(node, MemberState::Dead);
         self.quit(node, End::ShutDown);
     }

@@ -1,25 +1,58 @@
 //! Queries: who was meant, what applications answer, and what comes back.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use uwasa_core::command::{Command, QueryParams, TagFilter};
 use uwasa_core::event::QueryEvent;
+use uwasa_core::trace::{EventPath, Trace};
 
 use super::World;
 use super::workload::OperationKind;
 use crate::base::NodeSet;
 use crate::base::nanos_text;
+use crate::engine::fact::GroundTruth;
 use crate::scenario::{Answer, NodeIndex, Query, WorkKind};
+
+/// Maps queries to their positions in the workload, which says how to answer them.
+#[derive(Debug, Default)]
+pub(super) struct Queries {
+    /// By the order of issue.
+    work: Vec<u32>,
+    /// By Lamport time and id.
+    by_id: BTreeMap<(u64, u32), u32>,
+    /// The query that the current input sends.
+    sending: Option<u32>,
+}
+
+impl Queries {
+    pub(super) fn issued(&self) -> u32 {
+        u32::try_from(self.work.len()).expect("fewer than 2^32 queries")
+    }
+
+    /// The sender draws the id, and only its trace shows it.
+    pub(super) fn learn_id(&mut self, trace: &Trace) {
+        if let Trace::QueryAccepted { query, path: EventPath::Local, .. } = trace
+            && let Some(sending) = self.sending.take()
+        {
+            self.by_id.insert((query.ltime, query.id), self.work[sending as usize]);
+        }
+    }
+
+    pub(super) const fn end_input(&mut self) {
+        self.sending = None;
+    }
+}
 
 impl World<'_> {
     /// Has a query sent, by a node that is drawn if the scenario names none.
     pub(crate) fn send_query(&mut self, work: u32, query: &Query) {
-        let now = self.fabric.now;
         let what = format!("query `{}`", query.name);
         let Some(from) = self.acting_node(query.from, &what) else { return };
         let audience = self.matching_nodes(query);
-        let number = self.oracle.queries.begin(now, from, (work, &query.name), audience);
-        let asked = &self.oracle.queries.asked()[number as usize];
-        self.checks.query_sent(self.scenario, number as usize, asked);
+        let number = self.queries.issued();
+        self.queries.work.push(work);
+        self.tell_truth(GroundTruth::QueryIssued { from, work, name: &query.name, audience });
         let names = query.nodes.iter().map(|&node| self.scenario.node_name(node).into());
         let tags = query.tags.iter();
         let command = Command::Query(QueryParams {
@@ -36,11 +69,16 @@ impl World<'_> {
         self.issue(from, OperationKind::Query { query: number }, command);
     }
 
+    /// The next input of `node` is the command `op`, which sends this query.
+    pub(super) fn submit_query(&mut self, node: NodeIndex, query: u32, op: u64) {
+        self.queries.sending = (node < self.scenario.members_len()).then_some(query);
+        self.tell_truth(GroundTruth::QuerySubmitted { query, op });
+    }
+
     /// Ground truth: live nodes with the right names and tags.
     fn matching_nodes(&self, query: &Query) -> NodeSet {
-        let live = self.oracle.matrix().live();
-        let mut matching = live.emptied();
-        for node in (0..self.scenario.members_len()).filter(|&node| live.contains(node)) {
+        let mut matching = NodeSet::new(self.scenario.members().len());
+        for node in (0..self.scenario.members_len()).filter(|&node| self.live.contains(node)) {
             let tags = &self.hosts[node as usize].tags;
             let named = query.nodes.is_empty() || query.nodes.contains(&node);
             let tagged = query
@@ -54,7 +92,7 @@ impl World<'_> {
 
     /// The application of `node` is given a query, and answers as the scenario says.
     pub(crate) fn on_query(&mut self, node: NodeIndex, event: &QueryEvent) {
-        let Some(work) = self.oracle.queries.work_of(event.id.ltime, event.id.id) else { return };
+        let Some(&work) = self.queries.by_id.get(&(event.id.ltime, event.id.id)) else { return };
         let WorkKind::Query(query) = &self.scenario.workload[work as usize].kind else { return };
         let answer = match &query.answer {
             Answer::Silence => return,
@@ -63,19 +101,6 @@ impl World<'_> {
         };
         let payload = Bytes::copy_from_slice(answer.as_bytes());
         self.requests.push((OperationKind::Answer, Command::Respond { query: event.id, payload }));
-    }
-
-    /// The application that asked by command `op` hears of an ack or an answer.
-    pub(crate) fn on_reply(&mut self, op: u64, from: &str, ack: bool) {
-        let who = self.pool.find(from).map(|id| id.0).filter(|&node| self.oracle.is_member(node));
-        self.oracle.queries.replied(self.fabric.now, op, who, ack);
-    }
-
-    /// The command that asked is answered: the query is over, or was refused.
-    pub(crate) fn query_done(&mut self, query: u32, refused: bool) {
-        self.oracle.queries.ended(self.fabric.now, query, refused);
-        let asked = &self.oracle.queries.asked()[query as usize];
-        self.checks.query_ended(self.scenario, query as usize, asked);
     }
 
     /// Who carries out a piece of work: the node that is named, or a drawn one. A note says so if there is none.

@@ -6,7 +6,7 @@ use uwasa_core::trace::MemberState;
 
 use super::World;
 use crate::base::nanos_text;
-use crate::engine::fact::{End, Fact};
+use crate::engine::fact::{End, Fact, GroundTruth};
 use crate::engine::net::{Happening, Power, Waiting};
 use crate::scenario::{Claim, Claimed, KeyVerb, Nanos, NodeIndex, WorkKind};
 
@@ -96,10 +96,10 @@ impl World<'_> {
         }
         let Some(command) = operation.command.take() else { return };
         if let OperationKind::Event { event } = kind {
-            self.oracle.events.sending(event);
+            self.tell_truth(GroundTruth::EventSubmitted(event));
         }
         if let OperationKind::Query { query } = kind {
-            self.oracle.queries.sending(query, op);
+            self.submit_query(node, query, op);
         }
         self.feed_command(node, op, command);
     }
@@ -113,11 +113,11 @@ impl World<'_> {
         match kind {
             OperationKind::Join => self.on_join_done(node, life, result.is_ok()),
             OperationKind::Event { event } => {
-                self.oracle.events.answered(node, event);
+                self.tell_truth(GroundTruth::EventDone { from: node, event });
                 self.note_refusal(node, result);
             }
             OperationKind::Query { query } => {
-                self.query_done(query, result.is_err());
+                self.tell_truth(GroundTruth::QueryDone { query, is_refused: result.is_err() });
                 self.note_refusal(node, result);
             }
             OperationKind::Answer => {
@@ -206,7 +206,7 @@ impl World<'_> {
         match &work.kind {
             WorkKind::Event { from, name, payload } => self.send_event(*from, name, payload),
             WorkKind::Leave { nodes, exit_after } => {
-                self.oracle.disturbed(self.fabric.now);
+                self.tell_truth(GroundTruth::Disturbed);
                 for &node in nodes {
                     self.leave(node, *exit_after);
                 }
@@ -233,7 +233,7 @@ impl World<'_> {
                 let name = self.scenario.node_name(*node);
                 let what = format!("force_leave of {name}");
                 let Some(from) = self.acting_node(*from, &what) else { return };
-                self.oracle.disturbed(self.fabric.now);
+                self.tell_truth(GroundTruth::Disturbed);
                 let command = Command::ForceLeave { name: name.into(), prune: *prune };
                 self.issue(from, OperationKind::Other, command);
             }
@@ -254,14 +254,10 @@ impl World<'_> {
     }
 
     fn send_event(&mut self, from: Option<NodeIndex>, name: &str, payload: &[u8]) {
-        let now = self.fabric.now;
         let Some(from) = self.acting_node(from, &format!("event `{name}`")) else { return };
-        let audience = self.oracle.matrix().seen_by(from);
-        let packets = self.fabric.totals.datagrams_sent;
-        let event = self.oracle.events.begin(now, from, name, audience, packets);
-        self.oracle.curve.disturb(now);
-        let index = event as usize;
-        self.checks.event_sent(self.scenario, index, &self.oracle.events.sent()[index]);
+        let event = self.events_issued;
+        self.events_issued += 1;
+        self.tell_truth(GroundTruth::EventIssued { from, name });
         let command = Command::UserEvent {
             name: name.into(),
             payload: Bytes::copy_from_slice(payload),
@@ -272,9 +268,10 @@ impl World<'_> {
 
     /// A live node, drawn from the workload stream.
     pub(crate) fn draw_live_node(&mut self) -> Option<NodeIndex> {
-        let live = self.oracle.matrix().live();
         let running: Vec<_> = (0..self.scenario.members_len())
-            .filter(|&node| live.contains(node) && self.fabric.presence(node).power == Power::Up)
+            .filter(|&node| {
+                self.live.contains(node) && self.fabric.presence(node).power == Power::Up
+            })
             .collect();
         if running.is_empty() {
             None
@@ -299,11 +296,8 @@ impl World<'_> {
 
     /// Records that a node goes away.
     pub(crate) fn depart(&mut self, node: NodeIndex, state: MemberState) {
-        let before = self.oracle.gone().len();
-        self.oracle.departed(self.fabric.now, node, state);
-        if let Some(gone) = self.oracle.gone().get(before) {
-            self.checks.departed(self.scenario, before, gone);
-        }
-        self.oracle.settle(self.fabric.now);
+        self.live.set(node, false);
+        self.tell_truth(GroundTruth::Departed { node, state });
+        self.tell_truth(GroundTruth::Settled);
     }
 }

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use super::Why;
-use crate::engine::world;
 use crate::results::history::{Document, History, LIMIT};
 use crate::scenario::{LATER_RULES, parse};
+use crate::world;
 
 const CLUSTER: &str =
     "nodes = { count = 8, name = \"host{n}\" }\nduration = \"60s\"\nstart = \"warm\"\n";

@@ -1,14 +1,12 @@
 //! The oracle on handwritten fact streams. Times are in seconds.
 
-use std::path::Path;
-
 use super::Availability;
 use crate::engine::fact::{
     Call, CallKind, CallResult, Health, HostState, LockLoss, LockStep, Lookup, Moment, ServerFact,
     SessionEnd,
 };
 use crate::results::metrics::impact::{HolderStop, Impact, SessionCause};
-use crate::scenario::{LookupKind, Measure, Nanos, NodeIndex, parse};
+use crate::scenario::{LookupKind, Measure, Nanos, NodeIndex, Spec};
 
 const SECOND: Nanos = 1_000_000_000;
 /// Hosts 1 and 2 are in zone a, 3 and 4 in zone b. The service runs on 2 and 4. The first fault is at 20 s.
@@ -31,8 +29,8 @@ type Story = Vec<(u64, NodeIndex, ServerFact)>;
 
 /// All hosts are up and all instances healthy at first. The zones are separated from 20 s to 80 s.
 fn impact(story: Story) -> Impact {
-    let scenario = parse(SCENARIO, Path::new("t.toml"), &[]).unwrap_or_else(|it| panic!("{it}"));
-    let mut oracle = Availability::new(&scenario, &scenario.servers().expect("servers"));
+    let spec = Spec::of(SCENARIO);
+    let mut oracle = Availability::new(spec.root(), spec.root().servers().expect("servers"));
     let up = (0..5).map(|host| (0, host, ServerFact::Host(HostState::Up)));
     let healthy = [2, 4].map(|host| (0, host, instance(Health::Passing)));
     for (at, node, fact) in up.chain(healthy).chain(story) {

@@ -2,12 +2,10 @@
 
 use super::{nanos_text, objectives};
 use crate::results::metrics::{Verdict, Writes};
-use crate::scenario::{Nanos, Scenario, WritesAgain};
+use crate::scenario::{Nanos, Servers, WritesAgain};
 
 /// A verdict for each expectation about servers: `writes_again` first, then the objectives, each in the order of the file.
-#[must_use]
-pub fn judge_writes(scenario: &Scenario, writes: Option<&Writes>) -> Vec<Verdict> {
-    let Some((servers, writes)) = scenario.servers().zip(writes) else { return Vec::new() };
+pub(crate) fn judge_servers(servers: &Servers, writes: &Writes) -> Vec<Verdict> {
     let bounds = servers.objectives.iter().map(|it| objectives::judge(it, &writes.impact));
     servers.expects.iter().map(|expect| judge(expect, writes)).chain(bounds).collect()
 }

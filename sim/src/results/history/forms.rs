@@ -13,7 +13,7 @@ use super::record::{NOBODY, Record, Source, What};
 use super::{Cut, History, Topic, messages};
 use crate::engine::fact::End;
 use crate::engine::net::Power;
-use crate::scenario::{Nanos, Scenario, happenings};
+use crate::scenario::{Datacenter, Nanos, happenings};
 
 const GOSSIP: usize = 0;
 const PUSH_PULL: usize = 1;
@@ -79,8 +79,12 @@ struct Writer<'a> {
 
 impl History {
     /// The whole history as a document.
-    #[must_use]
-    pub fn document(&self, scenario: &Scenario, seed: u64, trace_hash: u64) -> Document {
+    pub(crate) fn to_document(
+        &self,
+        scenario: &Datacenter,
+        seed: u64,
+        trace_hash: u64,
+    ) -> Document {
         let mut writer = Writer {
             history: self,
             causes: causes::find(&self.records),
@@ -104,7 +108,7 @@ impl History {
         document.names.clone_from(&self.names);
         document.warm = self.warm;
         document.assumed = self.cut.contacts > 0;
-        document.omitted = self.cut.words(self.limit);
+        document.omitted = self.cut.words(self.records_max());
         document.forms = FORMS.map(str::to_owned).to_vec();
         document.messages = messages::collect(&self.records, &self.topics, &self.names);
         document.happenings =

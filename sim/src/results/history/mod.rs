@@ -26,9 +26,9 @@ pub use self::document::Document;
 use self::probes::Probes;
 use self::record::{NOBODY, Record, Source, What};
 use self::spans::Spans;
-use crate::engine::fact::{Arrived, Fact, Listener, Moment, Scene, ServerFact};
+use crate::engine::fact::{Arrived, Fact, Moment, Scene, ServerFact};
 use crate::results::metrics::servers::ServerHistory;
-use crate::scenario::{Nanos, Scenario, Start};
+use crate::scenario::{Datacenter, Nanos, Start};
 
 /// Records that a run keeps unless it is told otherwise: the file of a run that reaches it is a few megabytes.
 pub const LIMIT: usize = 300_000;
@@ -58,7 +58,7 @@ pub(crate) struct Topic {
 /// Listens to one run.
 #[derive(Debug)]
 pub struct History {
-    limit: usize,
+    pub(crate) limit: usize,
     warm: bool,
     members: u32,
     records: Vec<Record>,
@@ -87,10 +87,9 @@ pub struct History {
 
 impl History {
     /// Nothing heard yet. `limit`: most records to keep, at least 1,000.
-    #[must_use]
-    pub fn new(scenario: &Scenario, limit: usize) -> Self {
+    pub(crate) fn of(scenario: &Datacenter, limit: usize) -> Self {
         Self {
-            limit: limit.max(1_000),
+            limit,
             warm: matches!(scenario.start, Start::Warm),
             members: scenario.members_len(),
             records: Vec::new(),
@@ -111,19 +110,10 @@ impl History {
         }
     }
 
-    /// Something happened at a server, or to one of its clients.
-    pub fn hear_server(&mut self, moment: Moment, fact: &ServerFact) {
-        if let Some(servers) = &mut self.servers {
-            servers.hear(moment, fact);
-        }
+    fn records_max(&self) -> usize {
+        self.limit.max(1_000)
     }
 
-    /// What servers did until the run ended at `at`; `None`: there were none, or it was taken already.
-    pub fn take_servers(&mut self, at: Nanos) -> Option<ServerHistory> {
-        self.servers.take().map(|servers| servers.finish(at))
-    }
-
-    /// Something happened.
     pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
         self.spans.look(
             moment.at,
@@ -160,6 +150,17 @@ impl History {
         }
     }
 
+    pub fn hear_server(&mut self, moment: Moment, fact: &ServerFact) {
+        if let Some(servers) = &mut self.servers {
+            servers.hear(moment, fact);
+        }
+    }
+
+    /// What servers did until the run ended at `at`; `None`: there were none, or it was taken already.
+    pub fn take_servers(&mut self, at: Nanos) -> Option<ServerHistory> {
+        self.servers.take().map(|servers| servers.finish(at))
+    }
+
     fn begin(&mut self, source: Source) {
         self.source = source;
         self.input += 1;
@@ -182,8 +183,8 @@ impl History {
     /// Keeps a record, if there is room.
     fn add(&mut self, moment: Moment, subject: u32, what: What) -> Option<&mut Record> {
         let contact = matches!(what, What::Edge { from: None, to: Some(MemberState::Alive), .. });
-        let room = self.records.len() < self.limit;
-        if contact && (!room || self.contacts >= self.limit / 2) {
+        let room = self.records.len() < self.records_max();
+        if contact && (!room || self.contacts >= self.records_max() / 2) {
             self.cut.contacts += 1;
             return None;
         }
@@ -423,15 +424,5 @@ impl History {
         });
         let topic = u32::try_from(index).expect("fewer than 2^32 messages");
         self.add(moment, NOBODY, What::Told { topic, path });
-    }
-}
-
-impl Listener for History {
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
-        Self::hear(self, moment, fact, scene);
-    }
-
-    fn hear_server(&mut self, moment: Moment, fact: &ServerFact, _scenario: &Scenario) {
-        Self::hear_server(self, moment, fact);
     }
 }

@@ -10,7 +10,7 @@ use uwasa_core::collections::{CollectTree as _, Order as _};
 
 use crate::engine::fact::{Claim, HostState, Moment, ServerFact, Sight};
 use crate::results::metrics::servers::{Act, Cut, End, Operation, Role, ServerHistory, State};
-use crate::scenario::{LookupKind, Nanos, Scenario, Servers, Watched};
+use crate::scenario::{Datacenter, LookupKind, Nanos, Scenario, Servers, Watched};
 
 /// Most operations for each record that the history of gossip may have.
 const OPERATIONS_PER_RECORD: usize = 6;
@@ -81,7 +81,7 @@ pub(super) struct Recorder {
 
 impl Recorder {
     /// Nothing heard yet; `None`: the scenario has no servers. `limit`: most records of gossip.
-    pub(super) fn new(scenario: &Scenario, limit: usize) -> Option<Self> {
+    pub(super) fn new(scenario: &Datacenter, limit: usize) -> Option<Self> {
         let plan = scenario.servers()?;
         let clients = plan.clients.iter().flat_map(|group| &group.on).copied().collect();
         let kept = ServerHistory {
@@ -89,7 +89,7 @@ impl Recorder {
             keys: plan.keys.clone(),
             clients,
             services: plan.services.iter().map(|it| it.name.clone()).collect(),
-            looked_up: looked_up(scenario, &plan),
+            looked_up: looked_up(scenario, plan),
             ..Default::default()
         };
         Some(Self {

@@ -82,8 +82,8 @@ mod tests {
 
     use super::*;
     use crate::check::Violation;
-    use crate::engine::world::run;
     use crate::scenario::parse;
+    use crate::world::run;
 
     #[test]
     fn the_first_seed_that_breaks_an_invariant_is_named() {

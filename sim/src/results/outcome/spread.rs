@@ -87,8 +87,8 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::engine::world::run;
     use crate::scenario::parse;
+    use crate::world::run;
 
     /// The second departure of one seed was taken for the second of the other, whoever it was.
     #[test]

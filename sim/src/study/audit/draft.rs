@@ -4,7 +4,7 @@ use std::path::Path;
 
 use uwasa_core::rng::Rng;
 
-use crate::scenario::{Scenario, ScenarioErrors, parse};
+use crate::scenario::{ScenarioErrors, Spec};
 
 /// A scenario in the making. Times are in milliseconds.
 pub(super) struct Draft {
@@ -54,6 +54,6 @@ impl Draft {
     }
 }
 
-pub(super) fn parsed(text: &str, sets: &[String]) -> Result<Scenario, ScenarioErrors> {
-    parse(text, Path::new("audit.toml"), sets)
+pub(super) fn parsed(text: &str, sets: &[String]) -> Result<Spec, ScenarioErrors> {
+    Spec::parse(text, Path::new("audit.toml"), sets)
 }

@@ -7,9 +7,10 @@ use serde::Serialize;
 use super::draft::{Draft, parsed};
 use super::situations::{SITUATIONS, Situation};
 use crate::base::{Nanos, count, parallel, seconds};
-use crate::engine::world::World;
+use crate::results::PoolRun;
 use crate::results::metrics::SeedResult;
-use crate::scenario::{FaultKind, Scenario, ScenarioErrors};
+use crate::run::{Options, Simulation};
+use crate::scenario::{FaultKind, Scenario, ScenarioErrors, Spec};
 use crate::study::compare::effect;
 
 /// What is compared; less is better. Each has the least difference of the means that matters.
@@ -122,16 +123,18 @@ fn compare(situation: &Situation, index: usize, values: &[(u64, f64, f64)]) -> O
     })
 }
 
-fn measure(scenario: &Scenario, seed: u64, situation: &Situation) -> Measured {
-    let mut world = World::new(scenario, seed);
-    world.run_until(scenario.duration);
+fn measure(spec: &Spec, seed: u64, situation: &Situation) -> Measured {
+    let (scenario, mut simulation) =
+        (spec.root(), Simulation::new(spec, seed, &Options::unchecked()));
+    simulation.run_until(scenario.duration);
+    let world = simulation.root();
     let mut strangers = (0..world.node_count()).filter(|host| scenario.is_stranger(*host));
     let merges = strangers
         .next()
         .and_then(|host| world.node(host))
         .map(|it| count(usize::from(it.members_len() > 1)));
     let running = (0..world.node_count()).filter(|host| world.node(*host).is_some()).count();
-    let (result, aftermath) = world.finish_with_aftermath();
+    let PoolRun { result, recovery, .. } = simulation.finish().into_root();
     let within = situation.delivery_within * 1_000_000;
     let delays =
         || result.events.iter().flat_map(|it| &it.delays).filter(|delay| **delay <= within);
@@ -139,7 +142,7 @@ fn measure(scenario: &Scenario, seed: u64, situation: &Situation) -> Measured {
     let replies = || result.queries.iter().flat_map(|it| it.acks.iter().chain(&it.responses));
     let censored = delays().copied().chain(std::iter::repeat(within)).take(audience as usize);
     // A member that has lost a vote about its name and stopped leaves the others in agreement.
-    let whole_again = aftermath.whole_again.filter(|_| running == scenario.nodes.len());
+    let whole_again = recovery.whole_again.filter(|_| running == scenario.nodes.len());
     let sent = count(usize::try_from(result.totals.datagrams_sent).unwrap_or(usize::MAX));
     let is_mended = !scenario.faults.iter().any(|it| matches!(it.kind, FaultKind::Crash { .. }));
     [

@@ -7,7 +7,7 @@ use uwasa_core::why::{Diagnosis, Explanation};
 
 use super::draft::{Draft, parsed};
 use crate::base::parallel;
-use crate::engine::world::World;
+use crate::run::{Options, Simulation};
 use crate::scenario::ScenarioErrors;
 
 /// When the fault begins, in milliseconds.
@@ -199,8 +199,9 @@ fn ask(seed: u64, sets: &[String]) -> Result<Vec<(bool, Explanation)>, ScenarioE
     (fault.draw)(&mut draft, lasts);
     let asked_at = START + draft.number(8_000, 90_000);
     draft.duration = START + 91_000;
-    let scenario = parsed(&draft.text(fault.name), sets)?;
-    let mut world = World::new(&scenario, seed);
+    let spec = parsed(&draft.text(fault.name), sets)?;
+    let mut simulation = Simulation::new(&spec, seed, &Options::unchecked());
+    let world = simulation.root_mut();
     world.keep_evidence();
     world.run_until(START * MILLISECOND);
     if fault.name == KILLED {
@@ -209,7 +210,7 @@ fn ask(seed: u64, sets: &[String]) -> Result<Vec<(bool, Explanation)>, ScenarioE
     world.run_until(asked_at * MILLISECOND);
     let is_verdict =
         |why: &Explanation| why.changes.iter().any(|it| matches!(&*it.text, "failed" | "left"));
-    let others = 1..scenario.members_len();
+    let others = 1..spec.root().members_len();
     let mut answers: Vec<_> = others
         .clone()
         .filter_map(|it| world.explain(it, 0))

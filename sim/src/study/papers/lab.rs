@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::{Effort, PapersError, Tally};
 use crate::base::parallel;
-use crate::engine::world::World;
 use crate::results::metrics::SeedResult;
 use crate::run::memory::{Footprint, memory_available};
 use crate::run::runner::GivenUp;
-use crate::scenario::{Scenario, Spec};
+use crate::run::{Options, Simulation};
+use crate::scenario::Spec;
 
 /// A scenario of the library. The text is in the program, so that it runs anywhere.
 #[derive(Clone, Copy, Debug)]
@@ -31,9 +31,6 @@ macro_rules! scenario_file {
     };
 }
 pub(super) use scenario_file;
-
-/// Steps of a run.
-const STEPS: u64 = 200;
 
 /// What one seed gave.
 #[derive(Debug)]
@@ -104,11 +101,7 @@ impl<'a> Lab<'a> {
         seeds: u64,
     ) -> Result<Vec<SeedResult>, PapersError> {
         let scenario = scenario(file, sets)?;
-        Ok(self.each(&scenario, seeds, |seed| {
-            let mut world = World::new(scenario.root(), seed);
-            self.run_to_the_end(&mut world);
-            world.finish()
-        }))
+        Ok(self.each(&scenario, seeds, |seed| self.run_seed(&scenario, seed, None)))
     }
 
     /// Seeds 1 to `seeds`, with counts.
@@ -119,7 +112,7 @@ impl<'a> Lab<'a> {
         seeds: u64,
     ) -> Result<Vec<Run>, PapersError> {
         let scenario = scenario(file, sets)?;
-        Ok(self.each(&scenario, seeds, |seed| self.counted(scenario.root(), seed)))
+        Ok(self.each(&scenario, seeds, |seed| self.counted(&scenario, seed)))
     }
 
     /// One seed of each of many cells; `keep` takes what is needed of a run.
@@ -133,9 +126,7 @@ impl<'a> Lab<'a> {
         let scenarios: Vec<Spec> =
             cells.iter().map(|sets| scenario(file, sets)).collect::<Result<_, _>>()?;
         Ok(self.pool.install(|| {
-            parallel::map(&scenarios, &|index, scenario| {
-                keep(index, self.counted(scenario.root(), seed))
-            })
+            parallel::map(&scenarios, &|index, scenario| keep(index, self.counted(scenario, seed)))
         }))
     }
 
@@ -144,23 +135,21 @@ impl<'a> Lab<'a> {
         self.pool.install(work)
     }
 
-    /// In steps, between which it can be given up.
-    fn run_to_the_end(&self, world: &mut World<'_>) {
-        let duration = world.scenario.duration;
-        for step in 1..=STEPS {
+    fn run_seed(&self, spec: &Spec, seed: u64, tally: Option<&mut Tally>) -> SeedResult {
+        let stop_if_asked = |_| {
             if self.stop.load(Ordering::Relaxed) {
                 resume_unwind(Box::new(GivenUp));
             }
-            world.run_until(duration / STEPS * step);
-        }
-        world.run_until(duration);
+        };
+        stop_if_asked(0);
+        let options = Options { progress: Some(&stop_if_asked), ..Options::unchecked() };
+        let tally = tally.map(|it| Box::new(it) as _);
+        Simulation::observed(spec, seed, &options, tally).finish().into_root().result
     }
 
-    fn counted(&self, scenario: &Scenario, seed: u64) -> Run {
-        let mut tally = Tally::new(scenario);
-        let mut world = World::watched(scenario, seed, &mut tally);
-        self.run_to_the_end(&mut world);
-        Run { result: world.finish(), tally }
+    fn counted(&self, spec: &Spec, seed: u64) -> Run {
+        let mut tally = Tally::new(spec.root());
+        Run { result: self.run_seed(spec, seed, Some(&mut tally)), tally }
     }
 
     fn each<T: Send>(&self, spec: &Spec, seeds: u64, one: impl Fn(u64) -> T + Sync) -> Vec<T> {

@@ -9,7 +9,9 @@ use uwasa_core::time::Instant;
 use super::super::World;
 use super::Cluster;
 use super::host::Task;
-use crate::engine::fact::{Answered, Deed, HostState, KeyAccess, RemoteCall, ServerFact, WriteId};
+use crate::engine::fact::{
+    Answered, Deed, GroundTruth, HostState, KeyAccess, RemoteCall, ServerFact, WriteId,
+};
 use crate::scenario::{Nanos, NodeIndex, OnDisk};
 
 /// What a server does on the WAN.
@@ -145,7 +147,7 @@ impl World<'_> {
 
     pub(in crate::engine::world) fn restart_server(&mut self, host: NodeIndex) {
         self.restart(host, OnDisk::Kept);
-        self.oracle.disturbed(self.fabric.now);
+        self.tell_truth(GroundTruth::Disturbed);
         self.settle_cluster(true);
     }
 

@@ -8,7 +8,7 @@ use super::super::World;
 use super::super::workload::OperationKind;
 use super::host::Task;
 use super::{Around, Cluster};
-use crate::engine::fact::End;
+use crate::engine::fact::{End, GroundTruth};
 use crate::engine::net::{Happening, Power};
 use crate::scenario::{FaultKind, Nanos, NodeIndex, OnDisk, Role, fault_label};
 
@@ -101,7 +101,7 @@ impl World<'_> {
             });
             let resolved = self.resolved.get_or_insert_with(|| Box::new(self.scenario.clone()));
             resolved.faults[index as usize].kind = kind;
-            self.oracle.add_fault(&resolved.faults[index as usize]);
+            self.tell_truth(GroundTruth::FaultResolved(index));
         }
         let fault = self.fault(index);
         if let (Some(new), Some(cluster), FaultKind::Restart { nodes, .. }) =
@@ -147,7 +147,7 @@ impl World<'_> {
             Order::Restart(host) => self.restart(host, OnDisk::Kept),
             Order::Quit(_) => return,
         }
-        self.oracle.disturbed(now);
+        self.tell_truth(GroundTruth::Disturbed);
     }
 
     /// Lets the cluster act, runs the agents that got tasks, and tells the listeners what has happened.
@@ -171,11 +171,7 @@ impl World<'_> {
             cluster.follow_reach(&around);
         }
         for (moment, fact) in cluster.facts.list.drain(..) {
-            let blocked = |from, to| self.fabric.topology.is_stream_blocked(from, to);
-            cluster.availability.hear(moment, &fact, &|a, b| !blocked(a, b) && !blocked(b, a));
-            if let Some(listener) = &mut self.listener {
-                listener.hear_server(moment, &fact, scenario);
-            }
+            self.observers.tell_server(moment, &fact, scene!(self));
         }
     }
 }

@@ -9,7 +9,7 @@ use super::super::tcp::is_path;
 use super::Federation;
 use crate::engine::fact::{HostState, WanFact, WanPath};
 use crate::engine::net::Fabric;
-use crate::scenario::{FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Servers};
+use crate::scenario::{Datacenter, FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Servers};
 
 /// The time between two looks at whether datacenters are stable.
 const SAMPLE: Nanos = 20 * MILLISECOND;
@@ -27,7 +27,7 @@ struct Seen {
     paths: Vec<WanPath>,
 }
 
-pub(super) struct Observer {
+pub(super) struct Reported {
     /// When faults of the WAN begin and end, the latest first.
     wan_changes: Vec<Nanos>,
     datacenters: Vec<Seen>,
@@ -60,12 +60,12 @@ fn disturbances(scenario: &Scenario, plan: &Servers) -> Vec<(Nanos, Nanos)> {
     faults.chain(actions).chain(always).collect()
 }
 
-impl Observer {
-    pub(super) fn new(pool: &Scenario, scenarios: &[Scenario], plans: &[Servers]) -> Self {
+impl Reported {
+    pub(super) fn new(pool: &Scenario, scenarios: &[Datacenter], plans: &[&Servers]) -> Self {
         let mut wan_changes: Vec<Nanos> =
             pool.faults.iter().flat_map(|it| [Some(it.at), it.until]).flatten().collect();
         wan_changes.order_by(|one, other| other.cmp(one));
-        let seen = |(scenario, plan)| Seen {
+        let seen = |(scenario, plan): (&Datacenter, &&Servers)| Seen {
             disturbances: disturbances(scenario, plan),
             stable: None,
             oldest_server: Nanos::MAX,
@@ -132,7 +132,7 @@ impl Federation<'_> {
                 .filter(|(_, it)| it.seen.state == HostState::Up)
                 .map(|(node, _)| node)
         };
-        for (from, seen) in self.observer.datacenters.iter_mut().enumerate() {
+        for (from, seen) in self.reported.datacenters.iter_mut().enumerate() {
             for (to, known) in seen.paths.iter_mut().enumerate().filter(|(to, _)| *to != from) {
                 let pairs = up(from).flat_map(|one| up(to).map(move |other| (one, other)));
                 let paths = pairs.map(|(one, other)| path(&self.wan.fabric, one, other));
@@ -152,7 +152,7 @@ impl Federation<'_> {
     /// one-way.
     pub(super) fn observe_arrival(&mut self, receiver: NodeIndex, sender: NodeIndex) {
         let [from, to] = [receiver, sender].map(|node| self.seats[node as usize].datacenter);
-        if self.observer.datacenters[from].paths[to] == WanPath::Cut {
+        if self.reported.datacenters[from].paths[to] == WanPath::Cut {
             self.facts.push((self.wan.now(), WanFact::Heard { from, to }));
         }
     }
@@ -187,7 +187,7 @@ impl Federation<'_> {
     }
 
     fn observe_stability(&mut self, datacenter: usize) {
-        let (now, seen) = (self.wan.now(), &mut self.observer.datacenters[datacenter]);
+        let (now, seen) = (self.wan.now(), &mut self.reported.datacenters[datacenter]);
         let is_disturbed = seen
             .disturbances
             .iter()

@@ -1,0 +1,150 @@
+//! Hands timeouts, datagrams, stream data and commands to a node.
+
+use uwasa_core::command::Command;
+use uwasa_core::io::{Cx, Input, OpId, StreamInput};
+use uwasa_core::why::Source;
+
+use super::World;
+use crate::base::{Nanos, NodeIndex};
+use crate::engine::fact::{Arrived, Fact, Refusal};
+use crate::engine::net::streams::{Delivered, Delivery, Step};
+use crate::engine::net::{Happening, Power, Waiting};
+
+impl World<'_> {
+    pub(super) fn on_wake(&mut self, node: NodeIndex) {
+        let now = self.fabric.now;
+        let alarm = &mut self.alarms[node as usize];
+        if alarm.wake != now {
+            // A wake that was overtaken by an earlier one.
+            return;
+        }
+        alarm.wake = Nanos::MAX;
+        if alarm.due > now {
+            // The deadline has moved since: an ack came, say.
+            if alarm.due < Nanos::MAX {
+                alarm.wake = alarm.due;
+                self.fabric.queue.push(alarm.due, Happening::Wake(node));
+            }
+        } else if self.fabric.presence[node as usize].power == Power::Up {
+            self.on_deadline(node);
+        }
+    }
+
+    pub(super) fn on_packet(&mut self, packet: u32) {
+        let (to, bytes, departed) = {
+            let packet = self.fabric.packets.get(packet);
+            (packet.to, packet.bytes.len(), packet.departed())
+        };
+        if !departed {
+            self.refuse(packet, Refusal::Cut);
+            return;
+        }
+        let presence = self.fabric.presence[to as usize];
+        match presence.power {
+            Power::Up if presence.takes_input() => self.feed_packet(packet),
+            Power::Up | Power::Paused => {
+                let limit = self.scenario.network.receive_buffer;
+                if !self.hosts[to as usize].backlog.push_packet(packet, bytes, limit) {
+                    self.refuse(packet, Refusal::Full);
+                } else if presence.slow {
+                    self.work(to);
+                }
+            }
+            Power::Off | Power::Down => self.refuse(packet, Refusal::Down),
+        }
+    }
+
+    /// A datagram arrives and is not taken.
+    pub(crate) fn refuse(&mut self, index: u32, why: Refusal) {
+        let totals = &mut self.fabric.totals;
+        match why {
+            Refusal::Full => totals.datagrams_overflowed += 1,
+            Refusal::Cut | Refusal::Down => totals.datagrams_unreachable += 1,
+        }
+        let packet = self.fabric.packets.get(index);
+        let (serial, from, to) = (packet.serial, packet.from, packet.to);
+        self.tell(to, &Fact::Dropped { serial, from, why });
+        self.fabric.packets.release(index);
+    }
+
+    /// Hands a datagram to its receiver, borrowing the bytes where they lie.
+    pub(crate) fn feed_packet(&mut self, index: u32) {
+        self.fabric.totals.datagrams_delivered += 1;
+        let packet = self.fabric.packets.get(index);
+        let (to, from) = (packet.to, self.fabric.topology.addr(packet.from));
+        let arrived = Arrived::Datagram {
+            from: packet.from,
+            serial: packet.serial,
+            sent_at: packet.sent_at,
+            damaged: packet.damaged,
+            replayed: packet.replayed,
+        };
+        self.tell(to, &Fact::Input(arrived));
+        let now = self.local_now(to);
+        let packet = self.fabric.packets.get(index);
+        if let Some(node) = self.nodes[to as usize].as_mut() {
+            let mut cx = Cx { now, pool: &mut self.pool, out: &mut self.outbox };
+            node.handle(Input::Datagram { from, bytes: &packet.bytes }, &mut cx);
+        }
+        self.fabric.packets.release(index);
+        self.after_input(to, Source::Datagram(from));
+    }
+
+    pub(super) fn on_stream(&mut self, connection: u32, step: Step) {
+        let Some(delivery) = self.streams.step(connection, step, &mut self.fabric) else { return };
+        let presence = self.fabric.presence[delivery.node as usize];
+        if presence.is_up() && !presence.takes_input() {
+            let node = delivery.node;
+            self.hosts[node as usize].backlog.push(Waiting::Stream(delivery));
+            self.work(node);
+        } else {
+            self.feed_stream(delivery);
+        }
+    }
+
+    /// Hands progress on a stream to its node.
+    pub(crate) fn feed_stream(&mut self, delivery: Delivery) {
+        let Delivery { node, id, what } = delivery;
+        let mut buffer = Vec::new();
+        let event = match what {
+            Delivered::Accepted(from) => StreamInput::Accepted { from },
+            Delivered::Connected => StreamInput::Connected,
+            Delivered::Data(bytes) => {
+                buffer = bytes;
+                StreamInput::Data(&buffer)
+            }
+            Delivered::Finished => StreamInput::Finished,
+            Delivered::Failed(failure) => StreamInput::Failed(failure),
+        };
+        self.feed(node, Input::Stream { id, event });
+        if buffer.capacity() > 0 {
+            self.streams.recycle(buffer);
+        }
+    }
+
+    /// Hands a command to its node.
+    pub(crate) fn feed_command(&mut self, node: NodeIndex, op: u64, command: Command) {
+        self.feed(node, Input::Command { op: OpId(op), command });
+    }
+
+    /// Hands any input to a node and carries out what it answers.
+    pub(crate) fn feed(&mut self, node: NodeIndex, input: Input<'_>) {
+        if self.observers.wants_facts && self.nodes[node as usize].is_some() {
+            let arrived = match &input {
+                Input::Timeout => Arrived::Timeout,
+                Input::Stream { id, .. } => Arrived::Stream { peer: self.streams.peer(node, *id) },
+                Input::Command { op, .. } => Arrived::Command { op: op.0 },
+                Input::Datagram { .. } => unreachable!("datagrams are fed where they lie"),
+            };
+            self.tell(node, &Fact::Input(arrived));
+            if let Input::Command { op, command } = &input {
+                self.tell(node, &Fact::Asked { op: op.0, command });
+            }
+        }
+        let now = self.local_now(node);
+        if let Some(state) = self.nodes[node as usize].as_mut() {
+            state.handle(input, &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox });
+            self.after_input(node, Source::Own);
+        }
+    }
+}

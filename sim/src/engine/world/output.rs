@@ -1,0 +1,143 @@
+//! Hashes, reports and carries out the outputs of a node after each input.
+
+use uwasa_core::event::Event;
+use uwasa_core::io::Output;
+use uwasa_core::node::Node;
+use uwasa_core::trace::Trace;
+use uwasa_core::why::Source;
+use uwasa_core::wire::stream::abridged_len;
+
+use super::World;
+use super::anomaly::Held;
+use crate::base::{Nanos, NodeIndex};
+use crate::engine::fact::{Fact, GroundTruth};
+use crate::engine::net::{Happening, Sending};
+
+impl World<'_> {
+    pub(crate) fn after_input(&mut self, node: NodeIndex, source: Source) {
+        if !self.evidence.is_empty() {
+            self.gather_evidence(node, source);
+        }
+        self.drain(node);
+        if let Some(reason) = self.shut_down.take() {
+            self.on_shut_down(node, reason);
+        }
+        if self.observers.is_unsettled {
+            self.tell_truth(GroundTruth::Settled);
+        }
+        if !self.answers.is_empty() {
+            for (op, result) in std::mem::take(&mut self.answers) {
+                self.on_answer(op.0, result);
+            }
+        }
+        if !self.requests.is_empty() {
+            for (kind, command) in std::mem::take(&mut self.requests) {
+                self.issue(node, kind, command);
+            }
+        }
+        self.plan_wake(node);
+    }
+
+    /// Hashes and carries out every effect in the outbox.
+    pub(crate) fn drain(&mut self, node: NodeIndex) {
+        let now = self.fabric.now;
+        let blocked = self.fabric.presence[node as usize].blocked;
+        let local = self.local_now(node);
+        // The application acts once everything is drained; until then its events wait.
+        let mut events = Vec::new();
+        while let Some(effect) = self.outbox.pop() {
+            self.digest.add(now, node, &effect);
+            if self.observers.wants_facts {
+                let fact = match &effect {
+                    Output::Trace(trace) => Some(Fact::Trace(trace)),
+                    Output::Event(event) => Some(Fact::Event(event)),
+                    Output::Done { op, result } => Some(Fact::Done { op: op.0, result }),
+                    Output::Datagram { .. } | Output::Stream { .. } | Output::Persist(_) => None,
+                };
+                if let Some(fact) = fact {
+                    self.observers.tell(node, &fact, scene!(self));
+                }
+            }
+            match effect {
+                Output::Datagram { to, bytes } if blocked => {
+                    self.hosts[node as usize].held.push(Held::datagram(to, bytes));
+                }
+                Output::Stream { id, action } if blocked => {
+                    self.hosts[node as usize].held.push(Held::stream(id, &action));
+                }
+                Output::Datagram { to, bytes } => {
+                    self.observers.monitor.count_bytes(now, bytes.len());
+                    let Sending { to, fate, damage } = self.fabric.send_datagram(node, to, bytes);
+                    let serial = self.fabric.totals.datagrams_sent;
+                    let fact = Fact::Sent { serial, to, bytes, fate, damage };
+                    self.observers.tell(node, &fact, scene!(self));
+                }
+                Output::Stream { id, action } => {
+                    if let uwasa_core::io::StreamAction::Send(bytes) = &action {
+                        self.observers
+                            .monitor
+                            .count_bytes(now, abridged_len(bytes).unwrap_or(bytes.len()));
+                    }
+                    self.streams.act(node, id, &action, &mut self.fabric);
+                }
+                Output::Event(Event::User(event)) => {
+                    self.tell_truth(GroundTruth::EventDelivered { node, event: &event });
+                }
+                Output::Event(Event::Members(_)) if self.cluster.is_none() => {
+                    if let Some(changed) = &mut self.changed_views {
+                        changed.insert(node);
+                    }
+                }
+                Output::Event(event) => events.push(event),
+                Output::Done { op, result } => self.answers.push((op, result)),
+                Output::Trace(trace) if is_measured(&trace) => {
+                    self.queries.learn_id(&trace);
+                    self.tell_truth(GroundTruth::Trace { node, trace: &trace });
+                }
+                Output::Trace(_) => {}
+                Output::Persist(record) => {
+                    if let Some(disk) = &mut self.hosts[node as usize].disk {
+                        disk.record(&record, local);
+                    }
+                }
+            }
+        }
+        for event in events {
+            self.on_event(node, event);
+        }
+        if self.observers.is_unsettled {
+            self.queries.end_input();
+            self.tell_truth(GroundTruth::Drained);
+        }
+    }
+
+    /// The process is over: nobody is there to hear what its last commands came to, or to answer queries.
+    pub(crate) fn forget_answers(&mut self) {
+        for (op, _) in std::mem::take(&mut self.answers) {
+            self.operations.remove(&op.0);
+        }
+        self.requests.clear();
+    }
+
+    /// Puts a wake into the queue unless an earlier one is there already.
+    pub(crate) fn plan_wake(&mut self, node: NodeIndex) {
+        let deadline = self.nodes[node as usize].as_ref().and_then(Node::deadline);
+        let now = self.fabric.now;
+        let due = deadline.map_or(Nanos::MAX, |(at, _)| {
+            let at = at.as_nanos();
+            self.clocks.get(node as usize).map_or(at, |clock| clock.virtual_time(at)).max(now)
+        });
+        let alarm = &mut self.alarms[node as usize];
+        alarm.due = due;
+        if due < alarm.wake {
+            alarm.wake = due;
+            self.fabric.queue.push(due, Happening::Wake(node));
+        }
+    }
+}
+
+/// Whether a trace is a [`GroundTruth::Trace`].
+const fn is_measured(trace: &Trace) -> bool {
+    use Trace::{Edge, EventAccepted, QueryAccepted, QueryReplied};
+    matches!(trace, Edge { .. } | EventAccepted { .. } | QueryAccepted { .. } | QueryReplied { .. })
+}

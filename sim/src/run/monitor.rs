@@ -1,0 +1,192 @@
+//! Connects one world to the oracle, the expectations, the checkers and the history, and collects their results.
+
+use std::any::Any;
+
+use super::Options;
+use crate::check::Invariants;
+use crate::check::oracle::Oracle;
+use crate::engine::fact::{Fact, GroundTruth, Moment, Scene, ServerFact};
+use crate::engine::observer::{Monitor, Observer, Observers};
+use crate::engine::world::{FinalState, Setup, World};
+use crate::results::availability::Availability;
+use crate::results::expect::{Checks, Evidence, judge_servers};
+use crate::results::history::History;
+use crate::results::metrics::SeedResult;
+use crate::results::{PoolRun, notes};
+use crate::scenario::{Datacenter, Nanos, NodeIndex, Start};
+
+/// Everything that measures, judges or records one world.
+#[derive(Debug)]
+pub(crate) struct PoolMonitor {
+    pub(crate) oracle: Oracle,
+    expectations: Checks,
+    availability: Option<Availability>,
+    invariants: Option<Invariants>,
+    history: Option<History>,
+}
+
+/// Builds the world of `datacenter` with a [`PoolMonitor`].
+pub(crate) fn start<'a>(
+    datacenter: &Datacenter,
+    setup: Setup<'a>,
+    options: &Options<'_>,
+    extra: Option<Box<dyn Observer + 'a>>,
+) -> World<'a> {
+    let boots = match datacenter.start {
+        Start::Cold { .. } => datacenter.members().len(),
+        Start::Warm => 0,
+    };
+    let monitor = PoolMonitor {
+        oracle: Oracle::new(datacenter, boots, &mut setup.sample_rng()),
+        expectations: Checks::new(datacenter),
+        availability: datacenter.servers().map(|plan| Availability::new(datacenter, plan)),
+        invariants: (!options.unchecked).then(|| Invariants::of(datacenter)),
+        history: options.history.map(|limit| History::of(datacenter, limit)),
+    };
+    World::new(setup, Observers::new(Box::new(monitor), extra))
+}
+
+/// Ends a world that [`start`] has built, and judges it.
+pub(crate) fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
+    let FinalState { monitor, scenario, nodes, pool, fabric, mut notes, trace_hash } =
+        world.finish();
+    let PoolMonitor { mut oracle, expectations, availability, invariants, mut history } =
+        *(monitor as Box<dyn Any>).downcast().expect("`start` has built the world");
+    let scene = Scene { scenario: &scenario, nodes: &nodes, pool: &pool, fabric: &fabric };
+    let now = fabric.now;
+    oracle.sample_coordinates(now, &nodes, &fabric);
+    oracle.end(now);
+    notes::add(&oracle, scene, &mut notes);
+    let mut verdicts = expectations.finish(evidence(&oracle, scene));
+    let writes = availability.zip(datacenter.servers()).map(|(availability, plan)| {
+        let mut writes = availability.finish(now);
+        verdicts.extend(judge_servers(plan, &writes));
+        writes.history = history.as_mut().and_then(|it| it.take_servers(now));
+        writes.history.iter_mut().for_each(|it| it.impact = writes.impact.clone());
+        writes
+    });
+    let name_of = |node: NodeIndex| datacenter.node_name(node).to_owned();
+    let recovery = oracle.aftermath();
+    let result = SeedResult {
+        seed,
+        trace_hash,
+        events: oracle.events.spreads(name_of),
+        queries: oracle.queries.spreads(datacenter),
+        departures: oracle.departures(name_of),
+        converged_at: oracle.converged_at(),
+        false_failures: oracle.false_failures(name_of),
+        convergence: oracle.curve.finish(),
+        coordinates: oracle.coordinates.finish(),
+        bytes_per_node: oracle.bytes.finish(now),
+        verdicts,
+        invariants: invariants.map_or_else(Vec::new, |mut it| it.judge(now, scene)),
+        notes,
+        totals: fabric.totals,
+    };
+    // A large world and its document need not fit into memory together.
+    drop((nodes, pool));
+    let history = history.map(|it| it.to_document(datacenter, seed, trace_hash));
+    PoolRun { result, recovery, writes, history }
+}
+
+const fn evidence<'a>(oracle: &'a Oracle, scene: Scene<'a>) -> Evidence<'a> {
+    Evidence { scenario: scene.scenario, oracle, nodes: scene.nodes, pool: scene.pool }
+}
+
+impl PoolMonitor {
+    fn next_sample(&self) -> Nanos {
+        self.oracle.coordinates.next().min(self.expectations.next())
+    }
+}
+
+impl Observer for PoolMonitor {
+    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+        if let Some(invariants) = &mut self.invariants {
+            invariants.hear(moment, fact, scene);
+        }
+        if let Some(history) = &mut self.history {
+            history.hear(moment, fact, scene);
+        }
+    }
+
+    fn hear_server(&mut self, moment: Moment, fact: &ServerFact, scene: Scene<'_>) {
+        if let Some(availability) = &mut self.availability {
+            let is_open = |from, to| !scene.fabric.topology.is_stream_blocked(from, to);
+            availability.hear(moment, fact, &|a, b| is_open(a, b) && is_open(b, a));
+        }
+        if let Some(invariants) = &mut self.invariants {
+            invariants.hear_server(moment, fact);
+        }
+        if let Some(history) = &mut self.history {
+            history.hear_server(moment, fact);
+        }
+    }
+}
+
+impl Monitor for PoolMonitor {
+    fn wants_facts(&self) -> bool {
+        self.invariants.is_some() || self.history.is_some()
+    }
+
+    fn hear_truth(&mut self, fact: GroundTruth<'_>, scene: Scene<'_>) -> Nanos {
+        let (Self { oracle, expectations, .. }, Scene { scenario, fabric, .. }) =
+            (&mut *self, scene);
+        let (now, packets) = (fabric.now, fabric.totals.datagrams_sent);
+        match fact {
+            GroundTruth::StartedWarm => oracle.start_warm(),
+            GroundTruth::Started { node, life } => oracle.started(now, node, life),
+            GroundTruth::Departed { node, state } => {
+                let index = oracle.gone().len();
+                oracle.departed(now, node, state);
+                if let Some(gone) = oracle.gone().get(index) {
+                    expectations.departed(scenario, index, gone);
+                }
+            }
+            GroundTruth::Killed(node) => oracle.replaced(now, node),
+            GroundTruth::ShutDown(node) => oracle.shut_down(now, node),
+            GroundTruth::Disturbed => oracle.disturbed(now),
+            GroundTruth::FaultResolved(index) => oracle.add_fault(&scenario.faults[index as usize]),
+            GroundTruth::Trace { node, trace } => oracle.trace(node, trace, scene),
+            GroundTruth::EventIssued { from, name } => {
+                let audience = oracle.matrix().seen_by(from);
+                let index = oracle.events.begin(now, from, name, audience, packets) as usize;
+                oracle.curve.disturb(now);
+                expectations.event_sent(scenario, index, &oracle.events.sent()[index]);
+            }
+            GroundTruth::EventSubmitted(event) => oracle.events.sending(event),
+            GroundTruth::EventDone { from, event } => oracle.events.answered(from, event),
+            GroundTruth::EventDelivered { node, event } => {
+                if oracle.is_member(node) {
+                    oracle.events.delivered(now, node, event, packets);
+                }
+            }
+            GroundTruth::QueryIssued { from, work, name, audience } => {
+                let index = oracle.queries.begin(now, from, (work, name), audience) as usize;
+                expectations.query_sent(scenario, index, &oracle.queries.asked()[index]);
+            }
+            GroundTruth::QuerySubmitted { query, op } => oracle.queries.sending(query, op),
+            GroundTruth::QueryReply { op, from, is_ack } => {
+                let from = scene.pool.find(from).map(|id| id.0).filter(|it| oracle.is_member(*it));
+                oracle.queries.replied(now, op, from, is_ack);
+            }
+            GroundTruth::QueryDone { query, is_refused } => {
+                oracle.queries.ended(now, query, is_refused);
+                let index = query as usize;
+                expectations.query_ended(scenario, index, &oracle.queries.asked()[index]);
+            }
+            GroundTruth::Drained => oracle.end_input(),
+            GroundTruth::Settled => oracle.settle(now),
+        }
+        self.next_sample()
+    }
+
+    fn sample(&mut self, until: Nanos, scene: Scene<'_>) -> Nanos {
+        self.oracle.sample_coordinates(until, scene.nodes, scene.fabric);
+        self.expectations.judge_until(until, evidence(&self.oracle, scene));
+        self.next_sample()
+    }
+
+    fn count_bytes(&mut self, now: Nanos, bytes: usize) {
+        self.oracle.bytes.add(now, bytes);
+    }
+}
