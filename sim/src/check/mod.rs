@@ -24,7 +24,7 @@ use uwasa_core::trace::Trace;
 
 #[doc(hidden)]
 pub use crate::compat::check::*;
-use crate::engine::fact::{Fact, Moment, Scene, ServerFact};
+use crate::engine::fact::{Fact, Moment, ServerFact, WorldView};
 use crate::scenario::{Datacenter, Nanos};
 use invariants::{Definition, INVARIANTS, Scope};
 use phase::Phase;
@@ -153,7 +153,7 @@ impl Kind {
 #[derive(Clone, Copy, Debug)]
 pub struct Stage<'a> {
     /// The world as it is.
-    pub scene: Scene<'a>,
+    pub scene: WorldView<'a>,
     /// Ground truth about processes, and how calm the world is.
     pub phase: &'a Phase,
 }
@@ -181,10 +181,10 @@ impl Stage<'_> {
 /// One invariant of gossip.
 trait GossipChecker: std::fmt::Debug + Send {
     /// The kinds of facts it wants to hear.
-    fn hears(&self) -> &'static [Kind];
+    fn kinds(&self) -> &'static [Kind];
 
     /// Something happened.
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding);
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding);
 
     /// The run is over, at this time.
     fn finish(&mut self, _at: Nanos, _stage: Stage<'_>, _finding: &mut Finding) {}
@@ -264,34 +264,34 @@ impl Invariants {
         });
         let mut by_kind: [Vec<usize>; KINDS] = Default::default();
         for (index, it) in gossip.iter().enumerate() {
-            it.checker.hears().iter().for_each(|kind| by_kind[*kind as usize].push(index));
+            it.checker.kinds().iter().for_each(|kind| by_kind[*kind as usize].push(index));
         }
         let servers = server::Checkers::new(datacenter, wanted);
         Self { gossip, servers, by_kind, phase: Phase::new(datacenter) }
     }
 
-    pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+    pub(crate) fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         let kind = Kind::of(fact);
-        self.phase.hear(kind, moment, fact, scene);
-        let stage = Stage { scene, phase: &self.phase };
+        self.phase.observe(kind, moment, fact, world);
+        let stage = Stage { scene: world, phase: &self.phase };
         if let Some(servers) = &mut self.servers {
-            servers.hear(moment, fact, stage);
+            servers.observe(moment, fact, stage);
         }
         for &index in &self.by_kind[kind as usize] {
             let Active { checker, finding, .. } = &mut self.gossip[index];
-            checker.hear(moment, fact, stage, finding);
+            checker.observe(moment, fact, stage, finding);
         }
     }
 
-    pub(crate) fn hear_server(&mut self, moment: Moment, fact: &ServerFact) {
+    pub(crate) fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
         if let Some(servers) = &mut self.servers {
-            servers.hear_server(moment, fact);
+            servers.observe_server(moment, fact);
         }
     }
 
     /// The verdicts if the run ends at this time.
-    pub(crate) fn judge(&mut self, at: Nanos, scene: Scene<'_>) -> Vec<Invariant> {
-        let stage = Stage { scene, phase: &self.phase };
+    pub(crate) fn judge(&mut self, at: Nanos, world: WorldView<'_>) -> Vec<Invariant> {
+        let stage = Stage { scene: world, phase: &self.phase };
         let judge = |it: &mut Active<dyn GossipChecker>| {
             let mut finding = it.finding.clone();
             it.checker.finish(at, stage, &mut finding);

@@ -3,16 +3,16 @@
 //! Every number is kept up to date edge by edge, so that reading one never means walking the cluster.
 
 mod coordinates;
+mod degraded;
 mod events;
 mod matrix;
 pub(crate) mod measurements;
 mod queries;
 mod reach;
+mod recovery;
 mod series;
-mod sick;
 mod sight;
 mod size;
-mod whole;
 
 pub use coordinates::{Coordinates, Within};
 pub use events::{Events, Sent};
@@ -25,13 +25,13 @@ use uwasa_core::node::Node;
 use uwasa_core::rng::Rng;
 use uwasa_core::trace::{Cause, MemberState, Trace};
 
-use crate::engine::fact::Scene;
+use crate::engine::fact::WorldView;
 use crate::engine::net::Fabric;
 use crate::scenario::{ExpectKind, Fault, Nanos, NodeIndex, Scenario};
+use degraded::Degraded;
 use measurements::{Aftermath, Departure, FalseFailure};
-use sick::Sick;
+use recovery::Recovery;
 use size::Sizes;
-use whole::Whole;
 
 /// Nodes with a wrong address beyond which their sightings are not kept.
 const WRONG_ADDRESSES_WATCHED: usize = 32;
@@ -77,8 +77,8 @@ pub struct Oracle {
     sightings: Vec<Option<Box<[Sighting]>>>,
     /// Nodes that have shut themselves down, and when.
     shut_downs: Vec<(Nanos, NodeIndex)>,
-    sick: Sick,
-    whole: Whole,
+    degraded: Degraded,
+    recovery: Recovery,
     sizes: Sizes,
     /// User events.
     pub events: Events,
@@ -110,8 +110,8 @@ impl Oracle {
             false_failures: Vec::new(),
             sightings: vec![None; count],
             shut_downs: Vec::new(),
-            sick: Sick::new(scenario),
-            whole: Whole::new(scenario),
+            degraded: Degraded::new(scenario),
+            recovery: Recovery::new(scenario),
             sizes: Sizes::new(scenario.duration),
             events: Events::default(),
             queries: Queries::default(),
@@ -240,7 +240,7 @@ impl Oracle {
     }
 
     fn set_live(&mut self, now: Nanos, node: NodeIndex, live: bool) {
-        self.whole.overtaken(self.exact_since, now);
+        self.recovery.overtaken(self.exact_since, now);
         self.sizes.sample_before(now, &self.matrix);
         self.matrix.set_live(node, live);
         if !live {
@@ -256,7 +256,7 @@ impl Oracle {
 
     /// A fault begins or ends, or somebody is made to leave: what had converged by now counts.
     pub fn disturbed(&mut self, now: Nanos) {
-        self.whole.overtaken(self.exact_since, now);
+        self.recovery.overtaken(self.exact_since, now);
         if self.converged_at.is_none() {
             self.converged_at = self.exact_since;
         }
@@ -265,11 +265,11 @@ impl Oracle {
 
     /// A fault that names roles begins, with its hosts resolved.
     pub fn add_fault(&mut self, fault: &Fault) {
-        self.sick.add(fault);
+        self.degraded.add(fault);
     }
 
     /// A state change of `observer`.
-    pub fn trace(&mut self, observer: NodeIndex, trace: &Trace, scene: Scene<'_>) {
+    pub fn trace(&mut self, observer: NodeIndex, trace: &Trace, world: WorldView<'_>) {
         if !self.is_member(observer) {
             return;
         }
@@ -278,7 +278,7 @@ impl Oracle {
                 let subject = subject.0;
                 if self.is_member(subject) {
                     let edge = Edge { observer, subject, incarnation, cause };
-                    self.edge(&edge, from, to, scene);
+                    self.edge(&edge, from, to, world);
                 }
             }
             Trace::EventAccepted { ltime, path } => self.events.accepted(ltime, path),
@@ -323,9 +323,9 @@ impl Oracle {
         edge: &Edge,
         from: Option<MemberState>,
         to: Option<MemberState>,
-        scene: Scene<'_>,
+        world: WorldView<'_>,
     ) {
-        let fabric = scene.fabric;
+        let fabric = world.fabric;
         let &Edge { observer, subject, .. } = edge;
         if observer == subject {
             return;
@@ -341,7 +341,7 @@ impl Oracle {
                 self.note_departure(edge, state, fabric.now);
                 if state == MemberState::Dead {
                     self.note_sighting(edge, fabric.now, false);
-                    self.judge_death(edge, scene);
+                    self.judge_death(edge, world);
                 }
             }
             Some(MemberState::Alive) | None => {}
@@ -379,13 +379,13 @@ impl Oracle {
     /// A death is false if its subject lives, its sockets work, both reach each other, have the keys for it, and the
     /// observer knows the address. Word of a death that was true when it was
     /// first declared may still travel after its subject is back; that is no new mistake.
-    fn judge_death(&mut self, edge: &Edge, scene: Scene<'_>) {
-        let fabric = scene.fabric;
+    fn judge_death(&mut self, edge: &Edge, world: WorldView<'_>) {
+        let fabric = world.fabric;
         let &Edge { observer, subject, incarnation, cause } = edge;
         let innocent = self.matrix.live().contains(subject)
             && fabric.presence(subject).is_responsive()
             && fabric.topology.is_mutually_reachable(observer, subject)
-            && scene.can_talk(observer, subject);
+            && world.can_talk(observer, subject);
         let true_deaths = &mut self.true_deaths[subject as usize];
         if !innocent {
             if !true_deaths.contains(&incarnation) {
@@ -416,7 +416,7 @@ impl Oracle {
         if self.boots_left == 0 && self.matrix.is_exact() {
             self.exact_since.get_or_insert(now);
         } else if let Some(since) = self.exact_since.take() {
-            self.whole.broken(since, now);
+            self.recovery.broken(since, now);
         }
         let (pairs, seen) = self.matrix.pairs();
         let share = if pairs == 0 { 1.0 } else { seen as f64 / pairs as f64 };
@@ -429,9 +429,9 @@ impl Oracle {
         self.converged_at.or(self.exact_since)
     }
 
-    /// The run ends: what is whole now counts.
+    /// The run ends: what is converged now counts.
     pub fn end(&mut self, now: Nanos) {
-        self.whole.overtaken(self.exact_since, now);
+        self.recovery.overtaken(self.exact_since, now);
     }
 
     /// How the cluster fared after the faults and over time, for the result.
@@ -440,9 +440,9 @@ impl Oracle {
         let sizes = std::mem::replace(&mut self.sizes, Sizes::new(0));
         let told = self.false_failures.iter();
         Aftermath {
-            whole_again: self.whole.after(),
+            whole_again: self.recovery.after(),
             cluster_size: sizes.finish(&self.matrix),
-            told_by_sick: told.map(|(at, observer, _)| self.sick.at(*observer, *at)).collect(),
+            told_by_sick: told.map(|(at, observer, _)| self.degraded.at(*observer, *at)).collect(),
         }
     }
 

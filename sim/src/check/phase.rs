@@ -15,7 +15,7 @@ use uwasa_core::trace::{MemberState, MemberStatus};
 
 use super::limits::Limits;
 use super::{Kind, Map, PAIRS_NODES_MAX};
-use crate::engine::fact::{End, Fact, Moment, Scene};
+use crate::engine::fact::{End, Fact, Moment, WorldView};
 use crate::scenario::{FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Start};
 
 /// When after a disturbance it is noted who knows whom: after what happened in the same instant is over.
@@ -152,17 +152,23 @@ impl Phase {
         self.groups.as_ref().is_some_and(|groups| groups[one as usize] == groups[other as usize])
     }
 
-    pub(super) fn hear(&mut self, kind: Kind, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+    pub(super) fn observe(
+        &mut self,
+        kind: Kind,
+        moment: Moment,
+        fact: &Fact<'_>,
+        world: WorldView<'_>,
+    ) {
         match kind {
             Kind::Input => {
                 let settled = self.disturbed_at.is_none_or(|at| moment.at >= at + SETTLE);
                 if self.groups.is_none() && self.grouped && settled {
-                    self.groups = Some(self.group(scene));
+                    self.groups = Some(self.group(world));
                 }
             }
-            Kind::Process => self.hear_process(moment, fact, scene),
-            Kind::Command => self.hear_command(moment, fact, scene),
-            Kind::Fault => self.hear_fault(moment.at, fact, scene.scenario),
+            Kind::Process => self.observe_process(moment, fact, world),
+            Kind::Command => self.observe_command(moment, fact, world),
+            Kind::Fault => self.observe_fault(moment.at, fact, world.scenario),
             Kind::Record
             | Kind::Probe
             | Kind::Status
@@ -179,10 +185,10 @@ impl Phase {
         self.groups = None;
     }
 
-    fn hear_process(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+    fn observe_process(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         let process = &mut self.processes[moment.node as usize];
         let member = moment.node < self.members;
-        let claim = scene.scenario.nodes[moment.node as usize].claim.is_some();
+        let claim = world.scenario.nodes[moment.node as usize].claim.is_some();
         match *fact {
             Fact::Started { life, .. } => {
                 let old = std::mem::take(process);
@@ -212,15 +218,15 @@ impl Phase {
             }
             _ => {
                 process.leaving = true;
-                self.processes[moment.node as usize].told = self.audience(moment.node, scene);
+                self.processes[moment.node as usize].told = self.audience(moment.node, world);
             }
         }
         self.disturb(moment.at);
     }
 
     /// Whom what a node gossips now reaches, if nothing happens to it on the way.
-    fn audience(&self, node: NodeIndex, scene: Scene<'_>) -> Vec<(NodeIndex, u32)> {
-        let Some(teller) = scene.nodes[node as usize].as_ref() else { return Vec::new() };
+    fn audience(&self, node: NodeIndex, world: WorldView<'_>) -> Vec<(NodeIndex, u32)> {
+        let Some(teller) = world.nodes[node as usize].as_ref() else { return Vec::new() };
         if self.open > 0 || self.contested > 0 || self.rekeyed || self.limits.is_none() {
             return Vec::new();
         }
@@ -238,7 +244,7 @@ impl Phase {
         self.process(subject).told.contains(&(host, self.process(host).life))
     }
 
-    fn hear_fault(&mut self, at: Nanos, fact: &Fact<'_>, scenario: &Scenario) {
+    fn observe_fault(&mut self, at: Nanos, fact: &Fact<'_>, scenario: &Scenario) {
         let (Fact::FaultBegan(index) | Fact::FaultEnded(index)) = *fact else { return };
         let kind = &scenario.faults[index as usize].kind;
         let lasting = kind.nature().lasts();
@@ -262,7 +268,7 @@ impl Phase {
         }
     }
 
-    fn hear_command(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+    fn observe_command(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         match *fact {
             Fact::Asked { op, command } => {
                 let joining = match command {
@@ -270,7 +276,7 @@ impl Phase {
                         Some(Joining { node: moment.node, seeds: seeds.clone() })
                     }
                     Command::ForceLeave { name, prune } => {
-                        let named = scene.pool.find(name).map(|id| id.index());
+                        let named = world.pool.find(name).map(|id| id.index());
                         if let Some(process) = named.and_then(|it| self.processes.get_mut(it)) {
                             process.forced = true;
                             process.pruned |= *prune;
@@ -292,7 +298,7 @@ impl Phase {
             }
             Fact::Done { op, result } => {
                 let Some(joining) = self.commands.remove(&op) else { return };
-                self.answered(moment.node, joining, result, scene);
+                self.answered(moment.node, joining, result, world);
                 self.disturb(moment.at);
             }
             _ => {}
@@ -304,19 +310,19 @@ impl Phase {
         node: NodeIndex,
         joining: Option<Joining>,
         result: &Result<Reply, OpError>,
-        scene: Scene<'_>,
+        world: WorldView<'_>,
     ) {
         match (result, joining) {
             (Ok(Reply::Left), _) => {
-                let state = scene.nodes[node as usize].as_ref();
-                let own = state.and_then(|it| it.member(it.id(), scene.pool));
+                let state = world.nodes[node as usize].as_ref();
+                let own = state.and_then(|it| it.member(it.id(), world.pool));
                 self.processes[node as usize].left = own.map(|it| it.status_ltime);
             }
             (Ok(Reply::Joined { contacted }), Some(Joining { node, seeds }))
                 if *contacted as usize == seeds.len() && self.open == 0 =>
             {
                 let at = |addr: SocketAddr| {
-                    (0_u32..).zip(&scene.scenario.nodes).find(|(_, it)| it.addr == addr)
+                    (0_u32..).zip(&world.scenario.nodes).find(|(_, it)| it.addr == addr)
                 };
                 let found = seeds.into_iter().filter_map(at).map(|(other, _)| (node, other));
                 self.joined.extend(found);
@@ -326,25 +332,25 @@ impl Phase {
     }
 
     /// Who can find whom: by a record of a member that is not gone for good, or by a join that was answered.
-    fn group(&self, scene: Scene<'_>) -> Vec<u32> {
+    fn group(&self, world: WorldView<'_>) -> Vec<u32> {
         let mut roots: Vec<u32> = (0..).take(self.processes.len()).collect();
-        let calls = !scene.scenario.config.reconnect_interval.is_zero();
+        let calls = !world.scenario.config.reconnect_interval.is_zero();
         let mut apart = self.members().filter(|&one| self.is_live(one)).count();
         for one in self.members().filter(|&one| self.is_live(one)) {
-            let Some(node) = scene.nodes[one as usize].as_ref() else { continue };
+            let Some(node) = world.nodes[one as usize].as_ref() else { continue };
             if apart <= 1 {
                 // Everybody can find everybody already.
                 break;
             }
             for other in self.members().filter(|&other| other != one && self.is_live(other)) {
-                let Some(view) = node.member(NodeId(other), scene.pool) else { continue };
+                let Some(view) = node.member(NodeId(other), world.pool) else { continue };
                 let knows = match view.status {
                     MemberStatus::Alive | MemberStatus::Leaving => true,
                     MemberStatus::Failed => calls,
                     MemberStatus::Left => false,
                 };
                 // Whoever is called elsewhere, as where it was before or a copy of it is, does not hear it.
-                let there = view.profile.socket_addr() == scene.fabric.topology.advertise(other);
+                let there = view.profile.socket_addr() == world.fabric.topology.advertise(other);
                 if knows && there && unite(&mut roots, one, other) {
                     apart -= 1;
                 }

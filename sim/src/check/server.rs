@@ -20,7 +20,7 @@ const TICK: Nanos = SECOND;
 /// One invariant of a cluster.
 pub(super) trait ClusterChecker: std::fmt::Debug + Send {
     /// Something happened. `truth` has heard it already.
-    fn hear(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding);
+    fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding);
 
     /// The state store was replaced, by a restore or by another cluster: what clients knew of it is void.
     fn reset(&mut self) {}
@@ -53,10 +53,10 @@ impl Checkers {
     }
 
     /// Hears a fact of gossip. These come at least once per probe interval, so they also drive the ticks.
-    pub(super) fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>) {
+    pub(super) fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>) {
         if let Fact::FaultBegan(fault) | Fact::FaultEnded(fault) = *fact {
             let begins = matches!(fact, Fact::FaultBegan(_));
-            self.truth.hear_fault(fault, begins, stage.scene.scenario);
+            self.truth.observe_fault(fault, begins, stage.scene.scenario);
         }
         if moment.at >= self.next_tick && matches!(fact, Fact::Input(_)) {
             self.next_tick = moment.at.saturating_add(TICK);
@@ -72,13 +72,13 @@ impl Checkers {
     }
 
     /// Hears a fact of a server, an agent or a client.
-    pub(super) fn hear_server(&mut self, moment: Moment, fact: &ServerFact) {
-        let is_replaced = self.truth.hear(moment, fact);
+    pub(super) fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
+        let is_replaced = self.truth.observe(moment, fact);
         for Active { checker, finding, .. } in &mut self.all {
             if is_replaced {
                 checker.reset();
             }
-            checker.hear(moment, fact, &self.truth, finding);
+            checker.observe(moment, fact, &self.truth, finding);
         }
     }
 

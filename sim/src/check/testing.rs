@@ -8,7 +8,7 @@ use uwasa_core::trace::{
 };
 
 use super::{Invariant, Invariants, Standing};
-use crate::engine::fact::{End, Fact, Moment, Scene};
+use crate::engine::fact::{End, Fact, Moment, WorldView};
 use crate::engine::world::{Setup, World};
 use crate::run::{Options, monitor};
 use crate::scenario::{Datacenter, Nanos, NodeIndex, Spec};
@@ -44,10 +44,10 @@ impl Stand {
         let invariants = Some(Invariants::only(scenario, &|it| it == name));
         let mut stand = Self { world, scenario, invariants, verdict: None, at: 0 };
         for node in 0..scenario.members_len() {
-            stand.hear(node, &Fact::Started { life: 1, restored: None });
+            stand.observe(node, &Fact::Started { life: 1, restored: None });
         }
         stand.wait(10_000_000_000);
-        stand.hear(0, &Fact::Input(crate::engine::fact::Arrived::Timeout));
+        stand.observe(0, &Fact::Input(crate::engine::fact::Arrived::Timeout));
         stand
     }
 
@@ -74,8 +74,8 @@ impl Stand {
         Self::of(name, world, scenario(3, 10_000, ""))
     }
 
-    fn scene(&self) -> Scene<'_> {
-        Scene {
+    fn scene(&self) -> WorldView<'_> {
+        WorldView {
             scenario: self.scenario,
             nodes: &self.world.nodes,
             pool: &self.world.pool,
@@ -87,14 +87,14 @@ impl Stand {
         self.at += nanos;
     }
 
-    pub(super) fn hear(&mut self, node: NodeIndex, fact: &Fact<'_>) {
+    pub(super) fn observe(&mut self, node: NodeIndex, fact: &Fact<'_>) {
         let mut invariants = self.invariants.take().expect("not finished");
-        invariants.hear(Moment { at: self.at, node }, fact, self.scene());
+        invariants.observe(Moment { at: self.at, node }, fact, self.scene());
         self.invariants = Some(invariants);
     }
 
     pub(super) fn trace(&mut self, node: NodeIndex, trace: Trace) {
-        self.hear(node, &Fact::Trace(&trace));
+        self.observe(node, &Fact::Trace(&trace));
     }
 
     /// The node is gone without anybody being told.
@@ -104,11 +104,11 @@ impl Stand {
 
     /// A member asks to leave, is told that it has left, and is gone.
     pub(super) fn leave(&mut self, node: NodeIndex) {
-        self.hear(node, &Fact::LeaveAsked);
-        self.hear(node, &Fact::Asked { op: 3, command: &Command::Leave });
-        self.hear(node, &Fact::Done { op: 3, result: &Ok(Reply::Left) });
+        self.observe(node, &Fact::LeaveAsked);
+        self.observe(node, &Fact::Asked { op: 3, command: &Command::Leave });
+        self.observe(node, &Fact::Done { op: 3, result: &Ok(Reply::Left) });
         self.stop(node);
-        self.hear(node, &Fact::Ended(End::Quit));
+        self.observe(node, &Fact::Ended(End::Quit));
     }
 
     /// The subject itself reaches this incarnation.

@@ -12,7 +12,7 @@ pub(super) use truth::Truth;
 /// One invariant between datacenters.
 pub(super) trait WanChecker: std::fmt::Debug {
     /// `truth` is the state before this fact.
-    fn hear(&mut self, at: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding);
+    fn observe(&mut self, at: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding);
 }
 
 /// The checkers of one run.
@@ -30,11 +30,11 @@ impl<'a> WanCheckers<'a> {
         Self { truth: Truth::new(datacenters), all: activate(&wanted, build) }
     }
 
-    pub(crate) fn hear(&mut self, at: Nanos, fact: &WanFact) {
+    pub(crate) fn observe(&mut self, at: Nanos, fact: &WanFact) {
         for Active { checker, finding, .. } in &mut self.all {
-            checker.hear(at, fact, &self.truth, finding);
+            checker.observe(at, fact, &self.truth, finding);
         }
-        self.truth.hear(at, fact);
+        self.truth.observe(at, fact);
     }
 
     /// The verdicts of all datacenters as one list, followed by those between them.

@@ -1,7 +1,7 @@
 //! Released items of `check`.
 
 use crate::check::{Finding, Invariant, Invariants, Kind, Stage, names_for};
-use crate::engine::fact::{Fact, Moment, Scene};
+use crate::engine::fact::{Fact, Moment, WorldView};
 use crate::scenario::{Nanos, Scenario};
 
 pub mod replay {
@@ -43,7 +43,7 @@ impl Invariants {
         Self::only(&scenario.to_datacenter(), &wanted)
     }
 
-    pub fn finish(mut self, at: Nanos, scene: Scene<'_>) -> Vec<Invariant> {
+    pub fn finish(mut self, at: Nanos, scene: WorldView<'_>) -> Vec<Invariant> {
         self.judge(at, scene)
     }
 }

@@ -1,8 +1,11 @@
 //! The released module `fact`.
 
 use crate::check::{Invariant, Invariants};
-pub use crate::engine::fact::*;
+pub use crate::engine::fact::{
+    CommittedEntry as Agreed, KvOperation as Deed, WorldView as Scene, *,
+};
 use crate::engine::observer::Observer;
+use crate::results::failover::Outages;
 use crate::results::history::History;
 use crate::results::tally::Tally;
 use crate::scenario::{Nanos, Scenario};
@@ -56,8 +59,8 @@ impl Listener for Watchers {
     }
 
     fn hear_server(&mut self, moment: Moment, fact: &ServerFact, _: &Scenario) {
-        self.invariants.iter_mut().for_each(|it| it.hear_server(moment, fact));
-        self.history.iter_mut().for_each(|it| it.hear_server(moment, fact));
+        self.invariants.iter_mut().for_each(|it| it.observe_server(moment, fact));
+        self.history.iter_mut().for_each(|it| it.observe_server(moment, fact));
     }
 
     fn verdicts(&mut self, at: Nanos, scene: Scene<'_>) -> Vec<Invariant> {
@@ -71,7 +74,7 @@ impl Listener for Invariants {
     }
 
     fn hear_server(&mut self, moment: Moment, fact: &ServerFact, _: &Scenario) {
-        self.hear_server(moment, fact);
+        self.observe_server(moment, fact);
     }
 
     fn verdicts(&mut self, at: Nanos, scene: Scene<'_>) -> Vec<Invariant> {
@@ -85,7 +88,7 @@ impl Listener for History {
     }
 
     fn hear_server(&mut self, moment: Moment, fact: &ServerFact, _: &Scenario) {
-        self.hear_server(moment, fact);
+        self.observe_server(moment, fact);
     }
 }
 
@@ -97,6 +100,29 @@ impl Listener for Tally {
 
 impl Tally {
     pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
-        Observer::hear(&mut &mut *self, moment, fact, scene);
+        Observer::observe(&mut &mut *self, moment, fact, scene);
+    }
+}
+
+#[doc(hidden)]
+impl Invariants {
+    pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+        self.observe(moment, fact, scene);
+    }
+}
+
+impl History {
+    pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+        self.observe(moment, fact, scene);
+    }
+
+    pub fn hear_server(&mut self, moment: Moment, fact: &ServerFact) {
+        self.observe_server(moment, fact);
+    }
+}
+
+impl Outages {
+    pub fn hear(&mut self, moment: Moment, fact: &ServerFact) {
+        self.observe(moment, fact);
     }
 }

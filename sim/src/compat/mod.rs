@@ -32,7 +32,7 @@ pub mod digest {
 }
 
 pub mod net {
-    pub use crate::engine::net::*;
+    pub use crate::engine::net::{EngineEvent as Happening, *};
 }
 
 pub mod papers {

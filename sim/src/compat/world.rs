@@ -11,7 +11,7 @@ use super::fact::Listener;
 pub use super::fact::Watchers;
 use super::runner::{federated, played};
 use crate::check::oracle::Oracle;
-use crate::engine::fact::{Fact, Moment, Scene, ServerFact};
+use crate::engine::fact::{Fact, Moment, ServerFact, WorldView};
 use crate::engine::observer::Observer;
 pub use crate::engine::world::disk;
 use crate::engine::world::{self, Setup};
@@ -92,15 +92,15 @@ type Verdicts = Arc<OnceLock<Vec<Invariant>>>;
 struct Adapter<L>(L, Verdicts);
 
 impl<L: Listener> Observer for Adapter<L> {
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, scene: WorldView<'_>) {
         self.0.hear(moment, fact, scene);
     }
 
-    fn hear_server(&mut self, moment: Moment, fact: &ServerFact, scene: Scene<'_>) {
+    fn observe_server(&mut self, moment: Moment, fact: &ServerFact, scene: WorldView<'_>) {
         self.0.hear_server(moment, fact, scene.scenario);
     }
 
-    fn hear_end(&mut self, scene: Scene<'_>) {
+    fn observe_end(&mut self, scene: WorldView<'_>) {
         self.1.get_or_init(|| self.0.verdicts(scene.fabric.now, scene));
     }
 }

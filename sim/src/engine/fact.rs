@@ -23,7 +23,7 @@ pub use cluster::{
     Call, CallKind, CallResult, DiskDamage, Health, HostState, LockLoss, LockStep, Lookup,
     Registered, SessionEnd, Version, Watch,
 };
-pub use server::{Agreed, Answered, Claim, Deed, ServerFact, Sight, TokenUse};
+pub use server::{Answered, Claim, CommittedEntry, KvOperation, ServerFact, Sight, TokenUse};
 pub(crate) use truth::GroundTruth;
 pub(crate) use wan::{KeyAccess, RemoteCall, WanFact, WanPath, WriteId};
 
@@ -38,7 +38,7 @@ pub struct Moment {
 
 /// What can be looked up while a fact is heard: the world as it is at that moment.
 #[derive(Clone, Copy, Debug)]
-pub struct Scene<'a> {
+pub struct WorldView<'a> {
     /// The scenario.
     pub scenario: &'a Scenario,
     /// The node of each host, while its process runs.
@@ -49,7 +49,7 @@ pub struct Scene<'a> {
     pub fabric: &'a Fabric,
 }
 
-impl Scene<'_> {
+impl WorldView<'_> {
     /// Whether `observer` has the right address of `subject`, and each of them can open what the other one seals.
     #[must_use]
     pub fn can_talk(&self, observer: NodeIndex, subject: NodeIndex) -> bool {

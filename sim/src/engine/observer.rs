@@ -3,17 +3,17 @@
 use std::any::Any;
 use std::fmt::Debug;
 
-use super::fact::{Fact, GroundTruth, Moment, Scene, ServerFact};
+use super::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
 use crate::base::{Nanos, NodeIndex};
 
 /// Receives the facts of one world, in order.
 pub(crate) trait Observer: Debug + Send {
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>);
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>);
 
-    fn hear_server(&mut self, _moment: Moment, _fact: &ServerFact, _scene: Scene<'_>) {}
+    fn observe_server(&mut self, _moment: Moment, _fact: &ServerFact, _scene: WorldView<'_>) {}
 
     /// The run has ended.
-    fn hear_end(&mut self, _scene: Scene<'_>) {}
+    fn observe_end(&mut self, _scene: WorldView<'_>) {}
 }
 
 /// The observer that measures a world. The world owns it, and returns it at the end.
@@ -22,10 +22,10 @@ pub(crate) trait Monitor: Observer + Any {
     fn wants_facts(&self) -> bool;
 
     /// Returns the time of the next sample.
-    fn hear_truth(&mut self, fact: GroundTruth<'_>, scene: Scene<'_>) -> Nanos;
+    fn observe_truth(&mut self, fact: GroundTruth<'_>, world: WorldView<'_>) -> Nanos;
 
     /// Takes the samples that are due by `until`. Returns the time of the next one.
-    fn sample(&mut self, until: Nanos, scene: Scene<'_>) -> Nanos;
+    fn sample(&mut self, until: Nanos, world: WorldView<'_>) -> Nanos;
 
     /// A gossip node sends a payload of this size.
     fn count_bytes(&mut self, now: Nanos, bytes: usize);
@@ -58,22 +58,22 @@ impl<'a> Observers<'a> {
     }
 
     #[inline]
-    pub(super) fn tell(&mut self, node: NodeIndex, fact: &Fact<'_>, scene: Scene<'_>) {
+    pub(super) fn emit(&mut self, node: NodeIndex, fact: &Fact<'_>, world: WorldView<'_>) {
         if self.wants_facts {
-            self.each(|it| it.hear(Moment { at: scene.fabric.now, node }, fact, scene));
+            self.each(|it| it.observe(Moment { at: world.fabric.now, node }, fact, world));
         }
     }
 
-    pub(super) fn tell_server(&mut self, moment: Moment, fact: &ServerFact, scene: Scene<'_>) {
-        self.each(|it| it.hear_server(moment, fact, scene));
+    pub(super) fn emit_server(&mut self, moment: Moment, fact: &ServerFact, world: WorldView<'_>) {
+        self.each(|it| it.observe_server(moment, fact, world));
     }
 
-    pub(super) fn tell_truth(&mut self, fact: GroundTruth<'_>, scene: Scene<'_>) {
+    pub(super) fn emit_truth(&mut self, fact: GroundTruth<'_>, world: WorldView<'_>) {
         self.is_unsettled = !matches!(fact, GroundTruth::Settled);
-        self.next_sample = self.monitor.hear_truth(fact, scene);
+        self.next_sample = self.monitor.observe_truth(fact, world);
     }
 
-    pub(super) fn tell_end(&mut self, scene: Scene<'_>) {
-        self.each(|it| it.hear_end(scene));
+    pub(super) fn emit_end(&mut self, world: WorldView<'_>) {
+        self.each(|it| it.observe_end(world));
     }
 }

@@ -63,10 +63,10 @@ impl Availability {
         }
     }
 
-    pub(crate) fn hear(&mut self, moment: Moment, fact: &ServerFact, reaches: Reaches<'_>) {
-        self.leaders.hear(moment, fact);
-        self.locks.hear(moment, fact);
-        self.lookups.hear(moment, fact);
+    pub(crate) fn observe(&mut self, moment: Moment, fact: &ServerFact, reaches: Reaches<'_>) {
+        self.leaders.observe(moment, fact);
+        self.locks.observe(moment, fact);
+        self.lookups.observe(moment, fact);
         if let ServerFact::Host(state) = fact {
             self.on_host(moment, *state);
         }

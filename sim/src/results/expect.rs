@@ -171,12 +171,12 @@ impl Checks {
     }
 
     /// Judges everything that is due by `until`.
-    pub fn judge_until(&mut self, until: Nanos, scene: Evidence<'_>) {
+    pub fn judge_until(&mut self, until: Nanos, evidence: Evidence<'_>) {
         while let Some(due) = self.dues.first().copied().filter(|due| due.at <= until) {
             self.dues.remove(&due);
-            let verdict = judge(due, scene);
+            let verdict = judge(due, evidence);
             self.met[due.expect] += u32::from(verdict.held);
-            match reaches_of(due.expect, due.item, scene).first() {
+            match reaches_of(due.expect, due.item, evidence).first() {
                 Some((reach, _)) if !verdict.held => {
                     let counted = reach.steady().clone();
                     self.missed.push(Missed { expect: due.expect, item: due.item, counted });
@@ -194,15 +194,15 @@ impl Checks {
 
     /// All verdicts. What never became due was not exercised and does not hold.
     #[must_use]
-    pub fn finish(mut self, scene: Evidence<'_>) -> Vec<Verdict> {
-        self.judge_until(Nanos::MAX, scene);
+    pub fn finish(mut self, evidence: Evidence<'_>) -> Vec<Verdict> {
+        self.judge_until(Nanos::MAX, evidence);
         for Missed { expect, item, counted } in &self.missed {
-            let times = reaches_of(*expect, *item, scene)
+            let times = reaches_of(*expect, *item, evidence)
                 .into_iter()
                 .map(|(reach, ppm)| reach.time_of(counted, needed(counted.len(), ppm)));
             self.times[*expect].push(slowest(times));
         }
-        let expects = scene.scenario.expects.iter();
+        let expects = evidence.scenario.expects.iter();
         let reached = self.times.into_iter().zip(self.met);
         self.verdicts
             .into_iter()
@@ -215,7 +215,7 @@ impl Checks {
                     share_of_events(&verdict, met, times, events_ppm)
                 }
                 (Some(verdict), _) => Verdict { at: slowest(times.into_iter()), ..verdict },
-                (None, kind) => unexercised(kind, scene),
+                (None, kind) => unexercised(kind, evidence),
             })
             .collect()
     }
@@ -246,18 +246,18 @@ fn slowest(times: impl Iterator<Item = Option<Nanos>>) -> Option<Nanos> {
 
 /// What event, query or departure `item` has come to, and the share of nodes that expectation number `expect` asks for.
 /// A query may be expected to be acked and answered; both are about the same nodes.
-fn reaches_of(expect: usize, item: usize, scene: Evidence<'_>) -> Vec<(&Reach, u32)> {
-    match scene.scenario.expects[expect].kind {
+fn reaches_of(expect: usize, item: usize, evidence: Evidence<'_>) -> Vec<(&Reach, u32)> {
+    match evidence.scenario.expects[expect].kind {
         ExpectKind::EventCoverage { coverage_ppm, .. } => {
-            vec![(&scene.oracle.events.sent()[item].reach, coverage_ppm)]
+            vec![(&evidence.oracle.events.sent()[item].reach, coverage_ppm)]
         }
         ExpectKind::Query { acks_ppm, responses_ppm, .. } => {
-            let asked = &scene.oracle.queries.asked()[item];
+            let asked = &evidence.oracle.queries.asked()[item];
             let acks = acks_ppm.map(|ppm| (&asked.acks, ppm));
             acks.into_iter().chain(responses_ppm.map(|ppm| (&asked.responses, ppm))).collect()
         }
         ExpectKind::Detected { coverage_ppm, .. } => {
-            vec![(&scene.oracle.gone()[item].noticed, coverage_ppm)]
+            vec![(&evidence.oracle.gone()[item].noticed, coverage_ppm)]
         }
         ExpectKind::NoFalseFailures
         | ExpectKind::ConvergedBy { .. }
@@ -274,14 +274,14 @@ fn reaches_of(expect: usize, item: usize, scene: Evidence<'_>) -> Vec<(&Reach, u
     }
 }
 
-fn unexercised(kind: &ExpectKind, scene: Evidence<'_>) -> Verdict {
+fn unexercised(kind: &ExpectKind, evidence: Evidence<'_>) -> Verdict {
     let measured = match kind {
         ExpectKind::EventCoverage { event, .. } => format!("event `{event}` was never sent"),
         ExpectKind::Detected { node, state, .. } => {
             let what = if *state == MemberState::Left { "left" } else { "crashed" };
-            format!("{} never {what}", scene.name(*node))
+            format!("{} never {what}", evidence.name(*node))
         }
-        ExpectKind::Query { query, .. } => serf::unexercised_query(query, scene),
+        ExpectKind::Query { query, .. } => serf::unexercised_query(query, evidence),
         ExpectKind::NoFalseFailures
         | ExpectKind::ConvergedBy { .. }
         | ExpectKind::StateAt { .. }
@@ -298,42 +298,42 @@ fn unexercised(kind: &ExpectKind, scene: Evidence<'_>) -> Verdict {
     Verdict { held: false, measured, at: None }
 }
 
-fn judge(due: Due, scene: Evidence<'_>) -> Verdict {
-    match &scene.scenario.expects[due.expect].kind {
+fn judge(due: Due, evidence: Evidence<'_>) -> Verdict {
+    match &evidence.scenario.expects[due.expect].kind {
         &ExpectKind::EventCoverage { coverage_ppm, within, .. } => {
-            judge_coverage(&scene.oracle.events.sent()[due.item], coverage_ppm, within)
+            judge_coverage(&evidence.oracle.events.sent()[due.item], coverage_ppm, within)
         }
         &ExpectKind::Detected { coverage_ppm, within, .. } => {
-            judge_detection(&scene.oracle.gone()[due.item], coverage_ppm, within, scene)
+            judge_detection(&evidence.oracle.gone()[due.item], coverage_ppm, within, evidence)
         }
-        ExpectKind::NoFalseFailures => judge_false_failures(scene),
-        &ExpectKind::ConvergedBy { by } => judge_convergence(by, scene),
+        ExpectKind::NoFalseFailures => judge_false_failures(evidence),
+        &ExpectKind::ConvergedBy { by } => judge_convergence(by, evidence),
         &ExpectKind::StateAt { observer, subject, state, at } => {
-            judge_state(at, observer, subject, state, scene)
+            judge_state(at, observer, subject, state, evidence)
         }
         &ExpectKind::JoinedThenFailed { observer, subject, by } => {
-            judge_accident(observer, subject, by, scene)
+            judge_accident(observer, subject, by, evidence)
         }
         &ExpectKind::Query { acks_ppm, responses_ppm, .. } => serf::judge_query(
-            &scene.oracle.queries.asked()[due.item],
+            &evidence.oracle.queries.asked()[due.item],
             acks_ppm,
             responses_ppm,
             due.at,
         ),
         &ExpectKind::Coordinates { share_ppm, error_ppm, by } => {
-            serf::judge_coordinates(share_ppm, error_ppm, by, scene)
+            serf::judge_coordinates(share_ppm, error_ppm, by, evidence)
         }
         ExpectKind::Keys { count, primary, by } => {
-            serf::judge_keys(*count, primary.as_deref(), *by, scene)
+            serf::judge_keys(*count, primary.as_deref(), *by, evidence)
         }
-        ExpectKind::Tags { nodes, tags, by } => serf::judge_tags(nodes, tags, *by, scene),
+        ExpectKind::Tags { nodes, tags, by } => serf::judge_tags(nodes, tags, *by, evidence),
         &ExpectKind::Status { subject, status, by } => {
-            serf::judge_status(subject, status, by, scene)
+            serf::judge_status(subject, status, by, evidence)
         }
-        &ExpectKind::ShutDown { node, by } => serf::judge_shut_down(node, by, scene),
-        ExpectKind::ToldOnce { event, nodes } => serf::judge_told_once(event, nodes, scene),
-        &ExpectKind::Queues { most, by } => serf::judge_queues(most, by, scene),
-        ExpectKind::Up { nodes } => serf::judge_up(nodes, scene),
+        &ExpectKind::ShutDown { node, by } => serf::judge_shut_down(node, by, evidence),
+        ExpectKind::ToldOnce { event, nodes } => serf::judge_told_once(event, nodes, evidence),
+        &ExpectKind::Queues { most, by } => serf::judge_queues(most, by, evidence),
+        ExpectKind::Up { nodes } => serf::judge_up(nodes, evidence),
     }
 }
 
@@ -353,14 +353,14 @@ fn judge_coverage(sent: &Sent, ppm: u32, within: Nanos) -> Verdict {
     Verdict { held: at.is_some(), measured, at }
 }
 
-fn judge_detection(gone: &Gone, ppm: u32, within: Nanos, scene: Evidence<'_>) -> Verdict {
+fn judge_detection(gone: &Gone, ppm: u32, within: Nanos, evidence: Evidence<'_>) -> Verdict {
     let steady = gone.noticed.steady();
     let (observers, noticed) = (steady.len(), gone.noticed.steady_heard());
     let at = gone.noticed.time_of(steady, needed(observers, ppm));
     let word = if gone.state == MemberState::Left { "left" } else { "failed" };
     let mut measured = format!(
         "{noticed} of {observers} observers marked {} {word} within {}",
-        scene.name(gone.node),
+        evidence.name(gone.node),
         nanos_text(within)
     );
     let delays = || gone.noticed.delays_among(steady);
@@ -371,26 +371,26 @@ fn judge_detection(gone: &Gone, ppm: u32, within: Nanos, scene: Evidence<'_>) ->
     Verdict { held: at.is_some(), measured, at }
 }
 
-fn judge_false_failures(scene: Evidence<'_>) -> Verdict {
-    let count = scene.oracle.false_failures_len();
-    let measured = match scene.oracle.first_false_failure() {
+fn judge_false_failures(evidence: Evidence<'_>) -> Verdict {
+    let count = evidence.oracle.false_failures_len();
+    let measured = match evidence.oracle.first_false_failure() {
         None => "0 false positives".to_string(),
         Some((at, observer, subject)) => format!(
             "{count} false positive{}, the first at {}: {} declared {} dead",
             if count == 1 { "" } else { "s" },
             nanos_text(at),
-            scene.name(observer),
-            scene.name(subject)
+            evidence.name(observer),
+            evidence.name(subject)
         ),
     };
     Verdict { held: count == 0, measured, at: None }
 }
 
 /// Every live node must see the live nodes and nobody else as members, alive or suspect: a suspect is still a member.
-fn judge_convergence(by: Nanos, scene: Evidence<'_>) -> Verdict {
-    let matrix = scene.oracle.matrix();
+fn judge_convergence(by: Nanos, evidence: Evidence<'_>) -> Verdict {
+    let matrix = evidence.oracle.matrix();
     let live = matrix.live_count();
-    if let Some(since) = scene.oracle.exact_since() {
+    if let Some(since) = evidence.oracle.exact_since() {
         let measured = format!("all {live} live nodes see each other since {}", nanos_text(since));
         return Verdict { held: true, measured, at: Some(since) };
     }
@@ -408,17 +408,17 @@ fn judge_state(
     observer: Option<NodeIndex>,
     subject: NodeIndex,
     wanted: Option<MemberState>,
-    scene: Evidence<'_>,
+    evidence: Evidence<'_>,
 ) -> Verdict {
     let observers: Vec<_> = match observer {
         Some(observer) => vec![observer],
-        None => scene.live().filter(|&node| node != subject).collect(),
+        None => evidence.live().filter(|&node| node != subject).collect(),
     };
-    let running = |observer: &&NodeIndex| scene.nodes[**observer as usize].is_some();
-    let agree = |observer: &&NodeIndex| scene.state(**observer, subject) == wanted;
+    let running = |observer: &&NodeIndex| evidence.nodes[**observer as usize].is_some();
+    let agree = |observer: &&NodeIndex| evidence.state(**observer, subject) == wanted;
     let agreeing = observers.iter().filter(running).filter(agree).count();
     let word = state_word(wanted);
-    let subject_name = scene.name(subject);
+    let subject_name = evidence.name(subject);
     let mut measured = format!(
         "at {}: {agreeing} of {} observers see {subject_name} as {word}",
         nanos_text(at),
@@ -426,11 +426,11 @@ fn judge_state(
     );
     let odd = observers.iter().find(|observer| !(running(observer) && agree(observer)));
     if let Some(&odd) = odd {
-        let seen = match &scene.nodes[odd as usize] {
-            Some(_) => state_word(scene.state(odd, subject)),
+        let seen = match &evidence.nodes[odd as usize] {
+            Some(_) => state_word(evidence.state(odd, subject)),
             None => "nothing: it is not running",
         };
-        measured += &format!("; {} sees {seen}", scene.name(odd));
+        measured += &format!("; {} sees {seen}", evidence.name(odd));
     }
     let held = !observers.is_empty() && agreeing == observers.len();
     Verdict { held, measured, at: held.then_some(at) }
@@ -440,10 +440,10 @@ fn judge_accident(
     observer: NodeIndex,
     subject: NodeIndex,
     by: Nanos,
-    scene: Evidence<'_>,
+    evidence: Evidence<'_>,
 ) -> Verdict {
-    let sighting = scene.oracle.sighting(observer, subject).unwrap_or_default();
-    let (who, whom) = (scene.name(observer), scene.name(subject));
+    let sighting = evidence.oracle.sighting(observer, subject).unwrap_or_default();
+    let (who, whom) = (evidence.name(observer), evidence.name(subject));
     let (held, measured) = match (sighting.joined, sighting.failed) {
         (Some(joined), Some(failed)) => (
             failed <= by,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::engine::fact::{Deed, Moment, ServerFact};
+use crate::engine::fact::{KvOperation, Moment, ServerFact};
 use crate::results::metrics::Writes;
 use crate::scenario::{Nanos, NodeIndex};
 
@@ -26,7 +26,7 @@ pub struct Outages {
 impl Outages {
     /// Something happened at a server.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only leaders and answers count")]
-    pub fn hear(&mut self, moment: Moment, fact: &ServerFact) {
+    pub(crate) fn observe(&mut self, moment: Moment, fact: &ServerFact) {
         let Moment { at, node } = moment;
         match fact {
             ServerFact::Leads { term } => {
@@ -40,8 +40,8 @@ impl Outages {
             }
             ServerFact::Follows if self.leader == Some(node) => self.lose(self.last_write, node),
             ServerFact::Answered(answered) => match answered.deed {
-                Deed::Read | Deed::ReadStale => self.writes.reads += 1,
-                Deed::Put | Deed::Swap { .. } => {
+                KvOperation::Read | KvOperation::ReadStale => self.writes.reads += 1,
+                KvOperation::Put | KvOperation::Swap { .. } => {
                     self.writes.acknowledged += 1;
                     self.last_write = at;
                     // What the lost one has answered may still arrive.
@@ -85,13 +85,13 @@ mod tests {
     fn go(story: &[(Nanos, NodeIndex, ServerFact)]) -> Writes {
         let mut outages = Outages::default();
         for (at, node, fact) in story {
-            outages.hear(Moment { at: *at, node: *node }, fact);
+            outages.observe(Moment { at: *at, node: *node }, fact);
         }
         outages.finish()
     }
 
     fn write(began: Nanos) -> ServerFact {
-        let deed = Deed::Put;
+        let deed = KvOperation::Put;
         ServerFact::Answered(Answered { began, key: 0, index: 1, value: 1, deed })
     }
 

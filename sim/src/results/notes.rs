@@ -5,21 +5,21 @@ use std::net::SocketAddr;
 
 use crate::base::nanos_text;
 use crate::check::oracle::Oracle;
-use crate::engine::fact::Scene;
+use crate::engine::fact::WorldView;
 use crate::scenario::NodeIndex;
 
 /// Notes about one wrong address before the rest is summed up.
 const ACCIDENTS_LISTED: usize = 4;
 
-pub(crate) fn add(oracle: &Oracle, scene: Scene<'_>, notes: &mut Vec<String>) {
-    wrong_addresses(oracle, scene, notes);
-    identical_events(oracle, scene, notes);
+pub(crate) fn add(oracle: &Oracle, world: WorldView<'_>, notes: &mut Vec<String>) {
+    wrong_addresses(oracle, world, notes);
+    identical_events(oracle, world, notes);
     stray_replies(oracle, notes);
 }
 
 /// Events that were sent twice but are one for the protocol.
-fn identical_events(oracle: &Oracle, scene: Scene<'_>, notes: &mut Vec<String>) {
-    let name = |node: NodeIndex| &scene.scenario.nodes[node as usize].name;
+fn identical_events(oracle: &Oracle, world: WorldView<'_>, notes: &mut Vec<String>) {
+    let name = |node: NodeIndex| &world.scenario.nodes[node as usize].name;
     for (first, second) in oracle.events.twins() {
         notes.push(format!(
             "event `{}` sent at {} by {} has the same Lamport time, name and payload as that sent at {} by {}, so \
@@ -34,8 +34,8 @@ fn identical_events(oracle: &Oracle, scene: Scene<'_>, notes: &mut Vec<String>) 
 }
 
 /// Explains what became of nodes that announce an address that is not theirs.
-fn wrong_addresses(oracle: &Oracle, scene: Scene<'_>, notes: &mut Vec<String>) {
-    let nodes = scene.scenario.members();
+fn wrong_addresses(oracle: &Oracle, world: WorldView<'_>, notes: &mut Vec<String>) {
+    let nodes = world.scenario.members();
     let mut announced: BTreeMap<SocketAddr, Vec<NodeIndex>> = BTreeMap::new();
     for (node, spec) in (0..).zip(nodes) {
         if spec.addr != spec.advertise {
@@ -50,7 +50,7 @@ fn wrong_addresses(oracle: &Oracle, scene: Scene<'_>, notes: &mut Vec<String>) {
             _ => "all announce",
         };
         let mut note = format!("{} {verb} {addr}", join_words(&names));
-        let accidents = accidents(oracle, scene, addr, &who);
+        let accidents = accidents(oracle, world, addr, &who);
         for accident in accidents.iter().take(ACCIDENTS_LISTED) {
             note += "; ";
             note += accident;
@@ -65,17 +65,17 @@ fn wrong_addresses(oracle: &Oracle, scene: Scene<'_>, notes: &mut Vec<String>) {
 
 fn accidents(
     oracle: &Oracle,
-    scene: Scene<'_>,
+    world: WorldView<'_>,
     addr: SocketAddr,
     subjects: &[NodeIndex],
 ) -> Vec<String> {
-    let name = |node: NodeIndex| scene.scenario.nodes[node as usize].name.as_str();
+    let name = |node: NodeIndex| world.scenario.nodes[node as usize].name.as_str();
     let mut accidents = Vec::new();
     for &subject in subjects {
-        for observer in (0..scene.scenario.members_len()).filter(|&observer| observer != subject) {
+        for observer in (0..world.scenario.members_len()).filter(|&observer| observer != subject) {
             let Some(sighting) = oracle.sighting(observer, subject) else { continue };
             let Some(joined) = sighting.joined else { continue };
-            let goes = match scene.fabric.topology.resolve(observer, addr) {
+            let goes = match world.fabric.topology.resolve(observer, addr) {
                 Some(end) if end.node == observer => {
                     format!("which is {} itself", name(observer))
                 }

@@ -28,11 +28,11 @@ impl Routes {
         }
     }
 
-    pub(crate) fn hear(&mut self, at: Nanos, fact: &WanFact) {
+    pub(crate) fn observe(&mut self, at: Nanos, fact: &WanFact) {
         match *fact {
             WanFact::Path { from, to, path: WanPath::Cut } => drop(self.healed.remove(&(from, to))),
             WanFact::Path { from, to, .. } => drop(self.healed.entry((from, to)).or_insert(at)),
-            WanFact::Call { from, ref call } => self.hear_call(from, call),
+            WanFact::Call { from, ref call } => self.observe_call(from, call),
             WanFact::Applied { .. }
             | WanFact::Heard { .. }
             | WanFact::Stable { .. }
@@ -40,7 +40,7 @@ impl Routes {
         }
     }
 
-    fn hear_call(&mut self, from: usize, call: &RemoteCall) {
+    fn observe_call(&mut self, from: usize, call: &RemoteCall) {
         let (targets, route) = &mut self.groups[from][call.group];
         let (client, took) = ((from, call.client), Some(call.ended - call.began));
         if call.result == CallResult::Interrupted {

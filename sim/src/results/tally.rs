@@ -3,7 +3,7 @@
 use uwasa_core::event::MemberEventKind;
 use uwasa_core::trace::{ProbeOutcome, Trace};
 
-use crate::engine::fact::{Arrived, Fact, Moment, Scene};
+use crate::engine::fact::{Arrived, Fact, Moment, WorldView};
 use crate::engine::net::Power;
 use crate::engine::observer::Observer;
 use crate::scenario::{Nanos, NodeIndex, Scenario};
@@ -153,7 +153,7 @@ impl Tally {
 }
 
 impl Observer for &mut Tally {
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         while moment.at / self.period > self.current {
             self.end_period();
         }
@@ -165,11 +165,11 @@ impl Observer for &mut Tally {
             Fact::Trace(Trace::ProbeEnded {
                 target, outcome: ProbeOutcome::Failed { .. }, ..
             }) => {
-                let runs = runs(scene, target.0);
+                let runs = runs(world, target.0);
                 self.false_suspicions += u64::from(runs);
             }
             Fact::Trace(Trace::Member { kind: MemberEventKind::Failed, subject, .. }) => {
-                if runs(scene, subject.0) {
+                if runs(world, subject.0) {
                     let (at, observer) = (moment.at, moment.node);
                     let event = FalseEvent { at, observer, subject: subject.0 };
                     self.false_events.push(event);
@@ -193,9 +193,9 @@ impl Observer for &mut Tally {
 }
 
 /// Whether the process of a member runs, be it slow or stopped for a moment.
-fn runs(scene: Scene<'_>, node: NodeIndex) -> bool {
-    scene.nodes.get(node as usize).is_some_and(Option::is_some)
-        && matches!(scene.fabric.presence(node).power, Power::Up | Power::Paused)
+fn runs(world: WorldView<'_>, node: NodeIndex) -> bool {
+    world.nodes.get(node as usize).is_some_and(Option::is_some)
+        && matches!(world.fabric.presence(node).power, Power::Up | Power::Paused)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::any::Any;
 use super::Options;
 use crate::check::Invariants;
 use crate::check::oracle::Oracle;
-use crate::engine::fact::{Fact, GroundTruth, Moment, Scene, ServerFact};
+use crate::engine::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
 use crate::engine::observer::{Monitor, Observer, Observers};
 use crate::engine::world::{FinalState, Setup, World};
 use crate::results::availability::Availability;
@@ -52,12 +52,12 @@ pub(crate) fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> Po
         world.finish();
     let PoolMonitor { mut oracle, expectations, availability, invariants, mut history } =
         *(monitor as Box<dyn Any>).downcast().expect("`start` has built the world");
-    let scene = Scene { scenario: &scenario, nodes: &nodes, pool: &pool, fabric: &fabric };
+    let world = WorldView { scenario: &scenario, nodes: &nodes, pool: &pool, fabric: &fabric };
     let now = fabric.now;
     oracle.sample_coordinates(now, &nodes, &fabric);
     oracle.end(now);
-    notes::add(&oracle, scene, &mut notes);
-    let mut verdicts = expectations.finish(evidence(&oracle, scene));
+    notes::add(&oracle, world, &mut notes);
+    let mut verdicts = expectations.finish(evidence(&oracle, world));
     let writes = availability.zip(datacenter.servers()).map(|(availability, plan)| {
         let mut writes = availability.finish(now);
         verdicts.extend(judge_servers(plan, &writes));
@@ -79,7 +79,7 @@ pub(crate) fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> Po
         coordinates: oracle.coordinates.finish(),
         bytes_per_node: oracle.bytes.finish(now),
         verdicts,
-        invariants: invariants.map_or_else(Vec::new, |mut it| it.judge(now, scene)),
+        invariants: invariants.map_or_else(Vec::new, |mut it| it.judge(now, world)),
         notes,
         totals: fabric.totals,
     };
@@ -89,8 +89,8 @@ pub(crate) fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> Po
     PoolRun { result, recovery, writes, history }
 }
 
-const fn evidence<'a>(oracle: &'a Oracle, scene: Scene<'a>) -> Evidence<'a> {
-    Evidence { scenario: scene.scenario, oracle, nodes: scene.nodes, pool: scene.pool }
+const fn evidence<'a>(oracle: &'a Oracle, world: WorldView<'a>) -> Evidence<'a> {
+    Evidence { scenario: world.scenario, oracle, nodes: world.nodes, pool: world.pool }
 }
 
 impl PoolMonitor {
@@ -100,25 +100,25 @@ impl PoolMonitor {
 }
 
 impl Observer for PoolMonitor {
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         if let Some(invariants) = &mut self.invariants {
-            invariants.hear(moment, fact, scene);
+            invariants.observe(moment, fact, world);
         }
         if let Some(history) = &mut self.history {
-            history.hear(moment, fact, scene);
+            history.observe(moment, fact, world);
         }
     }
 
-    fn hear_server(&mut self, moment: Moment, fact: &ServerFact, scene: Scene<'_>) {
+    fn observe_server(&mut self, moment: Moment, fact: &ServerFact, world: WorldView<'_>) {
         if let Some(availability) = &mut self.availability {
-            let is_open = |from, to| !scene.fabric.topology.is_stream_blocked(from, to);
-            availability.hear(moment, fact, &|a, b| is_open(a, b) && is_open(b, a));
+            let is_open = |from, to| !world.fabric.topology.is_stream_blocked(from, to);
+            availability.observe(moment, fact, &|a, b| is_open(a, b) && is_open(b, a));
         }
         if let Some(invariants) = &mut self.invariants {
-            invariants.hear_server(moment, fact);
+            invariants.observe_server(moment, fact);
         }
         if let Some(history) = &mut self.history {
-            history.hear_server(moment, fact);
+            history.observe_server(moment, fact);
         }
     }
 }
@@ -128,9 +128,9 @@ impl Monitor for PoolMonitor {
         self.invariants.is_some() || self.history.is_some()
     }
 
-    fn hear_truth(&mut self, fact: GroundTruth<'_>, scene: Scene<'_>) -> Nanos {
-        let (Self { oracle, expectations, .. }, Scene { scenario, fabric, .. }) =
-            (&mut *self, scene);
+    fn observe_truth(&mut self, fact: GroundTruth<'_>, world: WorldView<'_>) -> Nanos {
+        let (Self { oracle, expectations, .. }, WorldView { scenario, fabric, .. }) =
+            (&mut *self, world);
         let (now, packets) = (fabric.now, fabric.totals.datagrams_sent);
         match fact {
             GroundTruth::StartedWarm => oracle.start_warm(),
@@ -146,7 +146,7 @@ impl Monitor for PoolMonitor {
             GroundTruth::ShutDown(node) => oracle.shut_down(now, node),
             GroundTruth::Disturbed => oracle.disturbed(now),
             GroundTruth::FaultResolved(index) => oracle.add_fault(&scenario.faults[index as usize]),
-            GroundTruth::Trace { node, trace } => oracle.trace(node, trace, scene),
+            GroundTruth::Trace { node, trace } => oracle.trace(node, trace, world),
             GroundTruth::EventIssued { from, name } => {
                 let audience = oracle.matrix().seen_by(from);
                 let index = oracle.events.begin(now, from, name, audience, packets) as usize;
@@ -166,7 +166,7 @@ impl Monitor for PoolMonitor {
             }
             GroundTruth::QuerySubmitted { query, op } => oracle.queries.sending(query, op),
             GroundTruth::QueryReply { op, from, is_ack } => {
-                let from = scene.pool.find(from).map(|id| id.0).filter(|it| oracle.is_member(*it));
+                let from = world.pool.find(from).map(|id| id.0).filter(|it| oracle.is_member(*it));
                 oracle.queries.replied(now, op, from, is_ack);
             }
             GroundTruth::QueryDone { query, is_refused } => {
@@ -180,9 +180,9 @@ impl Monitor for PoolMonitor {
         self.next_sample()
     }
 
-    fn sample(&mut self, until: Nanos, scene: Scene<'_>) -> Nanos {
-        self.oracle.sample_coordinates(until, scene.nodes, scene.fabric);
-        self.expectations.judge_until(until, evidence(&self.oracle, scene));
+    fn sample(&mut self, until: Nanos, world: WorldView<'_>) -> Nanos {
+        self.oracle.sample_coordinates(until, world.nodes, world.fabric);
+        self.expectations.judge_until(until, evidence(&self.oracle, world));
         self.next_sample()
     }
 

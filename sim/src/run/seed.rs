@@ -149,8 +149,8 @@ impl Wan<'_> {
     fn run_until(&mut self, until: Nanos) {
         self.federation.run_until(until);
         for (at, fact) in self.federation.facts.drain(..) {
-            self.checkers.iter_mut().for_each(|it| it.hear(at, &fact));
-            self.routes.hear(at, &fact);
+            self.checkers.iter_mut().for_each(|it| it.observe(at, &fact));
+            self.routes.observe(at, &fact);
         }
     }
 

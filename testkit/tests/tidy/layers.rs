@@ -30,7 +30,7 @@ const ORDERS: [(&str, &str); 5] = [
     ("uwasa_sim", SIM),
     (
         "uwasa_sim::engine::net",
-        "queue topology hazards packets presence link retransmit step backlog happening fabric \
+        "queue topology hazards packets presence link retransmit step backlog event fabric \
          streams frames echo",
     ),
 ];

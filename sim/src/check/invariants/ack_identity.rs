@@ -80,11 +80,17 @@ impl Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Input, Kind::Probe]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         let node = moment.node as usize;
         match *fact {
             Fact::Started { .. } => {
@@ -147,10 +153,10 @@ mod tests {
     #[test]
     fn an_ack_of_another_host_is_found() {
         let mut stand = Stand::new("ack_identity", 3);
-        stand.hear(0, &datagram(1));
+        stand.observe(0, &datagram(1));
         stand.trace(0, probe_acked(1));
         assert!(stand.passes());
-        stand.hear(0, &datagram(2));
+        stand.observe(0, &datagram(2));
         stand.trace(0, probe_acked(1));
         assert!(stand.fails_with("accepted an ack as coming from host2"));
     }

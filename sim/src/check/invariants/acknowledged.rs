@@ -7,7 +7,7 @@ use uwasa_core::time::SECOND;
 
 use crate::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map, Set};
-use crate::engine::fact::{Agreed, Answered, Deed, Moment, ServerFact};
+use crate::engine::fact::{Answered, CommittedEntry, KvOperation, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// How long after its acknowledgement a write must have been applied, if there is a leader.
@@ -16,7 +16,7 @@ const APPLY_TIMEOUT: Nanos = 5 * SECOND;
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     /// By cluster and log index: the entry, and the first server that committed it.
-    committed: Map<(Option<u64>, u64), (NodeIndex, Agreed)>,
+    committed: Map<(Option<u64>, u64), (NodeIndex, CommittedEntry)>,
     /// The values that committed entries write. Each write has a value of its own.
     values: Set<u64>,
     /// Acknowledged writes that no server has committed yet: by index, with value and time.
@@ -31,7 +31,7 @@ impl Checker {
     fn commit(
         &mut self,
         Moment { at, node }: Moment,
-        entry: Agreed,
+        entry: CommittedEntry,
         truth: &Truth,
         finding: &mut Finding,
     ) {
@@ -88,7 +88,7 @@ fn lost(at: Nanos, index: u64, value: u64, finding: &mut Finding) {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
+    fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         match fact {
             ServerFact::Agreed(entry) => self.commit(moment, *entry, truth, finding),
             ServerFact::Reached { index } => {
@@ -100,7 +100,7 @@ impl ClusterChecker for Checker {
                 *highest = (*highest).max(*index);
             }
             ServerFact::Answered(write) | ServerFact::RemoteAnswered(write)
-                if matches!(write.deed, Deed::Put | Deed::Swap { .. })
+                if matches!(write.deed, KvOperation::Put | KvOperation::Swap { .. })
                     && truth.is_in_history(write.began) =>
             {
                 self.acknowledge(moment.at, write, truth, finding);
@@ -137,47 +137,47 @@ mod tests {
     }
 
     fn entry(index: u64, value: u64) -> ServerFact {
-        ServerFact::Agreed(Agreed { index, term: 2, hash: value, value: Some(value) })
+        ServerFact::Agreed(CommittedEntry { index, term: 2, hash: value, value: Some(value) })
     }
 
     fn write(index: u64, value: u64) -> ServerFact {
-        answer(0, index, value, Deed::Put)
+        answer(0, index, value, KvOperation::Put)
     }
 
     #[test]
     fn what_was_acknowledged_is_in_the_log_of_all() {
         let mut stand = stand();
-        stand.hear(1, 0, &entry(5, 1)).hear(2, 3, &write(5, 1)).hear(3, 1, &entry(5, 1));
-        stand.hear(4, 3, &write(6, 2)).hear(5, 0, &entry(6, 2));
+        stand.observe(1, 0, &entry(5, 1)).observe(2, 3, &write(5, 1)).observe(3, 1, &entry(5, 1));
+        stand.observe(4, 3, &write(6, 2)).observe(5, 0, &entry(6, 2));
         assert_eq!(stand.verdict(99).0, Standing::Pass);
     }
 
     #[test]
     fn a_lost_write_is_found_whenever_it_shows() {
-        let later = stand().hear(1, 3, &write(5, 1)).hear(2, 1, &entry(5, 2)).first();
+        let later = stand().observe(1, 3, &write(5, 1)).observe(2, 1, &entry(5, 2)).first();
         assert!(later.starts_with("write 1 was acknowledged at log index 5"));
-        let before = stand().hear(1, 1, &entry(5, 2)).hear(2, 3, &write(5, 1)).first();
+        let before = stand().observe(1, 1, &entry(5, 2)).observe(2, 3, &write(5, 1)).first();
         assert!(before.ends_with("which holds another entry"));
         assert!(
             stand()
-                .hear(1, 3, &write(0, 1))
+                .observe(1, 3, &write(0, 1))
                 .first()
                 .ends_with("before any server had committed it")
         );
         let mut never = stand();
-        never.hear(1, 3, &write(5, 1)).hear(2, 1, &ServerFact::Leads { term: 3 });
+        never.observe(1, 3, &write(5, 1)).observe(2, 1, &ServerFact::Leads { term: 3 });
         assert_eq!(never.verdict(3).1, "", "its servers may be about to apply it");
         assert!(never.verdict(9).1.ends_with("no server has it there"));
     }
 
     #[test]
     fn different_entries_at_one_index_are_found_within_a_cluster() {
-        let first = stand().hear(1, 0, &entry(5, 1)).hear(2, 2, &entry(5, 2)).first();
+        let first = stand().observe(1, 0, &entry(5, 1)).observe(2, 2, &entry(5, 2)).first();
         assert!(first.starts_with("host1 and host3 committed different entries"));
         let mut replaced = stand();
-        replaced.hear(1, 0, &entry(5, 1)).replace_cluster(2).hear(3, 0, &entry(5, 2));
+        replaced.observe(1, 0, &entry(5, 1)).replace_cluster(2).observe(3, 0, &entry(5, 2));
         assert_eq!(
-            replaced.hear(4, 3, &write(5, 1)).first(),
+            replaced.observe(4, 3, &write(5, 1)).first(),
             "",
             "a late answer of the old cluster"
         );
@@ -186,24 +186,30 @@ mod tests {
     #[test]
     fn after_a_restore_writes_are_matched_by_value() {
         let mut stand = stand();
-        stand.hear(1, 0, &entry(5, 1)).hear(2, 0, &ServerFact::Restored { index: 500 });
-        stand.hear(4, 0, &entry(7, 2)).hear(4, 3, &answer(3, 501, 2, Deed::Put));
+        stand.observe(1, 0, &entry(5, 1)).observe(2, 0, &ServerFact::Restored { index: 500 });
+        stand.observe(4, 0, &entry(7, 2)).observe(4, 3, &answer(3, 501, 2, KvOperation::Put));
         assert_eq!(stand.verdict(99).0, Standing::Pass);
-        assert_eq!(stand.hear(6, 3, &answer(5, 502, 3, Deed::Put)).verdict(99).0, Standing::Fail);
+        assert_eq!(
+            stand.observe(6, 3, &answer(5, 502, 3, KvOperation::Put)).verdict(99).0,
+            Standing::Fail
+        );
     }
 
     #[test]
     fn a_write_that_was_compacted_unseen_is_not_taken_for_uncommitted() {
         let mut stand = stand();
-        stand.hear(1, 0, &entry(3, 1)).hear(1, 0, &ServerFact::Reached { index: 3 });
-        assert_eq!(stand.hear(1, 3, &write(0, 2)).first(), "");
-        stand.hear(2, 0, &entry(4, 3)).hear(2, 0, &ServerFact::Reached { index: 4 });
-        assert_eq!(stand.hear(3, 3, &answer(2, 0, 4, Deed::Put)).standing(), Standing::Fail);
+        stand.observe(1, 0, &entry(3, 1)).observe(1, 0, &ServerFact::Reached { index: 3 });
+        assert_eq!(stand.observe(1, 3, &write(0, 2)).first(), "");
+        stand.observe(2, 0, &entry(4, 3)).observe(2, 0, &ServerFact::Reached { index: 4 });
+        assert_eq!(
+            stand.observe(3, 3, &answer(2, 0, 4, KvOperation::Put)).standing(),
+            Standing::Fail
+        );
     }
 
     #[test]
     fn a_single_server_that_has_lost_an_entry_is_found() {
-        let first = stand().hear(1, 0, &entry(5, 1)).hear(4, 0, &entry(5, 2)).first();
+        let first = stand().observe(1, 0, &entry(5, 1)).observe(4, 0, &entry(5, 2)).first();
         assert_eq!(first, "host1 committed two different entries at log index 5");
     }
 }

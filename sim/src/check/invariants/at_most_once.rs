@@ -9,7 +9,7 @@ use crate::engine::fact::WanFact;
 pub(super) struct Checker;
 
 impl WanChecker for Checker {
-    fn hear(&mut self, at: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding) {
+    fn observe(&mut self, at: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding) {
         let WanFact::Applied { datacenter, entry: entry @ (_, index), write } = *fact else {
             return;
         };

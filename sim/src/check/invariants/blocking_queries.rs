@@ -79,7 +79,7 @@ impl Checker {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
+    fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         if truth.replaced_at == Some(moment.at)
             && matches!(
                 fact,
@@ -164,8 +164,8 @@ mod tests {
     /// A client has read content 50 at index 5, and waits for more.
     fn waiting() -> Stand {
         let mut stand = Stand::new("blocking_queries");
-        stand.serve(0).hear(1, 0, &changed(5, 50)).hear(2, 3, &ended(watch(1, 0), 5, 50));
-        stand.hear(2, 3, &ServerFact::WatchBegan(watch(2, 5)));
+        stand.serve(0).observe(1, 0, &changed(5, 50)).observe(2, 3, &ended(watch(1, 0), 5, 50));
+        stand.observe(2, 3, &ServerFact::WatchBegan(watch(2, 5)));
         stand
     }
 
@@ -173,10 +173,10 @@ mod tests {
     fn a_query_must_return_after_a_change_and_only_then() {
         assert_eq!(waiting().tick(200).standing(), Standing::Unknown);
         let mut woken = waiting();
-        woken.hear(10, 0, &changed(6, 60)).hear(11, 3, &ended(watch(2, 5), 6, 60));
+        woken.observe(10, 0, &changed(6, 60)).observe(11, 3, &ended(watch(2, 5), 6, 60));
         assert_eq!(woken.tick(200).standing(), Standing::Pass);
         let mut asleep = waiting();
-        asleep.hear(10, 0, &changed(6, 60)).hear(20, 0, &changed(7, 70));
+        asleep.observe(10, 0, &changed(6, 60)).observe(20, 0, &changed(7, 70));
         assert_eq!(asleep.tick(22).first(), "");
         assert_eq!(
             asleep.tick(23).first(),
@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn the_deadline_runs_only_while_a_quorum_serves_the_client() {
         let mut stand = waiting();
-        stand.hear(9, 1, &ServerFact::Ended).hear(10, 0, &changed(6, 60));
+        stand.observe(9, 1, &ServerFact::Ended).observe(10, 0, &changed(6, 60));
         assert_eq!(stand.tick(50).serve(50).tick(60).first(), "");
         assert_eq!(stand.tick(63).standing(), Standing::Fail);
     }
@@ -195,10 +195,10 @@ mod tests {
     #[test]
     fn a_restore_must_wake_a_query_but_a_new_cluster_need_not() {
         let mut restored = waiting();
-        restored.hear(10, 0, &ServerFact::Restored { index: 9 }).hear(10, 0, &changed(3, 30));
+        restored.observe(10, 0, &ServerFact::Restored { index: 9 }).observe(10, 0, &changed(3, 30));
         assert_eq!(restored.tick(30).standing(), Standing::Fail);
         let mut replaced = waiting();
-        replaced.replace_cluster(10).hear(11, 0, &ServerFact::Leads { term: 2 }).hear(
+        replaced.replace_cluster(10).observe(11, 0, &ServerFact::Leads { term: 2 }).observe(
             11,
             0,
             &changed(1, 0),

@@ -53,11 +53,17 @@ impl Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Sent, Kind::Other]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         let Some(node) = stage.scene.nodes[moment.node as usize].as_ref() else { return };
         let config = &stage.scene.scenario.config;
         match *fact {
@@ -125,9 +131,9 @@ mod tests {
     #[test]
     fn a_datagram_that_is_too_large_is_found() {
         let mut stand = Stand::new("bounds", 3);
-        stand.hear(0, &sent(&[0; 1_405]));
+        stand.observe(0, &sent(&[0; 1_405]));
         assert!(stand.passes());
-        stand.hear(0, &sent(&[0; 1_406]));
+        stand.observe(0, &sent(&[0; 1_406]));
         assert!(stand.fails_with("a datagram of 1406 bytes"));
     }
 }

@@ -34,11 +34,17 @@ fn has_moved(node: NodeIndex, target: NodeId, stage: Stage<'_>) -> bool {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Record, Kind::Probe]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         let Some((since, limits)) = stage.phase.calm() else { return };
         match *fact {
             Fact::Trace(&Trace::ProbeStarted { target, seq_no }) => {

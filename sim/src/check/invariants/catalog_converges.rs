@@ -175,7 +175,7 @@ impl Checker {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
+    fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         let Moment { at, node } = moment;
         match *fact {
             ServerFact::Checked { service, health } => {
@@ -235,10 +235,10 @@ mod tests {
     /// Both services of host4 pass, and the catalog says so.
     fn registered() -> Stand {
         let mut stand = Stand::new("catalog_converges");
-        stand.serve(0).hear(1, 0, &serf_health(Health::Passing));
+        stand.serve(0).observe(1, 0, &serf_health(Health::Passing));
         for service in 0..2 {
-            stand.hear(1, 3, &checked(service, Health::Passing));
-            stand.hear(2, 0, &listed(service, Some(Health::Passing)));
+            stand.observe(1, 3, &checked(service, Health::Passing));
+            stand.observe(2, 0, &listed(service, Some(Health::Passing)));
         }
         stand
     }
@@ -247,7 +247,7 @@ mod tests {
     fn a_local_change_must_reach_the_catalog_promptly() {
         assert_eq!(registered().tick(500).standing(), Standing::Pass);
         let mut stand = registered();
-        assert_eq!(stand.hear(10, 3, &checked(0, Health::Critical)).tick(37).first(), "");
+        assert_eq!(stand.observe(10, 3, &checked(0, Health::Critical)).tick(37).first(), "");
         assert_eq!(
             stand.tick(38).first(),
             "service web on host4 is critical at its agent, but has been passing in the catalog for 28 s"
@@ -257,17 +257,17 @@ mod tests {
     #[test]
     fn a_change_of_the_catalog_must_be_undone_by_the_next_full_sync() {
         let mut stand = registered();
-        assert_eq!(stand.hear(10, 0, &listed(0, None)).tick(97).first(), "");
+        assert_eq!(stand.observe(10, 0, &listed(0, None)).tick(97).first(), "");
         assert!(stand.tick(98).first().ends_with("not registered in the catalog for 88 s"));
     }
 
     #[test]
     fn nothing_is_due_without_a_quorum_or_after_a_deregistration_by_the_agent() {
         let mut cut = registered();
-        cut.hear(9, 1, &ServerFact::Ended).hear(10, 3, &checked(0, Health::Critical));
+        cut.observe(9, 1, &ServerFact::Ended).observe(10, 3, &checked(0, Health::Critical));
         assert_eq!(cut.tick(500).first(), "");
         let mut removed = registered();
-        removed.hear(10, 3, &checked(1, Health::Critical)).hear(70, 0, &listed(1, None));
+        removed.observe(10, 3, &checked(1, Health::Critical)).observe(70, 0, &listed(1, None));
         assert_eq!(removed.tick(500).first(), "");
     }
 
@@ -279,7 +279,7 @@ mod tests {
             stand.tick(10);
             stand
         };
-        assert_eq!(failed().hear(11, 0, &serf_health(Health::Critical)).tick(500).first(), "");
+        assert_eq!(failed().observe(11, 0, &serf_health(Health::Critical)).tick(500).first(), "");
         assert!(
             failed().tick(40).first().starts_with("serfHealth of host4 is passing in the catalog")
         );
@@ -290,9 +290,9 @@ mod tests {
         let extra =
             Registered { services: Vec::new(), checks: vec![("disk".into(), Health::Warning)] };
         let fact = ServerFact::Final { local: Registered::default(), catalog: Some(extra) };
-        assert_eq!(registered().hear(50, 3, &fact).first(), "");
+        assert_eq!(registered().observe(50, 3, &fact).first(), "");
         assert_eq!(
-            registered().hear(90, 3, &fact).first(),
+            registered().observe(90, 3, &fact).first(),
             "host4 holds [], but the catalog has [disk (warning)]"
         );
     }

@@ -41,11 +41,17 @@ impl Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Input]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         if let Fact::Input(_) = fact {
             self.judge(moment.at, stage, finding);
         }
@@ -67,9 +73,9 @@ mod tests {
     fn a_view_that_stays_wrong_is_found() {
         let mut stand = Stand::new("convergence", 3);
         stand.stop(1);
-        stand.hear(1, &Fact::Ended(End::Crashed));
+        stand.observe(1, &Fact::Ended(End::Crashed));
         stand.wait(2_000_000_000);
-        stand.hear(0, &Fact::Input(Arrived::Timeout));
+        stand.observe(0, &Fact::Input(Arrived::Timeout));
         stand.wait(2_000_000_000_000);
         assert!(stand.fails_with("host1 sees host2 as alive, although it is down"));
     }
@@ -79,9 +85,9 @@ mod tests {
         let mut stand = Stand::new("convergence", 3);
         stand.force_leave(0, 1);
         stand.stop(2);
-        stand.hear(2, &Fact::Ended(End::Crashed));
+        stand.observe(2, &Fact::Ended(End::Crashed));
         stand.wait(2_000_000_000);
-        stand.hear(0, &Fact::Input(Arrived::Timeout));
+        stand.observe(0, &Fact::Input(Arrived::Timeout));
         stand.wait(2_000_000_000_000);
         assert!(stand.fails_with("host1 sees host2 as leaving, although it is alive"));
     }
@@ -115,7 +121,7 @@ mod tests {
         let mut stand = Stand::after("convergence", &rest, (74, 500));
         stand.leave(0);
         stand.wait(2_000_000_000);
-        stand.hear(1, &Fact::Input(Arrived::Timeout));
+        stand.observe(1, &Fact::Input(Arrived::Timeout));
         stand.wait(2_000_000_000_000);
         assert!(stand.fails_with("host3 sees host1 as failed, although it left"));
     }
@@ -126,7 +132,7 @@ mod tests {
         let mut stand = Stand::after("convergence", &rest, (74, 500));
         stand.leave(1);
         stand.wait(2_000_000_000);
-        stand.hear(0, &Fact::Input(Arrived::Timeout));
+        stand.observe(0, &Fact::Input(Arrived::Timeout));
         stand.wait(2_000_000_000_000);
         assert!(stand.passes());
     }

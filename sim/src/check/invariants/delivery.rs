@@ -67,11 +67,17 @@ impl Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Command, Kind::Message, Kind::Event]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         match fact {
             Fact::Started { restored, .. } => {
                 self.start(moment.node, restored.map_or(0, |clocks| clocks.event));
@@ -104,7 +110,7 @@ mod tests {
     fn sent(stand: &mut Stand) -> Event {
         let (name, payload) = (Box::from("deploy"), Bytes::from_static(b"7"));
         let command = Command::UserEvent { name, payload: payload.clone(), coalesce: false };
-        stand.hear(0, &Fact::Asked { op: 1, command: &command });
+        stand.observe(0, &Fact::Asked { op: 1, command: &command });
         stand.trace(0, event_accepted(1, EventPath::Local));
         Event::User(UserEvent { ltime: 1, name: "deploy".into(), payload, coalesce: false })
     }
@@ -113,10 +119,10 @@ mod tests {
     fn an_event_that_comes_twice_is_found() {
         let mut stand = Stand::new("delivery", 3);
         let event = sent(&mut stand);
-        stand.hear(1, &Fact::Event(&event));
-        stand.hear(2, &Fact::Event(&event));
+        stand.observe(1, &Fact::Event(&event));
+        stand.observe(2, &Fact::Event(&event));
         assert!(stand.passes());
-        stand.hear(1, &Fact::Event(&event));
+        stand.observe(1, &Fact::Event(&event));
         assert!(stand.fails_with(" twice"));
     }
 
@@ -125,17 +131,17 @@ mod tests {
         let mut stand = Stand::new("delivery", 3);
         let Event::User(mut event) = sent(&mut stand) else { unreachable!("a user event") };
         event.payload = Bytes::from_static(b"8");
-        stand.hear(1, &Fact::Event(&Event::User(event)));
+        stand.observe(1, &Fact::Event(&Event::User(event)));
         assert!(stand.fails_with("which no node sent"));
     }
 
     fn heard_again(restored: Option<Clocks>) -> Stand {
         let mut stand = Stand::new("delivery", 3);
         let event = sent(&mut stand);
-        stand.hear(1, &Fact::Event(&event));
-        stand.hear(1, &Fact::Ended(End::Killed));
-        stand.hear(1, &Fact::Started { life: 2, restored });
-        stand.hear(1, &Fact::Event(&event));
+        stand.observe(1, &Fact::Event(&event));
+        stand.observe(1, &Fact::Ended(End::Killed));
+        stand.observe(1, &Fact::Started { life: 2, restored });
+        stand.observe(1, &Fact::Event(&event));
         stand
     }
 

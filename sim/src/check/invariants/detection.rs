@@ -36,11 +36,17 @@ impl Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Input]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         if let Fact::Input(_) = fact {
             self.judge(moment.at, stage, finding);
         }
@@ -62,7 +68,7 @@ mod tests {
     fn a_crash_that_nobody_notices_is_found() {
         let mut stand = Stand::new("detection", 3);
         stand.stop(1);
-        stand.hear(1, &Fact::Ended(End::Crashed));
+        stand.observe(1, &Fact::Ended(End::Crashed));
         stand.wait(1_000_000_000);
         assert!(stand.is_unknown(), "not due yet");
         stand.wait(1_000_000_000_000);

@@ -72,11 +72,17 @@ impl Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Input, Kind::Command, Kind::Event]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         match fact {
             Fact::Input(_) if !self.open.is_empty() => self.judge(moment.at, stage, finding),
             Fact::Asked { op, command: Command::UserEvent { name, .. } } => {
@@ -113,8 +119,8 @@ mod tests {
         let mut stand = Stand::new("dissemination", 3);
         let command =
             Command::UserEvent { name: "deploy".into(), payload: Bytes::new(), coalesce: false };
-        stand.hear(0, &Fact::Asked { op: 1, command: &command });
-        stand.hear(0, &Fact::Done { op: 1, result: &Ok(Reply::EventSent { ltime: 1 }) });
+        stand.observe(0, &Fact::Asked { op: 1, command: &command });
+        stand.observe(0, &Fact::Done { op: 1, result: &Ok(Reply::EventSent { ltime: 1 }) });
         stand.wait(1_000_000_000_000);
         assert!(stand.fails_with("never received event \"deploy\""));
     }

@@ -20,11 +20,11 @@ pub(super) struct Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Command, Kind::Record, Kind::Status]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, _: Stage<'_>, _: &mut Finding) {
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, _: Stage<'_>, _: &mut Finding) {
         let news = match fact {
             Fact::Asked { command: Command::UserEvent { .. } | Command::Query(_), .. } => true,
             Fact::Asked { .. } | Fact::Done { .. } => false,

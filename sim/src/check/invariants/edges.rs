@@ -57,11 +57,17 @@ const fn is_legal_status(from: Option<MemberStatus>, to: Option<MemberStatus>) -
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record, Kind::Status]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         match *fact {
             Fact::Started { restored, .. } => {
                 if restored.is_some() {

@@ -13,7 +13,7 @@ const FAILS_WITHIN: Nanos = 3 * SECOND;
 pub(super) struct Checker;
 
 impl WanChecker for Checker {
-    fn hear(&mut self, _: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding) {
+    fn observe(&mut self, _: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding) {
         let WanFact::Call { from, ref call } = *fact else { return };
         let deadline = deadline(truth, from, &truth.targets(from, call), call.began);
         let Some(deadline) = deadline.filter(|_| truth.is_judged(from, call)) else { return };

@@ -9,7 +9,7 @@
 use crate::check::server::applied::Applied;
 use crate::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map};
-use crate::engine::fact::{Answered, Deed, Moment, ServerFact, Version, Watch};
+use crate::engine::fact::{Answered, KvOperation, Moment, ServerFact, Version, Watch};
 use crate::scenario::{Nanos, NodeIndex, Watched};
 
 #[derive(Debug, Default)]
@@ -78,7 +78,9 @@ impl Checker {
     fn answer(&mut self, at: Nanos, answered: &Answered, finding: &mut Finding) {
         let Answered { index, value, deed, .. } = *answered;
         self.highest = self.highest.max(index);
-        if matches!(deed, Deed::Put | Deed::Swap { .. }) && (1..=self.floor).contains(&index) {
+        if matches!(deed, KvOperation::Put | KvOperation::Swap { .. })
+            && (1..=self.floor).contains(&index)
+        {
             let floor = self.floor;
             finding.violate(at, || {
                 format!("write {value} got index {index} after a restore, but index {floor} is already in use")
@@ -130,7 +132,7 @@ impl Checker {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
+    fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         let Moment { at, node } = moment;
         match fact {
             ServerFact::Began { .. }
@@ -191,14 +193,14 @@ mod tests {
     #[test]
     fn an_applied_index_that_falls_is_found_unless_the_power_was_cut() {
         let mut stand = stand();
-        stand.hear(1, 0, &ServerFact::Reached { index: 9 });
-        stand.hear(2, 0, &ServerFact::Began { index: 5, whole: false });
-        stand.hear(3, 0, &ServerFact::Reached { index: 12 });
-        stand.hear(3, 1, &ServerFact::Reached { index: 3 });
+        stand.observe(1, 0, &ServerFact::Reached { index: 9 });
+        stand.observe(2, 0, &ServerFact::Began { index: 5, whole: false });
+        stand.observe(3, 0, &ServerFact::Reached { index: 12 });
+        stand.observe(3, 1, &ServerFact::Reached { index: 3 });
         assert_eq!(stand.first(), "");
-        stand.hear(4, 0, &ServerFact::Reached { index: 13 }).hear(4, 0, &ServerFact::Ended);
-        assert_eq!(stand.hear(4, 0, &ServerFact::Began { index: 12, whole: true }).first(), "");
-        stand.hear(5, 0, &ServerFact::Ended).hear(
+        stand.observe(4, 0, &ServerFact::Reached { index: 13 }).observe(4, 0, &ServerFact::Ended);
+        assert_eq!(stand.observe(4, 0, &ServerFact::Began { index: 12, whole: true }).first(), "");
+        stand.observe(5, 0, &ServerFact::Ended).observe(
             5,
             0,
             &ServerFact::Began { index: 11, whole: true },
@@ -210,22 +212,22 @@ mod tests {
     fn a_restore_in_a_new_cluster_must_move_the_indexes_above_the_backup() {
         let restored = |index| {
             let mut stand = stand();
-            stand.hear(1, 0, &ServerFact::BackedUp { backup: 0, index: 500 });
-            stand.hear(3, 3, &answer(2, 900, 1, Deed::Put)).hear(
+            stand.observe(1, 0, &ServerFact::BackedUp { backup: 0, index: 500 });
+            stand.observe(3, 3, &answer(2, 900, 1, KvOperation::Put)).observe(
                 3,
                 0,
                 &ServerFact::Reached { index: 900 },
             );
-            stand.replace_cluster(4).hear(5, 0, &ServerFact::RestoreBegan { backup: 0 });
-            stand.hear(6, 0, &ServerFact::Restored { index });
+            stand.replace_cluster(4).observe(5, 0, &ServerFact::RestoreBegan { backup: 0 });
+            stand.observe(6, 0, &ServerFact::Restored { index });
             stand
         };
         assert_eq!(
-            restored(501).hear(8, 3, &answer(7, 502, 2, Deed::Put)).standing(),
+            restored(501).observe(8, 3, &answer(7, 502, 2, KvOperation::Put)).standing(),
             Standing::Pass
         );
         assert_eq!(restored(9).first(), "a restore got index 9, but index 500 is already in use");
-        let first = restored(501).hear(8, 3, &answer(7, 10, 2, Deed::Put)).first();
+        let first = restored(501).observe(8, 3, &answer(7, 10, 2, KvOperation::Put)).first();
         assert!(first.starts_with("write 2 got index 10 after a restore"), "{first}");
     }
 
@@ -236,10 +238,10 @@ mod tests {
             version: Version { index, content: index },
         };
         let mut stand = stand();
-        stand.hear(1, 0, &changed(9)).hear(2, 0, &ServerFact::Restored { index: 10 });
-        assert_eq!(stand.hear(2, 0, &changed(4)).hear(3, 0, &changed(11)).first(), "");
+        stand.observe(1, 0, &changed(9)).observe(2, 0, &ServerFact::Restored { index: 10 });
+        assert_eq!(stand.observe(2, 0, &changed(4)).observe(3, 0, &changed(11)).first(), "");
         assert_eq!(
-            stand.hear(4, 0, &changed(7)).first(),
+            stand.observe(4, 0, &changed(7)).first(),
             "key a changed, and its index went from 11 to 7"
         );
     }
@@ -260,7 +262,7 @@ mod tests {
                 result: CallResult::Ok,
                 version: Some(Version { index, content: 1 }),
             };
-            stand().hear(1, 3, &ended(9)).hear(2, 3, &ended(8)).first()
+            stand().observe(1, 3, &ended(9)).observe(2, 3, &ended(8)).first()
         };
         assert_eq!(falls(true), "");
         assert_eq!(falls(false), "a blocking query on service web returned index 8 after index 9");

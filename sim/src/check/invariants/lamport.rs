@@ -63,11 +63,17 @@ impl Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Status, Kind::Message]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         match *fact {
             Fact::Started { restored, .. } => {
                 let kept = restored.unwrap_or_default();
@@ -107,11 +113,11 @@ mod tests {
     fn a_new_life_goes_on_from_its_snapshot_and_from_no_later() {
         let mut stand = Stand::new("lamport", 3);
         stand.trace(0, event_accepted(0, EventPath::Gossip));
-        stand.hear(0, &Fact::Started { life: 2, restored: Some(Clocks::default()) });
+        stand.observe(0, &Fact::Started { life: 2, restored: Some(Clocks::default()) });
         stand.trace(0, event_accepted(0, EventPath::Gossip));
         assert!(stand.passes());
         let clocks = Clocks { event: 8, ..Clocks::default() };
-        stand.hear(0, &Fact::Started { life: 3, restored: Some(clocks) });
+        stand.observe(0, &Fact::Started { life: 3, restored: Some(clocks) });
         stand.trace(0, event_accepted(8, EventPath::Local));
         assert!(stand.fails_with("had accepted 8"));
     }

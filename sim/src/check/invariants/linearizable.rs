@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use crate::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map};
-use crate::engine::fact::{Answered, Deed, Moment, ServerFact};
+use crate::engine::fact::{Answered, KvOperation, Moment, ServerFact};
 use crate::scenario::{Nanos, ReadMode, Verb, Watched};
 
 /// What is known of one key.
@@ -40,7 +40,7 @@ impl Key {
     /// What is wrong with an answer; it is remembered.
     fn judge(&mut self, at: Nanos, now: Answered) -> Option<String> {
         let Answered { index, value, deed, .. } = now;
-        let writes = matches!(deed, Deed::Put | Deed::Swap { .. });
+        let writes = matches!(deed, KvOperation::Put | KvOperation::Swap { .. });
         let mut wrong = None;
         if let Some(before) = self.known(now.began)
             && (index < before.index || (writes && index == before.index))
@@ -55,7 +55,7 @@ impl Key {
         if known != value {
             wrong = Some(format!("log index {index} holds both write {known} and write {value}"));
         }
-        if let Deed::Swap { after } = deed {
+        if let KvOperation::Swap { after } = deed {
             self.swaps.insert(index, after);
         }
         let swap = self.swaps.range(index..).next().map(|(swap, after)| (*swap, *after));
@@ -78,10 +78,10 @@ impl Checker {
     fn is_promised(&self, answered: &Answered, truth: &Truth) -> bool {
         match answered.deed {
             // A write without an index is one for `acknowledged` to find.
-            Deed::Put | Deed::Swap { .. } => answered.index > 0,
+            KvOperation::Put | KvOperation::Swap { .. } => answered.index > 0,
             // A default read trusts the leader's lease, and so the clocks.
-            Deed::Read => truth.has_true_clocks || self.mode == Some(ReadMode::Consistent),
-            Deed::ReadStale => truth
+            KvOperation::Read => truth.has_true_clocks || self.mode == Some(ReadMode::Consistent),
+            KvOperation::ReadStale => truth
                 .plan
                 .clients
                 .iter()
@@ -91,7 +91,7 @@ impl Checker {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(
+    fn observe(
         &mut self,
         Moment { at, .. }: Moment,
         fact: &ServerFact,
@@ -100,7 +100,7 @@ impl ClusterChecker for Checker {
     ) {
         match fact {
             ServerFact::Call(call) => self.mode = truth.read_mode(call.client),
-            ServerFact::RemoteAnswered(Answered { deed: Deed::ReadStale, .. }) => return,
+            ServerFact::RemoteAnswered(Answered { deed: KvOperation::ReadStale, .. }) => return,
             ServerFact::RemoteAnswered(_) => self.mode = None,
             _ => {}
         }
@@ -129,54 +129,69 @@ mod tests {
     use crate::engine::fact::{Call, CallKind, CallResult};
 
     /// From when to when, the index, and what was done. The value is the index.
-    fn first(history: &[(Nanos, Nanos, u64, Deed)]) -> String {
+    fn first(history: &[(Nanos, Nanos, u64, KvOperation)]) -> String {
         let mut stand = Stand::new("linearizable");
         for (began, ended, index, deed) in history {
-            stand.hear(*ended, 3, &answer(*began, *index, *index, *deed));
+            stand.observe(*ended, 3, &answer(*began, *index, *index, *deed));
         }
         stand.first()
     }
 
     #[test]
     fn requests_at_the_same_time_may_have_any_order() {
-        let history = [(1, 9, 5, Deed::Put), (2, 10, 4, Deed::Put), (3, 11, 4, Deed::Read)];
+        let history = [
+            (1, 9, 5, KvOperation::Put),
+            (2, 10, 4, KvOperation::Put),
+            (3, 11, 4, KvOperation::Read),
+        ];
         assert_eq!(first(&history), "");
-        assert_eq!(first(&[(1, 2, 4, Deed::Put), (3, 4, 4, Deed::Read)]), "");
+        assert_eq!(first(&[(1, 2, 4, KvOperation::Put), (3, 4, 4, KvOperation::Read)]), "");
     }
 
     #[test]
     fn a_read_of_what_is_over_is_found() {
-        let history = [(1, 2, 4, Deed::Put), (3, 4, 5, Deed::Put), (5, 6, 4, Deed::Read)];
+        let history = [
+            (1, 2, 4, KvOperation::Put),
+            (3, 4, 5, KvOperation::Put),
+            (5, 6, 4, KvOperation::Read),
+        ];
         assert_eq!(
             first(&history),
             "key a: write 4 (log index 4) was read after write 5 (log index 5) had been observed"
         );
-        let stale = [(1, 2, 5, Deed::Put), (5, 6, 4, Deed::ReadStale)];
+        let stale = [(1, 2, 5, KvOperation::Put), (5, 6, 4, KvOperation::ReadStale)];
         assert_eq!(first(&stale), "", "nobody has promised more");
-        let nothing = [(1, 2, 5, Deed::Put), (5, 6, 0, Deed::Read)];
+        let nothing = [(1, 2, 5, KvOperation::Put), (5, 6, 0, KvOperation::Read)];
         assert!(first(&nothing).contains("log index 0"));
     }
 
     #[test]
     fn a_swap_after_something_else_was_written_is_found() {
-        let swap = Deed::Swap { after: 4 };
-        assert_eq!(first(&[(1, 2, 4, Deed::Put), (1, 4, 6, swap)]), "");
-        let history = [(1, 2, 4, Deed::Put), (1, 3, 5, Deed::Put), (1, 4, 6, swap)];
+        let swap = KvOperation::Swap { after: 4 };
+        assert_eq!(first(&[(1, 2, 4, KvOperation::Put), (1, 4, 6, swap)]), "");
+        let history = [(1, 2, 4, KvOperation::Put), (1, 3, 5, KvOperation::Put), (1, 4, 6, swap)];
         assert!(first(&history).contains("there is a write at index 5"));
     }
 
     #[test]
     fn a_restore_begins_a_new_history() {
         let mut stand = Stand::new("linearizable");
-        stand.hear(2, 3, &answer(1, 9, 9, Deed::Put)).hear(
+        stand.observe(2, 3, &answer(1, 9, 9, KvOperation::Put)).observe(
             4,
             0,
             &ServerFact::Restored { index: 11 },
         );
-        stand.hear(5, 3, &answer(3, 10, 10, Deed::Put)).hear(7, 3, &answer(6, 4, 4, Deed::Read));
-        assert_eq!(stand.hear(9, 3, &answer(8, 12, 12, Deed::Put)).first(), "");
+        stand.observe(5, 3, &answer(3, 10, 10, KvOperation::Put)).observe(
+            7,
+            3,
+            &answer(6, 4, 4, KvOperation::Read),
+        );
+        assert_eq!(stand.observe(9, 3, &answer(8, 12, 12, KvOperation::Put)).first(), "");
         assert!(
-            stand.hear(11, 3, &answer(10, 4, 4, Deed::Read)).first().contains("after write 12")
+            stand
+                .observe(11, 3, &answer(10, 4, 4, KvOperation::Read))
+                .first()
+                .contains("after write 12")
         );
     }
 
@@ -187,8 +202,12 @@ mod tests {
             let mut stand = Stand::with("linearizable", clock);
             let call =
                 Call { client, key: 0, kind: CallKind::Read, began: 0, result: CallResult::Ok };
-            stand.hear(2, 3, &answer(1, 9, 9, Deed::Put)).hear(4, 3, &ServerFact::Call(call));
-            stand.hear(4, 3, &answer(3, 4, 4, Deed::Read)).first()
+            stand.observe(2, 3, &answer(1, 9, 9, KvOperation::Put)).observe(
+                4,
+                3,
+                &ServerFact::Call(call),
+            );
+            stand.observe(4, 3, &answer(3, 4, 4, KvOperation::Read)).first()
         };
         assert_eq!(outdated_read(1), "");
         assert!(outdated_read(2).contains("was read after write 9"));

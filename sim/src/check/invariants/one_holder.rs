@@ -16,7 +16,7 @@ pub(super) struct Checker {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(
+    fn observe(
         &mut self,
         Moment { at, .. }: Moment,
         fact: &ServerFact,
@@ -68,7 +68,7 @@ mod tests {
     }
 
     fn compete(stand: &mut Stand, at: u64, client: u32) {
-        stand.hear(at, 3, &ServerFact::Lock { client, key: 1, step: LockStep::Waiting });
+        stand.observe(at, 3, &ServerFact::Lock { client, key: 1, step: LockStep::Waiting });
     }
 
     fn stand() -> Stand {
@@ -80,31 +80,33 @@ mod tests {
     #[test]
     fn two_holders_at_once_are_found() {
         let mut stand = stand();
-        stand.hear(1, 3, &ServerFact::Holds(claim(0, 10)));
-        stand.hear(5, 3, &ServerFact::Lets(claim(0, 10)));
-        stand.hear(6, 4, &ServerFact::Holds(claim(1, 20)));
-        stand.hear(21, 3, &ServerFact::Holds(claim(0, 30)));
+        stand.observe(1, 3, &ServerFact::Holds(claim(0, 10)));
+        stand.observe(5, 3, &ServerFact::Lets(claim(0, 10)));
+        stand.observe(6, 4, &ServerFact::Holds(claim(1, 20)));
+        stand.observe(21, 3, &ServerFact::Holds(claim(0, 30)));
         assert_eq!(stand.first(), "", "the first claim has run out");
-        stand.hear(29, 4, &ServerFact::Holds(claim(1, 40)));
+        stand.observe(29, 4, &ServerFact::Holds(claim(1, 40)));
         assert_eq!(stand.first(), "clients 1 and 2 both hold the lock b");
     }
 
     #[test]
     fn a_restore_voids_the_claims_from_before_it() {
         let mut stand = stand();
-        stand.hear(1, 3, &ServerFact::Holds(claim(0, 10))).hear(
+        stand.observe(1, 3, &ServerFact::Holds(claim(0, 10))).observe(
             2,
             0,
             &ServerFact::Restored { index: 9 },
         );
         compete(&mut stand, 3, 1);
-        stand.hear(4, 4, &ServerFact::Holds(claim(1, 14))).hear(
+        stand.observe(4, 4, &ServerFact::Holds(claim(1, 14))).observe(
             5,
             3,
             &ServerFact::Holds(claim(0, 15)),
         );
         assert_eq!(stand.first(), "");
         compete(&mut stand, 6, 0);
-        assert!(stand.hear(7, 3, &ServerFact::Holds(claim(0, 17))).first().contains("both hold"));
+        assert!(
+            stand.observe(7, 3, &ServerFact::Holds(claim(0, 17))).first().contains("both hold")
+        );
     }
 }

@@ -23,7 +23,7 @@ fn may_bootstrap_twice(plan: &Servers) -> bool {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(
+    fn observe(
         &mut self,
         Moment { at, node }: Moment,
         fact: &ServerFact,
@@ -79,10 +79,10 @@ mod tests {
     #[test]
     fn two_leaders_of_one_term_are_found() {
         let mut stand = Stand::new("one_leader");
-        stand.hear(1, 0, &leads(2)).hear(2, 1, &leads(3)).hear(3, 1, &leads(3));
+        stand.observe(1, 0, &leads(2)).observe(2, 1, &leads(3)).observe(3, 1, &leads(3));
         assert_eq!(stand.first(), "");
         assert_eq!(
-            stand.hear(4, 0, &leads(3)).first(),
+            stand.observe(4, 0, &leads(3)).first(),
             "host2 and host1 were both leader in term 3"
         );
     }
@@ -94,7 +94,7 @@ mod tests {
         checker.votes.insert(2, 5);
         let (mut stand, mut finding) = (Stand::new("one_leader"), Finding::default());
         for (term, violations) in [(5, 0), (4, 1)] {
-            checker.hear(Moment { at: 1, node: 2 }, &sees(term), stand.truth(), &mut finding);
+            checker.observe(Moment { at: 1, node: 2 }, &sees(term), stand.truth(), &mut finding);
             assert_eq!(finding.violations, violations);
         }
     }
@@ -103,9 +103,9 @@ mod tests {
     fn only_replaced_servers_may_begin_a_second_cluster_with_terms_of_its_own() {
         let replace = "fault = [{ at = \"5s\", replace_server = \"host1..host3\" }]";
         let mut stand = Stand::with("one_leader", replace);
-        stand.hear(1, 0, &leads(2)).replace_cluster(5).hear(7, 1, &leads(2));
+        stand.observe(1, 0, &leads(2)).replace_cluster(5).observe(7, 1, &leads(2));
         assert_eq!(stand.first(), "");
-        let first = Stand::new("one_leader").hear(1, 2, &ServerFact::InCluster(2)).first();
+        let first = Stand::new("one_leader").observe(1, 2, &ServerFact::InCluster(2)).first();
         assert!(first.starts_with("host3 is in a second cluster"), "{first}");
     }
 }

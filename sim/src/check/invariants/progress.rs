@@ -27,7 +27,7 @@ pub(super) struct Checker {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(
+    fn observe(
         &mut self,
         Moment { at, node }: Moment,
         fact: &ServerFact,
@@ -84,7 +84,7 @@ mod tests {
         for at in seconds {
             let (began, result) = (at * SECOND, result.clone());
             let call = Call { client: 0, key: 0, kind: CallKind::Write, began, result };
-            stand.hear(at + 1, 3, &ServerFact::Call(call));
+            stand.observe(at + 1, 3, &ServerFact::Call(call));
         }
     }
 
@@ -107,7 +107,7 @@ mod tests {
     fn failures_count_only_since_the_last_disturbance() {
         let mut stand = Stand::new("progress");
         write(stand.serve(0), 0..20, &CallResult::Timeout);
-        write(stand.hear(20, 1, &ServerFact::Ended), 20..100, &CallResult::Timeout);
+        write(stand.observe(20, 1, &ServerFact::Ended), 20..100, &CallResult::Timeout);
         write(stand.serve(100), 100..120, &CallResult::Timeout);
         assert_eq!(stand.standing(), Standing::Unknown);
     }

@@ -122,11 +122,17 @@ impl Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Command, Kind::Message, Kind::Event]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         match fact {
             Fact::Asked { op, command: Command::Query(params) } => {
                 self.ask(moment, *op, params, stage);
@@ -172,7 +178,7 @@ mod tests {
             ..QueryParams::default()
         };
         let command = Command::Query(params);
-        stand.hear(0, &Fact::Asked { op: 1, command: &command });
+        stand.observe(0, &Fact::Asked { op: 1, command: &command });
         let query = QueryId { ltime: 1, id: 7 };
         for (node, path) in [(0, EventPath::Local), (1, EventPath::Gossip), (2, EventPath::Gossip)]
         {
@@ -188,16 +194,16 @@ mod tests {
     #[test]
     fn one_ack_of_a_member_that_was_meant_is_right() {
         let mut stand = asked("host2");
-        stand.hear(0, &Fact::Event(&ack("host2")));
+        stand.observe(0, &Fact::Event(&ack("host2")));
         assert!(stand.passes());
-        stand.hear(0, &Fact::Event(&ack("host2")));
+        stand.observe(0, &Fact::Event(&ack("host2")));
         assert!(stand.fails_with("host1 received the ack of host2 again"));
     }
 
     #[test]
     fn an_ack_of_a_member_that_was_left_out_is_found() {
         let mut stand = asked("host2");
-        stand.hear(0, &Fact::Event(&ack("host3")));
+        stand.observe(0, &Fact::Event(&ack("host3")));
         assert!(stand.fails_with("although the filters exclude it"));
     }
 
@@ -205,7 +211,7 @@ mod tests {
     fn an_ack_after_the_deadline_is_found() {
         let mut stand = asked("host2");
         stand.wait(60_000_000_000);
-        stand.hear(0, &Fact::Event(&ack("host2")));
+        stand.observe(0, &Fact::Event(&ack("host2")));
         assert!(stand.fails_with("after the deadline"));
     }
 }

@@ -13,7 +13,7 @@ pub(super) struct Checker {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(
+    fn observe(
         &mut self,
         Moment { at, node }: Moment,
         fact: &ServerFact,
@@ -51,12 +51,15 @@ mod tests {
     #[test]
     fn states_are_compared_at_equal_indexes_of_one_cluster() {
         let mut stand = Stand::new("replicas_equal");
-        stand.hear(1, 0, &state(5, 50)).hear(1, 1, &state(6, 60));
+        stand.observe(1, 0, &state(5, 50)).observe(1, 1, &state(6, 60));
         assert_eq!(stand.standing(), Standing::Unknown, "no index was seen twice");
-        assert_eq!(stand.hear(2, 1, &state(5, 50)).standing(), Standing::Pass);
-        assert_eq!(stand.replace_cluster(3).hear(4, 0, &state(5, 51)).standing(), Standing::Pass);
+        assert_eq!(stand.observe(2, 1, &state(5, 50)).standing(), Standing::Pass);
         assert_eq!(
-            stand.hear(5, 2, &state(5, 52)).first(),
+            stand.replace_cluster(3).observe(4, 0, &state(5, 51)).standing(),
+            Standing::Pass
+        );
+        assert_eq!(
+            stand.observe(5, 2, &state(5, 52)).first(),
             "host1 and host3 have different states at log index 5"
         );
     }
@@ -64,8 +67,8 @@ mod tests {
     #[test]
     fn a_state_that_recovery_has_changed_is_found() {
         let first = Stand::new("replicas_equal")
-            .hear(1, 0, &state(5, 50))
-            .hear(2, 0, &state(5, 51))
+            .observe(1, 0, &state(5, 50))
+            .observe(2, 0, &state(5, 51))
             .first();
         assert_eq!(first, "host1 had two different states at log index 5");
     }

@@ -14,7 +14,7 @@ pub(super) struct Checker {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(
+    fn observe(
         &mut self,
         Moment { at, node }: Moment,
         fact: &ServerFact,
@@ -64,10 +64,10 @@ mod tests {
     #[test]
     fn a_refusal_after_a_power_cut_is_found() {
         let mut stand = Stand::new("restarts");
-        assert_eq!(stand.hear(1, 0, &BEGAN).standing(), Standing::Unknown, "the first start");
-        assert_eq!(stand.hear(2, 0, &BEGAN).standing(), Standing::Pass);
+        assert_eq!(stand.observe(1, 0, &BEGAN).standing(), Standing::Unknown, "the first start");
+        assert_eq!(stand.observe(2, 0, &BEGAN).standing(), Standing::Pass);
         assert_eq!(
-            stand.hear(3, 0, &refused()).first(),
+            stand.observe(3, 0, &refused()).first(),
             "host1 refuses to run, although its disk is intact: log-1 is damaged"
         );
     }
@@ -75,12 +75,12 @@ mod tests {
     #[test]
     fn damage_and_a_full_disk_excuse_a_refusal_while_they_last() {
         let mut stand = Stand::new("restarts");
-        stand.hear(1, 0, &ServerFact::DiskDamaged(DiskDamage::Zeroed)).hear(2, 0, &refused());
+        stand.observe(1, 0, &ServerFact::DiskDamaged(DiskDamage::Zeroed)).observe(2, 0, &refused());
         assert_eq!(
-            stand.hear(3, 1, &ServerFact::DiskFull(true)).hear(4, 1, &refused()).first(),
+            stand.observe(3, 1, &ServerFact::DiskFull(true)).observe(4, 1, &refused()).first(),
             ""
         );
-        stand.hear(5, 0, &ServerFact::DiskDamaged(DiskDamage::Wiped));
-        assert_eq!(stand.hear(6, 0, &refused()).standing(), Standing::Fail);
+        stand.observe(5, 0, &ServerFact::DiskDamaged(DiskDamage::Wiped));
+        assert_eq!(stand.observe(6, 0, &refused()).standing(), Standing::Fail);
     }
 }

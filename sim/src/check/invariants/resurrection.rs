@@ -27,11 +27,17 @@ pub(super) struct Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         match *fact {
             Fact::Started { .. } => self.deaths.retain(|(observer, _), _| *observer != moment.node),
             Fact::Trace(&Trace::Record { subject, incarnation, profile }) => {

@@ -13,7 +13,7 @@ pub(super) struct Checker {
 }
 
 impl ClusterChecker for Checker {
-    fn hear(
+    fn observe(
         &mut self,
         Moment { at, node }: Moment,
         fact: &ServerFact,
@@ -82,13 +82,13 @@ mod tests {
             (41, TokenUse::Admitted, "is accepted"),
         ] {
             let mut stand = Stand::new("revocation");
-            stand.serve(0).hear(
+            stand.serve(0).observe(
                 10,
                 3,
                 &ServerFact::Token { token: 0, began: SECOND, used: TokenUse::Revoked },
             );
             let found = stand
-                .hear(60, 3, &ServerFact::Token { token: 0, began: began * SECOND, used })
+                .observe(60, 3, &ServerFact::Token { token: 0, began: began * SECOND, used })
                 .first();
             assert!(
                 found.contains(deed) && found.is_empty() == deed.is_empty(),

@@ -10,7 +10,7 @@ use crate::scenario::{Nanos, RemoteVerb};
 pub(super) struct Checker;
 
 impl WanChecker for Checker {
-    fn hear(&mut self, at: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding) {
+    fn observe(&mut self, at: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding) {
         if let WanFact::Applied { datacenter, entry, write } = *fact
             && truth.applied.get(&write) != Some(&(datacenter, entry))
         {

@@ -31,11 +31,17 @@ impl Checker {
 }
 
 impl GossipChecker for Checker {
-    fn hears(&self) -> &'static [Kind] {
+    fn kinds(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record]
     }
 
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding) {
+    fn observe(
+        &mut self,
+        moment: Moment,
+        fact: &Fact<'_>,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) {
         match *fact {
             Fact::Trace(&Trace::Edge { subject, to, .. })
                 if stage.own_id(moment.node) == Some(subject) =>
@@ -112,7 +118,7 @@ mod tests {
     #[test]
     fn who_was_asked_to_leave_may_record_it() {
         let mut stand = Stand::new("self_view", 3);
-        stand.hear(1, &Fact::LeaveAsked);
+        stand.observe(1, &Fact::LeaveAsked);
         stand.trace(1, edge(1, MemberState::Alive, Some(MemberState::Left), 1));
         assert!(stand.passes());
     }

@@ -14,7 +14,7 @@ const TIMEOUT_MIN: Nanos = 10 * SECOND;
 pub(super) struct Checker;
 
 impl WanChecker for Checker {
-    fn hear(&mut self, _: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding) {
+    fn observe(&mut self, _: Nanos, fact: &WanFact, truth: &Truth<'_>, finding: &mut Finding) {
         let WanFact::Call { from, ref call } = *fact else { return };
         let (targets, result) = (truth.targets(from, call), &call.result);
         if truth.is_judged(from, call)

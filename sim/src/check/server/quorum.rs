@@ -174,10 +174,10 @@ impl Survey<'_> {
 
     /// The status of a member in another's gossip; `None` if it is unknown, or known at another address.
     fn status(&self, observer: NodeIndex, subject: NodeIndex) -> Option<MemberStatus> {
-        let scene = self.stage.scene;
+        let world = self.stage.scene;
         let member =
-            scene.nodes[observer as usize].as_ref()?.member(NodeId(subject), scene.pool)?;
-        let topology = &scene.fabric.topology;
+            world.nodes[observer as usize].as_ref()?.member(NodeId(subject), world.pool)?;
+        let topology = &world.fabric.topology;
         let addr = member.profile.socket_addr();
         (addr == topology.advertise(subject) && addr == topology.addr(subject))
             .then_some(member.status)

@@ -5,7 +5,7 @@ use uwasa_core::time::SECOND;
 use super::Checkers;
 use super::truth::Truth;
 use crate::check::{INVARIANTS, Scope, Standing};
-use crate::engine::fact::{Answered, Deed, HostState, Moment, ServerFact};
+use crate::engine::fact::{Answered, HostState, KvOperation, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex, Spec};
 
 /// Clients 0 to 2 write, read by default and read consistently, all on host4.
@@ -35,7 +35,7 @@ impl Stand {
     pub(crate) fn with(name: &str, more: &str) -> Self {
         let spec = Spec::of(&format!("{SCENARIO}{more}"));
         let mut checkers = Checkers::new(spec.root(), &|it| it == name).expect("it has servers");
-        let mut tell = |node, fact| checkers.truth.hear(Moment { at: 0, node }, &fact);
+        let mut tell = |node, fact| checkers.truth.observe(Moment { at: 0, node }, &fact);
         for node in 0..5 {
             tell(node, ServerFact::Host(HostState::Up));
         }
@@ -47,20 +47,24 @@ impl Stand {
         Self(checkers)
     }
 
-    pub(crate) fn hear(&mut self, at: u64, node: NodeIndex, fact: &ServerFact) -> &mut Self {
-        self.0.hear_server(Moment { at: at * SECOND, node }, fact);
+    pub(crate) fn observe(&mut self, at: u64, node: NodeIndex, fact: &ServerFact) -> &mut Self {
+        self.0.observe_server(Moment { at: at * SECOND, node }, fact);
         self
     }
 
     /// All servers stop, and empty ones form another cluster.
     pub(crate) fn replace_cluster(&mut self, at: u64) -> &mut Self {
         for node in 0..3 {
-            self.hear(at, node, &ServerFact::Ended);
-            self.hear(at, node, &ServerFact::DiskDamaged(crate::engine::fact::DiskDamage::Wiped));
+            self.observe(at, node, &ServerFact::Ended);
+            self.observe(
+                at,
+                node,
+                &ServerFact::DiskDamaged(crate::engine::fact::DiskDamage::Wiped),
+            );
         }
         for node in 0..3 {
-            self.hear(at, node, &ServerFact::InCluster(2));
-            self.hear(at, node, &ServerFact::Began { index: 1, whole: true });
+            self.observe(at, node, &ServerFact::InCluster(2));
+            self.observe(at, node, &ServerFact::Began { index: 1, whole: true });
         }
         self
     }
@@ -97,7 +101,7 @@ impl Stand {
 }
 
 /// An answer about key `a`, to a request that began at this second.
-pub(crate) fn answer(began: Nanos, index: u64, value: u64, deed: Deed) -> ServerFact {
+pub(crate) fn answer(began: Nanos, index: u64, value: u64, deed: KvOperation) -> ServerFact {
     ServerFact::Answered(Answered { began: began * SECOND, key: 0, index, value, deed })
 }
 

@@ -158,7 +158,7 @@ impl Truth {
     }
 
     /// Notes a fact. Returns whether it has replaced the state store that clients see.
-    pub(crate) fn hear(&mut self, Moment { at, node }: Moment, fact: &ServerFact) -> bool {
+    pub(crate) fn observe(&mut self, Moment { at, node }: Moment, fact: &ServerFact) -> bool {
         let was_split = self.is_split;
         let mut is_replaced = false;
         match fact {
@@ -174,7 +174,7 @@ impl Truth {
                 self.membership
                     .change(voters, |voter| self.hosts[voter as usize].cluster.is_some());
             }
-            _ => self.hear_host(at, node, fact),
+            _ => self.observe_host(at, node, fact),
         }
         if is_replaced || was_split != self.is_split {
             self.replaced_at = Some(at);
@@ -201,7 +201,7 @@ impl Truth {
         self.is_split = is_split;
     }
 
-    fn hear_host(&mut self, at: Nanos, node: NodeIndex, fact: &ServerFact) {
+    fn observe_host(&mut self, at: Nanos, node: NodeIndex, fact: &ServerFact) {
         let Some(host) = self.hosts.get_mut(node as usize) else { return };
         match *fact {
             ServerFact::Reached { index } => {
@@ -241,7 +241,7 @@ impl Truth {
     }
 
     /// A fault of the scenario begins or ends.
-    pub(crate) fn hear_fault(&mut self, fault: u32, begins: bool, scenario: &Scenario) {
+    pub(crate) fn observe_fault(&mut self, fault: u32, begins: bool, scenario: &Scenario) {
         let kind = &scenario.faults[fault as usize].kind;
         let Some(nodes) = kind.nature().nodes else { return self.disturb_all() };
         let adds_server = self.plan.new_servers.iter().any(|new| new.fault == fault);

@@ -30,19 +30,19 @@ fn violations(
             origins: Vec::new(),
             key: None,
         };
-        it.hear(ended, &WanFact::Call { from: 0, call });
+        it.observe(ended, &WanFact::Call { from: 0, call });
     };
     for datacenter in [0, 1] {
-        it.hear(0, &WanFact::Stable { datacenter, is_stable: true });
-        it.hear(0, &WanFact::OldestServer { datacenter, since: 0 });
+        it.observe(0, &WanFact::Stable { datacenter, is_stable: true });
+        it.observe(0, &WanFact::OldestServer { datacenter, since: 0 });
     }
-    it.hear(0, &WanFact::Path { from: 0, to: 1, path: CLEAR });
+    it.observe(0, &WanFact::Path { from: 0, to: 1, path: CLEAR });
     call(&mut it, 15, 15, CallResult::Ok);
     for (at, path) in [Some((20, WanPath::Cut)), healed.map(|at| (at, CLEAR))].into_iter().flatten()
     {
-        it.hear(at * SECOND, &WanFact::Path { from: 0, to: 1, path });
+        it.observe(at * SECOND, &WanFact::Path { from: 0, to: 1, path });
     }
-    more.iter().for_each(|(at, fact)| it.hear(at * SECOND, fact));
+    more.iter().for_each(|(at, fact)| it.observe(at * SECOND, fact));
     call(&mut it, began, ended, CallResult::Error("unreachable".into()));
     let count = |name| it.all.iter().find(|it| it.name == name).expect("listed").finding.violations;
     (count("fails_fast"), count("wan_recovers"))

@@ -37,7 +37,7 @@ impl<'a> Truth<'a> {
         }
     }
 
-    pub(super) fn hear(&mut self, at: Nanos, fact: &WanFact) {
+    pub(super) fn observe(&mut self, at: Nanos, fact: &WanFact) {
         match *fact {
             WanFact::Path { from, to, path } => drop(self.paths.insert((from, to), (path, at))),
             WanFact::Heard { from, to } => drop(self.paths.insert((from, to), (WanPath::Cut, at))),

@@ -36,7 +36,7 @@ pub enum ServerFact {
     /// It leads no longer.
     Follows,
     /// It holds this entry for agreed on.
-    Agreed(Agreed),
+    Agreed(CommittedEntry),
     /// Its tables reach up to this place in the log.
     Reached {
         /// The last entry in them.
@@ -271,7 +271,7 @@ pub struct Sight {
 
 /// An entry of the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Agreed {
+pub struct CommittedEntry {
     /// Its place.
     pub index: u64,
     /// The term in which it was made.
@@ -294,12 +294,12 @@ pub struct Answered {
     /// What was written there. Each write has a value of its own.
     pub value: u64,
     /// What was done.
-    pub deed: Deed,
+    pub deed: KvOperation,
 }
 
 /// What a client did with a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Deed {
+pub enum KvOperation {
     /// Wrote it.
     Put,
     /// Wrote it because its last write was at this place.

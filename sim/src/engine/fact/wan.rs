@@ -1,6 +1,6 @@
 //! What happens between datacenters. Datacenters are positions in the scenario's list.
 
-use super::{CallResult, Deed};
+use super::{CallResult, KvOperation};
 use crate::base::Nanos;
 
 /// The value of a write in a federation. It is unique, and names the datacenter that the write is meant for.
@@ -43,7 +43,7 @@ pub(crate) struct KeyAccess {
     /// The modify index that a read returned.
     pub(crate) index: u64,
     pub(crate) value: u64,
-    pub(crate) deed: Deed,
+    pub(crate) deed: KvOperation,
 }
 
 /// The state of the network between the running servers of two datacenters.

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
+use super::event::EngineEvent;
 use super::fabric::Fabric;
-use super::happening::Happening;
 use super::presence::Presence;
 use crate::scenario::{Nanos, NodeIndex, Scenario};
 
@@ -31,29 +31,29 @@ impl EchoWorld {
         let addrs: Vec<_> = scenario.nodes.iter().map(|spec| spec.addr).collect();
         for (node, _) in (0..).zip(&addrs) {
             let phase = fabric.uplinks.rng(node).below(PERIOD);
-            fabric.queue.push(phase, Happening::Wake(node));
+            fabric.queue.push(phase, EngineEvent::Wake(node));
         }
         Self { fabric, addrs, events: 0 }
     }
 
     /// Runs to `until` and returns the number of engine events since the start.
     pub fn run_until(&mut self, until: Nanos) -> u64 {
-        while let Some((at, happening)) = self.fabric.queue.pop_until(until) {
+        while let Some((at, event)) = self.fabric.queue.pop_until(until) {
             self.fabric.now = at;
             self.events += 1;
-            match happening {
-                Happening::Wake(node) => self.on_wake(node),
-                Happening::Packet(packet) => self.on_packet(packet),
-                Happening::Stream { .. }
-                | Happening::Phase { .. }
-                | Happening::Ready { .. }
-                | Happening::Boot(_)
-                | Happening::Join { .. }
-                | Happening::Lonely { .. }
-                | Happening::Exit { .. }
-                | Happening::Fault(_)
-                | Happening::FaultEnd(_)
-                | Happening::Work(_) => {}
+            match event {
+                EngineEvent::Wake(node) => self.on_wake(node),
+                EngineEvent::Packet(packet) => self.on_packet(packet),
+                EngineEvent::Stream { .. }
+                | EngineEvent::Phase { .. }
+                | EngineEvent::Ready { .. }
+                | EngineEvent::Boot(_)
+                | EngineEvent::Join { .. }
+                | EngineEvent::Lonely { .. }
+                | EngineEvent::Exit { .. }
+                | EngineEvent::Fault(_)
+                | EngineEvent::FaultEnd(_)
+                | EngineEvent::Work(_) => {}
             }
         }
         self.events
@@ -62,7 +62,7 @@ impl EchoWorld {
     fn on_wake(&mut self, node: NodeIndex) {
         let to = self.fabric.uplinks.rng(node).index(self.addrs.len());
         self.fabric.send_datagram(node, self.addrs[to], &PING);
-        self.fabric.queue.push(self.fabric.now + PERIOD, Happening::Wake(node));
+        self.fabric.queue.push(self.fabric.now + PERIOD, EngineEvent::Wake(node));
     }
 
     fn on_packet(&mut self, index: u32) {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::happening::Happening;
+use super::event::EngineEvent;
 use super::hazards::{Damage, Old, Senders};
 use super::link::{Fate, Uplinks, draw_delay, draw_fate};
 use super::packets::{Packets, Posted};
@@ -32,7 +32,7 @@ pub struct Fabric {
     /// Virtual time.
     pub now: Nanos,
     /// Pending events.
-    pub queue: EventQueue<Happening>,
+    pub queue: EventQueue<EngineEvent>,
     /// Addresses, links, partitions.
     pub topology: Topology,
     /// Sending sides.
@@ -153,7 +153,7 @@ impl Fabric {
         let posted = Posted { serial: old.serial, sent_at: old.sent_at, departure: self.now };
         let packet = self.packets.store((from, old.to), &old.bytes, posted, 1);
         self.packets.get_mut(packet).replayed = true;
-        self.queue.push(at, Happening::Packet(packet));
+        self.queue.push(at, EngineEvent::Packet(packet));
         self.totals.datagrams_replayed += 1;
     }
 
@@ -169,7 +169,7 @@ impl Fabric {
             let packet = self.packets.store(ends, bytes, posted, arrivals);
             for delay in delays {
                 let at = posted.departure.saturating_add(*delay);
-                self.queue.push(at, Happening::Packet(packet));
+                self.queue.push(at, EngineEvent::Packet(packet));
             }
             Some(packet)
         };

@@ -5,9 +5,9 @@
 
 mod backlog;
 pub mod echo;
+mod event;
 mod fabric;
 mod frames;
-mod happening;
 pub mod hazards;
 mod link;
 mod packets;
@@ -19,8 +19,8 @@ pub mod streams;
 pub mod topology;
 
 pub use backlog::{Backlog, Waiting};
+pub use event::EngineEvent;
 pub use fabric::{Fabric, LOOPBACK_DELAY, Sending};
-pub use happening::Happening;
 pub use link::{Fate, Uplinks, draw_delay, draw_fate, draw_latency};
 pub use packets::{Packet, Packets, Posted};
 pub use presence::{Power, Presence};

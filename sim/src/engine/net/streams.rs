@@ -9,8 +9,8 @@ use std::net::SocketAddr;
 use uwasa_core::io::{StreamAction, StreamFailure, StreamId};
 use uwasa_core::wire::stream::abridged_len;
 
+use super::event::EngineEvent;
 use super::fabric::{Fabric, LOOPBACK_DELAY};
-use super::happening::Happening;
 use super::presence::Power;
 use super::retransmit::{CONNECT_RTO, CONNECT_TRIES, DATA_RTO, DATA_TRIES, backoff, segment_delay};
 use crate::scenario::{Nanos, NodeIndex};
@@ -509,7 +509,7 @@ impl Streams {
 
     fn plan(&mut self, connection: u32, at: Nanos, step: Step, fabric: &mut Fabric) {
         self.connections[connection as usize].planned += 1;
-        fabric.queue.push(at, Happening::Stream { connection, step });
+        fabric.queue.push(at, EngineEvent::Stream { connection, step });
     }
 
     fn allocate(&mut self) -> u32 {

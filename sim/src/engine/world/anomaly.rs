@@ -9,7 +9,7 @@ use uwasa_core::node::Node;
 
 use super::World;
 use crate::engine::fact::Fact;
-use crate::engine::net::{Happening, Power, Presence, Sending, Waiting};
+use crate::engine::net::{EngineEvent, Power, Presence, Sending, Waiting};
 use crate::scenario::{FaultKind, Nanos, NodeIndex};
 
 /// Something that a blocked process believes to have sent.
@@ -75,7 +75,7 @@ impl World<'_> {
             let length = if on { cycle.on } else { cycle.off };
             until = self.fabric.now.saturating_add(length).min(end);
             if until < end {
-                self.fabric.queue.push(until, Happening::Phase { fault: index, on: !on });
+                self.fabric.queue.push(until, EngineEvent::Phase { fault: index, on: !on });
             }
         }
         let pauses = matches!(fault.kind, FaultKind::Pause { .. });
@@ -178,7 +178,7 @@ impl World<'_> {
         if idle && (host.processor.timer_waits || host.backlog.has(blocked)) {
             host.processor.working = true;
             let done = self.fabric.now.saturating_add(host.processor.cost());
-            self.fabric.queue.push(done, Happening::Ready { node, life });
+            self.fabric.queue.push(done, EngineEvent::Ready { node, life });
         }
     }
 
@@ -254,7 +254,7 @@ impl World<'_> {
                 self.observers.monitor.count_bytes(now, bytes.len());
                 let Sending { to, fate, damage } = self.fabric.send_datagram(node, *to, bytes);
                 let serial = self.fabric.totals.datagrams_sent;
-                self.tell(node, &Fact::Sent { serial, to, bytes, fate, damage });
+                self.emit(node, &Fact::Sent { serial, to, bytes, fate, damage });
                 return;
             }
             Held::Dial { id, to } => (*id, StreamAction::Dial { to: *to }),

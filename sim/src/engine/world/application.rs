@@ -14,10 +14,10 @@ impl World<'_> {
         match event {
             Event::Query(query) => self.on_query(node, &query),
             Event::QueryAck { op, from } => {
-                self.tell_truth(GroundTruth::QueryReply { op: op.0, from: &from, is_ack: true });
+                self.emit_truth(GroundTruth::QueryReply { op: op.0, from: &from, is_ack: true });
             }
             Event::QueryResponse { op, from, .. } => {
-                self.tell_truth(GroundTruth::QueryReply { op: op.0, from: &from, is_ack: false });
+                self.emit_truth(GroundTruth::QueryReply { op: op.0, from: &from, is_ack: false });
             }
             Event::KeyringChanged { keyring, answers } => {
                 self.fabric.totals.key_changes += 1;
@@ -30,11 +30,7 @@ impl World<'_> {
             Event::ShutDown(reason) => self.shut_down = Some(reason),
             Event::Members(event) => {
                 if let Some(cluster) = &mut self.cluster {
-                    cluster.hear_gossip(
-                        (node, self.fabric.presence(node).life),
-                        &event,
-                        &self.pool,
-                    );
+                    cluster.on_gossip((node, self.fabric.presence(node).life), &event, &self.pool);
                 }
             }
             Event::User(_) => {}

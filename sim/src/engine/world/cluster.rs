@@ -133,7 +133,7 @@ struct Facts {
 }
 
 impl Facts {
-    fn tell(&mut self, node: NodeIndex, fact: ServerFact) {
+    fn emit(&mut self, node: NodeIndex, fact: ServerFact) {
         self.list.push((Moment { at: self.now, node }, fact));
     }
 }

@@ -21,9 +21,9 @@ impl<'a> World<'a> {
     /// Fault number `index` begins.
     pub(crate) fn begin_fault(&mut self, index: u32) {
         self.resolve_fault(index);
-        self.tell(0, &Fact::FaultBegan(index));
+        self.emit(0, &Fact::FaultBegan(index));
         let fault = self.fault(index);
-        self.tell_truth(GroundTruth::Disturbed);
+        self.emit_truth(GroundTruth::Disturbed);
         match &fault.kind {
             FaultKind::Crash { nodes } => nodes.iter().for_each(|&node| self.crash(node)),
             FaultKind::Restart { nodes, snapshot, .. } => {
@@ -68,8 +68,8 @@ impl<'a> World<'a> {
 
     /// Fault number `index` ends.
     pub(crate) fn end_fault(&mut self, index: u32) {
-        self.tell(0, &Fact::FaultEnded(index));
-        self.tell_truth(GroundTruth::Disturbed);
+        self.emit(0, &Fact::FaultEnded(index));
+        self.emit_truth(GroundTruth::Disturbed);
         match &self.fault(index).kind {
             FaultKind::Partition { .. } | FaultKind::Ring { .. } | FaultKind::Cut { .. } => {
                 self.fabric.topology.heal(index);
@@ -127,7 +127,7 @@ impl<'a> World<'a> {
         if self.fabric.presence(node).is_up() {
             self.streams.stop(node, &mut self.fabric);
             self.live.set(node, false);
-            self.tell_truth(GroundTruth::Killed(node));
+            self.emit_truth(GroundTruth::Killed(node));
             self.end_node(node, Power::Down, End::Killed);
         }
         let now = self.local_now(node);

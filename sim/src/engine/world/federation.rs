@@ -77,7 +77,7 @@ impl<'a> Federation<'a> {
             self.observe_paths();
         }
         self.carry_traffic();
-        self.tell_members();
+        self.publish_members();
         self.observe();
     }
 }

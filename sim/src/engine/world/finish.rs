@@ -31,7 +31,7 @@ impl<'a> World<'a> {
             add_stats(&mut self.fabric.totals, node);
         }
         self.fabric.totals.queries = self.queries.issued().into();
-        self.observers.tell_end(scene!(self));
+        self.observers.emit_end(view!(self));
         let scenario = self.resolved.map_or(Cow::Borrowed(self.scenario), |it| Cow::Owned(*it));
         let (monitor, trace_hash) = (self.observers.monitor, self.digest.value());
         let Self { nodes, pool, fabric, notes, .. } = self;

@@ -8,7 +8,7 @@ use super::World;
 use crate::base::{Nanos, NodeIndex};
 use crate::engine::fact::{Arrived, Fact, Refusal};
 use crate::engine::net::streams::{Delivered, Delivery, Step};
-use crate::engine::net::{Happening, Power, Waiting};
+use crate::engine::net::{EngineEvent, Power, Waiting};
 
 impl World<'_> {
     pub(super) fn on_wake(&mut self, node: NodeIndex) {
@@ -23,7 +23,7 @@ impl World<'_> {
             // The deadline has moved since: an ack came, say.
             if alarm.due < Nanos::MAX {
                 alarm.wake = alarm.due;
-                self.fabric.queue.push(alarm.due, Happening::Wake(node));
+                self.fabric.queue.push(alarm.due, EngineEvent::Wake(node));
             }
         } else if self.fabric.presence[node as usize].power == Power::Up {
             self.on_deadline(node);
@@ -63,7 +63,7 @@ impl World<'_> {
         }
         let packet = self.fabric.packets.get(index);
         let (serial, from, to) = (packet.serial, packet.from, packet.to);
-        self.tell(to, &Fact::Dropped { serial, from, why });
+        self.emit(to, &Fact::Dropped { serial, from, why });
         self.fabric.packets.release(index);
     }
 
@@ -79,7 +79,7 @@ impl World<'_> {
             damaged: packet.damaged,
             replayed: packet.replayed,
         };
-        self.tell(to, &Fact::Input(arrived));
+        self.emit(to, &Fact::Input(arrived));
         let now = self.local_now(to);
         let packet = self.fabric.packets.get(index);
         if let Some(node) = self.nodes[to as usize].as_mut() {
@@ -136,9 +136,9 @@ impl World<'_> {
                 Input::Command { op, .. } => Arrived::Command { op: op.0 },
                 Input::Datagram { .. } => unreachable!("datagrams are fed where they lie"),
             };
-            self.tell(node, &Fact::Input(arrived));
+            self.emit(node, &Fact::Input(arrived));
             if let Input::Command { op, command } = &input {
-                self.tell(node, &Fact::Asked { op: op.0, command });
+                self.emit(node, &Fact::Asked { op: op.0, command });
             }
         }
         let now = self.local_now(node);

@@ -16,7 +16,7 @@ use uwasa_core::why::Source;
 use super::World;
 use super::workload::{Operation, OperationKind};
 use crate::engine::fact::{Arrived, Fact};
-use crate::engine::net::{Happening, Power};
+use crate::engine::net::{EngineEvent, Power};
 use crate::scenario::{JoinPlan, Nanos, NodeIndex, Start};
 
 /// A node that restarts in a world without a start plan joins this many nodes of those that are up.
@@ -55,7 +55,7 @@ impl World<'_> {
         }
         let (retry, life) = (self.retry_pause(), self.fabric.presence(node).life);
         if retry > 0 {
-            self.fabric.queue.push(self.fabric.now + retry, Happening::Lonely { node, life });
+            self.fabric.queue.push(self.fabric.now + retry, EngineEvent::Lonely { node, life });
         }
     }
 
@@ -66,7 +66,7 @@ impl World<'_> {
             Start::Cold { join_after, .. } => *join_after,
         };
         let life = self.fabric.presence(node).life;
-        self.fabric.queue.push(self.fabric.now + wait, Happening::Join { node, life });
+        self.fabric.queue.push(self.fabric.now + wait, EngineEvent::Join { node, life });
     }
 
     /// A node joins by the start plan.
@@ -134,7 +134,7 @@ impl World<'_> {
             if !is_answered && self.retry_pause() > 0 {
                 self.fabric
                     .queue
-                    .push(self.fabric.now + self.retry_pause(), Happening::Join { node, life });
+                    .push(self.fabric.now + self.retry_pause(), EngineEvent::Join { node, life });
             }
             return;
         };
@@ -151,8 +151,8 @@ impl World<'_> {
             Schedule::Consul(schedule) => schedule.after_failure(Duration::ZERO),
         };
         let next = match (joiner.has_joined, &self.scenario.start) {
-            (false, _) => Happening::Join { node, life },
-            (true, Start::Cold { .. }) => Happening::Lonely { node, life },
+            (false, _) => EngineEvent::Join { node, life },
+            (true, Start::Cold { .. }) => EngineEvent::Lonely { node, life },
             // Its processes have no configured seeds to come back to.
             (true, Start::Warm) => return,
         };
@@ -213,7 +213,7 @@ impl World<'_> {
         self.next_operation += 1;
         self.operations
             .insert(op, Operation { node, life, kind: OperationKind::Join, command: None });
-        self.tell(node, &Fact::Input(Arrived::Command { op }));
+        self.emit(node, &Fact::Input(Arrived::Command { op }));
         if let Some(state) = &mut self.nodes[node as usize] {
             state.rejoin_seeds(
                 OpId(op),

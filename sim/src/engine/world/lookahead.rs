@@ -3,7 +3,7 @@
 
 use super::World;
 use crate::base::{NodeIndex, prefetch, prefetch_span};
-use crate::engine::net::Happening;
+use crate::engine::net::EngineEvent;
 
 /// Smaller worlds fit the cache.
 const NODES_MIN: usize = 500;
@@ -16,15 +16,15 @@ impl World<'_> {
         }
         let fabric = &self.fabric;
         match fabric.queue.upcoming(2) {
-            Some(Happening::Packet(packet)) => prefetch(fabric.packets.get(packet)),
-            Some(Happening::Wake(node)) => prefetch(&self.alarms[node as usize]),
+            Some(EngineEvent::Packet(packet)) => prefetch(fabric.packets.get(packet)),
+            Some(EngineEvent::Wake(node)) => prefetch(&self.alarms[node as usize]),
             _ => {}
         }
         if let Some(node) = self.upcoming_node(1) {
             prefetch(&self.nodes[node as usize]);
         }
         let Some(node) = self.upcoming_node(0) else { return };
-        if let Some(Happening::Packet(packet)) = fabric.queue.upcoming(0) {
+        if let Some(EngineEvent::Packet(packet)) = fabric.queue.upcoming(0) {
             let packet = fabric.packets.get(packet);
             prefetch(&packet.bytes[..]);
             fabric.topology.prefetch(packet.from);
@@ -40,11 +40,11 @@ impl World<'_> {
 
     /// The node that gets an input from the event after the next `skipped` ones.
     fn upcoming_node(&self, skipped: usize) -> Option<NodeIndex> {
-        let happening = self.fabric.queue.upcoming(skipped)?;
-        if let Happening::Packet(packet) = happening {
+        let event = self.fabric.queue.upcoming(skipped)?;
+        if let EngineEvent::Packet(packet) = event {
             return Some(self.fabric.packets.get(packet).to);
         }
-        let Happening::Wake(node) = happening else { return None };
+        let EngineEvent::Wake(node) = event else { return None };
         let alarm = &self.alarms[node as usize];
         (alarm.due <= alarm.wake).then_some(node)
     }

@@ -4,9 +4,9 @@
 //! all nodes; after each input it drains the outbox, hashes every effect and reads the node's next deadline.
 
 /// Borrows only the fields that observers see, so that the others stay mutable.
-macro_rules! scene {
+macro_rules! view {
     ($world:expr) => {
-        $crate::engine::fact::Scene {
+        $crate::engine::fact::WorldView {
             scenario: $world.resolved.as_deref().unwrap_or($world.scenario),
             nodes: &$world.nodes,
             pool: &$world.pool,
@@ -50,7 +50,7 @@ use crate::base::NodeSet;
 use crate::engine::digest::Digest;
 use crate::engine::fact::{Fact, GroundTruth};
 use crate::engine::net::streams::Streams;
-use crate::engine::net::{Fabric, Happening};
+use crate::engine::net::{EngineEvent, Fabric};
 use crate::engine::observer::Observers;
 use crate::scenario::{Datacenter, Nanos, NodeIndex, Scenario, Servers, Start};
 
@@ -186,12 +186,12 @@ impl<'a> World<'a> {
         world
     }
 
-    fn tell(&mut self, node: NodeIndex, fact: &Fact<'_>) {
-        self.observers.tell(node, fact, scene!(self));
+    fn emit(&mut self, node: NodeIndex, fact: &Fact<'_>) {
+        self.observers.emit(node, fact, view!(self));
     }
 
-    fn tell_truth(&mut self, fact: GroundTruth<'_>) {
-        self.observers.tell_truth(fact, scene!(self));
+    fn emit_truth(&mut self, fact: GroundTruth<'_>) {
+        self.observers.emit_truth(fact, view!(self));
     }
 
     fn plan_scenario(&mut self) {
@@ -200,23 +200,23 @@ impl<'a> World<'a> {
             Start::Warm => self.start_warm(),
             Start::Cold { boot, .. } => {
                 for (node, &at) in (0..).zip(boot) {
-                    self.fabric.queue.push(at, Happening::Boot(node));
+                    self.fabric.queue.push(at, EngineEvent::Boot(node));
                 }
             }
         }
         for (node, spec) in (0..).zip(&scenario.nodes) {
             if let Some(claim) = spec.claim {
-                self.fabric.queue.push(claim.boot, Happening::Boot(node));
+                self.fabric.queue.push(claim.boot, EngineEvent::Boot(node));
             }
         }
         for (index, fault) in (0..).zip(&scenario.faults) {
-            self.fabric.queue.push(fault.at, Happening::Fault(index));
+            self.fabric.queue.push(fault.at, EngineEvent::Fault(index));
             if let Some(until) = fault.until {
-                self.fabric.queue.push(until, Happening::FaultEnd(index));
+                self.fabric.queue.push(until, EngineEvent::FaultEnd(index));
             }
         }
         for (index, work) in (0..).zip(&scenario.workload) {
-            self.fabric.queue.push(work.at, Happening::Work(index));
+            self.fabric.queue.push(work.at, EngineEvent::Work(index));
         }
     }
 
@@ -239,7 +239,7 @@ impl<'a> World<'a> {
     /// Processes the next event, if it is due by `limit`; false: none is.
     pub(crate) fn step(&mut self, limit: Nanos) -> bool {
         let due = self.cluster.as_ref().map_or(Nanos::MAX, |cluster| cluster.next());
-        let Some((at, happening)) = self.fabric.queue.pop_until(limit.min(due)) else {
+        let Some((at, event)) = self.fabric.queue.pop_until(limit.min(due)) else {
             if due <= limit {
                 self.step_cluster(due);
             }
@@ -247,23 +247,23 @@ impl<'a> World<'a> {
         };
         self.look_ahead();
         self.advance(at);
-        match happening {
-            Happening::Wake(node) => self.on_wake(node),
-            Happening::Packet(packet) => self.on_packet(packet),
-            Happening::Stream { connection, step } => self.on_stream(connection, step),
-            Happening::Boot(node) => self.on_boot(node),
-            Happening::Join { node, life } => self.on_join(node, life),
-            Happening::Lonely { node, life } => self.on_lonely(node, life),
-            Happening::Exit { node, life } => self.on_exit(node, life),
-            Happening::Fault(index) => self.begin_fault(index),
-            Happening::FaultEnd(index) => self.end_fault(index),
-            Happening::Phase { fault, on } => self.begin_phase(fault, on),
-            Happening::Ready { node, life } => self.on_ready(node, life),
-            Happening::Work(index) => self.on_work(index),
+        match event {
+            EngineEvent::Wake(node) => self.on_wake(node),
+            EngineEvent::Packet(packet) => self.on_packet(packet),
+            EngineEvent::Stream { connection, step } => self.on_stream(connection, step),
+            EngineEvent::Boot(node) => self.on_boot(node),
+            EngineEvent::Join { node, life } => self.on_join(node, life),
+            EngineEvent::Lonely { node, life } => self.on_lonely(node, life),
+            EngineEvent::Exit { node, life } => self.on_exit(node, life),
+            EngineEvent::Fault(index) => self.begin_fault(index),
+            EngineEvent::FaultEnd(index) => self.end_fault(index),
+            EngineEvent::Phase { fault, on } => self.begin_phase(fault, on),
+            EngineEvent::Ready { node, life } => self.on_ready(node, life),
+            EngineEvent::Work(index) => self.on_work(index),
         }
         if self.cluster.is_some() {
-            use Happening::{Fault, FaultEnd, Phase};
-            self.settle_cluster(matches!(happening, Fault(_) | FaultEnd(_) | Phase { .. }));
+            use EngineEvent::{Fault, FaultEnd, Phase};
+            self.settle_cluster(matches!(event, Fault(_) | FaultEnd(_) | Phase { .. }));
         }
         true
     }
@@ -271,7 +271,7 @@ impl<'a> World<'a> {
     /// Moves time to the next event, after the measurements that are due before it.
     fn advance(&mut self, at: Nanos) {
         if at > self.observers.next_sample {
-            self.observers.next_sample = self.observers.monitor.sample(at - 1, scene!(self));
+            self.observers.next_sample = self.observers.monitor.sample(at - 1, view!(self));
         }
         self.fabric.now = at;
         self.fabric.totals.engine_events += 1;

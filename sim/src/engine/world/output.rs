@@ -11,7 +11,7 @@ use super::World;
 use super::anomaly::Held;
 use crate::base::{Nanos, NodeIndex};
 use crate::engine::fact::{Fact, GroundTruth};
-use crate::engine::net::{Happening, Sending};
+use crate::engine::net::{EngineEvent, Sending};
 
 impl World<'_> {
     pub(crate) fn after_input(&mut self, node: NodeIndex, source: Source) {
@@ -23,7 +23,7 @@ impl World<'_> {
             self.on_shut_down(node, reason);
         }
         if self.observers.is_unsettled {
-            self.tell_truth(GroundTruth::Settled);
+            self.emit_truth(GroundTruth::Settled);
         }
         if !self.answers.is_empty() {
             for (op, result) in std::mem::take(&mut self.answers) {
@@ -55,7 +55,7 @@ impl World<'_> {
                     Output::Datagram { .. } | Output::Stream { .. } | Output::Persist(_) => None,
                 };
                 if let Some(fact) = fact {
-                    self.observers.tell(node, &fact, scene!(self));
+                    self.observers.emit(node, &fact, view!(self));
                 }
             }
             match effect {
@@ -70,7 +70,7 @@ impl World<'_> {
                     let Sending { to, fate, damage } = self.fabric.send_datagram(node, to, bytes);
                     let serial = self.fabric.totals.datagrams_sent;
                     let fact = Fact::Sent { serial, to, bytes, fate, damage };
-                    self.observers.tell(node, &fact, scene!(self));
+                    self.observers.emit(node, &fact, view!(self));
                 }
                 Output::Stream { id, action } => {
                     if let uwasa_core::io::StreamAction::Send(bytes) = &action {
@@ -81,7 +81,7 @@ impl World<'_> {
                     self.streams.act(node, id, &action, &mut self.fabric);
                 }
                 Output::Event(Event::User(event)) => {
-                    self.tell_truth(GroundTruth::EventDelivered { node, event: &event });
+                    self.emit_truth(GroundTruth::EventDelivered { node, event: &event });
                 }
                 Output::Event(Event::Members(_)) if self.cluster.is_none() => {
                     if let Some(changed) = &mut self.changed_views {
@@ -92,7 +92,7 @@ impl World<'_> {
                 Output::Done { op, result } => self.answers.push((op, result)),
                 Output::Trace(trace) if is_measured(&trace) => {
                     self.queries.learn_id(&trace);
-                    self.tell_truth(GroundTruth::Trace { node, trace: &trace });
+                    self.emit_truth(GroundTruth::Trace { node, trace: &trace });
                 }
                 Output::Trace(_) => {}
                 Output::Persist(record) => {
@@ -107,7 +107,7 @@ impl World<'_> {
         }
         if self.observers.is_unsettled {
             self.queries.end_input();
-            self.tell_truth(GroundTruth::Drained);
+            self.emit_truth(GroundTruth::Drained);
         }
     }
 
@@ -131,7 +131,7 @@ impl World<'_> {
         alarm.due = due;
         if due < alarm.wake {
             alarm.wake = due;
-            self.fabric.queue.push(due, Happening::Wake(node));
+            self.fabric.queue.push(due, EngineEvent::Wake(node));
         }
     }
 }

@@ -39,7 +39,7 @@ impl World<'_> {
         if count > FULL_STATES_MAX {
             self.outbox.abridge_states(&view, &self.pool);
         }
-        self.tell_truth(GroundTruth::StartedWarm);
+        self.emit_truth(GroundTruth::StartedWarm);
         for node in 0..count {
             self.live.set(node, true);
             self.fabric.presence[node as usize] = Presence::running(1);
@@ -49,7 +49,7 @@ impl World<'_> {
             let mut cx = Cx { now: Instant::ZERO, pool: &mut self.pool, out: &mut self.outbox };
             let built = Node::warm(config, &identities[node as usize], seed, &view, &mut cx);
             self.nodes[node as usize] = Some(built);
-            self.tell(node, &Fact::Started { life: 1, restored: None });
+            self.emit(node, &Fact::Started { life: 1, restored: None });
             self.after_input(node, Source::Own);
         }
     }
@@ -69,7 +69,7 @@ impl World<'_> {
         *presence = Presence { slow: presence.slow, ..Presence::running(presence.life + 1) };
         let life = presence.life;
         self.live.set(node, true);
-        self.tell_truth(GroundTruth::Started { node, life });
+        self.emit_truth(GroundTruth::Started { node, life });
         let rejoin_after_leave = self.scenario.config.rejoin_after_leave;
         self.note_process();
         let tags = self.first_tags(node);
@@ -88,7 +88,7 @@ impl World<'_> {
         };
         self.nodes[node as usize] = Some(built);
         let clocks = restored.as_ref().map(|it| it.clocks);
-        self.tell(node, &Fact::Started { life, restored: clocks });
+        self.emit(node, &Fact::Started { life, restored: clocks });
         self.after_input(node, Source::Own);
         let own_name = self.scenario.protocol_name(node);
         restored.is_some_and(|it| it.seeds(own_name).next().is_some())
@@ -105,7 +105,7 @@ impl World<'_> {
              voted for {handle}.",
             nanos_text(now)
         ));
-        self.tell_truth(GroundTruth::ShutDown(node));
+        self.emit_truth(GroundTruth::ShutDown(node));
         self.depart(node, MemberState::Dead);
         self.quit(node, End::ShutDown);
     }
@@ -129,7 +129,7 @@ impl World<'_> {
     pub(crate) fn end_node(&mut self, node: NodeIndex, power: Power, how: End) {
         if let Some(old) = self.nodes[node as usize].take() {
             add_stats(&mut self.fabric.totals, &old);
-            self.tell(node, &Fact::Ended(how));
+            self.emit(node, &Fact::Ended(how));
         }
         self.note_process();
         let presence = &mut self.fabric.presence[node as usize];

@@ -52,7 +52,7 @@ impl World<'_> {
         let audience = self.matching_nodes(query);
         let number = self.queries.issued();
         self.queries.work.push(work);
-        self.tell_truth(GroundTruth::QueryIssued { from, work, name: &query.name, audience });
+        self.emit_truth(GroundTruth::QueryIssued { from, work, name: &query.name, audience });
         let names = query.nodes.iter().map(|&node| self.scenario.node_name(node).into());
         let tags = query.tags.iter();
         let command = Command::Query(QueryParams {
@@ -72,7 +72,7 @@ impl World<'_> {
     /// The next input of `node` is the command `op`, which sends this query.
     pub(super) fn submit_query(&mut self, node: NodeIndex, query: u32, op: u64) {
         self.queries.sending = (node < self.scenario.members_len()).then_some(query);
-        self.tell_truth(GroundTruth::QuerySubmitted { query, op });
+        self.emit_truth(GroundTruth::QuerySubmitted { query, op });
     }
 
     /// Ground truth: live nodes with the right names and tags.

@@ -7,11 +7,11 @@ use uwasa_core::trace::MemberState;
 use super::World;
 use crate::base::nanos_text;
 use crate::engine::fact::{End, Fact, GroundTruth};
-use crate::engine::net::{Happening, Power, Waiting};
+use crate::engine::net::{EngineEvent, Power, Waiting};
 use crate::scenario::{Claim, Claimed, KeyVerb, Nanos, NodeIndex, WorkKind};
 
 /// Notes about refused answers to queries before they are only counted.
-const ANSWERS_TOLD: u32 = 4;
+const REFUSALS_NOTED: u32 = 4;
 
 /// A command under way.
 #[derive(Debug)]
@@ -96,7 +96,7 @@ impl World<'_> {
         }
         let Some(command) = operation.command.take() else { return };
         if let OperationKind::Event { event } = kind {
-            self.tell_truth(GroundTruth::EventSubmitted(event));
+            self.emit_truth(GroundTruth::EventSubmitted(event));
         }
         if let OperationKind::Query { query } = kind {
             self.submit_query(node, query, op);
@@ -113,17 +113,17 @@ impl World<'_> {
         match kind {
             OperationKind::Join => self.on_join_done(node, life, result.is_ok()),
             OperationKind::Event { event } => {
-                self.tell_truth(GroundTruth::EventDone { from: node, event });
+                self.emit_truth(GroundTruth::EventDone { from: node, event });
                 self.note_refusal(node, result);
             }
             OperationKind::Query { query } => {
-                self.tell_truth(GroundTruth::QueryDone { query, is_refused: result.is_err() });
+                self.emit_truth(GroundTruth::QueryDone { query, is_refused: result.is_err() });
                 self.note_refusal(node, result);
             }
             OperationKind::Answer => {
                 if result.is_err() {
                     self.refused_answers += 1;
-                    if self.refused_answers <= ANSWERS_TOLD {
+                    if self.refused_answers <= REFUSALS_NOTED {
                         self.note_refusal(node, result);
                     }
                 }
@@ -142,7 +142,7 @@ impl World<'_> {
             OperationKind::Leave { exit_after } => {
                 self.note_refusal(node, result);
                 let at = self.fabric.now.saturating_add(exit_after);
-                self.fabric.queue.push(at, Happening::Exit { node, life });
+                self.fabric.queue.push(at, EngineEvent::Exit { node, life });
             }
         }
     }
@@ -206,7 +206,7 @@ impl World<'_> {
         match &work.kind {
             WorkKind::Event { from, name, payload } => self.send_event(*from, name, payload),
             WorkKind::Leave { nodes, exit_after } => {
-                self.tell_truth(GroundTruth::Disturbed);
+                self.emit_truth(GroundTruth::Disturbed);
                 for &node in nodes {
                     self.leave(node, *exit_after);
                 }
@@ -233,7 +233,7 @@ impl World<'_> {
                 let name = self.scenario.node_name(*node);
                 let what = format!("force_leave of {name}");
                 let Some(from) = self.acting_node(*from, &what) else { return };
-                self.tell_truth(GroundTruth::Disturbed);
+                self.emit_truth(GroundTruth::Disturbed);
                 let command = Command::ForceLeave { name: name.into(), prune: *prune };
                 self.issue(from, OperationKind::Other, command);
             }
@@ -257,7 +257,7 @@ impl World<'_> {
         let Some(from) = self.acting_node(from, &format!("event `{name}`")) else { return };
         let event = self.events_issued;
         self.events_issued += 1;
-        self.tell_truth(GroundTruth::EventIssued { from, name });
+        self.emit_truth(GroundTruth::EventIssued { from, name });
         let command = Command::UserEvent {
             name: name.into(),
             payload: Bytes::copy_from_slice(payload),
@@ -289,7 +289,7 @@ impl World<'_> {
     pub(crate) fn leave_gossip(&mut self, node: NodeIndex, kind: OperationKind) {
         if self.fabric.presence(node).is_up() {
             self.depart(node, MemberState::Left);
-            self.tell(node, &Fact::LeaveAsked);
+            self.emit(node, &Fact::LeaveAsked);
             self.issue(node, kind, Command::Leave);
         }
     }
@@ -297,7 +297,7 @@ impl World<'_> {
     /// Records that a node goes away.
     pub(crate) fn depart(&mut self, node: NodeIndex, state: MemberState) {
         self.live.set(node, false);
-        self.tell_truth(GroundTruth::Departed { node, state });
-        self.tell_truth(GroundTruth::Settled);
+        self.emit_truth(GroundTruth::Departed { node, state });
+        self.emit_truth(GroundTruth::Settled);
     }
 }

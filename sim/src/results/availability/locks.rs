@@ -41,7 +41,7 @@ impl Locks {
         }
     }
 
-    pub(super) fn hear(&mut self, Moment { at, node }: Moment, fact: &ServerFact) {
+    pub(super) fn observe(&mut self, Moment { at, node }: Moment, fact: &ServerFact) {
         let at = at / 1_000;
         if let ServerFact::Lock { client, key, step } = fact {
             self.step((*key, *client), step, at, node);

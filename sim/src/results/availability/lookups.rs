@@ -45,7 +45,7 @@ impl Lookups {
     }
 
     /// Follows the ground truth.
-    pub(super) fn hear(&mut self, Moment { node, .. }: Moment, fact: &ServerFact) {
+    pub(super) fn observe(&mut self, Moment { node, .. }: Moment, fact: &ServerFact) {
         if let ServerFact::Instance { service, health } = fact
             && let Some(instance) = self.instances[*service as usize].get_mut(&node)
         {

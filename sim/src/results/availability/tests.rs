@@ -35,7 +35,7 @@ fn impact(story: Story) -> Impact {
     let healthy = [2, 4].map(|host| (0, host, instance(Health::Passing)));
     for (at, node, fact) in up.chain(healthy).chain(story) {
         let reaches = |one, other| !(20..80).contains(&at) || (one < 3) == (other < 3);
-        oracle.hear(Moment { at: at * SECOND, node }, &fact, &reaches);
+        oracle.observe(Moment { at: at * SECOND, node }, &fact, &reaches);
     }
     oracle.finish(100 * SECOND).impact
 }

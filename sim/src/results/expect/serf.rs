@@ -46,8 +46,8 @@ fn time_of_share(reach: &Reach, ppm: u32) -> Option<Nanos> {
 }
 
 /// Why an expectation about a query was never judged.
-pub(super) fn unexercised_query(name: &str, scene: Evidence<'_>) -> String {
-    if scene.oracle.queries.asked().iter().any(|asked| asked.name == name) {
+pub(super) fn unexercised_query(name: &str, evidence: Evidence<'_>) -> String {
+    if evidence.oracle.queries.asked().iter().any(|asked| asked.name == name) {
         format!("query `{name}` did not end in this run")
     } else {
         format!("query `{name}` was never sent")
@@ -59,9 +59,9 @@ pub(super) fn judge_coordinates(
     share_ppm: u32,
     error_ppm: u32,
     by: Nanos,
-    scene: Evidence<'_>,
+    evidence: Evidence<'_>,
 ) -> Verdict {
-    let Some(within) = scene.oracle.coordinates.within(share_ppm, error_ppm) else {
+    let Some(within) = evidence.oracle.coordinates.within(share_ppm, error_ppm) else {
         let measured = "no pair of nodes had a round-trip time to estimate".into();
         return Verdict { held: false, measured, at: None };
     };
@@ -86,14 +86,14 @@ pub(super) fn judge_keys(
     count: Option<u32>,
     primary: Option<&[u8]>,
     by: Nanos,
-    scene: Evidence<'_>,
+    evidence: Evidence<'_>,
 ) -> Verdict {
     let agrees = |ring: &Keyring| {
         count.is_none_or(|count| ring.keys().len() == count as usize)
             && primary.is_none_or(|key| ring.primary().is_some_and(|it| it.as_bytes() == key))
     };
-    every_live_node(by, scene, "have the keyring", |node| {
-        let ring = scene.nodes[node as usize].as_ref().map(Node::keyring)?;
+    every_live_node(by, evidence, "have the keyring", |node| {
+        let ring = evidence.nodes[node as usize].as_ref().map(Node::keyring)?;
         (!agrees(ring)).then(|| {
             let wrong_count = count.is_some_and(|count| ring.keys().len() != count as usize);
             let other = if wrong_count { "" } else { ", with another primary key" };
@@ -106,18 +106,18 @@ pub(super) fn judge_tags(
     nodes: &[NodeIndex],
     tags: &Tags,
     by: Nanos,
-    scene: Evidence<'_>,
+    evidence: Evidence<'_>,
 ) -> Verdict {
-    every_live_node(by, scene, "know the tags", |observer| {
-        let Some(node) = &scene.nodes[observer as usize] else { return Some("nothing".into()) };
+    every_live_node(by, evidence, "know the tags", |observer| {
+        let Some(node) = &evidence.nodes[observer as usize] else { return Some("nothing".into()) };
         let mut missing: Vec<NodeIndex> = nodes.to_vec();
-        for member in node.members(scene.pool) {
+        for member in node.members(evidence.pool) {
             let known = wire::tags::decode(&member.profile.meta);
             if tags.iter().all(|(name, value)| known.get(name) == Some(value)) {
                 missing.retain(|&node| NodeId(node) != member.id);
             }
         }
-        missing.first().map(|&node| format!("other tags of {}", scene.name(node)))
+        missing.first().map(|&node| format!("other tags of {}", evidence.name(node)))
     })
 }
 
@@ -125,11 +125,11 @@ pub(super) fn judge_status(
     subject: NodeIndex,
     wanted: Option<MemberStatus>,
     by: Nanos,
-    scene: Evidence<'_>,
+    evidence: Evidence<'_>,
 ) -> Verdict {
-    let what = format!("keep {} as {}", scene.name(subject), status_word(wanted));
-    every_live_node(by, scene, &what, |observer| {
-        let node = scene.nodes[observer as usize].as_ref();
+    let what = format!("keep {} as {}", evidence.name(subject), status_word(wanted));
+    every_live_node(by, evidence, &what, |observer| {
+        let node = evidence.nodes[observer as usize].as_ref();
         let status = node.and_then(|node| node.member_status(NodeId(subject)));
         (observer != subject && status != wanted).then(|| status_word(status).into())
     })
@@ -138,12 +138,12 @@ pub(super) fn judge_status(
 /// Judges something that must be so on every live node; `odd` says what a node has instead.
 fn every_live_node(
     by: Nanos,
-    scene: Evidence<'_>,
+    evidence: Evidence<'_>,
     what: &str,
     odd: impl Fn(NodeIndex) -> Option<String>,
 ) -> Verdict {
     let (mut live, mut agreeing, mut first) = (0, 0, None);
-    for node in scene.live() {
+    for node in evidence.live() {
         live += 1;
         match odd(node) {
             None => agreeing += 1,
@@ -154,15 +154,15 @@ fn every_live_node(
     }
     let mut measured = format!("at {}: {agreeing} of {live} live nodes {what}", nanos_text(by));
     if let Some((node, instead)) = first {
-        measured += &format!("; {} has {instead}", scene.name(node));
+        measured += &format!("; {} has {instead}", evidence.name(node));
     }
     let held = live > 0 && agreeing == live;
     Verdict { held, measured, at: held.then_some(by) }
 }
 
-pub(super) fn judge_told_once(event: &str, nodes: &[NodeIndex], scene: Evidence<'_>) -> Verdict {
+pub(super) fn judge_told_once(event: &str, nodes: &[NodeIndex], evidence: Evidence<'_>) -> Verdict {
     let (mut pairs, mut once, mut odd) = (0_u32, 0_u32, None);
-    for sent in scene.oracle.events.sent().iter().filter(|sent| sent.name == event) {
+    for sent in evidence.oracle.events.sent().iter().filter(|sent| sent.name == event) {
         for &node in nodes {
             let times = sent.deliveries(node);
             pairs += 1;
@@ -174,23 +174,23 @@ pub(super) fn judge_told_once(event: &str, nodes: &[NodeIndex], scene: Evidence<
     }
     let mut measured = format!("{once} of {pairs} node-event pairs were delivered exactly once");
     if let Some((node, times)) = odd {
-        measured += &format!("; {} delivered it {times} times", scene.name(node));
+        measured += &format!("; {} delivered it {times} times", evidence.name(node));
     }
     Verdict { held: pairs > 0 && once == pairs, measured, at: None }
 }
 
-pub(super) fn judge_queues(most: u32, by: Nanos, scene: Evidence<'_>) -> Verdict {
+pub(super) fn judge_queues(most: u32, by: Nanos, evidence: Evidence<'_>) -> Verdict {
     let what = format!("have at most {most} messages in every queue");
-    every_live_node(by, scene, &what, |node| {
-        let info = scene.nodes[node as usize].as_ref()?.info();
+    every_live_node(by, evidence, &what, |node| {
+        let info = evidence.nodes[node as usize].as_ref()?.info();
         let deepest = info.intent_queue.max(info.query_queue).max(info.event_queue);
         (deepest > most as usize).then(|| deepest.to_string())
     })
 }
 
-pub(super) fn judge_shut_down(node: NodeIndex, by: Nanos, scene: Evidence<'_>) -> Verdict {
-    let name = scene.name(node);
-    match scene.oracle.shut_down_at(node) {
+pub(super) fn judge_shut_down(node: NodeIndex, by: Nanos, evidence: Evidence<'_>) -> Verdict {
+    let name = evidence.name(node);
+    match evidence.oracle.shut_down_at(node) {
         Some(at) => {
             let measured = format!("{name} shut itself down at {}", nanos_text(at));
             Verdict { held: at <= by, measured, at: Some(at) }
@@ -202,12 +202,12 @@ pub(super) fn judge_shut_down(node: NodeIndex, by: Nanos, scene: Evidence<'_>) -
     }
 }
 
-pub(super) fn judge_up(nodes: &[NodeIndex], scene: Evidence<'_>) -> Verdict {
-    let runs = |node: &&NodeIndex| scene.nodes[**node as usize].is_some();
+pub(super) fn judge_up(nodes: &[NodeIndex], evidence: Evidence<'_>) -> Verdict {
+    let runs = |node: &&NodeIndex| evidence.nodes[**node as usize].is_some();
     let up = nodes.iter().filter(runs).count();
     let mut measured = format!("{up} of {} processes are running at the end", nodes.len());
     if let Some(&down) = nodes.iter().find(|node| !runs(node)) {
-        measured += &format!("; {} is not", scene.name(down));
+        measured += &format!("; {} is not", evidence.name(down));
     }
     Verdict { held: up == nodes.len(), measured, at: None }
 }

@@ -26,7 +26,7 @@ pub use self::document::Document;
 use self::probes::Probes;
 use self::record::{NOBODY, Record, Source, What};
 use self::spans::Spans;
-use crate::engine::fact::{Arrived, Fact, Moment, Scene, ServerFact};
+use crate::engine::fact::{Arrived, Fact, Moment, ServerFact, WorldView};
 use crate::results::metrics::servers::ServerHistory;
 use crate::scenario::{Datacenter, Nanos, Start};
 
@@ -114,15 +114,15 @@ impl History {
         self.limit.max(1_000)
     }
 
-    pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
+    pub(crate) fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         self.spans.look(
             moment.at,
             matches!(fact, Fact::FaultBegan(_) | Fact::FaultEnded(_)),
-            scene,
+            world,
         );
         match fact {
             Fact::Input(arrived) => self.on_input(moment, *arrived),
-            Fact::Trace(trace) => self.on_trace(moment, trace, scene),
+            Fact::Trace(trace) => self.on_trace(moment, trace, world),
             Fact::Event(event) => self.on_event(moment, event),
             Fact::Sent { serial, to, fate, damage, .. } => {
                 self.serial = *serial;
@@ -150,9 +150,9 @@ impl History {
         }
     }
 
-    pub fn hear_server(&mut self, moment: Moment, fact: &ServerFact) {
+    pub(crate) fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
         if let Some(servers) = &mut self.servers {
-            servers.hear(moment, fact);
+            servers.observe(moment, fact);
         }
     }
 
@@ -214,14 +214,14 @@ impl History {
     }
 
     /// The index of a name in the document: that of the host, or of a name that no host of its own carries.
-    fn index(&mut self, id: NodeId, scene: Scene<'_>) -> u32 {
+    fn index(&mut self, id: NodeId, world: WorldView<'_>) -> u32 {
         if id.0 < self.members {
             return id.0;
         }
         if let Some(known) = self.others.get(&id.0) {
             return *known;
         }
-        let name = scene.pool.name(id);
+        let name = world.pool.name(id);
         let known = self.names.iter().position(|it| it == name);
         let index = known.unwrap_or_else(|| {
             self.names.push(name.to_owned());
@@ -232,15 +232,15 @@ impl History {
         index
     }
 
-    fn on_trace(&mut self, moment: Moment, trace: &Trace, scene: Scene<'_>) {
+    fn on_trace(&mut self, moment: Moment, trace: &Trace, world: WorldView<'_>) {
         match *trace {
             Trace::Edge { subject, from, to, incarnation, cause } => {
-                let subject = self.index(subject, scene);
-                let accuser = self.accuser(cause, scene);
+                let subject = self.index(subject, world);
+                let accuser = self.accuser(cause, world);
                 self.on_edge(moment, subject, What::Edge { from, to, incarnation, cause, accuser });
             }
             Trace::Suspicion { subject, confirmations, confirmations_max, deadline } => {
-                let subject = self.index(subject, scene);
+                let subject = self.index(subject, world);
                 self.on_suspicion(
                     moment,
                     subject,
@@ -249,15 +249,15 @@ impl History {
                 );
             }
             Trace::Refuted { accusation, from, incarnation, .. } => {
-                let accuser = from.map(|id| self.index(id, scene));
+                let accuser = from.map(|id| self.index(id, world));
                 self.add(moment, moment.node, What::Refuted { accusation, accuser, incarnation });
             }
             Trace::Status { subject, from, to, .. } => {
-                let subject = self.index(subject, scene);
+                let subject = self.index(subject, world);
                 self.on_status(moment, subject, from, to);
             }
             Trace::IntentAccepted { subject: Some(subject), kind: IntentKind::Leave, .. } => {
-                let subject = self.index(subject, scene);
+                let subject = self.index(subject, world);
                 self.on_intent(moment, subject);
             }
             Trace::EventAccepted { ltime, path } => self.accepted.push((ltime, path)),
@@ -268,14 +268,14 @@ impl History {
             }
             Trace::Health { score } => self.spans.health(moment, score),
             Trace::ProbeStarted { target, .. } => {
-                let target = self.index(target, scene);
-                self.probes.started(moment, target, &self.spans, scene);
+                let target = self.index(target, world);
+                self.probes.started(moment, target, &self.spans, world);
             }
             Trace::ProbeIndirect { relays, stream, .. } => {
-                self.probes.indirect(moment, relays, stream, scene);
+                self.probes.indirect(moment, relays, stream, world);
             }
             Trace::ProbeEnded { target, outcome, .. } => {
-                let target = self.index(target, scene);
+                let target = self.index(target, world);
                 self.on_probe_end(moment, target, outcome);
             }
             Trace::Record { .. }
@@ -301,9 +301,9 @@ impl History {
         }
     }
 
-    fn accuser(&mut self, cause: Cause, scene: Scene<'_>) -> Option<u32> {
+    fn accuser(&mut self, cause: Cause, world: WorldView<'_>) -> Option<u32> {
         let Cause::Gossip { from } = cause else { return None };
-        from.map(|id| self.index(id, scene))
+        from.map(|id| self.index(id, world))
     }
 
     fn on_probe_end(&mut self, moment: Moment, target: u32, outcome: ProbeOutcome) {

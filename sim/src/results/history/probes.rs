@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::record::{NOBODY, Source};
 use super::spans::Spans;
-use crate::engine::fact::{End, Moment, Refusal, Scene};
+use crate::engine::fact::{End, Moment, Refusal, WorldView};
 use crate::engine::net::{Fate, Power};
 use crate::scenario::{Nanos, NodeIndex};
 
@@ -102,9 +102,9 @@ impl Probes {
         moment: Moment,
         target: NodeIndex,
         spans: &Spans,
-        scene: Scene<'_>,
+        world: WorldView<'_>,
     ) {
-        let presence = scene.fabric.presence.get(target as usize).copied();
+        let presence = world.fabric.presence.get(target as usize).copied();
         let since = spans.held_since(target).unwrap_or(moment.at);
         let truth = match presence.map(|it| it.power) {
             Some(Power::Up) if presence.is_some_and(|it| it.blocked) => Truth::Blocked(since),
@@ -214,7 +214,13 @@ impl Probes {
     }
 
     /// The direct wait is over; the requests to relays were sent just before.
-    pub(crate) fn indirect(&mut self, moment: Moment, relays: u32, stream: bool, scene: Scene<'_>) {
+    pub(crate) fn indirect(
+        &mut self,
+        moment: Moment,
+        relays: u32,
+        stream: bool,
+        world: WorldView<'_>,
+    ) {
         let Some(id) = self.active[moment.node as usize] else { return };
         let first = self.sent_now.len().saturating_sub(relays as usize);
         let asks = self.sent_now.split_off(first);
@@ -224,10 +230,10 @@ impl Probes {
         let Some(round) = self.rounds.get_mut(&id) else { return };
         round.indirect = Some((moment.at, stream));
         let target = round.target;
-        if let Some(presence) = scene.fabric.presence.get(target as usize) {
+        if let Some(presence) = world.fabric.presence.get(target as usize) {
             round.power = presence.power;
-            round.blocked = scene.fabric.topology.is_stream_blocked(moment.node, target)
-                || scene.fabric.topology.is_stream_blocked(target, moment.node);
+            round.blocked = world.fabric.topology.is_stream_blocked(moment.node, target)
+                || world.fabric.topology.is_stream_blocked(target, moment.node);
         }
     }
 

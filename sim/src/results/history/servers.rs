@@ -115,7 +115,7 @@ impl Recorder {
         clippy::wildcard_enum_match_arm,
         reason = "all other facts are events, or are not kept"
     )]
-    pub(super) fn hear(&mut self, moment: Moment, fact: &ServerFact) {
+    pub(super) fn observe(&mut self, moment: Moment, fact: &ServerFact) {
         let (at, node) = (moment.at / 1_000, moment.node);
         if let ServerFact::Host(_) = fact {
             self.change(at, node, fact);
@@ -129,7 +129,7 @@ impl Recorder {
                 }
             }
             ServerFact::Votes { to, vote, arrives } => {
-                self.elections.hear(at, (node, *to), (*vote, *arrives), &self.servers);
+                self.elections.observe(at, (node, *to), (*vote, *arrives), &self.servers);
             }
             ServerFact::Agreed(entry) => {
                 if let Some(value) = entry.value.filter(|_| self.places.len() < self.operations_max)

@@ -1,6 +1,6 @@
 //! What is true of each host over time: when its process ran, when it was paused, how healthy it thought it was.
 
-use crate::engine::fact::{End, Moment, Scene};
+use crate::engine::fact::{End, Moment, WorldView};
 use crate::scenario::{Nanos, NodeIndex};
 
 /// How often hosts are looked at for troubles that no fault announces the moment of.
@@ -45,17 +45,17 @@ impl Spans {
     }
 
     /// Looks at the hosts if it is time to, or if a fault came just before. A fault is told before it acts.
-    pub(crate) fn look(&mut self, now: Nanos, fault: bool, scene: Scene<'_>) {
+    pub(crate) fn look(&mut self, now: Nanos, fault: bool, world: WorldView<'_>) {
         let fault_at = self.fault_at.take();
         if fault_at.is_some() || now >= self.next_look {
             self.next_look = now.saturating_add(LOOK_EVERY);
-            self.look_at_all(fault_at.unwrap_or(now), scene);
+            self.look_at_all(fault_at.unwrap_or(now), world);
         }
         self.fault_at = fault.then_some(now);
     }
 
-    fn look_at_all(&mut self, now: Nanos, scene: Scene<'_>) {
-        for (node, presence) in (0..).zip(&scene.fabric.presence) {
+    fn look_at_all(&mut self, now: Nanos, world: WorldView<'_>) {
+        for (node, presence) in (0..).zip(&world.fabric.presence) {
             let paused = presence.is_up() && !presence.is_responsive();
             let running = &mut self.paused[node as usize];
             match *running {

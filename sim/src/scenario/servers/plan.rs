@@ -151,7 +151,7 @@ impl Role {
 }
 
 /// A fault of `Scenario::faults` that names roles. There, its lists hold only the hosts that it names directly. From the
-/// start of the fault on, `Scene::scenario` shows the resolved lists.
+/// start of the fault on, `WorldView::scenario` shows the resolved lists.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct RoleFault {

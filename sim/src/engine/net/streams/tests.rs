@@ -81,9 +81,9 @@ impl Lab {
     /// Runs to `until`, collecting what reaches the nodes as text.
     fn run(&mut self, until: Nanos) -> Vec<String> {
         let mut seen = Vec::new();
-        while let Some((at, happening)) = self.fabric.queue.pop_until(until) {
+        while let Some((at, event)) = self.fabric.queue.pop_until(until) {
             self.fabric.now = at;
-            let Happening::Stream { connection, step } = happening else { continue };
+            let EngineEvent::Stream { connection, step } = event else { continue };
             if let Some(delivery) = self.streams.step(connection, step, &mut self.fabric) {
                 let what = match delivery.what {
                     Delivered::Data(bytes) => {

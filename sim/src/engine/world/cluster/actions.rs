@@ -67,7 +67,7 @@ impl Cluster {
     }
 
     /// Reports the hosts for which the roles of a fault or action stand.
-    pub(super) fn tell_resolved(&mut self, label: String, roles: &[Role], around: &mut Around<'_>) {
+    pub(super) fn emit_resolved(&mut self, label: String, roles: &[Role], around: &mut Around<'_>) {
         let mut hosts: Vec<_> = roles.iter().flat_map(|role| self.hosts_in(*role)).collect();
         hosts.order();
         hosts.dedup();
@@ -75,7 +75,7 @@ impl Cluster {
             let at = nanos_text(self.facts.now);
             around.notes.push(format!("at {at} no running server had the role in \"{label}\"."));
         }
-        self.facts.tell(0, ServerFact::Resolved { label, hosts });
+        self.facts.emit(0, ServerFact::Resolved { label, hosts });
     }
 
     /// An action of the plan begins or ends.
@@ -88,7 +88,7 @@ impl Cluster {
             let roles: Vec<Role> =
                 roles.into_iter().filter_map(Role::of).map(|(role, _)| role).collect();
             if !roles.is_empty() {
-                self.tell_resolved(action_label(around.scenario, &plan, action), &roles, around);
+                self.emit_resolved(action_label(around.scenario, &plan, action), &roles, around);
                 hosts.extend(roles.iter().flat_map(|role| self.hosts_in(*role)));
                 hosts.order();
                 hosts.dedup();

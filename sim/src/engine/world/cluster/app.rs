@@ -95,7 +95,7 @@ fn outcome(result: Result<Response, ClusterError>) -> Outcome {
 trait Program: Send {
     /// One of its own timers has fired.
     fn wake(&mut self, timer: Timer, io: &mut Io<'_>);
-    fn hear(&mut self, slot: Slot, outcome: Outcome, io: &mut Io<'_>);
+    fn observe(&mut self, slot: Slot, outcome: Outcome, io: &mut Io<'_>);
     /// It stops and forgets all. `is_off`: its host has lost power; otherwise the run is over.
     fn interrupt(&mut self, is_off: bool, io: &mut Io<'_>);
 }
@@ -124,8 +124,8 @@ struct Io<'a> {
 }
 
 impl Io<'_> {
-    fn tell(&mut self, fact: ServerFact) {
-        self.facts.tell(self.host, fact);
+    fn emit(&mut self, fact: ServerFact) {
+        self.facts.emit(self.host, fact);
     }
 
     /// Parses an HTTP request as the agent does.
@@ -354,7 +354,7 @@ impl Cluster {
         };
         let failure = it.slots[slot as usize].failure.take().unwrap_or(CallResult::Timeout);
         self.end_request(client, slot);
-        self.drive(client, |program, io| program.hear(slot, Err(failure), io));
+        self.drive(client, |program, io| program.observe(slot, Err(failure), io));
     }
 
     /// Whether somebody still waits for a request that the agent has not taken yet.
@@ -383,7 +383,7 @@ impl Cluster {
     ) {
         self.clients[client as usize].slots[slot as usize].id = None;
         self.end_request(client, slot);
-        self.drive(client, |program, io| program.hear(slot, outcome(result), io));
+        self.drive(client, |program, io| program.observe(slot, outcome(result), io));
     }
 
     /// The applications of a host follow its new state.

@@ -94,7 +94,7 @@ impl Cluster {
             |(_, replacing): &(u32, bool)| lane == 0 && (!replacing || job.replaces_entries());
         if let Some(tear) = it.disk.tears.iter().position(fits) {
             it.disk.tears.remove(tear);
-            self.facts.tell(host, ServerFact::DiskDamaged(DiskDamage::Torn));
+            self.facts.emit(host, ServerFact::DiskDamaged(DiskDamage::Torn));
             self.orders.push(Order::Crash(host));
             self.queue.push(self.facts.now + REBOOT, Event::Boot { host, life: it.life });
         }
@@ -112,7 +112,7 @@ impl Cluster {
 
     fn finish_after(&mut self, host: NodeIndex, lane: u8, takes: Nanos) {
         if lane == 0 && takes >= self.plan.election / SLOW {
-            self.facts.tell(host, ServerFact::SyncsSlowly { takes });
+            self.facts.emit(host, ServerFact::SyncsSlowly { takes });
         }
         if let Some(gateway) = self.gateway.as_mut().filter(|_| takes > self.plan.election) {
             gateway.disk_stalls_until =
@@ -146,7 +146,7 @@ impl Cluster {
         let until = self.plan.actions[action as usize].until.unwrap_or(Nanos::MAX);
         hangs.extend(begins.then_some((action, until)));
         if before == hangs.is_empty() {
-            self.facts.tell(host, ServerFact::DiskHangs(!before));
+            self.facts.emit(host, ServerFact::DiskHangs(!before));
         }
     }
 
@@ -155,7 +155,7 @@ impl Cluster {
         disk.fills = if begins { disk.fills + 1 } else { disk.fills - 1 };
         if disk.fills == u32::from(begins) {
             disk.files.set_capacity(begins.then_some(0));
-            self.facts.tell(host, ServerFact::DiskFull(begins));
+            self.facts.emit(host, ServerFact::DiskFull(begins));
         }
     }
 
@@ -185,7 +185,7 @@ impl Cluster {
             };
             if is_done {
                 it.disk.has_lost = true;
-                self.facts.tell(host, ServerFact::DiskDamaged(damage));
+                self.facts.emit(host, ServerFact::DiskDamaged(damage));
             }
         }
     }

@@ -10,7 +10,7 @@ use super::super::World;
 use super::Cluster;
 use super::host::Task;
 use crate::engine::fact::{
-    Answered, Deed, GroundTruth, HostState, KeyAccess, RemoteCall, ServerFact, WriteId,
+    Answered, GroundTruth, HostState, KeyAccess, KvOperation, RemoteCall, ServerFact, WriteId,
 };
 use crate::scenario::{Nanos, NodeIndex, OnDisk};
 
@@ -147,7 +147,7 @@ impl World<'_> {
 
     pub(in crate::engine::world) fn restart_server(&mut self, host: NodeIndex) {
         self.restart(host, OnDisk::Kept);
-        self.tell_truth(GroundTruth::Disturbed);
+        self.emit_truth(GroundTruth::Disturbed);
         self.settle_cluster(true);
     }
 
@@ -160,7 +160,7 @@ impl World<'_> {
         self.give_server(process, Task::ReadWan(inbound));
     }
 
-    pub(in crate::engine::world) fn tell_wan_members(
+    pub(in crate::engine::world) fn publish_wan_members(
         &mut self,
         process: (NodeIndex, u32),
         members: Vec<WanMember>,
@@ -178,7 +178,7 @@ impl World<'_> {
     }
 
     /// A client in another datacenter has its answer about a key of this one, whose checkers must hear it.
-    pub(in crate::engine::world) fn hear_remote(
+    pub(in crate::engine::world) fn on_remote(
         &mut self,
         key: &str,
         began: Nanos,
@@ -190,10 +190,11 @@ impl World<'_> {
                 return;
             };
             let KeyAccess { index, value, deed, .. } = access;
-            let index = if deed == Deed::Put { cluster.ledger.take_index_of(value) } else { index };
+            let index =
+                if deed == KvOperation::Put { cluster.ledger.take_index_of(value) } else { index };
             cluster
                 .facts
-                .tell(0, ServerFact::RemoteAnswered(Answered { began, key, index, value, deed }));
+                .emit(0, ServerFact::RemoteAnswered(Answered { began, key, index, value, deed }));
         });
     }
 }

@@ -15,7 +15,7 @@ use super::super::tcp::Readable;
 use super::app::Slot;
 use super::disk::Disk;
 use super::gateway::{Inbound, Outbound};
-use super::observe::Told;
+use super::observe::Reported;
 use super::orders::Order;
 use super::service::Instance;
 use super::{Around, Cluster, Event, MILLISECOND};
@@ -79,7 +79,7 @@ pub(super) struct Process {
     pub(super) exit_after: Nanos,
     /// The revision of the local state that was last reported.
     pub(super) revision: Option<u64>,
-    pub(super) told: Told,
+    pub(super) reported: Reported,
 }
 
 impl Process {
@@ -99,7 +99,7 @@ impl Process {
             worked: false,
             exit_after: 0,
             revision: None,
-            told: Told::default(),
+            reported: Reported::default(),
         })
     }
 }

@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
 
 use super::Facts;
 use super::service::{health, worst};
-use crate::engine::fact::{Agreed, Health, ServerFact, SessionEnd, Version, WriteId};
+use crate::engine::fact::{CommittedEntry, Health, ServerFact, SessionEnd, Version, WriteId};
 use crate::scenario::{LookupKind, NodeIndex, Scenario, Servers, Verb, Watched};
 
 pub(super) const SERF_HEALTH: &str = "serfHealth";
@@ -210,14 +210,14 @@ impl Ledger {
         replica: &Replica,
         index: u64,
         is_first: bool,
-    ) -> Option<Agreed> {
+    ) -> Option<CommittedEntry> {
         let Some((term, content)) = replica.entry(index) else {
             self.touched = self.touched.take().filter(|_| !is_first);
             return None;
         };
         let (hash, place) = (xxh3_64(&content), usize::try_from(index).ok()?);
         if let Some(&(_, value)) = self.entries.get(place).filter(|(known, _)| *known == hash) {
-            return Some(Agreed { index, term, hash, value });
+            return Some(CommittedEntry { index, term, hash, value });
         }
         let value = Entry::decode(&content).ok().and_then(|entry| self.note(&entry.change));
         if let Some(value) = value {
@@ -231,7 +231,7 @@ impl Ledger {
             self.entries.resize(place + 1, (0, None));
         }
         self.entries[place] = (hash, value);
-        Some(Agreed { index, term, hash, value })
+        Some(CommittedEntry { index, term, hash, value })
     }
 
     /// Notes which host a change concerns. Returns the value of a client that it writes.
@@ -273,7 +273,7 @@ impl Ledger {
         let store = replica.store();
         (self.index, self.offset) = (store.index(), store.modify_index() - store.index());
         if std::mem::replace(&mut self.restored_at, store.restored_at()) != store.restored_at() {
-            facts.tell(server, ServerFact::Restored { index: store.modify_index() });
+            facts.emit(server, ServerFact::Restored { index: store.modify_index() });
             self.forget_state();
         }
         if self.membership != *replica.servers() {
@@ -286,7 +286,7 @@ impl Ledger {
                 hosts.order();
                 hosts
             };
-            facts.tell(
+            facts.emit(
                 server,
                 ServerFact::Membership { voters: hosts(true), learners: hosts(false) },
             );
@@ -309,12 +309,12 @@ impl Ledger {
         let Listing { name, serf_health, instances } = &mut self.listings[host as usize];
         let now = store.checks().get(name, SERF_HEALTH).map(|row| health(&row.check.status));
         if std::mem::replace(serf_health, now) != now {
-            facts.tell(server, ServerFact::SerfHealth { host, health: now });
+            facts.emit(server, ServerFact::SerfHealth { host, health: now });
         }
         for (service, before) in instances {
             let health = listed(store, name, &plan.services[*service as usize].name);
             if std::mem::replace(before, health) != health {
-                facts.tell(server, ServerFact::Listed { service: *service, host, health });
+                facts.emit(server, ServerFact::Listed { service: *service, host, health });
             }
         }
     }
@@ -359,7 +359,7 @@ impl Ledger {
                 it.content == version.content && (it.index == version.index || !is_exact)
             };
             if !before.replace(version).is_some_and(is_same) {
-                facts.tell(server, ServerFact::Changed { target: *target, version });
+                facts.emit(server, ServerFact::Changed { target: *target, version });
             }
         }
     }
@@ -371,7 +371,7 @@ impl Ledger {
             if std::mem::replace(before, session) != session {
                 let client =
                     session.and_then(|id| self.sessions.get(&id)).map(|(client, _)| *client);
-                facts.tell(server, ServerFact::LockHolder { key: *key, client });
+                facts.emit(server, ServerFact::LockHolder { key: *key, client });
             }
         }
     }
@@ -389,6 +389,6 @@ impl Ledger {
     ) {
         let Some(&(client, key)) = self.sessions.get(&session) else { return };
         let held = self.holders.get(&key) == Some(&Some(session));
-        facts.tell(leader, ServerFact::SessionEnded { client, key, held, cause });
+        facts.emit(leader, ServerFact::SessionEnded { client, key, held, cause });
     }
 }

@@ -80,11 +80,11 @@ impl Cluster {
         if before == state {
             return;
         }
-        self.facts.tell(host, ServerFact::Host(state));
+        self.facts.emit(host, ServerFact::Host(state));
         if it.server().is_some() && [before, state].contains(&HostState::Paused) {
             let fact =
                 if state == HostState::Paused { ServerFact::Paused } else { ServerFact::GoesOn };
-            self.facts.tell(host, fact);
+            self.facts.emit(host, fact);
         }
         self.follow_instances(host);
         self.follow_clients(host, before);
@@ -100,7 +100,7 @@ impl Cluster {
         it.saved = records.into_iter().filter_map(|(item, record)| Some((item, record?))).collect();
         it.disk.abandon_jobs(&mut it.rng);
         if process.agent.server().is_some() {
-            self.facts.tell(host, ServerFact::Ended);
+            self.facts.emit(host, ServerFact::Ended);
         }
         if !is_off {
             self.set_state(host, HostState::Down);
@@ -124,7 +124,7 @@ impl Cluster {
                 around
                     .notes
                     .push(format!("at {at} the server on {name} refused to start: {error}."));
-                self.facts.tell(host, ServerFact::Refused(error.to_string()));
+                self.facts.emit(host, ServerFact::Refused(error.to_string()));
                 return self.orders.push(Order::Quit(host));
             }
         };
@@ -193,7 +193,7 @@ impl Cluster {
     }
 
     /// The gossip node of `host`, in this life, reports members.
-    pub(in crate::engine::world) fn hear_gossip(
+    pub(in crate::engine::world) fn on_gossip(
         &mut self,
         (host, life): (NodeIndex, u32),
         event: &MemberEvent,

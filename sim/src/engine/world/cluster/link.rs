@@ -80,7 +80,7 @@ impl Cluster {
         if let Message::Raft(bytes) = &message {
             around.digest.add_server(now, host, to.into(), bytes);
             if let Some(vote) = replica::vote_in(bytes) {
-                self.facts.tell(host, ServerFact::Votes { to, vote, arrives });
+                self.facts.emit(host, ServerFact::Votes { to, vote, arrives });
             }
         } else {
             around.digest.add_server(now, host, to.into(), &(message.size() as u64).to_le_bytes());

@@ -15,7 +15,7 @@ const RECOVERED_CHECKED: u64 = 256;
 
 /// What a server's process has reported last.
 #[derive(Default)]
-pub(super) struct Told {
+pub(super) struct Reported {
     /// `None` until it has a replica.
     cluster: Option<ClusterId>,
     leads: bool,
@@ -33,26 +33,26 @@ impl Cluster {
     pub(super) fn observe(&mut self, host: NodeIndex) -> bool {
         let it = &mut self.hosts[host as usize];
         let Some(process) = &mut it.process else { return false };
-        let (agent, told, facts) = (&process.agent, &mut process.told, &mut self.facts);
+        let (agent, reported, facts) = (&process.agent, &mut process.reported, &mut self.facts);
         let Some((replica, cluster)) =
             agent.server().and_then(|it| it.replica()).zip(agent.hello().cluster)
         else {
             return false;
         };
         let (store, index) = (replica.store(), replica.store().index());
-        let mut applied = told.reached;
-        if told.cluster.replace(cluster) != Some(cluster) {
+        let mut applied = reported.reached;
+        if reported.cluster.replace(cluster) != Some(cluster) {
             self.ledger.meet(host, agent.hello().id, cluster);
-            facts.tell(host, ServerFact::InCluster(cluster));
-            facts.tell(host, ServerFact::Began { index, whole: it.disk.take_whole() });
-            facts.tell(host, state_hash(store));
-            told.reached = index;
+            facts.emit(host, ServerFact::InCluster(cluster));
+            facts.emit(host, ServerFact::Began { index, whole: it.disk.take_whole() });
+            facts.emit(host, state_hash(store));
+            reported.reached = index;
             // What recovery has applied must be what the others have committed.
             applied = index.saturating_sub(RECOVERED_CHECKED);
         }
         let (leads, term) = (replica.is_leader(), replica.last().term);
-        if std::mem::replace(&mut told.leads, leads) != leads {
-            facts.tell(host, if leads { ServerFact::Leads { term } } else { ServerFact::Follows });
+        if std::mem::replace(&mut reported.leads, leads) != leads {
+            facts.emit(host, if leads { ServerFact::Leads { term } } else { ServerFact::Follows });
             self.roles.note_leader(host, leads);
         }
         let is_first = self.ledger.is_behind(cluster, index);
@@ -60,29 +60,29 @@ impl Cluster {
         let from = if is_first { applied.min(self.ledger.index()) } else { applied };
         for entry in from + 1..=index {
             if let Some(agreed) = self.ledger.agree(replica, entry, is_first) {
-                facts.tell(host, ServerFact::Agreed(agreed));
+                facts.emit(host, ServerFact::Agreed(agreed));
                 if let Some((gateway, value)) = self.gateway.as_mut().zip(agreed.value) {
                     gateway.applied.push(((cluster, agreed.index), WriteId(value)));
                 }
             }
         }
-        if std::mem::replace(&mut told.reached, index) != index {
-            facts.tell(host, ServerFact::Reached { index });
+        if std::mem::replace(&mut reported.reached, index) != index {
+            facts.emit(host, ServerFact::Reached { index });
             if self.ledger.is_sampled(index) {
-                facts.tell(host, state_hash(store));
+                facts.emit(host, state_hash(store));
             }
         }
         if is_first {
             self.ledger.apply(host, replica, &self.plan, facts);
         }
         let written = replica.last_log_id();
-        if std::mem::replace(&mut told.written, written) != written {
-            facts.tell(host, ServerFact::Written { index: written.index, term: written.term });
+        if std::mem::replace(&mut reported.written, written) != written {
+            facts.emit(host, ServerFact::Written { index: written.index, term: written.term });
         }
         let leader = replica.leader().and_then(|id| self.ledger.host_of(id));
         let sight = Sight { term, leader, stands: replica.is_candidate() };
-        if std::mem::replace(&mut told.sight, sight) != sight {
-            facts.tell(host, ServerFact::Sees(sight));
+        if std::mem::replace(&mut reported.sight, sight) != sight {
+            facts.emit(host, ServerFact::Sees(sight));
         }
         is_first
     }
@@ -102,7 +102,7 @@ impl Cluster {
         });
         let replicas: Vec<(NodeIndex, ClusterId, &Replica)> = replicas.collect();
         for (host, _, replica) in &replicas {
-            self.facts.tell(*host, state_hash(replica.store()));
+            self.facts.emit(*host, state_hash(replica.store()));
         }
         let current = replicas.iter().filter(|(_, cluster, _)| self.ledger.is_current(*cluster));
         let latest = current.map(|(.., replica)| replica.store()).max_by_key(|store| store.index());
@@ -114,7 +114,7 @@ impl Cluster {
                 let services = store.services().of_node(name).map(|row| &row.service);
                 registered(services, store.checks().of_node(name).map(|row| &row.check))
             });
-            self.facts.tell(host, ServerFact::Final { local, catalog });
+            self.facts.emit(host, ServerFact::Final { local, catalog });
         }
     }
 }

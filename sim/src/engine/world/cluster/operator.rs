@@ -75,7 +75,7 @@ impl Cluster {
             return self.retry_operation(index, attempt);
         };
         it.restore = saved.filter(|_| it.restores).map(|saved| {
-            self.facts.tell(host, ServerFact::RestoreBegan { backup });
+            self.facts.emit(host, ServerFact::RestoreBegan { backup });
             Restoring::new(saved, Uuid::from_u64_pair(index.into(), attempt.into()))
         });
         let timeout = self.plan.agent.rpc_hold_timeout.saturating_add(ATTEMPT_TIMEOUT);
@@ -128,7 +128,7 @@ impl Cluster {
         Backup::of(store).write(&mut bytes).expect("writing to memory never fails");
         self.backups.insert(it.backup, bytes);
         self.facts
-            .tell(host, ServerFact::BackedUp { backup: it.backup, index: store.modify_index() });
+            .emit(host, ServerFact::BackedUp { backup: it.backup, index: store.modify_index() });
         self.proceed(host, index, Next::Done(Ok(())));
     }
 }

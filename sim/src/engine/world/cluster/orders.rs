@@ -9,7 +9,7 @@ use super::super::workload::OperationKind;
 use super::host::Task;
 use super::{Around, Cluster};
 use crate::engine::fact::{End, GroundTruth};
-use crate::engine::net::{Happening, Power};
+use crate::engine::net::{EngineEvent, Power};
 use crate::scenario::{FaultKind, Nanos, NodeIndex, OnDisk, Role, fault_label};
 
 /// What the world must do for the cluster.
@@ -88,7 +88,7 @@ impl World<'_> {
             let mut kind = written.clone();
             self.with_cluster(|cluster, around| {
                 let roles: Vec<Role> = written.roles().into_iter().map(|(role, _)| role).collect();
-                cluster.tell_resolved(
+                cluster.emit_resolved(
                     fault_label(around.scenario, Some(&plan), index),
                     &roles,
                     around,
@@ -101,7 +101,7 @@ impl World<'_> {
             });
             let resolved = self.resolved.get_or_insert_with(|| Box::new(self.scenario.clone()));
             resolved.faults[index as usize].kind = kind;
-            self.tell_truth(GroundTruth::FaultResolved(index));
+            self.emit_truth(GroundTruth::FaultResolved(index));
         }
         let fault = self.fault(index);
         if let (Some(new), Some(cluster), FaultKind::Restart { nodes, .. }) =
@@ -119,7 +119,7 @@ impl World<'_> {
                 return self
                     .fabric
                     .queue
-                    .push(now.saturating_add(after), Happening::Exit { node: host, life });
+                    .push(now.saturating_add(after), EngineEvent::Exit { node: host, life });
             }
             Order::Quit(host) if self.fabric.presence(host).is_up() => {
                 self.depart(host, MemberState::Dead);
@@ -147,7 +147,7 @@ impl World<'_> {
             Order::Restart(host) => self.restart(host, OnDisk::Kept),
             Order::Quit(_) => return,
         }
-        self.tell_truth(GroundTruth::Disturbed);
+        self.emit_truth(GroundTruth::Disturbed);
     }
 
     /// Lets the cluster act, runs the agents that got tasks, and tells the listeners what has happened.
@@ -171,7 +171,7 @@ impl World<'_> {
             cluster.follow_reach(&around);
         }
         for (moment, fact) in cluster.facts.list.drain(..) {
-            self.observers.tell_server(moment, &fact, scene!(self));
+            self.observers.emit_server(moment, &fact, view!(self));
         }
     }
 }

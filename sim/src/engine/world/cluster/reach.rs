@@ -16,7 +16,7 @@ impl Cluster {
             let cut: Vec<_> = servers.clone().filter(is_cut).collect();
             if self.hosts[from as usize].cut_off != cut {
                 self.hosts[from as usize].cut_off.clone_from(&cut);
-                self.facts.tell(from, ServerFact::CutOff(cut));
+                self.facts.emit(from, ServerFact::CutOff(cut));
             }
         }
         let voters = self.ledger.voters();
@@ -35,7 +35,7 @@ impl Cluster {
             let reaches =
                 it.state == HostState::Up && centers.iter().any(|to| is_path(fabric, host, **to));
             if std::mem::replace(&mut it.reaches_quorum, reaches) != reaches {
-                self.facts.tell(host, ServerFact::ReachesQuorum(reaches));
+                self.facts.emit(host, ServerFact::ReachesQuorum(reaches));
             }
         }
     }

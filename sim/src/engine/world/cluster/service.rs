@@ -164,7 +164,7 @@ impl Cluster {
                 if runs { failing.max().unwrap_or(Health::Passing) } else { Health::Critical };
             let service = instance.service;
             if std::mem::replace(&mut instance.health, health) != health {
-                self.facts.tell(host, ServerFact::Instance { service, health });
+                self.facts.emit(host, ServerFact::Instance { service, health });
             }
             if !std::mem::replace(&mut instance.beats, true) {
                 let checks = (0..).zip(&self.plan.services[service as usize].checks);
@@ -229,7 +229,7 @@ impl Cluster {
             let statuses = local.checks_of(name).map(|check| check.status.as_str());
             let health = local.service(name).map_or(Health::Critical, |_| worst(statuses));
             if instance.checked.replace(health) != Some(health) {
-                self.facts.tell(host, ServerFact::Checked { service, health });
+                self.facts.emit(host, ServerFact::Checked { service, health });
             }
         }
     }

@@ -175,7 +175,7 @@ impl Federation<'_> {
             for call in calls {
                 let group = &self.plans[datacenter].remote[call.group];
                 if let Some(access) = call.key {
-                    self.datacenters[group.datacenters[0]].hear_remote(
+                    self.datacenters[group.datacenters[0]].on_remote(
                         &group.names[access.name],
                         call.began,
                         access,

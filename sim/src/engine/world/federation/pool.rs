@@ -106,7 +106,7 @@ impl Federation<'_> {
         );
     }
 
-    pub(super) fn tell_members(&mut self) {
+    pub(super) fn publish_members(&mut self) {
         for node in self.wan.changed_views.as_mut().map(std::mem::take).unwrap_or_default() {
             let seat = &self.seats[node as usize];
             let Some((gossip, life)) = self.wan.node(node).zip(seat.life()) else { continue };
@@ -123,7 +123,7 @@ impl Federation<'_> {
                 ))
             };
             let members = (0..).zip(&self.seats).filter_map(member).collect();
-            self.datacenters[seat.datacenter].tell_wan_members((seat.host, life), members);
+            self.datacenters[seat.datacenter].publish_wan_members((seat.host, life), members);
         }
     }
 }

@@ -32,7 +32,7 @@ impl Elections {
     }
 
     /// A word from one server to another leaves.
-    pub(super) fn hear(
+    pub(super) fn observe(
         &mut self,
         at: u64,
         (from, to): (u32, u32),

@@ -7,7 +7,7 @@ use uwasa_catalog::rpc::RpcRequest;
 
 use super::{Answer, Io, Outcome, Program, Slot, Timer, mode_parameter};
 use crate::engine::fact::operation::{Act, End, Operation};
-use crate::engine::fact::{Answered, Call, CallKind, CallResult, Deed, ServerFact};
+use crate::engine::fact::{Answered, Call, CallKind, CallResult, KvOperation, ServerFact};
 use crate::scenario::{Nanos, ReadMode, Verb};
 
 /// The request that is in flight.
@@ -73,26 +73,26 @@ impl KeyUser {
         };
         let (kind, act, deed) = match io.plan.clients[self.group].verb {
             Verb::Read { mode: ReadMode::Stale, .. } => {
-                (CallKind::StaleRead, Act::ReadStale, Deed::ReadStale)
+                (CallKind::StaleRead, Act::ReadStale, KvOperation::ReadStale)
             }
-            Verb::Read { .. } => (CallKind::Read, Act::Read, Deed::Read),
-            Verb::Swap => (CallKind::Write, Act::Swap, Deed::Swap { after }),
-            Verb::Put | Verb::Lock { .. } => (CallKind::Write, Act::Put, Deed::Put),
+            Verb::Read { .. } => (CallKind::Read, Act::Read, KvOperation::Read),
+            Verb::Swap => (CallKind::Write, Act::Swap, KvOperation::Swap { after }),
+            Verb::Put | Verb::Lock { .. } => (CallKind::Write, Act::Put, KvOperation::Put),
         };
         let is_ok = result == CallResult::Ok;
-        io.tell(ServerFact::Call(Call { client, key, kind, began, result }));
+        io.emit(ServerFact::Call(Call { client, key, kind, began, result }));
         let end = if let Some((index, value)) = found {
-            io.tell(ServerFact::Answered(Answered { began, key, index, value, deed }));
+            io.emit(ServerFact::Answered(Answered { began, key, index, value, deed }));
             End::Done
         } else if is_ok {
             End::Refused
         } else {
-            io.tell(ServerFact::Silent { writes: matches!(stage, Stage::Writing { .. }) });
+            io.emit(ServerFact::Silent { writes: matches!(stage, Stage::Writing { .. }) });
             End::Silent
         };
         let (place, value) = found.unwrap_or((0, wanted));
         let (from, ended) = (began / 1_000, io.now / 1_000);
-        io.tell(ServerFact::Over(Operation {
+        io.emit(ServerFact::Over(Operation {
             client,
             key,
             began: from,
@@ -126,7 +126,7 @@ impl Program for KeyUser {
         }
     }
 
-    fn hear(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
+    fn observe(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
         let group = &io.plan.clients[self.group];
         match (outcome, self.stage) {
             (Err(failure), _) => self.finish(failure, None, io),
@@ -155,7 +155,7 @@ impl Program for KeyUser {
         };
         if self.stage.take().is_some() {
             let (client, key, began) = (io.client, self.key, self.began);
-            io.tell(ServerFact::Call(Call {
+            io.emit(ServerFact::Call(Call {
                 client,
                 key,
                 kind,

@@ -84,8 +84,8 @@ impl Locker {
         }
     }
 
-    fn tell(&self, step: LockStep, io: &mut Io<'_>) {
-        io.tell(ServerFact::Lock { client: io.client, key: self.key, step });
+    fn emit(&self, step: LockStep, io: &mut Io<'_>) {
+        io.emit(ServerFact::Lock { client: io.client, key: self.key, step });
     }
 
     fn put(&mut self, stage: Stage, target: &str, body: Bytes, io: &mut Io<'_>) {
@@ -100,7 +100,7 @@ impl Locker {
         }
         if !std::mem::replace(&mut self.competes, true) {
             self.key = group.keys[io.rng.index(group.keys.len())];
-            self.tell(LockStep::Waiting, io);
+            self.emit(LockStep::Waiting, io);
         }
         let checks = if group.session.serf_health { "\"serfHealth\"" } else { "" };
         let (ttl, delay) = (self.ttl, group.session.lock_delay);
@@ -127,7 +127,7 @@ impl Locker {
         let delay = io.plan.clients[self.group].session.lock_delay;
         let until = (self.renewed + self.ttl).min(confirmed + delay);
         if until > io.now {
-            io.tell(ServerFact::Holds(Claim { client: io.client, key: self.key, until }));
+            io.emit(ServerFact::Holds(Claim { client: io.client, key: self.key, until }));
         }
     }
 
@@ -136,7 +136,7 @@ impl Locker {
             return self.clean_up(io);
         }
         (self.stage, self.competes, self.index) = (Stage::Holding { failures: 0 }, false, 0);
-        self.tell(LockStep::Acquired, io);
+        self.emit(LockStep::Acquired, io);
         self.claim(self.sent[0], io);
         io.set(Timer::Done, io.now.saturating_add(self.hold));
         self.read_key(io);
@@ -145,8 +145,8 @@ impl Locker {
     /// Stops working, if it does.
     fn stop_work(&self, step: LockStep, io: &mut Io<'_>) {
         if let Stage::Holding { .. } = self.stage {
-            io.tell(ServerFact::Lets(Claim { client: io.client, key: self.key, until: io.now }));
-            self.tell(step, io);
+            io.emit(ServerFact::Lets(Claim { client: io.client, key: self.key, until: io.now }));
+            self.emit(step, io);
         }
     }
 
@@ -184,7 +184,7 @@ impl Locker {
         );
     }
 
-    fn hear_renewal(&mut self, outcome: Outcome, io: &mut Io<'_>) {
+    fn on_renewal(&mut self, outcome: Outcome, io: &mut Io<'_>) {
         match outcome {
             Ok(Answer { body: Some(_), .. }) => {
                 self.renewed = self.sent[1];
@@ -198,7 +198,7 @@ impl Locker {
         }
     }
 
-    fn hear_monitor(&mut self, failures: u32, outcome: Outcome, io: &mut Io<'_>) {
+    fn on_monitor(&mut self, failures: u32, outcome: Outcome, io: &mut Io<'_>) {
         match outcome {
             Ok(answer) if holder(&answer) == Some(self.session) => {
                 (self.stage, self.index) = (Stage::Holding { failures: 0 }, answer.index);
@@ -213,7 +213,7 @@ impl Locker {
         }
     }
 
-    fn hear_session(&mut self, outcome: Outcome, io: &mut Io<'_>) {
+    fn on_session(&mut self, outcome: Outcome, io: &mut Io<'_>) {
         let body = outcome.ok().and_then(|answer| answer.body);
         let Some(Created { id }) = body.and_then(|body| serde_json::from_slice(&body).ok()) else {
             return self.retry_later(Stage::Idle, io);
@@ -239,10 +239,10 @@ impl Program for Locker {
         }
     }
 
-    fn hear(&mut self, slot: Slot, outcome: Outcome, io: &mut Io<'_>) {
+    fn observe(&mut self, slot: Slot, outcome: Outcome, io: &mut Io<'_>) {
         match (self.stage, outcome) {
-            (_, outcome) if slot == Slot::Renewal => self.hear_renewal(outcome, io),
-            (Stage::Creating, outcome) => self.hear_session(outcome, io),
+            (_, outcome) if slot == Slot::Renewal => self.on_renewal(outcome, io),
+            (Stage::Creating, outcome) => self.on_session(outcome, io),
             (Stage::Waiting, Ok(answer)) => match holder(&answer) {
                 // An acquire whose response was lost.
                 Some(session) if session == self.session => self.begin_work(io),
@@ -263,7 +263,7 @@ impl Program for Locker {
                 self.index = 0;
                 self.retry_later(Stage::Waiting, io);
             }
-            (Stage::Holding { failures }, outcome) => self.hear_monitor(failures, outcome, io),
+            (Stage::Holding { failures }, outcome) => self.on_monitor(failures, outcome, io),
             (Stage::Releasing, _) => {
                 self.put(
                     Stage::Destroying,

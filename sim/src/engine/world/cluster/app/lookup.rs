@@ -84,7 +84,7 @@ impl Resolver {
             found.map_or_else(|error| (error, Vec::new()), |it| (CallResult::Ok, it));
         instances.order();
         let (client, group) = (io.client, &io.plan.lookups[self.group]);
-        io.tell(ServerFact::Lookup(Lookup {
+        io.emit(ServerFact::Lookup(Lookup {
             client,
             service,
             kind: group.kind,
@@ -128,7 +128,7 @@ impl Program for Resolver {
         }
     }
 
-    fn hear(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
+    fn observe(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
         let found = outcome.and_then(|answer| {
             if io.plan.lookups[self.group].kind == LookupKind::Dns {
                 return self.read_dns(&answer, io.now);
@@ -164,7 +164,7 @@ impl Program for Watcher {
         let stale = group.mode == ReadMode::Stale;
         let watch = Watch { client: io.client, target, index, wait, stale, began: io.now };
         self.watch = Some(watch);
-        io.tell(ServerFact::WatchBegan(watch));
+        io.emit(ServerFact::WatchBegan(watch));
         let path = match target {
             Watched::Key(key) => format!("{}?raw&", io.kv(key)),
             Watched::Prefix(key) => format!("{}?recurse&", io.kv(key)),
@@ -180,7 +180,7 @@ impl Program for Watcher {
         );
     }
 
-    fn hear(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
+    fn observe(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
         let Some(watch) = self.watch.take() else { return };
         let version = outcome.and_then(|answer| {
             let content = match self.target {
@@ -198,12 +198,12 @@ impl Program for Watcher {
         let (result, version) =
             version.map_or_else(|error| (error, None), |it| (CallResult::Ok, Some(it)));
         self.index = version.map_or(self.index, |version| version.index);
-        io.tell(ServerFact::WatchEnded { watch, result, version });
+        io.emit(ServerFact::WatchEnded { watch, result, version });
         io.pause(io.plan.lookups[self.group].every);
     }
 
     fn interrupt(&mut self, _: bool, io: &mut Io<'_>) {
-        self.hear(Slot::Main, Err(CallResult::Interrupted), io);
+        self.observe(Slot::Main, Err(CallResult::Interrupted), io);
         self.index = 0;
     }
 }

@@ -7,7 +7,7 @@ use uwasa_catalog::http::target::encode;
 use super::super::ledger::stored_key;
 use super::super::service::datacenter_at;
 use super::{Answer, Effect, Io, Outcome, Program, Slot, Timer, dns, keys, mode_parameter};
-use crate::engine::fact::{CallResult, Deed, KeyAccess, RemoteCall, WriteId};
+use crate::engine::fact::{CallResult, KeyAccess, KvOperation, RemoteCall, WriteId};
 use crate::scenario::{Nanos, ReadMode, RemoteClients, RemoteVerb};
 
 /// The request in flight.
@@ -60,11 +60,12 @@ fn read(
     match group.verb {
         RemoteVerb::Put => Ok((
             Vec::new(),
-            Some(KeyAccess { name, index: 0, value: asked.value, deed: Deed::Put }),
+            Some(KeyAccess { name, index: 0, value: asked.value, deed: KvOperation::Put }),
         )),
         RemoteVerb::Read(mode) => {
             let (index, value) = keys::row(answer);
-            let deed = if mode == ReadMode::Stale { Deed::ReadStale } else { Deed::Read };
+            let deed =
+                if mode == ReadMode::Stale { KvOperation::ReadStale } else { KvOperation::Read };
             let origin = (value > 0).then(|| WriteId(value).datacenter());
             Ok((origin.into_iter().collect(), Some(KeyAccess { name, index, value, deed })))
         }
@@ -115,7 +116,7 @@ impl Program for RemoteClient {
         io.send(Slot::Main, request, group.timeout);
     }
 
-    fn hear(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
+    fn observe(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
         if self.asked.is_some() {
             self.report(outcome, io);
         } else {

@@ -136,11 +136,11 @@ impl Program for TokenClient {
         }
     }
 
-    fn hear(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
+    fn observe(&mut self, _: Slot, outcome: Outcome, io: &mut Io<'_>) {
         if let Some((step, began)) = self.asked.take()
             && let Some((token, used)) = self.learn(step, outcome, io)
         {
-            io.tell(ServerFact::Token {
+            io.emit(ServerFact::Token {
                 token: u32::try_from(token).unwrap_or(u32::MAX),
                 began,
                 used,

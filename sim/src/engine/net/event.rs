@@ -5,7 +5,7 @@ use crate::scenario::NodeIndex;
 
 /// One engine event. It carries indexes only; what they stand for lives in slabs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Happening {
+pub enum EngineEvent {
     /// A node's deadline may have come.
     Wake(NodeIndex),
     /// A datagram arrives: index into [`Packets`](super::Packets).

@@ -1,4 +1,4 @@
-//! How long the cluster takes until it is whole again after the last fault.
+//! How long the cluster takes until it is converged again after the last fault.
 
 use uwasa_core::math::suspicion_timeout;
 
@@ -6,20 +6,20 @@ use crate::scenario::{Nanos, Scenario};
 
 /// Looks for the first moment after the last fault from which on every living member sees exactly the living members as
 /// alive. A suspect still counts as alive, as Serf shows it; a moment that a suspicion from the time of the fault may still
-/// undo does not count. So the cluster must stay whole for as long as a suspicion can last, or until something else
+/// undo does not count. So the cluster must stay converged for as long as a suspicion can last, or until something else
 /// happens to it: somebody starts or leaves, or the run ends.
 #[derive(Debug)]
-pub(super) struct Whole {
+pub(super) struct Recovery {
     last_fault: Option<Nanos>,
-    patience: Nanos,
+    suspicion_max: Nanos,
     after: Option<Nanos>,
 }
 
-impl Whole {
+impl Recovery {
     /// Nothing has happened yet.
     pub(super) fn new(scenario: &Scenario) -> Self {
-        let patience = longest_suspicion(scenario);
-        Self { last_fault: scenario.last_fault(), patience, after: None }
+        let suspicion_max = longest_suspicion(scenario);
+        Self { last_fault: scenario.last_fault(), suspicion_max, after: None }
     }
 
     /// How long it took; `None`: it never came to that, or there was no fault.
@@ -30,20 +30,20 @@ impl Whole {
     /// Somebody sees something else than the truth from `now` on; until then all was well since `since`.
     pub(super) fn broken(&mut self, since: Nanos, now: Nanos) {
         if let Some(from) = self.start(since, now)
-            && now - from >= self.patience
+            && now - from >= self.suspicion_max
         {
             self.found(from);
         }
     }
 
-    /// The truth itself changes at `now`, or the run ends: what was whole since `since` counts.
+    /// The truth itself changes at `now`, or the run ends: what was converged since `since` counts.
     pub(super) fn overtaken(&mut self, since: Option<Nanos>, now: Nanos) {
         if let Some(from) = since.and_then(|since| self.start(since, now)) {
             self.found(from);
         }
     }
 
-    /// From when on it was whole after the last fault, if that is over.
+    /// From when on it was converged after the last fault, if that is over.
     fn start(&self, since: Nanos, now: Nanos) -> Option<Nanos> {
         self.last_fault.filter(|fault| *fault < now).map(|fault| since.max(fault))
     }
@@ -71,13 +71,13 @@ mod tests {
     const SECOND: Nanos = 1_000_000_000;
     const FAULT: Nanos = 100;
 
-    fn whole() -> Whole {
-        Whole { last_fault: Some(FAULT), patience: 50, after: None }
+    fn recovery() -> Recovery {
+        Recovery { last_fault: Some(FAULT), suspicion_max: 50, after: None }
     }
 
     #[test]
     fn a_fault_that_nobody_noticed_leaves_the_cluster_whole() {
-        let mut it = whole();
+        let mut it = recovery();
         it.overtaken(Some(10), FAULT);
         assert_eq!(it.after(), None, "the fault itself changes the truth");
         it.overtaken(Some(10), 400);
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn a_moment_that_an_old_suspicion_undoes_does_not_count() {
-        let mut it = whole();
+        let mut it = recovery();
         it.broken(10, FAULT + 30);
         assert_eq!(it.after(), None);
         it.broken(FAULT + 45, FAULT + 95);
@@ -97,10 +97,10 @@ mod tests {
 
     #[test]
     fn a_short_rest_of_the_run_is_enough_and_no_rest_is_never() {
-        let mut it = whole();
+        let mut it = recovery();
         it.overtaken(Some(FAULT + 5), FAULT + 6);
         assert_eq!(it.after(), Some(5));
-        let mut it = whole();
+        let mut it = recovery();
         it.overtaken(None, 400);
         assert_eq!(it.after(), None);
     }
@@ -164,7 +164,7 @@ mod tests {
         assert_eq!(last("for = \"50s\"\n"), None);
     }
 
-    /// A member that cannot send calls others failed; those that hear of it from it, once it can, are not sick.
+    /// A member that cannot send calls others failed; those that hear of it from it, once it can, are not degraded.
     #[test]
     fn false_failures_are_told_apart_by_who_told_them() {
         let PoolRun { result, recovery, .. } =

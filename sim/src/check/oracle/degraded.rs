@@ -1,26 +1,26 @@
-//! Which members faults make sick, and when.
+//! Which members faults make degraded, and when.
 
 use std::collections::BTreeMap;
 
-use super::whole::longest_suspicion;
+use super::recovery::longest_suspicion;
 use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, Scenario};
 
-/// Who is sick when: from the beginning of the fault until the last suspicion from its time has run out.
+/// Who is degraded when: from the beginning of the fault until the last suspicion from its time has run out.
 #[derive(Debug)]
-pub(super) struct Sick {
+pub(super) struct Degraded {
     /// For each node, disjoint spans in order of time.
     spans: BTreeMap<NodeIndex, Vec<(Nanos, Nanos)>>,
     suspicion_max: Nanos,
     members: usize,
 }
 
-impl Sick {
+impl Degraded {
     /// As the faults of the scenario have it.
     pub(super) fn new(scenario: &Scenario) -> Self {
         let (suspicion_max, members) = (longest_suspicion(scenario), scenario.members().len());
-        let mut sick = Self { spans: BTreeMap::new(), suspicion_max, members };
-        scenario.faults.iter().for_each(|fault| sick.add(fault));
-        sick
+        let mut degraded = Self { spans: BTreeMap::new(), suspicion_max, members };
+        scenario.faults.iter().for_each(|fault| degraded.add(fault));
+        degraded
     }
 
     /// Marks the nodes that `fault` degrades. Faults may come in any order.
@@ -37,7 +37,7 @@ impl Sick {
         }
     }
 
-    /// Whether `node` is sick at this moment.
+    /// Whether `node` is degraded at this moment.
     pub(super) fn at(&self, node: NodeIndex, now: Nanos) -> bool {
         let Some(spans) = self.spans.get(&node) else { return false };
         let after = spans.partition_point(|(from, _)| *from <= now);
@@ -79,7 +79,8 @@ mod tests {
                     [[fault]]\nat = \"20s\"\nfor = \"5s\"\npause = [\"host2\"]\n\
                     [[fault]]\nat = \"200s\"\ncut = { from = [\"host3\"] }\n\
                     [[fault]]\nat = \"200s\"\ncut = { from = [\"host4\"], to = [\"host5\"] }\n";
-        let sick = Sick::new(&parse(text, Path::new("t.toml"), &[]).expect("a valid scenario"));
+        let degraded =
+            Degraded::new(&parse(text, Path::new("t.toml"), &[]).expect("a valid scenario"));
         // Four probe intervals, six times as long without a witness.
         let end = 25 * SECOND + 24 * SECOND;
         for (node, at, wanted) in [
@@ -93,7 +94,7 @@ mod tests {
             (3, 250 * SECOND, false),
             (4, 250 * SECOND, false),
         ] {
-            assert_eq!(sick.at(node, at), wanted, "host{} at {at}", node + 1);
+            assert_eq!(degraded.at(node, at), wanted, "host{} at {at}", node + 1);
         }
     }
 
@@ -103,9 +104,9 @@ mod tests {
             let text = format!(
                 "title = \"t\"\nnodes = 5\nduration = \"99s\"\n[[fault]]\nat = \"10s\"\nfor = \"5s\"\n{fault}\n"
             );
-            let sick =
-                Sick::new(&parse(&text, Path::new("t.toml"), &[]).expect("a valid scenario"));
-            (0..5).filter(|node| sick.at(*node, 16 * SECOND)).collect()
+            let degraded =
+                Degraded::new(&parse(&text, Path::new("t.toml"), &[]).expect("a valid scenario"));
+            (0..5).filter(|node| degraded.at(*node, 16 * SECOND)).collect()
         };
         assert_eq!(degraded("partition = \"host2\""), [1]);
         assert_eq!(degraded("partition = \"host1..host3\""), [3, 4]);
