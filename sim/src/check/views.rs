@@ -52,7 +52,7 @@ pub(super) fn first_difference(stage: Stage<'_>) -> Option<Wrong> {
                 let apart = !stage.phase.connected(observer, subject);
                 if apart { None } else { about_living(node, subject, stage) }
             } else if process.life > 0 && !process.up {
-                about_gone((observer, node), subject, stage)
+                about_gone(observer, node, subject, stage)
             } else {
                 None
             };
@@ -87,7 +87,8 @@ fn about_living(observer: &Node, subject: NodeIndex, stage: Stage<'_>) -> Option
 /// when those who heard have erased it since. An observer that met the member for the first time while it left shows it as
 /// failed too: it took the Lamport time of the leave for that of a join, as above, and the leave itself is not newer.
 fn about_gone(
-    (host, observer): (NodeIndex, &Node),
+    host: NodeIndex,
+    observer: &Node,
     subject: NodeIndex,
     stage: Stage<'_>,
 ) -> Option<String> {

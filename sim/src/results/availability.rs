@@ -76,7 +76,7 @@ impl Availability {
         }
         if let ServerFact::Lookup(lookup) = fact {
             let began = lookup.began.max(since);
-            self.lookups.judge(moment, (lookup, began), reaches, &mut self.collector);
+            self.lookups.judge(moment, lookup, began, reaches, &mut self.collector);
         }
     }
 
@@ -94,11 +94,11 @@ impl Availability {
     }
 
     fn on_write(&mut self, Moment { at, node }: Moment, call: &Call, began: Nanos) {
-        let new = || Track::new(Measure::WritesUnavailable, None, (node, call.client));
+        let new = || Track::new(Measure::WritesUnavailable, None, node, call.client);
         let track = self.writers.entry((node, call.client)).or_insert_with(new);
         let error = failure(&call.result);
         if error.is_some() || at - began >= SLOW_WRITE || track.is_open() {
-            track.suffer((began, at), Symptom { instance: None, error });
+            track.suffer(began, at, Symptom { instance: None, error });
         } else if track.is_proven() {
             let zone = &mut self.zones[usize::from(self.collector.zone_of(node))];
             zone.slowest_write = zone.slowest_write.max((at - began) / 1_000);

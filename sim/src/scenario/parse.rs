@@ -97,7 +97,7 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
     let start = start::read(&mut table, duration, &names, problems);
     let faults = fault::read(&mut table, duration, &names, problems);
     let servers =
-        servers::read(&mut table, duration, (&names, &specs), (&faults, federation), problems);
+        servers::read(&mut table, duration, &names, &specs, &faults, federation, problems);
     settings.keep_snapshots(&faults, problems);
     settings.check_rekeys(&faults, problems);
     settings.check_names(&specs, problems);

@@ -300,8 +300,9 @@ impl Source<'_> {
         } else {
             Vec::new()
         };
-        let context = (&faults[..], part.federation.as_ref());
-        let servers = read(&mut table, duration, (&names, &scenario.nodes), context, &mut problems);
+        let federation = part.federation.as_ref();
+        let servers =
+            read(&mut table, duration, &names, &scenario.nodes, &faults, federation, &mut problems);
         servers.filter(|_| problems.is_empty())
     }
 }

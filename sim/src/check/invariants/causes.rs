@@ -29,7 +29,8 @@ impl Checker {
     fn is_justified(
         &mut self,
         moment: Moment,
-        (subject, incarnation): (NodeId, u32),
+        subject: NodeId,
+        incarnation: u32,
         to: MemberState,
         cause: Cause,
         stage: Stage<'_>,
@@ -93,7 +94,7 @@ impl GossipChecker for Checker {
                 if to != MemberState::Alive =>
             {
                 finding.exercise();
-                let justified = self.is_justified(moment, (subject, incarnation), to, cause, stage);
+                let justified = self.is_justified(moment, subject, incarnation, to, cause, stage);
                 if !justified && stage.phase.is_faithful() {
                     finding.violate(moment.at, || {
                         let (host, member) = (stage.host(moment.node), stage.member(subject));

@@ -33,7 +33,8 @@ impl Checker {
     fn judge(
         &mut self,
         moment: Moment,
-        (subject, incarnation): (NodeId, u32),
+        subject: NodeId,
+        incarnation: u32,
         change: (Option<MemberState>, Option<ProfileId>),
         stage: Stage<'_>,
         finding: &mut Finding,
@@ -93,13 +94,13 @@ impl GossipChecker for Checker {
                     let issued = self.issued.entry(subject).or_insert(1);
                     *issued = incarnation.max(*issued);
                 }
-                self.judge(moment, (subject, incarnation), (None, Some(profile)), stage, finding);
+                self.judge(moment, subject, incarnation, (None, Some(profile)), stage, finding);
             }
             Fact::Trace(&Trace::Edge { subject, to, incarnation, .. }) => {
                 if to.is_none() {
                     self.known.remove(&(moment.node, subject));
                 } else {
-                    self.judge(moment, (subject, incarnation), (to, None), stage, finding);
+                    self.judge(moment, subject, incarnation, (to, None), stage, finding);
                 }
             }
             _ => {}

@@ -91,7 +91,8 @@ impl Checker {
     fn change(
         &mut self,
         at: Nanos,
-        (target, version): (Watched, Version),
+        target: Watched,
+        version: Version,
         truth: &Truth,
         finding: &mut Finding,
     ) {
@@ -111,13 +112,7 @@ impl Checker {
         }
     }
 
-    fn wake(
-        &mut self,
-        at: Nanos,
-        (watch, index): (&Watch, u64),
-        truth: &Truth,
-        finding: &mut Finding,
-    ) {
+    fn wake(&mut self, at: Nanos, watch: &Watch, index: u64, truth: &Truth, finding: &mut Finding) {
         // A client that starts over does not block, and servers date unchanged data differently.
         let before = self.answers.insert(watch.client, index).filter(|_| watch.index > 0);
         let Some(before) = before else { return };
@@ -160,12 +155,12 @@ impl ClusterChecker for Checker {
                 self.answer(at, answered, finding);
             }
             ServerFact::Changed { target, version } => {
-                self.change(at, (*target, *version), truth, finding);
+                self.change(at, *target, *version, truth, finding);
             }
             ServerFact::WatchEnded { watch, version: Some(Version { index, .. }), .. }
                 if !watch.stale && truth.has_true_clocks && truth.is_in_history(watch.began) =>
             {
-                self.wake(at, (watch, *index), truth, finding);
+                self.wake(at, watch, *index, truth, finding);
             }
             _ => {}
         }

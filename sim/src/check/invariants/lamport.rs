@@ -35,7 +35,9 @@ impl Checker {
     fn accepted(
         &mut self,
         moment: Moment,
-        (clock, ltime, path): (Clock, u64, EventPath),
+        clock: Clock,
+        ltime: u64,
+        path: EventPath,
         stage: Stage<'_>,
         finding: &mut Finding,
     ) {
@@ -80,13 +82,13 @@ impl GossipChecker for Checker {
                 self.seen[moment.node as usize] = [0, kept.event, kept.query];
             }
             Fact::Trace(&Trace::EventAccepted { ltime, path }) => {
-                self.accepted(moment, (Clock::Event, ltime, path), stage, finding);
+                self.accepted(moment, Clock::Event, ltime, path, stage, finding);
             }
             Fact::Trace(&Trace::QueryAccepted { query, path, .. }) => {
-                self.accepted(moment, (Clock::Query, query.ltime, path), stage, finding);
+                self.accepted(moment, Clock::Query, query.ltime, path, stage, finding);
             }
             Fact::Trace(&Trace::IntentAccepted { ltime, path, .. }) => {
-                self.accepted(moment, (Clock::Member, ltime, path), stage, finding);
+                self.accepted(moment, Clock::Member, ltime, path, stage, finding);
             }
             _ => {}
         }

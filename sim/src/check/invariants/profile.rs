@@ -28,7 +28,8 @@ impl Checker {
     fn issue(
         &mut self,
         moment: Moment,
-        (subject, incarnation): (NodeId, u32),
+        subject: NodeId,
+        incarnation: u32,
         profile: &Profile,
         stage: Stage<'_>,
         finding: &mut Finding,
@@ -69,13 +70,13 @@ impl GossipChecker for Checker {
                     && let Some(view) = node.member(node.id(), stage.scene.pool)
                     && view.incarnation == 1
                 {
-                    self.issue(moment, (view.id, 1), view.profile, stage, finding);
+                    self.issue(moment, view.id, 1, view.profile, stage, finding);
                 }
             }
             Fact::Trace(&Trace::Record { subject, incarnation, profile }) => {
                 let profile = stage.scene.pool.profile(profile);
                 if own == Some(subject) {
-                    self.issue(moment, (subject, incarnation), profile, stage, finding);
+                    self.issue(moment, subject, incarnation, profile, stage, finding);
                     return;
                 }
                 finding.exercise();

@@ -90,7 +90,9 @@ impl Checker {
     fn replied(
         &mut self,
         moment: Moment,
-        (op, from, ack): (u64, &str, bool),
+        op: u64,
+        from: &str,
+        ack: bool,
         stage: Stage<'_>,
         finding: &mut Finding,
     ) {
@@ -148,10 +150,10 @@ impl GossipChecker for Checker {
                 self.accepted(moment, *query, stage);
             }
             Fact::Event(Event::QueryAck { op, from }) => {
-                self.replied(moment, (op.0, from, true), stage, finding);
+                self.replied(moment, op.0, from, true, stage, finding);
             }
             Fact::Event(Event::QueryResponse { op, from, .. }) => {
-                self.replied(moment, (op.0, from, false), stage, finding);
+                self.replied(moment, op.0, from, false, stage, finding);
             }
             Fact::Done { op, .. } => {
                 if let Some(asked) = self.asked.get_mut(op) {

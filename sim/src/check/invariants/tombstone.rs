@@ -33,7 +33,9 @@ impl Checker {
     fn erased(
         &self,
         moment: Moment,
-        (subject, since, age): (NodeId, Option<Nanos>, Nanos),
+        subject: NodeId,
+        since: Option<Nanos>,
+        age: Nanos,
         stage: Stage<'_>,
         finding: &mut Finding,
     ) {
@@ -57,7 +59,9 @@ impl Checker {
     fn status(
         &mut self,
         moment: Moment,
-        (subject, from, to): (NodeId, Option<MemberStatus>, Option<MemberStatus>),
+        subject: NodeId,
+        from: Option<MemberStatus>,
+        to: Option<MemberStatus>,
         stage: Stage<'_>,
         finding: &mut Finding,
     ) {
@@ -75,7 +79,7 @@ impl Checker {
                 let since = self.departed.remove(&key);
                 let failed = from == Some(MemberStatus::Failed);
                 let age = if failed { self.ages[1] } else { self.ages[2] };
-                self.erased(moment, (subject, since, age), stage, finding);
+                self.erased(moment, subject, since, age, stage, finding);
             }
         }
     }
@@ -107,11 +111,11 @@ impl GossipChecker for Checker {
                 }
                 None => {
                     let since = self.dead.remove(&(moment.node, subject));
-                    self.erased(moment, (subject, since, self.ages[0]), stage, finding);
+                    self.erased(moment, subject, since, self.ages[0], stage, finding);
                 }
             },
             Fact::Trace(&Trace::Status { subject, from, to, .. }) => {
-                self.status(moment, (subject, from, to), stage, finding);
+                self.status(moment, subject, from, to, stage, finding);
             }
             _ => {}
         }

@@ -6,6 +6,7 @@ use uwasa_core::event::Event;
 use super::World;
 use super::workload::OperationKind;
 use crate::engine::fact::GroundTruth;
+use crate::engine::world::host::ProcessId;
 use crate::scenario::NodeIndex;
 
 impl World<'_> {
@@ -30,7 +31,11 @@ impl World<'_> {
             Event::ShutDown(reason) => self.shut_down = Some(reason),
             Event::Members(event) => {
                 if let Some(cluster) = &mut self.cluster {
-                    cluster.on_gossip((node, self.fabric.presence(node).life), &event, &self.pool);
+                    cluster.on_gossip(
+                        ProcessId { host: node, life: self.fabric.presence(node).life },
+                        &event,
+                        &self.pool,
+                    );
                 }
             }
             Event::User(_) => {}

@@ -8,7 +8,7 @@ use super::clock::Clock;
 use super::disk::Disk;
 use super::join::Joiner;
 use crate::engine::net::Backlog;
-use crate::scenario::{Fault, FaultKind, Nanos, NodeSpec, RoleFault, Scenario};
+use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, NodeSpec, RoleFault, Scenario};
 
 /// What the world keeps about a host besides its node.
 #[derive(Debug, Default)]
@@ -82,4 +82,12 @@ pub(crate) fn clocks(scenario: &Scenario) -> Vec<Clock> {
         return Vec::new();
     }
     scenario.nodes.iter().map(|_| Clock::default()).collect()
+}
+
+/// One process of a host.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ProcessId {
+    pub(super) host: NodeIndex,
+    /// The process generation: how often the host has started one.
+    pub(super) life: u32,
 }

@@ -12,6 +12,7 @@ use uwasa_core::rng::Rng;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
 use crate::engine::net::{Fabric, Power};
+use crate::engine::world::host::ProcessId;
 use crate::scenario::{Nanos, NodeIndex};
 
 /// The socket options of `consul`.
@@ -137,7 +138,7 @@ impl<H: Hosts> Tcp<'_, H> {
     /// The process of `host` in this life dials. Returns the new link, of which it is the [`DIALLER`].
     pub(super) fn dial(
         &mut self,
-        (host, life): (NodeIndex, u32),
+        ProcessId { host, life }: ProcessId,
         id: LinkId,
         to: SocketAddr,
         greeting: Hello,

@@ -63,7 +63,8 @@ impl Lookups {
     pub(super) fn judge(
         &mut self,
         Moment { at, node }: Moment,
-        (lookup, began): (&Lookup, Nanos),
+        lookup: &Lookup,
+        began: Nanos,
         reaches: Reaches<'_>,
         collector: &mut Collector,
     ) {
@@ -72,20 +73,20 @@ impl Lookups {
         }
         let error = failure(&lookup.result);
         let flaws = error.is_none().then(|| self.flaws(lookup, &|host| reaches(node, host)));
-        let new = |measure| Track::new(measure, Some(lookup.service), (node, lookup.client));
+        let new = |measure| Track::new(measure, Some(lookup.service), node, lookup.client);
         let [content @ .., failed] = self
             .tracks
             .entry((node, lookup.client, lookup.service))
             .or_insert_with(|| Measure::of_lookups(lookup.kind == LookupKind::Dns).map(new));
         let Some(flaws) = flaws else {
             content.iter_mut().for_each(|track| track.lose_sight(began));
-            failed.suffer((began, at), Symptom { instance: None, error });
+            failed.suffer(began, at, Symptom { instance: None, error });
             return;
         };
         collector.recover(failed, at);
         for (track, instance) in content.iter_mut().zip(flaws) {
             match instance {
-                Some(_) => track.suffer((at, at), Symptom { instance, error: None }),
+                Some(_) => track.suffer(at, at, Symptom { instance, error: None }),
                 None => collector.recover(track, at),
             }
         }

@@ -48,7 +48,8 @@ impl Track {
     pub(super) const fn new(
         measure: Measure,
         service: Option<u32>,
-        (host, client): (NodeIndex, u32),
+        host: NodeIndex,
+        client: u32,
     ) -> Self {
         Self { owner: Owner { measure, service, host, client }, proven: false, open: None }
     }
@@ -62,7 +63,7 @@ impl Track {
     }
 
     /// A bad result that covers this period.
-    pub(super) fn suffer(&mut self, (from, until): (Nanos, Nanos), symptom: Symptom<'_>) {
+    pub(super) fn suffer(&mut self, from: Nanos, until: Nanos, symptom: Symptom<'_>) {
         let span = self.open.get_or_insert_with(|| {
             let error = symptom.error.unwrap_or_default().to_owned();
             Box::new(Span { from, until, instances: None, error, unknown: false })

@@ -5,7 +5,7 @@ mod events;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::elections::Elections;
+use self::elections::{Elections, VoteMessage};
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
 use crate::engine::fact::{Claim, HostState, Moment, ServerFact, Sight};
@@ -129,7 +129,8 @@ impl Recorder {
                 }
             }
             ServerFact::Votes { to, vote, arrives } => {
-                self.elections.observe(at, (node, *to), (*vote, *arrives), &self.servers);
+                let message = VoteMessage { from: node, to: *to, vote: *vote, arrives: *arrives };
+                self.elections.observe(at, message, &self.servers);
             }
             ServerFact::Agreed(entry) => {
                 if let Some(value) = entry.value.filter(|_| self.places.len() < self.operations_max)

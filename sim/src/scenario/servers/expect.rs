@@ -14,7 +14,8 @@ pub(in crate::scenario) const EXPECTATION: &str = "writes_again";
 pub(super) fn read(
     block: &Field<'_>,
     servers: &mut Servers,
-    (names, complete): (&Names, bool),
+    names: &Names,
+    complete: bool,
     problems: &mut Problems<'_>,
 ) {
     let table = block.table("an [[expect]] block", problems);

@@ -43,8 +43,10 @@ pub(in crate::scenario) fn server_hosts(root: &mut Table<'_>) -> usize {
 pub(in crate::scenario) fn read(
     root: &mut Table<'_>,
     duration: Option<Nanos>,
-    (names, specs): (&Names, &[NodeSpec]),
-    (faults, federation): (&[Placed<Fault>], Option<&Federation>),
+    names: &Names,
+    specs: &[NodeSpec],
+    faults: &[Placed<Fault>],
+    federation: Option<&Federation>,
     problems: &mut Problems<'_>,
 ) -> Option<Servers> {
     let work = blocks(root, "work", work::is_of_clients, problems);
@@ -92,7 +94,7 @@ pub(in crate::scenario) fn read(
         );
     }
     for block in &expected {
-        super::expect::read(block, &mut servers, (names, complete), problems);
+        super::expect::read(block, &mut servers, names, complete, problems);
     }
     is_read.then_some(servers)
 }

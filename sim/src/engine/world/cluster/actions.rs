@@ -99,12 +99,12 @@ impl Cluster {
             return self.begin_operation(action.kind);
         }
         for host in self.struck.get(&index).cloned().unwrap_or_default() {
-            self.strike(host, (index, action.kind), begins);
+            self.strike(host, index, action.kind, begins);
         }
         self.follow_reach(around);
     }
 
-    fn strike(&mut self, host: NodeIndex, (index, kind): (u32, ActionKind), begins: bool) {
+    fn strike(&mut self, host: NodeIndex, index: u32, kind: ActionKind, begins: bool) {
         let it = &mut self.hosts[host as usize];
         match kind {
             ActionKind::HangDisk => self.hang_disk(host, index, begins),

@@ -150,7 +150,7 @@ impl Io<'_> {
         });
     }
 
-    fn http(&mut self, slot: Slot, (method, target): (&str, &str), body: Bytes, timeout: Nanos) {
+    fn http(&mut self, slot: Slot, method: &str, target: &str, body: Bytes, timeout: Nanos) {
         let request = self.parse(method, target, body);
         self.send(slot, request, timeout);
     }

@@ -12,6 +12,7 @@ use super::host::Task;
 use crate::engine::fact::{
     Answered, GroundTruth, HostState, KeyAccess, KvOperation, RemoteCall, ServerFact, WriteId,
 };
+use crate::engine::world::host::ProcessId;
 use crate::scenario::{Nanos, NodeIndex, OnDisk};
 
 /// What a server does on the WAN.
@@ -41,8 +42,7 @@ impl Inbound {
 /// What has happened since the federation last looked.
 #[derive(Default)]
 pub(in crate::engine::world) struct Gateway {
-    /// With the host and the life of the process.
-    pub(in crate::engine::world) outbound: Vec<((NodeIndex, u32), Outbound)>,
+    pub(in crate::engine::world) outbound: Vec<(ProcessId, Outbound)>,
     pub(in crate::engine::world) calls: Vec<RemoteCall>,
     /// The writes that servers have applied, with Raft cluster and log index.
     pub(in crate::engine::world) applied: Vec<((u64, u64), WriteId)>,
@@ -69,7 +69,7 @@ impl Cluster {
     pub(super) fn pass_out(&mut self, host: NodeIndex, outbound: Outbound) {
         let it = &self.hosts[host as usize];
         if let Some(gateway) = self.gateway.as_mut().filter(|_| it.server().is_some()) {
-            gateway.outbound.push(((host, it.life), outbound));
+            gateway.outbound.push((ProcessId { host, life: it.life }, outbound));
         }
     }
 
@@ -152,23 +152,19 @@ impl World<'_> {
     }
 
     /// The process of `host` in this life reads something from the WAN.
-    pub(in crate::engine::world) fn pass_in(
-        &mut self,
-        process: (NodeIndex, u32),
-        inbound: Inbound,
-    ) {
+    pub(in crate::engine::world) fn pass_in(&mut self, process: ProcessId, inbound: Inbound) {
         self.give_server(process, Task::ReadWan(inbound));
     }
 
     pub(in crate::engine::world) fn publish_wan_members(
         &mut self,
-        process: (NodeIndex, u32),
+        process: ProcessId,
         members: Vec<WanMember>,
     ) {
         self.give_server(process, Task::Input(Input::WanMembers(members)));
     }
 
-    fn give_server(&mut self, (host, life): (NodeIndex, u32), task: Task) {
+    fn give_server(&mut self, ProcessId { host, life }: ProcessId, task: Task) {
         if let Some(cluster) =
             self.cluster.as_mut().filter(|it| it.hosts[host as usize].life == life)
         {

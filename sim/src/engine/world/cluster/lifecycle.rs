@@ -22,6 +22,7 @@ use super::{Around, Cluster, SEED_STREAMS};
 use crate::base::nanos_text;
 use crate::engine::fact::{HostState, ServerFact};
 use crate::engine::net::Power;
+use crate::engine::world::host::ProcessId;
 use crate::scenario::{Nanos, NodeIndex};
 
 fn node_id(host: NodeIndex, generation: u32) -> String {
@@ -195,7 +196,7 @@ impl Cluster {
     /// The gossip node of `host`, in this life, reports members.
     pub(in crate::engine::world) fn on_gossip(
         &mut self,
-        (host, life): (NodeIndex, u32),
+        ProcessId { host, life }: ProcessId,
         event: &MemberEvent,
         pool: &Pool,
     ) {

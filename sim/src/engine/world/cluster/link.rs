@@ -12,6 +12,7 @@ use super::host::{Host, Task};
 use super::{Around, Cluster, Event, Queue};
 use crate::engine::fact::ServerFact;
 use crate::engine::net::Fabric;
+use crate::engine::world::host::ProcessId;
 use crate::scenario::{Nanos, NodeIndex};
 
 pub(super) struct Lan<'a> {
@@ -59,7 +60,7 @@ impl Cluster {
         else {
             return;
         };
-        let link = self.tcp(around.fabric).dial((host, life), id, to, greeting);
+        let link = self.tcp(around.fabric).dial(ProcessId { host, life }, id, to, greeting);
         if let Some(process) = self.process(host) {
             process.links.insert(id, (link, DIALLER));
         }

@@ -16,6 +16,7 @@ use super::super::workload::OperationKind;
 use super::Federation;
 use crate::engine::fact::{End, HostState};
 use crate::engine::net::Power;
+use crate::engine::world::host::ProcessId;
 use crate::scenario::{Nanos, NodeIndex, OnDisk};
 
 /// The first of the WAN world's random streams for TCP; one per server follows.
@@ -123,7 +124,8 @@ impl Federation<'_> {
                 ))
             };
             let members = (0..).zip(&self.seats).filter_map(member).collect();
-            self.datacenters[seat.datacenter].publish_wan_members((seat.host, life), members);
+            self.datacenters[seat.datacenter]
+                .publish_wan_members(ProcessId { host: seat.host, life }, members);
         }
     }
 }

@@ -11,6 +11,7 @@ use super::super::tcp::{DIALLER, Hosts, LISTENER, Links, Readable, Tcp, TcpEvent
 use super::super::workload::OperationKind;
 use super::Federation;
 use super::pool::Seat;
+use crate::engine::world::host::ProcessId;
 use crate::scenario::{Nanos, NodeIndex};
 
 pub(super) struct Sockets {
@@ -86,20 +87,20 @@ impl Federation<'_> {
         for datacenter in 0..self.datacenters.len() {
             let outbound =
                 self.datacenters[datacenter].gateway().map(|it| std::mem::take(&mut it.outbound));
-            for ((host, life), outbound) in outbound.unwrap_or_default() {
+            for (ProcessId { host, life }, outbound) in outbound.unwrap_or_default() {
                 let node = self.first_seats[datacenter] + host;
                 // What a process sent in the tick in which it ended is lost with it.
                 if self.seats[node as usize].life() == Some(life) {
-                    self.carry_out((node, life), outbound);
+                    self.carry_out(ProcessId { host: node, life }, outbound);
                 }
             }
         }
     }
 
-    fn carry_out(&mut self, (node, life): (NodeIndex, u32), outbound: Outbound) {
+    fn carry_out(&mut self, ProcessId { host: node, life }: ProcessId, outbound: Outbound) {
         match outbound {
             Outbound::Dial(id, to, greeting) => {
-                let link = self.tcp().dial((node, life), id, to, *greeting);
+                let link = self.tcp().dial(ProcessId { host: node, life }, id, to, *greeting);
                 self.sockets.ids.insert((node, life, id), (link, DIALLER));
             }
             Outbound::Accepted(link, id, greeting)
@@ -153,6 +154,7 @@ impl Federation<'_> {
 
     fn pass_in(&mut self, node: NodeIndex, inbound: Inbound) {
         let seat = &self.seats[node as usize];
-        self.datacenters[seat.datacenter].pass_in((seat.host, seat.seen.life), inbound);
+        self.datacenters[seat.datacenter]
+            .pass_in(ProcessId { host: seat.host, life: seat.seen.life }, inbound);
     }
 }

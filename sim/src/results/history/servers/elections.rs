@@ -19,6 +19,15 @@ pub(super) struct Elections {
     pub(super) left_out: u64,
 }
 
+/// A vote request or its response.
+#[derive(Clone, Copy)]
+pub(super) struct VoteMessage {
+    pub(super) from: u32,
+    pub(super) to: u32,
+    pub(super) vote: Vote,
+    pub(super) arrives: bool,
+}
+
 impl Elections {
     pub(super) fn new(quiet: u64, servers: u32) -> Self {
         let servers = servers as usize;
@@ -32,19 +41,14 @@ impl Elections {
     }
 
     /// A word from one server to another leaves.
-    pub(super) fn observe(
-        &mut self,
-        at: u64,
-        (from, to): (u32, u32),
-        (vote, arrives): (Vote, bool),
-        servers: &[Server],
-    ) {
+    pub(super) fn observe(&mut self, at: u64, message: VoteMessage, servers: &[Server]) {
+        let VoteMessage { from, to, vote, arrives } = message;
         if from as usize >= servers.len() || to as usize >= servers.len() {
             return;
         }
         if let consensus::Ballot::Asks(last) = vote.says {
-            let ballot = self.at_first(at, (from, to), (vote, arrives), servers);
-            self.ask(at, (from, to), (vote, last), ballot);
+            let ballot = self.at_first(at, message, servers);
+            self.ask(at, message, last, ballot);
             return;
         }
         // An answer: the question is that of the other one.
@@ -67,13 +71,8 @@ impl Elections {
     }
 
     /// What is known of a vote before the answer, and counts if none comes.
-    fn at_first(
-        &self,
-        at: u64,
-        (from, to): (u32, u32),
-        (vote, arrives): (Vote, bool),
-        servers: &[Server],
-    ) -> Ballot {
+    fn at_first(&self, at: u64, message: VoteMessage, servers: &[Server]) -> Ballot {
+        let VoteMessage { from, to, vote, arrives } = message;
         let voter = &servers[to as usize];
         match voter.sight.leader {
             _ if !voter.is_up => Ballot::Down,
@@ -89,8 +88,8 @@ impl Elections {
     fn ask(
         &mut self,
         at: u64,
-        (server, to): (u32, u32),
-        (vote, last): (Vote, Place),
+        VoteMessage { from: server, to, vote, .. }: VoteMessage,
+        last: Place,
         ballot: Ballot,
     ) {
         let Vote { term, trial, .. } = vote;

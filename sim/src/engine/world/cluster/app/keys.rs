@@ -60,7 +60,7 @@ impl KeyUser {
             target = format!("{target}?cas={index}");
         }
         let body = Bytes::copy_from_slice(&value.to_le_bytes());
-        io.http(Slot::Main, ("PUT", &target), body, self.time_left(io));
+        io.http(Slot::Main, "PUT", &target, body, self.time_left(io));
     }
 
     /// Reports the end of the operation. `found`: the modify index and the value that were written or read.

@@ -90,7 +90,7 @@ impl Locker {
 
     fn put(&mut self, stage: Stage, target: &str, body: Bytes, io: &mut Io<'_>) {
         (self.stage, self.sent[0]) = (stage, io.now);
-        io.http(Slot::Main, ("PUT", target), body, io.plan.clients[self.group].timeout);
+        io.http(Slot::Main, "PUT", target, body, io.plan.clients[self.group].timeout);
     }
 
     fn create_session(&mut self, io: &mut Io<'_>) {
@@ -113,7 +113,7 @@ impl Locker {
     fn read_key(&mut self, io: &mut Io<'_>) {
         self.sent[0] = io.now;
         let target = format!("{}?consistent&index={}", io.kv(self.key), self.index);
-        io.http(Slot::Main, ("GET", &target), Bytes::new(), Nanos::MAX);
+        io.http(Slot::Main, "GET", &target, Bytes::new(), Nanos::MAX);
     }
 
     fn write_key(&mut self, stage: Stage, verb: &str, io: &mut Io<'_>) {
@@ -178,7 +178,8 @@ impl Locker {
         self.sent[1] = io.now;
         io.http(
             Slot::Renewal,
-            ("PUT", &format!("/v1/session/renew/{}", self.session)),
+            "PUT",
+            &format!("/v1/session/renew/{}", self.session),
             Bytes::new(),
             left,
         );

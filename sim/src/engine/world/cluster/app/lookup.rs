@@ -116,7 +116,7 @@ impl Program for Resolver {
         if group.kind == LookupKind::Health {
             let target =
                 format!("{}?passing{}", health_path(service, io), mode_parameter(group.mode));
-            io.http(Slot::Main, ("GET", &target), Bytes::new(), group.timeout);
+            io.http(Slot::Main, "GET", &target, Bytes::new(), group.timeout);
         } else if let Some((_, hosts)) =
             self.cache.get(&service).filter(|(until, _)| io.now < *until)
         {
@@ -174,7 +174,8 @@ impl Program for Watcher {
         // A server adds up to a sixteenth to the wait.
         io.http(
             Slot::Main,
-            ("GET", &target),
+            "GET",
+            &target,
             Bytes::new(),
             (wait + wait / 16).saturating_add(group.timeout),
         );

@@ -106,7 +106,8 @@ impl Program for RemoteClient {
                     json!({"Service": {"Service": name, "Failover": {"Datacenters": names}}});
                 return io.http(
                     Slot::Main,
-                    ("POST", "/v1/query"),
+                    "POST",
+                    "/v1/query",
                     query.to_string().into(),
                     group.timeout,
                 );
