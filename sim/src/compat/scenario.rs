@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use crate::scenario::{Datacenter, Scenario, ScenarioErrors, Servers, Source, Spec, read};
+use crate::scenario::{
+    Datacenter, Scenario, ScenarioErrors, Servers, Source, Spec, Variants, read,
+};
 
 pub fn load(file: &Path, sets: &[String]) -> Result<Scenario, ScenarioErrors> {
     parse(&read(file)?, file, sets)
@@ -42,11 +44,14 @@ impl Scenario {
     #[doc(hidden)]
     #[must_use]
     pub fn servers(&self) -> Option<Servers> {
-        if !self.text.contains("servers") {
-            return None;
-        }
+        self.extensions().0
+    }
+
+    fn extensions(&self) -> (Option<Servers>, Variants) {
         let Listing { datacenter, sets, text } = Listing::of(self);
-        Source { text, file: &self.file, sets: &sets }.servers_for(self, datacenter)
+        Source { text, file: &self.file, sets: &sets }
+            .extensions_of(self, datacenter)
+            .unwrap_or_default()
     }
 
     #[doc(hidden)]
@@ -68,10 +73,11 @@ impl Scenario {
     }
 
     pub(super) fn to_spec(&self) -> Spec {
-        let (servers, federation) = (self.servers().map(Into::into), self.federation());
+        let ((servers, fault_variants), federation) = (self.extensions(), self.federation());
         let root = Datacenter {
             scenario: self.clone(),
-            servers,
+            servers: servers.map(Into::into),
+            fault_variants,
             is_wan: federation.is_some(),
             compare_with_serf: false,
         };

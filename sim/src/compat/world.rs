@@ -127,8 +127,8 @@ impl<'a> World<'a> {
     fn start(scenario: &'a Scenario, seed: u64, extra: Option<Box<dyn Observer + 'a>>) -> Self {
         let datacenter = scenario.to_datacenter();
         // The world must borrow from the caller, not from `datacenter`.
-        let Setup { servers, key, .. } = Setup::new(&datacenter, seed, 0);
-        let setup = Setup { scenario, servers, key };
+        let Setup { servers, variants, key, .. } = Setup::new(&datacenter, seed, 0);
+        let setup = Setup { scenario, servers, variants, key };
         let world = monitor::start(&datacenter, setup, &Options::unchecked(), extra);
         Self { world, datacenter, seed, verdicts: Verdicts::default() }
     }

@@ -183,7 +183,7 @@ impl Federation<'_> {
             let [from, to] = [from, to].map(|end| end.as_deref().map_or("all".to_owned(), side));
             return format!("cut: {from} → {to}");
         }
-        fault_label(self.pool, None, index)
+        fault_label(self.pool, &self.pool.faults[index as usize].kind, None)
     }
 
     fn faults(self, page: &mut Page) {

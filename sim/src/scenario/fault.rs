@@ -1,13 +1,14 @@
 //! `[[fault]]`: what breaks, when, and for how long.
 
 mod degrade;
+mod keys;
 mod kind;
 mod network;
 mod phases;
 mod process;
 mod roles;
 
-use uwasa_core::collections::Order as _;
+use uwasa_core::collections::{CollectTree as _, Order as _};
 
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
@@ -15,9 +16,11 @@ use super::select::Names;
 use super::servers;
 use super::units::{PPM, format_duration};
 use crate::scenario::Nanos;
-use kind::KEYS;
+use keys::{Block, KEYS, Key};
 
 pub use degrade::{Burst, Degradation};
+pub(super) use keys::variant_keys;
+pub(crate) use keys::{Variant, Variants};
 pub(super) use kind::last_fault;
 pub use kind::{Cycle, Effect, Fault, FaultKind, Nature, OnDisk};
 pub use network::Transport;
@@ -36,8 +39,8 @@ pub(super) fn read(
     duration: Option<Nanos>,
     names: &Names,
     problems: &mut Problems<'_>,
-) -> Vec<Placed<Fault>> {
-    let Some(field) = root.field("fault") else { return Vec::new() };
+) -> (Vec<Placed<Fault>>, Variants) {
+    let Some(field) = root.field("fault") else { return Default::default() };
     let with_roles = root.field("servers").map(|_| names.with_roles());
     let names = with_roles.as_ref().unwrap_or(names);
     let mut faults = Vec::new();
@@ -46,20 +49,23 @@ pub(super) fn read(
             continue;
         }
         let table = field.table("a [[fault]] block", problems);
-        let read = table.and_then(|table| read_one(table, (block, duration), names, problems));
-        let read =
-            read.filter(|all| all.first().is_none_or(|it| roles::check(it, &field, problems)));
-        for value in read.into_iter().flatten() {
-            faults.push(Placed { place: field.place(), path: field.path.clone(), value });
+        let read = table.and_then(|table| read_one(table, block, duration, names, problems));
+        let Some((all, variant)) = read else { continue };
+        if all.first().is_none_or(|it| roles::check(it, &field, problems)) {
+            let placed = |value| Placed { place: field.place(), path: field.path.clone(), value };
+            faults.extend(all.into_iter().map(|it| (placed(it), variant.clone())));
         }
     }
-    faults.order_by_key(|fault| fault.value.at);
-    faults
+    faults.order_by_key(|(fault, _)| fault.value.at);
+    let variants = (0..).zip(&mut faults).filter_map(|(index, it)| Some((index, it.1.take()?)));
+    let variants = variants.collect_tree();
+    (faults.into_iter().map(|(fault, _)| fault).collect(), variants)
 }
 
 /// Whether a block is about servers alone: it is read with them.
 pub(super) fn is_of_servers(field: &Field<'_>) -> bool {
-    field.has_one_of(&servers::FAULTS) && !field.has_one_of(&KEYS.map(|(key, _)| key))
+    field.has_one_of(&servers::FAULTS)
+        && !KEYS.iter().any(|it| it.variant.is_none() && field.has_one_of(&[it.name]))
 }
 
 /// Reads `at` and refuses a time after the end of the run.
@@ -95,15 +101,18 @@ pub(super) fn refuse_after_end(
 
 fn read_one(
     mut table: Table<'_>,
-    (block, duration): (u64, Option<Nanos>),
+    number: u64,
+    duration: Option<Nanos>,
     names: &Names,
     problems: &mut Problems<'_>,
-) -> Option<Vec<Fault>> {
+) -> Option<(Vec<Fault>, Option<Variant>)> {
     let at = read_at(&mut table, duration, problems);
     let ends = [table.field("for"), table.field("until")];
-    let keys = [&KEYS.map(|(key, _)| key)[..], &servers::RESTARTS, &servers::FAULTS].concat();
-    let kind = table.exactly_one(&keys, problems);
-    let lasting = kind.as_ref().is_none_or(|(key, _)| KEYS.contains(&(*key, true)));
+    let keys: Vec<_> = KEYS.iter().map(|it| it.name).chain(servers::FAULTS).collect();
+    let found = table
+        .exactly_one(&keys, problems)
+        .and_then(|(name, field)| Some((Key::named(name)?, field)));
+    let lasting = found.as_ref().is_none_or(|(key, _)| key.lasts);
     let cycle = if lasting { table.field("cycle") } else { None };
     let until = match ends {
         [Some(end), None] | [None, Some(end)] if !lasting => {
@@ -115,34 +124,25 @@ fn read_one(
         }
         ends => read_end(ends, at, duration, problems),
     };
-    let kind = match kind {
-        Some(("restart", field)) => {
-            let times = process::Times { at, duration };
-            let restarts = process::restarts(&field, &mut table, times, names, problems);
-            table.finish(&HINTS, problems);
-            return restarts;
-        }
-        Some((key, field)) if servers::RESTARTS.contains(&key) => {
-            let restart =
-                |nodes| FaultKind::Restart { nodes, snapshot: OnDisk::None, running: true };
-            names.select(&field, problems).map(restart)
-        }
-        Some((key @ ("partition" | "cut" | "degrade"), field)) => {
-            network::read(key, &field, &mut table, names, problems)
-        }
-        Some((key, field)) => {
-            let ends = until.is_some() || cycle.is_some();
-            process::read(key, &field, (&mut table, ends), names, problems)
-        }
-        None => None,
-    };
-    let rhythm = cycle.map(|field| (phases::read(&field, kind.as_ref(), problems), field));
-    table.finish(&HINTS, problems);
-    let fault = Fault { at: at?, until, kind: kind? };
-    match rhythm {
-        None => Some(vec![fault]),
-        Some((rhythm, field)) => rhythm?.apply(fault, duration?, block, &field, problems),
+    let (mut kind, mut variant, mut every) = (None, None, None);
+    if let Some((key, field)) = &found {
+        let (table, ends) = (&mut table, until.is_some() || cycle.is_some());
+        kind = (key.kind)(Block { field, table, names, ends }, problems);
+        variant = key.variant.and_then(|read| read(Block { field, table, names, ends }, problems));
+        every = if key.name == "restart" { table.field("every") } else { None };
     }
+    let rhythm = cycle.map(|field| (phases::read(&field, kind.as_ref(), problems), field));
+    let fault = at.zip(kind).map(|(at, kind)| Fault { at, until, kind });
+    let rolling = every.map(|every| process::rolling(fault.clone(), &every, duration, problems));
+    table.finish(&HINTS, problems);
+    let all = match (rolling, rhythm) {
+        (Some(restarts), _) => restarts?,
+        (None, Some((rhythm, field))) => {
+            rhythm?.apply(fault?, duration?, number, &field, problems)?
+        }
+        (None, None) => vec![fault?],
+    };
+    Some((all, variant))
 }
 
 const HINTS: [(&str, &str); 10] = [

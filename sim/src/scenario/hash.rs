@@ -5,14 +5,26 @@ use std::fmt::{self, Write};
 use uwasa_core::config::{Options, StateRules};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::scenario::{FaultKind, LATER_RULES, RemoteClients, Scenario, Servers};
+use crate::scenario::{
+    FaultKind, LATER_RULES, RemoteClients, Scenario, Servers, Variant, Variants,
+};
 
 /// Hashes everything that decides how a run goes, in resolved form: defaults filled in, durations in nanoseconds, nodes
 /// by index. Title, comments, spelling, seeds and expectations leave it unchanged.
-pub(super) fn config_hash(scenario: &Scenario, servers: Option<&Servers>) -> u64 {
+pub(super) fn config_hash(
+    scenario: &Scenario,
+    servers: Option<&Servers>,
+    variants: &Variants,
+) -> u64 {
     let mut hasher = Hasher(Xxh3::new());
     let written = canonical(scenario, servers, &mut hasher);
     assert!(written.is_ok(), "hashing never fails");
+    for (index, variant) in variants {
+        // `Servers::new_servers` covers these two.
+        if !matches!(variant, Variant::AddServer | Variant::ReplaceServer) {
+            hasher.0.update(format!("variant {index} {variant:?}\n").as_bytes());
+        }
+    }
     hasher.0.digest()
 }
 

@@ -42,6 +42,7 @@ pub use crate::base::{Nanos, NodeIndex};
 #[doc(hidden)]
 pub use crate::compat::scenario::{load, parse};
 pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
+pub(crate) use fault::{Variant, Variants};
 pub(crate) use file::{FOLDER, read};
 pub use invariants::{
     ACL_INVARIANTS, CLUSTER_INVARIANTS, INVARIANTS, SERVER_INVARIANTS, WAN_INVARIANTS,

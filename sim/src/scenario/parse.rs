@@ -95,7 +95,7 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
     let mut settings = settings::read(&mut table, problems);
     let network = network::read(&mut table, &regions, problems);
     let start = start::read(&mut table, duration, &names, problems);
-    let faults = fault::read(&mut table, duration, &names, problems);
+    let (faults, fault_variants) = fault::read(&mut table, duration, &names, problems);
     let servers =
         servers::read(&mut table, duration, &names, &specs, &faults, federation, problems);
     settings.keep_snapshots(&faults, problems);
@@ -142,10 +142,11 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         unchecked,
         series_bucket: series_bucket?,
     };
-    scenario.config_hash = hash::config_hash(&scenario, servers.as_ref());
+    scenario.config_hash = hash::config_hash(&scenario, servers.as_ref(), &fault_variants);
     Some(Datacenter {
         scenario,
         servers: servers.map(Into::into),
+        fault_variants,
         is_wan: false,
         compare_with_serf: compare_with_serf == Some(true),
     })

@@ -21,7 +21,7 @@ use super::select::Names;
 use super::{Source, fault};
 use crate::scenario::{FaultKind, Latency, Nanos, NodeIndex, NodeSpec, Scenario};
 
-pub(super) use actions::{FAULTS, OPERATIONS, RESTARTS};
+pub(super) use actions::{FAULTS, OPERATIONS};
 pub(super) use clients::VERBS;
 pub(super) use expect::EXPECTATION;
 pub use plan::{
@@ -276,12 +276,18 @@ impl<'a> Around<'a> {
 }
 
 impl Source<'_> {
-    /// Reads only the servers, for the hosts and the duration of a scenario that a program has built or changed.
-    pub(crate) fn servers_for(
+    /// Reads only the servers and the variants of faults, for the hosts and the duration of a scenario that a program has built or changed.
+    pub(crate) fn extensions_of(
         self,
         scenario: &Scenario,
         datacenter: Option<usize>,
-    ) -> Option<Servers> {
+    ) -> Option<(Option<Servers>, fault::Variants)> {
+        // Faults can have many phases, and matter here only if they name roles or have variants.
+        let mut words = Role::ALL.iter().map(|(_, name)| *name).chain(fault::variant_keys());
+        let needs_faults = words.any(|word| scenario.text.contains(word));
+        if !needs_faults && !scenario.text.contains("servers") {
+            return None;
+        }
         let mut problems = Problems::new(self.file, self.sets);
         let root = document::read_with(self.text, self.sets, &mut problems)?;
         let part = match datacenter {
@@ -293,17 +299,15 @@ impl Source<'_> {
         names.add_regions(&scenario.network.regions, &scenario.nodes);
         let mut table = part.field().table("a table", &mut problems)?;
         let duration = Some(scenario.duration);
-        // Faults can have many phases, and matter here only if they name roles or change servers.
-        let mut words = Role::ALL.iter().map(|(_, name)| name).chain(&RESTARTS);
-        let faults = if words.any(|word| self.text.contains(word)) {
+        let (faults, variants) = if needs_faults {
             fault::read(&mut table, duration, &names, &mut problems)
         } else {
-            Vec::new()
+            Default::default()
         };
         let federation = part.federation.as_ref();
         let servers =
             read(&mut table, duration, &names, &scenario.nodes, &faults, federation, &mut problems);
-        servers.filter(|_| problems.is_empty())
+        problems.is_empty().then_some((servers, variants))
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use uwasa_core::config::{Config, StateRules};
 
-use super::{Scenario, Servers};
+use super::{Scenario, Servers, Variants};
 
 /// Everything that a scenario file and its `--set` values describe.
 #[derive(Clone, Debug)]
@@ -21,6 +21,7 @@ pub struct Spec {
 pub struct Datacenter {
     pub(crate) scenario: Scenario,
     pub(crate) servers: Option<Arc<Servers>>,
+    pub(crate) fault_variants: Variants,
     pub(crate) is_wan: bool,
     /// Whether the report also shows the run under Serf's rules.
     pub(crate) compare_with_serf: bool,

@@ -4,7 +4,7 @@ use uwasa_core::collections::Order as _;
 
 use super::{
     Action, ActionKind, Claimed, Datacenter, Fault, FaultKind, KeyVerb, Nanos, Nature, NodeIndex,
-    Role, Scenario, Servers, WorkKind,
+    Role, Scenario, Servers, Variant, WorkKind,
 };
 
 /// One thing that a scenario does.
@@ -55,8 +55,10 @@ pub(crate) fn happenings(scenario: &Datacenter) -> Vec<(Nanos, String)> {
 pub(crate) fn acts(scenario: &Datacenter) -> Vec<Act> {
     let servers = scenario.servers();
     let faults = (0..).zip(&scenario.faults).map(|(index, fault)| {
-        let Nature { ends, several, .. } = fault.kind.nature();
-        let label = fault_label(scenario, servers, index);
+        let kind = servers.and_then(|it| it.role_fault(index)).unwrap_or(&fault.kind);
+        let variant = scenario.fault_variants.get(&index);
+        let Nature { ends, several, .. } = labels(kind, variant);
+        let label = fault_label(scenario, kind, variant);
         let until = if ends.is_empty() { None } else { fault.until };
         let times = times(fault, scenario.duration);
         let count = touched(fault).max(1);
@@ -86,21 +88,24 @@ pub(crate) fn acts(scenario: &Datacenter) -> Vec<Act> {
     faults.chain(actions).chain(claims).chain(work).collect()
 }
 
-/// What the fault with this index is called when it begins.
-pub(crate) fn fault_label(scenario: &Scenario, servers: Option<&Servers>, index: u32) -> String {
-    let with_roles = servers.and_then(|servers| servers.role_fault(index));
-    let kind = with_roles.unwrap_or(&scenario.faults[index as usize].kind);
-    let Nature { nodes, begins, .. } = kind.nature();
-    let who = who(scenario, nodes.unwrap_or_default());
-    match servers.and_then(|servers| servers.new_server(index)) {
-        Some(new) if new.replaces => format!("{who} replaced"),
-        Some(_) => format!("{who} added as server"),
-        None if nodes.is_none() && with_roles.is_some() => {
-            let roles: Vec<_> = kind.roles().into_iter().map(|(_, name)| name).collect();
-            format!("{begins}: {}", roles.join(", "))
-        }
-        None => begins.replacen("{}", &who, 1),
+fn labels<'a>(kind: &'a FaultKind, variant: Option<&Variant>) -> Nature<'a> {
+    let mut nature = kind.nature();
+    variant.into_iter().for_each(|it| it.label(&mut nature));
+    nature
+}
+
+/// What a fault is called when it begins. `kind` still holds its roles.
+pub(crate) fn fault_label(
+    scenario: &Scenario,
+    kind: &FaultKind,
+    variant: Option<&Variant>,
+) -> String {
+    let Nature { nodes, begins, .. } = labels(kind, variant);
+    if nodes.is_none() && kind.has_roles() {
+        let roles: Vec<_> = kind.roles().into_iter().map(|(_, name)| name).collect();
+        return format!("{begins}: {}", roles.join(", "));
     }
+    begins.replacen("{}", &who(scenario, nodes.unwrap_or_default()), 1)
 }
 
 /// What an action is called when it begins.

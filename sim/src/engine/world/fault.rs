@@ -1,4 +1,4 @@
-//! Faults: what breaks, and how it comes back.
+//! Applies and reverts the faults of hosts and networks. Those of disks and services are in `cluster/actions.rs`.
 
 use std::borrow::Cow;
 
@@ -7,7 +7,7 @@ use uwasa_core::trace::MemberState;
 use super::World;
 use crate::engine::fact::{End, Fact, GroundTruth};
 use crate::engine::net::Power;
-use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk};
+use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk, Variant};
 
 impl<'a> World<'a> {
     /// Fault number `index`, with its roles resolved if it has begun.
@@ -24,7 +24,15 @@ impl<'a> World<'a> {
         self.emit(0, &Fact::FaultBegan(index));
         let fault = self.fault(index);
         self.emit_truth(GroundTruth::Disturbed);
-        match &fault.kind {
+        match self.variants.get(&index) {
+            None => self.apply(index, &fault.kind),
+            Some(Variant::AddServer) => self.start_new_servers(&fault.kind, false),
+            Some(Variant::ReplaceServer) => self.start_new_servers(&fault.kind, true),
+        }
+    }
+
+    fn apply(&mut self, index: u32, kind: &FaultKind) {
+        match kind {
             FaultKind::Crash { nodes } => nodes.iter().for_each(|&node| self.crash(node)),
             FaultKind::Restart { nodes, snapshot, .. } => {
                 nodes.iter().for_each(|&node| self.restart(node, *snapshot));
@@ -70,7 +78,14 @@ impl<'a> World<'a> {
     pub(crate) fn end_fault(&mut self, index: u32) {
         self.emit(0, &Fact::FaultEnded(index));
         self.emit_truth(GroundTruth::Disturbed);
-        match &self.fault(index).kind {
+        match self.variants.get(&index) {
+            None => self.revert(index, &self.fault(index).kind),
+            Some(Variant::AddServer | Variant::ReplaceServer) => {}
+        }
+    }
+
+    fn revert(&mut self, index: u32, kind: &FaultKind) {
+        match kind {
             FaultKind::Partition { .. } | FaultKind::Ring { .. } | FaultKind::Cut { .. } => {
                 self.fabric.topology.heal(index);
             }
@@ -95,6 +110,14 @@ impl<'a> World<'a> {
             | FaultKind::Move { .. }
             | FaultKind::Rekey { .. } => {}
         }
+    }
+
+    fn start_new_servers(&mut self, restart: &FaultKind, is_wiped: bool) {
+        let hosts = restart.nature().nodes.unwrap_or_default();
+        if let Some(cluster) = &mut self.cluster {
+            hosts.iter().for_each(|host| cluster.renew(*host, is_wiped));
+        }
+        hosts.iter().for_each(|host| self.restart(*host, OnDisk::None));
     }
 
     /// The machine is switched off. What has left it already still arrives; what waits for its line does not.

@@ -52,7 +52,7 @@ use crate::engine::fact::{Fact, GroundTruth};
 use crate::engine::net::streams::Streams;
 use crate::engine::net::{EngineEvent, Fabric};
 use crate::engine::observer::Observers;
-use crate::scenario::{Datacenter, Nanos, NodeIndex, Scenario, Servers, Start};
+use crate::scenario::{Datacenter, Nanos, NodeIndex, Scenario, Servers, Start, Variants};
 
 use clock::Clock;
 use cluster::Cluster;
@@ -75,6 +75,7 @@ const CACHED_BYTES_MIN: usize = 4 * 1_024 * 1_024;
 pub(crate) struct Setup<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) servers: Option<Arc<Servers>>,
+    pub(crate) variants: Variants,
     /// The key of all its random streams.
     pub(crate) key: [u8; 32],
 }
@@ -85,7 +86,8 @@ impl<'a> Setup<'a> {
         let mut key = *b"........ uwasa simulated world 1";
         key[..8].copy_from_slice(&seed.to_le_bytes());
         key[8] ^= salt;
-        Self { scenario: datacenter, servers: datacenter.servers.clone(), key }
+        let (servers, variants) = (datacenter.servers.clone(), datacenter.fault_variants.clone());
+        Self { scenario: datacenter, servers, variants, key }
     }
 
     /// A stream for the samples of observers, which the world does not use.
@@ -112,6 +114,7 @@ pub(crate) struct World<'a> {
     live: NodeSet,
     events_issued: u32,
     queries: Queries,
+    variants: Variants,
     pub(crate) fault_rng: Rng,
     pub(crate) workload_rng: Rng,
     /// Commands under way, by their number.
@@ -141,7 +144,7 @@ pub(crate) struct World<'a> {
 impl<'a> World<'a> {
     /// The world at time zero. A warm start builds every node here; a cold one plans their boots.
     pub(crate) fn new(setup: Setup<'a>, observers: Observers<'a>) -> Self {
-        let Setup { scenario, servers, key } = setup;
+        let Setup { scenario, servers, variants, key } = setup;
         let mut pool = Pool::new(Rng::from_seed_stream(key, 0).next_u64());
         // Interned in order, so that a node's id is its index.
         for spec in scenario.members() {
@@ -165,6 +168,7 @@ impl<'a> World<'a> {
             live: NodeSet::new(count),
             events_issued: 0,
             queries: Queries::default(),
+            variants,
             fault_rng: Rng::from_seed_stream(key, FAULT_STREAM),
             workload_rng: Rng::from_seed_stream(key, WORKLOAD_STREAM),
             operations: BTreeMap::new(),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use uwasa_core::keyring::Keyring;
 
-use super::{Degradation, Transport};
+use super::{Degradation, Key, Transport};
 use crate::scenario::{Nanos, NodeIndex, Scenario};
 
 /// One fault.
@@ -114,21 +114,6 @@ pub enum FaultKind {
     /// The network gets worse for a while.
     Degrade(Degradation),
 }
-
-/// The keys that write faults into a scenario, and whether these go on until they end; the others happen in one instant.
-pub(super) const KEYS: [(&str, bool); 11] = [
-    ("crash", false),
-    ("restart", false),
-    ("pause", true),
-    ("block", true),
-    ("slow", true),
-    ("clock", true),
-    ("move", false),
-    ("rekey", false),
-    ("partition", true),
-    ("cut", true),
-    ("degrade", true),
-];
 
 /// What is true of a fault by its kind. Whoever asks about faults asks here, so a kind says it once.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -382,7 +367,7 @@ impl<'a> Nature<'a> {
     /// Whether it goes on until it ends; otherwise it happens in one instant.
     #[must_use]
     pub fn lasts(&self) -> bool {
-        KEYS.contains(&(self.key, true))
+        Key::named(self.key).is_some_and(|it| it.lasts)
     }
 }
 

@@ -7,7 +7,7 @@ use super::super::field::{Field, Table};
 use super::super::problem::Problems;
 use super::super::select::Names;
 use super::super::units::{PPM, parse_share};
-use super::degrade;
+use super::Block;
 use crate::scenario::{FaultKind, NodeIndex};
 
 /// Which packets a cut stops.
@@ -35,28 +35,10 @@ impl Transport {
     }
 }
 
-/// Reads a fault of the network.
-pub(super) fn read(
-    key: &str,
-    field: &Field<'_>,
-    table: &mut Table<'_>,
-    names: &Names,
-    problems: &mut Problems<'_>,
-) -> Option<FaultKind> {
-    match key {
-        "partition" => partition(field, table.field("one_way"), names, problems),
-        "cut" => cut(field, names, problems),
-        _ => degrade::read(field, names, problems),
-    }
-}
-
 /// Reads `partition`: one side, sides, shares, a ring, or two halves and a bridge.
-fn partition(
-    field: &Field<'_>,
-    one_way: Option<Field<'_>>,
-    names: &Names,
-    problems: &mut Problems<'_>,
-) -> Option<FaultKind> {
+pub(super) fn partition(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    let Block { field, table, names, .. } = block;
+    let one_way = table.field("one_way");
     let one_way_on = one_way.as_ref().and_then(|field| field.boolean(problems)).unwrap_or(false);
     if !matches!(field.item.value, Value::Table(_)) {
         let groups = groups(field, names, problems)?;
@@ -104,7 +86,8 @@ fn partition(
 }
 
 /// Reads `cut`: what some nodes send to others vanishes.
-fn cut(field: &Field<'_>, names: &Names, problems: &mut Problems<'_>) -> Option<FaultKind> {
+pub(super) fn cut(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    let Block { field, names, .. } = block;
     let wanted = "a table such as { from = [\"host3\"], to = [\"*\"], transport = \"udp\" }";
     let mut table = field.table(wanted, problems)?;
     let (from, to) = (table.field("from"), table.field("to"));

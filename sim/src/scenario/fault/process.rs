@@ -4,9 +4,9 @@ use super::super::document::Value;
 use super::super::field::{Field, Table};
 use super::super::nodes::socket_addr;
 use super::super::problem::Problems;
-use super::super::select::Names;
 use super::super::settings::keyring;
 use super::super::units::{format_duration, parse_share};
+use super::Block;
 use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk, Role};
 
 /// The largest drift, in millionths: a clock that runs twice as fast, or half as fast.
@@ -18,39 +18,30 @@ const SNAPSHOTS: [(&str, OnDisk); 4] = [
     ("stale", OnDisk::Stale),
 ];
 
-/// Reads a fault of machines, processes or identities. What is beside it is in `table`, and whether it ends.
-pub(super) fn read(
-    key: &str,
-    field: &Field<'_>,
-    (table, ends): (&mut Table<'_>, bool),
-    names: &Names,
-    problems: &mut Problems<'_>,
-) -> Option<FaultKind> {
-    match key {
-        "crash" => names.select(field, problems).map(|nodes| FaultKind::Crash { nodes }),
-        "slow" => slow(field, names, problems),
-        "clock" => clock(field, ends, names, problems),
-        "move" => moves(field, table, names, problems),
-        "rekey" => rekey(field, table, names, problems),
-        "block" => block(field, table, names, problems),
-        _ => names.select(field, problems).map(|nodes| FaultKind::Pause { nodes, cycle: None }),
-    }
+pub(super) fn crash(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    Some(FaultKind::Crash { nodes: block.names.select(block.field, problems)? })
+}
+
+pub(super) fn pause(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    Some(FaultKind::Pause { nodes: block.names.select(block.field, problems)?, cycle: None })
+}
+
+pub(super) fn new_server(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    let nodes = block.names.select(block.field, problems)?;
+    Some(FaultKind::Restart { nodes, snapshot: OnDisk::None, running: true })
 }
 
 /// `block`: nodes, and `stuck` beside them.
-fn block(
-    field: &Field<'_>,
-    table: &mut Table<'_>,
-    names: &Names,
-    problems: &mut Problems<'_>,
-) -> Option<FaultKind> {
+pub(super) fn block(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    let Block { field, table, names, .. } = block;
     let stuck = table.field("stuck").map_or(Some(false), |field| field.boolean(problems));
     let nodes = names.select(field, problems);
     Some(FaultKind::Block { nodes: nodes?, cycle: None, stuck: stuck? })
 }
 
 /// `slow = { nodes = ["host3"], per_input = "20ms" }`.
-fn slow(field: &Field<'_>, names: &Names, problems: &mut Problems<'_>) -> Option<FaultKind> {
+pub(super) fn slow(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    let Block { field, names, .. } = block;
     let wanted = "a table such as { nodes = [\"host3\"], per_input = \"20ms\" }";
     let mut table = field.table(wanted, problems)?;
     let nodes = table.required("nodes", "nodes = [\"host3\"]", problems);
@@ -63,12 +54,8 @@ fn slow(field: &Field<'_>, names: &Names, problems: &mut Problems<'_>) -> Option
 }
 
 /// `clock = { nodes = ["host3"], drift = -0.01, jump = "30s" }`.
-fn clock(
-    field: &Field<'_>,
-    lasts: bool,
-    names: &Names,
-    problems: &mut Problems<'_>,
-) -> Option<FaultKind> {
+pub(super) fn clock(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    let Block { field, names, ends, .. } = block;
     let wanted = "a table such as { nodes = [\"host3\"], drift = 0.01, jump = \"30s\" }";
     let mut table = field.table(wanted, problems)?;
     let nodes = table.required("nodes", "nodes = [\"host3\"]", problems);
@@ -79,7 +66,7 @@ fn clock(
         field.refuse("changes nothing: give it `drift`, `jump` or both", problems);
         return None;
     }
-    if drift.is_none() && lasts {
+    if drift.is_none() && ends {
         field.refuse(
             "has only a jump, which is instantaneous: leave `for`, `until` and `cycle` out, or add `drift`",
             problems,
@@ -137,34 +124,25 @@ fn on_disk(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<OnDisk>
     }
 }
 
-/// When a fault that happens at one instant does, and when the run ends.
-#[derive(Clone, Copy)]
-pub(super) struct Times {
-    pub(super) at: Option<Nanos>,
-    pub(super) duration: Option<Nanos>,
+pub(super) fn restart(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    let snapshot = on_disk(block.table, problems);
+    let nodes = block.names.select(block.field, problems)?;
+    let runs = |node: &NodeIndex| Role::of(*node).is_some_and(|(role, _)| role != Role::Down);
+    let running = nodes.iter().any(runs);
+    Some(FaultKind::Restart { nodes, snapshot: snapshot?, running })
 }
 
-/// All nodes in one instant, or with `every` one after the other, whether they run or not.
-pub(super) fn restarts(
-    field: &Field<'_>,
-    table: &mut Table<'_>,
-    times: Times,
-    names: &Names,
+/// Splits a restart with `every` into one for each node, whether it runs or not.
+pub(super) fn rolling(
+    restart: Option<Fault>,
+    every: &Field<'_>,
+    duration: Option<Nanos>,
     problems: &mut Problems<'_>,
 ) -> Option<Vec<Fault>> {
-    let Times { at, duration } = times;
-    let snapshot = on_disk(table, problems);
-    let every = table.field("every");
-    let nodes = names.select(field, problems);
-    let Some(every) = every else {
-        let nodes = nodes?;
-        let runs = |node: &NodeIndex| Role::of(*node).is_some_and(|(role, _)| role != Role::Down);
-        let running = nodes.iter().any(runs);
-        let kind = FaultKind::Restart { nodes, snapshot: snapshot?, running };
-        return Some(vec![Fault { at: at?, until: None, kind }]);
-    };
     let step = every.positive(problems)?;
-    let (at, nodes, snapshot) = (at?, nodes?, snapshot?);
+    let Fault { at, kind: FaultKind::Restart { nodes, snapshot, .. }, .. } = restart? else {
+        return None;
+    };
     let last = at.saturating_add(step.saturating_mul(nodes.len() as u64 - 1));
     if let Some(duration) = duration.filter(|duration| last > *duration) {
         every.refuse(
@@ -186,12 +164,8 @@ pub(super) fn restarts(
 }
 
 /// `move = { node = "host3", to = "10.9.0.3:7946" }`.
-fn moves(
-    field: &Field<'_>,
-    table: &mut Table<'_>,
-    names: &Names,
-    problems: &mut Problems<'_>,
-) -> Option<FaultKind> {
+pub(super) fn moves(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    let Block { field, table, names, .. } = block;
     let snapshot = on_disk(table, problems);
     let wanted = "a table such as { node = \"host3\", to = \"10.9.0.3:7946\" }";
     let mut table = field.table(wanted, problems)?;
@@ -207,12 +181,8 @@ fn moves(
 const PORT_DEFAULT: u16 = 7_946;
 
 /// `rekey = { nodes = ["host3"], keys = ["…"] }`.
-fn rekey(
-    field: &Field<'_>,
-    table: &mut Table<'_>,
-    names: &Names,
-    problems: &mut Problems<'_>,
-) -> Option<FaultKind> {
+pub(super) fn rekey(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    let Block { field, table, names, .. } = block;
     let snapshot = on_disk(table, problems);
     let wanted = "a table such as { nodes = [\"host3\"], keys = [\"AAECAwQFBgcICQoLDA0ODw==\"] }";
     let mut table = field.table(wanted, problems)?;

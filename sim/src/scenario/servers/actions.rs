@@ -13,7 +13,7 @@ use crate::scenario::{Fault, NodeIndex};
 pub(in crate::scenario) const FAULTS: [&str; 6] =
     ["hang_disk", "fill_disk", "zero_disk", "truncate_disk", "tear_disk", "fail_service"];
 /// The `[[fault]]` keys that become restarts.
-pub(in crate::scenario) const RESTARTS: [&str; 2] = ["add_server", "replace_server"];
+pub(super) const RESTARTS: [&str; 2] = ["add_server", "replace_server"];
 /// The `[[work]]` keys that become actions.
 pub(in crate::scenario) const OPERATIONS: [&str; 4] =
     ["remove_server", "terminate", "backup", "restore"];

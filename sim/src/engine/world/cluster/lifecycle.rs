@@ -217,7 +217,7 @@ impl Cluster {
     }
 
     /// The next agent on this host is a server; `wiped`: with an empty data directory.
-    pub(super) fn renew(&mut self, host: NodeIndex, wiped: bool) {
+    pub(in crate::engine::world) fn renew(&mut self, host: NodeIndex, wiped: bool) {
         let Some(it) = self.hosts.get_mut(host as usize).filter(|_| host < self.plan.hosts())
         else {
             return;

@@ -10,7 +10,7 @@ use super::host::Task;
 use super::{Around, Cluster};
 use crate::engine::fact::{End, GroundTruth};
 use crate::engine::net::{EngineEvent, Power};
-use crate::scenario::{FaultKind, Nanos, NodeIndex, OnDisk, Role, fault_label};
+use crate::scenario::{Nanos, NodeIndex, OnDisk, Role, fault_label};
 
 /// What the world must do for the cluster.
 pub(super) enum Order {
@@ -78,7 +78,7 @@ impl World<'_> {
         });
     }
 
-    /// Prepares the fault with this index: resolves its roles, and notes the servers that it adds or replaces.
+    /// Replaces the roles in the fault with this index by their present hosts.
     pub(in crate::engine::world) fn resolve_fault(&mut self, index: u32) {
         let Some(plan) = self.cluster.as_ref().map(|it| std::sync::Arc::clone(&it.plan)) else {
             return;
@@ -86,13 +86,10 @@ impl World<'_> {
         let new_server = plan.new_server(index);
         if let Some(written) = plan.role_fault(index) {
             let mut kind = written.clone();
+            let label = fault_label(self.scenario, written, self.variants.get(&index));
             self.with_cluster(|cluster, around| {
                 let roles: Vec<Role> = written.roles().into_iter().map(|(role, _)| role).collect();
-                cluster.emit_resolved(
-                    fault_label(around.scenario, Some(&plan), index),
-                    &roles,
-                    around,
-                );
+                cluster.emit_resolved(label, &roles, around);
                 let mut hosts = Role::ALL.map(|(role, _)| cluster.hosts_in(role));
                 // A client agent that is down is no server to replace.
                 hosts[Role::Down as usize]
@@ -102,12 +99,6 @@ impl World<'_> {
             let resolved = self.resolved.get_or_insert_with(|| Box::new(self.scenario.clone()));
             resolved.faults[index as usize].kind = kind;
             self.emit_truth(GroundTruth::FaultResolved(index));
-        }
-        let fault = self.fault(index);
-        if let (Some(new), Some(cluster), FaultKind::Restart { nodes, .. }) =
-            (new_server, &mut self.cluster, &fault.kind)
-        {
-            nodes.iter().for_each(|host| cluster.renew(*host, new.replaces));
         }
     }
 
