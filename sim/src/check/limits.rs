@@ -8,14 +8,14 @@
 //! - a round takes T, or T times the health multiplier; with one dead member relays still send their nacks, so the
 //!   multiplier is at most 2, with more it is M; scores left over from before are gone after M rounds;
 //! - news spreads in (L + log2 N + 2) g, and what gossip misses comes with push/pull: one period after the first, random
-//!   one, and another for who asked somebody that had missed it too;
+//!   one, and another for who asked some node that had missed it too;
 //! - who takes all others for failed calls one of them within R.
 
 use uwasa_core::math::{push_pull_interval, retransmit_limit, suspicion_timeout};
 
 use crate::scenario::{Nanos, Scenario};
 
-/// Rounds after which somebody has probed a given member, whatever the size of the cluster.
+/// Rounds after which some node has probed a given member, whatever the size of the cluster.
 const ROUNDS_MAX: u64 = 30;
 /// Time for the last datagrams, streams and queues on top of every bound.
 const SLACK: Nanos = 2_000_000_000;
@@ -77,7 +77,7 @@ impl Limits {
         found.saturating_add(self.dissemination())
     }
 
-    /// Until everybody has a piece of news.
+    /// The time until a broadcast has reached all nodes.
     #[must_use]
     pub const fn dissemination(&self) -> Nanos {
         let rounds = self.push_pull.saturating_mul(2).saturating_add(self.push_pull_first);

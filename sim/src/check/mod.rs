@@ -1,12 +1,12 @@
-//! Invariants of the protocol, checked while a run goes on: one per file, each with its source.
+//! Invariants of the protocol, checked during a run. `invariants.rs` lists them; `oracle` keeps the ground truth for metrics.
 //!
-//! A checker hears the kinds of [`Fact`] it names and says at the end whether the invariant held, was broken, or was never
+//! A checker observes the kinds of [`Fact`] it names and says at the end whether the invariant held, was broken, or was never
 //! put to the test. It must not trust what it judges: what it needs to know about nodes it keeps from the facts itself, or
 //! takes from [`Phase`], which does the same for all of them. The table of checkers is docs/checkers.md.
 
 #![allow(
     clippy::wildcard_enum_match_arm,
-    reason = "a checker is told the kinds of facts it names, and picks what it wants of them"
+    reason = "a checker gets the kinds of facts it names, and picks what it wants of them"
 )]
 
 mod invariants;
@@ -71,7 +71,7 @@ impl Finding {
     }
 }
 
-/// What facts are about; a checker hears the kinds it names.
+/// The classes of facts to which a checker can subscribe.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
     /// Processes start, end, are asked to leave.
@@ -88,7 +88,7 @@ pub enum Kind {
     Message,
     /// Everything else that nodes trace.
     Other,
-    /// What applications hear.
+    /// Events for applications.
     Event,
     /// Commands and their answers.
     Command,
@@ -180,10 +180,10 @@ impl Stage<'_> {
 
 /// One invariant of gossip.
 trait GossipChecker: std::fmt::Debug + Send {
-    /// The kinds of facts it wants to hear.
+    /// The kinds of facts that it observes.
     fn kinds(&self) -> &'static [Kind];
 
-    /// Something happened.
+    /// Observes a fact.
     fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding);
 
     /// The run is over, at this time.

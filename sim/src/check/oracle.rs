@@ -39,11 +39,11 @@ const WRONG_ADDRESSES_WATCHED: usize = 32;
 /// A crash or leave of a node, and who has noticed.
 #[derive(Debug)]
 pub struct Gone {
-    /// Who.
+    /// The node.
     pub node: NodeIndex,
     /// [`MemberState::Dead`] for a crash, [`MemberState::Left`] for a leave.
     pub state: MemberState,
-    /// When.
+    /// The virtual time.
     pub at: Nanos,
     /// Who has noticed, of the live nodes that knew it at that moment.
     pub noticed: Reach,
@@ -192,7 +192,7 @@ impl Oracle {
         self.shut_downs.push((now, node));
     }
 
-    /// The warm start: everybody lives and sees everybody.
+    /// The warm start: all nodes are live and see each other.
     pub fn start_warm(&mut self) {
         self.matrix.fill();
         self.bytes.set_live(0, self.matrix.live_count());
@@ -232,7 +232,7 @@ impl Oracle {
         });
     }
 
-    /// A process is replaced at once: no departure anybody should notice.
+    /// A process is replaced at once, which no node needs to detect.
     pub fn replaced(&mut self, now: Nanos, node: NodeIndex) {
         if self.is_member(node) {
             self.set_live(now, node, false);
@@ -254,7 +254,7 @@ impl Oracle {
         self.changed = true;
     }
 
-    /// A fault begins or ends, or somebody is made to leave: what had converged by now counts.
+    /// A fault begins or ends, or a node is made to leave: convergence up to now counts.
     pub fn disturbed(&mut self, now: Nanos) {
         self.recovery.overtaken(self.exact_since, now);
         if self.converged_at.is_none() {
@@ -434,7 +434,7 @@ impl Oracle {
         self.recovery.overtaken(self.exact_since, now);
     }
 
-    /// How the cluster fared after the faults and over time, for the result.
+    /// The recovery after the last fault and the cluster size over time, for the result.
     #[must_use]
     pub fn aftermath(&mut self) -> Aftermath {
         let sizes = std::mem::replace(&mut self.sizes, Sizes::new(0));

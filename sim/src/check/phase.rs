@@ -21,7 +21,7 @@ use crate::scenario::{FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Star
 /// When after a disturbance it is noted who knows whom: after what happened in the same instant is over.
 const SETTLE: Nanos = 1_000_000_000;
 
-/// One host as the facts tell it.
+/// The state of one host according to the facts.
 #[derive(Clone, Debug, Default)]
 pub struct Process {
     /// How often it was started.
@@ -32,16 +32,16 @@ pub struct Process {
     pub started_at: Nanos,
     /// It was asked to leave in this life.
     pub leaving: bool,
-    /// It was told that it has left, in this life: the Lamport time of its leave.
+    /// The Lamport time of its leave, once that has completed in this process.
     pub left: Option<u64>,
-    /// Who could hear that leave, with the life in which it could: it was live and the leaver knew it, and no fault was
+    /// The processes that the leave could reach: each was live and known to the leaver, and no fault was
     /// open from the request to the end of the leave.
     pub told: Vec<(NodeIndex, u32)>,
     /// How the last life ended.
     pub end: Option<End>,
-    /// Somebody forced it out at some time.
+    /// It was forced to leave at some time.
     pub forced: bool,
-    /// Somebody had it pruned at some time.
+    /// It was pruned at some time.
     pub pruned: bool,
 }
 
@@ -145,7 +145,7 @@ impl Phase {
         self.faithful
     }
 
-    /// Whether two hosts can find each other: since the last disturbance one knows of the other, or of somebody who does.
+    /// Whether two hosts can find each other: since the last disturbance one knows of the other, or of some node who does.
     /// Never in a world of more than [`PAIRS_NODES_MAX`] nodes, where it is not looked at.
     #[must_use]
     pub fn connected(&self, one: NodeIndex, other: NodeIndex) -> bool {
@@ -238,7 +238,7 @@ impl Phase {
         self.members().filter(hears).map(|other| (other, self.process(other).life)).collect()
     }
 
-    /// Whether a host could hear the leave of another, and still runs in that life.
+    /// Whether the leave of `subject` could reach the process that still runs on `host`.
     #[must_use]
     pub fn was_told(&self, host: NodeIndex, subject: NodeIndex) -> bool {
         self.process(subject).told.contains(&(host, self.process(host).life))
@@ -261,7 +261,7 @@ impl Phase {
         self.disturb(at);
     }
 
-    /// What is being said while a fault begins may be heard by nobody.
+    /// A leave that is under way when a fault begins may reach no node.
     fn silence(&mut self) {
         for process in self.processes.iter_mut().filter(|it| it.up && it.left.is_none()) {
             process.told.clear();
@@ -339,7 +339,7 @@ impl Phase {
         for one in self.members().filter(|&one| self.is_live(one)) {
             let Some(node) = world.nodes[one as usize].as_ref() else { continue };
             if apart <= 1 {
-                // Everybody can find everybody already.
+                // All live nodes are in one group already.
                 break;
             }
             for other in self.members().filter(|&other| other != one && self.is_live(other)) {
@@ -349,7 +349,7 @@ impl Phase {
                     MemberStatus::Failed => calls,
                     MemberStatus::Left => false,
                 };
-                // Whoever is called elsewhere, as where it was before or a copy of it is, does not hear it.
+                // A record with a former address, or with that of a duplicate, does not reach the node.
                 let there = view.profile.socket_addr() == world.fabric.topology.advertise(other);
                 if knows && there && unite(&mut roots, one, other) {
                     apart -= 1;

@@ -19,7 +19,7 @@ const TICK: Nanos = SECOND;
 
 /// One invariant of a cluster.
 pub(super) trait ClusterChecker: std::fmt::Debug + Send {
-    /// Something happened. `truth` has heard it already.
+    /// `truth` already includes this fact.
     fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding);
 
     /// The state store was replaced, by a restore or by another cluster: what clients knew of it is void.
@@ -52,7 +52,7 @@ impl Checkers {
         Some(Self { truth, all, next_tick: 0 })
     }
 
-    /// Hears a fact of gossip. These come at least once per probe interval, so they also drive the ticks.
+    /// Facts of gossip come at least once per probe interval, so they also drive the ticks.
     pub(super) fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>) {
         if let Fact::FaultBegan(fault) | Fact::FaultEnded(fault) = *fact {
             let begins = matches!(fact, Fact::FaultBegan(_));
@@ -71,7 +71,7 @@ impl Checkers {
         }
     }
 
-    /// Hears a fact of a server, an agent or a client.
+    /// Observes a fact of a server, an agent or a client.
     pub(super) fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
         let is_replaced = self.truth.observe(moment, fact);
         for Active { checker, finding, .. } in &mut self.all {

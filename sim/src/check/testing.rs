@@ -13,7 +13,7 @@ use crate::engine::world::{Setup, World};
 use crate::run::{Options, monitor};
 use crate::scenario::{Datacenter, Nanos, NodeIndex, Spec};
 
-/// One checker and a warm world of a few nodes that stand still.
+/// One checker, and a small warm world whose time does not advance.
 pub(super) struct Stand {
     world: World<'static>,
     scenario: &'static Datacenter,
@@ -97,12 +97,12 @@ impl Stand {
         self.observe(node, &Fact::Trace(&trace));
     }
 
-    /// The node is gone without anybody being told.
+    /// Removes the node without emitting a fact.
     pub(super) fn stop(&mut self, node: NodeIndex) {
         self.world.nodes[node as usize] = None;
     }
 
-    /// A member asks to leave, is told that it has left, and is gone.
+    /// A member leaves gracefully, and exits.
     pub(super) fn leave(&mut self, node: NodeIndex) {
         self.observe(node, &Fact::LeaveAsked);
         self.observe(node, &Fact::Asked { op: 3, command: &Command::Leave });
@@ -133,7 +133,7 @@ impl Stand {
         self.world.feed(node, input);
     }
 
-    /// Has one node force another one out, and nobody hear of it.
+    /// One node forces another one out; the checker gets no fact of it.
     pub(super) fn force_leave(&mut self, node: NodeIndex, other: NodeIndex) {
         let name = self.scenario.protocol_name(other).into();
         let command = Command::ForceLeave { name, prune: false };

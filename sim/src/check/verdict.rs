@@ -19,7 +19,7 @@ pub enum Standing {
 /// One break of an invariant.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Violation {
-    /// When.
+    /// The virtual time.
     pub at: Nanos,
     /// What happened, in words with the names of the nodes.
     pub text: String,

@@ -106,7 +106,7 @@ fn about_gone(
     }
 }
 
-/// Whether somebody whom the observer is connected to must know of the leave of this Lamport time: it shows the member as
+/// Whether some node whom the observer is connected to must know of the leave of this Lamport time: it shows the member as
 /// left by it, or was told of it in calm and has kept the record. Push/pull then tells the observer.
 fn holds_leave(observer: NodeIndex, subject: NodeIndex, ltime: u64, stage: Stage<'_>) -> bool {
     live(stage).filter(|&(other, _)| stage.phase.connected(observer, other)).any(|(other, node)| {

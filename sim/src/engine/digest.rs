@@ -485,7 +485,7 @@ mod tests {
         digest(0, 0, &Output::Datagram { to, bytes: b"x" });
     }
 
-    /// Effects that differ in one place only, in everything the Serf layer tells.
+    /// Effects that differ in one field only, for every output of the Serf layer.
     #[test]
     fn every_field_of_the_serf_layer_counts() {
         let event = |event: Event| digest(0, 0, &Output::Event(event));

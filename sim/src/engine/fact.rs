@@ -1,6 +1,6 @@
 //! What happens in a run, as one stream of facts in the order of the world. Checkers judge it, histories keep it.
 //!
-//! Facts are heard while the world works and change nothing: a run has the same trace hash whether somebody listens or
+//! Facts are emitted synchronously and change nothing: a run has the same trace hash whether it is observed or
 //! not. Every [`Fact::Input`] is followed by the facts that it caused, up to the next input of any node.
 
 mod cluster;
@@ -36,7 +36,7 @@ pub struct Moment {
     pub node: NodeIndex,
 }
 
-/// What can be looked up while a fact is heard: the world as it is at that moment.
+/// The state of the world at the moment of a fact.
 #[derive(Clone, Copy, Debug)]
 pub struct WorldView<'a> {
     /// The scenario.
@@ -74,7 +74,7 @@ impl WorldView<'_> {
 pub enum Fact<'a> {
     /// A process starts: the `life`th on its host, from 1.
     Started {
-        /// Which life.
+        /// The process generation.
         life: u32,
         /// The clocks that its snapshot remembers; `None`: it found nothing there.
         restored: Option<Clocks>,
@@ -87,13 +87,13 @@ pub enum Fact<'a> {
     Input(Arrived),
     /// A state change.
     Trace(&'a Trace),
-    /// What the application hears.
+    /// An event for the application.
     Event(&'a Event),
     /// The application asks for something.
     Asked {
         /// Its number, unique in the run.
         op: u64,
-        /// What.
+        /// The command.
         command: &'a Command,
     },
     /// The answer to that.
@@ -118,11 +118,11 @@ pub enum Fact<'a> {
     },
     /// A datagram arrives at a host that does not take it.
     Dropped {
-        /// Which.
+        /// The serial number of the datagram.
         serial: u64,
         /// Who sent it.
         from: NodeIndex,
-        /// Why.
+        /// The reason.
         why: Refusal,
     },
     /// A fault of the scenario begins.
@@ -153,7 +153,7 @@ pub enum Arrived {
     Datagram {
         /// Who sent it.
         from: NodeIndex,
-        /// Which.
+        /// The serial number of the datagram.
         serial: u64,
         /// When it was sent; of a replay, the original.
         sent_at: Nanos,

@@ -23,7 +23,7 @@ const SLOW_WRITE: Nanos = 1_000_000_000;
 /// Whether TCP connections between two hosts work.
 pub(crate) type Reaches<'a> = &'a dyn Fn(NodeIndex, NodeIndex) -> bool;
 
-/// Listens to the servers and clients of one run.
+/// Measures the clients of one run.
 #[derive(Debug)]
 pub(crate) struct Availability {
     leaders: Outages,

@@ -69,7 +69,7 @@ pub struct Checks {
     missed: Vec<Missed>,
 }
 
-/// An event or departure that missed its expectation. When it got far enough after all is told at the end of the run.
+/// An event or departure that missed its expectation. The verdict still says when it reached the required share.
 #[derive(Debug)]
 struct Missed {
     expect: usize,
@@ -184,7 +184,7 @@ impl Checks {
                 _ => self.times[due.expect].push(verdict.at),
             }
             let kept = &mut self.verdicts[due.expect];
-            // With several events or departures the first miss stands; otherwise the last success is told.
+            // With several events or departures, keep the first miss, or else the last success.
             if kept.as_ref().is_none_or(|kept| kept.held) {
                 *kept = Some(verdict);
             }

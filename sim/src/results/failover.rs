@@ -1,4 +1,4 @@
-//! How writes fare when servers lose their leader.
+//! Measures how long writes stop after the loss of a leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 

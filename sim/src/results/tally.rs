@@ -14,7 +14,7 @@ const MANY: usize = 63;
 /// A member was declared failed although its host was on and its process had neither ended nor been stopped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct FalseEvent {
-    /// When.
+    /// The virtual time.
     pub at: Nanos,
     /// Who says so.
     pub observer: NodeIndex,
@@ -84,7 +84,7 @@ pub struct Tally {
     pub received: Histogram,
     /// Periods that are over, times members.
     pub member_periods: u64,
-    /// Of these, those in which somebody chose the member as the target of a probe.
+    /// Of these, those in which some node chose the member as the target of a probe.
     pub chosen: u64,
     /// Probes begun.
     pub probes: u64,

@@ -49,7 +49,7 @@ pub struct Servers {
     pub keys: Vec<String>,
     /// Groups of clients, in the order of the file.
     pub clients: Vec<Clients>,
-    /// Disks that stand still for a while.
+    /// Disk stalls.
     pub hangs: Vec<Hang>,
     /// What is expected of the servers, in the order of the file.
     pub expects: Vec<WritesAgain>,
@@ -85,11 +85,11 @@ pub struct Servers {
     pub tokens: Vec<TokenClients>,
 }
 
-/// Disks of servers stand still: whatever is to be synced waits.
+/// The disks of some servers stall, so syncs wait.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Hang {
-    /// Whose.
+    /// The affected nodes.
     pub nodes: Vec<NodeIndex>,
     /// When it begins.
     pub at: Nanos,
@@ -172,7 +172,7 @@ pub struct WritesAgain {
 pub enum ServerMutant {
     /// A write is acknowledged when the leader alone has it.
     CommitsWithoutQuorum,
-    /// Whoever takes itself for the leader answers reads.
+    /// A leader answers reads without confirming its leadership.
     ReadsWithoutMajority,
     /// A write counts as stored before it is synced.
     AnswersBeforeSync,
@@ -222,14 +222,14 @@ impl Servers {
         self.actions.iter().find(exits).map_or(Nanos::MAX, |action| action.at)
     }
 
-    /// Until when the disk of a server stands still at `now`; `None`: it works.
+    /// The end of a server's disk stall at `now`; `None`: the disk works.
     #[must_use]
     pub fn hangs_until(&self, node: NodeIndex, now: Nanos) -> Option<Nanos> {
         let hangs = self.hangs.iter().filter(|hang| hang.nodes.contains(&node) && hang.at <= now);
         hangs.map(|hang| hang.until.unwrap_or(Nanos::MAX)).filter(|until| now < *until).max()
     }
 
-    /// Whether anybody writes.
+    /// Whether any client writes.
     #[must_use]
     pub fn has_writers(&self) -> bool {
         self.clients.iter().any(|clients| matches!(clients.verb, Verb::Put | Verb::Swap))

@@ -13,7 +13,7 @@ pub(crate) struct Act {
     /// When it ends, if it lasts.
     pub(crate) until: Option<Nanos>,
     pub(crate) label: String,
-    /// What its end is called; empty: it is not told.
+    /// The label of its end; empty: the end is not shown.
     pub(crate) end: &'static str,
     /// What several of them are called.
     pub(crate) kind: &'static str,

@@ -32,7 +32,7 @@ const LOOK_EVERY: u64 = 16;
 pub(super) struct Checker {
     bytes_max: usize,
     looked: u64,
-    /// Everybody has the same keys and label, from start to end.
+    /// All nodes have the same keys and label, from start to end.
     uniform: bool,
 }
 

@@ -1,4 +1,4 @@
-//! `causes`: every suspicion traces back to a failed probe of somebody, and every death to a timer of somebody that ran
+//! `causes`: every suspicion traces back to a failed probe, and every death to a suspicion timer that ran
 //! out, to a leave, or to the farewell of a node that came back elsewhere.
 //!
 //! Source: SWIM 3 and 4.2; docs/protocol.md, "Probe". What is gossiped or exchanged is looked up among the probes,

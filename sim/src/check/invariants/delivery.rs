@@ -1,4 +1,4 @@
-//! `delivery`: a user event reaches the application of a node at most once in a life, and only if somebody sent it, byte
+//! `delivery`: a user event reaches the application of a node at most once in a life, and only if it was sent, byte
 //! for byte.
 //!
 //! docs/protocol.md, "User events": the buffer remembers what was delivered, and what is older than the buffer is

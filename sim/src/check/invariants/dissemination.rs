@@ -13,13 +13,13 @@ use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage, views};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};
 
-/// One event that is to reach everybody.
+/// An event that must reach all nodes.
 #[derive(Debug)]
 struct Sent {
     at: Nanos,
     ltime: u64,
     name: Box<str>,
-    /// Host and life of everybody who lived when it was sent.
+    /// The host and process generation of each node that was live when it was sent.
     audience: Vec<(NodeIndex, u32)>,
 }
 

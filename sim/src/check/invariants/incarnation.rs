@@ -20,7 +20,7 @@ struct Held {
     place: Option<(WireAddr, u16)>,
 }
 
-/// Incarnations as the observers' own traces tell them.
+/// Incarnations according to the observers' traces.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     /// By observer and subject; a warm pair is added with its first change.

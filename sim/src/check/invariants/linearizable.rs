@@ -1,7 +1,7 @@
 //! Each key behaves as if there were one copy of it, and each request took place at one moment between its beginning and its
 //! answer (Herlihy and Wing 1990, "Linearizability").
 //!
-//! The log gives each write its place, so there is no order to search for: whoever begins after another one has ended must not
+//! The log orders the writes, so there is no order to search for: an operation that begins after another has ended must not
 //! see or make an earlier write. A request without an answer may have happened; if nobody reads it, it says nothing.
 //! A restore or a new cluster begins a new history.
 
@@ -17,7 +17,7 @@ use crate::scenario::{Nanos, ReadMode, Verb, Watched};
 struct Key {
     /// When requests ended, with the latest write that was known then. Both grow.
     ended: Vec<(Nanos, Answered)>,
-    /// What is at each place in the log.
+    /// The entry at each log index.
     values: BTreeMap<u64, u64>,
     /// For each write that took place only because another one was the last, the place of that one.
     swaps: BTreeMap<u64, u64>,
@@ -31,7 +31,7 @@ pub(super) struct Checker {
 }
 
 impl Key {
-    /// The latest write that somebody knew before `began`.
+    /// The latest write that any client knew before `began`.
     fn known(&self, began: Nanos) -> Option<&Answered> {
         let before = self.ended.partition_point(|(ended, _)| *ended < began);
         self.ended.get(before.checked_sub(1)?).map(|(_, latest)| latest)

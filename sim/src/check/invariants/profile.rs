@@ -63,7 +63,7 @@ impl GossipChecker for Checker {
     ) {
         let own = stage.own_id(moment.node);
         match *fact {
-            // What a warm start has told everybody.
+            // A warm start has given this profile to all nodes.
             Fact::Started { .. } => {
                 let node = stage.scene.nodes[moment.node as usize].as_ref();
                 if let Some(node) = node

@@ -2,7 +2,7 @@
 //! it stays.
 //!
 //! docs/protocol.md, "Forgetting the dead" (`gossip_to_the_dead`) and "Reaping" (`reconnect_timeout`,
-//! `tombstone_timeout`). A forced leave keeps the time of the failure. Excused: members that somebody had pruned; local
+//! `tombstone_timeout`). A forced leave keeps the time of the failure. Excused: members that were pruned; local
 //! clocks that a fault bends.
 
 use uwasa_core::pool::NodeId;

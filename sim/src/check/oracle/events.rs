@@ -18,7 +18,7 @@ pub struct Sent {
     pub name: String,
     /// Sender.
     pub from: NodeIndex,
-    /// When.
+    /// The virtual time.
     pub sent_at: Nanos,
     /// Whom it has reached, of the live nodes that the sender saw as members when it was sent, itself included.
     pub reach: Reach,
@@ -54,7 +54,7 @@ pub struct Events {
     twins: Vec<(u32, u32)>,
     /// Being sent right now: its Lamport time is not known yet.
     sending: Option<u32>,
-    /// Those that wait for room in the queue of their sender, which sends them in order.
+    /// Those that wait for space in the queue of their sender, which sends them in order.
     delayed: BTreeSet<(NodeIndex, u32)>,
     /// Paths of events accepted in the current input.
     paths: Vec<(u64, EventPath)>,
@@ -140,7 +140,7 @@ impl Events {
             self.paths.iter().find(|(ltime, _)| *ltime == event.ltime).map(|(_, path)| *path);
         for &index in same {
             let sent = &mut self.sent[index as usize];
-            // A restarted node may be told again; only the first time counts.
+            // A restarted node may deliver it again; only the first time counts.
             if !sent.reach.hear(node, now - sent.sent_at) {
                 if sent.has_come_to(node) {
                     sent.again.push(node);

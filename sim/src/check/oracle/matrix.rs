@@ -79,7 +79,7 @@ impl Matrix {
         true
     }
 
-    /// Everybody lives and sees everybody else.
+    /// All nodes are live and see each other.
     pub fn fill(&mut self) {
         for node in 0..self.nodes {
             self.live.set(node, true);
@@ -113,7 +113,7 @@ impl Matrix {
         }
     }
 
-    /// `observer` forgets everybody. It must not live.
+    /// Empties the view of `observer`, which must not be live.
     pub fn clear_row(&mut self, observer: NodeIndex) {
         assert!(!self.live.contains(observer), "a live node's view changes by its own traces");
         self.sights[observer as usize] = Sight::nobody();

@@ -12,13 +12,13 @@ pub struct Aftermath {
     pub whole_again: Option<Nanos>,
     /// How many members there were and were seen, from the start to the end in even steps.
     pub cluster_size: Vec<ClusterSize>,
-    /// Of each entry of `SeedResult::false_failures`, whether a fault made the one who said so sick at that time: see
+    /// For each entry of `SeedResult::false_failures`, whether its observer was degraded at that time: see
     /// `FaultKind::sick`.
     pub told_by_sick: Vec<bool>,
 }
 
 impl Aftermath {
-    /// How many of the false failures sick members told, or healthy ones.
+    /// The number of false positives at degraded observers, or at healthy ones.
     #[must_use]
     pub fn false_failures_told_by(&self, sick: bool) -> usize {
         self.told_by_sick.iter().filter(|told| **told == sick).count()
@@ -105,11 +105,11 @@ pub struct CoordinateErrors {
 /// How one crash or leave was noticed.
 #[derive(Clone, Debug, Serialize)]
 pub struct Departure {
-    /// Who.
+    /// The node.
     pub node: String,
     /// `crash` or `leave`.
     pub kind: &'static str,
-    /// When.
+    /// The virtual time.
     pub at: Nanos,
     /// Live observers at that moment that knew the node; less those that stopped before they had noticed.
     pub observers: u32,
@@ -133,7 +133,7 @@ pub struct ConvergencePoint {
 /// A node declared dead although up and reachable.
 #[derive(Clone, Debug, Serialize)]
 pub struct FalseFailure {
-    /// When.
+    /// The virtual time.
     pub at: Nanos,
     /// Who said so.
     pub observer: String,

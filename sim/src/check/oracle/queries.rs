@@ -9,14 +9,14 @@ use super::measurements::{QuerySpread, Replies};
 use super::reach::Reach;
 use crate::scenario::{Answer, Nanos, NodeIndex, Scenario, WorkKind};
 
-/// One query that a node was told to send.
+/// A query of the workload.
 #[derive(Debug)]
 pub struct Asked {
     /// Name.
     pub name: String,
     /// Who asks.
     pub from: NodeIndex,
-    /// When.
+    /// The virtual time.
     pub sent_at: Nanos,
     /// When the asking node was done with it.
     pub ended_at: Option<Nanos>,

@@ -1,11 +1,11 @@
-//! Who was to hear of something, who has heard, and when.
+//! Which nodes a message should reach, which it has reached, and when.
 
 use super::matrix::NodeSet;
 use crate::scenario::{Nanos, NodeIndex};
 
 /// How far one piece of news has come.
 ///
-/// Two sets of nodes matter. The audience is everybody who was to hear, less those that stopped before they had: their
+/// Two sets of nodes matter. The audience is all intended receivers, less those that stopped before receiving: their
 /// silence says nothing about the protocol. The steady part of it has lived ever since; expectations are about these.
 #[derive(Clone, Debug)]
 pub struct Reach {
@@ -17,13 +17,13 @@ pub struct Reach {
 }
 
 impl Reach {
-    /// Nobody of `audience` has heard yet.
+    /// No node of `audience` has been reached yet.
     #[must_use]
     pub fn new(audience: NodeSet) -> Self {
         Self { heard: audience.emptied(), steady: audience.clone(), audience, times: Vec::new() }
     }
 
-    /// `node` hears it after `delay`, no earlier than anybody before; false: again, or it is not in the audience.
+    /// It reaches `node` after `delay`, which must not decrease between calls; false: a duplicate, or not in the audience.
     pub fn hear(&mut self, node: NodeIndex, delay: Nanos) -> bool {
         let first = self.audience.contains(node) && self.heard.set(node, true);
         if first {
@@ -32,7 +32,7 @@ impl Reach {
         first
     }
 
-    /// `node` crashes, leaves or is restarted. Whatever it hears in a later life is another node's news.
+    /// `node` crashes, leaves or is restarted. Its later processes do not count.
     pub fn stopped(&mut self, node: NodeIndex) {
         self.steady.set(node, false);
         if !self.heard.contains(node) {
@@ -58,7 +58,7 @@ impl Reach {
         &self.steady
     }
 
-    /// How many of the steady nodes have heard.
+    /// How many of the steady nodes were reached.
     #[must_use]
     pub fn steady_heard(&self) -> u32 {
         self.steady.common(&self.heard)
@@ -76,7 +76,7 @@ impl Reach {
         self.times.iter().map(|(delay, _)| *delay).collect()
     }
 
-    /// Delay after which `needed` of `among` had heard; `None`: they have not.
+    /// The delay after which `needed` of `among` were reached; `None`: they were not.
     #[must_use]
     pub fn time_of(&self, among: &NodeSet, needed: u32) -> Option<Nanos> {
         let mut delays = self.delays_among(among);

@@ -7,7 +7,7 @@ use crate::scenario::{Nanos, Scenario};
 /// Looks for the first moment after the last fault from which on every living member sees exactly the living members as
 /// alive. A suspect still counts as alive, as Serf shows it; a moment that a suspicion from the time of the fault may still
 /// undo does not count. So the cluster must stay converged for as long as a suspicion can last, or until something else
-/// happens to it: somebody starts or leaves, or the run ends.
+/// happens to it: some node starts or leaves, or the run ends.
 #[derive(Debug)]
 pub(super) struct Recovery {
     last_fault: Option<Nanos>,
@@ -27,7 +27,7 @@ impl Recovery {
         self.after
     }
 
-    /// Somebody sees something else than the truth from `now` on; until then all was well since `since`.
+    /// The views were exact since `since`, and one becomes wrong at `now`.
     pub(super) fn broken(&mut self, since: Nanos, now: Nanos) {
         if let Some(from) = self.start(since, now)
             && now - from >= self.suspicion_max

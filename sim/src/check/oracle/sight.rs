@@ -1,4 +1,4 @@
-//! Whom one observer sees: a short list of exceptions while it sees nearly everybody or nearly nobody, bits otherwise.
+//! The view of one observer: a short list of exceptions while it is nearly full or nearly empty, bits otherwise.
 
 use super::matrix::NodeSet;
 use crate::scenario::NodeIndex;
@@ -9,7 +9,7 @@ const LISTED_MAX: usize = 32;
 /// Whom one observer sees, in a cluster whose size the caller knows.
 #[derive(Debug)]
 pub(super) enum Sight {
-    /// Everybody but these.
+    /// All nodes but these.
     AllBut(Vec<NodeIndex>),
     /// Only these.
     Only(Vec<NodeIndex>),
@@ -23,7 +23,7 @@ impl Sight {
         Self::Only(Vec::new())
     }
 
-    /// Sees everybody but itself.
+    /// Sees all nodes but itself.
     pub(super) fn everybody_else(observer: NodeIndex) -> Self {
         Self::AllBut(vec![observer])
     }

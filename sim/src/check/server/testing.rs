@@ -1,4 +1,4 @@
-//! One checker that hears the facts that a test makes up.
+//! Feeds handwritten facts to one checker.
 
 use uwasa_core::time::SECOND;
 

@@ -49,7 +49,7 @@ pub struct Operation {
     pub end: End,
     /// The value that it wrote or read; 0: none. Each write has a value of its own.
     pub value: u64,
-    /// The place in the log of the write that it made or read; 0: none.
+    /// The log index of the write that it made or read; 0: none.
     pub place: u64,
     /// Of a swap, the place of the write that had to be the last.
     pub after: u64,

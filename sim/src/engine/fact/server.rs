@@ -15,16 +15,16 @@ use crate::scenario::Watched;
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ServerFact {
-    /// A server begins, with tables up to this place in the log.
+    /// A server starts, with its state store at this index.
     Began {
-        /// The last entry in them.
+        /// The applied index.
         index: u64,
         /// Its disk has all that was ever written there: no power was cut.
         whole: bool,
     },
     /// Its process ends.
     Ended,
-    /// Its process stands still.
+    /// Its process is paused.
     Paused,
     /// Its process goes on.
     GoesOn,
@@ -35,11 +35,11 @@ pub enum ServerFact {
     },
     /// It leads no longer.
     Follows,
-    /// It holds this entry for agreed on.
+    /// It applies this committed entry.
     Agreed(CommittedEntry),
-    /// Its tables reach up to this place in the log.
+    /// Its applied index changes.
     Reached {
-        /// The last entry in them.
+        /// The applied index.
         index: u64,
     },
     /// A client has its answer.
@@ -63,19 +63,19 @@ pub enum ServerFact {
     Votes {
         /// To whom.
         to: NodeIndex,
-        /// What.
+        /// The vote.
         vote: Vote,
         /// Whether it gets through.
         arrives: bool,
     },
-    /// The last entry in the log of a server is another one, agreed on or not.
+    /// The last entry of its log changes, committed or not.
     Written {
-        /// Its place.
+        /// Its index.
         index: u64,
         /// The term in which it was made.
         term: u64,
     },
-    /// What a server sends to these others vanishes from this moment on, and only that.
+    /// From now on, its messages to exactly these servers are dropped.
     CutOff(Vec<NodeIndex>),
     /// A sync of its disk begins that takes unusually long.
     SyncsSlowly {
@@ -135,7 +135,7 @@ pub enum ServerFact {
         key: u32,
         /// Whether the session held the lock.
         held: bool,
-        /// Why.
+        /// The reason.
         cause: SessionEnd,
     },
     /// The true health of the service's instance on this host changes; at first it is critical. It is critical while its
@@ -272,7 +272,7 @@ pub struct Sight {
 /// An entry of the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CommittedEntry {
-    /// Its place.
+    /// Its index.
     pub index: u64,
     /// The term in which it was made.
     pub term: u64,
@@ -289,7 +289,7 @@ pub struct Answered {
     pub began: Nanos,
     /// The key, by its place among those of the scenario.
     pub key: u32,
-    /// The place in the log of the write that was made or read; 0: there was none yet.
+    /// The log index of the write that was made or read; 0: there was none yet.
     pub index: u64,
     /// What was written there. Each write has a value of its own.
     pub value: u64,

@@ -14,28 +14,28 @@ pub enum EngineEvent {
     Stream {
         /// Which connection.
         connection: u32,
-        /// What.
+        /// The step.
         step: Step,
     },
     /// A node's process starts.
     Boot(NodeIndex),
     /// A node in this life joins.
     Join {
-        /// Who.
+        /// The node.
         node: NodeIndex,
         /// The life that asked; a later life ignores it.
         life: u32,
     },
     /// A node that was to rejoin by itself is looked after.
     Lonely {
-        /// Who.
+        /// The node.
         node: NodeIndex,
         /// The life that was to rejoin.
         life: u32,
     },
     /// A node that left ends its process.
     Exit {
-        /// Who.
+        /// The node.
         node: NodeIndex,
         /// The life that left.
         life: u32,
@@ -48,12 +48,12 @@ pub enum EngineEvent {
     Phase {
         /// Which fault.
         fault: u32,
-        /// Whether the next phase is one of trouble.
+        /// Whether the fault is active in the next phase.
         on: bool,
     },
     /// A slow processor has done the work that one input makes.
     Ready {
-        /// Whose.
+        /// The node.
         node: NodeIndex,
         /// The life that works; a later life ignores it.
         life: u32,

@@ -1,4 +1,4 @@
-//! What happens on a connection, and what its ends hear of it.
+//! The steps of a connection, and the inputs that they cause at its ends.
 
 use std::net::SocketAddr;
 
@@ -54,7 +54,7 @@ pub struct Delivery {
     pub node: NodeIndex,
     /// Which stream.
     pub id: StreamId,
-    /// What.
+    /// The input for the node.
     pub what: Delivered,
 }
 

@@ -169,7 +169,7 @@ impl Streams {
         }
     }
 
-    /// Something planned for a connection happens; what a node must hear of it is returned.
+    /// Runs a scheduled step of a connection, and returns the input for a node, if any.
     pub fn step(&mut self, connection: u32, step: Step, fabric: &mut Fabric) -> Option<Delivery> {
         self.connections[connection as usize].planned -= 1;
         let delivery = match step {
@@ -196,7 +196,7 @@ impl Streams {
         }
     }
 
-    /// The host of `node` is switched off: its ends vanish without a word.
+    /// The host of `node` loses power: its ends close without FIN or RST.
     pub fn crash(&mut self, node: NodeIndex) {
         self.take_handles(node);
         for index in 0..self.spare_handles.len() {

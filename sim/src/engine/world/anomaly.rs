@@ -61,7 +61,7 @@ impl Processor {
 }
 
 impl World<'_> {
-    /// A phase of fault number `index` begins: one of trouble, or one of quiet between two of them.
+    /// An active or a quiet phase of fault number `index` begins.
     pub(crate) fn begin_phase(&mut self, index: u32, on: bool) {
         let fault = self.fault(index);
         let (FaultKind::Pause { nodes, cycle } | FaultKind::Block { nodes, cycle, .. }) =

@@ -1,6 +1,6 @@
 //! The clock of a machine: a function from virtual time to the time that its processes read.
 //!
-//! Only the node sees local time. Whatever the world plans, measures and tells is in virtual time.
+//! Only the node sees local time. The world schedules and reports in virtual time.
 
 use crate::scenario::Nanos;
 

@@ -125,7 +125,7 @@ impl Around<'_> {
     }
 }
 
-/// Facts that the listeners have not heard yet.
+/// Facts that have not reached the observers yet.
 #[derive(Default)]
 struct Facts {
     now: Nanos,

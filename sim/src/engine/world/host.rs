@@ -29,9 +29,9 @@ pub(crate) struct Host {
     pub(crate) held: Vec<Held>,
     /// Its snapshot; `None`: no fault of the scenario ever reads it.
     pub(crate) disk: Option<Disk>,
-    /// The tags that its node was last told to have.
+    /// The tags that were last set on its node.
     pub(crate) tags: Tags,
-    /// The keyring that its application was last told of, as a keyring file would hold it.
+    /// The keyring that its node last reported, as a keyring file would hold it.
     pub(crate) keyring: Keyring,
     /// The keyring that its processes are configured with.
     pub(crate) configured: Keyring,

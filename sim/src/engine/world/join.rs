@@ -29,7 +29,7 @@ const REJOIN_RETRY: Nanos = 5_000_000_000;
 pub(crate) struct Joiner {
     schedule: Schedule,
     has_joined: bool,
-    /// Its node was told the seeds.
+    /// Its node was given the seeds.
     knows_seeds: bool,
     /// With `legacy_rules`: the seeds that are not members and are being joined.
     strangers: Option<Vec<SocketAddr>>,

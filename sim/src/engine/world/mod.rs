@@ -67,7 +67,7 @@ pub(crate) use finish::FinalState;
 const FAULT_STREAM: u64 = 1;
 const WORKLOAD_STREAM: u64 = 2;
 const SAMPLE_STREAM: u64 = 3;
-/// Room for compressed messages that come again: some full states, which grow with the members in them.
+/// The size of the cache of compressed messages: a few full states, which grow with the cluster.
 const CACHED_BYTES_PER_NODE: usize = 2_048;
 const CACHED_BYTES_MIN: usize = 4 * 1_024 * 1_024;
 

@@ -111,7 +111,7 @@ impl World<'_> {
         }
     }
 
-    /// The process is over: nobody is there to hear what its last commands came to, or to answer queries.
+    /// The process has ended: drops the results of its last commands, and its pending responses.
     pub(crate) fn forget_answers(&mut self) {
         for (op, _) in std::mem::take(&mut self.answers) {
             self.operations.remove(&op.0);

@@ -54,7 +54,7 @@ impl World<'_> {
         }
     }
 
-    /// What a process that has been running for long has on its disk: everybody.
+    /// The snapshot of a long-running process lists all members.
     fn fill_disk(&mut self, node: NodeIndex) {
         if let Some(disk) = &mut self.hosts[node as usize].disk {
             let members = self.scenario.members().iter();

@@ -269,7 +269,7 @@ impl<H: Hosts> Tcp<'_, H> {
         self.hosts.deliver(host, readable);
     }
 
-    /// The socket of one end is gone. The other end hears so when the path allows.
+    /// The socket of one end is closed. The other end notices when the path allows.
     pub(super) fn release(&mut self, link: u32, side: u8) {
         self.shut(link, side);
         if let Some(it) = self.links.open.get_mut(&link) {

@@ -158,7 +158,7 @@ impl World<'_> {
         }
     }
 
-    /// Tells what came of a key operation, if it failed or was a listing.
+    /// Adds a note if a key operation failed or was a listing.
     fn note_keys(&mut self, node: NodeIndex, verb: KeyVerb, result: Result<Reply, OpError>) {
         let (at, name) = (nanos_text(self.fabric.now), self.scenario.node_name(node));
         let word = match verb {

@@ -22,7 +22,7 @@ struct Span {
     /// The instances in the first and in the latest bad result.
     instances: Option<[NodeIndex; 2]>,
     error: String,
-    /// The latest requests had no result at all, so `until` is where the known trouble ends.
+    /// The latest requests had no result at all, so `until` is the end of the known outage.
     unknown: bool,
 }
 

@@ -1,6 +1,6 @@
 //! Which record led to which.
 //!
-//! A node tells of a subject what it learned last: its queue holds one message per subject, and a newer one replaces an
+//! A node gossips its latest state of a subject: its queue holds one message per subject, and a newer one replaces an
 //! older one. So the cause of what a datagram brought is the sender's latest fitting record about the subject before
 //! that datagram was sent; numbers of datagrams order the whole run.
 
@@ -170,7 +170,7 @@ impl Finder<'_> {
     }
 }
 
-/// Whether a record of the teller can be what it told.
+/// Whether this record of the sender can be the source of its message.
 const fn fits(told: &What, known: &What) -> bool {
     let accuses =
         matches!(known, What::Confirmed { .. } | What::Edge { to: Some(MemberState::Suspect), .. });

@@ -44,7 +44,7 @@ pub mod view {
     pub const WORDS: [&str; 6] = ["unknown", "alive", "suspect", "failed", "leaving", "left"];
 }
 
-/// Everything that is told about one run. Times are in microseconds of the run.
+/// The history of one run. Times are in microseconds of the run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Document {
     /// `uwasa-history`.
@@ -63,7 +63,7 @@ pub struct Document {
     pub hosts: u32,
     /// How many of the hosts are members with a name of their own: those come first.
     pub members: u32,
-    /// Names of hosts, then other names that were heard of.
+    /// Names of hosts, then other names from messages.
     pub names: Vec<String>,
     /// Whether all members knew each other from the start.
     pub warm: bool,
@@ -98,7 +98,7 @@ pub struct Document {
 pub struct Rows {
     /// Time since the row before.
     pub at: Vec<u64>,
-    /// Who.
+    /// The node.
     pub node: Vec<u32>,
     /// About whom: an index into the names plus one; 0: nobody.
     pub subject: Vec<u32>,
@@ -118,10 +118,10 @@ pub struct Rows {
     pub view: Vec<u8>,
 }
 
-/// One piece of news, and who heard it.
+/// One broadcast, and the nodes that it reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// What.
+    /// Its label.
     pub title: String,
     /// `event`, `query`, `leave`, `death`, `refutation`, `suspicion` or `join`.
     pub kind: String,

@@ -27,7 +27,7 @@ const TOLD_ON_STREAM: usize = 8;
 const OWN: usize = 9;
 const HOLDS: usize = 10;
 
-/// Patterns of sentences. `{node}` and `{subject}` are names, `{via}` says who told and how.
+/// Sentence templates. `{node}` and `{subject}` are names, `{via}` is the sender and the path.
 const FORMS: [&str; 11] = [
     "{node} hears from {teller} that {subject} {text} (datagram {serial}, {delay} in transit)",
     "{node} learns from {teller} by push/pull that {subject} {text}",

@@ -4,7 +4,7 @@ use uwasa_core::collections::Order as _;
 
 use crate::results::metrics::servers::{Role, ServerHistory, State};
 
-/// From a moment on somebody leads, or nobody does.
+/// A change of the leader, or its loss.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Lead {
     /// Since when, in microseconds.

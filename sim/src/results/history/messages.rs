@@ -1,4 +1,4 @@
-//! News whose spread can be drawn: who heard it, and in which order.
+//! Broadcasts whose spread can be drawn: which nodes each reached, and in which order.
 
 use std::collections::BTreeMap;
 

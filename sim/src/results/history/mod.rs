@@ -1,6 +1,6 @@
-//! What one run did, kept so that it can be told: who came to think what of whom, when, and from whom it had it.
+//! The history of a run: each change of a node's view, with its time and its source.
 //!
-//! A [`History`] listens to a run and keeps one small record per change of a view, rumour heard, failed probe. At the
+//! A [`History`] observes a run and keeps one small record per change of a view, received rumour and failed probe. At the
 //! end it becomes a [`Document`]: a file for `sim why`, and the data of the page. Memory is bounded by a limit of records;
 //! what is left out is counted and said.
 
@@ -30,7 +30,7 @@ use crate::engine::fact::{Arrived, Fact, Moment, ServerFact, WorldView};
 use crate::results::metrics::servers::ServerHistory;
 use crate::scenario::{Datacenter, Nanos, Start};
 
-/// Records that a run keeps unless it is told otherwise: the file of a run that reaches it is a few megabytes.
+/// The default limit of records. A history that reaches it takes a few megabytes.
 pub const LIMIT: usize = 300_000;
 
 /// What is left out because of the limit.
@@ -51,11 +51,11 @@ pub(crate) struct Topic {
     pub(crate) ltime: u64,
     /// Number of a query, 0 for an event.
     pub(crate) id: u32,
-    /// Name; empty until somebody delivers it.
+    /// Name; empty until a node delivers it.
     pub(crate) name: String,
 }
 
-/// Listens to one run.
+/// Records one run.
 #[derive(Debug)]
 pub struct History {
     pub(crate) limit: usize,
@@ -67,7 +67,7 @@ pub struct History {
     probes: Probes,
     spans: Spans,
     topics: Vec<Topic>,
-    /// The names of hosts, then those of others that were heard of.
+    /// The names of hosts, then other names from messages.
     names: Vec<String>,
     /// Names in the protocol beyond those of members, by their id.
     others: BTreeMap<u32, u32>,
@@ -86,7 +86,7 @@ pub struct History {
 }
 
 impl History {
-    /// Nothing heard yet. `limit`: most records to keep, at least 1,000.
+    /// `limit`: the maximum of records, raised to 1,000 for those of gossip.
     pub(crate) fn of(scenario: &Datacenter, limit: usize) -> Self {
         Self {
             limit,
@@ -180,7 +180,7 @@ impl History {
         self.probes.input(moment, self.source);
     }
 
-    /// Keeps a record, if there is room.
+    /// Keeps a record unless the limit is reached.
     fn add(&mut self, moment: Moment, subject: u32, what: What) -> Option<&mut Record> {
         let contact = matches!(what, What::Edge { from: None, to: Some(MemberState::Alive), .. });
         let room = self.records.len() < self.records_max();

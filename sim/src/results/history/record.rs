@@ -24,7 +24,7 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    /// Who told.
+    /// The sender.
     pub(crate) const fn teller(self) -> Option<NodeIndex> {
         match self {
             Self::Datagram { from: node, .. } | Self::Stream { peer: node } if node != NOBODY => {

@@ -1,4 +1,4 @@
-//! What servers did, as it is told: who led when, how far logs reached, what clients asked for.
+//! Records the history of servers: roles, log indexes and client operations.
 
 mod elections;
 mod events;
@@ -57,7 +57,7 @@ impl Server {
     }
 }
 
-/// Listens to the servers of one run.
+/// Records the servers of one run.
 #[derive(Debug)]
 pub(super) struct Recorder {
     kept: ServerHistory,
@@ -65,7 +65,7 @@ pub(super) struct Recorder {
     elections: Elections,
     operations_max: usize,
     look_every: u64,
-    /// The place in the log of each value that was written, as far as servers have told.
+    /// The log index of each written value that a server has reported.
     places: BTreeMap<u64, u64>,
     /// The lock that a client holds, by its place among the operations.
     locks: BTreeMap<u32, usize>,
@@ -80,7 +80,7 @@ pub(super) struct Recorder {
 }
 
 impl Recorder {
-    /// Nothing heard yet; `None`: the scenario has no servers. `limit`: most records of gossip.
+    /// `None`: the scenario has no servers. `limit`: the maximum of gossip records.
     pub(super) fn new(scenario: &Datacenter, limit: usize) -> Option<Self> {
         let plan = scenario.servers()?;
         let clients = plan.clients.iter().flat_map(|group| &group.on).copied().collect();
@@ -281,7 +281,7 @@ impl Recorder {
         }
     }
 
-    /// All that was heard until `now`, the end of the run.
+    /// The history until `now`, the end of the run.
     pub(super) fn finish(mut self, now: Nanos) -> ServerHistory {
         let now = now / 1_000;
         for node in 0..self.kept.count {

@@ -27,7 +27,7 @@ pub(crate) struct Spans {
     life: Vec<Option<u32>>,
     paused: Vec<Option<u32>>,
     next_look: Nanos,
-    /// When a fault was told of whose effect was not looked at yet.
+    /// The time of a fault whose effect has not been sampled yet.
     fault_at: Option<Nanos>,
 }
 
@@ -44,7 +44,7 @@ impl Spans {
         }
     }
 
-    /// Looks at the hosts if it is time to, or if a fault came just before. A fault is told before it acts.
+    /// Samples the hosts when due, and after a fault. The fact of a fault precedes its effect.
     pub(crate) fn look(&mut self, now: Nanos, fault: bool, world: WorldView<'_>) {
         let fault_at = self.fault_at.take();
         if fault_at.is_some() || now >= self.next_look {

@@ -128,7 +128,7 @@ pub enum SessionCause {
 pub struct Reading {
     /// Microseconds, or a count.
     pub value: u64,
-    /// The trouble had not ended, so `value` is a lower bound.
+    /// The outage had not ended, so `value` is a lower bound.
     pub unresolved: bool,
 }
 

@@ -1,4 +1,4 @@
-//! How the requests to other datacenters fared.
+//! The metrics of requests to other datacenters.
 
 use crate::scenario::Nanos;
 

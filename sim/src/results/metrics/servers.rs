@@ -18,11 +18,11 @@ pub struct ServerHistory {
     pub clients: Vec<u32>,
     /// What each server was from when to when, by the time of the end.
     pub roles: Vec<Role>,
-    /// How far each log reached: server, time, the last entry, the last one that it knew for agreed on.
+    /// Samples of each log: server, time, last index, commit index.
     pub logs: Vec<(u32, u64, u64, u64)>,
     /// Who asked for votes, and what the others said, in order of time.
     pub elections: Vec<Election>,
-    /// From when to when what a server sent to others vanished, by the time of the end.
+    /// The periods in which a server's messages were dropped, ordered by their end.
     pub cuts: Vec<Cut>,
     /// Disks that took long: server, time, how long a sync took.
     pub slow_syncs: Vec<(u32, u64, u64)>,
@@ -44,11 +44,11 @@ pub struct ServerHistory {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Event {
-    /// When.
+    /// The virtual time.
     pub at: u64,
     /// Which host.
     pub host: u32,
-    /// What.
+    /// The change.
     pub change: Change,
 }
 
@@ -113,7 +113,7 @@ impl Status {
 pub enum State {
     /// No process runs.
     Down,
-    /// Its process stands still.
+    /// Its process is paused.
     Paused,
     /// It follows a leader, or waits for one.
     Follower,
@@ -166,17 +166,17 @@ pub struct Election {
 pub enum Ballot {
     /// It was given.
     Granted,
-    /// The log of whoever was asked reaches further.
+    /// The voter's log is more up to date.
     NewerLog,
     /// It was given to another server in this term.
     GivenAway,
-    /// Whoever was asked knows a later term.
+    /// The voter knows a later term.
     LaterTerm,
-    /// Whoever was asked hears this leader.
+    /// The voter is in contact with this leader.
     HearsLeader(u32),
-    /// Whoever was asked has just begun, and may have promised something to a leader before.
+    /// The voter has just started, and a leader may still hold its lease.
     JustBegun,
-    /// The request vanished on its way.
+    /// The request was lost.
     Unreachable,
     /// The answer did.
     AnswerLost,
@@ -188,7 +188,7 @@ pub enum Ballot {
     Silent,
 }
 
-/// What a server sent to some others vanished for a time.
+/// A period in which a server's messages to some others were dropped.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Cut {

@@ -1,4 +1,4 @@
-//! How the writes of clients fared, where a scenario has servers.
+//! The client metrics of a run with servers.
 
 use super::impact::Impact;
 use super::servers::ServerHistory;
@@ -14,13 +14,13 @@ pub struct Writes {
     pub reads: u64,
     /// Requests that got no answer in time.
     pub unanswered: u64,
-    /// Terms in which somebody led.
+    /// Terms that had a leader.
     pub leaders: u64,
     /// After each loss of a leader, how long it took until a write was acknowledged again. `None`: until the end of the run
     /// none was.
     pub again: Vec<Option<Nanos>>,
     /// What the clients in each zone experienced.
     pub impact: Impact,
-    /// All that its servers did, if somebody kept a history of the run.
+    /// The history of its servers, if one was recorded.
     pub history: Option<ServerHistory>,
 }

@@ -24,12 +24,12 @@ pub struct Fault {
 pub enum FaultKind {
     /// The machine is switched off: nothing is sent or answered, connections go silent.
     Crash {
-        /// Who.
+        /// The affected nodes.
         nodes: Vec<NodeIndex>,
     },
     /// The process is started again.
     Restart {
-        /// Who.
+        /// The affected nodes.
         nodes: Vec<NodeIndex>,
         /// What it finds on its disk.
         snapshot: OnDisk,
@@ -38,7 +38,7 @@ pub enum FaultKind {
     },
     /// The process is stopped (SIGSTOP, a laptop asleep): timers and packets wait, the receive buffer fills.
     Pause {
-        /// Who.
+        /// The affected nodes.
         nodes: Vec<NodeIndex>,
         /// How it comes and goes; `None`: it lasts.
         cycle: Option<Cycle>,
@@ -46,7 +46,7 @@ pub enum FaultKind {
     /// What the process sends and what reaches it waits until the fault ends, in order, while its timers fire on time:
     /// the slow member of the Lifeguard paper.
     Block {
-        /// Who.
+        /// The affected nodes.
         nodes: Vec<NodeIndex>,
         /// How it comes and goes; `None`: it lasts.
         cycle: Option<Cycle>,
@@ -56,14 +56,14 @@ pub enum FaultKind {
     /// Every input costs processor time, and inputs wait for each other: the node takes each one when its work is done.
     /// Timers wait too, but overtake what came over the network.
     Slow {
-        /// Who.
+        /// The affected nodes.
         nodes: Vec<NodeIndex>,
         /// What one input costs; above 0.
         per_input: Nanos,
     },
     /// The clock that the processes of a machine read goes wrong.
     Clock {
-        /// Whose.
+        /// The affected nodes.
         nodes: Vec<NodeIndex>,
         /// How much faster than time it runs until the fault ends, in millionths; negative: slower. What it is wrong by
         /// then stays.
@@ -73,7 +73,7 @@ pub enum FaultKind {
     },
     /// The process is killed and started again with the same name at another address.
     Move {
-        /// Who.
+        /// The node.
         node: NodeIndex,
         /// Where it is reached, and what it announces, from now on.
         to: SocketAddr,
@@ -82,14 +82,14 @@ pub enum FaultKind {
     },
     /// The process is killed, if it runs, and started with another keyring.
     Rekey {
-        /// Who.
+        /// The affected nodes.
         nodes: Vec<NodeIndex>,
         /// Its keys; none: no encryption.
         keyring: Keyring,
         /// What it finds on its disk.
         snapshot: OnDisk,
     },
-    /// Groups cannot reach each other; nodes in no group reach everybody.
+    /// Groups cannot reach each other; nodes in no group reach all nodes.
     Partition {
         /// The sides; at least two.
         groups: Vec<Vec<NodeIndex>>,
@@ -97,16 +97,16 @@ pub enum FaultKind {
         one_way: bool,
     },
     /// The members stand in a ring, by their order, and each reaches only some on either side of it. Hosts that carry
-    /// another's name stand outside and reach everybody.
+    /// another's name stand outside and reach all nodes.
     Ring {
         /// How many on each side.
         reach: u32,
     },
-    /// What some send to others vanishes.
+    /// Packets from some nodes to others are dropped.
     Cut {
-        /// Who sends; `None`: everybody.
+        /// The senders; `None`: all.
         from: Option<Vec<NodeIndex>>,
-        /// Who would receive; `None`: everybody.
+        /// The receivers; `None`: all.
         to: Option<Vec<NodeIndex>>,
         /// Which packets.
         transport: Transport,
@@ -115,7 +115,7 @@ pub enum FaultKind {
     Degrade(Degradation),
 }
 
-/// What is true of a fault by its kind. Whoever asks about faults asks here, so a kind says it once.
+/// The properties and labels of a kind of fault.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Nature<'a> {
     /// The key that writes it into a scenario.
@@ -128,7 +128,7 @@ pub struct Nature<'a> {
     pub faithful: bool,
     /// What it is called when it begins; `{}` stands for the nodes.
     pub begins: Cow<'static, str>,
-    /// What it is called when it ends; empty: that is not told.
+    /// The label of its end; empty: the end is not shown.
     pub ends: &'static str,
     /// What several of them are called.
     pub several: &'static str,
@@ -148,7 +148,7 @@ pub enum Effect {
     },
     /// It is started anew, elsewhere.
     Moves {
-        /// Where.
+        /// The new address.
         to: SocketAddr,
         /// What it finds on its disk.
         snapshot: OnDisk,
@@ -271,8 +271,8 @@ impl FaultKind {
         matches!(self, Self::Pause { cycle: Some(_), .. } | Self::Block { cycle: Some(_), .. })
     }
 
-    /// Who is sick of it: whose process stops, is cut off from its sockets, lacks time or has a wrong clock, and whose own
-    /// line is bad, whoever is at the other end. What these say of others tells more about themselves.
+    /// The nodes that it degrades: they are paused, blocked or slow, have a wrong clock, or a bad link to all others.
+    /// Their false positives are counted separately.
     #[must_use]
     pub fn sick(&self) -> &[NodeIndex] {
         match self {
@@ -384,10 +384,10 @@ pub enum OnDisk {
     Stale,
 }
 
-/// The phases of a fault that comes and goes, the same ones at all of its nodes. It begins with trouble.
+/// The phases of an intermittent fault, the same at all its nodes. The first is active.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Cycle {
-    /// How long each phase of trouble lasts; above 0.
+    /// How long each active phase lasts; above 0.
     pub on: Nanos,
     /// How long each phase of quiet lasts; above 0.
     pub off: Nanos,

@@ -55,7 +55,7 @@ pub(super) fn partition(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Op
                 return None;
             }
             let nodes = names.members().count() as u64;
-            // With one neighbour less than half the others on each side, somebody is out of reach.
+            // With one neighbour less than half the others on each side, some node is out of reach.
             let most = nodes.saturating_sub(2) / 2;
             if nodes == 0 {
                 return None;
@@ -85,7 +85,7 @@ pub(super) fn partition(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Op
     }
 }
 
-/// Reads `cut`: what some nodes send to others vanishes.
+/// Reads `cut`, which drops packets from some nodes to others.
 pub(super) fn cut(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
     let Block { field, names, .. } = block;
     let wanted = "a table such as { from = [\"host3\"], to = [\"*\"], transport = \"udp\" }";
@@ -100,7 +100,7 @@ pub(super) fn cut(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<F
         );
         return None;
     }
-    // A missing end is everybody; a wrong one has been reported.
+    // A missing end means all nodes; a wrong one has been reported.
     let mut end = |field: Option<Field<'_>>| match field {
         Some(field) => names.select(&field, problems).map(Some),
         None => Some(None),

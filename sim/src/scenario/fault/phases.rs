@@ -104,7 +104,7 @@ impl Rhythm {
         Some(phases)
     }
 
-    /// Phases of trouble from `at` to `end`.
+    /// The active phases from `at` to `end`.
     fn phases(
         &self,
         kind: Option<FaultKind>,
@@ -144,7 +144,7 @@ mod tests {
         parse(&text, Path::new("t.toml"), &[]).map_err(|errors| errors.to_string())
     }
 
-    /// When each phase of trouble begins and ends, at one host if it has its own.
+    /// When each active phase begins and ends, at one host if it has its own.
     fn phases(scenario: &Scenario, node: Option<NodeIndex>) -> Vec<(Nanos, Nanos)> {
         let mine = |fault: &&Fault| {
             node.is_none_or(|node| fault.kind.nature().nodes.is_some_and(|all| all == [node]))

@@ -357,7 +357,7 @@ impl Cluster {
         self.drive(client, |program, io| program.observe(slot, Err(failure), io));
     }
 
-    /// Whether somebody still waits for a request that the agent has not taken yet.
+    /// Whether a client still waits for a request that the agent has not taken yet.
     pub(super) fn is_awaited(&self, caller: Caller) -> bool {
         match caller {
             Caller::Client { client, slot, ticket } => {

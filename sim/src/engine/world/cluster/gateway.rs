@@ -173,7 +173,7 @@ impl World<'_> {
         }
     }
 
-    /// A client in another datacenter has its answer about a key of this one, whose checkers must hear it.
+    /// Emits the response that a client in another datacenter got about a key of this one.
     pub(in crate::engine::world) fn on_remote(
         &mut self,
         key: &str,

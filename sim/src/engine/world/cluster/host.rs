@@ -120,7 +120,7 @@ pub(super) struct Host {
     pub(super) disk: Disk,
     /// The local state that the last process has saved.
     pub(super) saved: Vec<(Item, Record)>,
-    /// The members that agents have been told of it; all agents share them.
+    /// The member records of it that agents were given; all agents share them.
     pub(super) members: Vec<(MemberStatus, SocketAddr, Arc<Member>)>,
     /// Its address in the WAN pool, if it can run a server of a federation.
     pub(super) wan_addr: Option<SocketAddr>,

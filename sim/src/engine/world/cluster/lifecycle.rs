@@ -1,4 +1,4 @@
-//! Agents start and end with the gossip node of their host, and hear its member events.
+//! Agents start and end with the gossip node of their host, and receive its member events.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

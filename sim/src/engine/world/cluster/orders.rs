@@ -141,7 +141,7 @@ impl World<'_> {
         self.emit_truth(GroundTruth::Disturbed);
     }
 
-    /// Lets the cluster act, runs the agents that got tasks, and tells the listeners what has happened.
+    /// Lets the cluster act, runs the agents that got tasks, and emits the resulting facts.
     pub(super) fn with_cluster(&mut self, act: impl FnOnce(&mut Cluster, &mut Around<'_>)) {
         let Some(cluster) = &mut self.cluster else { return };
         let scenario = self.resolved.as_deref().unwrap_or(self.scenario);
