@@ -9,8 +9,6 @@ pub(crate) struct Bar<'a> {
     pub(crate) name: &'a str,
     /// A divided by B, above 0.
     pub(crate) ratio: f64,
-    /// Whether A reached its goal.
-    pub(crate) met: Option<bool>,
 }
 
 /// Doublings and halvings that the scale shows; a longer bar is cut.
@@ -42,18 +40,13 @@ pub(crate) fn svg(bars: &[Bar<'_>], [first, second]: [&str; 2]) -> String {
         );
     }
     let mut y = TOP;
-    for Bar { name, ratio, met } in bars {
+    for Bar { name, ratio } in bars {
         let end = MIDDLE + STEP * ratio.log2().clamp(-RANGE, RANGE);
         let (from, length) = (MIDDLE.min(end), (MIDDLE - end).abs().max(1.0));
-        let colour = match met {
-            Some(true) => "#2a7f62",
-            Some(false) => "#c2452d",
-            None => "#8a8f98",
-        };
         let _ok = writeln!(
             text,
             "<text x=\"300\" y=\"{base:.1}\" text-anchor=\"end\" fill=\"#222\">{name}</text>\
-             <rect x=\"{from:.1}\" y=\"{top:.1}\" width=\"{length:.1}\" height=\"14\" fill=\"{colour}\"/>",
+             <rect x=\"{from:.1}\" y=\"{top:.1}\" width=\"{length:.1}\" height=\"14\" fill=\"#3b6ea5\"/>",
             base = y + 15.0,
             top = y + 4.0,
             name = name.replace('`', ""),
@@ -70,7 +63,7 @@ mod tests {
 
     #[test]
     fn a_quarter_reaches_two_steps_to_the_left_and_extremes_are_cut() {
-        let bar = |ratio| svg(&[Bar { name: "x", ratio, met: Some(true) }], ["Uwasa", "Serf"]);
+        let bar = |ratio| svg(&[Bar { name: "x", ratio }], ["Uwasa", "Serf"]);
         assert!(bar(0.25).contains("<rect x=\"464.0\" y=\"38.0\" width=\"96.0\""), "{}", bar(0.25));
         assert!(bar(1e9).contains("width=\"240.0\""));
     }

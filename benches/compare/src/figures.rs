@@ -23,14 +23,14 @@ pub(crate) enum Goal {
 }
 
 impl Goal {
-    /// The goal as a formula, with the names of the two programs.
-    pub(crate) fn words(self, [a, b]: [&str; 2]) -> String {
+    /// The goal as a formula, for `results.json`.
+    fn formula(self) -> String {
         match self {
-            Self::Share(share) => format!("{a} ≤ {share} × {b}"),
-            Self::Times(times) => format!("{a} ≥ {times} × {b}"),
-            Self::AtMost(most) => format!("{a} ≤ {most}"),
-            Self::NotAbove => format!("{a} ≤ {b}"),
-            Self::NotBelow => format!("{a} ≥ {b}"),
+            Self::Share(share) => format!("A ≤ {share} × B"),
+            Self::Times(times) => format!("A ≥ {times} × B"),
+            Self::AtMost(most) => format!("A ≤ {most}"),
+            Self::NotAbove => "A ≤ B".to_owned(),
+            Self::NotBelow => "A ≥ B".to_owned(),
             Self::None => "–".to_owned(),
         }
     }
@@ -68,7 +68,7 @@ pub(crate) struct Figure {
 }
 
 fn words<S: Serializer>(goal: &Goal, out: S) -> Result<S::Ok, S::Error> {
-    out.serialize_str(&goal.words(["A", "B"]))
+    out.serialize_str(&goal.formula())
 }
 
 macro_rules! figures {
@@ -118,7 +118,7 @@ pub(crate) const FIGURES: &[Figure] = figures! {
         "different events on the streams of all agents, of events × agents; until nothing has come for 3 s";
     "flood.delivered" "flood delivered" "%" 2 Goal::NotBelow,
         "a quarter as many events once more, one every 40 milliseconds: \
-         different events on the streams of all agents, of events × agents; until nothing has come for 3 s; not told of a \
+         different events on the streams of all agents, of events × agents; until nothing has come for 3 s; omitted for a \
          program that accepts them at less than half that rate";
     "flood.cpu" "CPU time per delivered event" "µs" 1 Goal::Share(0.5),
         "while events come as fast as they are accepted: user and system time of all agents from the first event until \

@@ -1,4 +1,4 @@
-//! Compares two agent programs as whole processes and says whether the first reaches its goals.
+//! Compares two agent programs as whole processes.
 
 mod agent;
 mod chart;
@@ -35,7 +35,7 @@ use crate::sections::{Bench, Section, Values};
 #[derive(Debug, Parser)]
 #[command(name = "compare", version, after_help = EXIT_CODES)]
 struct Cli {
-    /// The program that has goals to reach
+    /// The program to measure
     a: PathBuf,
     /// The program it is compared with
     b: PathBuf,
@@ -67,7 +67,7 @@ const OUT: &str = "reports/compare";
 
 const EXIT_CODES: &str = "\
 Exit codes:
-  0    measured, whatever the verdicts
+  0    measured
   2    the command line is wrong
   3    a section could not be measured, or the machine failed
   130  interrupted";
@@ -144,9 +144,7 @@ fn run(cli: &Cli) -> Result<bool, Failure> {
     }
     progress.end();
     outcome.write(&cli.out)?;
-    let (met, judged) = outcome.score();
-    let text =
-        format!("{}\n{met} of {judged} goals met; see {}\n", outcome.table(), cli.out.display());
+    let text = format!("{}\nsee {}\n", outcome.table(), cli.out.display());
     std::io::stdout()
         .lock()
         .write_all(text.as_bytes())

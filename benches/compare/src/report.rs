@@ -15,9 +15,9 @@ use crate::sections::Values;
 /// One of the two programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(crate) enum Side {
-    /// The first: it has goals to reach.
+    /// The program under test.
     A,
-    /// The second: it sets them.
+    /// The baseline.
     B,
 }
 
@@ -115,12 +115,12 @@ impl Outcome {
 
     /// The table, as Markdown.
     pub(crate) fn table(&self) -> String {
-        let names @ [first, second] = self.names();
+        let [first, second] = self.names();
         let mut text = format!(
-            "| figure | unit | {first} | {second} | {first} / {second} | goal | |\n|---|---|---:|---:|---:|---|---|\n",
+            "| figure | unit | {first} | {second} | {first} / {second} |\n|---|---|---:|---:|---:|\n",
         );
         for line in self.lines() {
-            let Figure { name, unit, decimals, goal, .. } = *line.figure;
+            let Figure { name, unit, decimals, .. } = *line.figure;
             let cell = |side: &Option<Measured>| match side {
                 Some(Measured { summary: Summary { median, min, max }, .. }) => {
                     format!("{median:.decimals$} ({min:.decimals$}–{max:.decimals$})")
@@ -128,22 +128,11 @@ impl Outcome {
                 None => "–".to_owned(),
             };
             let ratio = line.ratio.map_or("–".to_owned(), |ratio| format!("{ratio:.2}"));
-            let met = match line.met {
-                Some(true) => "met",
-                Some(false) => "**missed**",
-                None => "",
-            };
-            let (a, b, goal) = (cell(&line.a), cell(&line.b), goal.words(names));
+            let (a, b) = (cell(&line.a), cell(&line.b));
             // Writing to a string cannot fail.
-            let _ok = writeln!(text, "| {name} | {unit} | {a} | {b} | {ratio} | {goal} | {met} |");
+            let _ok = writeln!(text, "| {name} | {unit} | {a} | {b} | {ratio} |");
         }
         text
-    }
-
-    /// How many goals were reached, of how many.
-    pub(crate) fn score(&self) -> (usize, usize) {
-        let judged: Vec<bool> = self.lines().iter().filter_map(|line| line.met).collect();
-        (judged.iter().filter(|met| **met).count(), judged.len())
     }
 
     /// Writes the three files into `dir`, which is created if need be.
@@ -160,7 +149,7 @@ impl Outcome {
     fn chart(&self) -> String {
         let bars = self.lines().into_iter().filter_map(|line| {
             let ratio = line.ratio.filter(|ratio| *ratio > 0.0)?;
-            Some(Bar { name: line.figure.name, ratio, met: line.met })
+            Some(Bar { name: line.figure.name, ratio })
         });
         chart::svg(&bars.collect::<Vec<_>>(), self.names())
     }
@@ -188,7 +177,6 @@ impl Outcome {
             false => format!("agents: {agents}"),
         };
         let [a, b] = &self.programs;
-        let (met, judged) = self.score();
         let program = |program: &Program| {
             let Program { name, path, version, bytes } = program;
             format!(
@@ -199,7 +187,7 @@ impl Outcome {
         let load: Vec<String> = self.load.iter().map(|load| format!("{load:.2}")).collect();
         let mut text = format!(
             "# Two agents compared as whole processes\n\n```\n{}\n```\n\n{}{}- {size}; rounds: {rounds}; {} with \
-             {} CPUs, Linux {}; load before the rounds: {}\n- {met} of {judged} goals met\n\n",
+             {} CPUs, Linux {}; load before the rounds: {}\n\n",
             self.command,
             program(a),
             program(b),
@@ -251,8 +239,8 @@ One server runs as `PROGRAM agent -server -bootstrap-expect=1 -node=n0 -data-dir
 output to a file, with data on the same disk for both programs.";
 
 const HOW_TO_READ: &str = "\
-Each cell is the median of the rounds, with the smallest and the largest in brackets. Goals compare medians; a goal without
-a factor leaves 5 % for noise. Where the two ranges overlap, the difference may be chance.
+Each cell is the median of the rounds, with the smallest and the largest in brackets. Where the two ranges overlap, or with
+a single round, a small difference may be chance.
 ";
 
 /// All values of a figure and side.
@@ -317,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_shows_median_range_ratio_and_verdict() {
+    fn the_table_has_median_range_and_ratio_and_only_json_has_verdicts() {
         let outcome = outcome(&[
             (Side::A, "idle.anonymous", &[1.0, 3.0, 2.0]),
             (Side::B, "idle.anonymous", &[4.0]),
@@ -326,14 +314,18 @@ mod tests {
             (Side::A, "rpc.stats", &[9.0]),
         ]);
         let table = outcome.table();
-        assert!(
-            table.contains(
-                "| 2.00 (1.00–3.00) | 4.00 (4.00–4.00) | 0.50 | Uwasa ≤ 0.25 × Serf | **missed** |"
-            ),
-            "{table}"
+        assert!(table.contains("| 2.00 (1.00–3.00) | 4.00 (4.00–4.00) | 0.50 |\n"), "{table}");
+        assert!(table.contains("| 0 (0–0) | 0 (0–0) | – |\n"), "{table}");
+        assert!(table.contains("| 9 (9–9) | – | – |\n"), "{table}");
+        let json = serde_json::to_value(outcome.json()).expect("JSON");
+        let figures = &json["figures"];
+        assert_eq!(
+            [0, 1, 2].map(|at| figures[at]["met"].as_bool()),
+            [Some(true), Some(false), None]
         );
-        assert!(table.contains("| 0 (0–0) | 0 (0–0) | – | Uwasa ≤ Serf | met |"), "{table}");
-        assert!(table.contains("| 9 (9–9) | – | – | Uwasa ≥ 2 × Serf |  |"), "{table}");
-        assert_eq!(outcome.score(), (1, 2));
+        assert_eq!(
+            [0, 1, 2].map(|at| figures[at]["goal"].as_str().expect("a formula")),
+            ["A ≤ B", "A ≤ 0.25 × B", "A ≥ 2 × B"]
+        );
     }
 }
