@@ -4,26 +4,23 @@
 
 use std::fs::File;
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 use uwasa_agent::mdns::Joined;
 use uwasa_agent::mdns::{Discovery, Settings};
+use uwasa_testkit::namespace;
 
 use crate::world;
 
 /// A network with one device on which multicast works: the loopback device does not pass on that of IPv6.
-const SETUP: &str = "ip link set lo up \
-    && ip link add near type veth peer name far \
+const SETUP: &str = "ip link add near type veth peer name far \
     && ip addr add 10.0.0.1/24 dev near \
     && ip link set near up && ip link set far up \
     && echo 1 > /proc/sys/net/ipv6/conf/far/disable_ipv6 \
     && ip addr add fe80::1/64 dev near nodad \
     && ip route add 224.0.0.0/4 dev near";
-
-/// Set in the namespace.
-const INSIDE: &str = "UWASA_DISCOVER_INSIDE";
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -37,36 +34,20 @@ impl Drop for Killed {
     }
 }
 
-fn isolated(script: &str) -> Command {
-    let mut command = Command::new("unshare");
-    command.args(["--net", "--map-root-user", "sh", "-c", script]);
-    command
-}
-
-/// Why the test cannot run here.
-fn missing() -> Option<&'static str> {
-    let works = |command: &mut Command| {
-        command.stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok_and(|s| s.success())
-    };
-    if !works(Command::new("serf").arg("version")) {
-        return Some("no serf");
-    }
-    (!works(&mut isolated(SETUP))).then_some("no right to make a network namespace")
-}
-
 #[test]
 fn finds_and_is_found_by_serf() {
-    if std::env::var_os(INSIDE).is_some() {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        return runtime.block_on(inside());
+    let name = "discover::finds_and_is_found_by_serf";
+    if !world::has_peer(name) {
+        return;
     }
-    if let Some(reason) = missing() {
-        assert!(world::may_be_missing(), "UWASA_REQUIRE_PEER=1, but there is {reason}");
-        return world::skip("finds_and_is_found_by_serf", reason);
-    }
-    let script = format!("{SETUP} && exec \"$0\" --exact discover::finds_and_is_found_by_serf");
-    let output =
-        isolated(&script).arg(std::env::current_exe().unwrap()).env(INSIDE, "1").output().unwrap();
+    let Some(mut rerun) = namespace::rerun_as_root() else {
+        return namespace::isolate_or_skip(|| {
+            namespace::shell(SETUP);
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            runtime.unwrap().block_on(inside());
+        });
+    };
+    let output = rerun.args(["--exact", name]).output().unwrap();
     // The exit status is not enough: it is 0 if the name matches no test.
     let report = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);

@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use nix::mount::{MsFlags, mount};
 use nix::sys::signal::Signal;
+use uwasa_testkit::namespace;
 
 use crate::acts::{Act, At, Case, Difference, Node};
 use crate::compare::{Names, Shape, compare};
@@ -263,7 +263,7 @@ impl Stage<'_> {
             Act::Accept => self.accepted.push(accept(self.held.last().ok_or("no listener")?)?),
             Act::Datagrams(label, address) => self.sinks.push((label, datagrams(address)?)),
             Act::Stream(label, address) => self.sinks.push((label, stream(address)?)),
-            Act::NoSyslog => no_syslog()?,
+            Act::NoSyslog => no_syslog(),
             Act::Syslog(label, args) => self.syslog(label, args)?,
             Act::Start(_)
             | Act::StartAs(_)
@@ -497,17 +497,10 @@ fn stream(address: &str) -> Check<Arc<Mutex<Vec<u8>>>> {
     Ok(sink)
 }
 
-/// Hides the system's log sockets behind empty mounts that only this thread and its programs see.
-fn no_syslog() -> Check {
-    let none: Option<&str> = None;
-    let fail = |e: nix::Error| format!("mount: {e}");
-    mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none).map_err(fail)?;
-    let run = Path::new("/var/run").canonicalize().map_err(|e| e.to_string())?;
-    mount(Some("tmpfs"), &run, Some("tmpfs"), MsFlags::empty(), none).map_err(fail)?;
+/// Hides the system's log socket from this case. Its `/run`, where the others would be, is empty already.
+fn no_syslog() {
     if Path::new("/dev/log").exists() {
-        std::fs::write(run.join("nothing"), "").map_err(|e| e.to_string())?;
-        mount(Some(&run.join("nothing")), "/dev/log", none, MsFlags::MS_BIND, none)
-            .map_err(fail)?;
+        std::fs::write("/run/nothing", "").unwrap();
+        namespace::bind(Path::new("/run/nothing"), "/dev/log");
     }
-    Ok(())
 }

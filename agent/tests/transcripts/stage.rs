@@ -9,15 +9,13 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use nix::sched::CloneFlags;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::signal::unix::SignalKind;
+use uwasa_testkit::namespace;
 
 /// How long anything that must happen is waited for.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
-
-const INSIDE: &str = "UWASA_TRANSCRIPT_INSIDE";
 
 /// The program under test.
 pub(crate) fn binary() -> PathBuf {
@@ -56,41 +54,16 @@ fn is_in_mask(process: u32, field: &str, signal: Signal) -> bool {
 ///
 /// An ordinary user gets the right by starting the tests again in a user namespace; that call does not return then.
 pub(crate) fn private_networks() -> bool {
-    let allowed = thread::spawn(|| {
-        nix::sched::unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS).is_ok()
-    });
-    if allowed.join().unwrap() {
-        return true;
+    if let Some(mut rerun) = namespace::rerun_as_root() {
+        let status = rerun.args(std::env::args_os().skip(1)).status().unwrap();
+        std::process::exit(status.code().unwrap_or(1));
     }
-    let flags = ["--map-root-user", "--net", "--mount"];
-    let possible =
-        Command::new("unshare").args(flags).args(["ip", "link", "set", "lo", "up"]).output();
-    if std::env::var_os(INSIDE).is_some() || !possible.is_ok_and(|o| o.status.success()) {
-        return false;
-    }
-    let me = std::env::current_exe().unwrap();
-    let mut again = Command::new("unshare");
-    again.args(flags).arg("--").arg(me).args(std::env::args_os().skip(1)).env(INSIDE, "1");
-    std::process::exit(again.status().unwrap().code().unwrap_or(1));
+    namespace::isolate(|| ()).is_ok()
 }
 
-/// Runs in a thread whose network (and mounts) nobody else sees; programs it starts inherit them.
-pub(crate) fn in_private_network<T: Send + 'static>(
-    private: bool,
-    run: impl FnOnce() -> T + Send + 'static,
-) -> T {
-    let thread = thread::spawn(move || {
-        if private {
-            nix::sched::unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS).unwrap();
-            let up = Command::new("ip").args(["link", "set", "lo", "up"]).status().unwrap();
-            assert!(up.success(), "the loopback device cannot be switched on");
-        }
-        run()
-    });
-    match thread.join() {
-        Ok(value) => value,
-        Err(panic) => std::panic::resume_unwind(panic),
-    }
+/// Runs a case, in namespaces of its own if `private`.
+pub(crate) fn in_private_network<T: Send>(private: bool, run: impl FnOnce() -> T + Send) -> T {
+    if private { namespace::isolate(run).unwrap() } else { run() }
 }
 
 /// A running program with what it has written so far; killed when dropped.

@@ -197,7 +197,7 @@ fn advertised(lan: &Lan, name: &str, setup: &Setup, kind: Kind) -> String {
 fn the_advertised_address_is_serf_s_on_every_machine() {
     let test = "the_advertised_address_is_serf_s_on_every_machine";
     let kinds: &[Kind] = if has_peer(test) { &[Kind::Ours, Kind::Peer] } else { &[Kind::Ours] };
-    on_own_network(test, move |lan| {
+    on_own_network(move |lan| {
         let mut wrong = Vec::new();
         for (number, setup) in SETUPS.iter().enumerate() {
             for &kind in kinds {
@@ -216,7 +216,7 @@ fn the_advertised_address_is_serf_s_on_every_machine() {
 
 #[test]
 fn hosts_with_a_container_engine_form_a_cluster() {
-    on_own_network("hosts_with_a_container_engine_form_a_cluster", |lan| {
+    on_own_network(|lan| {
         let hosts = [1, 2].map(|number| {
             let host = lan.machine(&format!("h{number}"));
             // As the engine makes it: first in the alphabet, up, without a cable, the same on every host.
@@ -246,7 +246,7 @@ fn hosts_with_a_container_engine_form_a_cluster() {
 
 #[test]
 fn a_machine_with_a_public_address_only_is_told_what_to_do() {
-    on_own_network("a_machine_with_a_public_address_only_is_told_what_to_do", |lan| {
+    on_own_network(|lan| {
         let host = lan.host("h", "8.8.8.8/24");
         let mut agent = host.agent(Kind::Ours, &["-node=x"]);
         assert_eq!(agent.ends(), Some(1));
@@ -256,7 +256,7 @@ fn a_machine_with_a_public_address_only_is_told_what_to_do() {
 
 #[test]
 fn discovery_asks_on_the_card_of_the_bound_address() {
-    on_own_network("discovery_asks_on_the_card_of_the_bound_address", |lan| {
+    on_own_network(|lan| {
         let hosts = [1, 2].map(|number| {
             let host = lan.machine(&format!("h{number}"));
             // What is sent anywhere goes out by the other card.
@@ -284,7 +284,7 @@ const NEW_LEASE: &str = "ip addr del 10.0.0.2/24 dev eth0; ip addr add 10.0.0.9/
 fn an_agent_follows_its_machine_to_a_new_address() {
     let test = "an_agent_follows_its_machine_to_a_new_address";
     let peer = has_peer(test);
-    on_own_network(test, move |lan| {
+    on_own_network(move |lan| {
         let (seed, moving) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
         let other = lan.host("h3", "10.0.0.3/24");
         let first = seed.agent(Kind::Ours, &["-node=seed"]);
@@ -306,7 +306,7 @@ fn an_agent_follows_its_machine_to_a_new_address() {
 
 #[test]
 fn an_agent_on_a_named_interface_listens_on_its_new_address() {
-    on_own_network("an_agent_on_a_named_interface_listens_on_its_new_address", |lan| {
+    on_own_network(|lan| {
         let host = lan.host("h", "10.0.0.2/24");
         let agent = host.agent(Kind::Ours, &["-node=x", "-iface=eth0"]);
         agent.shows("Serf agent starting");
@@ -320,7 +320,7 @@ fn an_agent_on_a_named_interface_listens_on_its_new_address() {
 
 #[test]
 fn an_agent_whose_cable_is_pulled_accuses_nobody() {
-    on_own_network("an_agent_whose_cable_is_pulled_accuses_nobody", |lan| {
+    on_own_network(|lan| {
         let (seed, host) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
         let first = seed.agent(Kind::Ours, &["-node=seed", "-profile=local"]);
         first.shows("Serf agent starting");

@@ -75,7 +75,7 @@ fn a_long_list_of_keys_is_cut_with_a_word_and_whole_with_a_higher_limit() {
 
 #[test]
 fn more_relays_than_members_are_all_members() {
-    on_own_network("more_relays_than_members_are_all_members", |lan| {
+    on_own_network(|lan| {
         let [a, d, f] = ["a", "d", "f"].map(|name| lan.machine(name));
         a.card("eth0", "10.1.0.2/24", "left");
         d.card("eth0", "10.1.0.1/24", "left");

@@ -4,9 +4,9 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt};
 use std::path::Path;
 
-use nix::mount::{MsFlags, mount};
 use nix::sys::signal::Signal;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
+use uwasa_testkit::namespace;
 
 use crate::accidents::hosts::on_own_network;
 use crate::world::{Agent, KEY, KEY_2, Kind::Ours, Wire, World, at_once, wait_for};
@@ -102,15 +102,14 @@ fn install(agent: &Agent, key: &str) -> String {
 
 #[test]
 fn a_keyring_that_is_mounted_or_shared_stays_its_owner_s() {
-    on_own_network("a_keyring_that_is_mounted_or_shared_stays_its_owner_s", |_| {
+    on_own_network(|_| {
         let world = World::new(Wire::Plain);
         let secret = world.write("secret", &format!("[\"{KEY}\"]"));
         std::os::unix::fs::chown(&secret, Some(4_321), Some(4_321)).expect("root may");
         fs::set_permissions(&secret, PermissionsExt::from_mode(0o640)).expect("root may");
         // As containers are given secrets: the file is a mount of its own.
         let mounted = world.write("keyring.json", "");
-        let none: Option<&Path> = None;
-        mount(Some(&secret), &mounted, none, MsFlags::MS_BIND, none).expect("root may");
+        namespace::bind(&secret, &mounted);
         for file in [mounted, secret] {
             let agent = world.agent(Ours, "a").keyring_file(file.clone()).start();
             let said = install(&agent, KEY_2);
@@ -126,7 +125,7 @@ fn a_keyring_that_is_mounted_or_shared_stays_its_owner_s() {
 
 #[test]
 fn a_key_that_cannot_be_stored_is_not_used() {
-    on_own_network("a_key_that_cannot_be_stored_is_not_used", |_| {
+    on_own_network(|_| {
         let world = World::new(Wire::Plain);
         let disk = full_disk(&world);
         let file = disk.join("keyring.json");
@@ -147,9 +146,7 @@ fn a_key_that_cannot_be_stored_is_not_used() {
 /// A disk of a few pages that only this test sees.
 fn full_disk(world: &World) -> std::path::PathBuf {
     let disk = world.path("disk");
-    fs::create_dir(&disk).expect("a folder");
-    mount(Some("tmpfs"), &disk, Some("tmpfs"), MsFlags::empty(), Some("size=64k"))
-        .expect("root may");
+    namespace::small_disk(&disk, "64k");
     disk
 }
 
@@ -160,7 +157,7 @@ fn fill(disk: &Path) {
 
 #[test]
 fn a_snapshot_torn_by_a_full_disk_is_mended_when_there_is_room() {
-    on_own_network("a_snapshot_torn_by_a_full_disk_is_mended_when_there_is_room", |_| {
+    on_own_network(|_| {
         let world = World::new(Wire::Plain);
         let disk = full_disk(&world);
         let file = disk.join("snapshot");

@@ -1,43 +1,22 @@
-//! Machines of a test's own: network namespaces with cards on switches that nobody else sees.
+//! Hosts in network namespaces, on private bridges.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread;
 
-use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
 use tempfile::TempDir;
+use uwasa_testkit::namespace;
 
-use crate::world::{Kind, Said, Terminal, may_be_missing, run, skip};
+use crate::world::{Kind, Said, Terminal, run};
 
 /// A network of a test's own. What the thread of the test starts is in it; all of it ends with that thread.
 pub(crate) struct Lan {
     folder: TempDir,
 }
 
-/// Runs a test in a thread whose network and mounts nobody else sees. Says so and returns where the system forbids it,
-/// unless `UWASA_REQUIRE_PEER=1` demands it.
-pub(crate) fn on_own_network(test: &str, play: impl FnOnce(&Lan) + Send + 'static) {
-    let played = thread::spawn(move || {
-        unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)?;
-        // What is mounted here stays here; the names of the machines below are files.
-        let none: Option<&Path> = None;
-        mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
-        mount(Some("tmpfs"), "/run", Some("tmpfs"), MsFlags::empty(), none)?;
-        let lan = Lan { folder: tempfile::tempdir().expect("a folder") };
-        lan.does("ip link set lo up");
-        play(&lan);
-        Ok::<_, nix::Error>(())
-    });
-    match played.join() {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => {
-            assert!(may_be_missing(), "UWASA_REQUIRE_PEER=1, but no network of one's own: {error}");
-            skip(test, &format!("no right to make a network: {error}"));
-        }
-        Err(panic) => std::panic::resume_unwind(panic),
-    }
+/// Runs a test with a private network and private mounts.
+pub(crate) fn on_own_network(test: impl FnOnce(&Lan) + Send) {
+    namespace::isolate_or_skip(|| test(&Lan { folder: tempfile::tempdir().expect("a directory") }));
 }
 
 impl Lan {
@@ -50,7 +29,7 @@ impl Lan {
 
     /// A machine without cards but its loopback device.
     pub(crate) fn machine(&self, name: &str) -> Machine<'_> {
-        self.does(&format!("ip netns add {name}; ip -n {name} link set lo up"));
+        namespace::add_host(name);
         Machine { lan: self, name: name.to_owned() }
     }
 
@@ -82,14 +61,7 @@ pub(crate) struct Machine<'l> {
 impl Machine<'_> {
     /// Plugs a card into a switch, which is made when it is first named.
     pub(crate) fn card(&self, device: &str, address: &str, switch: &str) {
-        let name = &self.name;
-        let quickly = if address.contains(':') { "nodad" } else { "" };
-        self.lan.does(&format!(
-            "ip link show {switch} >/dev/null 2>&1 || ip link add {switch} type bridge; ip link set {switch} up
-             ip link add {name}-{device} type veth peer name {device} netns {name}
-             ip link set {name}-{device} master {switch} up
-             ip -n {name} addr add {address} dev {device} {quickly}; ip -n {name} link set {device} up"
-        ));
+        namespace::add_interface(&self.name, device, address, switch);
     }
 
     /// Runs a line of shell on this machine; it must succeed.

@@ -38,7 +38,7 @@ fn names_and_tags_of_others_forge_no_lines() {
 
 #[test]
 fn garbage_is_blamed_on_whoever_sent_it() {
-    on_own_network("garbage_is_blamed_on_whoever_sent_it", |lan| {
+    on_own_network(|lan| {
         let victim = lan.host("victim", "10.0.0.1/24");
         lan.does("ip addr add 10.0.0.8/24 dev switch; ip addr add 10.0.0.9/24 dev switch");
         let agent = victim.agent(Kind::Ours, &["-node=victim", "-log-level=debug"]);
@@ -63,7 +63,7 @@ fn garbage_is_blamed_on_whoever_sent_it() {
 
 #[test]
 fn a_network_that_is_gone_is_told() {
-    on_own_network("a_network_that_is_gone_is_told", |lan| {
+    on_own_network(|lan| {
         let (here, there) = (lan.host("here", "10.0.0.1/24"), lan.host("there", "10.0.0.2/24"));
         let agent = here.agent(Kind::Ours, &["-node=here"]);
         let other = there.agent(Kind::Ours, &["-node=there", "-retry-join=10.0.0.1"]);
@@ -77,7 +77,7 @@ fn a_network_that_is_gone_is_told() {
 
 #[test]
 fn a_telemetry_server_that_moved_is_found() {
-    on_own_network("a_telemetry_server_that_moved_is_found", |lan| {
+    on_own_network(|lan| {
         let host = lan.host("here", "10.0.0.1/24");
         lan.does("ip addr add 10.0.0.8/24 dev switch; ip addr add 10.0.0.9/24 dev switch");
         lan.does("cp /etc/hosts hosts; echo '10.0.0.8 stats.example' >> hosts");

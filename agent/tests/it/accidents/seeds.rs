@@ -8,7 +8,7 @@ use std::thread;
 use hickory_proto::op::{Message, MessageType};
 use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{RData, Record, RecordType};
-use nix::mount::{MsFlags, mount};
+use uwasa_testkit::namespace;
 
 use crate::accidents::hosts::{Lan, Machine, on_own_network};
 use crate::world::{Kind, Terminal, wait_for};
@@ -33,14 +33,13 @@ fn lead_to(lan: &Lan, ip: &str) {
     let first = !own.exists();
     fs::write(&own, format!("127.0.0.1 localhost\n{ip} seed.example\n")).expect("a file");
     if first {
-        let none: Option<&str> = None;
-        mount(Some(&own), "/etc/hosts", none, MsFlags::MS_BIND, none).expect("a hosts file");
+        namespace::bind(&own, "/etc/hosts");
     }
 }
 
 #[test]
 fn a_seed_that_is_a_moment_late_does_not_cost_an_interval() {
-    on_own_network("a_seed_that_is_a_moment_late_does_not_cost_an_interval", |lan| {
+    on_own_network(|lan| {
         let (one, two) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
         let early = agent(&two, &["-node=early", "-retry-join=10.0.0.1", "-retry-interval=1h"]);
         early.shows("retrying in 1s");
@@ -51,7 +50,7 @@ fn a_seed_that_is_a_moment_late_does_not_cost_an_interval() {
 
 #[test]
 fn silent_seeds_do_not_hold_up_the_one_that_lives() {
-    on_own_network("silent_seeds_do_not_hold_up_the_one_that_lives", |lan| {
+    on_own_network(|lan| {
         let (one, two) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
         // As behind a firewall: packets vanish.
         two.does("ip route add 10.9.0.0/24 via 10.0.0.9; ip neigh add 10.0.0.9 lladdr 2:0:0:0:0:9 dev eth0");
@@ -67,7 +66,7 @@ fn silent_seeds_do_not_hold_up_the_one_that_lives() {
 
 #[test]
 fn a_name_is_looked_up_again_when_its_machine_was_replaced() {
-    on_own_network("a_name_is_looked_up_again_when_its_machine_was_replaced", |lan| {
+    on_own_network(|lan| {
         let hosts = [1, 2, 3, 4].map(|n| lan.host(&format!("h{n}"), &format!("10.0.0.{n}/24")));
         let [one, two, three, four] = &hosts;
         lead_to(lan, "10.0.0.1");
@@ -88,7 +87,7 @@ fn a_name_is_looked_up_again_when_its_machine_was_replaced() {
 
 #[test]
 fn an_agent_that_reached_only_itself_goes_on() {
-    on_own_network("an_agent_that_reached_only_itself_goes_on", |lan| {
+    on_own_network(|lan| {
         let (one, two) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
         let seeds = ["-node=one", "-retry-join=10.0.0.1", "-retry-join=10.0.0.2"];
         let first = agent(&one, &seeds);
@@ -121,14 +120,12 @@ fn answer(listener: &TcpListener, count: usize) {
 
 #[test]
 fn a_name_server_that_is_down_or_silent_is_not_an_unknown_name() {
-    on_own_network("a_name_server_that_is_down_or_silent_is_not_an_unknown_name", |lan| {
+    on_own_network(|lan| {
         let (one, two) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
         lan.does(
             "ip addr add 10.0.0.53/24 dev switch; ip addr add 10.0.0.54/24 dev switch; mkdir etc",
         );
-        let none: Option<&str> = None;
-        mount(Some(&lan.folder().join("etc")), "/etc", none, MsFlags::MS_BIND, none)
-            .expect("a folder of settings");
+        namespace::bind(&lan.folder().join("etc"), "/etc");
         let ask = |server: &str| {
             let text = format!("nameserver {server}\noptions timeout:1 attempts:1\n");
             lan.write("etc/resolv.conf", &text);
@@ -160,7 +157,7 @@ fn a_name_server_that_is_down_or_silent_is_not_an_unknown_name() {
 
 #[test]
 fn a_retired_seeds_address_in_another_cluster_is_listed_and_not_joined() {
-    on_own_network("a_retired_seeds_address_in_another_cluster_is_listed_and_not_joined", |lan| {
+    on_own_network(|lan| {
         let [one, two, three] =
             [1, 2, 3].map(|n| lan.host(&format!("h{n}"), &format!("10.0.0.{n}/24")));
         let mut seed = agent(&one, &["-node=seed"]);

@@ -7,8 +7,8 @@ use super::hosts::{Lan, Machine, on_own_network};
 use crate::world::{KEY, KEY_2, Kind, Terminal, Wire, World, wait_for};
 
 /// Three machines with an agent each; the third is `victim`.
-fn staged(test: &str, cause: &'static str, plant: fn(&Machine<'_>, &mut Terminal)) {
-    on_own_network(test, move |lan: &Lan| {
+fn staged(cause: &'static str, plant: fn(&Machine<'_>, &mut Terminal)) {
+    on_own_network(move |lan: &Lan| {
         let names = ["observer", "bystander", "victim"];
         let machines = [0, 1, 2].map(|it| lan.host(names[it], &format!("10.7.0.{}/24", it + 1)));
         let mut agents = [0, 1, 2].map(|it| {
@@ -37,22 +37,22 @@ fn staged(test: &str, cause: &'static str, plant: fn(&Machine<'_>, &mut Terminal
 
 #[test]
 fn a_cut_link() {
-    staged("a_cut_link", "unreachable", |victim, _| drop(victim.does("ip link set eth0 down")));
+    staged("unreachable", |victim, _| drop(victim.does("ip link set eth0 down")));
 }
 
 #[test]
 fn a_paused_process() {
-    staged("a_paused_process", "process_paused", |_, agent| agent.signal(Signal::SIGSTOP));
+    staged("process_paused", |_, agent| agent.signal(Signal::SIGSTOP));
 }
 
 #[test]
 fn a_killed_process() {
-    staged("a_killed_process", "process_down", |_, agent| agent.kill());
+    staged("process_down", |_, agent| agent.kill());
 }
 
 #[test]
 fn lost_udp() {
-    staged("lost_udp", "udp_lost", |victim, _| {
+    staged("udp_lost", |victim, _| {
         victim.does(
             "nft add table ip t; nft add chain ip t c '{ type filter hook input priority 0; }'
              nft add rule ip t c udp dport 7946 drop",
@@ -62,7 +62,7 @@ fn lost_udp() {
 
 #[test]
 fn a_wrong_key() {
-    staged("a_wrong_key", "wrong_key", |victim, agent| {
+    staged("wrong_key", |victim, agent| {
         agent.kill();
         *agent = victim.agent(Kind::Ours, &["-node=victim", "-bind=10.7.0.3", "-encrypt", KEY_2]);
     });
@@ -86,7 +86,7 @@ fn a_name_that_is_unknown_or_missing_is_an_error() {
 
 #[test]
 fn a_firewall_that_rejects() {
-    staged("a_firewall_that_rejects", "rejected", |victim, _| {
+    staged("rejected", |victim, _| {
         victim.does(
             "nft add table ip t; nft add chain ip t c '{ type filter hook input priority 0; }'
              nft add rule ip t c udp dport 7946 reject; nft add rule ip t c tcp dport 7946 reject",
@@ -96,7 +96,7 @@ fn a_firewall_that_rejects() {
 
 #[test]
 fn commands_name_the_members_and_paths_that_do_not_answer() {
-    on_own_network("commands_name_the_members_and_paths_that_do_not_answer", |lan| {
+    on_own_network(|lan| {
         let [asker, other] = [1, 2].map(|n| lan.host(&format!("h{n}"), &format!("10.7.0.{n}/24")));
         let config = lan.write("patient.json", r#"{"gossip": {"suspicion_mult": 1000}}"#);
         let config = format!("-config-file={}", config.display());

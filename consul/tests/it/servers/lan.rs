@@ -1,49 +1,19 @@
 //! A private network: one namespace per machine on a bridge, with links that can be cut.
 
-use std::io::{self, Write as _};
 use std::net::Ipv4Addr;
-use std::path::Path;
-use std::process::Command;
-use std::thread;
 
-use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
+use uwasa_testkit::namespace::{self, shell};
 
 /// The network. Processes that the test's thread starts are on the bridge, which ends with that thread.
 pub(crate) struct Lan;
 
-/// Runs a test in a thread with its own network and mount namespaces. Without the permission it reports a skip, or fails
-/// under `UWASA_REQUIRE_PEER=1`.
-pub(crate) fn on_own_network(play: impl FnOnce(&Lan) + Send + 'static) {
-    let played = thread::spawn(move || {
-        unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)?;
-        // `ip netns` keeps its names in /run, which must stay private.
-        let none: Option<&Path> = None;
-        mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
-        mount(Some("tmpfs"), "/run", Some("tmpfs"), MsFlags::empty(), none)?;
-        shell(&format!(
-            "ip link set lo up; ip link add switch type bridge; ip link set switch up
-             ip addr add {}/24 dev switch",
-            address(250)
-        ));
-        play(&Lan);
-        Ok::<_, nix::Error>(())
+/// Runs a test on a private bridge.
+pub(crate) fn on_own_network(test: impl FnOnce(&Lan) + Send) {
+    namespace::isolate_or_skip(|| {
+        shell("ip link add switch type bridge; ip link set switch up");
+        shell(&format!("ip addr add {}/24 dev switch", address(250)));
+        test(&Lan);
     });
-    match played.join() {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => {
-            let is_needed = std::env::var_os("UWASA_REQUIRE_PEER").is_some();
-            assert!(!is_needed, "UWASA_REQUIRE_PEER=1, but no network of one's own: {error}");
-            let _ = writeln!(io::stderr(), "skipped: no right to make a network: {error}");
-        }
-        Err(panic) => std::panic::resume_unwind(panic),
-    }
-}
-
-/// Runs a shell command, which must succeed.
-fn shell(line: &str) {
-    let done = Command::new("sh").args(["-ec", line]).output().expect("a shell");
-    assert!(done.status.success(), "{line}: {}", String::from_utf8_lossy(&done.stderr));
 }
 
 /// The address of a machine.
@@ -55,12 +25,8 @@ impl Lan {
     /// Creates a machine. Returns its address and the command prefix that runs a program there.
     pub(crate) fn machine(&self, number: usize) -> (Ipv4Addr, Vec<String>) {
         let (name, ip) = (format!("m{number}"), address(number));
-        shell(&format!(
-            "ip netns add {name}; ip -n {name} link set lo up
-             ip link add {name}-card type veth peer name eth0 netns {name}
-             ip link set {name}-card master switch up
-             ip -n {name} addr add {ip}/24 dev eth0; ip -n {name} link set eth0 up"
-        ));
+        namespace::add_host(&name);
+        namespace::add_interface(&name, "eth0", &format!("{ip}/24"), "switch");
         (ip, ["ip", "netns", "exec", &name].map(str::to_owned).to_vec())
     }
 

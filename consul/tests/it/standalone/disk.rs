@@ -1,17 +1,14 @@
 //! Durability: acknowledged writes are on disk, and a full or corrupt disk causes an error.
 
 use std::fs;
-use std::io::{self, Write as _};
-use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::thread::{scope, sleep, spawn};
+use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
-use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::namespace;
 
 use super::{put, server};
 use crate::support::agent::{Agent, DEADLINE, call, wait_for};
@@ -85,15 +82,10 @@ fn a_killed_server_has_every_acknowledged_key_and_none_half_written() {
 
 #[test]
 fn a_full_disk_refuses_writes_and_serves_reads() {
-    let played = spawn(|| {
-        // The mount is visible only to this thread and its children.
-        unshare(CloneFlags::CLONE_NEWNS)?;
-        let none: Option<&Path> = None;
-        mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
+    namespace::isolate_or_skip(|| {
         let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1}), false);
         let disk = agent.dir.path().join("data");
-        fs::create_dir(&disk).unwrap();
-        mount(Some("tmpfs"), &disk, Some("tmpfs"), MsFlags::empty(), Some("size=1m"))?;
+        namespace::small_disk(&disk, "1m");
         agent.start().ready();
         put(&agent, "/v1/kv/before", &json!(1));
         // This write fills the disk and fails.
@@ -111,17 +103,7 @@ fn a_full_disk_refuses_writes_and_serves_reads() {
         agent.start().ready();
         assert_eq!(get(&agent, "/v1/kv/before?raw"), (200, b"1".to_vec()));
         assert_eq!(get(&agent, "/v1/kv/after?raw"), (200, b"2".to_vec()));
-        Ok::<_, nix::Error>(())
     });
-    match played.join() {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => {
-            let is_needed = std::env::var_os("UWASA_REQUIRE_PEER").is_some();
-            assert!(!is_needed, "UWASA_REQUIRE_PEER=1, but no disk of one's own: {error}");
-            let _ = writeln!(io::stderr(), "skipped: no right to mount a disk: {error}");
-        }
-        Err(panic) => std::panic::resume_unwind(panic),
-    }
 }
 
 fn names(services: &Value) -> Vec<String> {

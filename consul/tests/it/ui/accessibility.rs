@@ -1,8 +1,8 @@
 //! axe-core on every view. `UWASA_AXE` names its `axe.min.js`.
 
 use serde_json::json;
+use uwasa_testkit::skip;
 
-use super::chromium::skip;
 use super::filled;
 use super::page::Page;
 
@@ -11,7 +11,9 @@ pub(super) const VIOLATIONS: &str = "axe.run({preload: false}).then(({violations
 
 #[test]
 fn axe_finds_no_serious_violation_and_no_view_scrolls_sideways() {
-    let Some(axe) = std::env::var_os("UWASA_AXE") else { return skip("UWASA_AXE is not set") };
+    let Some(axe) = std::env::var_os("UWASA_AXE") else {
+        return skip("UWASA_REQUIRE_BROWSER", "UWASA_AXE is not set");
+    };
     let agent = filled();
     let Some(page) = Page::open(&agent) else { return };
     page.eval(&(std::fs::read_to_string(axe).unwrap() + "; null"));

@@ -2,7 +2,6 @@
 
 mod accessibility;
 mod acl;
-mod chromium;
 mod kv;
 mod losses;
 mod page;

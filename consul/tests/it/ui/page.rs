@@ -4,13 +4,19 @@ use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use uwasa_testkit::browser::Browser;
 
-use super::chromium::Browser;
 use crate::support::agent::Agent;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
 pub(super) struct Page(RefCell<Browser>);
+
+fn check_event(event: &Value) {
+    let is_violation = event["params"]["entry"]["source"] == "security";
+    let is_bug = is_violation || event["method"] == "Runtime.exceptionThrown";
+    assert!(!is_bug, "the page has thrown, or has broken its Content-Security-Policy: {event}");
+}
 
 impl Page {
     /// `None` if the test is skipped.
@@ -19,16 +25,16 @@ impl Page {
     }
 
     pub(super) fn open_at(agent: &Agent, url: &str) -> Option<Self> {
-        let page = Self(RefCell::new(Browser::start(agent.ip)?));
+        let mut browser = Browser::start(Some(agent.ip), &[], check_event)?;
+        browser.enable(&["Runtime", "Log"]);
+        let page = Self(RefCell::new(browser));
         page.call("Page.navigate", &json!({"url": url}));
         page.sees("Failing now");
         Some(page)
     }
 
     pub(super) fn call(&self, method: &str, params: &Value) -> Value {
-        let answer = self.0.borrow_mut().call(method, params);
-        assert!(answer["error"].is_null(), "{method}: {answer}");
-        answer["result"].clone()
+        self.0.borrow_mut().call(method, params)
     }
 
     pub(super) fn eval(&self, expression: &str) -> Value {
@@ -38,9 +44,8 @@ impl Page {
     /// Waits until an expression is true. It may throw meanwhile, and the page may reload.
     pub(super) fn until(&self, expression: &str) {
         let (end, params) = (Instant::now() + DEADLINE, json!({"expression": expression}));
-        while self.0.borrow_mut().call("Runtime.evaluate", &params)["result"]["result"]["value"]
-            != true
-        {
+        let evaluate = || self.0.borrow_mut().try_call("Runtime.evaluate", &params);
+        while !evaluate().is_ok_and(|it| it["result"]["value"] == true) {
             assert!(
                 Instant::now() < end,
                 "never true: {expression}\n{}",

@@ -1,10 +1,10 @@
 //! The page of a report in a real browser: it draws, its sliders move, it answers, it complains of nothing.
 
-mod chromium;
+mod page;
 
 use std::path::{Path, PathBuf};
 
-use chromium::{Browser, program};
+use page::Page;
 use serde_json::json;
 use uwasa_sim::history::{Document, History, LIMIT};
 use uwasa_sim::metrics::SeedResult;
@@ -69,7 +69,7 @@ fn from_library(name: &str) -> Scenario {
 }
 
 /// Everything that must work at any size.
-fn use_page(browser: &mut Browser, document: &Document) {
+fn use_page(browser: &mut Page, document: &Document) {
     for canvas in ["heat", "spread", "node"] {
         assert!(browser.picture(canvas).0 > 5, "{canvas} is empty");
     }
@@ -84,7 +84,7 @@ fn use_page(browser: &mut Browser, document: &Document) {
 }
 
 /// The slider moves by the keyboard, and the picture with it.
-fn slide(browser: &mut Browser, prefix: &str) {
+fn slide(browser: &mut Page, prefix: &str) {
     browser.eval(&format!("document.getElementById('{prefix}-time').focus()"));
     browser.key("Home", 36);
     let (value, start) = (
@@ -112,7 +112,7 @@ fn slide(browser: &mut Browser, prefix: &str) {
 }
 
 /// The play button moves the slider by itself, and stops it.
-fn plays(browser: &mut Browser, prefix: &str) {
+fn plays(browser: &mut Page, prefix: &str) {
     browser.eval(&format!("document.getElementById('{prefix}-time').focus()"));
     browser.key("Home", 36);
     browser.click(&format!("{prefix}-play"));
@@ -129,7 +129,7 @@ fn plays(browser: &mut Browser, prefix: &str) {
     browser.key("End", 35);
 }
 
-fn tells_on_hover(browser: &mut Browser, canvas: &str) {
+fn tells_on_hover(browser: &mut Page, canvas: &str) {
     let (left, top, width, height) = browser.place(canvas);
     let shown = height.min(900.0);
     let mut told = String::new();
@@ -148,7 +148,7 @@ fn tells_on_hover(browser: &mut Browser, canvas: &str) {
     assert!(!told.is_empty(), "{canvas} says nothing anywhere");
 }
 
-fn answers_like_the_terminal(browser: &mut Browser, document: &Document) {
+fn answers_like_the_terminal(browser: &mut Page, document: &Document) {
     let asked = browser
         .eval("['why-observer', 'why-subject'].map((id) => document.getElementById(id).value)");
     let names: Vec<String> = serde_json::from_value(asked).expect("two names");
@@ -169,7 +169,7 @@ fn answers_like_the_terminal(browser: &mut Browser, document: &Document) {
 }
 
 /// Verdict, answers and picture are on the screen before anybody scrolls, and nothing is cut off at the side.
-fn fits_the_first_screen(browser: &mut Browser, name: &str) {
+fn fits_the_first_screen(browser: &mut Page, name: &str) {
     for (size, phone) in [((1280, 800), false), ((390, 844), true)] {
         browser.resize(size, phone);
         // On a phone, the table of zones takes the place of the chart.
@@ -196,7 +196,7 @@ fn fits_the_first_screen(browser: &mut Browser, name: &str) {
 }
 
 /// The buttons above the picture choose which one is seen, and each of them fits.
-fn shows_each_picture_of_servers(browser: &mut Browser, name: &str) {
+fn shows_each_picture_of_servers(browser: &mut Page, name: &str) {
     let seen = "[...document.querySelectorAll('.tabs figure')].map((it) => it.checkVisibility())";
     let only = |shown: usize| json!([0, 1, 2, 3].map(|index| index == shown));
     for index in 0..4 {
@@ -211,7 +211,7 @@ fn shows_each_picture_of_servers(browser: &mut Browser, name: &str) {
 }
 
 /// What is folded on the screen is there on paper.
-fn is_printed_whole(browser: &mut Browser) {
+fn is_printed_whole(browser: &mut Page) {
     // The browser unfolds when it draws, so the next picture must have come.
     let hidden = "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done( \
          [...document.querySelectorAll('main > details:not(#see) table, main > details:not(#see) pre')] \
@@ -223,11 +223,10 @@ fn is_printed_whole(browser: &mut Browser) {
 }
 
 fn check(name: &str, scenario: &Scenario) {
-    let Some(program) = program() else { return };
+    let Some(mut browser) = Page::start() else { return };
     let (page, document) = written(name, scenario);
     let bytes = std::fs::metadata(&page).expect("a page").len();
     assert!(bytes < 10_000_000, "{name}: the page has {bytes} bytes");
-    let mut browser = Browser::start(&program, name);
     browser.open(&page);
     fits_the_first_screen(&mut browser, name);
     if scenario.servers().is_some() {
@@ -240,7 +239,6 @@ fn check(name: &str, scenario: &Scenario) {
     browser.screenshot(name, false);
     browser.screenshot(name, true);
     use_page(&mut browser, &document);
-    assert!(browser.complaints.is_empty(), "{name}: {:#?}", browser.complaints);
 }
 
 #[test]
@@ -260,10 +258,9 @@ fn servers_lose_their_leader() {
 
 #[test]
 fn the_first_screen_answers_who_cannot_write_which_locks_move_and_what_dns_says() {
-    let Some(program) = program() else { return };
+    let Some(mut browser) = Page::start() else { return };
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/zone-outage.toml");
     let scenario = load(&file, &["duration=95s".into()]).expect("a scenario of the library");
-    let mut browser = Browser::start(&program, "zone-outage");
     browser.open(&written("zone-outage", &scenario).0);
     fits_the_first_screen(&mut browser, "zone-outage");
     let row = |label: &str| {
@@ -296,13 +293,12 @@ fn ten_thousand_nodes() {
 
 #[test]
 fn the_first_screen_of_a_search_has_its_answers_and_the_configuration() {
-    let Some(program) = program() else { return };
+    let Some(mut browser) = Page::start() else { return };
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("page-tune");
     let args = "tune --nodes 9 --loss 0.03 --budget 40 --want detect=2x --want bytes=20kB/s --out";
     let mut sim = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
     let ran = sim.args(args.split(' ')).arg(&out).output().expect("sim runs");
     assert!(String::from_utf8_lossy(&ran.stdout).contains("report.html"), "{ran:?}");
-    let mut browser = Browser::start(&program, "tune");
     browser.open(&out.join("report.html"));
     for (size, phone, last) in [((1280, 800), false, "header"), ((390, 844), true, "header pre")] {
         browser.resize(size, phone);
@@ -316,5 +312,4 @@ fn the_first_screen_of_a_search_has_its_answers_and_the_configuration() {
     assert_eq!(browser.eval(compared), json!(true));
     let file = std::fs::read_to_string(out.join("agent.json")).expect("a configuration");
     assert_eq!(browser.eval("document.querySelector('header pre').innerText"), json!(file.trim()));
-    assert!(browser.complaints.is_empty(), "{:#?}", browser.complaints);
 }

@@ -1,0 +1,112 @@
+//! A headless Chromium with one page, driven through the DevTools protocol on a pipe.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::Ipv4Addr;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+/// Dropping it kills the browser.
+pub struct Browser {
+    process: Child,
+    messages: BufReader<ChildStdout>,
+    session: Option<Value>,
+    last_id: u64,
+    on_event: fn(&Value),
+    _profile: TempDir,
+}
+
+impl Browser {
+    /// Starts a browser that can reach only `host`. `on_event` gets the events of the domains that the caller enables.
+    ///
+    /// Without Chromium it skips the test and returns `None`, or fails under `UWASA_REQUIRE_BROWSER=1`.
+    pub fn start(host: Option<Ipv4Addr>, flags: &[&str], on_event: fn(&Value)) -> Option<Self> {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let names = ["chromium", "chromium-browser", "google-chrome"];
+        let mut candidates =
+            std::env::split_paths(&path).flat_map(|dir| names.map(|it| dir.join(it)));
+        let Some(program) = candidates.find(|path| path.is_file()) else {
+            crate::skip("UWASA_REQUIRE_BROWSER", "no chromium is on PATH");
+            return None;
+        };
+        let profile = tempfile::tempdir().expect("a profile directory");
+        let exception = host.map(|host| format!(", EXCLUDE {host}")).unwrap_or_default();
+        // Chromium reads commands from descriptor 3 and answers on 4.
+        let mut process = Command::new("sh")
+            .args(["-c", r#"exec "$@" 3<&0 4>&1 </dev/null >/dev/null 2>&1"#, "sh"])
+            .arg(program)
+            .args(["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"])
+            .args(["--no-first-run", "--disable-background-networking", "--no-proxy-server"])
+            .args(["--disable-component-update", "--remote-debugging-pipe"])
+            .arg(format!("--host-resolver-rules=MAP * ~NOTFOUND{exception}"))
+            .arg(format!("--user-data-dir={}", profile.path().display()))
+            .args(flags)
+            .arg("about:blank")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .process_group(0)
+            .spawn()
+            .expect("chromium starts");
+        let messages = BufReader::new(process.stdout.take().expect("a pipe"));
+        let mut browser =
+            Self { process, messages, session: None, last_id: 0, on_event, _profile: profile };
+        let target = browser.call("Target.createTarget", &json!({"url": "about:blank"}));
+        let attach = json!({"targetId": target["targetId"], "flatten": true});
+        browser.session = Some(browser.call("Target.attachToTarget", &attach)["sessionId"].take());
+        browser.enable(&["Page"]);
+        Some(browser)
+    }
+
+    /// Subscribes to the events of these domains.
+    pub fn enable(&mut self, domains: &[&str]) {
+        for domain in domains {
+            self.call(&format!("{domain}.enable"), &json!({}));
+        }
+    }
+
+    /// Sends a command, and returns its result or the protocol's error.
+    pub fn try_call(&mut self, method: &str, params: &Value) -> Result<Value, Value> {
+        self.last_id += 1;
+        let mut command = json!({"id": self.last_id, "method": method, "params": params});
+        if let Some(session) = &self.session {
+            command["sessionId"] = session.clone();
+        }
+        let commands = self.process.stdin.as_mut().expect("a pipe");
+        commands.write_all(format!("{command}\0").as_bytes()).expect("the browser listens");
+        loop {
+            let mut bytes = Vec::new();
+            self.messages.read_until(0, &mut bytes).expect("the browser answers");
+            assert_eq!(bytes.pop(), Some(0), "the browser has ended");
+            let mut message: Value = serde_json::from_slice(&bytes).expect("JSON");
+            if message["id"] == self.last_id {
+                let error = message["error"].take();
+                return if error.is_null() { Ok(message["result"].take()) } else { Err(error) };
+            }
+            (self.on_event)(&message);
+        }
+    }
+
+    /// Sends a command, which must neither fail nor throw, and returns its result.
+    pub fn call(&mut self, method: &str, params: &Value) -> Value {
+        match self.try_call(method, params) {
+            Ok(result) if result["exceptionDetails"].is_null() => result,
+            Ok(failure) | Err(failure) => panic!("{method} {:.400}: {failure}", params.to_string()),
+        }
+    }
+
+    /// Evaluates an expression in the page, and awaits it if it is a promise.
+    pub fn eval(&mut self, expression: &str) -> Value {
+        let params = json!({"expression": expression, "awaitPromise": true, "returnByValue": true});
+        self.call("Runtime.evaluate", &params)["result"]["value"].take()
+    }
+}
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        let kill_group = format!("kill -KILL -{}", self.process.id());
+        let _ = Command::new("sh").args(["-c", &kill_group]).status();
+        let _ = self.process.wait();
+    }
+}

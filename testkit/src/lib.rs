@@ -1,0 +1,16 @@
+//! Test support that several crates share. It depends on none of them, and panics on any failure.
+
+#[cfg(feature = "browser")]
+pub mod browser;
+#[cfg(feature = "namespace")]
+pub mod namespace;
+
+use std::io::{self, Write as _};
+
+/// Reports that the current test is skipped. Fails it instead if the environment variable `required` is `1`.
+pub fn skip(required: &str, reason: &str) {
+    assert!(std::env::var_os(required).is_none_or(|it| it != "1"), "{required}=1, but {reason}");
+    let thread = std::thread::current();
+    // The test harness would swallow `eprintln!`.
+    let _ = writeln!(io::stderr(), "skipped {}: {reason}", thread.name().unwrap_or("a test"));
+}
