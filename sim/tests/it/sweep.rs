@@ -433,7 +433,7 @@ fn every_verb_has_help_with_an_example() {
 #[test]
 fn the_command_of_the_kubernetes_job_is_one() {
     let dir = folder("kubernetes");
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/kubernetes.yaml");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/sim/kubernetes.yaml");
     let yaml = fs::read_to_string(file).expect("a job file");
     let start = yaml.find("exec sim sweep").expect("the command of the sweep");
     let end = start + yaml[start..].find("env:").expect("its environment");

@@ -13,7 +13,7 @@ fn postgresql_has_one_primary_and_loses_nothing_when_it_dies_with_the_leading_se
             writeln!(std::io::stderr(), "left out: PostgreSQL with Patroni; UWASA_HEAVY=1 runs it");
         return;
     }
-    let status = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/patroni/failover"))
+    let status = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../e2e/patroni/failover"))
         .args(["--short", env!("CARGO_BIN_EXE_consul")])
         .status()
         .expect("the script starts");

@@ -1,4 +1,4 @@
-//! Clusters that mix this version with earlier releases, whose binaries `consul/tests/previous-release` builds.
+//! Clusters that mix this version with earlier releases, whose binaries `e2e/previous-release` builds.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -29,7 +29,7 @@ pub(super) const OLDEST: &str = "UWASA_OLDEST_CONSUL";
 /// Starts three servers and a client of a release, and returns them with its binary. Returns `None` without that binary.
 pub(super) fn old_cluster(release: &str, adjust: fn(&mut Agent)) -> Option<(Cluster, PathBuf)> {
     let Some(old) = std::env::var_os(release).map(PathBuf::from) else {
-        let why = format!("{release} is not set: see consul/tests/previous-release");
+        let why = format!("{release} is not set: see e2e/previous-release");
         assert!(
             std::env::var_os("UWASA_REQUIRE_PEER").is_none(),
             "UWASA_REQUIRE_PEER=1, but {why}"

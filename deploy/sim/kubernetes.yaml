@@ -1,7 +1,7 @@
 # One sweep as an indexed Job: pod i of 8 runs shard (i + 1)/8. A second Job, suspended at first, merges the shards.
 #
 #   kubectl create configmap sim-scenario --from-file=scenario.toml=scenarios/52-nodes.toml
-#   kubectl apply -f sim/deploy/kubernetes.yaml
+#   kubectl apply -f deploy/sim/kubernetes.yaml
 #   kubectl wait --for=condition=complete --timeout=-1s job/sim-sweep
 #   kubectl patch job/sim-merge --patch '{"spec": {"suspend": false}}'
 #

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Merges the shards of a sweep in DIR/whole. Submit it so that it waits for the array:
 #
-#   sbatch --dependency=afterok:ARRAY_JOB_ID sim/deploy/merge.sbatch DIR
+#   sbatch --dependency=afterok:ARRAY_JOB_ID deploy/sim/merge.sbatch DIR
 #
 #SBATCH --job-name=sim-merge
 #SBATCH --cpus-per-task=1

@@ -4,7 +4,7 @@
 # sweep in one piece; then the commands of README.md. Network and processes are its own.
 # Needs Debian's slurm-wlm and munge, and root; installs them if they are missing.
 #
-#   cargo build --release --bin sim && SIM=target/release/sim sim/deploy/test-slurm.sh
+#   cargo build --release --bin sim && SIM=target/release/sim deploy/sim/test-slurm.sh
 set -euo pipefail
 
 here=$(cd "$(dirname "$0")" && pwd)
@@ -115,6 +115,6 @@ diff --recursive whole parts/whole
 echo "array of 4 tasks and merge: the same bytes as one sweep ($(wc -l <whole/results.jsonl) rows)"
 
 root=$here/../..
-ln -s "$root/scenarios" "$root/sim" .
-timeout 600 "$root"/.ci/paste sim/deploy/README.md
+ln -s "$root/scenarios" "$root/deploy" .
+timeout 600 "$root"/.ci/paste deploy/sim/README.md
 test "$(wc -l <reports/loss/whole/results.jsonl)" = 60

@@ -2,7 +2,7 @@
 # One sweep as a Slurm array: task i of 1-n runs shard i/n. The arguments are a shared directory, the scenario,
 # and whatever else `sim sweep` takes:
 #
-#   sbatch --array=1-8 sim/deploy/slurm.sbatch /shared/loss scenarios/52-nodes.toml --grid network.loss=0,0.1 --seeds 100
+#   sbatch --array=1-8 deploy/sim/slurm.sbatch /shared/loss scenarios/52-nodes.toml --grid network.loss=0,0.1 --seeds 100
 #
 # A task that is killed, preempted or requeued resumes where it stopped. To rerun single tasks, give the total number of
 # shards: SHARDS=8 sbatch --array=3,5 …
