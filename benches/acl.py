@@ -7,17 +7,23 @@ So the server's CPU time per request is printed too: it bounds the rate of a sat
 
 import argparse
 import json
-import os
-import random
 import socket
 import statistics
-import subprocess
-import tempfile
+import sys
 import time
 import uuid
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
+
+# ruff: noqa: E402
+sys.dont_write_bytecode = True  # The directory belongs to the sources.
+sys.path.append(str(Path(__file__).resolve().parents[1] / "e2e/harness"))
+
+from agents import Agent, network
+from processes import Workspace, workspace
+from queries import get
+from waiting import exit_on_signals, wait
 
 ROOT, TOKEN = str(uuid.uuid4()), str(uuid.uuid4())
 QUESTION = b"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x03web\x07service\x06consul\0\0\x01\0\x01"
@@ -33,18 +39,15 @@ def request(method: str, path: str, token: str, body: str = "") -> bytes:
     return (head + (f"X-Consul-Token: {token}\r\n" if token else "") + "\r\n" + body).encode()
 
 
-class Server:
-    """A server with a data directory, which is killed when `stack` closes."""
+class Server(Agent):
+    """A single server with a key, a service, and so many tokens."""
 
-    def __init__(self, stack: ExitStack, program: str, ip: str, tokens: int) -> None:
-        self.ip, self.token = ip, TOKEN if tokens else ""
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+    def __init__(self, space: Workspace, program: str, ip: str, tokens: int) -> None:
+        self.token = TOKEN if tokens else ""
         acl = {"enabled": True, "default_policy": "deny", "tokens": {"initial_management": ROOT, "dns": TOKEN}}
-        (directory / "c.json").write_text(json.dumps({"acl": acl} if tokens else {}))
-        words = [program, "agent", "-server", f"-bind={ip}", f"-client={ip}", f"-data-dir={directory}/data", f"-config-dir={directory}"]
-        self.process = stack.enter_context(subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
-        stack.callback(self.process.kill)
-        time.sleep(1)
+        super().__init__(program, space.root / ip.replace(".", "-"), ip, [ip], {"acl": acl} if tokens else {})
+        space.processes.append(self)
+        wait("the server accepts the token", lambda: self.leader() and get(ip, 8500, f"/v1/agent/self?token={ROOT}"))
         if tokens:
             links = {"Policies": [{"Name": "p"}]}
             self.put("acl/policy", {"Name": "p", "Rules": RULES})
@@ -85,13 +88,9 @@ class Server:
                 done += 32
             return done
 
-    def cpu(self) -> float:
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
     def measure(self, load: str, seconds: float) -> tuple[float, float]:
         """Requests per second, and microseconds of CPU time for one."""
-        cpu, end = self.cpu(), time.monotonic() + seconds
+        cpu, end = self.cpu_seconds(), time.monotonic() + seconds
 
         def goes_on(_: int) -> bool:
             return time.monotonic() < end
@@ -100,7 +99,7 @@ class Server:
             count = self.dns(goes_on)
         else:
             count = self.http(request(load, "kv/team25/a", self.token, "v" * 100 * (load == "PUT")), 64, goes_on)
-        return count / seconds, (self.cpu() - cpu) * 1e6 / count
+        return count / seconds, (self.cpu_seconds() - cpu) * 1e6 / count
 
 
 def main() -> None:
@@ -110,10 +109,11 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=31)
     parser.add_argument("--seconds", type=float, default=0.4)
     options = parser.parse_args()
-    with ExitStack() as stack:
-        start = f"127.{random.randint(10, 250)}.{random.randint(0, 250)}."
+    exit_on_signals()
+    with workspace() as space:
+        start = network()
         counts = [0, 1, options.tokens]
-        servers = [Server(stack, options.consul, f"{start}{last}", count) for last, count in enumerate(counts, 1)]
+        servers = [Server(space, options.consul, f"{start}{last}", count) for last, count in enumerate(counts, 1)]
         for load in ["GET", "PUT", "DNS"]:
             rounds = [[server.measure(load, options.seconds) for server in servers] for _ in range(options.rounds)]
             for column, count in enumerate(counts):

@@ -11,7 +11,6 @@ import itertools
 import json
 import random
 import re
-import signal
 import statistics
 import subprocess
 import sys
@@ -19,8 +18,14 @@ import tempfile
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
 from pathlib import Path
+
+# ruff: noqa: E402
+sys.dont_write_bytecode = True  # The directory belongs to the sources.
+sys.path.append(str(Path(__file__).resolve().parents[1] / "e2e/harness"))
+
+from processes import Process, Workspace, workspace
+from waiting import exit_on_signals, wait
 
 FAST = {
     "reconnect_interval": "1s",
@@ -36,37 +41,27 @@ FAST = {
 CLUSTERS_AT_ONCE = 20
 
 
-class Agent:
-    """An agent process, which is killed when `stack` closes."""
+class Agent(Process):
+    """An agent of `serf`."""
 
-    def __init__(self, stack: ExitStack, program: str, ip: str, flags: Sequence[str]) -> None:
+    def __init__(self, space: Workspace, program: str, ip: str, flags: Sequence[str]) -> None:
         self.program, self.ip = program, ip
-        self.words = [program, "agent", f"-node=n{ip}", f"-bind={ip}", f"-rpc-addr={ip}:7373", *flags]
-        self.process = self.start()
-        stack.callback(self.kill)
+        super().__init__(space.directory(ip), [program, "agent", f"-node=n{ip}", f"-bind={ip}", f"-rpc-addr={ip}:7373", *flags])
+        space.processes.append(self)
+        self.wait_until_ready()
 
-    def start(self) -> "subprocess.Popen[bytes]":
-        process = subprocess.Popen(self.words, stdout=subprocess.DEVNULL)
-        for _ in range(200):
-            if self.tell("info").returncode == 0:
-                return process
-            time.sleep(0.05)
-        process.kill()
-        sys.exit(f"{' '.join(self.words)}: the agent does not answer")
-
-    def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
+    def wait_until_ready(self) -> None:
+        wait(f"the agent on {self.ip} answers", lambda: self.runs() and self.tell("info").returncode == 0)
 
     def tell(self, command: str, *words: str) -> "subprocess.CompletedProcess[str]":
         line = [self.program, command, f"-rpc-addr={self.ip}:7373", *words]
         return subprocess.run(line, capture_output=True, text=True, timeout=60, check=False)
 
     def cpu_nanos(self) -> int:
-        return sum(int(it.read_text().split()[0]) for it in Path(f"/proc/{self.process.pid}/task").glob("*/schedstat"))
+        return sum(int(it.read_text().split()[0]) for it in Path(f"/proc/{self.child.pid}/task").glob("*/schedstat"))
 
     def anonymous_kib(self) -> int:
-        text = Path(f"/proc/{self.process.pid}/smaps_rollup").read_text()
+        text = Path(f"/proc/{self.child.pid}/smaps_rollup").read_text()
         return int(re.findall(r"Anonymous: +(\d+)", text)[0])
 
 
@@ -75,15 +70,16 @@ def disturb(agents: list[Agent], rng: random.Random) -> None:
     agent, other = rng.sample(agents, 2)
     act = rng.choice(["pause", "restart", "leave", "event", "query", "tags", "keys", "force-leave"])
     if act == "pause":
-        agent.process.send_signal(signal.SIGSTOP)
+        agent.freeze()
         time.sleep(rng.uniform(0.2, 3))
-        agent.process.send_signal(signal.SIGCONT)
+        agent.recover()
     elif act in ("restart", "leave"):
         if act == "leave":
             agent.tell("leave")
         agent.kill()
         time.sleep(rng.uniform(0, 3))
-        agent.process = agent.start()
+        agent.start()
+        agent.wait_until_ready()
         agent.tell("join", other.ip)
     else:
         words = {
@@ -105,8 +101,8 @@ def one_run(args: argparse.Namespace, run: int) -> tuple[int, int, int, list[str
         flags = [f"-config-file={home}/fast.json", "-event-handler=query=echo up"]
         flags += [f"-encrypt={base64.b64encode(rng.randbytes(32)).decode()}"] if run % 2 else []
         ips = [f"127.{61 + run // 250}.{run % 250}.{host}" for host in range(1, 5)]
-        with ExitStack() as stack:
-            agents = [Agent(stack, args.serf, ip, [*flags, f"-flight-recorder={home}/n{ip}.flight"]) for ip in ips]
+        with workspace() as space:
+            agents = [Agent(space, args.serf, ip, [*flags, f"-flight-recorder={home}/n{ip}.flight"]) for ip in ips]
             agents[0].tell("join", *ips[1:])
             for _ in range(6):
                 disturb(agents, rng)
@@ -139,13 +135,13 @@ def replay(args: argparse.Namespace) -> None:
 
 def cost_round(args: argparse.Namespace, side: int) -> list[tuple[float, float, float]]:
     """Hosts of parity `side` are under test. Per load: their relative CPU time, their memory, and the baseline's."""
-    with tempfile.TemporaryDirectory() as home, ExitStack() as stack:
+    with tempfile.TemporaryDirectory() as home, workspace() as space:
         agents = []
         for host in range(args.agents):
             is_tested = host % 2 == side
             recorder = [f"-flight-recorder={home}/{host}"] if is_tested and not args.baseline else []
             program = args.serf if is_tested else args.baseline or args.serf
-            agents.append(Agent(stack, program, f"127.60.0.{host + 1}", ["-join=127.60.0.1", *recorder]))
+            agents.append(Agent(space, program, f"127.60.0.{host + 1}", ["-join=127.60.0.1", *recorder]))
         time.sleep(min(10, args.seconds))
         results = []
         for is_busy in (False, True):
@@ -187,6 +183,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=4, help="cost: clusters, with the halves swapped each time")
     parser.add_argument("--baseline", help="cost: compare with this program, and record nothing")
     args = parser.parse_args()
+    exit_on_signals()
     (replay if args.check == "replay" else cost)(args)
 
 

@@ -24,6 +24,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+# ruff: noqa: E402
+sys.dont_write_bytecode = True  # The directory belongs to the sources.
+sys.path.append(str(Path(__file__).resolve().parents[1] / "e2e/harness"))
+
+from processes import Process, print_logs
+
 ROOT = Path(__file__).resolve().parent.parent
 FILES = ROOT / "reports/validation/servers"
 # What the scenario files say, in seconds.
@@ -64,9 +70,10 @@ class Host:
             ip -n {self.name} addr add {self.address}/24 dev eth0
             ip -n {self.name} link set eth0 up
             ip -n {self.name} link set lo up""")
-        flags = [f"-node={self.name}", f"-data-dir={self.name}", f"-bind={self.address}", "-client=0.0.0.0"]
+        flags = [f"-node={self.name}", f"-data-dir={self.name}/data", f"-bind={self.address}", "-client=0.0.0.0"]
         flags += ["-retry-join=10.9.0.1", "-retry-interval=1s", f"-config-file={FILES / 'agent.json'}"]
-        self.processes: list[subprocess.Popen[bytes]] = []
+        Path(self.name).mkdir()
+        self.processes: list[Process] = []
         if number <= 3:
             flags += ["-server", "-bootstrap-expect=3"]
         else:
@@ -75,10 +82,8 @@ class Host:
             self.service = self.start(sys.executable, "-Sc", serve)
         self.agent = self.start(consul, "agent", *flags)
 
-    def start(self, *command: str) -> "subprocess.Popen[bytes]":
-        with open(f"{self.name}.log", "ab") as log:
-            inside = ["nsenter", f"--net=/run/netns/{self.name}", *command]
-            self.processes.append(subprocess.Popen(inside, stdin=subprocess.DEVNULL, stdout=log, stderr=log))
+    def start(self, *command: str) -> Process:
+        self.processes.append(Process(Path(self.name), ["nsenter", f"--net=/run/netns/{self.name}", *command]))
         return self.processes[-1]
 
     def request(self, method: str, path: str) -> Any:
@@ -161,7 +166,7 @@ def stop_leader(hosts: list[Host], how: signal.Signals) -> list[float]:
     if leader is None:
         raise TrialError("the cluster has lost its leader before the fault")
     fault = time.monotonic()
-    leader.agent.send_signal(how)
+    leader.agent.send(how)
     began, ended = writer.longest_wait(fault, fault + 8)
     return [ended - began]
 
@@ -263,8 +268,7 @@ def run_trial(case: str, consul: Path) -> list[float]:
         command = [*unshare, sys.executable, str(Path(__file__).resolve()), f"--consul={consul}", f"--inside={case}"]
         done = subprocess.run(command, cwd=directory, stdout=subprocess.PIPE, check=False)
         if done.returncode != 0:
-            for log in sorted(Path(directory).glob("*.log")):
-                print(f"--- {log.name}", *log.read_text().splitlines()[-10:], sep="\n", file=sys.stderr)
+            print_logs(Path(directory))
             raise TrialError(f"a trial of {case} has failed")
     print(f"{case}: {done.stdout.decode().strip()}", file=sys.stderr)
     return [float(value) for value in json.loads(done.stdout)]

@@ -4,19 +4,25 @@
 import argparse
 import base64
 import json
-import os
-import signal
-import socket
 import subprocess
 import sys
 import time
 import urllib.request
 from pathlib import Path
 from statistics import median
+from typing import Any
 
-from browser import Browser
+# ruff: noqa: E402
+sys.dont_write_bytecode = True  # The directory belongs to the sources.
+sys.path.append(str(Path(__file__).resolve().parents[2] / "e2e/harness"))
 
-SAMPLE = Path(__file__).parents[2] / "consul/ui/sample.py"
+from agents import network
+from processes import Process, workspace
+from queries import DIRECT, get
+from waiting import exit_on_signals, wait
+
+ROOT = Path(__file__).resolve().parents[2]
+SAMPLE = ROOT / "consul/ui/sample.py"
 NODE = "host-0001.b.example.com"
 # The address of each view, and what is typed into its search field.
 VIEWS = {
@@ -55,6 +61,22 @@ SEARCH = """(async () => {
 })()"""
 
 
+class Browser(subprocess.Popen[str]):
+    """A page in Chromium, behind testkit/examples/devtools.rs. It ends with the `with` block."""
+
+    def __init__(self, ip: str) -> None:
+        words = ["cargo", "run", "--quiet", "--example=devtools", ip]
+        super().__init__(words, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True)
+
+    def call(self, method: str, **params: object) -> Any:
+        assert self.stdin and self.stdout
+        print(json.dumps([method, params]), file=self.stdin, flush=True)
+        return json.loads(self.stdout.readline() or sys.exit(f"{method} has failed"))
+
+    def evaluate(self, expression: str) -> Any:
+        return self.call("Runtime.evaluate", expression=expression, awaitPromise=True, returnByValue=True)["result"].get("value")
+
+
 def load(browser: Browser, url: str) -> float:
     """Milliseconds from the start of the navigation until the view is drawn with its data."""
     browser.call("Page.navigate", url="about:blank")
@@ -85,32 +107,26 @@ def measure_change(browser: Browser, address: str, repeats: int) -> None:
     for number in range(repeats):
         check = {"Node": NODE, "SkipNodeUpdate": True, "Check": {"Name": f"disk {number}", "Status": "critical"}}
         began = browser.evaluate("performance.now()")
-        urllib.request.urlopen(urllib.request.Request(f"http://{address}/v1/catalog/register", json.dumps(check).encode(), method="PUT")).close()
+        DIRECT.open(urllib.request.Request(f"http://{address}/v1/catalog/register", json.dumps(check).encode(), method="PUT")).close()
         times.append(browser.evaluate(f"when(() => text().includes('disk {number}'))") - began)
     print(f"\nA critical check shows on the overview after {spread(times)} ms.")
 
 
-def measure_loss(browser: Browser, agent: subprocess.Popen[bytes], repeats: int) -> None:
+def measure_loss(browser: Browser, agent: Process, repeats: int) -> None:
     """A frozen agent is the slowest case: only a timeout tells."""
     times = []
     for _ in range(repeats):
         began = browser.evaluate("when(() => !document.body.textContent.includes('Agent lost'))")
-        agent.send_signal(signal.SIGSTOP)
-        try:
-            times.append(browser.evaluate("when(() => document.body.textContent.includes('Agent lost'))") - began)
-        finally:
-            agent.send_signal(signal.SIGCONT)
+        agent.freeze()
+        times.append(browser.evaluate("when(() => document.body.textContent.includes('Agent lost'))") - began)
+        agent.recover()
     print(f"A frozen agent shows after {spread(times)} ms.")
 
 
-def cpu_percent(pid: int, seconds: float) -> float:
-    def used() -> float:
-        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-    before = used()
+def cpu_percent(agent: Process, seconds: float) -> float:
+    before = agent.cpu_seconds()
     time.sleep(seconds)
-    return (used() - before) / seconds * 100
+    return (agent.cpu_seconds() - before) / seconds * 100
 
 
 def take_screenshots(browser: Browser, address: str, directory: Path) -> None:
@@ -124,24 +140,6 @@ def take_screenshots(browser: Browser, address: str, directory: Path) -> None:
             (directory / f"{width}-{name}.png").write_bytes(base64.b64decode(browser.call("Page.captureScreenshot")["data"]))
 
 
-def start_agent(program: str) -> tuple[subprocess.Popen[bytes], str]:
-    listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(5)]
-    ports = [listener.getsockname()[1] for listener in listeners]
-    for listener in listeners:
-        listener.close()
-    flags = [f"-{name}-port={port}" for name, port in zip(["http", "dns", "server", "serf-lan", "serf-wan"], ports)]
-    agent = subprocess.Popen([program, "agent", "-dev", "-node=server-1", "-log-level=err", *flags], stdout=subprocess.DEVNULL)
-    while agent.poll() is None:
-        time.sleep(0.1)
-        try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{ports[0]}/v1/catalog/nodes") as response:
-                if json.load(response):
-                    return agent, f"127.0.0.1:{ports[0]}"
-        except OSError:
-            continue
-    sys.exit(f"{program} has ended with status {agent.returncode}")
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("consul", help="the program")
@@ -151,9 +149,13 @@ def main() -> None:
     options = parser.parse_args()
     if options.repeats < 1 or (options.data != "large" and not options.screenshots):
         parser.error("a measurement needs --data large and at least 1 repeat")
-    agent, address = start_agent(options.consul)
-    browser = Browser()
-    try:
+    exit_on_signals()
+    ip = network() + "1"
+    address = f"{ip}:8500"
+    with workspace() as space, Browser(ip) as browser:
+        flags = ["-dev", "-node=server-1", "-log-level=err", f"-bind={ip}", f"-client={ip}"]
+        agent = space.start(space.directory("agent"), [options.consul, "agent", *flags])
+        wait("the agent is in the catalog", lambda: agent.runs() and json.loads(get(ip, 8500, "/v1/catalog/nodes")))
         if options.data != "empty":
             size = ["--large"] if options.data == "large" else []
             subprocess.run([SAMPLE, "--http-addr", address, *size], check=True, stdout=subprocess.DEVNULL)
@@ -167,14 +169,10 @@ def main() -> None:
         measure_change(browser, address, options.repeats)
         measure_loss(browser, agent, options.repeats)
         time.sleep(2)
-        with_tab = cpu_percent(agent.pid, 2 * options.repeats)
+        with_tab = cpu_percent(agent, 2 * options.repeats)
         browser.call("Page.navigate", url="about:blank")
-        without = cpu_percent(agent.pid, 2 * options.repeats)
+        without = cpu_percent(agent, 2 * options.repeats)
         print(f"The agent uses {with_tab:.2f}% of a core with an idle overview, and {without:.2f}% without.")
-    finally:
-        browser.close()
-        agent.terminate()
-        agent.wait()
 
 
 if __name__ == "__main__":

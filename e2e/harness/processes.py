@@ -54,6 +54,10 @@ class Process:
         self.send(signal.SIGKILL)
         self.child.wait()
 
+    def cpu_seconds(self) -> float:
+        fields = Path(f"/proc/{self.child.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
     def freeze(self) -> None:
         self.send(signal.SIGSTOP)
 
@@ -81,18 +85,23 @@ class Workspace:
         return self.processes[-1]
 
 
+def print_logs(root: Path) -> None:
+    """Prints the end of the log of each process that has its directory in `root`."""
+    for log in sorted(root.glob("*/log")):
+        lines = log.read_text(errors="replace").splitlines()[-12:]
+        print(f"--- {log.parent.name}", *lines, sep="\n", file=sys.stderr)
+
+
 @contextlib.contextmanager
 def workspace() -> Iterator[Workspace]:
     """Kills the processes and removes the directory at the end. After a failure it prints the end of each log."""
-    with tempfile.TemporaryDirectory(prefix="recipe-") as root:
+    with tempfile.TemporaryDirectory(prefix="uwasa-") as root:
         space = Workspace(Path(root))
         try:
             yield space
         except SystemExit as error:
             if str(error).startswith("FAILED"):
-                for log in sorted(space.root.glob("*/log")):
-                    lines = log.read_text(errors="replace").splitlines()[-12:]
-                    print(f"--- {log.parent.name}", *lines, sep="\n", file=sys.stderr)
+                print_logs(space.root)
             raise
         finally:
             for process in reversed(space.processes):

@@ -1,11 +1,13 @@
 """Polling for a condition, which is also where a signal ends a run."""
 
 import signal
+import sys
 import time
 from collections.abc import Callable
 from typing import TypeVar
 
 TIMEOUT = 90  # seconds: a busy machine is not a defect
+SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 T = TypeVar("T")
 signals: list[int] = []
@@ -13,8 +15,14 @@ signals: list[int] = []
 
 def defer_signals() -> None:
     """Lets a signal end the run at the next poll, and never between starting a process and recording it."""
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+    for number in SIGNALS:
         signal.signal(number, lambda number, _: signals.append(number))
+
+
+def exit_on_signals() -> None:
+    """For runs that seldom poll: lets a signal end the run at once, but with the cleanup of its workspace."""
+    for number in SIGNALS:
+        signal.signal(number, lambda number, _: sys.exit(f"interrupted by {signal.Signals(number).name}"))
 
 
 def wait(what: str, ask: Callable[[], T | None], limit: float = TIMEOUT) -> T:

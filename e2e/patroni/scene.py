@@ -67,9 +67,3 @@ class Scene:
             return connection.run(statement)
         finally:
             connection.close()
-
-    def logs(self):
-        """The last words of each process."""
-        for process in self.started:
-            text = (process.directory / "log").read_text(errors="replace")
-            yield f"--- {process.directory.name}\n" + "\n".join(text.splitlines()[-12:])
