@@ -11,6 +11,8 @@ trap 'rm -rf "$dir"' EXIT
 
 export agent dir
 one() {
+  # An event takes milliseconds: swarms that sent theirs together would measure the wait for a CPU.
+  sleep "$(($1 % 10 * 2))e-1"
   "$agent" swarm -nodes 52 -join-every 0s -join-after 200ms -contacts 5 -script benches/validation.script \
     -duration 135s -base-addr "127.$((130 + $1 % 100)).0.1:7946" -report "$dir/$1.jsonl" > "$dir/$1.txt"
 }
