@@ -7,8 +7,12 @@ mod nodes;
 mod number;
 pub(crate) mod parallel;
 mod prefetch;
+mod quantile;
+mod text;
 
 pub use nodes::{NodeIndex, NodeSet};
 pub use number::{Nanos, nanos_text};
 pub(crate) use number::{PPM, count, micros_text, quota, seconds};
 pub(crate) use prefetch::{prefetch, prefetch_span};
+pub(crate) use quantile::{quantile, quantile_among, reached, sorted};
+pub(crate) use text::{counted, grouped, percent, shell_word, thousands, trimmed};

@@ -2,8 +2,8 @@
 
 use clap::{Args, Subcommand};
 
-use super::{Console, Exit, counted, grouped, interrupt, start_threads};
-use crate::base::count;
+use super::{Console, Exit, interrupt, start_threads};
+use crate::base::{count, counted, grouped};
 use crate::study::audit::{rules, why};
 
 const RULES_HELP: &str = "\

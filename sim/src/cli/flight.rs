@@ -7,8 +7,8 @@ use std::path::Path;
 use uwasa_core::recording::{RING_BYTES_MAX, Recording, is_recording};
 use uwasa_core::text::shown;
 
-use super::{Console, Exit, counted, grouped};
-use crate::base::input;
+use super::{Console, Exit};
+use crate::base::{counted, grouped, input};
 use crate::report::flight::{self, Summary};
 use crate::results::history::Document;
 use crate::search::swarm::trial::caught;

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use uwasa_core::collections::Order as _;
 
-use super::{Console, Exit, counted, grouped};
+use super::{Console, Exit};
+use crate::base::{counted, grouped};
 use crate::scenario::{FOLDER, Spec, format_duration, library, read};
 
 /// Arguments of `sim list`.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use uwasa_core::text;
 
-use super::grouped;
+use crate::base::grouped;
 use crate::run::runner::Progress;
 use crate::scenario::Nanos;
 

@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, config_flags, flight, summary};
+use crate::base::counted;
 use crate::scenario::{Nanos, Spec, format_duration, read};
 use crate::search::capsule::{COMMIT, Capsule};
 use crate::search::swarm::trial::{REPLAY, Trial};
@@ -127,7 +128,7 @@ fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -
     console.line(format!("{}: {}", args.file.display(), scenario.title));
     let size = format!(
         "{}, {} of virtual time, seed {}",
-        super::counted(spec.members_len(), "node"),
+        counted(spec.members_len(), "node"),
         format_duration(scenario.duration),
         capsule.seed
     );

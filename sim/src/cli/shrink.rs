@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use super::{Console, Exit, counted, grouped, interrupt};
-use crate::base::folder;
+use super::{Console, Exit, interrupt};
+use crate::base::{counted, folder, grouped};
 use crate::scenario::{Spec, format_duration, read};
 use crate::search::capsule::{Capsule, size};
 use crate::search::shrink::{Limits, Step, shrink_until as make_smaller};

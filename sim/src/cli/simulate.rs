@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use super::{Console, Exit, counted, progress};
+use super::{Console, Exit, progress};
+use crate::base::counted;
 use crate::results::Summary;
 use crate::results::outcome::{Note, Timing};
 use crate::run::Run;

@@ -2,7 +2,7 @@
 
 mod clients;
 
-use super::{counted, grouped};
+use crate::base::{counted, grouped, percent};
 use crate::results::metrics::SeedResult;
 use crate::results::outcome::{
     Aftermath, CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, FalsePositives,
@@ -169,8 +169,8 @@ fn expectation(expect: &ExpectOutcome, outcome: &Outcome, sets: &[String]) -> Ve
     let mut lines = vec![format!("  {word}  {}", expect.expected)];
     let allowed = match (expect.misses_allowed, expect.seeds_ppm) {
         (_, 1_000_000) => String::new(),
-        (0, ppm) => format!(" ({} required: with so few seeds, all)", share(ppm)),
-        (allowed, ppm) => format!(" ({} required: {allowed} may miss)", share(ppm)),
+        (0, ppm) => format!(" ({} required: with so few seeds, all)", percent(ppm)),
+        (allowed, ppm) => format!(" ({} required: {allowed} may miss)", percent(ppm)),
     };
     let held = if expect.seeds == 1 {
         String::new()
@@ -423,10 +423,6 @@ fn row(label: &str, text: String) -> String {
 #[expect(clippy::cast_sign_loss, reason = "a speed is not negative")]
 fn whole(value: f64) -> u64 {
     value.round() as u64
-}
-
-fn share(ppm: u32) -> String {
-    format!("{} %", f64::from(ppm) / 10_000.0)
 }
 
 /// `7.123 s`: what happens in a run happens at odd nanoseconds that nobody wants to read.

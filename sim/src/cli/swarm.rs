@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde::Serialize;
 
-use super::{Console, Exit, counted, grouped, interrupt, shrink};
-use crate::base::folder;
+use super::{Console, Exit, interrupt, shrink};
+use crate::base::{counted, folder, grouped};
 use crate::scenario::{Nanos, parse_duration};
 use crate::search::capsule::Capsule;
 use crate::search::swarm::campaign::{Broken, Campaign, Limit, Outcome};

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::run::Seeds;
-use super::{Console, Exit, Sets, counted, interrupt, load_one, progress};
+use super::{Console, Exit, Sets, interrupt, load_one, progress};
+use crate::base::counted;
 use crate::run::memory::Footprint;
 use crate::run::runner::Progress;
 use crate::study::sweep::{Axis, Grid, Order, Plan, Shard, Sweep, SweepError};

@@ -7,9 +7,9 @@ use std::time::Duration;
 use clap::Args;
 
 use super::run::Seeds;
-use super::{Console, Exit, counted, grouped, interrupt, progress};
-use crate::base::folder;
-use crate::results::outcome::{figure, shell_word};
+use super::{Console, Exit, interrupt, progress};
+use crate::base::{counted, folder, grouped, shell_word};
+use crate::results::outcome::figure;
 use crate::run::memory::{Footprint, bytes_of};
 use crate::run::runner::Progress;
 use crate::scenario::Nanos;

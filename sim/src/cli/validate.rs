@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::{Console, Exit, Sets, config_flags, counted};
+use super::{Console, Exit, Sets, config_flags};
+use crate::base::counted;
 use crate::scenario::config_files::Configured;
 use crate::scenario::format_duration;
 

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
 use super::answers::Answer;
-use super::facts::counted;
-use super::stats::number;
+use crate::base::{counted, grouped};
 use crate::results::history::document::{Document, view};
 use crate::scenario::{Scenario, named};
 
@@ -55,7 +54,7 @@ pub(super) fn answer(scenario: &Scenario, document: &Document) -> Answer {
     };
     let by = |members: &[(&u32, &BTreeSet<u32>)]| {
         let by = members.iter().map(|(_, observers)| observers.len()).max().unwrap_or(0);
-        super::axis::thousands(number(by), 0)
+        grouped(by as u64)
     };
     if most.is_empty() {
         let names = names(scenario, &some);

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
-use super::facts::{counted, trimmed};
 use super::missing::{self, Returns, unlisted};
-use super::stats::{number, reached, seconds};
-use super::{accused, axis::thousands, writes};
+use super::{accused, writes};
+use crate::base::{count, counted, grouped, reached, seconds, thousands, trimmed};
 use crate::results::history::Document;
 use crate::results::metrics::{Departure, SeedResult};
 use crate::results::outcome::{Aftermath, FalsePositives, Outcome, Quantiles, WriteFigures};
@@ -174,7 +173,7 @@ fn spread(it: &Quantiles, decimals: usize, unit: &str, things: &str) -> (String,
     let words = |value: Option<f64>| {
         value.map_or("never".into(), |value| format!("{}{unit}", thousands(value, decimals)))
     };
-    let counts = |count: usize| thousands(number(count), 0);
+    let counts = |count: usize| grouped(count as u64);
     let note = match it.seeds {
         0 => return ("not measured".into(), String::new()),
         1 => String::new(),
@@ -239,7 +238,7 @@ fn queries(run: Run<'_>) -> Vec<Answer> {
         &crate::results::metrics::QuerySpread,
     ) -> Option<&crate::results::metrics::Replies>| {
         let came = asked().filter_map(pick).filter(|it| it.audience > 0);
-        Quantiles::of(came.map(|it| Some(100.0 * number(it.delays.len()) / f64::from(it.audience))))
+        Quantiles::of(came.map(|it| Some(100.0 * count(it.delays.len()) / f64::from(it.audience))))
     };
     let mut answers = Vec::new();
     for (it, what) in [
@@ -286,7 +285,7 @@ fn false_alarms(run: Run<'_>) -> Answer {
         _ => format!("Verdicts {}.", found.details()),
     };
     let label = "false positives: verdicts that a live, reachable node had failed";
-    Answer::new(&thousands(number(found.verdicts), 0), label, note)
+    Answer::new(&grouped(found.verdicts as u64), label, note)
 }
 
 impl<'a> Run<'a> {

@@ -1,6 +1,6 @@
 //! Axes: where a value lies, which numbers are written, and how.
 
-use super::stats::number;
+use crate::base::{count, thousands};
 
 /// Decades up to which a logarithmic axis has room for 2 and 5 between powers of ten.
 const DECADES_WITH_STEPS: f64 = 4.0;
@@ -88,7 +88,7 @@ impl Axis {
         let step = if self.start > 0.0 { value } else { ticks.get(1).copied().unwrap_or(1.0) };
         let decimals = (0..6_usize)
             .find(|&digits| {
-                let scaled = step * libm::pow(10.0, number(digits));
+                let scaled = step * libm::pow(10.0, count(digits));
                 (scaled - libm::round(scaled)).abs() < 1e-6
             })
             .unwrap_or(6);
@@ -96,27 +96,6 @@ impl Axis {
         let prefix = if least { "≤ " } else { "" };
         format!("{prefix}{}{}", thousands(value, decimals), self.suffix)
     }
-}
-
-/// A number with commas between groups of three digits.
-pub(crate) fn thousands(value: f64, decimals: usize) -> String {
-    let plain = format!("{value:.decimals$}");
-    let (sign, plain) = plain.strip_prefix('-').map_or(("", plain.as_str()), |rest| ("-", rest));
-    let (whole, fraction) = plain.split_once('.').map_or((plain, ""), |(w, f)| (w, f));
-    let point = if fraction.is_empty() { "" } else { "." };
-    format!("{sign}{}{point}{fraction}", group_digits(whole))
-}
-
-/// Puts commas between groups of three digits.
-pub(super) fn group_digits(digits: &str) -> String {
-    let mut text = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
 }
 
 /// The smallest of 1, 2, 5 times a power of ten that is at least `least`.

@@ -7,6 +7,7 @@ use plotters::backend::DrawingBackend;
 use super::ReportError;
 use super::axis::Axis;
 use super::canvas::{Align, Brush, Color, Paint};
+use crate::base::count;
 pub(super) use lanes::{Bar, Fill, Lane, Lanes};
 
 /// Okabe and Ito's colours, which stay apart for colour-blind eyes.
@@ -308,7 +309,7 @@ impl Chart {
             let name = free.map(|row| (start, row, text));
             placed.push(Placed { x: flag.x, until: flag.until, name });
         }
-        (placed, super::stats::number(rows))
+        (placed, count(rows))
     }
 
     /// What the legend says: curves, then bands.
@@ -322,7 +323,7 @@ impl Chart {
     fn legend_below(&self, width: f64) -> f64 {
         let rows = self.labels().len();
         let below = width < NARROW && rows <= LEGEND_BELOW_MAX;
-        if below { LEGEND_ROW * super::stats::number(rows) } else { 0.0 }
+        if below { LEGEND_ROW * count(rows) } else { 0.0 }
     }
 
     fn legend<B: DrawingBackend>(
@@ -336,8 +337,7 @@ impl Chart {
             return Ok(());
         }
         let widest = labels.iter().map(|label| brush.face.width(label, TEXT)).fold(0.0, f64::max);
-        let size =
-            (widest + LEGEND_SAMPLE + 38.0, super::stats::number(labels.len()) * LEGEND_ROW + 14.0);
+        let size = (widest + LEGEND_SAMPLE + 38.0, count(labels.len()) * LEGEND_ROW + 14.0);
         let place = if self.legend_below(brush.width) > 0.0 {
             Rect { x: EDGE - 12.0, y: layout.bottom + 66.0, width: size.0, height: size.1 }
         } else {
@@ -436,7 +436,7 @@ fn draw_flags<B: DrawingBackend>(
         }
         brush.line(&[(at, layout.top), (at, layout.bottom)], AXIS, 1.2)?;
         if let Some((start, row, text)) = name {
-            let baseline = layout.label + 30.0 + FLAG_ROW * super::stats::number(*row);
+            let baseline = layout.label + 30.0 + FLAG_ROW * count(*row);
             brush.line(&[(at, baseline + 6.0), (at, layout.top)], AXIS, 1.2)?;
             brush.text(text, (*start, baseline), Align::Left, TEXT, INK)?;
         }

@@ -4,11 +4,12 @@ use uwasa_core::collections::Order as _;
 
 use super::axis::Axis;
 use super::chart::{BLUE, Chart, Curve, GREEN, ORANGE, Stroke};
-use super::facts::{Facts, counted, trimmed};
+use super::facts::Facts;
 use super::figures::{Figure, fan_curves, within_band};
 use super::flags;
-use super::stats::{Fan, fan, number, seconds};
+use super::stats::{Fan, fan};
 use super::timeline::marked;
+use crate::base::{count, counted, seconds, trimmed};
 use crate::results::metrics::{CoordinateSample, SeedResult};
 use crate::scenario::Scenario;
 
@@ -131,7 +132,7 @@ fn caption(facts: &Facts, runs: usize, end_at: f64, end: Fan, results: &[SeedRes
          round-trip time, with jitter and reordering but without loss. The protocol uses medians, so its estimates \
          settle below the mean if delays are skewed.",
     );
-    let round = number(facts.nodes.saturating_sub(1)) * facts.probe;
+    let round = count(facts.nodes.saturating_sub(1)) * facts.probe;
     if end_at > 1.2 * round && facts.nodes > 3 {
         text.push_str(&format!(
             " Each peer is probed every {} s. The protocol uses the median of the last three samples, but the larger of \

@@ -3,9 +3,10 @@
 use super::axis::{Axis, round_up};
 use super::canvas::Color;
 use super::chart::{BLUE, Chart, Curve, GREEN, ORANGE, PURPLE, SKY, SOFT, Stroke, VERMILLION};
-use super::facts::{Facts, trimmed};
+use super::facts::Facts;
 use super::figures::{Figure, POINTS_MAX};
-use super::stats::{quantile, seconds, staircase};
+use super::stats::staircase;
+use crate::base::{quantile, seconds, sorted, trimmed};
 use crate::results::analytic::DetectionFloor;
 use crate::results::metrics::{Departure, SeedResult};
 use crate::scenario::named;
@@ -152,9 +153,8 @@ fn departure_groups(results: &[SeedResult]) -> Vec<Group> {
 }
 
 fn group(label: String, kind: &str, members: &[&Departure]) -> Group {
-    let mut delays: Vec<f64> =
-        members.iter().flat_map(|it| it.delays.iter().map(|&delay| seconds(delay))).collect();
-    delays.sort_by(f64::total_cmp);
+    let delays =
+        sorted(members.iter().flat_map(|it| it.delays.iter().map(|&delay| seconds(delay))));
     let sizes = members.iter().map(|it| f64::from(it.observers) + 1.0);
     Group {
         label,

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use uwasa_core::config::TimerPhase;
 
-use super::stats::number;
+use crate::base::{counted, trimmed};
 use crate::results::analytic::{DetectionFloor, RandomPhase, SerfCurve};
 use crate::scenario::Scenario;
 
@@ -104,22 +104,6 @@ impl Facts {
             counted(seeds, "seed"),
             self.phase()
         )
-    }
-}
-
-/// `1 seed`, `10,000 nodes`.
-pub(crate) fn counted(count: usize, thing: &str) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{} {thing}{plural}", super::axis::thousands(number(count), 0))
-}
-
-/// A number without trailing zeros.
-pub(crate) fn trimmed(value: f64, decimals: usize) -> String {
-    let text = format!("{value:.decimals$}");
-    if text.contains('.') {
-        text.trim_end_matches('0').trim_end_matches('.').to_owned()
-    } else {
-        text
     }
 }
 

@@ -4,11 +4,10 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::facts::{counted, portable, trimmed};
+use super::facts::portable;
 use super::markup::{Page, escape};
-use super::stats::seconds;
 use super::{ReportError, Run, first, html, invariants};
-use crate::base::folder;
+use crate::base::{counted, folder, seconds, trimmed};
 use crate::results::outcome::{LONGEST, Outcome, RouteFigures};
 use crate::scenario::{Fault, FaultKind, Measure, NodeIndex, Scenario, fault_label, short};
 

@@ -6,9 +6,10 @@ use super::answers::Topic;
 use super::axis::{Axis, round_up};
 use super::canvas::Color;
 use super::chart::{BLUE, Band, Chart, Curve, GREEN, Mark, ORANGE, PURPLE, Stroke, VERMILLION};
-use super::facts::{Facts, counted};
-use super::stats::{Fan, fan, grid, number, quantile, reached, seconds, staircase};
+use super::facts::Facts;
+use super::stats::{Fan, fan, grid, staircase};
 use super::{coordinates, departures, missing, queries, timeline};
+use crate::base::{count, counted, quantile, reached, seconds, sorted};
 use crate::results::metrics::{EventSpread, SeedResult};
 use crate::scenario::Scenario;
 use crate::scenario::named;
@@ -197,11 +198,11 @@ fn convergence_caption(facts: &Facts, spreads: &[&EventSpread], is_compared: boo
 
 /// Where the time axis of an event ends: the marks, the models and nearly all that was measured fit in.
 fn spread_end(facts: &Facts, nodes: f64, spreads: &[&EventSpread]) -> f64 {
-    let mut late: Vec<f64> = spreads
-        .iter()
-        .filter_map(|spread| reached(&spread.delays, spread.audience, 990).map(seconds))
-        .collect();
-    late.sort_by(f64::total_cmp);
+    let late = sorted(
+        spreads
+            .iter()
+            .filter_map(|spread| reached(&spread.delays, spread.audience, 990).map(seconds)),
+    );
     let measured = quantile(&late, 950).unwrap_or(0.0) * 1.1;
     let model = if facts.gossips() { facts.serf(nodes).time_of(0.99).min(30.0) } else { 0.0 };
     round_up(measured.max(model).max(2.2))
@@ -209,7 +210,7 @@ fn spread_end(facts: &Facts, nodes: f64, spreads: &[&EventSpread]) -> f64 {
 
 fn share(spread: &EventSpread, t: f64) -> f64 {
     let have = spread.delays.partition_point(|&delay| seconds(delay) <= t);
-    (100.0 * number(have) / f64::from(spread.audience.max(1))).min(100.0)
+    (100.0 * count(have) / f64::from(spread.audience.max(1))).min(100.0)
 }
 
 /// How many runs a band needs before it leaves any out: with fewer, the 5th percentile is the lowest of them.
@@ -251,14 +252,12 @@ fn dissemination(facts: &Facts, results: &[SeedResult]) -> Figure {
     if spreads.is_empty() {
         return Figure::missing("dissemination", title, "No user event was sent in this run.");
     }
-    let times = |permille: u32| {
-        let mut times: Vec<f64> = spreads
-            .iter()
-            .filter_map(|spread| reached(&spread.delays, spread.audience, permille).map(seconds))
-            .collect();
-        times.sort_by(f64::total_cmp);
-        times
-    };
+    let times =
+        |permille: u32| {
+            sorted(spreads.iter().filter_map(|spread| {
+                reached(&spread.delays, spread.audience, permille).map(seconds)
+            }))
+        };
     let (all, nearly) = (times(1_000), times(990));
     let most = |sorted: &[f64]| quantile(sorted, 950).unwrap_or(0.0);
     // Stragglers that only push/pull reaches come tens of seconds later and would squeeze the rest into a line.
@@ -325,8 +324,7 @@ fn dissemination_caption(all: &[f64], sendings: usize, end: f64) -> String {
 
 /// The median of some numbers; 0 if there are none.
 pub(super) fn median_of(values: impl Iterator<Item = f64>) -> f64 {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
+    let values = sorted(values);
     quantile(&values, 500).unwrap_or(0.0)
 }
 

@@ -5,11 +5,11 @@ use super::ReportError;
 use super::answers::{self, Run, Topic};
 use super::canvas::{self, Size};
 use super::chart::Chart;
-use super::facts::{Facts, counted, trimmed};
+use super::facts::Facts;
 use super::figures::Figure;
 use super::markup::Page;
-use super::stats::seconds;
 use super::{keys, servers, zones};
+use crate::base::{counted, seconds, trimmed};
 use crate::results::outcome::Shown;
 use crate::scenario::short;
 

@@ -2,10 +2,8 @@
 
 use uwasa_core::collections::Order as _;
 
-use super::axis::group_digits;
 use super::chart::Flag;
-use super::facts::trimmed;
-use super::stats::seconds;
+use crate::base::{grouped, seconds, trimmed};
 use crate::scenario::{Act, Nanos, Scenario, acts};
 
 /// Most acts of one kind that are drawn one by one. More of them that follow each other are one span with their count.
@@ -21,7 +19,7 @@ pub(super) fn of(scenario: &Scenario) -> Vec<Flag> {
     let mut kinds: Vec<(&str, Vec<Act>)> = Vec::new();
     for mut act in acts(&scenario.to_datacenter()) {
         if let Some(times) = act.times {
-            act.label = format!("{}, {} times", act.label, group_digits(&times.to_string()));
+            act.label = format!("{}, {} times", act.label, grouped(times));
         }
         if !act.end.is_empty() {
             act.until = Some(act.until.unwrap_or(scenario.duration).min(scenario.duration));
@@ -80,7 +78,7 @@ fn one_span(row: &[Act]) -> Act {
     let end = row.iter().map(|act| act.until.unwrap_or(act.at)).max().unwrap_or(start);
     let kind = row.first().map_or("", |act| act.kind);
     let count = row.iter().map(|act| act.count).sum::<u64>();
-    let label = format!("{} {kind}", group_digits(&count.to_string()));
+    let label = format!("{} {kind}", grouped(count));
     Act { at: start, until: Some(end), label, end: "", kind, count, times: None }
 }
 

@@ -7,11 +7,10 @@ use uwasa_core::recording::{Recording, Replayed};
 use uwasa_core::time::Instant;
 use uwasa_core::why::{Diagnosis, Explanation};
 
-use super::facts::counted;
 use super::markup::Page;
 use super::{ReportError, is_ours, see};
-use crate::base::folder;
 use crate::base::micros_text;
+use crate::base::{counted, folder};
 use crate::results::history::document::{self, Document};
 
 /// Name of the summary in the directory of the report.

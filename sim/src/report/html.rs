@@ -1,10 +1,11 @@
 //! `report.html`: one page that shows everything without a single thing to fetch; scripts draw only the recorded run.
 
 use super::answers::Run;
-use super::facts::{Facts, counted, portable, portable_place, trimmed};
+use super::facts::{Facts, portable, portable_place};
 use super::figures::Figure;
 use super::markup::{Page, escape};
 use super::{first, invariants, see, tables, zones};
+use crate::base::{counted, trimmed};
 use crate::results::outcome::{ExpectOutcome, Outcome};
 use crate::scenario::Scenario;
 

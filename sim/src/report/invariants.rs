@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::markup::{Page, escape};
-use super::stats::seconds;
+use crate::base::seconds;
 use crate::results::outcome::{InvariantOutcome, Outcome};
 
 /// The section of the page; none if nobody checked. It is open if something was broken.

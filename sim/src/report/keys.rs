@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
-use super::axis::{Axis, group_digits};
+use super::axis::Axis;
 use super::canvas::Color;
 use super::chart::{BLUE, Bar, Chart, Fill, GREEN, Lane, Lanes, PURPLE, SKY, SOFT, VERMILLION};
-use super::facts::counted;
 use super::figures::Figure;
 use super::order::{self, Conflict};
 use super::servers::{Told, omitted, time};
-use super::stats::number;
 use super::{flags, timeline};
+use crate::base::{count, counted, grouped};
 use crate::results::history::leaders;
 use crate::results::metrics::servers::{Act, End, Operation};
 use crate::scenario::{FaultKind, ReadMode, Verb, named, short};
@@ -113,12 +112,12 @@ impl Steps {
     }
 
     fn place(&self, at: u64) -> f64 {
-        number(self.0.partition_point(|step| *step < at))
+        count(self.0.partition_point(|step| *step < at))
     }
 
     fn axis(&self) -> Axis {
         let label = "time in seconds (not linear: events are evenly spaced)";
-        Axis::to(label, number(self.0.len().max(2) - 1))
+        Axis::to(label, count(self.0.len().max(2) - 1))
     }
 
     fn ticks(&self) -> Vec<(f64, String)> {
@@ -129,7 +128,7 @@ impl Steps {
             named().map(|(_, at)| format!("{:.digits$}", time(*at))).collect_tree()
         };
         let digits = (3..6).find(|digits| texts(*digits).len() == named().count()).unwrap_or(6);
-        named().map(|(index, at)| (number(index), format!("{:.digits$}", time(*at)))).collect()
+        named().map(|(index, at)| (count(index), format!("{:.digits$}", time(*at)))).collect()
     }
 }
 
@@ -189,7 +188,7 @@ fn in_order(told: Told<'_>, key: &Key, strict: bool) -> (String, Chart, String) 
     let narrow_end = Some(steps.axis().end.min(NARROW_STEPS));
     let lanes = Lanes { rows, ticks: steps.ticks(), legend, narrow_end, ..Lanes::default() };
     let title = format!("Key “{}”", key.name);
-    let all = group_digits(&key.operations.len().to_string());
+    let all = grouped(key.operations.len() as u64);
     let what = format!("{} of {all} operations, numbered in linearization order", shown.len());
     let chart = Chart { x: steps.axis(), y: Axis::to(&what, 1.0), lanes, ..Chart::default() };
     let caption = format!(

@@ -6,10 +6,11 @@ use uwasa_core::collections::Order as _;
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke, VERMILLION};
-use super::facts::{Facts, counted, trimmed};
+use super::facts::Facts;
 use super::figures::{Figure, fan_curves};
-use super::stats::{Fan, fan, grid, number, seconds};
+use super::stats::{Fan, fan, grid};
 use super::{flags, timeline};
+use crate::base::{count, counted, seconds, trimmed};
 use crate::results::metrics::{ConvergencePoint, SeedResult};
 use crate::scenario::{Effect, Nanos, Scenario};
 
@@ -87,7 +88,7 @@ fn still_listed(returns: &Returns<'_>, result: &SeedResult) -> Vec<(f64, f64)> {
             if at >= back {
                 break;
             }
-            let have = number(index * stride + chunk.len()) / f64::from(gone.observers);
+            let have = count(index * stride + chunk.len()) / f64::from(gone.observers);
             steps.push((at, (1.0 - have).max(0.0) - left));
             left = (1.0 - have).max(0.0);
         }
@@ -121,7 +122,7 @@ pub(super) fn figure(
     let width = end / f64::from(COLUMNS);
     let returns = Returns::new(scenario);
     let gone = highest(width, &known, |it| {
-        returns.away(it).into_iter().map(|(at, count)| (seconds(at), number(count))).collect()
+        returns.away(it).into_iter().map(|(at, away)| (seconds(at), count(away))).collect()
     });
     let second = highest(width, &known, |it| {
         if update {

@@ -46,8 +46,6 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 pub(crate) use self::answers::Run;
-pub(crate) use self::axis::thousands;
-pub(crate) use self::facts::{counted, trimmed};
 pub(crate) use self::federation::Federation;
 pub(crate) use self::markup::Page;
 pub use self::summary::SCHEMA;

@@ -7,12 +7,12 @@ use thiserror::Error;
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke, VERMILLION};
-use super::facts::{Facts, counted};
+use super::facts::Facts;
 use super::figures::{POINTS, fan_curves};
-use super::stats::{Fan, fan, grid, number, quantile, seconds};
+use super::stats::{Fan, fan, grid};
 use super::{ReportError, canvas};
-use crate::base::folder;
 use crate::base::input;
+use crate::base::{count, counted, folder, quantile, seconds, sorted};
 use crate::results::metrics::SeedResult;
 use crate::scenario::Scenario;
 
@@ -76,7 +76,7 @@ struct Course {
 impl Course {
     fn share(&self, t: f64) -> f64 {
         let have = self.delays.partition_point(|&delay| delay <= t);
-        (100.0 * number(have) / f64::from(self.audience.max(1))).min(100.0)
+        (100.0 * count(have) / f64::from(self.audience.max(1))).min(100.0)
     }
 
     fn reached(&self, permille: u32) -> Option<f64> {
@@ -268,8 +268,7 @@ fn pairs(results: &[SeedResult], lines: &[Line]) -> Vec<Pair> {
 
 fn chart(facts: &Facts, pair: &Pair) -> Chart {
     let latest = pair.simulated.iter().chain(&pair.measured).filter_map(|it| it.reached(990));
-    let mut latest: Vec<f64> = latest.collect();
-    latest.sort_by(f64::total_cmp);
+    let latest = sorted(latest);
     let end = round_up(1.1 * quantile(&latest, 980).unwrap_or(1.0));
     let (mut curves, bands) = fan_curves(&fans(&pair.simulated, end), pair.simulated.len(), BLUE);
     if let Some(curve) = curves.first_mut() {
@@ -344,9 +343,7 @@ fn table(pairs: &[Pair]) -> String {
 }
 
 fn times(courses: &[Course], permille: u32) -> Vec<f64> {
-    let mut times: Vec<f64> = courses.iter().filter_map(|it| it.reached(permille)).collect();
-    times.sort_by(f64::total_cmp);
-    times
+    sorted(courses.iter().filter_map(|it| it.reached(permille)))
 }
 
 fn cell(times: &[f64], runs: usize) -> String {

@@ -5,9 +5,10 @@ use super::canvas::Color;
 use super::chart::{
     BLUE, Band, Chart, Curve, Flag, GREEN, ORANGE, PURPLE, SKY, Stroke, VERMILLION,
 };
-use super::facts::{Facts, counted, trimmed};
+use super::facts::Facts;
 use super::figures::{Figure, POINTS, fan_curves, median_of, within_band};
-use super::stats::{Fan, fan, grid, number, reached, seconds};
+use super::stats::{Fan, fan, grid};
+use crate::base::{count, counted, reached, seconds, trimmed};
 use crate::results::metrics::{QuerySpread, Replies, SeedResult};
 use crate::scenario::Nanos;
 use crate::scenario::named;
@@ -174,7 +175,7 @@ fn curves_of(replies: &[&Replies], times: &[f64], color: Color) -> (Vec<Curve>, 
 
 fn share(replies: &Replies, t: f64) -> f64 {
     let have = replies.delays.partition_point(|&delay: &Nanos| seconds(delay) <= t);
-    (100.0 * number(have) / f64::from(replies.audience.max(1))).min(100.0)
+    (100.0 * count(have) / f64::from(replies.audience.max(1))).min(100.0)
 }
 
 /// When the asking nodes stop waiting. Only the first says what it is: there is little room.

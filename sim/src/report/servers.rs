@@ -6,10 +6,9 @@ use super::chart::{
     BLUE, Bar, Chart, Curve, Fill, GREEN, Lane, Lanes, ORANGE, PURPLE, SKY, SOFT, Stroke,
     VERMILLION,
 };
-use super::facts::trimmed;
 use super::figures::{Figure, POINTS_MAX};
-use super::stats::{number, seconds};
 use super::{flags, keys, timeline, zones};
+use crate::base::{count, seconds, trimmed};
 use crate::results::history::{Document, leaders};
 use crate::results::metrics::servers::{Role, ServerHistory, State};
 use crate::scenario::{Scenario, named};
@@ -191,7 +190,7 @@ fn logs(told: Told<'_>) -> Figure {
     for (index, server) in servers.started().into_iter().enumerate() {
         let color = COLORS[index % COLORS.len()];
         // Logs that are equal lie on each other: a narrow line on wider ones.
-        let width = 2.4 + 2.4 * number(index.min(6));
+        let width = 2.4 + 2.4 * count(index.min(6));
         let mut label = named(scenario.node_name(server));
         for life in lives(servers, server, document.duration) {
             let agreed = level(life.iter().map(|&(at, _, agreed)| (time(at), entries(agreed))));
@@ -239,7 +238,7 @@ fn level(looks: impl Iterator<Item = (f64, f64)>) -> Vec<(f64, f64)> {
 }
 
 fn entries(count: u64) -> f64 {
-    number(usize::try_from(count).unwrap_or(usize::MAX))
+    count as f64
 }
 
 /// The places of a log over time, a piece for each process: as far apart as can be seen, and up to the end of the process.

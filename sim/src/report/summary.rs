@@ -5,8 +5,8 @@ mod clients;
 use serde::Serialize;
 
 use super::facts::{Facts, portable, portable_place};
-use super::stats::{number, reached, seconds};
 use super::{ReportError, answers};
+use crate::base::{count, reached, seconds};
 use crate::results::analytic;
 use crate::results::metrics::{
     self, CoordinateSample, Departure, EventSpread, FalseFailure, QuerySpread, Replies, SeedResult,
@@ -287,7 +287,7 @@ fn model(facts: &Facts) -> Option<Model> {
     if !facts.gossips() || facts.nodes < 2 || facts.probe <= 0.0 {
         return None;
     }
-    let nodes = number(facts.nodes);
+    let nodes = count(facts.nodes);
     let (serf, push) = (facts.serf(nodes), facts.push(nodes));
     let probes = push.with_probes(facts.probe);
     let limit = analytic::transmit_limit(facts.retransmit_mult, u32::try_from(facts.nodes).ok()?);

@@ -1,11 +1,10 @@
 //! The tables of the page: key numbers over seeds, totals, seed by seed.
 
 use super::answers::Run;
-use super::axis::{group_digits, thousands};
-use super::facts::{Facts, counted, trimmed};
+use super::facts::Facts;
 use super::markup::Page;
-use super::stats::{number, reached, seconds};
 use super::summary;
+use crate::base::{count, counted, grouped, reached, seconds, thousands, trimmed};
 use crate::results::analytic;
 use crate::results::metrics::SeedResult;
 use crate::results::outcome::{Outcome, Quantiles, WHOLE_AGAIN};
@@ -82,7 +81,7 @@ fn event_numbers(page: &mut Page, outcome: &Outcome, facts: &Facts) {
         rows.push(times(format!("{}, median of seeds", event.name), all.map(|it| it.median)));
         rows.push(times(format!("{}, 99th percentile", event.name), all.map(|it| it.p99)));
     }
-    let nodes = number(facts.nodes);
+    let nodes = count(facts.nodes);
     if facts.gossips() && facts.nodes > 1 {
         let serf = facts.serf(nodes);
         let push = facts.push(nodes);
@@ -138,7 +137,7 @@ fn departure_numbers(page: &mut Page, outcome: &Outcome, facts: &Facts) {
     }
     if outcome.departures.iter().any(|it| it.kind == "crash") && facts.probe > 0.0 && !facts.aligned
     {
-        let floor = facts.floor(number(facts.nodes)).time_of(0.5);
+        let floor = facts.floor(count(facts.nodes)).time_of(0.5);
         let floor = figure(Some(floor), 2, " s");
         let name = format!("lower bound of the median with {} up", counted(facts.nodes, "node"));
         let row = [name.as_str(), "crash", "–", "–", &floor, "–"];
@@ -242,9 +241,4 @@ fn is_cold(scenario: &Scenario) -> bool {
 
 fn figure(value: Option<f64>, decimals: usize, unit: &str) -> String {
     value.map_or_else(|| "never".into(), |value| format!("{}{unit}", thousands(value, decimals)))
-}
-
-/// A whole number with commas, exact at any size.
-fn grouped(count: u64) -> String {
-    group_digits(&count.to_string())
 }

@@ -2,12 +2,13 @@
 
 use uwasa_core::collections::Order as _;
 
-use super::axis::{Axis, round_up, thousands};
+use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Band, Chart, Curve, Flag, SOFT, Stroke};
-use super::facts::{Facts, counted, trimmed};
+use super::facts::Facts;
 use super::figures::{Figure, POINTS, POINTS_MAX, fan_curves, median_of, within_band};
 use super::flags;
-use super::stats::{Fan, condense, fan, grid, number, quantile, seconds, staircase};
+use super::stats::{Fan, condense, fan, grid, staircase};
+use crate::base::{count, counted, quantile, seconds, sorted, thousands, trimmed};
 use crate::results::metrics::{ConvergencePoint, SeedResult};
 use crate::scenario::{Nanos, Scenario, Start};
 
@@ -40,8 +41,7 @@ pub(super) fn formation(
     let (mut curves, bands) = pieces(&columns, known);
     let mut marks = Vec::new();
     if first < last {
-        let mut boots: Vec<f64> = boot.iter().map(|&at| seconds(at)).collect();
-        boots.sort_by(f64::total_cmp);
+        let boots = sorted(boot.iter().map(|&at| seconds(at)));
         curves.push(Curve {
             label: "nodes that have booted".into(),
             points: staircase(&boots, boots.len(), end, POINTS_MAX),
@@ -124,13 +124,12 @@ impl Times {
                     && usize::try_from(point.live) == Ok(nodes)
                     && point.share >= share
             };
-            let mut times: Vec<f64> = results
-                .iter()
-                .filter_map(|result| result.convergence.iter().find(there))
-                .map(|point| seconds(point.at))
-                .collect();
-            times.sort_by(f64::total_cmp);
-            times
+            sorted(
+                results
+                    .iter()
+                    .filter_map(|result| result.convergence.iter().find(there))
+                    .map(|point| seconds(point.at)),
+            )
         };
         Self { most: times(0.95), nearly: times(0.99), all: times(1.0) }
     }
@@ -313,7 +312,7 @@ fn byte_fans(results: &[SeedResult], bucket: f64, longest: usize) -> (f64, Vec<(
     for result in results {
         let (means, grouped) = condense(&result.bytes_per_node, POINTS_MAX);
         if result.bytes_per_node.len() == longest {
-            step = bucket * number(grouped);
+            step = bucket * count(grouped);
         }
         series.push(means);
     }
@@ -322,7 +321,7 @@ fn byte_fans(results: &[SeedResult], bucket: f64, longest: usize) -> (f64, Vec<(
         let mut values: Vec<f64> =
             series.iter().filter_map(|it| it.get(index)).map(|sum| sum / bucket).collect();
         if let Some(fan) = fan(&mut values) {
-            fans.push(((number(index) + 0.5) * step, fan));
+            fans.push(((count(index) + 0.5) * step, fan));
         }
     }
     (step, fans)

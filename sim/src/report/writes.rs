@@ -1,11 +1,12 @@
 //! How writes fare when the leader of some servers is lost: the answers, and the picture that shows them.
 
 use super::answers::Answer;
-use super::axis::{Axis, round_up, thousands};
+use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke};
 use super::facts::Facts;
 use super::figures::{Figure, POINTS_MAX};
-use super::stats::{number, staircase};
+use super::stats::staircase;
+use crate::base::{grouped, seconds, sorted, thousands};
 use crate::results::outcome::{Quantiles, WriteFigures};
 
 /// The name of the picture.
@@ -51,8 +52,7 @@ pub(super) fn figure(facts: &Facts, writes: &WriteFigures) -> Figure {
     let title = "Write recovery after a leader is lost";
     let all = writes.seeds.iter().flat_map(|seed| &seed.again);
     let losses = all.clone().count();
-    let mut times: Vec<f64> = all.flatten().map(|time| super::stats::seconds(*time)).collect();
-    times.sort_by(f64::total_cmp);
+    let times = sorted(all.flatten().map(|time| seconds(*time)));
     let Some(last) = times.last() else {
         return Figure::missing(
             STEM,
@@ -62,7 +62,7 @@ pub(super) fn figure(facts: &Facts, writes: &WriteFigures) -> Figure {
     };
     let end = round_up(last * 1.08);
     let curve = Curve {
-        label: format!("{} losses", thousands(number(losses), 0)),
+        label: format!("{} losses", grouped(losses as u64)),
         points: staircase(&times, losses, end, POINTS_MAX),
         color: BLUE,
         stroke: Stroke::Solid,

@@ -20,8 +20,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::base::quota;
-pub(crate) use crate::base::{PPM, count, seconds};
+use crate::base::{PPM, count, quantile_among, seconds, shell_word, sorted};
 use crate::results::metrics::SeedResult;
 use crate::scenario::{Expect, ExpectKind, Nanos, Scenario};
 pub use aftermath::Aftermath;
@@ -32,7 +31,6 @@ pub use invariants::{Failure, InvariantOutcome};
 pub(crate) use routes::RouteFigures;
 pub(crate) use shown::Shown;
 pub use size::{SizeFigures, size_in_words};
-pub(crate) use words::percent;
 pub use words::{WHOLE_AGAIN, expectation_in_words, state_word, status_word};
 pub use writes::WriteFigures;
 
@@ -222,12 +220,8 @@ impl Quantiles {
     #[must_use]
     pub fn of(values: impl IntoIterator<Item = Option<f64>>) -> Self {
         let all: Vec<Option<f64>> = values.into_iter().collect();
-        let mut known: Vec<f64> = all.iter().flatten().copied().collect();
-        known.sort_by(f64::total_cmp);
-        let at = |percent: usize| {
-            let rank = (all.len() * percent).div_ceil(100).max(1);
-            known.get(rank - 1).copied()
-        };
+        let known = sorted(all.iter().flatten().copied());
+        let at = |percent: usize| quantile_among(&known, all.len(), 10 * percent);
         Self {
             seeds: all.len(),
             never: all.len() - known.len(),
@@ -328,12 +322,12 @@ fn judge_expect(
         reason: expect.reason.clone(),
         measured: measured_in_words(results, index, figures.as_ref(), &expect.kind),
         figures,
-        ..counted(results, index, expect.seeds_ppm)
+        ..tally(results, index, expect.seeds_ppm)
     }
 }
 
 /// How many seeds met expectation number `index`. What it is about is left to others.
-fn counted(results: &[SeedResult], index: usize, seeds_ppm: u32) -> ExpectOutcome {
+fn tally(results: &[SeedResult], index: usize, seeds_ppm: u32) -> ExpectOutcome {
     let mut misses = Vec::new();
     for result in results {
         match result.verdicts.get(index) {
@@ -390,12 +384,6 @@ fn times(results: &[SeedResult], index: usize) -> Quantiles {
             .iter()
             .map(|result| result.verdicts.get(index).and_then(|verdict| verdict.at).map(seconds)),
     )
-}
-
-/// The ascending `delays`' entry at which `share_ppm` of `audience` is complete.
-pub(crate) fn share_reached(delays: &[Nanos], audience: u32, share_ppm: u32) -> Option<Nanos> {
-    let index = usize::try_from(quota(audience, share_ppm).max(1) - 1).ok()?;
-    delays.get(index).copied()
 }
 
 fn measured_in_words(
@@ -481,16 +469,6 @@ fn notes(results: &[SeedResult]) -> Vec<Note> {
 fn without_figures(text: &str) -> String {
     let word = |word: &str| if word.parse::<f64>().is_ok() { "#".into() } else { word.to_owned() };
     text.split(' ').map(word).collect::<Vec<String>>().join(" ")
-}
-
-/// Quotes a word for a POSIX shell where it needs it.
-pub(crate) fn shell_word(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.into()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }
 
 #[cfg(test)]

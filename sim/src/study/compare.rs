@@ -7,7 +7,8 @@
 use serde::Serialize;
 use uwasa_core::rng::Rng;
 
-use crate::results::outcome::{Quantiles, count};
+use crate::base::count;
+use crate::results::outcome::Quantiles;
 use crate::study::sweep::Figures;
 
 /// Resamples of the bootstrap.

@@ -1,6 +1,7 @@
 //! What the clients of servers experienced, for the terminal.
 
-use super::{ROWS_SHOWN, grouped, row, whole};
+use super::{ROWS_SHOWN, row, whole};
+use crate::base::grouped;
 use crate::results::metrics::SeedResult;
 use crate::results::outcome::{
     LONGEST, Outcome, Quantiles, Shown, WriteFigures, ZoneFigures, figure, host_in_zone,

@@ -6,9 +6,9 @@ use super::{
     AXIS, Chart, EDGE, FLAG_ROW, GRID, INK, LABEL_LINE_ALONE, LEGEND_ROW, Layout, PAPER, TEXT,
     VERMILLION, draw_flags,
 };
+use crate::base::count;
 use crate::report::ReportError;
 use crate::report::canvas::{Align, Brush, Color, Size};
-use crate::report::stats::number;
 
 /// Widest part of the picture for names of rows.
 const NAMES: f64 = 0.24;
@@ -75,7 +75,7 @@ impl Chart {
         }
         let flags = if self.flags.is_empty() { 0.0 } else { 3.0 * FLAG_ROW };
         let legend = if size.0 < 800 { 3.0 } else { 1.0 } * LEGEND_ROW;
-        let needed = LABEL_LINE_ALONE + 30.0 + flags + ROW * number(rows) + 84.0 + legend;
+        let needed = LABEL_LINE_ALONE + 30.0 + flags + ROW * count(rows) + 84.0 + legend;
         let tall = (200..size.1).find(|tall| f64::from(*tall) >= needed);
         (size.0, tall.unwrap_or(size.1))
     }
@@ -101,7 +101,7 @@ impl Chart {
             left,
             right: width - EDGE - 10.0,
             top: label + 18.0 + if rows > 0.0 { FLAG_ROW * rows + 8.0 } else { 0.0 },
-            bottom: height - 84.0 - LEGEND_ROW * number(lines),
+            bottom: height - 84.0 - LEGEND_ROW * count(lines),
             label,
             x,
             y: self.y.clone(),
@@ -113,9 +113,9 @@ impl Chart {
             let until = until.max(from + BAR_MIN);
             brush.rectangle((from, layout.top), (until, layout.bottom), VERMILLION, 0.16)?;
         }
-        let step = (layout.bottom - layout.top) / number(self.lanes.rows.len());
+        let step = (layout.bottom - layout.top) / count(self.lanes.rows.len());
         for (index, row) in self.lanes.rows.iter().enumerate() {
-            let middle = layout.top + (number(index) + 0.5) * step;
+            let middle = layout.top + (count(index) + 0.5) * step;
             let name = brush.face.fit(&row.label, TEXT, names);
             brush.text(&name, (left - 14.0, middle + 7.0), Align::Right, TEXT, INK)?;
             let seen = |bar: &&Bar| bar.from < layout.x.end;
@@ -126,7 +126,7 @@ impl Chart {
         }
         let top = layout.bottom + 74.0;
         for ((fill, words), (x, line)) in self.lanes.legend.iter().zip(&legend) {
-            let y = top + LEGEND_ROW * number(*line);
+            let y = top + LEGEND_ROW * count(*line);
             brush.rectangle((*x, y), (x + SAMPLE, y + SAMPLE), fill.0, fill.1)?;
             brush.text(words, (x + SAMPLE + 9.0, y + 17.0), Align::Left, TEXT, INK)?;
         }

@@ -8,9 +8,10 @@ use uwasa_core::trace::MemberStatus;
 use uwasa_core::wire;
 
 use super::{Evidence, nanos_text, needed};
+use crate::base::percent;
 use crate::check::oracle::{Asked, Reach};
 use crate::results::metrics::Verdict;
-use crate::results::outcome::{percent, status_word};
+use crate::results::outcome::status_word;
 use crate::scenario::{Nanos, NodeIndex};
 
 pub(super) fn judge_query(

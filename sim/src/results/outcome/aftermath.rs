@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use super::{Quantiles, SizeFigures, count, seconds, size};
+use super::{Quantiles, SizeFigures, size};
+use crate::base::{count, seconds};
 use crate::results::metrics;
 use crate::scenario::Scenario;
 

@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use super::{Quantiles, figure, seconds};
+use super::{Quantiles, figure};
+use crate::base::seconds;
 use crate::results::metrics::Route;
 use crate::scenario::{Datacenter, Nanos, ReadMode, RemoteClients, RemoteVerb, named};
 

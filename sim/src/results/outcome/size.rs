@@ -3,7 +3,7 @@
 use serde::Serialize;
 use uwasa_core::collections::Order as _;
 
-use super::seconds;
+use crate::base::seconds;
 use crate::results::metrics::{Aftermath, ClusterSize};
 
 /// How many members there are at one moment, and how many the living ones see, themselves included.

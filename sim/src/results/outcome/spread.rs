@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{DepartureFigures, EventFigures, PPM, Quantiles, seconds, share_reached};
+use super::{DepartureFigures, EventFigures, Quantiles};
+use crate::base::{reached, seconds};
 use crate::results::metrics::{Departure, EventSpread, SeedResult};
 use crate::scenario::Nanos;
 
@@ -42,17 +43,17 @@ pub(super) fn events(results: &[SeedResult]) -> Vec<EventFigures> {
     let columns =
         columns::<EventSpread>(results, |run| run.events.as_slice(), |it| (it.name.as_str(), ""));
     let figures = |(index, (event, column)): (usize, (&EventSpread, Vec<&EventSpread>))| {
-        let reached = |ppm: u32| {
-            let time = |it: &&EventSpread| share_reached(&it.delays, it.audience, ppm).map(seconds);
+        let until = |permille: u32| {
+            let time = |it: &&EventSpread| reached(&it.delays, it.audience, permille).map(seconds);
             Quantiles::of(column.iter().map(time))
         };
         EventFigures {
             name: event.name.clone(),
             index,
-            t50: reached(PPM / 2),
-            t95: reached(PPM / 100 * 95),
-            t99: reached(PPM / 100 * 99),
-            t100: reached(PPM),
+            t50: until(500),
+            t95: until(950),
+            t99: until(990),
+            t100: until(1_000),
             packets_per_node: Quantiles::of(column.iter().map(|it| Some(it.packets_per_node))),
         }
     };
@@ -75,8 +76,8 @@ pub(super) fn departures(results: &[SeedResult]) -> Vec<DepartureFigures> {
             index,
             first_suspicion: over_seeds(&|it| it.first_suspicion),
             first: over_seeds(&|it| it.delays.first().copied()),
-            t50: over_seeds(&|it| share_reached(&it.delays, it.observers, PPM / 2)),
-            t100: over_seeds(&|it| share_reached(&it.delays, it.observers, PPM)),
+            t50: over_seeds(&|it| reached(&it.delays, it.observers, 500)),
+            t100: over_seeds(&|it| reached(&it.delays, it.observers, 1_000)),
         }
     };
     columns.into_iter().enumerate().map(figures).collect()

@@ -2,7 +2,7 @@
 
 use uwasa_core::trace::{MemberState, MemberStatus};
 
-use super::{PPM, seconds};
+use crate::base::{PPM, percent, seconds, trimmed};
 use crate::scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
 
 /// What it means that a cluster is whole again. `oracle::Whole` looks for the moment.
@@ -168,13 +168,7 @@ pub const fn status_word(status: Option<MemberStatus>) -> &'static str {
     }
 }
 
-/// Millionths as a percentage.
-pub(crate) fn percent(ppm: u32) -> String {
-    format!("{} %", f64::from(ppm) / 10_000.0)
-}
-
 /// Seconds with at most three decimals and no trailing zeros.
 pub(super) fn short_seconds(nanos: Nanos) -> String {
-    let text = format!("{:.3}", seconds(nanos));
-    text.trim_end_matches('0').trim_end_matches('.').into()
+    trimmed(seconds(nanos), 3)
 }

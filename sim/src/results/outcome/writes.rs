@@ -3,7 +3,8 @@
 use serde::Serialize;
 
 use super::words::short_seconds;
-use super::{ExpectOutcome, Quantiles, ZoneFigures, counted, seconds, times, times_in_words};
+use super::{ExpectOutcome, Quantiles, ZoneFigures, tally, times, times_in_words};
+use crate::base::seconds;
 use crate::results::metrics::impact::Impact;
 use crate::results::metrics::servers::ServerHistory;
 use crate::results::metrics::{SeedResult, Verdict, Writes};
@@ -115,7 +116,7 @@ fn failover(
         reason: expect.reason.clone(),
         measured,
         figures: Some(figures),
-        ..counted(results, index, expect.seeds_ppm)
+        ..tally(results, index, expect.seeds_ppm)
     }
 }
 
@@ -146,6 +147,6 @@ fn objective(
         reason: objective.reason.clone(),
         measured,
         figures: Some(figures),
-        ..counted(results, index, objective.seeds_ppm)
+        ..tally(results, index, objective.seeds_ppm)
     }
 }

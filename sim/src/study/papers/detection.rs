@@ -7,9 +7,9 @@ use super::lab::{File, Lab, scenario_file, sets};
 use super::rules::verdicts;
 use super::sheet::{Gate, Sheet};
 use super::words::{ratio, secs, size};
-use crate::base::parallel;
+use crate::base::{count, parallel, quantile, reached, seconds, sorted};
 use crate::report::plot::{Dash, Line, Plot, Scale};
-use crate::report::stats::{number, quantile, reached, seconds, staircase};
+use crate::report::stats::staircase;
 use crate::results::analytic::{DetectionFloor, RandomPhase};
 use crate::results::metrics::SeedResult;
 
@@ -79,19 +79,11 @@ fn bound(nodes: u32) -> f64 {
     (2.0 * n - 1.0) + 1.0 + floor(nodes).suspicion() + gossip.time_of_all()
 }
 
-fn sorted(mut values: Vec<f64>) -> Vec<f64> {
-    values.sort_by(f64::total_cmp);
-    values
-}
-
 /// From the first to the last verdict by the rules alone, in the median of `plays`.
 fn spread_by_rules(nodes: u32, plays: u64) -> f64 {
     let play = |seed| verdicts(nodes as usize - 1, seed).last().copied().map(seconds);
     let spreads = sorted(
-        parallel::map(&Vec::from_iter(0..plays), &|_, seed| play(*seed))
-            .into_iter()
-            .flatten()
-            .collect(),
+        parallel::map(&Vec::from_iter(0..plays), &|_, seed| play(*seed)).into_iter().flatten(),
     );
     quantile(&spreads, 500).unwrap_or(f64::NAN)
 }
@@ -100,7 +92,7 @@ fn measure(nodes: u32, results: &[SeedResult], spread_rules: f64) -> Measured {
     let crashes: Vec<_> = results.iter().filter_map(|it| it.departures.first()).collect();
     let of = |pick: fn(&[u64]) -> Option<u64>| {
         let picked = crashes.iter().filter_map(|it| pick(&it.delays));
-        sorted(picked.map(seconds).collect())
+        sorted(picked.map(seconds))
     };
     let firsts = of(|delays| delays.first().copied());
     let spreads = of(|delays| Some(delays.last()? - delays.first()?));
@@ -110,7 +102,7 @@ fn measure(nodes: u32, results: &[SeedResult], spread_rules: f64) -> Measured {
     });
     let lasts = of(|delays| delays.last().copied());
     let all = crashes.iter().flat_map(|it| it.delays.iter().copied().map(seconds));
-    let all = sorted(all.collect());
+    let all = sorted(all);
     let at = |values: &[f64], permille| quantile(values, permille).unwrap_or(f64::NAN);
     Measured {
         nodes,
@@ -121,7 +113,7 @@ fn measure(nodes: u32, results: &[SeedResult], spread_rules: f64) -> Measured {
         all_p50: at(&all, 500),
         all_p99: at(&all, 990),
         spread_p50: at(&spreads, 500),
-        spread_mean: spreads.iter().sum::<f64>() / number(spreads.len()),
+        spread_mean: spreads.iter().sum::<f64>() / count(spreads.len()),
         spread_max: at(&spreads, 1_000),
         spread_rules,
         middle_p50: at(&middles, 500),
@@ -239,7 +231,7 @@ fn everybody(sheet: &mut Sheet, measured: &[Measured]) {
         "First to last is the time between the first and the last survivor's verdict. The dead message races with the \
          survivors' own timers. Those started when the suspicion reached them, so this time is at most that of spreading \
          the suspicion. \"Rules alone\" is a minimal model with gossip, probes, timers and a single accuser (`verdicts` \
-         in `sim/src/papers/rules.rs`). It takes a little longer, because in the simulator several members can accuse at \
+         in `sim/src/study/papers/rules.rs`). It takes a little longer, because in the simulator several members can accuse at \
          once.",
     );
     sheet.say(
@@ -268,7 +260,7 @@ fn gates(sheet: &mut Sheet, measured: &[Measured]) {
         let name = format!("latest of all at N = {nodes}, share of the hard bound");
         sheet.gate(Gate::new(name, it.last_max / it.bound, 0.0, 1.0));
         let name = format!("survivors who never declared it at N = {nodes}");
-        sheet.gate(Gate::new(name, number(it.missing), 0.0, 0.0));
+        sheet.gate(Gate::new(name, count(it.missing), 0.0, 0.0));
     }
 }
 

@@ -17,7 +17,7 @@ pub(super) fn figure(value: f64, decimals: usize) -> String {
 
 /// A count with commas.
 pub(super) fn size(count: u32) -> String {
-    crate::report::thousands(f64::from(count), 0)
+    crate::base::grouped(count.into())
 }
 
 /// A share in percent.

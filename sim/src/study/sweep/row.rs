@@ -7,9 +7,10 @@ use serde_json::Value;
 use uwasa_core::collections::Order as _;
 
 use super::ClientFigures;
+use crate::base::{count, reached, seconds};
 use crate::check::Standing;
 use crate::results::metrics::{self, ClusterSize, Departure, EventSpread, SeedResult};
-use crate::results::outcome::{PPM, bytes_per_second, count, seconds, share_reached};
+use crate::results::outcome::bytes_per_second;
 use crate::scenario::Scenario;
 
 /// The key figures of one run. Times in seconds; `null` where something never happened.
@@ -299,25 +300,25 @@ fn invariant(invariant: &crate::check::Invariant) -> Invariant {
 }
 
 fn event(event: &EventSpread) -> Event {
-    let reached = |ppm| share_reached(&event.delays, event.audience, ppm).map(seconds);
+    let until = |permille| reached(&event.delays, event.audience, permille).map(seconds);
     Event {
         name: event.name.clone(),
-        t50: reached(PPM / 2),
-        t95: reached(PPM / 100 * 95),
-        t99: reached(PPM / 100 * 99),
-        t100: reached(PPM),
+        t50: until(500),
+        t95: until(950),
+        t99: until(990),
+        t100: until(1_000),
         packets_per_node: event.packets_per_node,
     }
 }
 
 fn gone(gone: &Departure) -> Gone {
-    let reached = |ppm| share_reached(&gone.delays, gone.observers, ppm).map(seconds);
+    let until = |permille| reached(&gone.delays, gone.observers, permille).map(seconds);
     Gone {
         node: gone.node.clone(),
         kind: gone.kind.to_owned(),
         first_suspicion: gone.first_suspicion.map(seconds),
         first: gone.delays.first().copied().map(seconds),
-        t50: reached(PPM / 2),
-        t100: reached(PPM),
+        t50: until(500),
+        t100: until(1_000),
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::{count, seconds};
 use crate::results::metrics::Writes;
-use crate::results::outcome::{count, seconds};
 use crate::scenario::Measure;
 
 /// The figures of a run with servers. Rows of older sweeps lack them.

@@ -1,6 +1,6 @@
 //! What counts can prove: exact confidence limits for rates and shares.
 
-use crate::results::outcome::count;
+use crate::base::count;
 
 /// One minus the confidence of every limit here, one-sided.
 const DOUBT: f64 = 0.05;

@@ -20,8 +20,7 @@ use serde::Serialize;
 use thiserror::Error;
 use uwasa_core::collections::Order as _;
 
-use crate::base::parallel;
-use crate::report::trimmed;
+use crate::base::{parallel, trimmed};
 use crate::results::outcome::Quantiles;
 use crate::run::runner::{Progress, RunError};
 use crate::scenario::{Nanos, ScenarioErrors, Spec};

@@ -2,7 +2,8 @@
 
 use super::pareto::picture;
 use super::{Ask, Setting, Standing, Tried, Tuned, fresh_seeds, scenario};
-use crate::report::{Page, counted, thousands};
+use crate::base::{counted, thousands};
+use crate::report::Page;
 use crate::results::outcome::{Quantiles, figure};
 
 const STYLE: &str = include_str!("../../../assets/tune.css");

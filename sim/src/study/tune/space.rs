@@ -5,10 +5,10 @@ use serde_json::{Map, Value};
 use uwasa_core::collections::Order as _;
 
 use super::{Ask, Want};
+use crate::base::{count, seconds};
 use crate::results::analytic::{
     DetectionFloor, RandomPhase, expected_misses, push_pull_period, transmit_limit,
 };
-use crate::results::outcome::{count, seconds};
 
 /// The settings that decide how fast and how costly failures are found. Times in milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -9,7 +9,8 @@ use super::bounds::{binomial_upper, poisson_upper};
 use super::space::Setting;
 use super::wish::{CRASHES_PER_MILLE, span_of};
 use super::{Ask, Want};
-use crate::results::outcome::{Quantiles, count, seconds};
+use crate::base::{count, quantile_among, seconds, sorted};
+use crate::results::outcome::Quantiles;
 use crate::scenario::{Nanos, format_duration, normal_quantile};
 use crate::study::sweep::Figures;
 
@@ -211,10 +212,8 @@ const fn milestone(share_ppm: u32) -> usize {
 
 /// The time within which so many of the samples are, by nearest rank.
 fn percentile(samples: &[Option<f64>]) -> Option<f64> {
-    let mut known: Vec<f64> = samples.iter().flatten().copied().collect();
-    known.sort_by(f64::total_cmp);
-    let rank = (samples.len() * CRASHES_PER_MILLE as usize).div_ceil(1_000).max(1);
-    known.get(rank - 1).copied()
+    let known = sorted(samples.iter().flatten().copied());
+    quantile_among(&known, samples.len(), CRASHES_PER_MILLE as usize)
 }
 
 fn in_time(samples: &[Option<f64>], within: Nanos, what: &str) -> (Standing, String) {

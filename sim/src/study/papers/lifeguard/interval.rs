@@ -5,9 +5,8 @@ use serde::Serialize;
 use super::load;
 use super::models;
 use super::{CONFIGURATIONS, Configuration, TUNED, blocked, slow};
+use crate::base::{count, grouped};
 use crate::report::plot::{Dash, Line, Plot, Scale};
-use crate::report::stats::number;
-use crate::report::thousands;
 use crate::study::papers::lab::{File, Lab, Run, scenario_file};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent};
@@ -248,12 +247,12 @@ fn totals(lab: &Lab<'_>, sheet: &mut Sheet, outcomes: &[Outcome]) {
         rows.push(vec![
             it.configuration.into(),
             figure(published[0] / RUNS[0], 1),
-            figure(it.total.fp as f64 / number(it.runs), 1),
+            figure(it.total.fp as f64 / count(it.runs), 1),
             percent(published[0] / PUBLISHED[0][0], 2),
             percent(fp, 2),
             percent(share(it.quick.fp, swim.quick.fp), 2),
             figure(published[1] / RUNS[0], 3),
-            figure(it.total.fp_healthy as f64 / number(it.runs), 3),
+            figure(it.total.fp_healthy as f64 / count(it.runs), 3),
             percent(published[1] / PUBLISHED[0][1], 2),
             percent(healthy, 2),
         ]);
@@ -288,17 +287,13 @@ fn totals(lab: &Lab<'_>, sheet: &mut Sheet, outcomes: &[Outcome]) {
     sheet.say(ORIGINS);
 }
 
-fn count(value: u64) -> String {
-    thousands(value as f64, 0)
-}
-
 fn by_concurrent(sheet: &mut Sheet, outcomes: &[Outcome]) {
     let (Some(swim), Some(lifeguard)) = (outcomes.first(), outcomes.last()) else { return };
     let known = |concurrent: u32| {
         let found = CONCURRENT.iter().find(|(known, ..)| *known == concurrent);
         found.map_or([0.0; 2], |it| [f64::from(it.1), f64::from(it.2)].map(|fp| fp / RUNS[1]))
     };
-    let runs = number(swim.runs) / number(swim.by_concurrent.len());
+    let runs = count(swim.runs) / count(swim.by_concurrent.len());
     let per_run = |sum: Counts| sum.fp as f64 / runs;
     let mut rows = Vec::new();
     for (place, (concurrent, one)) in swim.by_concurrent.iter().enumerate() {
@@ -359,8 +354,8 @@ fn by_phase(sheet: &mut Sheet, outcomes: &[Outcome]) {
         let keys = sums.first().map(|it| it.iter().map(|(key, _)| *key)).into_iter().flatten();
         for (place, key) in keys.enumerate() {
             let mut row = vec![format!("{what} = {key} ms")];
-            row.extend(sums.iter().map(|it| count(it[place].1.fp)));
-            row.extend(sums.iter().map(|it| count(it[place].1.fp_healthy)));
+            row.extend(sums.iter().map(|it| grouped(it[place].1.fp)));
+            row.extend(sums.iter().map(|it| grouped(it[place].1.fp_healthy)));
             rows.push(row);
         }
     }
@@ -389,7 +384,7 @@ fn tuned(
         lab.say(format!("lifeguard: interval, {}", configuration.name));
         let total = run(lab, configuration, &cells, seeds, &[])?.total;
         let part = percent(share(total.fp, swim.quick.fp), 2);
-        rows.push(vec![configuration.name.into(), count(total.fp), published.into(), part]);
+        rows.push(vec![configuration.name.into(), grouped(total.fp), published.into(), part]);
     }
     sheet.heading("A shorter suspicion timeout");
     sheet.say(

@@ -1,7 +1,7 @@
 //! What the parts of Lifeguard cost in messages and bytes.
 
 use super::interval::{Outcome, share};
-use crate::report::stats::number;
+use crate::base::count;
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent};
 
@@ -21,7 +21,7 @@ pub(super) fn section(sheet: &mut Sheet, outcomes: &[Outcome]) {
         rows.push(vec![
             it.configuration.into(),
             figure(messages / RUNS / 1e3, 1),
-            figure(it.total.datagrams as f64 / number(it.runs) / 1e3, 1),
+            figure(it.total.datagrams as f64 / count(it.runs) / 1e3, 1),
             percent(published[0] / PUBLISHED[0][0], 1),
             percent(load, 1),
             figure(bytes / messages, 0),

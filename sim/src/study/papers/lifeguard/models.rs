@@ -2,7 +2,7 @@
 
 use super::CONFIGURATIONS;
 use super::interval::{Cell, Counts, run, share, whole_grid};
-use crate::report::stats::number;
+use crate::base::count;
 use crate::study::papers::lab::Lab;
 use crate::study::papers::sheet::Sheet;
 use crate::study::papers::words::{figure, percent};
@@ -47,7 +47,7 @@ pub(super) fn section(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersErro
             .map(|it| run(lab, it, &cells, SEEDS, values).map(|outcome| outcome.total))
             .collect::<Result<_, _>>()?;
         let mut row = vec![name.to_owned()];
-        row.push(figure(totals[0].fp as f64 / (number(cells.len()) * SEEDS as f64), 1));
+        row.push(figure(totals[0].fp as f64 / (count(cells.len()) * SEEDS as f64), 1));
         row.extend(totals.iter().skip(1).map(|it| percent(share(it.fp, totals[0].fp), 2)));
         row.extend(totals.iter().skip(1).map(|it| {
             let load = share(it.datagrams, totals[0].datagrams);

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::{CONFIGURATIONS, Configuration, MEMBERLIST, TUNED, blocked};
-use crate::report::stats::{quantile, seconds};
+use crate::base::{quantile, seconds};
 use crate::results::analytic::DetectionFloor;
 use crate::scenario::Nanos;
 use crate::study::papers::lab::{File, Lab, Run, scenario_file};

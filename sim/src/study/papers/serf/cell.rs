@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use crate::base::parallel;
-use crate::report::stats::{Fan, fan, grid, number, quantile, reached, seconds};
+use crate::base::{count, parallel, quantile, reached, seconds, sorted};
+use crate::report::stats::{Fan, fan, grid};
 use crate::results::analytic::{RandomPhase, SerfCurve};
 use crate::results::metrics::SeedResult;
 use crate::scenario::Nanos;
@@ -30,7 +30,7 @@ impl Spread {
 
     fn share_at(&self, t: f64) -> f64 {
         let have = self.delays.partition_point(|&delay| seconds(delay) <= t);
-        100.0 * number(have) / f64::from(self.audience.max(1))
+        100.0 * count(have) / f64::from(self.audience.max(1))
     }
 
     fn keeps_claim(&self) -> bool {
@@ -56,13 +56,12 @@ impl Times {
         let runs = spreads.len();
         let at = |permille: usize| {
             SHARES.map(|share| {
-                let mut times: Vec<f64> = spreads.iter().map(|it| it.time(share)).collect();
-                times.sort_by(f64::total_cmp);
+                let times = sorted(spreads.iter().map(|it| it.time(share)));
                 quantile(&times, permille).unwrap_or(f64::NAN)
             })
         };
         let share = |keep: &dyn Fn(&Spread) -> bool| {
-            number(spreads.iter().filter(|it| keep(it)).count()) / number(runs.max(1))
+            count(spreads.iter().filter(|it| keep(it)).count()) / count(runs.max(1))
         };
         Self {
             runs,
@@ -77,7 +76,7 @@ impl Times {
     /// Standard error of a median, as if the times were distributed normally: the 5th percentile is 1.645 standard
     /// deviations below the median, and a median errs 1.25 times as much as a mean.
     pub(super) fn error(&self, place: usize) -> f64 {
-        1.25 * (self.median[place] - self.low[place]) / 1.645 / libm::sqrt(number(self.runs))
+        1.25 * (self.median[place] - self.low[place]) / 1.645 / libm::sqrt(count(self.runs))
     }
 }
 

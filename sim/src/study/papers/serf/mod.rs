@@ -19,6 +19,9 @@ const FILE: File = scenario_file!("serf.toml");
 const LOSSES: [(u32, &str); 4] =
     [(0, "0.0"), (100_000, "0.1"), (250_000, "0.25"), (500_000, "0.5")];
 
+/// The members and the loss of the one cell that gets a chart.
+const CHARTED: (u32, u32) = (52, 0);
+
 /// A size, seeds in full and quick (0: left out), and plays of the rules in full and quick.
 struct Size {
     nodes: u32,
@@ -104,6 +107,9 @@ fn cell(
         simulated: Times::of(&spreads),
         plot: None,
     };
+    if (it.nodes, loss_ppm) != CHARTED {
+        return Ok(cell);
+    }
     let end = [cell.page[2], cell.lockstep.median[2], 2.0].into_iter().fold(0.0, f64::max);
     let median = |spreads: &[cell::Spread]| -> Vec<(f64, f64)> {
         fans(spreads, end).into_iter().map(|(t, fan)| (t, fan.mid)).collect()
@@ -140,7 +146,7 @@ fn introduction(sheet: &mut Sheet) {
         "Serf's documentation had a page that plotted how fast an event spreads. It used a logistic curve with half the \
          contact rate, `1 / (1 + (N + 1) exp(-f (1 - loss) t / (2 D)))`. This report sends the event in a simulated \
          cluster that runs the full protocol, and compares the result with three references. *Serf's page* is that \
-         curve. The *rules* A, B and C are independent Monte Carlo models (`sim/src/papers/rules.rs`). The *law* is the \
+         curve. The *rules* A, B and C are independent Monte Carlo models (`sim/src/study/papers/rules.rs`). The *law* is the \
          formula of a push epidemic with random phases, `D / (f' (1 - loss)) (ln N + 0.577 + ln(p / (1 - p)))`. Its `f' \
          = 3.4` counts three gossip targets per 0.2 s, plus one ping and one ack per second, which also carry the event.",
     );

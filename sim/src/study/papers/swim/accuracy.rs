@@ -6,8 +6,9 @@ use serde::Serialize;
 use uwasa_core::collections::CollectTree as _;
 
 use super::load::mean;
+use crate::base::{count, quantile, sorted};
 use crate::report::plot::{Dash, Line, Plot, Scale};
-use crate::report::stats::{number, quantile, staircase};
+use crate::report::stats::staircase;
 use crate::study::papers::PapersError;
 use crate::study::papers::lab::{File, Lab, Run, scenario_file, sets};
 use crate::study::papers::sheet::{Gate, Sheet};
@@ -162,7 +163,7 @@ struct Survivors {
 /// Members that nobody ever declared failed.
 fn survivors(run: &Run) -> f64 {
     let fallen: BTreeSet<u32> = run.tally.false_events.iter().map(|it| it.subject).collect_tree();
-    17.0 - number(fallen.len())
+    17.0 - count(fallen.len())
 }
 
 /// Runs and writes the loss test.
@@ -175,8 +176,7 @@ pub(super) fn loss_test(lab: &Lab<'_>, sheet: &mut Sheet) -> Result<(), PapersEr
         lab.say(format!("swim: loss test, {variant}"));
         let values = [("config.suspicion_mult", mult.to_owned())];
         let runs = lab.count(LOSS_TEST, &sets(values), seeds)?;
-        let mut sorted: Vec<f64> = runs.iter().map(survivors).collect();
-        sorted.sort_by(f64::total_cmp);
+        let sorted = sorted(runs.iter().map(survivors));
         let at = |permille| quantile(&sorted, permille).unwrap_or(f64::NAN);
         rows.push(Survivors {
             variant,

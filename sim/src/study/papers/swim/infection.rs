@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use super::PERIOD;
+use crate::base::{count, quantile, reached, seconds, sorted};
 use crate::report::plot::{Dash, Line, Plot, Scale};
-use crate::report::stats::{number, quantile, reached, seconds};
 use crate::results::metrics::SeedResult;
 use crate::study::papers::PapersError;
 use crate::study::papers::lab::{File, Lab, scenario_file, sets};
@@ -37,8 +37,7 @@ fn median(results: &[SeedResult], permille: u32) -> f64 {
         let event = it.events.first()?;
         reached(&event.delays, event.audience, permille).map(|delay| seconds(delay) / PERIOD)
     };
-    let mut times: Vec<f64> = results.iter().map(|it| time(it).unwrap_or(f64::INFINITY)).collect();
-    times.sort_by(f64::total_cmp);
+    let times = sorted(results.iter().map(|it| time(it).unwrap_or(f64::INFINITY)));
     quantile(&times, 500).unwrap_or(f64::NAN)
 }
 
@@ -46,7 +45,7 @@ fn complete(results: &[SeedResult]) -> f64 {
     let all = |it: &&SeedResult| {
         it.events.first().is_some_and(|event| event.delays.len() >= event.audience as usize)
     };
-    number(results.iter().filter(all).count()) / number(results.len())
+    count(results.iter().filter(all).count()) / count(results.len())
 }
 
 /// Runs and writes this part.
@@ -145,8 +144,8 @@ fn slope(rows: &[Row]) -> f64 {
         .filter(|it| it.nodes >= 28)
         .map(|it| (libm::log(f64::from(it.nodes)), it.half))
         .collect();
-    let count = number(points.len());
-    let (x, y) = points.iter().fold((0.0, 0.0), |(x, y), at| (x + at.0 / count, y + at.1 / count));
+    let len = count(points.len());
+    let (x, y) = points.iter().fold((0.0, 0.0), |(x, y), at| (x + at.0 / len, y + at.1 / len));
     let up: f64 = points.iter().map(|at| (at.0 - x) * (at.1 - y)).sum();
     let across: f64 = points.iter().map(|at| (at.0 - x) * (at.0 - x)).sum();
     up / across

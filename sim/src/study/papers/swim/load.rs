@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::report::stats::number;
+use crate::base::count;
 use crate::study::papers::lab::{File, Lab, Run, scenario_file, sets};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent, size};
@@ -112,5 +112,5 @@ fn row(nodes: u32, runs: &[Run]) -> Row {
 
 /// Mean of a count over runs.
 pub(super) fn mean(runs: &[Run], pick: fn(&Run) -> u64) -> f64 {
-    runs.iter().map(pick).sum::<u64>() as f64 / number(runs.len())
+    runs.iter().map(pick).sum::<u64>() as f64 / count(runs.len())
 }

@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use super::{PERIOD, mean_periods};
+use crate::base::{count, seconds};
 use crate::report::plot::{Dash, Line, Plot, Scale};
-use crate::report::stats::{number, seconds};
 use crate::results::metrics::SeedResult;
 use crate::study::papers::PapersError;
 use crate::study::papers::lab::{File, Lab, scenario_file, sets};
@@ -32,7 +32,7 @@ fn mean(results: &[SeedResult]) -> f64 {
     if periods.len() < results.len() {
         return f64::NAN;
     }
-    periods.iter().sum::<f64>() / number(periods.len())
+    periods.iter().sum::<f64>() / count(periods.len())
 }
 
 /// The paragraph below the table.

@@ -1,0 +1,61 @@
+//! Numbers and shell arguments as text.
+
+/// `1 seed`, `10,000 nodes`.
+pub(crate) fn counted(count: usize, noun: &str) -> String {
+    format!("{} {noun}{}", grouped(count as u64), if count == 1 { "" } else { "s" })
+}
+
+/// `1,234,567`.
+pub(crate) fn grouped(number: u64) -> String {
+    with_commas(number.to_string())
+}
+
+/// `-1,234.5`.
+pub(crate) fn thousands(value: f64, decimals: usize) -> String {
+    with_commas(format!("{value:.decimals$}"))
+}
+
+fn with_commas(mut number: String) -> String {
+    let digits = usize::from(number.starts_with('-'))..number.find('.').unwrap_or(number.len());
+    digits.skip(1).rev().skip(2).step_by(3).for_each(|at| number.insert(at, ','));
+    number
+}
+
+/// A number without trailing zeros.
+pub(crate) fn trimmed(value: f64, decimals: usize) -> String {
+    let text = format!("{value:.decimals$}");
+    if text.contains('.') {
+        text.trim_end_matches('0').trim_end_matches('.').to_owned()
+    } else {
+        text
+    }
+}
+
+/// Millionths as a percentage.
+pub(crate) fn percent(ppm: u32) -> String {
+    format!("{} %", f64::from(ppm) / 10_000.0)
+}
+
+/// Quotes a word for a POSIX shell where it needs it.
+pub(crate) fn shell_word(word: &str) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
+    if !word.is_empty() && word.chars().all(plain) {
+        word.into()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_readable() {
+        assert_eq!(grouped(0), "0");
+        assert_eq!(grouped(999), "999");
+        assert_eq!(grouped(1_234_567), "1,234,567");
+        assert_eq!(counted(1, "seed"), "1 seed");
+        assert_eq!(counted(1_000, "seed"), "1,000 seeds");
+    }
+}
