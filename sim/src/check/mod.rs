@@ -12,6 +12,7 @@
 mod invariants;
 pub mod limits;
 pub(crate) mod oracle;
+mod parse;
 pub mod phase;
 mod server;
 #[cfg(test)]

@@ -37,7 +37,9 @@ impl ConfigFlags {
 
     /// Reads the files, or reports why not.
     pub(super) fn read(&self, console: &mut Console) -> Option<ConfigFiles> {
-        ConfigFiles::read(&self.paths).map_err(|error| console.error(error.to_string())).ok()
+        ConfigFiles::read(&self.paths, crate::check::names())
+            .map_err(|error| console.error(error.to_string()))
+            .ok()
     }
 }
 

@@ -6,6 +6,34 @@ use crate::scenario::{
     Datacenter, Scenario, ScenarioErrors, Servers, Source, Spec, Variants, read,
 };
 
+pub const INVARIANTS: [&str; 18] = [
+    "incarnation",
+    "edges",
+    "resurrection",
+    "self_view",
+    "profile",
+    "lamport",
+    "delivery",
+    "query",
+    "bounds",
+    "causes",
+    "leave",
+    "tombstone",
+    "ack_identity",
+    "convergence",
+    "detection",
+    "dissemination",
+    "calm",
+    "drained",
+];
+pub const SERVER_INVARIANTS: [&str; 5] =
+    ["one_leader", "acknowledged", "linearizable", "one_holder", "indexes"];
+pub const CLUSTER_INVARIANTS: &[&str] =
+    &["replicas_equal", "blocking_queries", "catalog_converges", "progress", "restarts"];
+pub const ACL_INVARIANTS: &[&str] = &["revocation"];
+pub const WAN_INVARIANTS: &[&str] =
+    &["right_datacenter", "at_most_once", "fails_fast", "wan_recovers"];
+
 pub fn load(file: &Path, sets: &[String]) -> Result<Scenario, ScenarioErrors> {
     parse(&read(file)?, file, sets)
 }
@@ -49,7 +77,7 @@ impl Scenario {
 
     fn extensions(&self) -> (Option<Servers>, Variants) {
         let Listing { datacenter, sets, text } = Listing::of(self);
-        Source { text, file: &self.file, sets: &sets }
+        Source { text, file: &self.file, sets: &sets, invariants: &[] }
             .extensions_of(self, datacenter)
             .unwrap_or_default()
     }

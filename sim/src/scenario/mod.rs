@@ -11,7 +11,6 @@ mod federation;
 mod field;
 mod file;
 mod hash;
-mod invariants;
 mod latency;
 pub(crate) mod library;
 mod lives;
@@ -40,13 +39,10 @@ use uwasa_core::trace::{MemberState, MemberStatus};
 
 pub use crate::base::{Nanos, NodeIndex};
 #[doc(hidden)]
-pub use crate::compat::scenario::{load, parse};
+pub use crate::compat::scenario::*;
 pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
 pub(crate) use fault::{Variant, Variants};
 pub(crate) use file::{FOLDER, read};
-pub use invariants::{
-    ACL_INVARIANTS, CLUSTER_INVARIANTS, INVARIANTS, SERVER_INVARIANTS, WAN_INVARIANTS,
-};
 pub use latency::draw_latency;
 pub(crate) use latency::normal_quantile;
 pub use objective::{Measure, Objective};

@@ -1,7 +1,6 @@
 //! From a TOML file to a validated [`Spec`], or to every problem the file has.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
@@ -11,25 +10,20 @@ use super::federation::{self, Part};
 use super::field::{Field, Table};
 use super::problem::{Problems, ScenarioErrors};
 use super::{expect, hash, lives, network, nodes, servers, settings, start, work};
-use crate::scenario::{
-    ACL_INVARIANTS, CLUSTER_INVARIANTS, Datacenter, INVARIANTS, Nanos, SERVER_INVARIANTS, Scenario,
-    Servers, Source, Spec, Start, WAN_INVARIANTS,
-};
+use crate::scenario::{Datacenter, Nanos, Scenario, Servers, Source, Spec, Start};
 
 /// Most seeds of one run.
 const SEEDS_MAX: u64 = 1_000_000;
 const SERIES_BUCKET: Nanos = 1_000_000_000;
 
-impl Spec {
-    /// Validates a scenario after applying the `key=value` changes in `sets`. `file` names it in messages and in the report.
-    ///
-    /// # Errors
-    /// Every problem of the text and the changes, each with place, key, rule and fix.
-    pub fn parse(text: &str, file: &Path, sets: &[String]) -> Result<Self, ScenarioErrors> {
-        Self::read(Source { text, file, sets }).map_err(|it| it.into_errors(&|_, _| None))
+impl Source<'_> {
+    pub(crate) fn parse(self) -> Result<Spec, ScenarioErrors> {
+        Spec::read(self).map_err(|it| it.into_errors(&|_, _| None))
     }
+}
 
-    /// The same, for a caller that words the problems itself.
+impl Spec {
+    /// Parses for a caller that words the problems itself.
     pub(crate) fn read(source: Source<'_>) -> Result<Self, Problems<'_>> {
         let mut problems = Problems::new(source.file, source.sets);
         let spec = document::read_with(source.text, source.sets, &mut problems).and_then(|root| {
@@ -39,12 +33,6 @@ impl Spec {
             build(&Part::whole(root), source, &mut problems).map(Self::from)
         });
         spec.filter(|_| problems.is_empty()).ok_or(problems)
-    }
-
-    /// Parses a text that must be valid.
-    #[cfg(test)]
-    pub(crate) fn of(text: &str) -> Self {
-        Self::parse(text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
     }
 }
 
@@ -120,7 +108,7 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         complete,
     };
     let expects = expect::read(&mut table, &around, problems);
-    let unchecked = unchecked(&mut table, problems);
+    let unchecked = unchecked(&mut table, source.invariants, problems);
     table.finish(&TOP_HINTS, problems);
     settings.let_keep_serf_rules(&like_serf);
     let mut scenario = Scenario {
@@ -195,17 +183,14 @@ fn seeds(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Vec<u64>>
 }
 
 /// Invariants that are not checked, by the names of the checkers.
-fn unchecked(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Vec<String> {
+fn unchecked(
+    table: &mut Table<'_>,
+    invariants: &[&'static str],
+    problems: &mut Problems<'_>,
+) -> Vec<String> {
     let Some(field) = table.field("unchecked") else { return Vec::new() };
     let wanted = "a list of invariants such as [\"convergence\"]";
-    let choices: Vec<(&str, &str)> = INVARIANTS
-        .iter()
-        .chain(&SERVER_INVARIANTS)
-        .chain(CLUSTER_INVARIANTS)
-        .chain(ACL_INVARIANTS)
-        .chain(WAN_INVARIANTS)
-        .map(|name| (*name, *name))
-        .collect();
+    let choices: Vec<(&str, &str)> = invariants.iter().map(|name| (*name, *name)).collect();
     let fields = field.list(wanted, problems).unwrap_or_default();
     fields.iter().filter_map(|one| one.word(&choices, problems)).map(String::from).collect()
 }

@@ -27,6 +27,8 @@ use super::{ScenarioErrors, Spec, read};
 #[derive(Debug)]
 pub(crate) struct ConfigFiles {
     sources: Vec<Source>,
+    /// For the parser of the scenarios that they are applied to.
+    invariants: Vec<&'static str>,
 }
 
 /// A scenario with configuration files applied.
@@ -44,8 +46,11 @@ impl ConfigFiles {
     ///
     /// # Errors
     /// One cannot be read, or a directory holds no configuration.
-    pub(crate) fn read(paths: &[PathBuf]) -> Result<Self, ConfigError> {
-        sources::read(paths).map(|sources| Self { sources })
+    pub(crate) fn read(
+        paths: &[PathBuf],
+        invariants: Vec<&'static str>,
+    ) -> Result<Self, ConfigError> {
+        sources::read(paths).map(|sources| Self { sources, invariants })
     }
 
     /// These files, followed by more files or directories that override them.
@@ -53,7 +58,10 @@ impl ConfigFiles {
     /// # Errors
     /// Those of [`Self::read`].
     pub(crate) fn and(&self, more: &[PathBuf]) -> Result<Self, ConfigError> {
-        Ok(Self { sources: [self.sources.clone(), sources::read(more)?].concat() })
+        Ok(Self {
+            sources: [self.sources.clone(), sources::read(more)?].concat(),
+            invariants: self.invariants.clone(),
+        })
     }
 
     /// Loads a scenario, applies the files, and then the user's `sets`.
@@ -74,10 +82,11 @@ impl ConfigFiles {
         file: &Path,
         sets: &[String],
     ) -> Result<Configured, ScenarioErrors> {
+        let source = super::Source { text, file, sets, invariants: &self.invariants };
         // `parse` reports a scenario that is not TOML.
         let changes = (!self.sources.is_empty()).then(|| Changes::to(text, file, sets)).flatten();
         let Some(mut changes) = changes else {
-            let spec = Spec::parse(text, file, sets)?;
+            let spec = source.parse()?;
             return Ok(Configured { spec, sets: sets.to_vec(), account: None });
         };
         let mut account = self
@@ -86,7 +95,7 @@ impl ConfigFiles {
         account.replaced = changes.replaced;
         let all = [changes.sets.as_slice(), sets].concat();
         let origin = format!("{} with {}", file.display(), account.file_names());
-        let spec = Spec::read(super::Source { text, file, sets: &all }).map_err(|it| {
+        let spec = Spec::read(super::Source { sets: &all, ..source }).map_err(|it| {
             it.into_errors(&|at, _| (at < changes.sets.len()).then(|| origin.clone()))
         })?;
         Ok(Configured { spec, sets: all, account: Some(account) })

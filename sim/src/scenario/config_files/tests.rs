@@ -22,7 +22,7 @@ fn apply(scenario: &str, files: &[(&str, &str)], sets: &[&str]) -> Result<Config
         text: text.to_owned(),
     };
     let sets: Vec<String> = sets.iter().map(ToString::to_string).collect();
-    let files = ConfigFiles { sources: files.iter().map(source).collect() };
+    let files = ConfigFiles { sources: files.iter().map(source).collect(), invariants: Vec::new() };
     files.parse(scenario, Path::new("t.toml"), &sets).map_err(|errors| errors.to_string())
 }
 

@@ -220,7 +220,9 @@ fn limited(points: usize, seeds: usize, problems: &mut Vec<String>) -> usize {
 fn parse_point(text: &str, order: &Order, point: &Point) -> Result<Spec, Vec<Message>> {
     let sets: Vec<String> = order.sets.iter().cloned().chain(point.sets()).collect();
     let of_grid = |at, set: &str| (at >= order.sets.len()).then(|| format!("--grid {set}"));
-    Spec::read(Source { text, file: &order.file, sets: &sets }).map_err(|it| it.messages(&of_grid))
+    let invariants = &crate::check::names();
+    Spec::read(Source { text, file: &order.file, sets: &sets, invariants })
+        .map_err(|it| it.messages(&of_grid))
 }
 
 /// What the points have in common, and what is wrong with them.
