@@ -122,6 +122,9 @@ impl Outcome {
         for line in self.lines() {
             let Figure { name, unit, decimals, .. } = *line.figure;
             let cell = |side: &Option<Measured>| match side {
+                Some(Measured { summary, values }) if values.len() == 1 => {
+                    format!("{:.decimals$}", summary.median)
+                }
                 Some(Measured { summary: Summary { median, min, max }, .. }) => {
                     format!("{median:.decimals$} ({min:.decimals$}–{max:.decimals$})")
                 }
@@ -314,9 +317,9 @@ mod tests {
             (Side::A, "rpc.stats", &[9.0]),
         ]);
         let table = outcome.table();
-        assert!(table.contains("| 2.00 (1.00–3.00) | 4.00 (4.00–4.00) | 0.50 |\n"), "{table}");
-        assert!(table.contains("| 0 (0–0) | 0 (0–0) | – |\n"), "{table}");
-        assert!(table.contains("| 9 (9–9) | – | – |\n"), "{table}");
+        assert!(table.contains("| 2.00 (1.00–3.00) | 4.00 | 0.50 |\n"), "{table}");
+        assert!(table.contains("| 0 | 0 | – |\n"), "{table}");
+        assert!(table.contains("| 9 | – | – |\n"), "{table}");
         let json = serde_json::to_value(outcome.json()).expect("JSON");
         let figures = &json["figures"];
         assert_eq!(
