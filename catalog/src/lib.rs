@@ -46,6 +46,5 @@ pub mod storage;
 pub mod store;
 pub mod syntax;
 
-// Former name; see `compat`.
 #[doc(hidden)]
-pub use self::raft as consensus;
+pub use crate::compat::consensus;

@@ -34,9 +34,8 @@ pub use recursion::Verdict;
 pub(crate) use route::Route;
 use size::Budget;
 
-// Former names; see `crate::compat`.
 #[doc(hidden)]
-pub use self::{ExternalName as Outside, QueryContext as Came, needs_store as needs_tables};
+pub use crate::compat::{Came, Outside, answer, answer_from, needs_tables};
 
 /// The largest TTL, in seconds (RFC 2181, section 8).
 const TTL_MAX: u32 = i32::MAX.unsigned_abs();
@@ -117,7 +116,7 @@ pub struct Reply {
     /// Another datacenter may have the name, or the end of its CNAME chain.
     leads_elsewhere: bool,
     /// The CNAME chain from the question's name to the name of `answers`.
-    aliases: Vec<Record>,
+    pub(crate) aliases: Vec<Record>,
     answers: Vec<Answer>,
     /// If the answers are a random choice of addresses of one family and nothing else: the address of each instance.
     candidates: Vec<IpAddr>,
@@ -143,7 +142,7 @@ pub struct ExternalName {
     /// The record type to look up.
     pub kind: RecordType,
     /// For an SRV target, the TTL of its additional records; `None`: the records go unchanged into the answer section.
-    ttl: Option<u32>,
+    pub(crate) ttl: Option<u32>,
 }
 
 impl Reply {
@@ -183,11 +182,11 @@ impl Reply {
         }
     }
 
-    fn add(&mut self, records: impl IntoIterator<Item = Record>) {
+    pub(crate) fn add(&mut self, records: impl IntoIterator<Item = Record>) {
         self.answers.extend(records.into_iter().map(|record| Answer { record, extra: Vec::new() }));
     }
 
-    fn add_additional(&mut self, records: impl IntoIterator<Item = Record>, ttl: u32) {
+    pub(crate) fn add_additional(&mut self, records: impl IntoIterator<Item = Record>, ttl: u32) {
         self.additionals.extend(records.into_iter().map(|mut record| {
             record.ttl = ttl;
             record
@@ -198,18 +197,6 @@ impl Reply {
     #[must_use]
     pub fn leads_elsewhere(&self) -> bool {
         self.leads_elsewhere
-    }
-
-    /// Adds a recursor's records for [`Self::outside`].
-    pub fn add_external(&mut self, records: Vec<Record>) {
-        let Some(outside) = self.outside.take() else { return };
-        if let Some(ttl) = outside.ttl {
-            return self.add_additional(records, ttl);
-        }
-        let (aliases, others): (Vec<_>, Vec<_>) =
-            records.into_iter().partition(|record| record.record_type() == RecordType::CNAME);
-        self.aliases.extend(aliases);
-        self.add(others);
     }
 
     /// Encodes the response to `request`.
@@ -261,33 +248,8 @@ pub fn needs_store(request: &Message, settings: &Settings) -> bool {
     is_question && request.queries.first().is_some_and(is_ours)
 }
 
-/// [`answer_from`] for a query whose source is unknown.
-#[must_use]
-pub fn answer(
-    store: &Store,
-    settings: &Settings,
-    request: &Message,
-    context: QueryContext,
-    rng: &mut Rng,
-) -> Option<Outcome> {
-    answer_from(store, settings, request, context, Source::default(), rng)
-}
-
-/// Answers a query; `None` if the message is not one. Prepared queries sort by `source`, whose address an EDNS client
-/// subnet overrides.
-#[must_use]
-pub fn answer_from(
-    store: &Store,
-    settings: &Settings,
-    request: &Message,
-    context: QueryContext,
-    source: Source<'_>,
-    rng: &mut Rng,
-) -> Option<Outcome> {
-    answer_as((store, Authorizer::open()), settings, request, context, source, rng)
-}
-
-/// [`answer_from`] with only the nodes and services that a caller may read.
+/// Answers a query with the nodes and services that a caller may read; `None` if the message is not a query. Prepared
+/// queries sort by `source`, whose address an EDNS client subnet overrides.
 #[must_use]
 pub fn answer_as(
     (store, caller): (&Store, &Authorizer),
@@ -307,7 +269,7 @@ pub fn answer_as(
     answer_in(answerer, settings, request, context, source, rng)
 }
 
-/// [`answer_from`] in any datacenter. `settings` are those of the agent that was asked.
+/// [`answer_as`] in any datacenter. `settings` are those of the agent that was asked.
 pub(crate) fn answer_in(
     answerer: Answerer<'_>,
     settings: &Settings,

@@ -42,9 +42,8 @@ pub use query::{PreparedQuery, QueryOptions};
 pub use servers::{Membership, Peer, ServerChange, ServerId};
 pub use session::{Behavior, Session};
 
-// Former names; see `crate::compat`.
 #[doc(hidden)]
-pub use self::Membership as Servers;
+pub use crate::compat::Servers;
 
 /// The format version, which is the first byte of an encoded entry.
 pub(crate) const FORMAT: u8 = 1;

@@ -15,9 +15,8 @@ mod coordinate;
 mod kv;
 #[cfg(test)]
 mod newer_tests;
-mod plan;
 mod query;
-mod read;
+pub(crate) mod read;
 mod registration;
 mod response;
 mod rights;
@@ -52,7 +51,6 @@ use crate::local::Local;
 pub use accept::negotiated;
 pub use agent::{filter_members, filtered, listed, service_with_hash};
 pub use agent_request::{AgentRequest, Event};
-pub use plan::{Plan, Program, Read, Write, execute_query, plan, renewed};
 pub use response::{Response, reply_of};
 #[doc(hidden)]
 pub use rights::LargeBody;
@@ -62,9 +60,10 @@ use target::Params;
 pub use tenancy::foreign_tenancy;
 pub use token::{TokenKind, tokens};
 
-// Former names; see `crate::compat`.
 #[doc(hidden)]
-pub use self::{QueryMeta as Fresh, RequestContext as Facts, metric_name as figure};
+pub use crate::compat::{
+    Facts, Fresh, Plan, Program, Read, Write, execute_query, figure, plan, renewed,
+};
 
 /// No listener takes a longer request target.
 #[doc(hidden)]

@@ -29,7 +29,7 @@ pub(super) fn is_discovery(read: &Read) -> bool {
 }
 
 /// The response to a read.
-pub(super) fn respond(read: &Read, reply: Reply) -> Response {
+pub(crate) fn respond(read: &Read, reply: Reply) -> Response {
     if !is_discovery(read) || reply.read.is_none() || matches!(reply.result, Err(Error::Failed(_)))
     {
         return reply.into();

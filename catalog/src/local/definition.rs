@@ -186,11 +186,6 @@ impl LocalCheckDefinition {
         Ok(())
     }
 
-    /// Lowers the output limit to the agent's.
-    pub fn keep_at_most(&mut self, bytes: usize) {
-        self.output_max = self.output_max.min(bytes);
-    }
-
     /// Whether the initial status is valid.
     #[must_use]
     pub fn has_known_status(&self) -> bool {
@@ -231,7 +226,7 @@ pub(crate) fn service_of(fields: &mut Fields, id: String, name: String) -> Servi
 }
 
 /// Reads a service and, with `read_check`, its checks. Empty checks are left out.
-pub(super) fn read_service(
+pub(crate) fn read_service(
     fields: &mut Fields,
     read_check: fn(&mut Fields) -> CheckSpec,
 ) -> (Service, Listeners, Vec<CheckSpec>) {
@@ -275,7 +270,7 @@ pub(super) fn read_service(
 }
 
 /// Validates a service and its checks.
-pub(super) fn check_service<'a>(
+pub(crate) fn check_service<'a>(
     service: &Service,
     mut checks: impl Iterator<Item = &'a mut LocalCheckDefinition>,
 ) -> Result<(), String> {
@@ -291,21 +286,4 @@ pub(super) fn check_service<'a>(
     checks
         .try_for_each(LocalCheckDefinition::check)
         .map_err(|error| format!("Invalid check: {error}"))
-}
-
-impl ServiceDefinition {
-    /// Reads a service. Errors in single fields are collected in `fields`; [`Self::check`] validates the whole.
-    pub fn read(fields: &mut Fields) -> Self {
-        let (service, _, checks) =
-            read_service(fields, |check| LocalCheckDefinition::read(check).into());
-        Self { service, checks: checks.into_iter().map(|check| check.definition).collect() }
-    }
-
-    /// Validates the service and its checks.
-    ///
-    /// # Errors
-    /// A message that says what is invalid.
-    pub fn check(&mut self) -> Result<(), String> {
-        check_service(&self.service, self.checks.iter_mut())
-    }
 }

@@ -165,7 +165,7 @@ impl Local {
         }
     }
 
-    pub(super) fn apply(&mut self, operation: Operation, now: Instant) -> Result<(), EditError> {
+    pub(crate) fn apply(&mut self, operation: Operation, now: Instant) -> Result<(), EditError> {
         self.validate(&operation)?;
         match operation {
             Operation::RegisterService { spec, replace } => {

@@ -2,7 +2,7 @@
 //! or saved to disk.
 
 mod alias;
-mod definition;
+pub(crate) mod definition;
 mod edit;
 mod listeners;
 mod record;
@@ -34,15 +34,14 @@ pub(crate) use listeners::{read_listeners, read_mesh};
 pub use record::{Record, RecordError};
 pub use rights::Caller;
 pub(crate) use rights::item_of;
-pub use schedule::{Job, Notice, Run};
+pub use schedule::{Job, Notice};
 pub use spec::{CheckOptions, CheckSpec, Protocol, ServiceOptions, ServiceSpec};
 pub use state::Source;
 use state::{LocalCheck, MAINTENANCE, nanos, worst};
 use table::CheckTable;
 
-// Former names; see `crate::compat`.
 #[doc(hidden)]
-pub use self::{CheckKind as Way, LocalCheckDefinition as Definition, ServiceDefinition as Wanted};
+pub use crate::compat::{Definition, Run, Wanted, Way};
 
 /// A local service or check, by id.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -240,37 +239,6 @@ impl Local {
         self.mark_unsaved(item);
     }
 
-    /// Adds or replaces a service with its checks. Existing checks keep their status. `replace` removes the service's
-    /// checks that the definition does not list.
-    pub fn register(
-        &mut self,
-        wanted: ServiceDefinition,
-        source: Source,
-        replace: bool,
-        now: Instant,
-    ) {
-        self.put_service_with_checks(wanted.into(), source, replace, now);
-        self.follow(None, now);
-    }
-
-    /// Adds or replaces a check.
-    ///
-    /// # Errors
-    /// The check names a service that is not registered.
-    pub fn register_check(
-        &mut self,
-        definition: LocalCheckDefinition,
-        source: Source,
-        now: Instant,
-    ) -> Result<(), String> {
-        if !self.has_service_of(&definition) {
-            return Err(EditError::CheckWithoutService(definition.service_id).to_string());
-        }
-        self.put_check(definition.into(), source, now);
-        self.follow(None, now);
-        Ok(())
-    }
-
     /// Replaces the definitions from configuration files; of two with one id, the later wins. Unchanged checks keep
     /// their state and TTL. `keep_requests` keeps what was registered through the API.
     ///
@@ -318,11 +286,11 @@ impl Local {
     }
 
     /// Whether the service that a check names exists, if it names one.
-    fn has_service_of(&self, check: &LocalCheckDefinition) -> bool {
+    pub(crate) fn has_service_of(&self, check: &LocalCheckDefinition) -> bool {
         check.service_id.is_empty() || self.services.contains_key(&check.service_id)
     }
 
-    fn put_service_with_checks(
+    pub(crate) fn put_service_with_checks(
         &mut self,
         ServiceSpec { service, options, checks }: ServiceSpec,
         source: Source,
@@ -359,7 +327,7 @@ impl Local {
         self.changed(Item::Service(id));
     }
 
-    fn put_check(&mut self, spec: CheckSpec, source: Source, now: Instant) {
+    pub(crate) fn put_check(&mut self, spec: CheckSpec, source: Source, now: Instant) {
         let id = spec.definition.id.clone();
         let old = self.checks.get(&id);
         if let Some(old) = old.filter(|old| old.source == source && old.is_defined_as(&spec)) {
@@ -414,27 +382,8 @@ impl Local {
         was_there
     }
 
-    /// Enables or disables maintenance mode for a service, or for the node if `None`.
-    ///
-    /// # Errors
-    /// There is no such service.
-    pub fn maintain(
-        &mut self,
-        service: Option<&str>,
-        reason: Option<&str>,
-        now: Instant,
-    ) -> Result<(), String> {
-        let (service, reason) = (service.map(str::to_owned), reason.map(str::to_owned));
-        self.apply(Operation::Maintenance { service, reason, token: Secret::NONE }, now)
-            .map_err(|it| it.to_string())
-    }
-
     /// Adds a maintenance check. It never runs or expires, and stays until it is removed.
-    pub fn put_maintenance(&mut self, definition: LocalCheckDefinition, now: Instant) {
-        self.put_maintenance_with(definition, Secret::NONE, now);
-    }
-
-    fn put_maintenance_with(
+    pub(crate) fn put_maintenance_with(
         &mut self,
         definition: LocalCheckDefinition,
         token: Secret,

@@ -4,7 +4,6 @@ use std::fmt;
 
 use uwasa_core::time::Instant;
 
-use super::definition::LocalCheckDefinition;
 use super::spec::CheckSpec;
 use super::state::{LocalCheck, Source, nanos};
 use super::table::Timer;
@@ -18,13 +17,6 @@ const ALIAS_INTERVAL: u64 = 1_000_000_000;
 pub(super) const EXPIRED: &str = "TTL expired";
 /// Bytes of output in a notice.
 const NOTICE_BYTES: usize = 256;
-
-/// A check that is due to run.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Run {
-    /// Its definition.
-    pub definition: LocalCheckDefinition,
-}
 
 /// One run of a check. Its result goes to [`Local::finish`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -113,12 +105,6 @@ impl Local {
         }
         self.follow(is_alias_round.then_some(store), now);
         jobs
-    }
-
-    /// [`Self::take_due`] for checks without [`super::CheckOptions`]; results go to [`Self::ran`].
-    pub fn timeout(&mut self, store: &Store, now: Instant) -> Vec<Run> {
-        let jobs = self.take_due(store, now).into_iter();
-        jobs.map(|job| Run { definition: job.spec.definition }).collect()
     }
 
     fn begin_or_expire(&mut self, id: &str, now: Instant) -> Option<Job> {

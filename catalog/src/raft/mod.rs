@@ -37,9 +37,8 @@ use ticker::Ticker;
 pub(crate) use vote::read as vote;
 pub use vote::{Ballot, Vote};
 
-// Former names; see `crate::compat`.
 #[doc(hidden)]
-pub use self::{LogCorruption as Damage, LogId as Place, RecoveredState as Past};
+pub use crate::compat::{Damage, Past, Place};
 
 /// Identifies a log entry by index and term.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]

@@ -15,9 +15,8 @@ use uwasa_core::time::{Instant, SECOND};
 use super::ClusterId;
 use crate::entry::{Membership, Peer, ServerId};
 
-// Former names; see `crate::compat`.
 #[doc(hidden)]
-pub use self::{Bootstrap as Founding, BootstrapMessage as Word};
+pub use crate::compat::{Founding, Word};
 
 /// Least time between two rounds of promise messages.
 const RETRY_INTERVAL: u64 = SECOND / 2;

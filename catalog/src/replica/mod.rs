@@ -40,9 +40,8 @@ use session_ttl::SessionTimers;
 use snapshot::{CatchUp, IncomingSnapshot, OutgoingSnapshot};
 use status::Contacts;
 
-// Former names; see `crate::compat`.
 #[doc(hidden)]
-pub use self::{GossipMember as Known, SnapshotView as Moment, bootstrap as founding};
+pub use crate::compat::{Known, Moment, founding};
 
 /// Sending this many keys in a snapshot costs about as much as replicating one log entry.
 const KEYS_PER_ENTRY: usize = 4;

@@ -55,9 +55,8 @@ pub use topic::Topic;
 pub use transaction::Found;
 pub use watchers::Watchers;
 
-// Former names; see `crate::compat`.
 #[doc(hidden)]
-pub use self::{ApplyError as Refusal, Chunks as Pieces, Snapshot as Image};
+pub use crate::compat::{Image, Pieces, Refusal};
 
 /// From this many untaken changes on, repeated topics are dropped.
 const CHANGES_DEDUP_MIN: usize = 65_536;

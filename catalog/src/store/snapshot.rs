@@ -169,13 +169,9 @@ impl Snapshot {
         }
     }
 
-    /// A partial snapshot: these nodes with their services and checks.
-    #[must_use]
-    pub fn of_nodes(store: &Store, names: &[String]) -> Self {
-        Self::of_nodes_for(store, names, Authorizer::open())
-    }
-
-    /// The same for a caller. An agent compares its node with the catalog, so the right to write a node shows what is on it.
+    /// A partial snapshot: these nodes with the services and checks that a caller may read.
+    ///
+    /// An agent compares its node with the catalog, so the right to write a node shows what is on it.
     pub(crate) fn of_nodes_for(store: &Store, names: &[String], caller: &Authorizer) -> Self {
         let mut snapshot = Self::none_of(store);
         for row in names.iter().filter_map(|name| store.nodes.get(name)) {

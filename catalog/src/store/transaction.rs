@@ -36,14 +36,6 @@ impl Row {
 }
 
 impl Store {
-    /// Runs a transaction without changing the store.
-    ///
-    /// # Errors
-    /// The position and error of each failed operation.
-    pub fn read(&self, steps: &[Operation]) -> Result<Vec<Found>, Vec<(usize, ApplyError)>> {
-        self.read_as(steps, &Details::default(), Authorizer::open()).map(|(rows, _)| rows)
-    }
-
     /// The same with details, and for a caller. The flag says that rows were left out.
     pub(crate) fn read_as(
         &self,

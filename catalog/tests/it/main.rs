@@ -7,5 +7,5 @@
 )]
 
 mod cluster;
-mod old_paths;
+mod compat;
 mod properties;

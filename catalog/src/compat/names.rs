@@ -1,7 +1,4 @@
-//! Former names of public methods, kept so that existing callers compile. Each forwards to the current name.
-//!
-//! Former names of types, functions and modules are hidden re-exports in the module that had them.
-//! `tests/it/old_paths.rs` names all of them.
+//! Former names of modules, types, functions and methods.
 
 use bytes::Bytes;
 use hickory_proto::rr::Record;
@@ -14,6 +11,18 @@ use crate::raft::{LogId, RecoveredState};
 use crate::replica::bootstrap::{Bootstrap, BootstrapMessage, Step};
 use crate::replica::{Replica, SnapshotView};
 use crate::store::{Sessions, Snapshot, Store, Topic};
+
+pub use crate::dns::{ExternalName as Outside, QueryContext as Came, needs_store as needs_tables};
+pub use crate::entry::Membership as Servers;
+pub use crate::http::{QueryMeta as Fresh, RequestContext as Facts, metric_name as figure};
+pub use crate::local::{
+    CheckKind as Way, LocalCheckDefinition as Definition, ServiceDefinition as Wanted,
+};
+pub use crate::raft as consensus;
+pub use crate::raft::{LogCorruption as Damage, LogId as Place, RecoveredState as Past};
+pub use crate::replica::bootstrap::{Bootstrap as Founding, BootstrapMessage as Word};
+pub use crate::replica::{GossipMember as Known, SnapshotView as Moment, bootstrap as founding};
+pub use crate::store::{ApplyError as Refusal, Chunks as Pieces, Snapshot as Image};
 
 impl Replica {
     #[doc(hidden)]

@@ -6,12 +6,12 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::{
+use crate::api::{self, Format, Operation, Operator, Proposal};
+use crate::entry::{Change, PreparedQuery};
+use crate::http::{
     AgentRequest, Consistency, Event, LocalCall, Parsed, QueryMeta, Request, RequestContext,
     Response, Wait, parse, read,
 };
-use crate::api::{self, Format, Operation, Operator, Proposal};
-use crate::entry::{Change, PreparedQuery};
 use crate::store::{Applied, NodeRow, ServiceRow, Store, Topic};
 
 /// A read of the state store.
