@@ -1,7 +1,7 @@
 //! How the time grows with ten times the keys, sessions, watchers, services and checks. `benches/README.md` explains the cases.
 #![allow(clippy::print_stdout, reason = "the table is the result")]
 #![allow(clippy::disallowed_methods, reason = "a benchmark reads the machine's clock")]
-#![allow(clippy::wildcard_enum_match_arm, reason = "each request has one kind of plan")]
+#![allow(clippy::wildcard_enum_match_arm, reason = "each request has one kind of outcome")]
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -12,14 +12,16 @@ use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, RecordType};
 use serde_json::json;
 use uuid::Uuid;
-use uwasa_catalog::dns::{self, Outcome, QueryContext, Settings};
+use uwasa_catalog::acl::Authorizer;
+use uwasa_catalog::api::{Format, Operation};
+use uwasa_catalog::dns::{self, Outcome, QueryContext, Settings, Source};
 use uwasa_catalog::entry::{
     Change, Check, Deregistration, Entry, KeyChange, Node, PASSING, Registration, Service, Session,
 };
 use uwasa_catalog::fields::{Fields, Style};
-use uwasa_catalog::http::{self, Plan, QueryMeta, Request, RequestContext};
-use uwasa_catalog::local::{Local, LocalCheckDefinition, ServiceDefinition, Source};
-use uwasa_catalog::store::{Applied, Store, Topic, Watchers};
+use uwasa_catalog::http::{self, Parsed, QueryMeta, Request, RequestContext};
+use uwasa_catalog::local::{CheckSpec, Local, ServiceSpec};
+use uwasa_catalog::store::{Applied, Store, Topic, Watched, Watchers};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
 
@@ -88,7 +90,7 @@ fn time<T>(work: impl FnOnce() -> T) -> Duration {
 fn apply(store: &mut Store, change: Change) {
     let applied = store.apply(store.index() + 1, &Entry { at: 0, change });
     assert_eq!(applied, Applied::Change(Ok(true)));
-    store.take_changes();
+    store.take_changed();
 }
 
 fn on_node(service: Option<Service>, checks: Vec<Check>) -> Change {
@@ -127,15 +129,15 @@ fn delete_watched(count: usize, prefixes: usize) -> Duration {
         let prefix = if prefixes == 1 { "app/".to_owned() } else { format!("app/{number:05}/") };
         for topic in [prefix, format!("another/{number}/")].map(|prefix| Topic::Tree(prefix.into()))
         {
-            watchers.add(&topic, topic.clone());
+            watchers.watch(&Watched::Rows(topic.clone()), topic);
         }
     }
     time(|| {
         let change = Change::Key { key: Bytes::new(), change: KeyChange::DeleteAll };
         store.apply(store.index() + 1, &Entry { at: 0, change });
-        let woken = watchers.wake(&store.take_changes());
+        let woken = watchers.notify(&store.take_changed());
         assert_eq!(woken.len(), count / 20);
-        assert!(woken.iter().all(|topic| store.index_of(topic) == store.index()));
+        assert!(woken.iter().all(|topic| store.topic_index(topic) == store.index()));
     })
 }
 
@@ -189,7 +191,7 @@ fn services(count: usize) -> Store {
 }
 
 fn get(store: &Store, path: &str) -> Duration {
-    let facts = RequestContext {
+    let context = RequestContext {
         datacenter: "dc1".into(),
         node: NODE.into(),
         pretty: false,
@@ -200,9 +202,13 @@ fn get(store: &Store, path: &str) -> Duration {
         output_max: 0,
     };
     let request = Request { method: "GET", target: &format!("/v1/{path}"), body: Bytes::new() };
-    time(|| match http::plan(&request, &facts, &mut Uuid::nil) {
-        Plan::Read(read) => assert_eq!(read.answer(store, QueryMeta::LEADER).status, 200),
-        _ => panic!("{path} is no read"),
+    time(|| {
+        let Parsed::Servers(request) = http::parse(&request, &context, None, &mut Uuid::nil) else {
+            panic!("{path} is not for the servers")
+        };
+        let Operation::Read(read) = &request.operation else { panic!("{path} is no read") };
+        let reply = read.answer(store, Format::new("dc1", false), QueryMeta::LEADER);
+        assert_eq!(http::respond(&request, reply).status, 200);
     })
 }
 
@@ -226,9 +232,10 @@ fn dns_answer(count: usize) -> Duration {
         (services(count), Rng::from_seed([0; 32]), Message::query());
     let name = Name::from_ascii("web.service.consul.").expect("it is a name");
     question.add_query(Query::query(name, RecordType::A));
-    let came = QueryContext { by_datagram: true, at: 0 };
-    time(|| match dns::answer(&store, &settings, &question, came, &mut rng) {
-        Some(Outcome::Answer(reply)) => reply.encode(&question, &settings, came),
+    let context = QueryContext { by_datagram: true, at: 0 };
+    let (view, source) = ((&store, Authorizer::open()), Source::default());
+    time(|| match dns::answer_as(view, &settings, &question, context, source, &mut rng) {
+        Some(Outcome::Answer(reply)) => reply.encode(&question, &settings, context),
         _ => panic!("the name is in the zone"),
     })
 }
@@ -237,18 +244,20 @@ fn fields(value: serde_json::Value) -> Fields {
     Fields::new(Style::File, "", value).expect("it is an object")
 }
 
-fn register(local: &mut Local, service: serde_json::Value) {
-    let mut wanted = ServiceDefinition::read(&mut fields(service));
-    wanted.check().expect("it is complete");
-    local.register(wanted, Source::File, false, Instant::ZERO);
+fn service(definition: serde_json::Value) -> ServiceSpec {
+    let mut spec = ServiceSpec::read(&mut fields(definition));
+    spec.check().expect("it is complete");
+    spec
 }
 
 /// Fills an agent's local state with `count` checks, as its start does, and brings the catalog up to date.
-fn start(count: usize, add: impl Fn(&mut Local, usize)) -> Duration {
+fn start(count: usize, define: impl Fn(usize) -> (ServiceSpec, Option<CheckSpec>)) -> Duration {
     let (mut store, mut local) = (Store::default(), Local::new(NODE, [0; 32], 0));
     apply(&mut store, on_node(None, Vec::new()));
     time(|| {
-        (0..count).for_each(|number| add(&mut local, number));
+        let (services, checks): (_, Vec<_>) = (0..count).map(define).unzip();
+        let checks = checks.into_iter().flatten().collect();
+        local.load_files(services, checks, true, Instant::ZERO).expect("no check names a service");
         local.follow(Some(&store), Instant::ZERO);
         local.compare_all(&store);
         local.take_changes(&store).into_iter().for_each(|change| apply(&mut store, change));
@@ -258,19 +267,16 @@ fn start(count: usize, add: impl Fn(&mut Local, usize)) -> Duration {
 
 /// Services with one check each.
 fn agent(count: usize, check: fn(usize) -> serde_json::Value) -> Duration {
-    start(count, |local, number| {
-        register(local, json!({"name": number.to_string(), "check": check(number)}))
+    start(count, |number| {
+        (service(json!({"name": number.to_string(), "check": check(number)})), None)
     })
 }
 
 /// Services, and for each a check of the node that follows it.
 fn node_aliases(count: usize) -> Duration {
-    start(count, |local, number| {
+    start(count, |number| {
         let name = number.to_string();
-        register(local, json!({"name": name}));
-        let check = LocalCheckDefinition::read(&mut fields(
-            json!({"id": name, "name": name, "alias_service": name}),
-        ));
-        local.register_check(check, Source::File, Instant::ZERO).expect("it names no service");
+        let mut check = fields(json!({"name": name, "alias_service": name}));
+        (service(json!({"name": name})), Some(CheckSpec::read_standalone(&mut check)))
     })
 }

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use hickory_proto::op::Message;
 use libfuzzer_sys::fuzz_target;
-use uwasa_catalog::consensus::Past;
-use uwasa_catalog::dns::{self, Came, Outcome, Settings};
-use uwasa_catalog::entry::{Entry, Peer, Servers};
+use uwasa_catalog::acl::Authorizer;
+use uwasa_catalog::dns::{self, Outcome, QueryContext, Settings, Source};
+use uwasa_catalog::entry::{Entry, Membership, Peer};
+use uwasa_catalog::raft::RecoveredState;
 use uwasa_catalog::replica::{Input, Output, Replica, Settings as Server};
-use uwasa_catalog::store::{Image, Store};
+use uwasa_catalog::store::{Snapshot, Store};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
 
@@ -29,16 +30,18 @@ fn resolve(store: &Store, bytes: &[u8]) {
         node_meta_txt: true,
         recurses: false,
     };
-    let came = Came { by_datagram: true, at: 0 };
+    let context = QueryContext { by_datagram: true, at: 0 };
     let Ok(request) = Message::from_vec(bytes) else { return drop(dns::refuse(bytes)) };
     let mut rng = Rng::from_seed([0; 32]);
-    if let Some(Outcome::Answer(reply)) = dns::answer(store, &settings, &request, came, &mut rng) {
-        assert!(Message::from_vec(&reply.encode(&request, &settings, came)).is_ok());
+    let view = (store, Authorizer::open());
+    let outcome = dns::answer_as(view, &settings, &request, context, Source::default(), &mut rng);
+    if let Some(Outcome::Answer(reply)) = outcome {
+        assert!(Message::from_vec(&reply.encode(&request, &settings, context)).is_ok());
     }
 }
 
-/// A server of three hears the others; messages are told apart by their lengths.
-fn hear(mut bytes: &[u8]) {
+/// One of three servers receives length-prefixed messages from a peer.
+fn receive(mut bytes: &[u8]) {
     let server = Server {
         me: 1,
         peer: Peer::default(),
@@ -47,8 +50,9 @@ fn hear(mut bytes: &[u8]) {
         voters_min: 3,
         kept: 4,
     };
-    let image = Image::founding(Servers::voting([1, 2, 3].map(|id| (id, Peer::default()))));
-    let opened = Replica::open(server, Past::new(Some(image)), [0; 32], Instant::ZERO);
+    let snapshot =
+        Snapshot::bootstrap(Membership::voting([1, 2, 3].map(|id| (id, Peer::default()))));
+    let opened = Replica::open(server, RecoveredState::new(Some(snapshot)), [0; 32], Instant::ZERO);
     let Ok(mut replica) = opened else { return };
     while let Some((length, rest)) = bytes.split_first() {
         let (message, rest) = rest.split_at(rest.len().min(usize::from(*length)));
@@ -67,10 +71,10 @@ fuzz_target!(|bytes: &[u8]| {
     let Some((kind, rest)) = bytes.split_first() else { return };
     match kind {
         0..128 => resolve(&Store::default(), rest),
-        128..192 => hear(rest),
+        128..192 => receive(rest),
         _ => {
             let _ = Entry::decode(rest);
-            let _ = Image::decode(rest);
+            let _ = Snapshot::decode(rest);
         }
     }
 });

@@ -28,11 +28,19 @@ pub enum Denied {
 }
 
 impl Denied {
-    /// The refusal that a text stands for. The server port and the result of a log entry carry errors as text.
+    /// The refusal that a text stands for. The server port carries errors as text.
     #[must_use]
     pub fn recognize(text: &str) -> Option<Self> {
         let permission = text.strip_prefix(DENIED).map(|why| Self::Permission(why.to_owned()));
         permission.or((text == NOT_FOUND).then_some(Self::UnknownToken))
+    }
+
+    /// Whether the body of a 403 response, which a server may have rendered, blames a token other than the anonymous one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn blames_token(body: &[u8]) -> bool {
+        body.starts_with(NOT_FOUND.as_bytes())
+            || body.strip_prefix(DENIED.as_bytes()).is_some_and(|why| why.starts_with(b"token"))
     }
 }
 

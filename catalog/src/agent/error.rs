@@ -91,6 +91,10 @@ pub enum ClusterError {
          Consul, or move raft/ away and restart the servers to begin empty"
     )]
     AwaitsRestore,
+    /// An error of another server that says nothing about the request, as it was sent.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Transient(String),
 }
 
 impl From<&ClusterError> for api::Reply {
@@ -117,9 +121,10 @@ impl ClusterError {
             | Self::TooLarge { .. }
             | Self::Denied(_)
             | Self::NotPrimary
-            | Self::AwaitsRestore => true,
-            Self::Remote(text) => !TRANSIENT.iter().any(|prefix| text.starts_with(prefix)),
+            | Self::AwaitsRestore
+            | Self::Remote(_) => true,
             Self::NoLeader
+            | Self::Transient(_)
             | Self::NoServer
             | Self::NoPath
             | Self::Unreachable
@@ -158,6 +163,7 @@ impl ClusterError {
             NO_SERVER => Self::NoServer,
             NO_PATH => Self::NoPath,
             UNREACHABLE => Self::Unreachable,
+            _ if TRANSIENT.iter().any(|prefix| text.starts_with(prefix)) => Self::Transient(text),
             _ => Denied::recognize(&text).map_or(Self::Remote(text), Self::Denied),
         }
     }

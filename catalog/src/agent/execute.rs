@@ -15,7 +15,7 @@ use crate::replica::{Answer, Ask};
 use crate::rpc::{BackupCall, RpcRequest, RpcResponse};
 use crate::server::{self, Failed, Request};
 use crate::store::restore::Step;
-use crate::store::{Applied, Topic};
+use crate::store::{Applied, Watched};
 
 impl Agent {
     /// `needs_leader`: no follower could serve it.
@@ -143,6 +143,15 @@ impl Agent {
         let id = self.tasks.by_number(number).filter(has_asked).map(|task| task.id);
         let Some((task, wait)) = id.and_then(|id| self.resume(id)) else { return };
         match (wait, result) {
+            (Wait::Proposal(pending), Ok(Answer::Applied(_)) | Err(Failed::Denied(_)))
+                if self.settings.mutant.is(Mutant::GivesLockTwice) && acquires(&task.request) =>
+            {
+                self.on_applied(task, pending, Applied::Change(Ok(true)));
+            }
+            (Wait::Proposal(Some(_)) | Wait::Acl(_), Err(Failed::Denied(denied))) => {
+                self.finish(task, Ok(RpcResponse::Api(api::Error::from(denied).into()).into()));
+            }
+            (_, Err(Failed::Denied(denied))) => self.finish(task, Err(denied.into())),
             (_, Err(failed)) => self.on_failure(task, failed),
             (Wait::Proposal(pending), Ok(Answer::Applied(applied))) => {
                 self.on_applied(task, pending, applied);
@@ -168,19 +177,14 @@ impl Agent {
         }
     }
 
-    fn on_applied(&mut self, task: Box<Task>, pending: Option<api::Pending>, mut applied: Applied) {
-        if self.settings.mutant.is(Mutant::GivesLockTwice) && acquires(&task.request) {
-            applied = Applied::Change(Ok(true));
-        }
+    fn on_applied(&mut self, task: Box<Task>, pending: Option<api::Pending>, applied: Applied) {
         let result = match (&*task.request, pending, applied) {
             (RpcRequest::Api(request), Some(pending), applied) => {
                 let (datacenter, pretty) = (Arc::clone(&self.datacenter), request.pretty);
                 Ok(Content::Written(Box::new(Writing { pending, applied, datacenter, pretty }))
                     .into())
             }
-            (_, _, Applied::Change(Err(refusal))) => {
-                Err(refusal.denied().map_or(refusal.into(), Into::into))
-            }
+            (_, _, Applied::Change(Err(refusal))) => Err(refusal.into()),
             (request, ..) => {
                 if let Some(Change::Register(registration)) = request.change() {
                     self.after_registration(&registration.node.name);
@@ -222,7 +226,7 @@ impl Agent {
         let Some(read) = task.read().filter(|read| read.index > 0 && !task.has_blocked) else {
             return self.answer_from_store(task, caller);
         };
-        let topic = read.topic();
+        let topic = read.watched();
         if read.must_return(&self.view.store) {
             return self.answer_from_store(task, caller);
         }
@@ -237,9 +241,9 @@ impl Agent {
         self.block(task, topic, timeout);
     }
 
-    fn block(&mut self, mut task: Box<Task>, topic: Topic, timeout: Instant) {
+    fn block(&mut self, mut task: Box<Task>, topic: Watched, timeout: Instant) {
         let (watcher, restored) =
-            (self.tasks.watchers.add(&topic, task.id), self.view.store.restored_at());
+            (self.tasks.watchers.watch(&topic, task.id), self.view.store.restored_at());
         // The search for a leader starts anew when the query wakes.
         task.until = timeout;
         self.park(task, Wait::Change { topic, watcher, restored }, timeout);
@@ -257,7 +261,7 @@ impl Agent {
     }
 
     /// Continues the reads that wait for the state that was just published.
-    pub(super) fn wake_readers(&mut self, changes: &[Topic]) {
+    pub(super) fn wake_readers(&mut self, changes: &[Watched]) {
         let store = Arc::clone(&self.view.store);
         while let Some(&(_, id)) =
             self.tasks.barriers.first().filter(|(index, _)| *index <= store.index())
@@ -265,7 +269,7 @@ impl Agent {
             let Some((task, _)) = self.resume(id) else { break };
             self.after_barrier(task);
         }
-        for id in self.tasks.watchers.wake(changes) {
+        for id in self.tasks.watchers.notify(changes) {
             let Some((task, Wait::Change { topic, restored, .. })) = self.resume(id) else {
                 continue;
             };

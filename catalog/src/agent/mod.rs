@@ -54,7 +54,7 @@ use crate::local::Local;
 use crate::rpc::{Hello, LEVEL, Message};
 use crate::server::{self, Server, StartError, View};
 use crate::storage::Files;
-use crate::store::{Store, Topic};
+use crate::store::{Store, Watched};
 use anti_entropy::AntiEntropy;
 use discovery::Discovery;
 use leave::Leave;
@@ -400,7 +400,7 @@ impl Agent {
     }
 
     fn take_server_outputs(&mut self) {
-        let outputs = self.server.as_mut().map(|server| server.take_outputs());
+        let outputs = self.server.as_mut().map(|server| server.take_effects());
         outputs.into_iter().flatten().for_each(|output| self.on_server_output(output));
     }
 
@@ -411,7 +411,10 @@ impl Agent {
                 self.send_to_server(to, Message::Bootstrap(message));
             }
             server::Output::Hello(hello) => self.set_hello(hello),
-            server::Output::Publish(view, changes) => self.on_view(view, &changes),
+            server::Output::Update(view, changes) => self.on_view(view, &changes),
+            server::Output::Publish(view, topics) => {
+                self.on_view(view, &topics.iter().map(Watched::from).collect::<Vec<_>>());
+            }
             server::Output::Answer(number, result) => self.on_answer(number, result),
             server::Output::Disk(job) => self.outputs.push_back(Output::Disk(job)),
             server::Output::SessionEnded(id, why) => {
@@ -420,7 +423,7 @@ impl Agent {
         }
     }
 
-    fn on_view(&mut self, view: Arc<View>, changes: &[Topic]) {
+    fn on_view(&mut self, view: Arc<View>, changes: &[Watched]) {
         let before = std::mem::replace(&mut self.view, view);
         self.measure_lag();
         self.date_changes(before.store.modify_index());

@@ -14,7 +14,7 @@ use crate::api::{self, AclReply, Operation, Pending, Read};
 use crate::entry::{Coordinate, ServerId};
 use crate::local::AliasRead;
 use crate::rpc::{Credential, Message, RpcRequest};
-use crate::store::{Topic, Watchers};
+use crate::store::{Watched, Watchers};
 
 /// The low bits of a call number count the attempts of its task, so that a late answer is not taken for the next one.
 const ATTEMPT_BITS: u32 = 16;
@@ -70,7 +70,7 @@ pub(super) enum Wait {
     /// The state to reach this index.
     Index(u64),
     /// A change of this topic, or a restore.
-    Change { topic: Topic, watcher: u64, restored: Option<u64> },
+    Change { topic: Watched, watcher: u64, restored: Option<u64> },
 }
 
 /// A call that was sent.
@@ -281,7 +281,7 @@ impl Agent {
         }
         let wait = std::mem::replace(&mut task.wait, Wait::Retry);
         match &wait {
-            Wait::Change { topic, watcher, .. } => self.tasks.watchers.remove(topic, *watcher),
+            Wait::Change { topic, watcher, .. } => self.tasks.watchers.unwatch(topic, *watcher),
             Wait::Index(index) => _ = self.tasks.barriers.remove(&(*index, id)),
             _ => {}
         }

@@ -324,3 +324,7 @@ pub fn is_local(wanted: &str, own: &str) -> bool {
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
+
+fn if_set<T: Default + PartialEq>(value: &T) -> Option<&T> {
+    (!is_default(value)).then_some(value)
+}

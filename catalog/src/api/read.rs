@@ -14,7 +14,7 @@ use super::{
 };
 use crate::acl::Authorizer;
 use crate::entry::folded;
-use crate::store::{Store, Topic};
+use crate::store::{Store, Topic, Watched};
 
 /// The longest time that a query blocks, in nanoseconds.
 pub type Wait = i64;
@@ -177,9 +177,8 @@ impl Read {
     }
 
     /// The topic whose index the reply carries, and on which the query blocks.
-    #[must_use]
-    pub fn topic(&self) -> Topic {
-        match &self.query {
+    pub(crate) fn watched(&self) -> Watched {
+        Watched::Rows(match &self.query {
             Query::Key(key) | Query::Value(key) => Topic::Key(key.clone()),
             Query::Tree(prefix) | Query::Keys { prefix, .. } => Topic::Tree(prefix.clone()),
             Query::Nodes(_) => Topic::Nodes,
@@ -199,20 +198,20 @@ impl Read {
             Query::Sessions => Topic::Sessions,
             Query::Prepared(_) | Query::AllPrepared => Topic::Queries,
             Query::Summary(summary) => summary.topic(),
-            Query::Acl(_) => Topic::ACLS,
+            Query::Acl(_) => return Watched::Acls,
             Query::Transaction(_)
             | Query::NodeSummary
             | Query::ServiceSummary
             | Query::Explain(_)
             | Query::Execute(_) => Topic::All,
-        }
+        })
     }
 
     /// The modify index of its data. A summary may be woken by more changes than concern it.
     fn data_index(&self, store: &Store) -> u64 {
         match &self.query {
             Query::Summary(summary) => summary.index(store),
-            _ => store.index_of(&self.topic()),
+            _ => store.watched_index(&self.watched()),
         }
     }
 

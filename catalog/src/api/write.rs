@@ -7,13 +7,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
 
-use super::{Body, Error, Format, Reply, RequestContext, Step, check_query, check_ttl, txn};
+use super::{
+    Body, Error, Format, Reply, RequestContext, Step, check_query, check_ttl, if_set, txn,
+};
 use crate::acl::Authorizer;
 use crate::entry::{
-    AutopilotConfig, Change, CheckDefinition, Coordinate, Deregistration, Details, Extensions,
-    KeyChange, Listeners, PreparedQuery, QueryOptions, Registration, Session, folded,
+    AutopilotConfig, Change, CheckDefinition, Coordinate, Deregistration, Details, KeyChange,
+    Listeners, NodeWrite, PreparedQuery, QueryOptions, Registration, Session, StoreCommand, folded,
 };
-use crate::store::{Applied, Store};
+use crate::store::{Applied, Rollback, Store};
 
 /// The check definitions that a request writes, by folded node name and check id.
 pub(crate) type Definitions = BTreeMap<(String, String), CheckDefinition>;
@@ -82,36 +84,22 @@ pub(crate) fn check_value(value: &[u8], context: &RequestContext) -> Result<(), 
     )))
 }
 
-fn with_definitions(definitions: &Definitions) -> Details {
-    let given = definitions.iter().filter(|(_, definition)| !definition.is_empty());
-    let given = given.map(|((node, id), given)| (node.clone(), id.clone(), given.clone()));
-    Details { check_definitions: given.collect(), ..Details::default() }
-}
-
-fn with_options(options: &QueryOptions) -> Details {
-    let query = (*options != QueryOptions::default()).then(|| options.clone());
-    Details { query, ..Details::default() }
-}
-
-/// The log entry of a registration.
-fn register(
+fn register<'a>(
     store: &Store,
-    wanted: &Registration,
-    definitions: &Definitions,
-    listeners: Option<&Listeners>,
-) -> (Change, Details) {
-    let node = &wanted.node;
-    let listeners = wanted
-        .service
-        .iter()
-        .zip(listeners)
-        .map(|(service, it)| (folded(&node.name), service.id.clone(), it.clone()));
-    let creates_node = wanted.skip_node_update
+    wanted: &'a Registration,
+    definitions: &'a Definitions,
+    listeners: Option<&'a Listeners>,
+) -> StoreCommand<'a> {
+    let (mut write, node) = (NodeWrite::from(wanted), &wanted.node);
+    write.creates_node = wanted.skip_node_update
         && node.address.is_empty()
         && store.nodes().get(&node.name).is_none();
-    let extensions =
-        Extensions { listeners: listeners.collect(), creates_node, ..Extensions::default() };
-    (Change::Register(wanted.clone()), with_definitions(definitions).extended(extensions))
+    write.service.iter_mut().for_each(|row| row.listeners = listeners);
+    for row in &mut write.checks {
+        row.definition =
+            definitions.get(&(folded(&node.name), row.check.id.clone())).and_then(if_set);
+    }
+    StoreCommand::Register(write)
 }
 
 impl Mutation {
@@ -184,15 +172,14 @@ impl Write {
         id: impl FnOnce() -> Uuid,
     ) -> Result<Proposal, Reply> {
         let proposal = self.propose(store, caller, id)?;
-        store
-            .authorize_proposal(&proposal.change, &proposal.details, caller)
-            .map_err(Error::from)?;
-        if let Change::Transaction(steps) = &proposal.change
+        // Judged as the servers will decode it.
+        let command = StoreCommand::decode(&proposal.change, &proposal.details);
+        store.authorize_proposal(&command, caller).map_err(Error::from)?;
+        if let StoreCommand::Transaction(ops) = &command
             && !caller.is_open()
-            && let Err(failures) = store.read_as(steps, &proposal.details, caller)
-            && failures.iter().any(|(_, error)| error.denied().is_some())
+            && let Err(denied @ Rollback::Denied(_)) = store.read_as(ops, caller)
         {
-            return Err(proposal.pending.reply(Applied::Transaction(Err(failures)), format));
+            return Err(proposal.pending.reply(Applied::Transaction(Err(denied.report())), format));
         }
         Ok(proposal)
     }
@@ -203,58 +190,45 @@ impl Write {
         caller: &Authorizer,
         id: impl FnOnce() -> Uuid,
     ) -> Result<Proposal, Error> {
-        let mut details = Details::default();
-        let (change, success) = match &*self.0 {
-            Mutation::Key { key, change } => {
-                (Change::Key { key: key.clone(), change: change.clone() }, Success::Condition)
-            }
-            Mutation::Transaction(steps) => {
-                let (operations, context) =
-                    (txn::admit(steps, store, caller)?, txn::Context::new(steps));
-                details = with_definitions(context.definitions()).extended(txn::extensions(steps));
-                (
-                    Change::Transaction(operations),
-                    Success::Transaction(Box::new((context, store.clone()))),
-                )
-            }
+        let entry = |command: StoreCommand<'_>, success| {
+            let (change, details) = command.encode();
+            Proposal { change, details, pending: Pending(success) }
+        };
+        let conditional = |command| entry(command, Success::Condition);
+        Ok(match &*self.0 {
+            Mutation::Key { key, change } => conditional(StoreCommand::Key { key, change }),
+            Mutation::Transaction(steps) => entry(
+                StoreCommand::Transaction(txn::ops(&txn::admit(steps, store, caller)?, steps)),
+                Success::Transaction(Box::new((txn::Context::new(steps), store.clone()))),
+            ),
             Mutation::CreateSession(session) => {
-                let id = id();
-                (Change::CreateSession(Session { id, ..session.clone() }), Success::Created(id))
+                let session = Session { id: id(), ..session.clone() };
+                entry(StoreCommand::CreateSession(&session), Success::Created(session.id))
             }
-            Mutation::DestroySession(id) => (Change::DestroySession(*id), Success::Condition),
+            Mutation::DestroySession(id) => conditional(StoreCommand::DestroySession(*id)),
             Mutation::Register(registration, definitions) => {
-                let change;
-                (change, details) = register(store, registration, definitions, None);
-                (change, Success::Condition)
+                conditional(register(store, registration, definitions, None))
             }
             Mutation::RegisterListeners(registration, definitions, listeners) => {
-                let change;
-                (change, details) = register(store, registration, definitions, Some(listeners));
-                (change, Success::Condition)
+                conditional(register(store, registration, definitions, Some(listeners)))
             }
             Mutation::SetAutopilot(config, expected) => {
-                details = details.extended(Extensions {
-                    autopilot: Some((*config, *expected)),
-                    ..Extensions::default()
-                });
-                (Change::Transaction(Vec::new()), Success::Condition)
+                conditional(StoreCommand::SetAutopilot(*config, *expected))
             }
-            Mutation::Deregister(gone) => (Change::Deregister(gone.clone()), Success::Condition),
-            Mutation::Coordinate(node, coordinate) => {
-                (Change::Coordinates(vec![(node.clone(), coordinate.clone())]), Success::Empty)
-            }
+            Mutation::Deregister(gone) => conditional(StoreCommand::Deregister(gone)),
+            Mutation::Coordinate(node, coordinate) => entry(
+                StoreCommand::Coordinates(&[(node.clone(), coordinate.clone())]),
+                Success::Empty,
+            ),
             Mutation::CreateQuery(query, options) => {
-                let id = id();
-                details = with_options(options);
-                (Change::PutQuery(PreparedQuery { id, ..query.clone() }), Success::Created(id))
+                let query = PreparedQuery { id: id(), ..query.clone() };
+                entry(StoreCommand::PutQuery(&query, if_set(options)), Success::Created(query.id))
             }
             Mutation::UpdateQuery(query, options) => {
-                details = with_options(options);
-                (Change::PutQuery(query.clone()), Success::Empty)
+                entry(StoreCommand::PutQuery(query, if_set(options)), Success::Empty)
             }
-            Mutation::DeleteQuery(id) => (Change::DeleteQuery(*id), Success::Empty),
-        };
-        Ok(Proposal { change, details, pending: Pending(success) })
+            Mutation::DeleteQuery(id) => entry(StoreCommand::DeleteQuery(*id), Success::Empty),
+        })
     }
 }
 
@@ -263,9 +237,7 @@ impl Pending {
     #[must_use]
     pub fn reply(self, applied: Applied, format: Format<'_>) -> Reply {
         let result = match (self.0, applied) {
-            (_, Applied::Change(Err(error))) => {
-                Err(error.denied().map_or_else(|| Error::Failed(error.to_string()), Into::into))
-            }
+            (_, Applied::Change(Err(error))) => Err(Error::Failed(error.to_string())),
             (Success::Empty, Applied::Change(Ok(_))) => Ok(Body::Empty),
             (Success::Condition, Applied::Change(Ok(done))) => Ok(format.json(&done)),
             (Success::Created(id), Applied::Change(Ok(_))) => {

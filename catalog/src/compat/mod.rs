@@ -7,6 +7,7 @@ mod http;
 mod local;
 mod names;
 mod store;
+mod watch;
 
 pub use dns::{answer, answer_from};
 pub use http::{Plan, Program, Read, Write, execute_query, plan, renewed};

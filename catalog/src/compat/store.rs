@@ -1,8 +1,8 @@
 //! Reads of the state store without a caller.
 
 use crate::acl::Authorizer;
-use crate::entry::{Details, Operation};
-use crate::store::{ApplyError, Found, Snapshot, Store};
+use crate::entry::{Operation, TxnOp};
+use crate::store::{ApplyError, Found, Rollback, Snapshot, Store};
 
 impl Store {
     /// Runs a transaction without changing the store.
@@ -11,7 +11,8 @@ impl Store {
     /// The position and error of each failed operation.
     #[doc(hidden)]
     pub fn read(&self, steps: &[Operation]) -> Result<Vec<Found>, Vec<(usize, ApplyError)>> {
-        self.read_as(steps, &Details::default(), Authorizer::open()).map(|(rows, _)| rows)
+        let ops: Vec<_> = steps.iter().map(TxnOp::from).collect();
+        self.read_as(&ops, Authorizer::open()).map(|(rows, _)| rows).map_err(Rollback::report)
     }
 }
 

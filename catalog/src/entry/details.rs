@@ -1,4 +1,4 @@
-//! What a log entry carries beside its [`Change`], whose public types cannot gain fields.
+//! What a log entry carries beside its [`Change`], whose fields are those of the first release.
 //!
 //! Servers that do not know a field skip it, and apply the change without it.
 
@@ -25,10 +25,10 @@ pub struct Details {
     pub(crate) guard: Option<Guard>,
     /// Set only when every server is at protocol level 5.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) extensions: Option<Box<Extensions>>,
+    pub(super) extensions: Option<Box<Extensions>>,
     /// The timings of a registration's checks, by check id. They change no index, so older servers may skip them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) timings: Vec<(String, Timing)>,
+    pub(super) timings: Vec<(String, Timing)>,
 }
 
 /// How an agent runs a check, in nanoseconds. Zero: not set.
@@ -66,24 +66,34 @@ impl LocalDetails {
 /// The details of protocol level 5.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Extensions {
+pub(super) struct Extensions {
     /// The listeners of services, each with its folded node name and service id.
-    pub(crate) listeners: Vec<(String, String, Listeners)>,
+    pub(super) listeners: Vec<(String, String, Listeners)>,
     /// A registration with `skip_node_update` creates its node even without an address.
-    pub(crate) creates_node: bool,
+    pub(super) creates_node: bool,
     /// The positions of a transaction's reads for which an absent key is no error.
-    pub(crate) or_empty: Vec<usize>,
+    pub(super) or_empty: Vec<usize>,
     /// Replaces the change: sets the autopilot configuration, if its modify index is this one.
-    pub(crate) autopilot: Option<(AutopilotConfig, Option<u64>)>,
+    pub(super) autopilot: Option<(AutopilotConfig, Option<u64>)>,
 }
 
 impl Details {
     /// The same with extensions, unless they are empty.
-    pub(crate) fn extended(self, extensions: Extensions) -> Self {
+    pub(super) fn extended(self, extensions: Extensions) -> Self {
         Self {
             extensions: (extensions != Extensions::default()).then(|| Box::new(extensions)),
             ..self
         }
+    }
+
+    /// Whether every server must be at protocol level 5.
+    pub(crate) fn is_extended(&self) -> bool {
+        self.extensions.is_some()
+    }
+
+    /// Whether every server must be at [`MESH_LEVEL`](super::MESH_LEVEL).
+    pub(crate) fn has_mesh(&self) -> bool {
+        self.extensions.iter().flat_map(|it| &it.listeners).any(|(.., it)| it.mesh.is_some())
     }
 
     /// Whether there are no details.

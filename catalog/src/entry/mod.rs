@@ -8,6 +8,8 @@ mod acl;
 mod autopilot;
 mod catalog;
 mod check_definition;
+mod codec;
+mod command;
 mod details;
 mod key;
 mod listeners;
@@ -30,7 +32,7 @@ pub use catalog::{
     WARNING, Weights, folded,
 };
 pub use check_definition::CheckDefinition;
-pub(crate) use details::Extensions;
+pub(crate) use command::{CheckWrite, NodeWrite, ServiceWrite, StoreCommand, TxnOp};
 pub use details::LocalDetails;
 pub(crate) use details::Timing;
 pub use details::{Command, Details};

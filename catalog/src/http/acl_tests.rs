@@ -121,7 +121,7 @@ fn no_way_to_a_change_alters_a_row_that_the_token_may_not_write() {
 
 #[test]
 fn a_service_with_an_empty_id_gives_no_right_to_the_checks_of_its_node() {
-    use crate::entry::{Change, Check, Details, Registration, Service};
+    use crate::entry::{Change, Check, Registration, Service};
 
     let Catalog { store, caller, .. } = catalog(0);
     let service = store.services().get("open", "web").unwrap().service.clone();
@@ -133,7 +133,7 @@ fn a_service_with_an_empty_id_gives_no_right_to_the_checks_of_its_node() {
             service: Some(Service { id: id.into(), ..service.clone() }),
             checks: vec![Check { id: "new".into(), service_id: id.into(), ..check.clone() }],
         });
-        store.authorize(&change, &Details::default(), &caller).is_ok()
+        store.authorize(&(&change).into(), &caller).is_ok()
     };
     assert_eq!([is_allowed("web"), is_allowed("")], [true, false]);
 }

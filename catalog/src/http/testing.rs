@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::acl::Authorizer;
 use crate::api::{self, Format, Operation, Proposal, Reply};
-use crate::entry::{self, Command};
+use crate::entry::{self, Command, StoreCommand};
 use crate::http::{self, Parsed, QueryMeta, Request, RequestContext, Response};
 use crate::store::Store;
 
@@ -51,7 +51,9 @@ fn answer_as(
         Operation::Write(write) => match write.prepare(store, id) {
             Ok(Proposal { change, mut details, pending }) => {
                 details.guard = entry::Guard::of(caller, &context.datacenter.as_str().into());
-                if let Err(denied) = store.authorize(&change, &details, caller) {
+                if let Err(denied) =
+                    store.authorize(&StoreCommand::decode(&change, &details), caller)
+                {
                     return denied.into();
                 }
                 let command = over_the_wire(&Command::new(0, change, details));

@@ -58,10 +58,10 @@ impl Api {
     /// The request is refused with this status, names `word`, and changes nothing.
     #[track_caller]
     fn refuses(&mut self, method: &str, target: &str, body: &Value, status: u16, word: &str) {
-        let before = self.0.index_of(&Topic::All);
+        let before = self.0.topic_index(&Topic::All);
         let (got, text) = self.send(method, target, body);
         assert!(got == status && text.to_string().contains(word), "{target}: {got} {text:.300}");
-        assert_eq!(self.0.index_of(&Topic::All), before, "{target}");
+        assert_eq!(self.0.topic_index(&Topic::All), before, "{target}");
     }
 }
 
@@ -141,7 +141,7 @@ fn the_definition_of_a_check_reads_back_until_it_is_replaced() {
     ));
     let second = api.get("health/node/x")[0].clone();
     assert_eq!(second["Definition"], json!({"TCP": "t", "Interval": "1m30s"}));
-    assert_eq!(second["ModifyIndex"], api.0.index_of(&Topic::Checks));
+    assert_eq!(second["ModifyIndex"], api.0.topic_index(&Topic::Checks));
     assert_ne!(second["ModifyIndex"], first["ModifyIndex"]);
     api.register(check(&Value::Null));
     assert_eq!(api.get("health/node/x")[0]["Definition"], json!({}));

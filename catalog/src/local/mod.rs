@@ -5,6 +5,7 @@ mod alias;
 pub(crate) mod definition;
 mod edit;
 mod listeners;
+mod probe;
 mod record;
 mod rights;
 mod schedule;
@@ -31,6 +32,7 @@ pub use definition::{CheckKind, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinit
 pub(crate) use edit::Operation;
 pub use edit::{Edit, EditError};
 pub(crate) use listeners::{read_listeners, read_mesh};
+pub use probe::Probe;
 pub use record::{Record, RecordError};
 pub use rights::Caller;
 pub(crate) use rights::item_of;

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::Probe;
 use super::definition::{
     CheckKind, LocalCheckDefinition, ServiceDefinition, check_service, read_service,
 };
@@ -150,13 +151,12 @@ impl CheckSpec {
             Some("http") => options.disable_redirects = disable_redirects,
             Some("tcp") => options.use_tls = tcp_tls,
             Some("grpc") => {
-                definition.way = CheckKind::Tcp(grpc);
-                (options.protocol, options.use_tls) = (Protocol::Grpc, grpc_tls);
+                definition.way = Probe::Grpc(&grpc).encode(&mut options);
+                options.use_tls = grpc_tls;
             }
             Some("h2ping") => {
-                definition.way = CheckKind::Tcp(h2ping);
-                (options.protocol, options.use_tls) =
-                    (Protocol::H2Ping, h2ping_tls.unwrap_or(true));
+                definition.way = Probe::H2Ping(&h2ping).encode(&mut options);
+                options.use_tls = h2ping_tls.unwrap_or(true);
             }
             _ => {}
         }
@@ -181,16 +181,6 @@ impl CheckSpec {
         *way == CheckKind::Ttl
             && [id, name, notes, service_id, status].iter().all(|text| text.is_empty())
             && [interval, timeout, ttl, deregister_after] == [0; 4]
-    }
-
-    /// The `Type` that clients see.
-    #[must_use]
-    pub fn kind(&self) -> &'static str {
-        match self.options.protocol {
-            Protocol::None => self.definition.way.as_str(),
-            Protocol::Grpc => "grpc",
-            Protocol::H2Ping => "h2ping",
-        }
     }
 
     /// Whether it runs a program.

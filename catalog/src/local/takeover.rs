@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    CheckKind, CheckOptions, Item, LocalCheckDefinition, OUTPUT_MAX, Protocol, Record,
+    CheckKind, CheckOptions, Item, LocalCheckDefinition, OUTPUT_MAX, Probe, Protocol, Record,
     ServiceOptions,
 };
 use crate::entry::{CRITICAL, Check};
@@ -123,10 +123,11 @@ fn definition(check: Check, how: Object<'_>) -> (LocalCheckDefinition, CheckOpti
     let given = |name| Some(how.text(name)).filter(|text| !text.is_empty());
     let mut options =
         CheckOptions { tls_server_name: how.text("TLSServerName"), ..CheckOptions::default() };
+    let [tcp, grpc, h2ping] = ["TCP", "GRPC", "H2PING"].map(given);
     let connections = [
-        ("TCP", "TCPUseTLS", Protocol::None),
-        ("GRPC", "GRPCUseTLS", Protocol::Grpc),
-        ("H2PING", "H2PingUseTLS", Protocol::H2Ping),
+        (tcp.as_deref().map(Probe::Tcp), "TCPUseTLS"),
+        (grpc.as_deref().map(Probe::Grpc), "GRPCUseTLS"),
+        (h2ping.as_deref().map(Probe::H2Ping), "H2PingUseTLS"),
     ];
     let (args, tls_skip_verify) = (how.texts("ScriptArgs"), how.is("TLSSkipVerify"));
     // The arguments of a Docker check must not run on the host.
@@ -141,12 +142,11 @@ fn definition(check: Check, how: Object<'_>) -> (LocalCheckDefinition, CheckOpti
             body: how.text("Body"),
             tls_skip_verify,
         }
-    } else if let Some((address, tls, protocol)) =
-        connections.into_iter().find_map(|(name, tls, it)| Some((given(name)?, tls, it)))
+    } else if let Some((probe, tls)) =
+        connections.into_iter().find_map(|(probe, tls)| Some((probe?, tls)))
     {
-        (options.protocol, options.use_tls, options.tls_skip_verify) =
-            (protocol, how.is(tls), how.is(tls) && tls_skip_verify);
-        CheckKind::Tcp(address)
+        (options.use_tls, options.tls_skip_verify) = (how.is(tls), how.is(tls) && tls_skip_verify);
+        probe.encode(&mut options)
     } else if let Some(address) = given("UDP") {
         CheckKind::Udp(address)
     } else if given("AliasNode").or(given("AliasService")).is_some() {

@@ -18,8 +18,8 @@ struct World {
     local: Local,
 }
 
-fn wanted(definition: Value) -> ServiceDefinition {
-    ServiceDefinition::read(&mut Fields::new(Style::File, "", definition).expect("an object"))
+fn wanted(definition: Value) -> ServiceSpec {
+    ServiceSpec::read(&mut Fields::new(Style::File, "", definition).expect("an object"))
 }
 
 /// A valid service, as a request or a file gives it.
@@ -52,7 +52,8 @@ impl World {
         let mut world = Self { store: Store::default(), local: Local::new("a", [0; 32], SECOND) };
         let node = Node { name: "a".into(), address: "10.0.0.1".into(), ..Node::default() };
         world.apply(Change::Register(Registration { node, ..Registration::default() }));
-        world.local.register(wanted(definition), Source::File, false, Instant::ZERO);
+        world.local.put_service_with_checks(wanted(definition), Source::File, false, Instant::ZERO);
+        world.local.follow(None, Instant::ZERO);
         world
     }
 
@@ -107,7 +108,7 @@ fn a_service_that_was_never_healthy_goes_in_time_too() {
     world.sync();
     let mut last = 0;
     for second in 1..200 {
-        world.local.timeout(&world.store, at(second));
+        world.local.take_due(&world.store, at(second));
         if world.local.service("web").is_some() {
             last = second;
         }
@@ -126,7 +127,7 @@ fn a_service_that_recovers_starts_its_time_anew() {
             assert_eq!(world.local.report("c", PASSING, "", at(second)), Ok(()));
             assert_eq!(world.local.report("c", CRITICAL, "", at(second)), Ok(()));
         }
-        world.local.timeout(&world.store, at(second));
+        world.local.take_due(&world.store, at(second));
     }
     assert!(world.local.service("web").is_some());
 }
@@ -139,7 +140,7 @@ fn tags_of_a_registration_win_over_what_others_made_of_the_old_ones() {
     world.sync();
     let tags =
         |world: &World| world.store.services().get("a", "db").map(|row| row.service.tags.join(","));
-    world.local.register(wanted(service("primary")), Source::Request, false, at(1));
+    world.local.put_service_with_checks(wanted(service("primary")), Source::Request, false, at(1));
     let changes = world.local.take_changes(&world.store);
     assert_eq!(changes.len(), 1);
     // No server answers, so the changes are retried, and the new tags still win.
@@ -184,7 +185,7 @@ fn checks_of_the_node_travel_in_few_changes_of_bounded_size() {
         let check = LocalCheckDefinition::read(
             &mut Fields::new(Style::File, "", check).expect("an object"),
         );
-        world.local.register_check(check, Source::File, at(0)).unwrap();
+        world.local.put_check(check.into(), Source::File, at(0));
     }
     assert_eq!((world.sync(), world.store.checks().of_node("a").count()), (4, 1_000));
 }

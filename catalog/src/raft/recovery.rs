@@ -7,6 +7,7 @@ use thiserror::Error;
 use super::log::{Log, conf_state};
 use super::record::{self, Next};
 use super::{Content, LogId, wal, wire};
+use crate::acl::Denied;
 use crate::entry::{self, Command, Membership, Peer, ServerId};
 use crate::mutant::{Mutant, Planted};
 use crate::store::{Applied, Snapshot, Store, restore};
@@ -324,7 +325,7 @@ impl RecoveredState {
             self.log.applied = LogId { index: entry.index, term: entry.term };
         }
         // No blocking query is waiting yet.
-        self.store.take_changes();
+        self.store.take_changed();
         self.log.servers = conf_state(&self.servers);
         if alone {
             // The log does not record the first voter, so compact it: a new server must get the membership from a
@@ -341,17 +342,19 @@ pub(crate) fn apply(
     index: u64,
     decoded: &Content,
     mutant: Planted,
-) -> Option<Applied> {
+) -> Option<Result<Applied, Denied>> {
     if let Content::Entry(bytes) = decoded {
         if let Some((at, step)) = restore::Step::decode(bytes) {
-            return Some(Applied::Change(store.restore(index, at, step, mutant).map(|()| true)));
+            return Some(Ok(Applied::Change(
+                store.restore(index, at, step, mutant).map(|()| true),
+            )));
         }
         if let Some((at, command)) = entry::AclCommand::decode(bytes) {
-            return Some(Applied::Change(store.change_acls(index, at, command).map(|()| true)));
+            return Some(store.change_acls(index, at, command));
         }
         if let Ok(command) = entry::decode::<Command>(bytes) {
             store.drop_abandoned_restore(command.at);
-            return Some(store.execute(index, &command));
+            return Some(store.apply_guarded(index, &command));
         }
     }
     store.pass(index);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
+use crate::acl::Denied;
 use crate::replica::Failure;
 use crate::storage::StorageError;
 
@@ -49,6 +50,10 @@ pub enum Failed {
         "the target has not become the leader: it may be down or behind; see `consul operator autopilot state`"
     )]
     NotTransferred,
+    /// The entry was committed, but its caller had lost the right to it. The request had no effect.
+    #[doc(hidden)]
+    #[error(transparent)]
+    Denied(Denied),
 }
 
 impl From<Failure> for Failed {

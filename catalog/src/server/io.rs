@@ -16,7 +16,7 @@ use crate::replica::{Answer, Ask, AskId, Health, RaftStatus, Verdict};
 use crate::rpc::Hello;
 use crate::storage::{Compaction, Done, Job};
 use crate::store::restore::Step;
-use crate::store::{Snapshot, Store, Topic};
+use crate::store::{Snapshot, Store, Topic, Watched};
 
 /// The settings of a server.
 #[derive(Clone, Debug)]
@@ -157,6 +157,9 @@ pub enum Output {
     Disk(Job),
     /// On the leader: a session has ended.
     SessionEnded(Uuid, SessionEnd),
+    /// What [`Server::take_effects`](super::Server::take_effects) gives in place of [`Self::Publish`].
+    #[doc(hidden)]
+    Update(Arc<View>, Vec<Watched>),
 }
 
 /// Why a session has ended.

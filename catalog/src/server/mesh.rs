@@ -17,10 +17,7 @@ pub(super) fn is_premature(request: &Request, replica: &Replica, roster: &Roster
         Request::Propose(Change::Restore(rows), _) | Request::Restore(Step::Chunk(_, _, rows)) => {
             has_old() && Snapshot::decode(rows).is_ok_and(|rows| rows.has_mesh())
         }
-        Request::Propose(_, details) => {
-            let mut rows = details.extensions.iter().flat_map(|it| &it.listeners);
-            rows.any(|(.., it)| it.mesh.is_some()) && has_old()
-        }
+        Request::Propose(_, details) => details.has_mesh() && has_old(),
         _ => false,
     }
 }

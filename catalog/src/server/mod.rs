@@ -33,7 +33,7 @@ use crate::entry::{Change, Command, Details, ServerId};
 use crate::mutant::Mutant;
 use crate::raft::RecoveredState;
 use crate::replica::bootstrap::{Bootstrap, Owner};
-use crate::replica::{self, Answer, Ask, AskId, ClusterId, Replica};
+use crate::replica::{self, Answer, Ask, AskId, ClusterId, Effect, Replica};
 use crate::rpc::{Hello, LEVEL};
 use crate::storage::{self, Files, Lane};
 use crate::store::restore::Step;
@@ -185,7 +185,8 @@ impl Server {
     }
 
     /// Takes the outputs produced since the last call.
-    pub fn take_outputs(&mut self) -> Vec<Output> {
+    #[doc(hidden)]
+    pub fn take_effects(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)
     }
 
@@ -294,7 +295,7 @@ impl Server {
             && let Request::Propose(change, details) = request
         {
             let answer = answer_early(replica, id, change, details, now);
-            self.outputs.push(Output::Answer(id, Ok(answer)));
+            self.outputs.push(Output::Answer(id, answer));
             return;
         }
         if !matches!(request, Request::Verify) {
@@ -331,7 +332,7 @@ impl Server {
             && replica.servers().all().any(|(id, _)| self.roster.lacks_restore_steps(id));
         let is_outdated = is_outdated
             || mesh::is_premature(request, replica, &self.roster)
-            || matches!(request, Request::Propose(_, details) if details.extensions.is_some())
+            || matches!(request, Request::Propose(_, details) if details.is_extended())
                 && replica.servers().all().any(|(id, _)| self.roster.lacks_extensions(id));
         self.disk.refusal(replica).or(is_outdated.then_some(Failed::Outdated))
     }
@@ -411,7 +412,14 @@ impl Server {
             tracing::debug!(target: "agent", "a message of server {from:x} was thrown away: {}", refused.0);
         }
         let mut answers = Vec::new();
-        for output in replica.take_outputs() {
+        for effect in replica.take_effects() {
+            let output = match effect {
+                Effect::Output(output) => output,
+                Effect::Denied(id, denied) => {
+                    answers.push((id, Err(Failed::Denied(denied))));
+                    continue;
+                }
+            };
             match output {
                 // An older server would skip the restore steps, and its state would diverge.
                 replica::Output::Send { to, .. }
@@ -427,7 +435,9 @@ impl Server {
                     self.disk.unwritten.add(token, first, records);
                 }
                 replica::Output::Replace(snapshot) => self.disk.unwritten.replace(snapshot),
-                replica::Output::Answer { id, result } => answers.push((id, result)),
+                replica::Output::Answer { id, result } => {
+                    answers.push((id, result.map_err(Failed::from)))
+                }
             }
         }
         // Publish before answering, so that a client reads its own write. Both precede the next WAL write, which they need
@@ -436,7 +446,7 @@ impl Server {
         for (id, result) in answers {
             let is_pending = result.is_ok() && self.transfers.iter().any(|it| it.id == id);
             if !is_pending && self.asks.remove(&id) {
-                self.outputs.push(Output::Answer(id, result.map_err(Failed::from)));
+                self.outputs.push(Output::Answer(id, result));
             }
         }
     }
@@ -449,9 +459,9 @@ fn answer_early(
     change: Change,
     details: Details,
     now: Instant,
-) -> Answer {
+) -> Result<Answer, Failed> {
     let mut store = replica.store().clone();
     let command = Command::new(store.at(), change.clone(), details.clone());
     replica.propose(id, change, details, now);
-    Answer::Applied(store.execute(replica.last().index, &command))
+    store.apply_guarded(replica.last().index, &command).map(Answer::Applied).map_err(Failed::Denied)
 }

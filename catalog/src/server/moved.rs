@@ -73,7 +73,7 @@ impl Server {
             status,
             ..View::default()
         });
-        self.outputs.push(Output::Publish(Arc::clone(&self.view), Vec::new()));
+        self.outputs.push(Output::Update(Arc::clone(&self.view), Vec::new()));
         self.id = storage::new_identity(&mut self.rng).id;
         self.stage = Stage::Moved(Box::new(Moved {
             identity,

@@ -60,7 +60,7 @@ impl Server {
         self.roster.is_changed |= status.is_some();
         let status = status.map_or_else(|| Arc::clone(&old.status), Arc::new);
         let (store, changes) = if has_applied {
-            let changes = replica.store_mut().take_changes();
+            let changes = replica.store_mut().take_changed();
             (Arc::new(replica.store().clone()), changes)
         } else {
             (Arc::clone(&old.store), Vec::new())
@@ -68,7 +68,7 @@ impl Server {
         let ended = sessions::ended(&changes, &old.store, replica);
         let verdict = Arc::clone(&self.state_check.verdict);
         self.view = Arc::new(View { store, status, lease_expiry, raft, last_snapshot, verdict });
-        self.outputs.push(Output::Publish(Arc::clone(&self.view), changes));
+        self.outputs.push(Output::Update(Arc::clone(&self.view), changes));
         self.outputs.extend(ended.into_iter().map(|(id, why)| Output::SessionEnded(id, why)));
     }
 }

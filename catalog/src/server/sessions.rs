@@ -6,14 +6,14 @@ use uwasa_core::text::shown;
 use super::SessionEnd;
 use crate::entry::{CRITICAL, Session};
 use crate::replica::Replica;
-use crate::store::{Store, Topic};
+use crate::store::{Store, Topic, Watched};
 
 /// Most sessions that one batch of changes logs one by one at the level `info`. The Raft thread writes these lines.
 const LINES_MAX: usize = 100;
 
 /// On the leader, the changed sessions that existed in `before` and no longer do.
 pub(super) fn ended(
-    changes: &[Topic],
+    changes: &[Watched],
     before: &Store,
     replica: &Replica,
 ) -> Vec<(Uuid, SessionEnd)> {
@@ -22,7 +22,7 @@ pub(super) fn ended(
         return ended;
     }
     for topic in changes {
-        if let Topic::Session(id) = topic
+        if let Watched::Rows(Topic::Session(id)) = topic
             && replica.store().sessions().get(*id).is_none()
             && let Some(row) = before.sessions().get(*id)
         {

@@ -25,7 +25,7 @@ fn put(id: AskId) -> Input {
 
 fn take_jobs(server: &mut Server) -> Vec<Job> {
     let job = |output| if let Output::Disk(job) = output { Some(job) } else { None };
-    server.take_outputs().into_iter().filter_map(job).collect()
+    server.take_effects().into_iter().filter_map(job).collect()
 }
 
 /// Handles inputs and runs all jobs. Returns the answers, with errors as text.
@@ -33,7 +33,7 @@ fn settle(server: &mut Server, mut inputs: Vec<Input>, now: Instant) -> Vec<Resu
     let mut answers = Vec::new();
     loop {
         server.handle_all(inputs.drain(..), now);
-        for output in server.take_outputs() {
+        for output in server.take_effects() {
             match output {
                 Output::Disk(job) => inputs.push(Input::Disk(job.run())),
                 Output::Answer(_, result) => {
@@ -57,9 +57,9 @@ fn a_single_server_greets_first_and_leads_when_it_is_open() {
     let files = MemoryFiles::new();
     for files in [None, Some(files.shared()), Some(files.shared())] {
         let mut server = Server::open(settings(1), files, [1; 32], Instant::ZERO).unwrap();
-        let outputs = server.take_outputs();
+        let outputs = server.take_effects();
         assert!(matches!(&outputs[0], Output::Hello(hello) if hello.cluster.is_some()));
-        assert!(matches!(outputs.last(), Some(Output::Publish(view, _)) if view.status.leads));
+        assert!(matches!(outputs.last(), Some(Output::Update(view, _)) if view.status.leads));
         assert_eq!(settle(&mut server, vec![put(1)], Instant::ZERO), [Ok(())]);
     }
 }
@@ -83,11 +83,11 @@ fn writes_during_an_fsync_share_the_next_and_are_published_before_they_are_answe
     let second = take_jobs(&mut server).remove(0);
     assert_eq!(keys(&server), 1);
     server.handle_all([Input::Disk(second.run())], Instant::ZERO);
-    let outputs = server.take_outputs();
-    assert!(matches!(&outputs[0], Output::Publish(view, _) if view.store.keys().len() == 4));
+    let outputs = server.take_effects();
+    assert!(matches!(&outputs[0], Output::Update(view, _) if view.store.keys().len() == 4));
     assert!(matches!(outputs[1..], [Output::Answer(2, Ok(_)), _, Output::Answer(4, Ok(_))]));
     server.handle_all([], Instant::from_nanos(SECOND));
-    assert!(server.take_outputs().is_empty(), "nothing has changed");
+    assert!(server.take_effects().is_empty(), "nothing has changed");
 }
 
 #[test]

@@ -93,7 +93,7 @@ fn shown(key: &Bytes) -> String {
     String::from_utf8_lossy(key).into_owned()
 }
 
-/// [`ApplyError`] cannot grow, so a refusal is kept as its text.
+/// For display only. Code that acts on a denial gets it as [`Denied`].
 impl From<Denied> for ApplyError {
     fn from(denied: Denied) -> Self {
         Self::Other(denied.to_string())
@@ -101,11 +101,6 @@ impl From<Denied> for ApplyError {
 }
 
 impl ApplyError {
-    /// The refusal by ACLs that this error stands for.
-    pub(crate) fn denied(&self) -> Option<Denied> {
-        if let Self::Other(text) = self { Denied::recognize(text) } else { None }
-    }
-
     /// The error for a write whose condition was not met.
     pub(super) fn of(key: &Bytes, change: &KeyChange) -> Self {
         let key = key.clone();

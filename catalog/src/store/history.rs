@@ -6,7 +6,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 use uwasa_core::collections::Order as _;
 
-use super::{Snapshot, Store, Topic};
+use super::{Snapshot, Store, Topic, Watched};
 use crate::entry::{
     Behavior, Change, Check, Deregistration, Entry, KeyChange, Node, Operation, Registration,
     RowVerb, Service, Session,
@@ -104,7 +104,8 @@ impl Draw {
 /// Adds all that readers can see of a store, and the topics that have changed.
 fn observe(store: &mut Store, sum: &mut crc32fast::Hasher) {
     let mut add = |value: &dyn Debug| sum.update(format!("{value:?}").as_bytes());
-    let mut changed = store.take_changes();
+    let topic = |it| if let Watched::Rows(topic) = it { topic } else { panic!("{it:?}") };
+    let mut changed: Vec<_> = store.take_changed().into_iter().map(topic).collect();
     changed.order();
     changed.dedup();
     add(&changed);
@@ -120,7 +121,7 @@ fn observe(store: &mut Store, sum: &mut crc32fast::Hasher) {
         IDS.map(|name| Topic::Service(name.into())).to_vec(),
         vec![Topic::Nodes, Topic::Services, Topic::Checks, Topic::Sessions],
     ];
-    topics.iter().flatten().for_each(|topic| add(&store.index_of(topic)));
+    topics.iter().flatten().for_each(|topic| add(&store.topic_index(topic)));
 }
 
 /// The checksum is that of the first release.

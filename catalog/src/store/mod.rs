@@ -34,7 +34,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use crate::entry::{Behavior, Change, Command, Details, Entry, KeyChange, Session, folded};
+use crate::acl::{Authorizer, Denied};
+use crate::entry::{Behavior, Command, Entry, KeyChange, Session, StoreCommand, folded};
 
 pub(crate) use acl::{AclRow, Acls, Scope};
 pub(crate) use autopilot::AutopilotRow;
@@ -47,12 +48,12 @@ pub use kv::{Keys, Row};
 pub use nodes::{NodeRow, Nodes};
 pub use queries::{Queries, QueryRow};
 pub(crate) use recent::{RECENT_MAX, RecentChange};
-use registration::Definitions;
 pub use services::{ServiceRow, Services};
 pub use sessions::{SessionRow, Sessions};
 pub use snapshot::Snapshot;
-pub use topic::Topic;
+pub use topic::{Topic, Watched};
 pub use transaction::Found;
+pub(crate) use transaction::Rollback;
 pub use watchers::Watchers;
 
 #[doc(hidden)]
@@ -81,8 +82,8 @@ pub struct Store {
     autopilot: Option<Arc<AutopilotRow>>,
     restores: restore::Restores,
     recent: recent::Recent,
-    /// The topics changed since the last [`Self::take_changes`].
-    changed: Vec<Topic>,
+    /// The topics changed since the last [`Self::take_changed`].
+    changed: Vec<Watched>,
 }
 
 /// The result of applying an entry.
@@ -163,7 +164,8 @@ impl Store {
     }
 
     /// Takes the topics changed since the last call, to wake blocking queries.
-    pub fn take_changes(&mut self) -> Vec<Topic> {
+    #[doc(hidden)]
+    pub fn take_changed(&mut self) -> Vec<Watched> {
         std::mem::take(&mut self.changed)
     }
 
@@ -174,69 +176,80 @@ impl Store {
 
     /// Records that all tables were replaced, which wakes every blocking query.
     pub(crate) fn replaced(&mut self) {
-        self.changed.push(Topic::All);
+        self.mark_changed([Topic::All]);
     }
 
     /// Applies the entry with this log index. A change that fails leaves the tables as they were.
     pub fn apply(&mut self, index: u64, entry: &Entry) -> Applied {
-        self.change(index, entry.at, &entry.change, &Details::default())
+        self.run(index, entry.at, (&entry.change).into(), Authorizer::open())
     }
 
     /// [`Self::apply`] for an entry with details.
     pub fn execute(&mut self, index: u64, command: &Command) -> Applied {
-        self.change(index, command.at, &command.change, &command.details)
+        self.apply_guarded(index, command).unwrap_or_else(|why| Applied::Change(Err(why.into())))
     }
 
-    fn change(&mut self, log_index: u64, at: u64, change: &Change, details: &Details) -> Applied {
+    /// Applies an entry if its caller still has the right to it.
+    pub(crate) fn apply_guarded(&mut self, index: u64, entry: &Command) -> Result<Applied, Denied> {
+        // A denied entry advances the index too.
+        (self.index, self.at) = (index, entry.at);
+        let command = StoreCommand::decode(&entry.change, &entry.details);
+        let caller = self.guarded(entry.details.guard.as_ref())?;
+        self.authorize(&command, &caller)?;
+        Ok(self.run(index, entry.at, command, &caller))
+    }
+
+    fn run(
+        &mut self,
+        log_index: u64,
+        at: u64,
+        command: StoreCommand<'_>,
+        caller: &Authorizer,
+    ) -> Applied {
         (self.index, self.at) = (log_index, at);
         let index = self.modify_index();
         let when = When { index, at };
         self.bound_changes();
-        let caller = self.guarded(details.guard.as_ref());
-        let caller = match caller.and_then(|it| self.authorize(change, details, &it).map(|()| it)) {
-            Ok(caller) => caller,
-            Err(denied) => return Applied::Change(Err(denied.into())),
-        };
-        if let Some((config, expected)) = details.extensions.as_ref().and_then(|it| it.autopilot) {
-            return Applied::Change(Ok(self.set_autopilot(index, config, expected)));
-        }
-        Applied::Change(match change {
-            Change::Key { key, change } => self.change_key(when, key, change),
-            Change::Transaction(steps) => {
-                let done = self.transaction(when, steps, &Definitions::of(details), &caller);
-                return Applied::Transaction(done.map(|(rows, _)| rows));
+        Applied::Change(match command {
+            StoreCommand::Key { key, change } => self.change_key(when, key, change),
+            StoreCommand::Transaction(steps) => {
+                let done = self.transaction(when, &steps, caller);
+                return Applied::Transaction(done.map(|(rows, _)| rows).map_err(Rollback::report));
             }
-            Change::CreateSession(session) => self.create_session(when, session).map(|()| true),
-            Change::DestroySession(id) => {
-                self.end_session(when, *id);
+            StoreCommand::CreateSession(session) => {
+                self.create_session(when, session).map(|()| true)
+            }
+            StoreCommand::DestroySession(id) => {
+                self.end_session(when, id);
                 Ok(true)
             }
-            Change::Register(registration) => {
-                let definitions = Definitions::of(details);
-                self.atomically(|store| store.register(when, registration, &definitions))
-                    .map(|()| true)
+            StoreCommand::Register(registration) => {
+                self.atomically(|store| store.register(when, &registration)).map(|()| true)
             }
-            Change::Deregister(gone) => self.deregister(when, gone).map(|()| true),
-            Change::Coordinates(moved) => {
+            StoreCommand::Deregister(gone) => self.deregister(when, gone).map(|()| true),
+            StoreCommand::Coordinates(moved) => {
                 for (node, coordinate) in moved {
                     let known = self.nodes.get(node).map(|row| row.node.name.clone());
                     if let Some(name) = known {
                         self.coordinates.put(index, &name, coordinate);
-                        self.changed.push(Topic::Coordinates);
+                        self.mark_changed([Topic::Coordinates]);
                     }
                 }
                 Ok(true)
             }
-            Change::PutQuery(query) => {
-                self.put_query(index, query, details.query.as_ref()).map(|()| true)
+            StoreCommand::PutQuery(query, options) => {
+                self.put_query(index, query, options).map(|()| true)
             }
-            Change::DeleteQuery(id) => {
-                if self.queries.remove(index, *id) {
-                    self.changed.push(Topic::Queries);
+            StoreCommand::DeleteQuery(id) => {
+                if self.queries.remove(index, id) {
+                    self.mark_changed([Topic::Queries]);
                 }
                 Ok(true)
             }
-            Change::Restore(snapshot) => self.restore_whole(snapshot).map(|()| true),
+            StoreCommand::Restore(snapshot) => self.restore_whole(snapshot).map(|()| true),
+            StoreCommand::SetAutopilot(config, expected) => {
+                Ok(self.set_autopilot(index, config, expected))
+            }
         })
     }
 
@@ -302,7 +315,7 @@ impl Store {
             KeyChange::DeleteAll => {
                 let all: Vec<Bytes> = self.keys.all(key).map(|(key, _)| key.clone()).collect();
                 self.keys.delete_all(index, &all);
-                self.changed.extend(all.into_iter().map(Topic::Key));
+                self.mark_changed(all.into_iter().map(Topic::Key));
                 return Ok(true);
             }
         };
@@ -312,13 +325,13 @@ impl Store {
 
     fn write_key(&mut self, index: u64, key: &Bytes, content: (&Bytes, u64), lock: Lock) {
         if self.keys.write(index, key, content, lock) {
-            self.changed.push(Topic::Key(key.clone()));
+            self.mark_changed([Topic::Key(key.clone())]);
         }
     }
 
     fn delete_key(&mut self, index: u64, key: &Bytes) {
         if self.keys.delete(index, key) {
-            self.changed.push(Topic::Key(key.clone()));
+            self.mark_changed([Topic::Key(key.clone())]);
         }
     }
 
@@ -340,7 +353,7 @@ impl Store {
 
     fn session_changed(&mut self, session: &Session) {
         let on = Topic::SessionsOn(folded(&session.node));
-        self.changed.extend([Topic::Sessions, Topic::Session(session.id), on]);
+        self.mark_changed([Topic::Sessions, Topic::Session(session.id), on]);
     }
 
     /// Invalidates a session, if it exists: releases or deletes its keys, starts their lock delay, and deletes its

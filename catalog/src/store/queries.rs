@@ -165,7 +165,7 @@ impl Store {
             return Err(ApplyError::QuerySession(query.session.clone()));
         }
         self.queries.put(index, query, options);
-        self.changed.push(Topic::Queries);
+        self.mark_changed([Topic::Queries]);
         Ok(())
     }
 
@@ -176,7 +176,7 @@ impl Store {
         let tied: Vec<Uuid> = tied.map(|(_, id)| *id).collect();
         for query in tied {
             self.queries.remove(index, query);
-            self.changed.push(Topic::Queries);
+            self.mark_changed([Topic::Queries]);
         }
     }
 }

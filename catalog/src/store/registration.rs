@@ -1,52 +1,14 @@
 //! Registers and deregisters nodes, services and checks, and raises the affected indexes.
 
-use std::collections::BTreeMap;
-
-use uwasa_core::collections::CollectTree as _;
-
 use super::recent::ChangeKind;
 use super::{ApplyError, CheckRow, NodeRow, ServiceRow, Store, Topic, When};
-use crate::entry::{
-    Check, CheckDefinition, Deregistration, Details, Listeners, Registration, Service, Timing,
-    folded,
-};
-
-/// The details of one log entry. Rows are found by folded node name and id.
-#[derive(Default)]
-pub(super) struct Definitions<'a> {
-    checks: BTreeMap<(String, &'a str), &'a CheckDefinition>,
-    listeners: BTreeMap<(String, &'a str), &'a Listeners>,
-    timings: BTreeMap<&'a str, Timing>,
-    creates_node: bool,
-    pub(super) or_empty: &'a [usize],
-}
-
-impl<'a> Definitions<'a> {
-    pub(super) fn of(details: &'a Details) -> Self {
-        fn by_row<T>(rows: &[(String, String, T)]) -> BTreeMap<(String, &str), &T> {
-            rows.iter().map(|(node, id, value)| ((folded(node), id.as_str()), value)).collect_tree()
-        }
-        let checks = by_row(&details.check_definitions);
-        let timings =
-            details.timings.iter().map(|(id, timing)| (id.as_str(), *timing)).collect_tree();
-        let Some(more) = &details.extensions else {
-            return Self { checks, timings, ..Self::default() };
-        };
-        Self {
-            checks,
-            timings,
-            listeners: by_row(&more.listeners),
-            creates_node: more.creates_node,
-            or_empty: &more.or_empty,
-        }
-    }
-}
+use crate::entry::{CheckWrite, Deregistration, NodeWrite, ServiceWrite, folded};
 
 impl Store {
     /// Raises the indexes of a node and of one service on it, given by id; `None`: of all its services.
     fn touch(&mut self, index: u64, node: &str, service: Option<&str>) {
         let names = self.nodes.touch(index, node);
-        self.changed.extend(names.into_iter().map(Topic::Node));
+        self.mark_changed(names.into_iter().map(Topic::Node));
         let name = |row: &ServiceRow| row.service.name.clone();
         let names: Vec<String> = match service {
             Some(id) => self.services.get(node, id).map(name).into_iter().collect(),
@@ -57,21 +19,20 @@ impl Store {
 
     fn touch_service(&mut self, index: u64, name: &str) {
         self.services.touch(index, name);
-        self.changed.push(Topic::Service(folded(name)));
+        self.mark_changed([Topic::Service(folded(name))]);
     }
 
     pub(super) fn register(
         &mut self,
         when: When,
-        wanted: &Registration,
-        definitions: &Definitions<'_>,
+        wanted: &NodeWrite<'_>,
     ) -> Result<(), ApplyError> {
-        let (index, node) = (when.index, &wanted.node);
+        let (index, node) = (when.index, wanted.node);
         if node.name.is_empty() {
             return Err(ApplyError::NoNodeName);
         }
         let stays = wanted.skip_node_update && self.nodes.get(&node.name).is_some();
-        if !stays && node.address.is_empty() && !definitions.creates_node {
+        if !stays && node.address.is_empty() && !wanted.creates_node {
             return Err(ApplyError::NoAddress);
         }
         if !stays {
@@ -83,34 +44,32 @@ impl Store {
                 if self.nodes.get(&node.name).is_some_and(|row| row.create_index == index) {
                     self.note(ChangeKind::NodeRegistered, &node.name, "");
                 }
-                self.changed.push(Topic::Nodes);
+                self.mark_changed([Topic::Nodes]);
                 self.touch(index, &node.name, None);
             }
         }
-        if let Some(service) = &wanted.service {
-            self.put_service(index, &node.name, service, definitions)?;
+        if let Some(service) = wanted.service {
+            self.put_service(index, &node.name, service)?;
         }
-        self.put_checks(when, &node.name, &wanted.checks, definitions)
+        self.put_checks(when, &node.name, &wanted.checks)
     }
 
     pub(super) fn put_service(
         &mut self,
         index: u64,
         node: &str,
-        service: &Service,
-        definitions: &Definitions<'_>,
+        ServiceWrite { service, listeners }: ServiceWrite<'_>,
     ) -> Result<(), ApplyError> {
         if service.name.is_empty() {
             return Err(ApplyError::NoServiceName);
         }
         let renamed = self.services.get(node, &service.id).map(|row| row.service.name.clone());
-        let listeners = definitions.listeners.get(&(folded(node), service.id.as_str())).copied();
         if self.services.put(index, node, service, listeners) {
             if renamed.is_none() {
                 self.note(ChangeKind::InstanceRegistered, node, &service.name);
             }
             renamed.into_iter().for_each(|name| self.touch_service(index, &name));
-            self.changed.push(Topic::Services);
+            self.mark_changed([Topic::Services]);
             self.touch(index, node, Some(&service.id));
         }
         Ok(())
@@ -121,24 +80,21 @@ impl Store {
         &mut self,
         when: When,
         node: &str,
-        checks: &[Check],
-        definitions: &Definitions<'_>,
+        checks: &[CheckWrite<'_>],
     ) -> Result<(), ApplyError> {
         // A node check raises the index of every service on the node, so doing that once per batch is enough.
         let mut is_node_touched = false;
-        for check in checks {
+        for &CheckWrite { check, definition, timing } in checks {
             let about = Some(check.service_id.as_str()).filter(|id| !id.is_empty());
             if about.is_some_and(|id| self.services.get(node, id).is_none()) {
                 return Err(ApplyError::NoService(node.to_owned()));
             }
-            let definition = definitions.checks.get(&(folded(node), check.id.as_str())).copied();
             let before = self.checks.get(node, &check.id).map(|row| row.check.status.clone());
-            let timing = definitions.timings.get(check.id.as_str()).copied();
             if !self.checks.put(when.index, node, check, definition, timing) {
                 continue;
             }
             self.note_check(node, check, (&before.unwrap_or_default(), &check.status));
-            self.changed.push(Topic::Checks);
+            self.mark_changed([Topic::Checks]);
             if !is_node_touched {
                 self.touch(when.index, node, about);
                 is_node_touched = about.is_none();
@@ -174,7 +130,7 @@ impl Store {
         own.iter().for_each(|check| self.remove_check(when, node, check));
         if let Some(service) = self.services.remove(when.index, node, id) {
             self.note(ChangeKind::InstanceDeregistered, node, &service.name);
-            self.changed.push(Topic::Services);
+            self.mark_changed([Topic::Services]);
             self.touch_service(when.index, &service.name);
             self.touch(when.index, node, Some(id));
         }
@@ -184,7 +140,7 @@ impl Store {
         if let Some(row) = self.checks.remove(when.index, node, id) {
             let about = Some(row.check.service_id.as_str()).filter(|id| !id.is_empty());
             self.note_check(node, &row.check, (&row.check.status, ""));
-            self.changed.push(Topic::Checks);
+            self.mark_changed([Topic::Checks]);
             self.touch(when.index, node, about);
             self.end_sessions(when, node, Some(id));
         }
@@ -201,7 +157,7 @@ impl Store {
         checks.iter().for_each(|id| self.remove_check(when, name, id));
         self.note(ChangeKind::NodeDeregistered, &row.node.name, "");
         self.coordinates.remove(when.index, name);
-        self.changed.extend([Topic::Nodes, Topic::Coordinates]);
+        self.mark_changed([Topic::Nodes, Topic::Coordinates]);
         self.touch(when.index, name, None);
         self.end_sessions(when, name, None);
         Some(row.create_index)

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use uwasa_core::time::SECOND;
 
-use super::{ApplyError, Snapshot, Store, Topic};
+use super::{ApplyError, Snapshot, Store};
 use crate::entry;
 use crate::mutant::{Mutant, Planted};
 pub use backup::{Backup, read_backup};
@@ -114,14 +114,8 @@ impl Store {
         self.restores.last.is_some() || self.restores.staged.is_some()
     }
 
-    /// Whether a blocking query that knows this index is to be answered. Restored rows keep their indexes, so after a
-    /// restore the index of a topic may have fallen.
-    #[must_use]
-    pub fn has_changed(&self, topic: &Topic, known: u64) -> bool {
-        self.is_newer(self.index_of(topic), known)
-    }
-
-    /// The same for data with this index.
+    /// Whether a blocking query that knows the index `known` is to be answered. Restored rows keep their indexes, so after a
+    /// restore the index of its data may have fallen.
     pub(crate) fn is_newer(&self, index: u64, known: u64) -> bool {
         let predates =
             |last: Committed| known < last.index && self.at.saturating_sub(last.at) < GRACE;

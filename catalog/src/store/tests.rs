@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::entry::{
-    CRITICAL, Check, Deregistration, KeyTest, Node, Operation, Registration, Service,
+    CRITICAL, Change, Check, Deregistration, KeyTest, Node, Operation, Registration, Service,
 };
 
 const SECOND: u64 = 1_000_000_000;
@@ -204,7 +204,7 @@ fn a_long_log_is_read_in_steps_of_equal_length() {
         assert!(matches!(log.apply(Change::Transaction(steps)), Applied::Transaction(Ok(_))));
     }
     assert_eq!((log.store.nodes().all().count(), log.store.keys().len()), (20_000, 20_000));
-    assert!(log.store.take_changes().len() >= 40_000);
+    assert!(log.store.take_changed().len() >= 40_000);
 }
 
 #[test]
@@ -319,17 +319,17 @@ fn changes_that_nobody_takes_do_not_pile_up() {
         let checks = vec![check("alive", ["passing", CRITICAL][round % 2], "")];
         assert_eq!(log.change(Change::Register(Registration { checks, ..host("a") })), Ok(true));
     }
-    let changed = log.store.take_changes();
+    let changed = log.store.take_changed();
     assert!(changed.len() < 2 * CHANGES_DEDUP_MIN, "{}", changed.len());
-    assert!(changed.contains(&Topic::Nodes), "the oldest change is still there");
+    assert!(changed.contains(&Watched::Rows(Topic::Nodes)), "the oldest change is still there");
 }
 
 #[test]
 fn many_checks_of_a_node_in_one_entry_touch_its_services_once() {
     let mut log = Log::with_host();
-    log.store.take_changes();
+    log.store.take_changed();
     let checks = (0..100).map(|number| check(&number.to_string(), "passing", "")).collect();
     assert_eq!(log.change(Change::Register(Registration { checks, ..host("a") })), Ok(true));
-    let web = Topic::Service("web".into());
-    assert_eq!(log.store.take_changes().iter().filter(|topic| **topic == web).count(), 1);
+    let web = Watched::Rows(Topic::Service("web".into()));
+    assert_eq!(log.store.take_changed().iter().filter(|topic| **topic == web).count(), 1);
 }

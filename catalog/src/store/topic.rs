@@ -36,22 +36,38 @@ pub enum Topic {
     All,
 }
 
-impl Topic {
-    /// The ACL objects. This enum cannot grow, and no service has the empty name.
-    pub(crate) const ACLS: Self = Self::Service(String::new());
+/// What a blocking query waits for, and what an entry changes.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Watched {
+    Rows(Topic),
+    Acls,
 }
 
 impl Store {
+    pub(super) fn mark_changed(&mut self, topics: impl IntoIterator<Item = Topic>) {
+        self.changed.extend(topics.into_iter().map(Watched::Rows));
+    }
+
+    pub(crate) fn watched_index(&self, watched: &Watched) -> u64 {
+        match watched {
+            Watched::Rows(topic) => self.topic_index(topic),
+            Watched::Acls if self.has_acls() => self.acls().index.max(1),
+            // Before the first ACL entry, all releases report the index of a service that does not exist.
+            Watched::Acls => self.services.index_of("").max(1),
+        }
+    }
+
     /// The modify index of a topic. It is at least 1, because a query with index 0 does not block.
+    #[doc(hidden)]
     #[must_use]
-    pub fn index_of(&self, topic: &Topic) -> u64 {
+    pub fn topic_index(&self, topic: &Topic) -> u64 {
         let index = match topic {
             Topic::Key(key) => self.keys.index_of(key),
             Topic::Tree(prefix) => self.keys.index_of_all(prefix),
             Topic::Nodes => self.nodes.index(),
             Topic::Node(name) => self.nodes.index_of(name),
             Topic::Services => self.services.index(),
-            Topic::Service(name) if name.is_empty() && self.has_acls() => self.acls().index,
             Topic::Service(name) => self.services.index_of(name),
             Topic::Checks => self.checks.index(),
             Topic::Sessions => self.sessions.index(),

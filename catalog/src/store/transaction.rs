@@ -2,11 +2,9 @@
 
 use bytes::Bytes;
 
-use super::{ApplyError, CheckRow, Definitions, NodeRow, Row, ServiceRow, Store, When};
-use crate::acl::Authorizer;
-use crate::entry::{
-    Check, Details, KeyChange, KeyTest, Node, Operation, Registration, RowVerb, Service,
-};
+use super::{ApplyError, CheckRow, NodeRow, Row, ServiceRow, Store, When};
+use crate::acl::{Authorizer, Denied};
+use crate::entry::{CheckWrite, KeyChange, KeyTest, Node, RowVerb, Service, ServiceWrite, TxnOp};
 
 /// A row that a transaction's operation read or wrote.
 #[derive(Clone, PartialEq, Debug)]
@@ -21,7 +19,24 @@ pub enum Found {
     Check(CheckRow, Option<Service>),
 }
 
-type Outcome = Result<(Vec<Found>, bool), Vec<(usize, ApplyError)>>;
+/// The rows, and whether ACLs have hidden some.
+type Outcome = Result<(Vec<Found>, bool), Rollback>;
+
+/// Why a transaction has changed nothing, with the position of each operation at fault.
+pub(crate) enum Rollback {
+    Denied(Vec<(usize, Denied)>),
+    Failed(Vec<(usize, ApplyError)>),
+}
+
+impl Rollback {
+    /// The errors for the transaction's report, which lists both kinds alike.
+    pub(crate) fn report(self) -> Vec<(usize, ApplyError)> {
+        match self {
+            Self::Denied(all) => all.into_iter().map(|(at, why)| (at, why.into())).collect(),
+            Self::Failed(all) => all,
+        }
+    }
+}
 
 impl Row {
     /// What `get-or-empty` reports of a key that does not exist.
@@ -36,30 +51,24 @@ impl Row {
 }
 
 impl Store {
-    /// The same with details, and for a caller. The flag says that rows were left out.
-    pub(crate) fn read_as(
-        &self,
-        steps: &[Operation],
-        details: &Details,
-        caller: &Authorizer,
-    ) -> Outcome {
+    /// Runs a transaction without changing the store.
+    pub(crate) fn read_as(&self, steps: &[TxnOp<'_>], caller: &Authorizer) -> Outcome {
         let when = When { index: self.modify_index(), at: self.at };
-        self.clone().transaction(when, steps, &Definitions::of(details), caller)
+        self.clone().transaction(when, steps, caller)
     }
 
     pub(super) fn transaction(
         &mut self,
         when: When,
-        steps: &[Operation],
-        definitions: &Definitions<'_>,
+        steps: &[TxnOp<'_>],
         caller: &Authorizer,
     ) -> Outcome {
         self.atomically(|store| {
             let (mut rows, mut is_filtered) = (Vec::new(), false);
             let (mut failed, mut denied) = (Vec::new(), Vec::new());
-            for (place, step) in steps.iter().enumerate() {
+            for (place, &step) in steps.iter().enumerate() {
                 match store.judge_step(step, caller) {
-                    Ok(true) => match (store.step(when, step, definitions), step) {
+                    Ok(true) => match (store.step(when, step), step) {
                         (Ok(mut found), _) => {
                             // At once: the limit of a transaction's result leaves no room for hidden rows.
                             let all = found.len();
@@ -67,50 +76,45 @@ impl Store {
                             is_filtered |= found.len() < all;
                             rows.extend(found);
                         }
-                        (Err(_), Operation::Test { key, .. })
-                            if !key.is_empty() && definitions.or_empty.contains(&place) =>
-                        {
+                        (Err(_), TxnOp::Test { key, or_empty: true, .. }) if !key.is_empty() => {
                             rows.push(Found::Key(key.clone(), Row::ABSENT, false));
                         }
                         (Err(error), _) => failed.push((place, error)),
                     },
                     Ok(false) => is_filtered = true,
-                    Err(why) => denied.push((place, why.into())),
+                    Err(why) => denied.push((place, why)),
                 }
             }
             match (denied.is_empty(), failed.is_empty()) {
                 (true, true) => Ok((rows, is_filtered)),
-                (true, false) => Err(failed),
-                (false, _) => Err(denied),
+                (true, false) => Err(Rollback::Failed(failed)),
+                (false, _) => Err(Rollback::Denied(denied)),
             }
         })
     }
 
-    fn step(
-        &mut self,
-        when: When,
-        step: &Operation,
-        definitions: &Definitions<'_>,
-    ) -> Result<Vec<Found>, ApplyError> {
+    fn step(&mut self, when: When, step: TxnOp<'_>) -> Result<Vec<Found>, ApplyError> {
         match step {
-            Operation::Key { key, change } => self.key_step(when, key, change),
-            Operation::Test { key, test } => self.test(key, test),
-            Operation::Node { verb, node } => self
-                .node_step(when, *verb, node)
+            TxnOp::Key { key, change } => self.key_step(when, key, change),
+            TxnOp::Test { key, test, .. } => self.test(key, test),
+            TxnOp::Node { verb, node } => self
+                .node_step(when, verb, node)
                 .map(|row| row.map(Found::Node).into_iter().collect()),
-            Operation::Service { verb, node, service } => {
-                let row = self.service_step(when, *verb, node, service, definitions);
+            TxnOp::Service { verb, node, row } => {
+                let row = self.service_step(when, verb, node, row);
                 row.map(|row| row.map(Found::Service).into_iter().collect())
             }
-            Operation::Check { verb, node, check } => {
-                let row = self.check_step(when, *verb, node, check, definitions);
+            TxnOp::Check { verb, node, row } => {
+                let row = self.check_step(when, verb, node, row);
                 let found = |row: CheckRow| {
                     let about = self.services.get(&row.node, &row.check.service_id);
                     Found::Check(row.clone(), about.map(|row| row.service.clone()))
                 };
                 row.map(|row| row.map(found).into_iter().collect())
             }
-            Operation::Wrong(why) | Operation::Refused(why) => Err(ApplyError::Other(why.clone())),
+            TxnOp::UnknownVerb(why) | TxnOp::InvalidWrite(why) => {
+                Err(ApplyError::Other(why.to_owned()))
+            }
         }
     }
 
@@ -170,10 +174,7 @@ impl Store {
         let found = self.nodes.get(&node.name);
         let goes_on = meets(verb, found.map(|row| row.modify_index), ("node", &node.name))?;
         match goes_on {
-            Step::Write => {
-                let registration = Registration { node: node.clone(), ..Registration::default() };
-                self.register(when, &registration, &Definitions::default())?;
-            }
+            Step::Write => self.register(when, &node.into())?,
             Step::Delete => drop(self.remove_node(when, &node.name)),
             Step::Read => {}
         }
@@ -185,15 +186,14 @@ impl Store {
         when: When,
         verb: RowVerb,
         node: &str,
-        service: &Service,
-        definitions: &Definitions<'_>,
+        row @ ServiceWrite { service, .. }: ServiceWrite<'_>,
     ) -> Result<Option<ServiceRow>, ApplyError> {
         let found = self.services.get(node, &service.id);
         match meets(verb, found.map(|row| row.modify_index), ("service", &service.id))? {
             Step::Write if self.nodes.get(node).is_none() => {
                 return Err(ApplyError::NoRow("node", node.to_owned()));
             }
-            Step::Write => self.put_service(when.index, node, service, definitions)?,
+            Step::Write => self.put_service(when.index, node, row)?,
             Step::Delete => self.remove_service(when, node, &service.id),
             Step::Read => {}
         }
@@ -205,15 +205,14 @@ impl Store {
         when: When,
         verb: RowVerb,
         node: &str,
-        check: &Check,
-        definitions: &Definitions<'_>,
+        row @ CheckWrite { check, .. }: CheckWrite<'_>,
     ) -> Result<Option<CheckRow>, ApplyError> {
         let found = self.checks.get(node, &check.id);
         match meets(verb, found.map(|row| row.modify_index), ("check", &check.id))? {
             Step::Write if self.nodes.get(node).is_none() => {
                 return Err(ApplyError::NoRow("node", node.to_owned()));
             }
-            Step::Write => self.put_checks(when, node, std::slice::from_ref(check), definitions)?,
+            Step::Write => self.put_checks(when, node, &[row])?,
             Step::Delete => self.remove_check(when, node, &check.id),
             Step::Read => {}
         }

@@ -6,13 +6,14 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::Topic;
+use super::Watched::{self, Rows};
 
 /// Watchers by the topic that they wait for. `T` is what the driver needs to wake one.
 ///
 /// Waking costs a few lookups per change plus one step per woken watcher, however many others wait.
 #[derive(Debug)]
 pub struct Watchers<T> {
-    exact: BTreeMap<Topic, BTreeMap<u64, T>>,
+    exact: BTreeMap<Watched, BTreeMap<u64, T>>,
     prefixes: BTreeMap<Bytes, BTreeMap<u64, T>>,
     next: u64,
 }
@@ -30,10 +31,11 @@ impl<T> Watchers<T> {
         self.exact.is_empty() && self.prefixes.is_empty()
     }
 
-    /// Adds a watcher. Returns its id for [`Self::remove`].
-    pub fn add(&mut self, topic: &Topic, watcher: T) -> u64 {
+    /// Adds a watcher. Returns its id.
+    #[doc(hidden)]
+    pub fn watch(&mut self, topic: &Watched, watcher: T) -> u64 {
         let group = match topic {
-            Topic::Tree(prefix) => self.prefixes.entry(prefix.clone()).or_default(),
+            Rows(Topic::Tree(prefix)) => self.prefixes.entry(prefix.clone()).or_default(),
             topic => self.exact.entry(topic.clone()).or_default(),
         };
         self.next += 1;
@@ -42,25 +44,26 @@ impl<T> Watchers<T> {
     }
 
     /// Removes a watcher, unless it was woken already.
-    pub fn remove(&mut self, topic: &Topic, id: u64) {
+    pub(crate) fn unwatch(&mut self, topic: &Watched, id: u64) {
         match topic {
-            Topic::Tree(prefix) => remove(&mut self.prefixes, prefix, id),
+            Rows(Topic::Tree(prefix)) => remove(&mut self.prefixes, prefix, id),
             topic => remove(&mut self.exact, topic, id),
         }
     }
 
     /// Removes and returns the watchers of the topics that have changed.
-    pub fn wake(&mut self, changes: &[Topic]) -> Vec<T> {
+    #[doc(hidden)]
+    pub fn notify(&mut self, changes: &[Watched]) -> Vec<T> {
         let mut groups = Vec::new();
         for topic in changes {
             if self.is_empty() {
                 break;
             }
-            groups.extend(self.exact.remove(&Topic::All));
+            groups.extend(self.exact.remove(&Rows(Topic::All)));
             groups.extend(self.exact.remove(topic));
             match topic {
-                Topic::Key(key) => self.take_prefixes_of(key, &mut groups),
-                Topic::All => {
+                Rows(Topic::Key(key)) => self.take_prefixes_of(key, &mut groups),
+                Rows(Topic::All) => {
                     groups.extend(std::mem::take(&mut self.exact).into_values());
                     groups.extend(std::mem::take(&mut self.prefixes).into_values());
                 }
@@ -104,14 +107,14 @@ mod tests {
     #[test]
     fn any_change_wakes_watchers_of_everything_and_a_restore_wakes_all() {
         let mut watchers = Watchers::default();
-        watchers.add(&Topic::All, "all");
-        watchers.add(&Topic::Nodes, "nodes");
-        watchers.add(&Topic::Tree(Bytes::new()), "keys");
-        let gone = watchers.add(&Topic::Checks, "checks");
-        watchers.remove(&Topic::Checks, gone);
-        assert!(watchers.wake(&[]).is_empty());
-        assert_eq!(watchers.wake(&[Topic::Checks]), ["all"]);
-        assert_eq!(watchers.wake(&[Topic::All]), ["nodes", "keys"]);
+        watchers.watch(&Rows(Topic::All), "all");
+        watchers.watch(&Rows(Topic::Nodes), "nodes");
+        watchers.watch(&Rows(Topic::Tree(Bytes::new())), "keys");
+        let gone = watchers.watch(&Rows(Topic::Checks), "checks");
+        watchers.unwatch(&Rows(Topic::Checks), gone);
+        assert!(watchers.notify(&[]).is_empty());
+        assert_eq!(watchers.notify(&[Rows(Topic::Checks)]), ["all"]);
+        assert_eq!(watchers.notify(&[Rows(Topic::All)]), ["nodes", "keys"]);
         assert!(watchers.is_empty());
     }
 
@@ -124,9 +127,9 @@ mod tests {
         ) {
             let mut watchers = Watchers::default();
             for prefix in &prefixes {
-                watchers.add(&Topic::Tree(Bytes::from(prefix.clone())), prefix);
+                watchers.watch(&Rows(Topic::Tree(Bytes::from(prefix.clone()))), prefix);
             }
-            let mut woken = watchers.wake(&[Topic::Key(Bytes::from(key.clone()))]);
+            let mut woken = watchers.notify(&[Rows(Topic::Key(Bytes::from(key.clone())))]);
             let mut expected: Vec<_> = prefixes.iter().filter(|prefix| key.starts_with(*prefix)).collect();
             woken.sort();
             expected.sort();

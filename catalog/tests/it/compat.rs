@@ -1,4 +1,4 @@
-//! Former public names still compile, and name the same types as the current ones.
+//! The released API that the programs no longer use.
 
 use std::any::TypeId;
 
@@ -66,4 +66,22 @@ fn former_type_names_are_aliases() {
     assert_same::<local::Way, local::CheckKind>();
     assert_same::<local::Definition, local::LocalCheckDefinition>();
     assert_same::<local::Wanted, local::ServiceDefinition>();
+}
+
+#[test]
+fn a_planned_write_wakes_and_answers_a_planned_read() {
+    let plan = |method| {
+        let request = http::Request { method, target: "/v1/kv/a?raw", body: "v".into() };
+        http::plan(&request, &crate::properties::request_context(), &mut uuid::Uuid::nil)
+    };
+    let (http::Plan::Write(write), http::Plan::Read(read)) = (plan("PUT"), plan("GET")) else {
+        panic!("other plans")
+    };
+    let (mut store, mut watchers) = (store::Store::default(), store::Watchers::default());
+    watchers.add(&read.topic, "reader");
+    let applied = store.apply(2, &entry::Entry { at: 0, change: write.change });
+    assert_eq!((write.answer)(applied).status, 200);
+    assert_eq!(watchers.wake(&store.take_changes()), ["reader"]);
+    assert!(store.has_changed(&read.topic, 1));
+    assert_eq!(read.answer(&store, http::Fresh::LEADER).body, "v");
 }

@@ -8,4 +8,5 @@
 
 mod cluster;
 mod compat;
+mod log_format;
 mod properties;

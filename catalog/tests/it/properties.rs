@@ -4,9 +4,11 @@ use bytes::Bytes;
 use hickory_proto::op::Message;
 use proptest::prelude::*;
 use uuid::Uuid;
-use uwasa_catalog::dns::{self, Outcome, QueryContext, Settings};
-use uwasa_catalog::entry::{Change, Entry, Node, Registration, Service};
-use uwasa_catalog::http::{self, Plan, QueryMeta, Request, RequestContext, target};
+use uwasa_catalog::acl::Authorizer;
+use uwasa_catalog::api::{self, Format, Operation, Proposal};
+use uwasa_catalog::dns::{self, Outcome, QueryContext, Settings, Source};
+use uwasa_catalog::entry::{self, Change, Command, Entry, Node, Registration, Service};
+use uwasa_catalog::http::{self, Parsed, QueryMeta, Request, RequestContext, target};
 use uwasa_catalog::local::Local;
 use uwasa_catalog::store::{Snapshot, Store};
 use uwasa_core::rng::Rng;
@@ -24,7 +26,7 @@ const FIELDS: &str = "ID Name Node Address Service Check Checks TTL HTTP Args In
 const VALUES: &str = r#"null 1 -1 1e400 "" "a" "10s" [] {} true "passing" ["a"] {"a":"b"}
     [{"KV":{"Verb":"set","Key":"a","Value":"YQ=="}}]"#;
 
-fn request_context() -> RequestContext {
+pub(crate) fn request_context() -> RequestContext {
     RequestContext {
         datacenter: "dc1".into(),
         node: "a".into(),
@@ -65,6 +67,29 @@ fn store() -> Store {
     store
 }
 
+/// `None` if the request needs a running server.
+fn execute(
+    store: &mut Store,
+    request: &api::Request,
+    id: impl FnOnce() -> Uuid,
+) -> Option<api::Reply> {
+    let format = Format::new("dc1", request.pretty);
+    Some(match &request.operation {
+        Operation::Read(read) => read.answer(store, format, QueryMeta::LEADER),
+        Operation::Renew(id) => api::renewed(store, *id, format),
+        Operation::Write(write) => match write.prepare(store, id) {
+            Ok(Proposal { change, details, pending, .. }) => {
+                let (command, mut bytes) = (Command::new(0, change, details), Vec::new());
+                entry::encode(&command, &mut bytes);
+                assert_eq!(entry::decode(&bytes).as_ref(), Ok(&command));
+                pending.reply(store.execute(store.index() + 1, &command), format)
+            }
+            Err(error) => error.into(),
+        },
+        _ => return None,
+    })
+}
+
 fn word(words: &'static str) -> impl Strategy<Value = &'static str> {
     prop::sample::select(words.split_whitespace().collect::<Vec<_>>())
 }
@@ -96,24 +121,19 @@ proptest! {
         let mut next = 0;
         for (method, target, body) in requests {
             let request = Request { method, target: &target, body: Bytes::from(body) };
-            let plan = http::plan(&request, &request_context(), &mut || {
+            let mut id = || {
                 next += 1;
                 Uuid::from_u128(next)
-            });
-            let response = match plan {
-                Plan::Answer(response) => response,
-                Plan::Read(read) => read.answer(&store, QueryMeta::LEADER),
-                Plan::Write(write) => {
-                    let entry = Entry { at: 0, change: write.change };
-                    let mut bytes = Vec::new();
-                    entry.encode(&mut bytes);
-                    prop_assert_eq!(Entry::decode(&bytes), Ok(entry.clone()));
-                    let index = store.index() + 1;
-                    (write.answer)(store.apply(index, &entry))
+            };
+            let parsed = http::parse(&request, &request_context(), None, &mut id);
+            let response = match parsed {
+                Parsed::Response(response) => response,
+                Parsed::Local(call) => call(&mut local, Instant::ZERO),
+                Parsed::Servers(request) => {
+                    let Some(reply) = execute(&mut store, &request, id) else { continue };
+                    http::respond(&request, reply)
                 }
-                Plan::Local(call) => call(&mut local, Instant::ZERO),
-                Plan::Renew { id, pretty } => http::renewed(&store, id, pretty),
-                Plan::Program(_) => continue,
+                _ => continue,
             };
             prop_assert!((200..600).contains(&response.status), "{method} {target}: {}", response.status);
         }
@@ -143,7 +163,8 @@ proptest! {
                 continue;
             };
             let mut rng = Rng::from_seed([0; 32]);
-            if let Some(Outcome::Answer(reply)) = dns::answer(&store, &settings(), &request, context, &mut rng) {
+            let (view, source) = ((&store, Authorizer::open()), Source::default());
+            if let Some(Outcome::Answer(reply)) = dns::answer_as(view, &settings(), &request, context, source, &mut rng) {
                 let answer = reply.encode(&request, &settings(), context);
                 prop_assert!(Message::from_vec(&answer).is_ok(), "{answer:?}");
             }

@@ -9,14 +9,15 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use uwasa_agent::event::AgentEvent;
 use uwasa_agent::go::base64;
-use uwasa_catalog::acl::{Denied, Resource, Secret};
+use uwasa_catalog::acl::{Resource, Secret};
+use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::api::Reply;
 use uwasa_catalog::http::{Event, Response, filtered};
 use uwasa_catalog::local::Local;
 use uwasa_core::pattern::TagPattern;
 
 use crate::agent::Agent;
-use crate::agent::relay::{self, Call, EVENT_PREFIX};
+use crate::agent::relay::{self, Call, EVENT_PREFIX, RelayError};
 
 /// The event that announces a command of `consul exec`.
 pub(crate) const EXEC_EVENT: &str = "_rexec";
@@ -163,13 +164,12 @@ pub(crate) async fn fire(
     let fired = if datacenter.is_empty() {
         broadcast(agent, &name, payload).await
     } else {
-        let sent = relay::send(agent, datacenter, &Call::Fire { name, payload }, token).await;
-        sent.unwrap_or_else(|error| Err(error.to_string()))
+        match relay::send(agent, datacenter, &Call::Fire { name, payload }, token).await {
+            Err(RelayError::Cluster(ClusterError::Denied(denied))) => return denied.into(),
+            sent => sent.unwrap_or_else(|error| Err(error.to_string())),
+        }
     };
-    let failed = |error: String| {
-        Denied::recognize(&error).map_or_else(|| Response::text(500, error), Response::from)
-    };
-    fired.map_or_else(failed, |()| Response::json(&shown, pretty))
+    fired.map_or_else(|error| Response::text(500, error), |()| Response::json(&shown, pretty))
 }
 
 /// Broadcasts an event in the LAN pool.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use uwasa_agent::task;
-use uwasa_catalog::acl::{Denied, Secret};
+use uwasa_catalog::acl::Secret;
 use uwasa_catalog::agent::{ClusterError, LinkId};
 use uwasa_catalog::api::{Body, Error, QueryMeta};
 use uwasa_catalog::http::Response;
@@ -144,13 +144,16 @@ pub(crate) async fn save(
     token: &Secret,
 ) -> Result<Download, Error> {
     let submit = |request| agent.driver.submit(RpcRequest::with_token(request, token));
-    let failed = |text: String| Denied::recognize(&text).map_or(Error::Failed(text), Error::from);
+    let failed = |error| {
+        let ClusterError::Denied(denied) = error else { return Error::Failed(error.to_string()) };
+        denied.into()
+    };
     let mut result = submit(RpcRequest::backup(datacenter, BackupCall::Open { stale })).await;
     if datacenter.is_empty() && result.as_ref().is_err_and(ClusterError::is_outdated) {
         let target = if stale { "/v1/snapshot?stale" } else { "/v1/snapshot" };
         result = submit(RpcRequest::Http(Tunnelled::get(target, &agent.context))).await;
     }
-    let response = result.map_err(|error| failed(error.to_string()))?;
+    let response = result.map_err(failed)?;
     if let Some(store) = response.store() {
         return make(Arc::clone(store));
     }
@@ -158,7 +161,7 @@ pub(crate) async fn save(
         (Some(from), RpcResponse::Download { id, index }) => {
             Ok(relay(agent.driver.clone(), from, id, index))
         }
-        (_, RpcResponse::Done(Err(text))) => Err(failed(text)),
+        (_, error @ RpcResponse::Done(Err(_))) => Err(failed(ClusterError::of_response(error))),
         (_, response) => from_whole(response),
     }
 }

@@ -13,7 +13,7 @@ use uwasa_catalog::entry::Change;
 use uwasa_catalog::replica::{AskId, Role};
 use uwasa_catalog::server::{Failed, Input, Output, Request, Server, View};
 use uwasa_catalog::storage::{Job, Lane};
-use uwasa_catalog::store::Topic;
+use uwasa_catalog::store::{Topic, Watched};
 
 use super::{Driver, timings};
 
@@ -101,7 +101,8 @@ pub(super) fn spawn(
             tracing::error!(target: "agent", "the server has failed and takes part no longer: restart this agent");
         }
         // No read may be served from state that is no longer replicated.
-        driver.handle(agent::Input::Server(Output::Publish(Arc::default(), vec![Topic::All])));
+        let update = Output::Update(Arc::default(), vec![Watched::Rows(Topic::All)]);
+        driver.handle(agent::Input::Server(update));
     })
 }
 
@@ -149,7 +150,7 @@ impl RaftThread {
         loop {
             self.server.handle_all(inputs, self.driver.now());
             let (mut inline, mut outputs, mut former) = (Vec::new(), Vec::new(), Vec::new());
-            for output in self.server.take_outputs() {
+            for output in self.server.take_effects() {
                 if let Output::Disk(job) = output {
                     // The other threads run as long as this one.
                     match job.lane() {
@@ -187,7 +188,8 @@ impl RaftThread {
     /// Records the metrics of an output. Returns the view that it replaces.
     fn observe(&mut self, output: &Output) -> Option<Arc<View>> {
         if let Output::Answer(id, result) = output
-            && let Some((arrived, is_key)) = self.proposals.remove(id).filter(|_| result.is_ok())
+            && let Some((arrived, is_key)) = self.proposals.remove(id)
+            && matches!(result, Ok(_) | Err(Failed::Denied(_)))
         {
             metrics::counter!("raft.apply").increment(1);
             let now = Clock::now();
@@ -196,7 +198,7 @@ impl RaftThread {
                 timings::KV_APPLY.record(now - arrived, now);
             }
         }
-        let Output::Publish(view, _) = output else { return None };
+        let Output::Update(view, _) = output else { return None };
         if view.raft.role != self.view.raft.role {
             count_role(view.raft.role);
         }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 
 use subtle::ConstantTimeEq as _;
-use uwasa_catalog::acl::Secret;
+use uwasa_catalog::acl::{Denied, Secret};
 use uwasa_catalog::http::{self, RequestContext, Response, target};
 
 use super::Reply;
@@ -132,7 +132,7 @@ impl Presented {
         const HINT: &[u8] = b" (the request had no token, so the agent's default token was used)";
         if let Reply::Whole(Response { status: 403, body, .. }) = reply
             && self.token.is_empty()
-            && (body.starts_with(b"Permission denied: token") || body.starts_with(b"ACL not found"))
+            && Denied::blames_token(body)
             && !agent.driver.token(http::TokenKind::Default).is_empty()
         {
             *body = [body, HINT].concat().into();

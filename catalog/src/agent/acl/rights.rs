@@ -6,7 +6,7 @@ use crate::agent::links::Open;
 use crate::agent::task::{Origin, Task};
 use crate::agent::{Agent, ClusterError};
 use crate::api;
-use crate::entry::{Change, Details, Guard};
+use crate::entry::{Change, Guard};
 use crate::rpc::{ACL_LEVEL, Credential, RpcRequest};
 use crate::server::Failed;
 use crate::store::Store;
@@ -29,7 +29,7 @@ fn authorize(request: &RpcRequest, store: &Store, caller: &Authorizer) -> Result
             caller.require(Resource::Acl.write(""))
         }
         RpcRequest::Apply(change) | RpcRequest::Sync(change, _) => {
-            store.authorize_proposal(change, &Details::default(), caller)
+            store.authorize_proposal(&change.into(), caller)
         }
         RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) | RpcRequest::Acl(_) => {
             caller.require(Resource::Acl.write(""))

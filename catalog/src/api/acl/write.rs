@@ -378,10 +378,7 @@ impl AclReply {
         format: Format<'_>,
     ) -> Reply {
         if let Err(error) = applied {
-            return error
-                .denied()
-                .map_or_else(|| api::Error::Invalid(error.to_string()), Into::into)
-                .into();
+            return api::Error::Invalid(error.to_string()).into();
         }
         let body = match self.0 {
             None => Some(format.json(&true)),

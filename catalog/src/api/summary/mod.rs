@@ -117,7 +117,7 @@ impl Summary {
     }
 
     pub(super) fn index(&self, store: &Store) -> u64 {
-        self.topics().iter().map(|topic| store.index_of(topic)).max().unwrap_or(1)
+        self.topics().iter().map(|topic| store.topic_index(topic)).max().unwrap_or(1)
     }
 
     pub(super) fn answer(&self, store: &Store) -> Value {

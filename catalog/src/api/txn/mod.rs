@@ -5,13 +5,11 @@ mod response;
 use serde::{Deserialize, Serialize};
 
 use super::read::Viewer;
-use super::{Body, Error, Format, RequestContext, is_default};
+use super::{Body, Error, Format, RequestContext, if_set, is_default};
 use crate::acl::{Authorizer, Resource};
-use crate::entry::{
-    CheckDefinition, Details, Extensions, KeyChange, KeyTest, Listeners, Operation, RowVerb, folded,
-};
+use crate::entry::{CheckDefinition, KeyChange, KeyTest, Listeners, Operation, RowVerb, TxnOp};
 use crate::json;
-use crate::store::Store;
+use crate::store::{Rollback, Store};
 pub(super) use response::Context;
 
 /// Most operations of one transaction.
@@ -47,25 +45,18 @@ pub(super) fn level(steps: &[Step]) -> u32 {
     extended.map(|step| step.listeners.level()).max().unwrap_or(2)
 }
 
-pub(super) fn extensions(steps: &[Step]) -> Extensions {
-    let mut extensions = Extensions::default();
-    for (place, step) in steps.iter().enumerate() {
-        match &step.operation {
-            Operation::Test { test: KeyTest::Read, .. } if step.or_empty => {
-                extensions.or_empty.push(place)
-            }
-            Operation::Service { verb: RowVerb::Set | RowVerb::SetIf(_), node, service } => {
-                // An entry has one value for each instance, which must be that of the last write.
-                let (node, id) = (folded(node), service.id.clone());
-                extensions.listeners.retain(|row| (&row.0, &row.1) != (&node, &id));
-                if !step.listeners.is_empty() {
-                    extensions.listeners.push((node, id, step.listeners.clone()));
-                }
-            }
+/// The operations that [`admit`] has made of `steps`, with whole rows.
+pub(super) fn ops<'a>(admitted: &'a [Operation], steps: &'a [Step]) -> Vec<TxnOp<'a>> {
+    let mut ops: Vec<_> = admitted.iter().map(TxnOp::from).collect();
+    for (op, step) in ops.iter_mut().zip(steps) {
+        match op {
+            TxnOp::Test { test: KeyTest::Read, or_empty, .. } => *or_empty = step.or_empty,
+            TxnOp::Service { row, .. } => row.listeners = if_set(&step.listeners),
+            TxnOp::Check { row, .. } => row.definition = if_set(&step.definition),
             _ => {}
         }
     }
-    extensions
+    ops
 }
 
 impl From<Operation> for Step {
@@ -143,13 +134,12 @@ pub(super) fn read(
     format: Format<'_>,
     (caller, is_filtered): Viewer<'_>,
 ) -> Result<Body, Error> {
-    let details = Details::default().extended(extensions(steps));
-    let outcome =
-        store.read_as(&admit(steps, store, caller)?, &details, caller).map(|(rows, has_hidden)| {
-            *is_filtered |= has_hidden;
-            rows
-        });
-    Ok(Context::new(steps).reply(store, &outcome, true, format))
+    let admitted = admit(steps, store, caller)?;
+    let outcome = store.read_as(&ops(&admitted, steps), caller).map(|(rows, has_hidden)| {
+        *is_filtered |= has_hidden;
+        rows
+    });
+    Ok(Context::new(steps).reply(store, &outcome.map_err(Rollback::report), true, format))
 }
 
 /// The operations for the log. It names the nodes that are asked for by id, and refuses a result above the limit before
@@ -203,7 +193,7 @@ fn catalog_bytes(step: &Operation, store: &Store, caller: &Authorizer) -> usize 
             json::size(&row.service) + store.services().listeners(row).map_or(0, json::size)
         })
     };
-    let is_shown = || store.judge_step(step, caller) == Ok(true);
+    let is_shown = || store.judge_step(step.into(), caller) == Ok(true);
     match step {
         Operation::Node { verb: RowVerb::Get, node } if is_shown() => {
             store.nodes().get(&node.name).map_or(0, |row| json::size(&row.node))

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::Step;
 use crate::api::kv::KeyShape;
 use crate::api::shape::{CheckShape, NodeShape, ServiceShape};
-use crate::api::{Body, Definitions, Format};
+use crate::api::{Body, Definitions, Format, if_set};
 use crate::entry::{Listeners, Operation, RowVerb, Service, folded};
 use crate::json;
 use crate::store::{ApplyError, CheckRow, Found, Store};
@@ -54,13 +54,20 @@ pub(crate) struct Context {
     /// The spelling of each node that an operation on a check names, by its folded name.
     nodes: BTreeMap<String, String>,
     written: Definitions,
-    listeners: Vec<(String, String, Listeners)>,
+    /// By folded node name and service id.
+    listeners: BTreeMap<(String, String), Listeners>,
 }
 
 impl Context {
     pub(crate) fn new(steps: &[Step]) -> Self {
         let (mut nodes, mut written) = (BTreeMap::new(), Definitions::new());
+        let mut listeners = BTreeMap::new();
         for step in steps {
+            if let Operation::Service { verb: RowVerb::Set | RowVerb::SetIf(_), node, service } =
+                &step.operation
+            {
+                listeners.insert((folded(node), service.id.clone()), step.listeners.clone());
+            }
             if let Operation::Check { verb, node, check } = &step.operation {
                 nodes.insert(folded(node), node.clone());
                 if matches!(verb, RowVerb::Set | RowVerb::SetIf(_)) {
@@ -69,12 +76,7 @@ impl Context {
             }
         }
         let sessions = steps.iter().map(|step| step.session.clone()).collect();
-        Self { sessions, nodes, written, listeners: super::extensions(steps).listeners }
-    }
-
-    /// The check definitions that the transaction writes.
-    pub(crate) fn definitions(&self) -> &Definitions {
-        &self.written
+        Self { sessions, nodes, written, listeners }
     }
 
     /// `store`: the state before the transaction. `reads`: it changed nothing.
@@ -117,11 +119,8 @@ impl Context {
                 if store.services().get(&row.node, &row.service.id) == Some(row) {
                     return Row::Service(shape);
                 }
-                let written = self
-                    .listeners
-                    .iter()
-                    .rfind(|(node, id, _)| (node, id) == (&row.node, &row.service.id));
-                Row::Service(shape.listening(written.map(|(.., it)| it)))
+                let written = self.listeners.get(&(row.node.clone(), row.service.id.clone()));
+                Row::Service(shape.listening(written.and_then(if_set)))
             }
             Found::Check(row, service) => Row::Check(self.check(store, row, service.as_ref())),
         }

@@ -11,8 +11,14 @@ fn ask(server: &mut Server, cache: &mut AnswerCache, request: &Message) -> (Mess
     if let Some(answer) = cache.get(store, &query, &mut server.rng) {
         return (Message::from_vec(&answer).unwrap(), true);
     }
-    let outcome =
-        answer_from(store, &server.settings, request, UDP, Source::default(), &mut server.rng);
+    let outcome = answer_as(
+        (store, Authorizer::open()),
+        &server.settings,
+        request,
+        UDP,
+        Source::default(),
+        &mut server.rng,
+    );
     let Some(Outcome::Answer(reply)) = outcome else { panic!("it is forwarded") };
     let answer = cache.encode(store, (&query, request), reply, &server.settings, UDP);
     (Message::from_vec(&answer).unwrap(), false)

@@ -2,6 +2,7 @@
 
 mod cache;
 mod chains;
+mod compat;
 mod records;
 mod recursion;
 
@@ -12,7 +13,8 @@ use hickory_proto::rr::{Record, RecordType};
 use uwasa_core::rng::Rng;
 
 use super::name::parse;
-use super::{Outcome, QueryContext, Settings, Source, answer_from};
+use super::{Outcome, QueryContext, Settings, Source, answer_as};
+use crate::acl::Authorizer;
 use crate::http::testing::Catalog;
 
 const A: RecordType = RecordType::A;
@@ -51,7 +53,16 @@ impl Server {
     fn bytes(&mut self, request: &Message, context: QueryContext) -> Option<Vec<u8>> {
         let (store, source) =
             (&self.catalog.store, Source::new("agent", Some([10, 0, 0, 2].into())));
-        match answer_from(store, &self.settings, request, context, source, &mut self.rng).unwrap() {
+        match answer_as(
+            (store, Authorizer::open()),
+            &self.settings,
+            request,
+            context,
+            source,
+            &mut self.rng,
+        )
+        .unwrap()
+        {
             Outcome::Answer(reply) => Some(reply.encode(request, &self.settings, context)),
             Outcome::Forward => None,
         }

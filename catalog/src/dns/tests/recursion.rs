@@ -5,14 +5,14 @@ use hickory_proto::rr::rdata::CNAME;
 use hickory_proto::rr::{RData, Record, RecordType};
 
 use super::{A, SRV, Server, UDP, assert_is_chain, data, question};
+use crate::dns::Completion;
 use crate::dns::endpoint::address_data;
 use crate::dns::name::parse;
-use crate::dns::{Completion, Outcome, answer};
 
 /// Names with their address or CNAME target.
 type Hosts<'a> = &'a [(&'a str, &'a str)];
 
-fn record(&(name, value): &(&str, &str)) -> Record {
+pub(super) fn record(&(name, value): &(&str, &str)) -> Record {
     let alias = || RData::CNAME(CNAME(parse(value).unwrap()));
     Record::from_rdata(
         parse(name).unwrap(),
@@ -131,17 +131,4 @@ fn every_outside_srv_target_gets_its_address() {
     let mut found = data(&answer.additionals);
     found.sort();
     assert_eq!(found, ["10.1.1.1", "10.1.1.2", "10.1.1.3", "three.test."]);
-}
-
-#[test]
-fn records_that_a_caller_adds_from_outside_keep_their_chain() {
-    let mut server = Server::new();
-    server.catalog.instance("db", "a.test");
-    let (request, settings) = (question("db.service.consul", A), &server.settings);
-    let outcome = answer(&server.catalog.store, settings, &request, UDP, &mut server.rng);
-    let Some(Outcome::Answer(mut reply)) = outcome else { panic!("{outcome:?}") };
-    let hosts = [("a.test", "b.test"), ("b.test", "c.test"), ("c.test", "10.1.1.1")];
-    reply.add_external(hosts.iter().map(record).collect());
-    let answer = Message::from_vec(&reply.encode(&request, settings, UDP)).unwrap();
-    assert_eq!(data(&answer.answers), ["a.test.", "b.test.", "c.test.", "10.1.1.1"]);
 }

@@ -6,6 +6,10 @@ fn notices(local: &mut Local) -> Vec<String> {
     local.take_notices().iter().map(Notice::to_string).collect()
 }
 
+fn maintenance(reason: Option<&str>) -> Operation {
+    Operation::Maintenance { service: None, reason: reason.map(str::to_owned), token: Secret::NONE }
+}
+
 #[test]
 fn a_registration_restarts_the_ttl_and_a_reload_does_not() {
     let web = || json!({"Name": "web", "Check": {"TTL": "6s", "Status": "passing"}});
@@ -43,7 +47,7 @@ fn the_result_of_an_earlier_definition_is_dropped() {
 #[test]
 fn a_report_cannot_end_maintenance() {
     let mut local = empty();
-    local.maintain(None, Some(""), at(0)).unwrap();
+    local.apply(maintenance(Some("")), at(0)).unwrap();
     assert!(local.report("_node_maintenance", PASSING, "", at(0)).is_err());
 }
 
@@ -81,9 +85,9 @@ fn an_alias_follows_its_service_and_the_node_and_no_other_alias() {
     local.submit(registration(json!({"Name": "late"})), at(0)).unwrap();
     local.report("c", "warning", "", at(0)).unwrap();
     assert_eq!(both(&local), ["warning", PASSING]);
-    local.maintain(None, Some(""), at(0)).unwrap();
+    local.apply(maintenance(Some("")), at(0)).unwrap();
     assert_eq!(both(&local), [CRITICAL, CRITICAL]);
-    local.maintain(None, None, at(0)).unwrap();
+    local.apply(maintenance(None), at(0)).unwrap();
     local.submit(Operation::DeregisterService("late".to_owned()), at(0)).unwrap();
     assert_eq!(both(&local), ["warning", CRITICAL]);
 }

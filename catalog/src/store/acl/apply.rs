@@ -6,7 +6,7 @@ use uuid::Uuid;
 use super::Acls;
 use crate::acl::{ANONYMOUS, Denied, GLOBAL_MANAGEMENT, Kind, Object, Resource, Token};
 use crate::entry::{AclChange, AclCommand};
-use crate::store::{ApplyError, Store, Topic};
+use crate::store::{Applied, ApplyError, Store, Watched};
 
 /// Why an object cannot be written.
 #[derive(Debug, Error)]
@@ -146,17 +146,18 @@ impl Store {
         index: u64,
         at: u64,
         command: AclCommand,
-    ) -> Result<(), ApplyError> {
+    ) -> Result<Applied, Denied> {
         (self.index, self.at) = (index, at);
-        let check = || {
-            self.guarded(command.guard.as_ref())?.require(Resource::Acl.write(""))?;
-            self.acls().check(&command.change)
-        };
-        check().map_err(|conflict: Conflict| ApplyError::Other(conflict.to_string()))?;
+        self.guarded(command.guard.as_ref())?.require(Resource::Acl.write(""))?;
+        match self.acls().check(&command.change) {
+            Ok(()) => {}
+            Err(Conflict::Denied(denied)) => return Err(denied),
+            Err(other) => return Ok(Applied::Change(Err(ApplyError::Other(other.to_string())))),
+        }
         let index = self.modify_index();
         self.acls_mut().change(index, command.change);
         self.bound_changes();
-        self.changed.push(Topic::ACLS);
-        Ok(())
+        self.changed.push(Watched::Acls);
+        Ok(Applied::Change(Ok(true)))
     }
 }

@@ -4,8 +4,8 @@
 use crate::acl::Resource::{self, Acl, Key, Node, Query, Service, Session};
 use crate::acl::{Authorizer, Denied};
 use crate::entry::{
-    self, Change, Check, Deregistration, Details, Guard, KeyChange, KeyTest, Operation,
-    PreparedQuery, Registration, RowVerb,
+    self, Check, CheckWrite, Deregistration, Guard, KeyChange, KeyTest, NodeWrite, PreparedQuery,
+    RowVerb, StoreCommand, TxnOp,
 };
 use crate::store::{Found, Store};
 
@@ -33,26 +33,22 @@ impl Store {
     /// Judges a change before it is proposed. Reserved ids are judged only here: entries of earlier releases must apply as they did.
     pub(crate) fn authorize_proposal(
         &self,
-        change: &Change,
-        details: &Details,
+        command: &StoreCommand<'_>,
         caller: &Authorizer,
     ) -> Result<(), Denied> {
-        self.authorize(change, details, caller)?;
-        if let Change::Register(Registration { node, service, checks, .. }) = change {
-            service.iter().try_for_each(|it| caller.require_service_id(&it.id, &it.name))?;
-            checks
-                .iter()
-                .try_for_each(|it| caller.require_check_id(&node.name, &it.id, &it.service_id))?;
+        self.authorize(command, caller)?;
+        let service_id = |it: &entry::Service| caller.require_service_id(&it.id, &it.name);
+        let check_id = |node, it: &Check| caller.require_check_id(node, &it.id, &it.service_id);
+        if let StoreCommand::Register(NodeWrite { node, service, checks, .. }) = command {
+            service.iter().try_for_each(|row| service_id(row.service))?;
+            checks.iter().try_for_each(|row| check_id(node.name.as_str(), row.check))?;
         }
-        let Change::Transaction(steps) = change else { return Ok(()) };
-        for step in steps {
-            if let Operation::Service { verb: RowVerb::Set | RowVerb::SetIf(_), service, .. } = step
-            {
-                caller.require_service_id(&service.id, &service.name)?;
-            } else if let Operation::Check { verb: RowVerb::Set | RowVerb::SetIf(_), node, check } =
-                step
-            {
-                caller.require_check_id(node, &check.id, &check.service_id)?;
+        let StoreCommand::Transaction(ops) = command else { return Ok(()) };
+        for op in ops {
+            if let TxnOp::Service { verb: RowVerb::Set | RowVerb::SetIf(_), row, .. } = op {
+                service_id(row.service)?;
+            } else if let TxnOp::Check { verb: RowVerb::Set | RowVerb::SetIf(_), node, row } = op {
+                check_id(node, row.check)?;
             }
         }
         Ok(())
@@ -61,26 +57,23 @@ impl Store {
     /// Judges a change. The operations of a transaction are judged as it runs.
     pub(crate) fn authorize(
         &self,
-        change: &Change,
-        details: &Details,
+        command: &StoreCommand<'_>,
         caller: &Authorizer,
     ) -> Result<(), Denied> {
-        match change {
+        match command {
             _ if caller.is_open() => Ok(()),
-            _ if details.extensions.as_ref().is_some_and(|it| it.autopilot.is_some()) => {
-                caller.require(Resource::Operator.write(""))
-            }
-            Change::Key { key, change } => key_change(key, change, caller),
-            Change::Transaction(_) => Ok(()),
-            Change::CreateSession(session) => self.write_on(Session, &session.node, caller),
-            Change::DestroySession(id) => self.write_session(*id, caller),
-            Change::Register(registration) => self.write_registration(registration, caller),
-            Change::Deregister(gone) => self.write_deregistration(gone, caller),
-            Change::Coordinates(moved) => {
+            StoreCommand::SetAutopilot(..) => caller.require(Resource::Operator.write("")),
+            StoreCommand::Key { key, change } => key_change(key, change, caller),
+            StoreCommand::Transaction(_) => Ok(()),
+            StoreCommand::CreateSession(session) => self.write_on(Session, &session.node, caller),
+            StoreCommand::DestroySession(id) => self.write_session(*id, caller),
+            StoreCommand::Register(registration) => self.write_registration(registration, caller),
+            StoreCommand::Deregister(gone) => self.write_deregistration(gone, caller),
+            StoreCommand::Coordinates(moved) => {
                 moved.iter().try_for_each(|(node, _)| self.write_on(Node, node, caller))
             }
-            Change::PutQuery(query) => {
-                let is_template = details.query.as_ref().is_some_and(|it| it.is_template);
+            StoreCommand::PutQuery(query, options) => {
+                let is_template = options.is_some_and(|it| it.is_template);
                 self.write_stored_query(query.id, caller)?;
                 // The id of a session is the caller's proof for a query without a name.
                 if is_private(query, is_template) && !query.session.is_empty() {
@@ -88,8 +81,8 @@ impl Store {
                 }
                 caller.require(Query.write(&query.name))
             }
-            Change::DeleteQuery(id) => self.write_stored_query(*id, caller),
-            Change::Restore(_) => caller.require(Acl.write("")),
+            StoreCommand::DeleteQuery(id) => self.write_stored_query(*id, caller),
+            StoreCommand::Restore(_) => caller.require(Acl.write("")),
         }
     }
 
@@ -156,17 +149,22 @@ impl Store {
         self.write_stored_check(node, &check.id, caller)
     }
 
-    fn write_registration(&self, wanted: &Registration, caller: &Authorizer) -> Result<(), Denied> {
-        let Registration { node, skip_node_update, service, checks } = wanted;
-        if !self.nodes.get(&node.name).is_some_and(|row| *skip_node_update || row.node == *node) {
+    fn write_registration(
+        &self,
+        wanted: &NodeWrite<'_>,
+        caller: &Authorizer,
+    ) -> Result<(), Denied> {
+        let NodeWrite { node, skip_node_update, service, checks, .. } = wanted;
+        let service = service.map(|row| row.service);
+        if !self.nodes.get(&node.name).is_some_and(|row| *skip_node_update || row.node == **node) {
             self.write_node(node, caller)?;
         }
         service.iter().try_for_each(|service| self.write_service(&node.name, service, caller))?;
-        checks.iter().try_for_each(|check| {
+        checks.iter().try_for_each(|CheckWrite { check, .. }| {
             // The empty id stands for the node, also beside a service that claims it.
             let is_of_service =
                 |it: &entry::Service| !it.id.is_empty() && it.id == check.service_id;
-            if service.as_ref().is_some_and(is_of_service) {
+            if service.is_some_and(is_of_service) {
                 self.write_stored_check(&node.name, &check.id, caller)
             } else {
                 self.write_check(&node.name, check, caller)
@@ -193,48 +191,46 @@ impl Store {
 
     /// Judges one operation of a transaction, in the state that those before it have left. `false`: it reads a row that
     /// the caller may not see, and is left out.
-    pub(crate) fn judge_step(&self, step: &Operation, caller: &Authorizer) -> Result<bool, Denied> {
+    pub(crate) fn judge_step(&self, step: TxnOp<'_>, caller: &Authorizer) -> Result<bool, Denied> {
         let verdict = match step {
             _ if caller.is_open() => Ok(()),
-            Operation::Key { key, change } => key_change(key, change, caller),
-            Operation::Test { key, test } => match test {
+            TxnOp::Key { key, change } => key_change(key, change, caller),
+            TxnOp::Test { key, test, .. } => match test {
                 KeyTest::Read => return Ok(caller.allows(Key.read(key))),
                 // Its rows are filtered.
                 KeyTest::ReadAll => Ok(()),
                 KeyTest::Index(_) | KeyTest::HeldBy(_) => caller.require(Key.read(key)),
                 KeyTest::Absent => caller.require(Key.write(key)),
             },
-            Operation::Node { verb: RowVerb::Get, node } => {
+            TxnOp::Node { verb: RowVerb::Get, node } => {
                 return Ok(self.shows_node(&node.name, caller));
             }
-            Operation::Node { node, .. } => self.write_node(node, caller),
-            Operation::Service { verb: RowVerb::Get, node, service } => {
-                let row = self.services.get(node, &service.id);
-                return Ok(
-                    caller.allows(Service.read(row.map_or(&service.id, |it| &it.service.name)))
-                );
+            TxnOp::Node { node, .. } => self.write_node(node, caller),
+            TxnOp::Service { verb: RowVerb::Get, node, row } => {
+                let stored = self.services.get(node, &row.service.id);
+                return Ok(caller
+                    .allows(Service.read(stored.map_or(&row.service.id, |it| &it.service.name))));
             }
-            Operation::Service { verb: RowVerb::Set | RowVerb::SetIf(_), node, service } => {
-                self.write_service(node, service, caller)
+            TxnOp::Service { verb: RowVerb::Set | RowVerb::SetIf(_), node, row } => {
+                self.write_service(node, row.service, caller)
             }
-            Operation::Service { node, service, .. }
-                if self.services.get(node, &service.id).is_none() && !service.name.is_empty() =>
+            TxnOp::Service { node, row, .. }
+                if self.services.get(node, &row.service.id).is_none()
+                    && !row.service.name.is_empty() =>
             {
-                self.write_service(node, service, caller)
+                self.write_service(node, row.service, caller)
             }
-            Operation::Service { node, service, .. } => {
-                self.write_instance(node, &service.id, caller)
+            TxnOp::Service { node, row, .. } => self.write_instance(node, &row.service.id, caller),
+            TxnOp::Check { verb: RowVerb::Get, node, row } => {
+                return Ok(self.shows_check(node, &row.check.id, caller));
             }
-            Operation::Check { verb: RowVerb::Get, node, check } => {
-                return Ok(self.shows_check(node, &check.id, caller));
-            }
-            Operation::Check { verb: RowVerb::Delete | RowVerb::DeleteIf(_), node, check }
-                if self.checks.get(node, &check.id).is_some() =>
+            TxnOp::Check { verb: RowVerb::Delete | RowVerb::DeleteIf(_), node, row }
+                if self.checks.get(node, &row.check.id).is_some() =>
             {
-                self.write_stored_check(node, &check.id, caller)
+                self.write_stored_check(node, &row.check.id, caller)
             }
-            Operation::Check { node, check, .. } => self.write_check(node, check, caller),
-            Operation::Wrong(_) | Operation::Refused(_) => Ok(()),
+            TxnOp::Check { node, row, .. } => self.write_check(node, row.check, caller),
+            TxnOp::UnknownVerb(_) | TxnOp::InvalidWrite(_) => Ok(()),
         };
         verdict.map(|()| true)
     }

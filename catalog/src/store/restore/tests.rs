@@ -4,13 +4,14 @@ use super::*;
 use crate::entry::{Change, Entry, KeyChange, Node, Registration, Session};
 use crate::mutant::Planted;
 use crate::raft::{self, Content};
+use crate::store::Topic;
 use crate::store::{Applied, Chunks};
 
 const ID: Uuid = Uuid::from_u128(1);
 
 fn apply(store: &mut Store, entry: Vec<u8>) -> Result<bool, ApplyError> {
     match raft::apply(store, store.index() + 1, &Content::Entry(entry.into()), Planted::default()) {
-        Some(Applied::Change(done)) => done,
+        Some(Ok(Applied::Change(done))) => done,
         other => panic!("{other:?}"),
     }
 }
@@ -61,10 +62,10 @@ fn writes_after_a_restore_get_higher_indexes_than_the_backup_also_after_a_snapsh
     assert!(store.index() < backup.index());
     assert!(store.keys().all(b"").eq(backup.keys().all(b"")));
     let mut store = Snapshot::decode(&Snapshot::of(&store).encode()).unwrap().store(store.index());
-    let known = store.index_of(&Topic::Tree(Bytes::new()));
+    let known = store.topic_index(&Topic::Tree(Bytes::new()));
     set(&mut store, "new", b"");
     assert!(store.keys().index_of(b"new") > known.max(backup.index()));
-    assert!(store.has_changed(&Topic::Tree(Bytes::new()), known));
+    assert!(store.is_newer(store.topic_index(&Topic::Tree(Bytes::new())), known));
 }
 
 #[test]
@@ -73,10 +74,10 @@ fn a_key_that_a_restore_takes_back_ends_a_blocking_query_once() {
     set(&mut store, "a", b"old");
     let backup = store.clone();
     set(&mut store, "a", b"new");
-    let known = store.index_of(&key);
+    let known = store.topic_index(&key);
     restore(&mut store, &backup);
-    assert!(store.has_changed(&key, known));
-    assert!(!store.has_changed(&key, store.index_of(&key)));
+    assert!(store.is_newer(store.topic_index(&key), known));
+    assert!(!store.is_newer(store.topic_index(&key), store.topic_index(&key)));
 }
 
 #[test]

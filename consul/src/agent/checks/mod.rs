@@ -16,7 +16,7 @@ use uwasa_agent::go::address::split_host_port;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::task;
 use uwasa_catalog::entry::{CRITICAL, PASSING};
-use uwasa_catalog::local::{CheckKind, CheckSpec, Job, Protocol, Source};
+use uwasa_catalog::local::{CheckSpec, Job, Probe, Source};
 
 use crate::agent::Agent;
 use crate::http_client::{self, Fetch};
@@ -76,35 +76,29 @@ async fn run(agent: &Agent, job: &Job) -> Outcome {
     let tls = options
         .use_tls
         .then(|| Tls { client: settings.client(options.tls_skip_verify), server_name });
-    match &definition.way {
-        CheckKind::Script { .. }
-            if job.source == Source::Request && !agent.context.remote_scripts =>
-        {
+    let Some(probe) = job.spec.probe() else {
+        return (CRITICAL, "nothing runs for this check".to_owned());
+    };
+    match probe {
+        Probe::Script(_) if job.source == Source::Request && !agent.context.remote_scripts => {
             (CRITICAL, SCRIPTS_DISABLED.to_owned())
         }
-        CheckKind::Script { args } => script::run(args, limit, definition.output_max).await,
-        CheckKind::Http { url, method, header, body, tls_skip_verify } => {
+        Probe::Script(args) => script::run(args, limit, definition.output_max).await,
+        Probe::Http { url, method, header, body, tls_skip_verify } => {
             let fetch = Fetch {
                 method: if method.is_empty() { "GET" } else { method },
                 url,
                 headers: http::headers(header),
-                body: body.clone().into(),
+                body: body.to_owned().into(),
                 follow: !options.disable_redirects,
-                tls: settings.client(*tls_skip_verify),
+                tls: settings.client(tls_skip_verify),
             };
             http::run(&fetch, server_name, limit, definition.output_max).await
         }
-        CheckKind::Tcp(target) if options.protocol == Protocol::Grpc => {
-            grpc::run(target, tls, limit).await
-        }
-        CheckKind::Tcp(address) if options.protocol == Protocol::H2Ping => {
-            h2ping::run(address, tls, limit).await
-        }
-        CheckKind::Tcp(address) => tcp(address, tls, limit).await,
-        CheckKind::Udp(address) => udp(address, limit).await,
-        CheckKind::Ttl | CheckKind::Alias { .. } => {
-            (CRITICAL, "nothing runs for this check".to_owned())
-        }
+        Probe::Tcp(address) => tcp(address, tls, limit).await,
+        Probe::Grpc(target) => grpc::run(target, tls, limit).await,
+        Probe::H2Ping(address) => h2ping::run(address, tls, limit).await,
+        Probe::Udp(address) => udp(address, limit).await,
     }
 }
 
