@@ -3,7 +3,7 @@
 use std::io;
 
 use serde::Serialize;
-use serde_json::ser::{CharEscape, CompactFormatter, Formatter, Serializer};
+use uwasa_core::text::escape_json_like_go;
 
 /// Serializes a value. `pretty` indents by four spaces and appends a newline.
 #[must_use]
@@ -77,60 +77,8 @@ pub(crate) fn size<T: Serialize>(value: &T) -> usize {
 
 fn compact<T: Serialize>(value: &T) -> Vec<u8> {
     let mut out = Vec::with_capacity(256);
-    let written = value.serialize(&mut Serializer::with_formatter(&mut out, Escaping));
-    written.expect("memory takes it, and all keys are texts");
-    out
-}
-
-/// Escapes what Go escapes.
-struct Escaping;
-
-/// Characters that could end a script element or a JavaScript line.
-const ESCAPED: [(&str, &[u8]); 5] = [
-    ("<", b"\\u003c"),
-    (">", b"\\u003e"),
-    ("&", b"\\u0026"),
-    ("\u{2028}", b"\\u2028"),
-    ("\u{2029}", b"\\u2029"),
-];
-
-impl Formatter for Escaping {
-    fn write_string_fragment<W: ?Sized + io::Write>(
-        &mut self,
-        writer: &mut W,
-        fragment: &str,
-    ) -> io::Result<()> {
-        // The first bytes of the characters in `ESCAPED`. Without an early exit, the compiler vectorizes the scan.
-        let is_suspect = |byte| matches!(byte, b'<' | b'>' | b'&' | 0xe2);
-        if !fragment.bytes().fold(false, |found, byte| found | is_suspect(byte)) {
-            return writer.write_all(fragment.as_bytes());
-        }
-        let mut rest = fragment;
-        // The characters in `ESCAPED`.
-        while let Some(at) = rest.find(['<', '>', '&', '\u{2028}', '\u{2029}']) {
-            let (before, after) = rest.split_at(at);
-            writer.write_all(before.as_bytes())?;
-            let Some((plain, escaped)) = ESCAPED.iter().find(|(plain, _)| after.starts_with(plain))
-            else {
-                break;
-            };
-            writer.write_all(escaped)?;
-            rest = &after[plain.len()..];
-        }
-        writer.write_all(rest.as_bytes())
-    }
-
-    fn write_char_escape<W: ?Sized + io::Write>(
-        &mut self,
-        writer: &mut W,
-        escape: CharEscape,
-    ) -> io::Result<()> {
-        match escape {
-            CharEscape::Backspace => writer.write_all(b"\\u0008"),
-            CharEscape::FormFeed => writer.write_all(b"\\u000c"),
-            other => CompactFormatter.write_char_escape(writer, other),
-        }
-    }
+    serde_json::to_writer(&mut out, value).expect("a Vec cannot fail, and all keys are strings");
+    escape_json_like_go(out)
 }
 
 #[cfg(test)]
