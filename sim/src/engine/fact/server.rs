@@ -1,6 +1,6 @@
 //! What happens at servers and between them and their clients.
 
-use uwasa_catalog::consensus::Vote;
+use uwasa_catalog::raft::Vote;
 
 use super::cluster::{
     Call, CallResult, DiskDamage, Health, HostState, LockStep, Lookup, Registered, SessionEnd,

@@ -1,6 +1,6 @@
 //! Elections: each question for votes with what came of it.
 
-use uwasa_catalog::consensus::{self, Place, Vote};
+use uwasa_catalog::raft::{self, LogId, Vote};
 use uwasa_core::collections::Order as _;
 
 use super::{CHANGES_MAX, Server};
@@ -12,7 +12,7 @@ pub(super) struct Elections {
     /// How long a server that has begun gives no votes.
     quiet: u64,
     /// The latest question of each server, with the last entry of its log.
-    open: Vec<Option<(Election, Place)>>,
+    open: Vec<Option<(Election, LogId)>>,
     /// The question before that, by its place among those that are over.
     before: Vec<Option<usize>>,
     over: Vec<Election>,
@@ -46,14 +46,14 @@ impl Elections {
         if from as usize >= servers.len() || to as usize >= servers.len() {
             return;
         }
-        if let consensus::Ballot::Asks(last) = vote.says {
+        if let raft::Ballot::Asks(last) = vote.says {
             let ballot = self.at_first(at, message, servers);
             self.ask(at, message, last, ballot);
             return;
         }
         // An answer: the question is that of the other one.
         let Some((election, last)) = &mut self.open[to as usize] else { return };
-        let refuses = vote.says == consensus::Ballot::Refuses;
+        let refuses = vote.says == raft::Ballot::Refuses;
         if election.trial != vote.trial || (!refuses && election.term != vote.term) {
             return;
         }
@@ -89,7 +89,7 @@ impl Elections {
         &mut self,
         at: u64,
         VoteMessage { from: server, to, vote, .. }: VoteMessage,
-        last: Place,
+        last: LogId,
         ballot: Ballot,
     ) {
         let Vote { term, trial, .. } = vote;
