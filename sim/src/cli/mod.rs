@@ -15,7 +15,6 @@ mod replay;
 mod run;
 mod shrink;
 mod simulate;
-mod summary;
 mod swarm;
 mod sweep;
 mod tune;

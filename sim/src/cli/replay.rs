@@ -6,8 +6,9 @@ use std::sync::Arc;
 use clap::Args;
 
 use super::simulate::Batch;
-use super::{Console, Exit, Sets, config_flags, flight, summary};
+use super::{Console, Exit, Sets, config_flags, flight};
 use crate::base::counted;
+use crate::report::terminal;
 use crate::scenario::{Nanos, Spec, format_duration, read};
 use crate::search::capsule::{COMMIT, Capsule};
 use crate::search::swarm::trial::{REPLAY, Trial};
@@ -98,7 +99,7 @@ fn replay_seed(args: &ReplayArgs, spec: &Spec, console: &mut Console) -> Exit {
     let batch = Batch { jobs: Some(1), history: None, quiet: false, stop: &Arc::default() };
     match batch.summary(spec, &[seed], console) {
         Ok(summary) => {
-            summary::of_seed(&summary).into_iter().for_each(|line| console.line(line));
+            terminal::of_seed(&summary).into_iter().for_each(|line| console.line(line));
             if summary.has_no_miss() { Exit::Met } else { Exit::Missed }
         }
         Err(exit) => exit,

@@ -9,8 +9,9 @@ use serde::Serialize;
 use uwasa_core::collections::Order as _;
 
 use super::simulate::Batch;
-use super::{Console, Exit, Sets, config_flags, interrupt, load_all, summary};
+use super::{Console, Exit, Sets, config_flags, interrupt, load_all};
 use crate::base::folder;
+use crate::report::terminal;
 use crate::results::outcome::{Aftermath, Outcome, RouteFigures, WriteFigures};
 use crate::results::{PoolSummary, Summary, history};
 use crate::scenario::config_files::{Account, Configured};
@@ -205,7 +206,7 @@ fn run_one(
         return (exit, serde_json::to_value(&run).map_err(complain).ok());
     }
     if !args.quiet || !met {
-        summary::of_run(&summary, sets)
+        terminal::of_run(&summary, sets)
             .into_iter()
             .chain(config_flags::lines(account.as_ref()))
             .for_each(|line| console.line(line));

@@ -34,6 +34,7 @@ mod servers_tests;
 pub(crate) mod stats;
 mod summary;
 mod tables;
+pub(crate) mod terminal;
 #[cfg(test)]
 mod tests;
 mod timeline;

@@ -1,5 +1,6 @@
 //! `sim sweep`: a scenario at every point of a grid, over seeds; parallel, resumable, divisible among machines.
 
+mod clients;
 mod grid;
 mod merge;
 mod places;
@@ -9,7 +10,6 @@ mod run;
 mod store;
 mod table;
 mod whole;
-mod zones;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,6 +20,7 @@ use uwasa_core::text::shown;
 use crate::base::folder;
 use crate::run::runner::RunError;
 
+pub(crate) use clients::ClientFigures;
 pub use grid::{Axis, Grid, Point, Shard};
 pub use merge::merge;
 pub use plan::{Manifest, Order, Plan};
@@ -27,7 +28,6 @@ pub use row::{Aftermath, Event, Figures, Gone, Invariant, Row, Sizes, Verdict};
 pub use run::{Done, Sweep};
 pub use store::{CSV, MARKDOWN, RESULTS, Store};
 pub use whole::{Finished, Lines, read};
-pub(crate) use zones::ClientFigures;
 
 /// Why a sweep could not be done.
 #[derive(Debug, Error)]

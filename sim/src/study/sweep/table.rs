@@ -1,8 +1,8 @@
 //! A sweep as tables: every figure of every point as quantiles, and the few that people look at first.
 
+use super::clients::{ClientFigures, UNRESOLVED};
 use super::plan::Manifest;
 use super::row::{self, Sizes};
-use super::zones::{ClientFigures, UNRESOLVED};
 use crate::results::outcome::{LONGEST, Quantiles, WHOLE_AGAIN, figure};
 use crate::scenario::Measure;
 

@@ -17,10 +17,10 @@ const SEEDS_SHOWN: usize = 12;
 const ROWS_SHOWN: usize = 12;
 
 /// What came of a run; the last if there are servers.
-pub(super) type Judged<'a> = (&'a Outcome, &'a Aftermath, Option<&'a WriteFigures>);
+pub(crate) type Judged<'a> = (&'a Outcome, &'a Aftermath, Option<&'a WriteFigures>);
 
 /// Summary of a run over seeds.
-pub(super) fn of_run(summary: &Summary<'_>, sets: &[String]) -> Vec<String> {
+pub(crate) fn of_run(summary: &Summary<'_>, sets: &[String]) -> Vec<String> {
     let PoolSummary { scenario, results, outcome, recovery, writes, .. } = summary.root();
     let (judged, mut lines) = ((outcome, recovery, writes.as_ref()), head(summary));
     if summary.wan.is_some() {
@@ -81,7 +81,7 @@ fn route_lines(routes: &[RouteFigures]) -> Vec<String> {
 }
 
 /// One line if all held, and what broke them otherwise.
-pub(super) fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
+pub(crate) fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
     let all = &outcome.invariants;
     if all.is_empty() {
         return Vec::new();
@@ -123,7 +123,7 @@ pub(super) fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
 }
 
 /// Summary of one seed, with more detail.
-pub(super) fn of_seed(summary: &Summary<'_>) -> Vec<String> {
+pub(crate) fn of_seed(summary: &Summary<'_>) -> Vec<String> {
     let PoolSummary { scenario, results, outcome, recovery: aftermath, writes, .. } =
         summary.root();
     let (None, [result]) = (&summary.wan, &results[..]) else { return of_run(summary, &[]) };
@@ -225,7 +225,7 @@ fn key_figures(
     lines
 }
 
-pub(super) fn speed(Outcome { timing, .. }: &Outcome) -> String {
+pub(crate) fn speed(Outcome { timing, .. }: &Outcome) -> String {
     row(
         "speed",
         format!(
@@ -237,7 +237,7 @@ pub(super) fn speed(Outcome { timing, .. }: &Outcome) -> String {
     )
 }
 
-pub(super) fn notes(outcome: &Outcome) -> Vec<String> {
+pub(crate) fn notes(outcome: &Outcome) -> Vec<String> {
     let mut lines = Vec::new();
     for note in outcome.notes.iter().take(ROWS_SHOWN) {
         let seeds = if outcome.seeds.len() == 1 || note.seeds == 0 {
