@@ -59,13 +59,19 @@ pub struct Sighting {
     pub failed: Option<Nanos>,
 }
 
+/// Single numbers that the oracle measures. They reach the table of metrics as `run.scalars`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Scalars {
+    pub(crate) converged_at: Option<Nanos>,
+}
+
 /// Everything measured about membership and events.
 #[derive(Debug)]
 pub struct Oracle {
     matrix: Matrix,
     changed: bool,
     exact_since: Option<Nanos>,
-    converged_at: Option<Nanos>,
+    scalars: Scalars,
     boots_left: usize,
     gone: Vec<Gone>,
     /// The latest departure of each node while it is away.
@@ -102,7 +108,7 @@ impl Oracle {
             matrix: Matrix::new(nodes),
             changed: false,
             exact_since: None,
-            converged_at: None,
+            scalars: Scalars::default(),
             boots_left: boots,
             gone: Vec::new(),
             away: vec![None; count],
@@ -257,8 +263,8 @@ impl Oracle {
     /// A fault begins or ends, or a node is made to leave: convergence up to now counts.
     pub fn disturbed(&mut self, now: Nanos) {
         self.recovery.overtaken(self.exact_since, now);
-        if self.converged_at.is_none() {
-            self.converged_at = self.exact_since;
+        if self.scalars.converged_at.is_none() {
+            self.scalars.converged_at = self.exact_since;
         }
         self.curve.disturb(now);
     }
@@ -426,7 +432,13 @@ impl Oracle {
     /// When the cluster first converged and stayed so until the next fault or the end.
     #[must_use]
     pub fn converged_at(&self) -> Option<Nanos> {
-        self.converged_at.or(self.exact_since)
+        self.scalars.converged_at.or(self.exact_since)
+    }
+
+    pub(crate) fn scalars(&self) -> Scalars {
+        let mut scalars = self.scalars;
+        scalars.converged_at = self.converged_at();
+        scalars
     }
 
     /// The run ends: what is converged now counts.

@@ -12,12 +12,13 @@ use super::run::Seeds;
 use super::simulate::Batch;
 use super::{Console, Exit, interrupt};
 use crate::base::counted;
+use crate::results::metric_table::{RECOVERY, Unit};
 use crate::results::outcome::figure;
 use crate::run::Run;
 use crate::scenario::Spec;
 use crate::scenario::config_files::Configured;
-use crate::study::compare::{Metric, PAIRS_WANTED, Samples, compare_samples, unpaired_samples};
-use crate::study::sweep::{Aftermath, ClientFigures, Figures};
+use crate::study::compare::{Comparison, PAIRS_WANTED};
+use crate::study::sweep::{Collector, RunRow};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -83,10 +84,8 @@ struct Document<'a> {
     a: Side<'a>,
     b: Side<'a>,
     seeds: &'a [u64],
-    metrics: &'a [Metric],
-    /// Figures that only one side has.
-    only_a: &'a [String],
-    only_b: &'a [String],
+    #[serde(flatten)]
+    comparison: &'a Comparison,
 }
 
 #[derive(Serialize)]
@@ -122,12 +121,10 @@ pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
     let Some([a, b]) = load_sides(args, files, &sets, console) else { return Exit::Input };
     let (sets, a, b) = ([a.sets, b.sets], a.spec, b.spec);
     let seeds = args.seeds.as_ref().map_or_else(|| a.root().seeds.clone(), |seeds| seeds.0.clone());
-    let (seeds, figures) = match both_sides(args, [&a, &b], seeds, console) {
+    let (seeds, comparison) = match both_sides(args, [&a, &b], seeds, console) {
         Ok(done) => done,
         Err(exit) => return exit,
     };
-    let metrics = compare_samples(&figures[0], &figures[1]);
-    let [only_a, only_b] = unpaired_samples(&figures[0], &figures[1]);
     if args.json {
         let side = |spec: &Spec| format!("{:016x}", spec.root().config_hash);
         let document = Document {
@@ -135,9 +132,7 @@ pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
             a: Side { file: files[0], sets: &sets[0], config_hash: side(&a) },
             b: Side { file: files[1], sets: &sets[1], config_hash: side(&b) },
             seeds: &seeds,
-            metrics: &metrics,
-            only_a: &only_a,
-            only_b: &only_b,
+            comparison: &comparison,
         };
         match serde_json::to_string(&document) {
             Ok(text) => console.json(text),
@@ -151,8 +146,8 @@ pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
     }
     console.line(format!("{}, the same on both sides", counted(seeds.len(), "seed")));
     console.line("");
-    table(&metrics).iter().for_each(|line| console.line(line));
-    for (letter, names) in [("A", &only_a), ("B", &only_b)] {
+    table(&comparison).iter().for_each(|line| console.line(line));
+    for (letter, names) in [("A", &comparison.only_a), ("B", &comparison.only_b)] {
         if !names.is_empty() {
             console.line(format!("only in {letter}: {}", names.join(", ")));
         }
@@ -165,13 +160,13 @@ pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
     Exit::Met
 }
 
-/// Runs both sides; returns the seeds that were finished on both, and their figures side by side.
+/// Runs both sides; returns the seeds that were finished on both, and their comparison.
 fn both_sides(
     args: &CompareArgs,
     scenarios: [&Spec; 2],
     seeds: Vec<u64>,
     console: &mut Console,
-) -> Result<(Vec<u64>, Vec<Vec<Samples>>), Exit> {
+) -> Result<(Vec<u64>, Comparison), Exit> {
     let stop = interrupt::listen("comparing the seeds that finished on both sides");
     let batch =
         Batch { jobs: args.jobs, history: None, quiet: args.json || args.quiet, stop: &stop };
@@ -187,29 +182,14 @@ fn both_sides(
         console.error("no seed finished on both sides: there is nothing to compare");
         return Err(Exit::Failed);
     }
-    let paired_seeds = |(spec, side): (&Spec, &Vec<Run>)| -> Vec<Samples> {
-        let paired = side.iter().map(Run::root).filter(|it| both.contains(&it.result.seed));
-        paired
-            .map(|it| {
-                let clients = it
-                    .writes
-                    .as_ref()
-                    .map(|it| ClientFigures::of(it).samples())
-                    .unwrap_or_default();
-                [
-                    clients,
-                    Figures::of(spec.root(), &it.result).samples(),
-                    Aftermath::of(spec.root(), &it.recovery).samples(),
-                ]
-                .concat()
-            })
-            .collect()
-    };
-    let figures: Vec<Vec<Samples>> = scenarios.into_iter().zip(&sides).map(paired_seeds).collect();
-    Ok((seeds, figures))
+    let [a, b]: [Vec<_>; 2] = [0, 1].map(|side| {
+        let paired = sides[side].iter().filter(|it| both.contains(&it.root().result.seed));
+        paired.map(|run| Collector::paired(&RunRow::of(scenarios[side], run))).collect()
+    });
+    Ok((seeds, Comparison::of(&a, &b)))
 }
 
-fn table(metrics: &[Metric]) -> Vec<String> {
+fn table(Comparison { metrics, names, .. }: &Comparison) -> Vec<String> {
     let width = metrics.iter().map(|metric| metric.name.len()).max().unwrap_or(0);
     let line = |name: &str, sides: [Option<f64>; 2], decimals: usize, words: &str| {
         let [a, b] = sides.map(|value| figure(value, decimals, ""));
@@ -217,12 +197,12 @@ fn table(metrics: &[Metric]) -> Vec<String> {
     };
     let mut lines =
         vec![format!("{:width$}  {:>9} -> {:>9}  B compared with A", "", "median A", "median B")];
-    for metric in metrics {
-        let decimals = if metric.unit == "B/s" { 0 } else { 3 };
+    for (metric, name) in metrics.iter().zip(names) {
+        let decimals = if metric.unit == Unit::BytesPerSecond.symbol() { 0 } else { 3 };
         let (a, b) = (&metric.a, &metric.b);
         lines.push(line(&metric.name, [a.median, b.median], decimals, &metric.words));
-        // Of this one the tail is asked for as often as the middle.
-        if metric.name == "whole_again" {
+        // For recovery, the tail matters as much as the median.
+        if name.key == RECOVERY.key {
             lines.push(line("", [a.p99, b.p99], decimals, "99th percentile"));
             lines.push(line("", [a.max, b.max], decimals, "worst seed"));
         }

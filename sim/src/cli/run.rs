@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::Args;
-use serde::Serialize;
+use serde_json::{Value, json, to_value};
 use uwasa_core::collections::Order as _;
 
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, config_flags, interrupt, load_all};
 use crate::base::folder;
 use crate::report::terminal;
-use crate::results::outcome::{Aftermath, Outcome, RouteFigures, WriteFigures};
 use crate::results::{PoolSummary, Summary, history};
 use crate::scenario::config_files::{Account, Configured};
 use crate::scenario::{Spec, parse_seeds};
@@ -85,34 +84,6 @@ impl Seeds {
     }
 }
 
-/// One run as `--json` prints it.
-#[derive(Serialize)]
-struct JsonRun<'a> {
-    #[serde(flatten)]
-    outcome: &'a Outcome,
-    #[serde(flatten)]
-    recovery: &'a Aftermath,
-    #[serde(flatten)]
-    writes: Option<&'a WriteFigures>,
-    /// Trace hash of each seed, in the order of `seeds`.
-    trace_hashes: Vec<String>,
-    /// The command that replays the first missed seed, if there is one.
-    replay: Option<String>,
-    /// Files of the report.
-    report: Vec<PathBuf>,
-    /// Seeds that were asked for and not finished, if somebody interrupted the run.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    unfinished: Option<usize>,
-    /// What became of the keys of the configuration files, if there are any.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    configuration: Option<&'a Account>,
-    /// Each of several datacenters; then the other figures are those of their WAN pool.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    datacenters: Vec<Self>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    routes: &'a [RouteFigures],
-}
-
 pub(super) fn run(args: &RunArgs, console: &mut Console) -> Exit {
     let Some(scenarios) = load_all(&args.files, &args.sets, console) else {
         return Exit::Input;
@@ -143,7 +114,7 @@ pub(super) fn run(args: &RunArgs, console: &mut Console) -> Exit {
         documents.extend(document);
     }
     if args.json {
-        console.json(serde_json::json!({ "schema": 1, "runs": documents }));
+        console.json(json!({ "schema": 1, "runs": documents }));
     }
     exit
 }
@@ -170,7 +141,7 @@ fn run_one(
     args: &RunArgs,
     stop: &Arc<AtomicBool>,
     console: &mut Console,
-) -> (Exit, Option<serde_json::Value>) {
+) -> (Exit, Option<Value>) {
     let Configured { spec, sets, account } = configured;
     let scenario = spec.root();
     let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
@@ -199,11 +170,18 @@ fn run_one(
         }
     }
     if args.json {
-        let (unfinished, configuration) = (Some(unfinished).filter(|it| *it > 0), account.as_ref());
-        let run =
-            JsonRun { report: files, unfinished, configuration, ..JsonRun::of(&summary, sets) };
+        let run = document(&summary, sets).and_then(|mut run| {
+            run["report"] = to_value(files)?;
+            if unfinished > 0 {
+                run["unfinished"] = json!(unfinished);
+            }
+            if account.is_some() {
+                run["configuration"] = to_value(account)?;
+            }
+            Ok(run)
+        });
         let complain = |error| console.error(format!("cannot encode the results as JSON: {error}"));
-        return (exit, serde_json::to_value(&run).map_err(complain).ok());
+        return (exit, run.map_err(complain).ok());
     }
     if !args.quiet || !met {
         terminal::of_run(&summary, sets)
@@ -243,34 +221,29 @@ fn simulate<'s>(
     Ok(summary)
 }
 
-impl<'a> JsonRun<'a> {
-    fn of(summary: &'a Summary<'_>, sets: &[String]) -> Self {
-        let mut run = Self::of_pool(summary.root(), sets);
-        if summary.wan.is_some() {
-            run.datacenters =
-                summary.datacenters.iter().map(|it| Self::of_pool(it, sets)).collect();
-            run.replay = run.datacenters.iter().find_map(|it| it.replay.clone());
+/// One run as `--json` prints it. With several datacenters, the figures at the top are those of their WAN pool.
+fn document(summary: &Summary<'_>, sets: &[String]) -> serde_json::Result<Value> {
+    let of_pool = |pool: &PoolSummary<'_>, missed: Option<u64>| -> serde_json::Result<Value> {
+        let mut run = to_value(&pool.outcome)?;
+        if let Value::Object(figures) = json!(report::over_seeds(pool)) {
+            figures.into_iter().for_each(|(key, value)| run[key] = value);
         }
-        Self { routes: &summary.routes, ..run }
+        run["trace_hashes"] =
+            pool.results.iter().map(|it| format!("{:016x}", it.trace_hash)).collect();
+        run["replay"] = json!(missed.map(|seed| pool.outcome.replay_command(seed, sets)));
+        run["report"] = json!([]);
+        Ok(run)
+    };
+    let Summary { datacenters, wan, routes, .. } = summary;
+    let mut run = of_pool(summary.root(), datacenters.iter().find_map(PoolSummary::first_miss))?;
+    if wan.is_some() {
+        run["datacenters"] =
+            datacenters.iter().map(|it| of_pool(it, it.first_miss())).collect::<Result<_, _>>()?;
     }
-
-    fn of_pool(pool: &'a PoolSummary<'_>, sets: &[String]) -> Self {
-        let PoolSummary { results, outcome, recovery, writes, .. } = pool;
-        let missed = outcome.expects.iter().filter(|expect| !expect.met);
-        let first = missed.flat_map(|expect| &expect.misses).next();
-        Self {
-            outcome,
-            recovery,
-            writes: writes.as_ref(),
-            trace_hashes: results.iter().map(|it| format!("{:016x}", it.trace_hash)).collect(),
-            replay: first.map(|miss| outcome.replay_command(miss.seed, sets)),
-            report: Vec::new(),
-            unfinished: None,
-            configuration: None,
-            datacenters: Vec::new(),
-            routes: &[],
-        }
+    if !routes.is_empty() {
+        run["routes"] = json!(routes);
     }
+    Ok(run)
 }
 
 /// The page to open, or else the first file.

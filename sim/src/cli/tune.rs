@@ -1,4 +1,4 @@
-//! `sim tune`: settings that meet wishes.
+//! `sim tune`: settings that meet targets.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -82,7 +82,7 @@ pub(super) struct TuneArgs {
 
 /// Peers that a node probes in a long search run.
 const PEERS: usize = 400;
-/// The shortest wish, in seconds.
+/// The shortest target, in seconds.
 const MILLISECOND: f64 = 0.001;
 /// Rows of the table of settings.
 const ROWS: usize = 12;
@@ -171,7 +171,7 @@ struct Found {
     tuned: Option<Searched>,
 }
 
-/// Searches; if a wish is measured against the default settings, these run first.
+/// Searches; if a target is measured against the default settings, these run first.
 fn find(
     mut ask: Ask,
     wishes: &[Wish],

@@ -3,16 +3,19 @@
 #![allow(missing_docs, reason = "hidden from the API documentation")]
 
 pub(crate) mod check;
+pub mod compare;
 pub mod expect;
 pub mod fact;
 pub mod history;
 pub mod metrics;
 pub mod oracle;
 pub mod outcome;
+pub(crate) mod report;
 pub mod runner;
 pub(crate) mod scenario;
 pub mod swarm;
 pub mod sweep;
+pub mod tune;
 pub mod world;
 
 pub mod analytic {
@@ -21,10 +24,6 @@ pub mod analytic {
 
 pub mod capsule {
     pub use crate::search::capsule::*;
-}
-
-pub mod compare {
-    pub use crate::study::compare::*;
 }
 
 pub mod digest {
@@ -41,10 +40,6 @@ pub mod papers {
 
 pub mod shrink {
     pub use crate::search::shrink::*;
-}
-
-pub mod tune {
-    pub use crate::study::tune::*;
 }
 
 pub mod why {

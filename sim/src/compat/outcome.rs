@@ -1,3 +1,52 @@
 //! The released module `outcome`.
 
+use serde::Serialize;
+
+use crate::base::{count, seconds};
+use crate::results::metric_table::Values;
+use crate::results::metrics::{self, SeedResult};
 pub use crate::results::outcome::*;
+use crate::scenario::{Objective, Scenario};
+
+impl Outcome {
+    #[must_use]
+    pub fn judge(scenario: &Scenario, results: &[SeedResult], timing: Timing) -> Self {
+        let pool = scenario.to_datacenter();
+        let values = Vec::from_iter(results.iter().map(|it| Values::of(&pool, &it.clone().into())));
+        // A `SeedResult` has a count only as the text of its verdict.
+        let counts = |index: usize, _: &Objective| {
+            let verdicts = results.iter().filter_map(|it| it.verdicts.get(index));
+            Quantiles::of(verdicts.map(|it| it.measured.parse().ok()))
+        };
+        Self::new(&pool, results, &values, &counts, timing)
+    }
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Aftermath {
+    pub false_failures_by_healthy: Quantiles,
+    pub false_failures_by_sick: Quantiles,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_fault_s: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub whole_again_s: Option<Quantiles>,
+    pub cluster_size: Vec<SizeFigures>,
+    #[serde(skip)]
+    pub seeds: Vec<metrics::Aftermath>,
+}
+
+impl Aftermath {
+    #[must_use]
+    pub fn of(scenario: &Scenario, seeds: Vec<metrics::Aftermath>) -> Self {
+        let by = |sick| seeds.iter().map(move |it| Some(count(it.false_failures_told_by(sick))));
+        let recovery = Quantiles::of(seeds.iter().map(|it| it.whole_again.map(seconds)));
+        Self {
+            false_failures_by_healthy: Quantiles::of(by(false)),
+            false_failures_by_sick: Quantiles::of(by(true)),
+            last_fault_s: scenario.last_fault().map(seconds),
+            whole_again_s: scenario.last_fault().and(Some(recovery)),
+            cluster_size: SizeFigures::all(&seeds),
+            seeds,
+        }
+    }
+}

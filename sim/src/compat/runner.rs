@@ -13,7 +13,7 @@ use crate::scenario::Scenario;
 
 pub type Played = (Recorded, Option<Writes>);
 
-pub(super) fn played(PoolRun { result, recovery, writes, history }: PoolRun) -> Played {
+pub(super) fn played(PoolRun { result, recovery, writes, history, .. }: PoolRun) -> Played {
     (Recorded { result, aftermath: recovery, history }, writes)
 }
 

@@ -96,7 +96,7 @@ impl Scenario {
         Spec::parse(text, &self.file, &sets).ok().filter(|it| it.wan.is_some())
     }
 
-    pub(crate) fn to_datacenter(&self) -> Datacenter {
+    pub(super) fn to_datacenter(&self) -> Datacenter {
         self.to_spec().root().clone()
     }
 

@@ -1,16 +1,18 @@
-//! The three or four answers that stand first: what a scenario does decides what people ask of it.
+//! The headline figures at the top of the page, chosen by what the scenario does.
 
 use std::collections::BTreeSet;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
 use super::missing::{self, Returns, unlisted};
+use super::tables::figure;
 use super::{accused, writes};
-use crate::base::{count, counted, grouped, reached, seconds, thousands, trimmed};
-use crate::results::history::Document;
-use crate::results::metrics::{Departure, SeedResult};
-use crate::results::outcome::{Aftermath, FalsePositives, Outcome, Quantiles, WriteFigures};
-use crate::scenario::{ExpectKind, FaultKind, Nanos, Scenario, Start, named};
+use crate::base::{count, counted, grouped, reached, seconds, trimmed};
+use crate::results::PoolSummary;
+use crate::results::metric_table::{BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, Unit};
+use crate::results::metrics::{Departure, QuerySpread, Replies, SeedResult};
+use crate::results::outcome::Quantiles;
+use crate::scenario::{Datacenter, ExpectKind, FaultKind, Nanos, Start, named};
 
 /// Most answers on the first screen.
 const ANSWERS_MAX: usize = 4;
@@ -43,7 +45,7 @@ pub(super) enum Topic {
     Servers,
     /// Nodes are restarted one after the other.
     Rolling,
-    /// Something goes wrong for a while: partitions, bad lines, sick hosts.
+    /// Something goes wrong for a while: partitions, lossy links, degraded hosts.
     Trouble,
     /// User events are sent.
     Event,
@@ -57,7 +59,7 @@ pub(super) enum Topic {
 
 impl Topic {
     /// What a scenario is about, the most important first. Of events, departures and queries the first to happen counts.
-    pub(super) fn all(scenario: &Scenario, results: &[SeedResult]) -> Vec<Self> {
+    pub(super) fn all(scenario: &Datacenter, results: &[SeedResult]) -> Vec<Self> {
         let rolling = |kind: &FaultKind| matches!(kind, FaultKind::Restart { running: true, .. });
         let restarts: BTreeSet<Nanos> =
             scenario.faults.iter().filter(|it| rolling(&it.kind)).map(|it| it.at).collect_tree();
@@ -79,7 +81,7 @@ impl Topic {
         ];
         others.order_by_key(|(at, _)| *at);
         let happened = others.into_iter().filter(|(at, _)| at.is_some()).map(|(_, topic)| topic);
-        // Goodbyes are part of an update.
+        // Leaves are part of a rolling restart.
         topics.extend(happened.filter(|it| restarts.len() < ROLLING || *it != Self::Departure));
         if topics.is_empty() {
             topics.push(Self::Quiet);
@@ -88,7 +90,7 @@ impl Topic {
     }
 
     /// The figure that shows it, by the name of its file.
-    pub(super) fn picture(self, scenario: &Scenario) -> &'static str {
+    pub(super) fn picture(self, scenario: &Datacenter) -> &'static str {
         match self {
             Self::Servers => writes::STEM,
             Self::Rolling | Self::Trouble => missing::STEM,
@@ -102,36 +104,18 @@ impl Topic {
     }
 }
 
-fn measures_distances(scenario: &Scenario) -> bool {
+fn measures_distances(scenario: &Datacenter) -> bool {
     scenario.expects.iter().any(|it| matches!(it.kind, ExpectKind::Coordinates { .. }))
 }
 
-/// What a report is made of.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Run<'a> {
-    pub(crate) scenario: &'a Scenario,
-    pub(crate) results: &'a [SeedResult],
-    /// The same seeds under Serf's rules, if the scenario asks for the comparison.
-    pub(crate) under_serf: &'a [SeedResult],
-    pub(crate) outcome: &'a Outcome,
-    /// What stands beside the outcome.
-    pub(crate) aftermath: Option<&'a Aftermath>,
-    /// How writes fared, if there are servers.
-    pub(crate) writes: Option<&'a WriteFigures>,
-    /// The run that was recorded.
-    pub(crate) recorded: Option<&'a Document>,
-    /// The agent configuration that was applied, as rows of label and text. The first row names the files.
-    pub(crate) configuration: &'a [(&'static str, String)],
-}
-
 /// The answers for the first screen, the most important first.
-pub(super) fn all(run: Run<'_>) -> Vec<Answer> {
-    if run.results.is_empty() {
+pub(super) fn all(pool: &PoolSummary<'_>) -> Vec<Answer> {
+    if pool.results.is_empty() {
         return vec![Answer::new("no results", "because no run finished", String::new())];
     }
-    let topics = Topic::all(run.scenario, run.results);
+    let topics = Topic::all(pool.scenario, &pool.results);
     let mut each: Vec<std::vec::IntoIter<Answer>> =
-        topics.iter().map(|topic| about(*topic, run).into_iter()).collect();
+        topics.iter().map(|topic| about(*topic, pool).into_iter()).collect();
     let mut answers: Vec<Answer> =
         each.first_mut().into_iter().flat_map(|it| it.take(FIRST)).collect();
     let mut add = |answer: Answer| {
@@ -144,35 +128,38 @@ pub(super) fn all(run: Run<'_>) -> Vec<Answer> {
     while each.iter().any(|it| !it.as_slice().is_empty()) {
         each.iter_mut().filter_map(Iterator::next).for_each(&mut add);
     }
-    // Every run has something to say about itself, if the rest leaves room.
-    quiet(run).into_iter().for_each(add);
+    // General figures fill the remaining places.
+    quiet(pool).into_iter().for_each(add);
     answers
 }
 
-fn about(topic: Topic, run: Run<'_>) -> Vec<Answer> {
+fn about(topic: Topic, pool: &PoolSummary<'_>) -> Vec<Answer> {
+    let recovery = of_metric(pool, RECOVERY, "until the cluster converged after the last fault");
     match topic {
-        Topic::Servers => run.writes.map(writes::answers).unwrap_or_default(),
+        Topic::Servers => pool.writes.as_ref().map(writes::answers).unwrap_or_default(),
         Topic::Rolling => {
-            let noticed = run.results.iter().any(|it| !it.departures.is_empty());
-            let noticed = noticed.then(|| departures(run).into_iter().next()).flatten();
-            [away(run), false_alarms(run)].into_iter().chain(whole(run)).chain(noticed).collect()
+            let noticed = pool.results.iter().any(|it| !it.departures.is_empty());
+            let noticed = noticed.then(|| departures(pool).into_iter().next()).flatten();
+            [away(pool), false_positives(pool)].into_iter().chain(recovery).chain(noticed).collect()
         }
         Topic::Trouble => {
-            let called = run.recorded.map(|it| accused::answer(run.scenario, it));
-            called.into_iter().chain(whole(run)).chain([false_alarms(run), unseen(run)]).collect()
+            let called = pool.history.as_ref().map(|it| accused::answer(pool.scenario, it));
+            called
+                .into_iter()
+                .chain(recovery)
+                .chain([false_positives(pool), unseen(pool)])
+                .collect()
         }
-        Topic::Event => events(run),
-        Topic::Departure => departures(run),
-        Topic::Query => queries(run),
-        Topic::Quiet => quiet(run),
+        Topic::Event => events(pool),
+        Topic::Departure => departures(pool),
+        Topic::Query => queries(pool),
+        Topic::Quiet => quiet(pool),
     }
 }
 
 /// The median of some figures, and how far they differ; `things` are what was measured, `runs` or `events`.
 fn spread(it: &Quantiles, decimals: usize, unit: &str, things: &str) -> (String, String) {
-    let words = |value: Option<f64>| {
-        value.map_or("never".into(), |value| format!("{}{unit}", thousands(value, decimals)))
-    };
+    let words = |value| figure(value, decimals, unit);
     let counts = |count: usize| grouped(count as u64);
     let note = match it.seeds {
         0 => return ("not measured".into(), String::new()),
@@ -192,8 +179,8 @@ fn timed(it: &Quantiles, label: String, things: &str) -> Answer {
     Answer { value, label, note }
 }
 
-fn events(run: Run<'_>) -> Vec<Answer> {
-    let sent = || run.results.iter().flat_map(|result| &result.events);
+fn events(pool: &PoolSummary<'_>) -> Vec<Answer> {
+    let sent = || pool.results.iter().flat_map(|result| &result.events);
     let names: BTreeSet<&str> = sent().map(|event| event.name.as_str()).collect_tree();
     let (event, things) = match names.first() {
         Some(only) if names.len() == 1 => (format!("the event “{}”", named(only)), "events"),
@@ -208,9 +195,9 @@ fn events(run: Run<'_>) -> Vec<Answer> {
     ]
 }
 
-fn departures(run: Run<'_>) -> Vec<Answer> {
-    let all = || run.results.iter().flat_map(|result| &result.departures);
-    // Of goodbyes and crashes, people ask about the crashes.
+fn departures(pool: &PoolSummary<'_>) -> Vec<Answer> {
+    let all = || pool.results.iter().flat_map(|result| &result.departures);
+    // Crashes matter more than leaves.
     let kind = if all().any(|it| it.kind == "crash") { "crash" } else { "leave" };
     let of_kind = || all().filter(|it| it.kind == kind);
     let names: BTreeSet<&str> = of_kind().map(|it| it.node.as_str()).collect_tree();
@@ -227,16 +214,14 @@ fn departures(run: Run<'_>) -> Vec<Answer> {
     let first = over(|it| it.delays.first().copied());
     vec![
         timed(&all, format!("until every live node saw {who} as {state}"), things),
-        false_alarms(run),
+        false_positives(pool),
         timed(&first, format!("until the first node saw {who} as {state}"), things),
     ]
 }
 
-fn queries(run: Run<'_>) -> Vec<Answer> {
-    let asked = || run.results.iter().flat_map(|it| &it.queries).filter(|it| !it.refused);
-    let share = |pick: fn(
-        &crate::results::metrics::QuerySpread,
-    ) -> Option<&crate::results::metrics::Replies>| {
+fn queries(pool: &PoolSummary<'_>) -> Vec<Answer> {
+    let asked = || pool.results.iter().flat_map(|it| &it.queries).filter(|it| !it.refused);
+    let share = |pick: fn(&QuerySpread) -> Option<&Replies>| {
         let came = asked().filter_map(pick).filter(|it| it.audience > 0);
         Quantiles::of(came.map(|it| Some(100.0 * count(it.delays.len()) / f64::from(it.audience))))
     };
@@ -259,54 +244,43 @@ fn queries(run: Run<'_>) -> Vec<Answer> {
     answers
 }
 
-fn quiet(run: Run<'_>) -> Vec<Answer> {
-    let mut answers = Vec::new();
-    if matches!(run.scenario.start, Start::Cold { .. }) {
-        let label = "until the cluster first converged".to_owned();
-        answers.push(timed(&run.outcome.converged_at_s, label, "runs"));
-    }
-    let (value, note) = spread(&run.outcome.bytes_per_node_second, 0, " B/s", "runs");
-    answers.push(Answer { value, label: "sent by the average node".into(), note });
-    if let Some(it) = &run.outcome.coordinates {
-        let (value, note) = spread(&it.error_p50.scaled(100.0), 1, " %", "runs");
-        let label = "RTT estimation error (median pair, end of the run)".into();
-        answers.push(Answer { value, label, note });
-    }
-    answers.push(false_alarms(run));
-    answers
+fn quiet(pool: &PoolSummary<'_>) -> Vec<Answer> {
+    let converged = of_metric(pool, CONVERGED_AT, "until the cluster first converged");
+    let rtt_error =
+        of_metric(pool, RTT_ERROR, "RTT estimation error (median pair, end of the run)");
+    let answers = [
+        converged.filter(|_| matches!(pool.scenario.start, Start::Cold { .. })),
+        of_metric(pool, BYTE_RATE, "sent by the average node"),
+        rtt_error.filter(|_| pool.outcome.coordinates.is_some()),
+    ];
+    answers.into_iter().flatten().chain([false_positives(pool)]).collect()
 }
 
-/// Verdicts against nodes that ran and could be reached.
-fn false_alarms(run: Run<'_>) -> Answer {
-    let found = FalsePositives::of(run.results, run.aftermath);
-    let note = match (found.verdicts, run.results.len()) {
-        (0, 1) => String::new(),
-        (0, runs) => format!("No false positive in {runs} runs."),
-        _ => format!("Verdicts {}.", found.details()),
+fn of_metric(pool: &PoolSummary<'_>, metric: &Metric, label: &str) -> Option<Answer> {
+    let (it, unit) = (pool.quantiles(metric)?, metric.unit);
+    if unit == Unit::Seconds {
+        return Some(timed(&it, label.into(), "runs"));
+    }
+    let (value, note) = spread(&it, unit.decimals(), unit.suffix(), "runs");
+    Some(Answer::new(&value, label, note))
+}
+
+fn false_positives(pool: &PoolSummary<'_>) -> Answer {
+    let (verdicts, note) = match (pool.false_positives(), pool.results.len()) {
+        (Some((verdicts, details)), _) => (verdicts, format!("Verdicts {details}.")),
+        (None, 1) => (0, String::new()),
+        (None, runs) => (0, format!("No false positive in {runs} runs.")),
     };
     let label = "false positives: verdicts that a live, reachable node had failed";
-    Answer::new(&grouped(found.verdicts as u64), label, note)
-}
-
-impl<'a> Run<'a> {
-    /// How long the cluster took to be whole again; `None`: there is no last fault, or nobody has measured it.
-    pub(super) fn whole_again(self) -> Option<&'a Quantiles> {
-        self.aftermath?.whole_again_s.as_ref()
-    }
-}
-
-/// How long the trouble lasted after its cause; `None` if there was none.
-fn whole(run: Run<'_>) -> Option<Answer> {
-    let label = "until the cluster converged after the last fault".to_owned();
-    run.whole_again().map(|it| timed(it, label, "runs"))
+    Answer::new(&grouped(verdicts), label, note)
 }
 
 /// How many nodes of an update are away at a time.
-fn away(run: Run<'_>) -> Answer {
-    let returns = Returns::new(run.scenario);
+fn away(pool: &PoolSummary<'_>) -> Answer {
+    let returns = Returns::new(pool.scenario);
     let most = |result: &SeedResult| returns.away(result).into_iter().map(|(_, it)| it).max();
-    let worst = run.results.iter().filter_map(most).max().unwrap_or(0);
-    let nodes = counted(run.scenario.members().len(), "node");
+    let worst = pool.results.iter().filter_map(most).max().unwrap_or(0);
+    let nodes = counted(pool.scenario.members().len(), "node");
     let (value, note) = if worst == 0 {
         ("0 nodes".to_owned(), "Each process was restarted instantly.".to_owned())
     } else {
@@ -316,9 +290,9 @@ fn away(run: Run<'_>) -> Answer {
 }
 
 /// How many running members the average list lacked in the worst moment from the first fault on.
-fn unseen(run: Run<'_>) -> Answer {
-    let first = run.scenario.faults.iter().map(|fault| fault.at).min().unwrap_or(0);
-    let worst = run.results.iter().filter(|it| !it.convergence.is_empty()).map(|result| {
+fn unseen(pool: &PoolSummary<'_>) -> Answer {
+    let first = pool.scenario.faults.iter().map(|fault| fault.at).min().unwrap_or(0);
+    let worst = pool.results.iter().filter(|it| !it.convergence.is_empty()).map(|result| {
         let after = result.convergence.iter().filter(|point| point.at >= first);
         Some(after.map(unlisted).fold(0.0, f64::max))
     });

@@ -11,13 +11,17 @@ use super::stats::{Fan, fan};
 use super::timeline::marked;
 use crate::base::{count, counted, seconds, trimmed};
 use crate::results::metrics::{CoordinateSample, SeedResult};
-use crate::scenario::Scenario;
+use crate::scenario::Datacenter;
 
 /// Least error in percent at which the axis may start: what is below is as good as exact.
 const LEAST: f64 = 0.1;
 
 /// How far the estimates are off over the run; none if that was not measured.
-pub(super) fn figure(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -> Option<Figure> {
+pub(super) fn figure(
+    facts: &Facts,
+    scenario: &Datacenter,
+    results: &[SeedResult],
+) -> Option<Figure> {
     let runs = results.iter().filter(|result| !result.coordinates.is_empty()).count();
     let middle = fans(results, runs, |sample| Some(sample.own.p50));
     let worst = fans(results, runs, |sample| Some(sample.own.p95));

@@ -6,7 +6,7 @@ use uwasa_core::config::TimerPhase;
 
 use crate::base::{counted, trimmed};
 use crate::results::analytic::{DetectionFloor, RandomPhase, SerfCurve};
-use crate::scenario::Scenario;
+use crate::scenario::{Datacenter, Scenario};
 
 /// The scenario in the terms of the formulas; times in seconds.
 #[derive(Clone, Debug)]
@@ -118,14 +118,15 @@ pub(super) fn portable(scenario: &Scenario) -> String {
     if folder.is_some_and(|it| it == "scenarios") { format!("scenarios/{name}") } else { name }
 }
 
-/// The place of an expectation, `file:line` or `file (--set)`, with the portable path in place of the one it was read
-/// from.
-pub(super) fn portable_place(scenario: &Scenario, place: &str) -> String {
-    let file = portable(scenario);
-    match place.rsplit(':').next().unwrap_or_default() {
-        line if line == "0" || place.ends_with(" (--set)") => format!("{file} (--set)"),
-        line => format!("{file}:{line}"),
-    }
+/// The location of each expectation with the portable path, in the order of the verdicts: `file:line` or `file (--set)`.
+pub(super) fn places(pool: &Datacenter) -> impl Iterator<Item = String> {
+    let of_servers = pool.servers().into_iter().flat_map(|servers| {
+        servers.expects.iter().map(|it| it.line).chain(servers.objectives.iter().map(|it| it.line))
+    });
+    pool.expects.iter().map(|it| it.line).chain(of_servers).map(|line| match line {
+        0 => format!("{} (--set)", portable(pool)),
+        line => format!("{}:{line}", portable(pool)),
+    })
 }
 
 fn mean_loss(scenario: &Scenario) -> f64 {
@@ -155,7 +156,8 @@ mod tests {
 
     #[test]
     fn paths_do_not_tell_where_the_command_was_given() {
-        let text = "title = \"T\"\nnodes = 2\nduration = \"1s\"\n";
+        let text =
+            "title = \"T\"\nnodes = 2\nduration = \"1s\"\n[[expect]]\nconverged_by = \"1s\"\n";
         for (given, shown) in [
             ("scenarios/x.toml", "scenarios/x.toml"),
             ("../scenarios/x.toml", "scenarios/x.toml"),
@@ -165,11 +167,12 @@ mod tests {
             ("secret/x.toml", "x.toml"),
             ("x.toml", "x.toml"),
         ] {
-            let scenario = crate::scenario::parse(text, Path::new(given), &[]).unwrap();
-            assert_eq!(portable(&scenario), shown, "{given}");
-            assert_eq!(portable_place(&scenario, &format!("{given}:7")), format!("{shown}:7"));
-            for place in [format!("{given}:0"), format!("{given} (--set)")] {
-                assert_eq!(portable_place(&scenario, &place), format!("{shown} (--set)"));
+            for (sets, place) in
+                [(&[][..], ":4"), (&["expect=[{ converged_by = '1s' }]".into()], " (--set)")]
+            {
+                let spec = crate::scenario::Spec::parse(text, Path::new(given), sets).unwrap();
+                assert_eq!(portable(spec.root()), shown, "{given}");
+                assert_eq!(Vec::from_iter(places(spec.root())), [format!("{shown}{place}")]);
             }
         }
     }

@@ -11,7 +11,7 @@ use super::stats::{Fan, fan, grid, staircase};
 use super::{coordinates, departures, missing, queries, timeline};
 use crate::base::{count, counted, quantile, reached, seconds, sorted};
 use crate::results::metrics::{EventSpread, SeedResult};
-use crate::scenario::Scenario;
+use crate::scenario::Datacenter;
 use crate::scenario::named;
 
 /// Points per curve: more cannot be seen on 1,200 pixels.
@@ -41,7 +41,7 @@ impl Figure {
 
 /// Every figure of a report, in the order of the page.
 pub(super) fn all(
-    scenario: &Scenario,
+    scenario: &Datacenter,
     results: &[SeedResult],
     under_serf: &[SeedResult],
 ) -> Vec<Figure> {

@@ -1,23 +1,22 @@
-//! The first screen: the verdict, the answers that the scenario is about, and the picture that shows them. With servers it has
-//! several pictures, of which one is seen.
+//! The first screen: the verdict, the headline figures and the main chart. With servers it has a tab for each of several charts.
 
-use super::ReportError;
-use super::answers::{self, Run, Topic};
+use super::answers::{self, Topic};
 use super::canvas::{self, Size};
 use super::chart::Chart;
 use super::facts::Facts;
 use super::figures::Figure;
 use super::markup::Page;
+use super::{Configuration, ReportError};
 use super::{keys, servers, zones};
 use crate::base::{counted, seconds, trimmed};
-use crate::results::outcome::Shown;
+use crate::results::PoolSummary;
 use crate::scenario::short;
 
 /// The style of several pictures in one place.
 pub(super) const TABS: &str = include_str!("../../assets/tabs.css");
 /// The picture on a screen.
 const WIDE: Size = (1_200, 500);
-/// The same with servers, where the table of zones needs room.
+/// The same with servers, where the table of zones needs space.
 const BELOW_TABLE: Size = (1_400, 480);
 /// The picture on a phone.
 const NARROW: Size = (560, 520);
@@ -37,19 +36,22 @@ pub(super) struct Picture {
 
 impl Picture {
     /// Those that show what the scenario is about, in their order; none if nothing was measured.
-    pub(super) fn all(run: Run<'_>, figures: &[Figure]) -> Result<Vec<Self>, ReportError> {
+    pub(super) fn all(
+        pool: &PoolSummary<'_>,
+        figures: &[Figure],
+    ) -> Result<Vec<Self>, ReportError> {
         let drawn = |stem: &str| figures.iter().find(|it| it.stem == stem && it.chart.is_some());
         let of_servers = [zones::STEM, servers::LEADERS, servers::LOGS, keys::STEM];
-        let told = figures.iter().filter(|it| of_servers.contains(&it.stem.as_str()));
-        let told: Vec<&Figure> = told.filter(|it| it.chart.is_some()).collect();
-        if !told.is_empty() {
-            return told
+        let tabs = figures.iter().filter(|it| of_servers.contains(&it.stem.as_str()));
+        let tabs: Vec<&Figure> = tabs.filter(|it| it.chart.is_some()).collect();
+        if !tabs.is_empty() {
+            return tabs
                 .into_iter()
                 .filter_map(|it| Self::of(it, BELOW_TABLE).transpose())
                 .collect();
         }
-        let topics = Topic::all(run.scenario, run.results);
-        let mut wanted = topics.iter().map(|topic| topic.picture(run.scenario)).chain(ALWAYS);
+        let topics = Topic::all(pool.scenario, &pool.results);
+        let mut wanted = topics.iter().map(|topic| topic.picture(pool.scenario)).chain(ALWAYS);
         let Some(figure) = wanted.find_map(drawn) else { return Ok(Vec::new()) };
         Ok(Self::of(figure, WIDE)?.into_iter().collect())
     }
@@ -68,16 +70,19 @@ impl Picture {
     }
 }
 
-/// Everything on it, and what the scenario says about itself below.
-pub(super) fn screen(page: &mut Page, run: Run<'_>, pictures: &[Picture], facts: &Facts) {
-    let scenario = run.scenario;
-    let heading = if scenario.title.is_empty() { &scenario.name } else { &scenario.title };
-    page.raw("<header>\n");
-    page.element("h1", heading);
-    verdict(page, run);
-    match zones::measured(run) {
-        Some(writes) => zones::screen(page, run, writes),
-        None => tiles(page, run),
+/// The first screen, and the description of the scenario below it.
+pub(super) fn screen(
+    page: &mut Page,
+    pool: &PoolSummary<'_>,
+    configuration: &Configuration,
+    pictures: &[Picture],
+) {
+    let scenario = pool.scenario;
+    verdict(page, pool, std::slice::from_ref(pool));
+    status(page, pool, configuration);
+    match zones::measured(pool) {
+        Some(writes) => zones::screen(page, pool, writes),
+        None => tiles(page, pool),
     }
     if pictures.len() > 1 {
         page.raw("<div class=\"tabs\">\n");
@@ -94,23 +99,23 @@ pub(super) fn screen(page: &mut Page, run: Run<'_>, pictures: &[Picture], facts:
         page.raw("</div>\n");
     }
     page.raw("</header>\n");
-    if zones::measured(run).is_some() {
-        tiles(page, run);
+    if zones::measured(pool).is_some() {
+        tiles(page, pool);
     }
     page.element("p class=\"lead\"", &unwrapped(&scenario.description));
     let setting = format!(
         "Scenario {}: {}, {} s of virtual time each. Configuration {:016x}.",
         scenario.name,
-        facts.setting(run.results.len()),
+        Facts::new(scenario).setting(pool.results.len()),
         trimmed(seconds(scenario.duration), 3),
         scenario.config_hash
     );
     page.element("p class=\"none\"", &setting);
 }
 
-fn tiles(page: &mut Page, run: Run<'_>) {
+fn tiles(page: &mut Page, pool: &PoolSummary<'_>) {
     page.raw("<ul class=\"answers\">\n");
-    for answer in answers::all(run) {
+    for answer in answers::all(pool) {
         page.raw("<li>");
         page.element("b", &answer.value);
         page.element("span", &answer.label);
@@ -132,26 +137,34 @@ fn figure(page: &mut Page, Picture { title, caption, wide, narrow, .. }: &Pictur
     page.raw("</details></figcaption>\n</figure>\n");
 }
 
-fn verdict(page: &mut Page, run: Run<'_>) {
-    let outcome = run.outcome;
-    let broken: Vec<_> = outcome.invariants.iter().filter(|it| it.fail > 0).collect();
-    let missed: Vec<_> = outcome.expects.iter().filter(|it| !it.met).collect();
-    let (class, verdict) = match (outcome.expects.len(), outcome.met) {
-        (_, false) if !broken.is_empty() => (
-            "verdict miss",
-            format!("MISS: {} of the protocol violated", counted(broken.len(), "invariant")),
-        ),
-        (0, _) => {
-            ("verdict none", "This scenario has no expectations; it only measures.".to_owned())
-        }
-        (count, true) => ("verdict pass", format!("PASS: {} met", counted(count, "expectation"))),
-        (count, false) => (
-            "verdict miss",
-            format!("MISS: {} of {} not met", missed.len(), counted(count, "expectation")),
-        ),
+/// Starts the header with the title and the verdict of `root`, and leaves the status line open. The expectations are those
+/// of `datacenters`.
+pub(super) fn verdict(page: &mut Page, root: &PoolSummary<'_>, datacenters: &[PoolSummary<'_>]) {
+    let PoolSummary { scenario, outcome, .. } = root;
+    let broken =
+        Vec::from_iter(outcome.invariants.iter().filter(|it| it.fail > 0).map(|it| it.name));
+    let expects = Vec::from_iter(datacenters.iter().flat_map(|it| &it.outcome.expects));
+    let missed = expects.iter().filter(|it| !it.met).count();
+    let (all, violated) =
+        (counted(expects.len(), "expectation"), counted(broken.len(), "invariant"));
+    let (class, text) = match outcome.met {
+        false if broken.is_empty() => ("miss", format!("MISS: {missed} of {all} not met")),
+        false if scenario.is_wan => ("miss", format!("MISS: violated {}", broken.join(", "))),
+        false => ("miss", format!("MISS: {violated} of the protocol violated")),
+        true if scenario.is_wan => ("pass", format!("PASS: {all} met, no invariant violated")),
+        true if !expects.is_empty() => ("pass", format!("PASS: {all} met")),
+        true => ("none", "This scenario has no expectations; it only measures.".into()),
     };
+    page.raw("<header>\n");
+    page.element("h1", if scenario.title.is_empty() { &scenario.name } else { &scenario.title });
     page.raw("<p class=\"status\">");
-    page.element(&format!("span class=\"{class}\""), &verdict);
+    page.element(&format!("span class=\"verdict {class}\""), &text);
+}
+
+/// The rest of the status line: the first failure, the seed that is shown, and the configuration files.
+fn status(page: &mut Page, pool: &PoolSummary<'_>, configuration: &Configuration) {
+    let broken: Vec<_> = pool.outcome.invariants.iter().filter(|it| it.fail > 0).collect();
+    let missed: Vec<_> = pool.outcome.expects.iter().filter(|it| !it.met).collect();
     let first = broken.first().map(|it| format!("Violated: {}", it.name));
     let first = first.or_else(|| Some(format!("Expected: {}", missed.first()?.expected)));
     match first {
@@ -161,20 +174,20 @@ fn verdict(page: &mut Page, run: Run<'_>) {
         Some(first) => page.element("span", &short(&first, 140)),
         None => {}
     }
-    if let Some(text) = recorded_seed(run) {
+    if let Some(text) = recorded_seed(pool) {
         page.element("span class=\"none\"", &text);
     }
-    if let Some((label, files)) = run.configuration.first() {
+    if let Some((label, files)) = configuration.first() {
         page.element("span class=\"none\"", &format!("With {label}: {}.", short(files, 80)));
     }
     page.raw("</p>\n");
 }
 
 /// Which seed is shown in detail, where it matters: after a miss, and for the charts of servers.
-fn recorded_seed(run: Run<'_>) -> Option<String> {
-    let matters = run.results.len() > 1 && (!run.outcome.met || run.writes.is_some());
-    let seed = run.recorded.filter(|_| matters)?.seed;
-    Some(match Shown::of(run.outcome, run.results, run.writes) {
+fn recorded_seed(pool: &PoolSummary<'_>) -> Option<String> {
+    let matters = pool.results.len() > 1 && (!pool.outcome.met || pool.writes.is_some());
+    let seed = pool.history.as_ref().filter(|_| matters)?.seed;
+    Some(match pool.shown() {
         Some(shown) if shown.seed == seed => format!("Shown: seed {seed}, {}.", shown.why),
         Some(_) | None => format!("Shown: seed {seed}."),
     })

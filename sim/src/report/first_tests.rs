@@ -1,39 +1,29 @@
 //! The first screen on synthetic runs: which answers it gives, which picture it shows.
 
-use super::answers::{self, Answer, Run};
+use super::answers::{self, Answer};
 use super::flags;
+use crate::results::PoolSummary;
 use crate::results::history::document::{Document, Rows, view};
-use crate::results::metrics::{self, Departure, SeedResult};
-use crate::results::outcome::{Aftermath, Outcome, Timing};
-use crate::scenario::{Nanos, Scenario, parse};
-use crate::world;
+use crate::results::metrics::{Departure, SeedResult};
+use crate::results::outcome::Timing;
+use crate::run::{Options, run};
+use crate::scenario::{Datacenter, Nanos, Spec};
 
 const SECOND: Nanos = 1_000_000_000;
 
-fn scenario(rest: &str) -> Scenario {
+fn scenario(rest: &str) -> Datacenter {
     let head = "title = \"t\"\nduration = \"100s\"\nstart = \"warm\"\n";
-    parse(&format!("{head}{rest}"), std::path::Path::new("t.toml"), &[]).expect("a valid scenario")
+    Spec::of(&format!("{head}{rest}")).root().clone()
 }
 
 fn answers(
-    scenario: &Scenario,
+    scenario: &Datacenter,
     results: &[SeedResult],
     recorded: Option<&Document>,
 ) -> Vec<Answer> {
-    let outcome = Outcome::judge(scenario, results, Timing::default());
-    let seeds = vec![metrics::Aftermath::default(); results.len()];
-    let aftermath = Some(&Aftermath::of(scenario, seeds));
-    let (outcome, writes, configuration) = (&outcome, None, &[][..]);
-    answers::all(Run {
-        scenario,
-        results,
-        under_serf: &[],
-        outcome,
-        aftermath,
-        writes,
-        recorded,
-        configuration,
-    })
+    let runs = results.iter().cloned().map(Into::into).collect();
+    let pool = PoolSummary::new(scenario, runs, &Timing::default());
+    answers::all(&PoolSummary { history: recorded.cloned(), ..pool })
 }
 
 /// Values and labels, to compare.
@@ -41,8 +31,8 @@ fn said(answers: &[Answer]) -> Vec<String> {
     answers.iter().map(|it| format!("{} {}", it.value, it.label)).collect()
 }
 
-fn one_run(scenario: &Scenario) -> SeedResult {
-    world::run(scenario, 1, &mut |_| {})
+fn one_run(scenario: &Datacenter) -> SeedResult {
+    run(&scenario.clone().into(), 1, &Options::default()).into_root().result
 }
 
 fn gone(node: &str, at: Nanos, kind: &'static str) -> Departure {

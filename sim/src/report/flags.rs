@@ -4,7 +4,7 @@ use uwasa_core::collections::Order as _;
 
 use super::chart::Flag;
 use crate::base::{grouped, seconds, trimmed};
-use crate::scenario::{Act, Nanos, Scenario, acts};
+use crate::scenario::{Act, Datacenter, Nanos, acts};
 
 /// Most acts of one kind that are drawn one by one. More of them that follow each other are one span with their count.
 const SINGLES_MAX: usize = 3;
@@ -15,9 +15,9 @@ const GAP: u64 = 4;
 
 /// Everything that the scenario does, in order of time. What lasts is a span; what happens at the same time shares one
 /// flag; what is repeated is one span with its count.
-pub(super) fn of(scenario: &Scenario) -> Vec<Flag> {
+pub(super) fn of(scenario: &Datacenter) -> Vec<Flag> {
     let mut kinds: Vec<(&str, Vec<Act>)> = Vec::new();
-    for mut act in acts(&scenario.to_datacenter()) {
+    for mut act in acts(scenario) {
         if let Some(times) = act.times {
             act.label = format!("{}, {} times", act.label, grouped(times));
         }
@@ -83,7 +83,7 @@ fn one_span(row: &[Act]) -> Act {
 }
 
 /// The same as a sentence for the caption; empty if nothing happens.
-pub(super) fn in_words(scenario: &Scenario) -> String {
+pub(super) fn in_words(scenario: &Datacenter) -> String {
     const MOST: usize = 24;
     let flags = of(scenario);
     if flags.is_empty() {

@@ -1,53 +1,54 @@
-//! `report.html`: one page that shows everything without a single thing to fetch; scripts draw only the recorded run.
+//! `report.html`: one self-contained page. Scripts draw only the recorded run.
 
-use super::answers::Run;
-use super::facts::{Facts, portable, portable_place};
+use super::facts::{Facts, places, portable};
 use super::figures::Figure;
 use super::markup::{Page, escape};
-use super::{first, invariants, see, tables, zones};
+use super::{Configuration, first, invariants, see, tables, zones};
 use crate::base::{counted, trimmed};
+use crate::results::PoolSummary;
 use crate::results::outcome::{ExpectOutcome, Outcome};
-use crate::scenario::Scenario;
+use crate::scenario::{Datacenter, Scenario};
 
 /// The whole page. Each figure comes with its SVG, if it has one; `first` are those on the first screen.
 pub(super) fn page(
-    run: Run<'_>,
+    pool: &PoolSummary<'_>,
+    configuration: &Configuration,
     figures: &[(Figure, Option<String>)],
     first: &[first::Picture],
     recorded: Option<&see::Recorded<'_>>,
 ) -> String {
-    let Run { scenario, results, outcome, .. } = run;
+    let PoolSummary { scenario, results, outcome, .. } = pool;
     let facts = Facts::new(scenario);
     let styles = [
         if first.len() > 1 { first::TABS } else { "" },
-        zones::measured(run).map_or("", |_| zones::STYLE),
+        zones::measured(pool).map_or("", |_| zones::STYLE),
         recorded.map_or("", |_| see::STYLE),
     ];
     let mut page = Page::new(&format!("{} – simulation report", scenario.name), &styles.concat());
-    first::screen(&mut page, run, first, &facts);
+    first::screen(&mut page, pool, configuration, first);
     verdicts(&mut page, scenario, outcome);
     invariants::section(&mut page, outcome);
-    zones::lock_section(&mut page, run);
+    zones::lock_section(&mut page, pool);
     if let Some(recorded) = recorded {
         page.raw(see::section(recorded));
     }
     pictures(&mut page, figures, first);
     page.fold("Key numbers", "medians and worst runs", false, |page| {
-        tables::key_numbers(page, run, &facts);
+        tables::key_numbers(page, pool, &facts);
     });
     notes(&mut page, outcome);
     page.fold("Totals", "datagrams, bytes, probes of all seeds", false, |page| {
         tables::totals(page, results);
     });
     page.fold("Results by seed", &counted(results.len(), "seed"), false, |page| {
-        tables::seeds(page, run);
+        tables::seeds(page, pool);
     });
-    source(&mut page, run);
+    source(&mut page, pool, configuration);
     page.finish()
 }
 
 /// What was expected in detail. It is open if something was missed.
-fn verdicts(page: &mut Page, scenario: &Scenario, outcome: &Outcome) {
+fn verdicts(page: &mut Page, scenario: &Datacenter, outcome: &Outcome) {
     let all = outcome.expects.len();
     let met = outcome.expects.iter().filter(|it| it.met).count();
     let gist =
@@ -61,18 +62,18 @@ fn verdicts(page: &mut Page, scenario: &Scenario, outcome: &Outcome) {
     });
 }
 
-fn expectations(page: &mut Page, scenario: &Scenario, outcome: &Outcome) {
+fn expectations(page: &mut Page, scenario: &Datacenter, outcome: &Outcome) {
     page.raw(
         "<div class=\"wide\"><table>\n<tr><th>Expectation</th><th>Verdict</th><th>Measured</th>",
     );
     page.raw("<th class=\"n\">Seeds</th></tr>\n");
-    for expect in &outcome.expects {
+    for (expect, place) in outcome.expects.iter().zip(places(scenario)) {
         page.raw("<tr><td>");
         page.raw(escape(&expect.expected));
         if !expect.reason.is_empty() {
             page.element("small", &expect.reason);
         }
-        page.element("small", &portable_place(scenario, &expect.place));
+        page.element("small", &place);
         let (class, word) = if expect.met { ("pass", "PASS") } else { ("miss", "MISS") };
         page.raw(format_args!("</td><td><span class=\"tag {class}\">{word}</span></td><td>"));
         page.raw(escape(&expect.measured));
@@ -136,8 +137,8 @@ fn notes(page: &mut Page, outcome: &Outcome) {
     });
 }
 
-fn source(page: &mut Page, Run { scenario, outcome, configuration, .. }: Run<'_>) {
-    let command = command(scenario, &outcome.seeds);
+fn source(page: &mut Page, pool: &PoolSummary<'_>, configuration: &Configuration) {
+    let command = command(pool.scenario, &pool.outcome.seeds);
     page.fold("The scenario", "the file, and the command that reruns it", false, |page| {
         if !configuration.is_empty() {
             let row = |(label, text): &(&str, String)| vec![(*label).to_owned(), text.clone()];
@@ -145,16 +146,12 @@ fn source(page: &mut Page, Run { scenario, outcome, configuration, .. }: Run<'_>
             page.table(&["Agent configuration", ""], &rows);
         }
         page.element("p", "The scenario as it ran, including command-line overrides:");
-        page.raw("<pre>");
-        page.raw(escape(&scenario.text));
-        page.raw("</pre>\n");
+        page.element("pre", &pool.scenario.text);
         page.element(
             "p",
             "This command gives the same trace hashes on any machine, with any number of jobs:",
         );
-        page.raw("<pre>");
-        page.raw(escape(&command));
-        page.raw("</pre>\n");
+        page.element("pre", &command);
     });
 }
 

@@ -9,7 +9,7 @@ use super::canvas::Color;
 use super::chart::{BLUE, Bar, Chart, Fill, GREEN, Lane, Lanes, PURPLE, SKY, SOFT, VERMILLION};
 use super::figures::Figure;
 use super::order::{self, Conflict};
-use super::servers::{Told, omitted, time};
+use super::servers::{RecordedSeed, omitted, time};
 use super::{flags, timeline};
 use crate::base::{count, counted, grouped};
 use crate::results::history::leaders;
@@ -46,18 +46,18 @@ impl Key {
 }
 
 /// Pictures of the keys with the most to tell, and whether one of them is not linearizable.
-pub(super) fn figures(told: Told<'_>) -> (Vec<Figure>, bool) {
-    let plan = told.scenario.servers();
+pub(super) fn figures(seed: RecordedSeed<'_>) -> (Vec<Figure>, bool) {
+    let plan = seed.scenario.servers();
     let verbs = || plan.iter().flat_map(|plan| &plan.clients).map(|clients| clients.verb);
     let strict = verbs().any(|verb| matches!(verb, Verb::Read { strict: true, .. }));
     // A default read trusts the lease of the leader, and so the clocks.
     let is_wrong = |kind: &FaultKind| matches!(kind, FaultKind::Clock { .. });
     let uses_lease = |verb| matches!(verb, Verb::Read { mode: ReadMode::Default, .. });
     let promised = !(verbs().any(uses_lease)
-        && told.scenario.faults.iter().any(|fault| is_wrong(&fault.kind)));
+        && seed.scenario.faults.iter().any(|fault| is_wrong(&fault.kind)));
     let mut keys: Vec<Key> = Vec::new();
-    for (key, name) in (0..).zip(&told.servers.keys) {
-        let all = told.servers.operations.iter().filter(|it| it.key == key);
+    for (key, name) in (0..).zip(&seed.servers.keys) {
+        let all = seed.servers.operations.iter().filter(|it| it.key == key);
         let mut operations: Vec<Operation> = all.copied().collect();
         operations.order_by_key(|it| it.began);
         if operations.iter().any(|it| it.act != Act::Lock) {
@@ -72,29 +72,29 @@ pub(super) fn figures(told: Told<'_>) -> (Vec<Figure>, bool) {
     let has_conflict = keys.iter().any(|key| key.conflict.is_some());
     let draw = |(index, key): (usize, &Key)| {
         let (title, chart, caption) = match key.conflict {
-            Some(conflict) => without_order(told, key, conflict),
-            None if key.is_lock() => lock(told, key),
-            None => in_order(told, key, strict),
+            Some(conflict) => without_order(seed, key, conflict),
+            None if key.is_lock() => lock(seed, key),
+            None => in_order(seed, key, strict),
         };
         let stem = if index == 0 { STEM.into() } else { format!("{STEM}-{}", index + 1) };
-        let chart = Chart { title: title.clone(), subtitle: told.subtitle(), ..chart };
+        let chart = Chart { title: title.clone(), subtitle: seed.subtitle(), ..chart };
         Figure { stem, title, caption, chart: Some(chart) }
     };
     (keys.iter().take(KEYS_MAX).enumerate().map(draw).collect(), has_conflict)
 }
 
 /// `client 3 on host4`.
-fn client_name(told: Told<'_>, client: u32) -> String {
-    let host = told.servers.clients.get(client as usize).copied().unwrap_or(0);
-    format!("client {} on {}", client + 1, short(told.scenario.node_name(host), 12))
+fn client_name(seed: RecordedSeed<'_>, client: u32) -> String {
+    let host = seed.servers.clients.get(client as usize).copied().unwrap_or(0);
+    format!("client {} on {}", client + 1, short(seed.scenario.node_name(host), 12))
 }
 
 /// A row for each client that has one of these bars.
-fn rows(told: Told<'_>, mut bars: Vec<(u32, Bar)>) -> Vec<Lane> {
+fn rows(seed: RecordedSeed<'_>, mut bars: Vec<(u32, Bar)>) -> Vec<Lane> {
     bars.order_by(|one, two| one.0.cmp(&two.0).then(one.1.from.total_cmp(&two.1.from)));
     let clients: BTreeSet<u32> = bars.iter().map(|(client, _)| *client).collect_tree();
     let row = |client: u32| Lane {
-        label: client_name(told, client),
+        label: client_name(seed, client),
         bars: bars.iter().filter(|it| it.0 == client).map(|it| it.1.clone()).collect(),
     };
     clients.into_iter().map(row).collect()
@@ -159,8 +159,8 @@ fn fill(kind: usize) -> Fill {
 }
 
 /// The operations that are drawn: from the first loss of a leader on, if there was one.
-fn window(told: Told<'_>, all: &[Operation]) -> (usize, usize) {
-    let leads = leaders::of(told.servers, told.document.duration, None);
+fn window(seed: RecordedSeed<'_>, all: &[Operation]) -> (usize, usize) {
+    let leads = leaders::of(seed.servers, seed.document.duration, None);
     let lost = leads.iter().find(|lead| lead.leader.is_none() && lead.at > 0);
     let lost = lost.and_then(|lost| all.iter().position(|it| it.ended >= lost.at));
     let from = lost.unwrap_or(0).saturating_sub(BEFORE);
@@ -172,8 +172,8 @@ fn window(told: Told<'_>, all: &[Operation]) -> (usize, usize) {
     (from, from + all[from..].iter().take(SHOWN).take_while(fits).count())
 }
 
-fn in_order(told: Told<'_>, key: &Key, strict: bool) -> (String, Chart, String) {
-    let (from, until) = window(told, &key.operations);
+fn in_order(seed: RecordedSeed<'_>, key: &Key, strict: bool) -> (String, Chart, String) {
+    let (from, until) = window(seed, &key.operations);
     let shown = &key.operations[from..until];
     let steps = Steps::of(shown.iter());
     let places = order::places(shown, strict);
@@ -182,7 +182,7 @@ fn in_order(told: Told<'_>, key: &Key, strict: bool) -> (String, Chart, String) 
         let (from, until) = (steps.place(it.began), steps.place(it.ended));
         (it.client, Bar { from, until, fill: fill(kind(it)), texts, spills: true })
     };
-    let rows = rows(told, shown.iter().zip(&places).map(bar).collect());
+    let rows = rows(seed, shown.iter().zip(&places).map(bar).collect());
     let kinds: BTreeSet<usize> = shown.iter().map(kind).collect_tree();
     let legend = kinds.into_iter().map(|kind| (fill(kind), LEGEND[kind].2)).collect();
     let narrow_end = Some(steps.axis().end.min(NARROW_STEPS));
@@ -196,14 +196,14 @@ fn in_order(told: Told<'_>, key: &Key, strict: bool) -> (String, Chart, String) 
          linearization. The axis spaces events evenly; it is not linear in time. Failed operations and \
          stale reads have no number. A write without a response has a number if it took effect. If a leader was lost, \
          the chart shows the operations around that moment.{}",
-        told.document.seed,
-        omitted(told.servers)
+        seed.document.seed,
+        omitted(seed.servers)
     );
     (title, chart, caption)
 }
 
 /// The two operations that contradict each other, and the writes that they speak of.
-fn without_order(told: Told<'_>, key: &Key, conflict: Conflict) -> (String, Chart, String) {
+fn without_order(seed: RecordedSeed<'_>, key: &Key, conflict: Conflict) -> (String, Chart, String) {
     let all = &key.operations;
     let both = conflict.both();
     let is_told = |it: &Operation| {
@@ -224,13 +224,13 @@ fn without_order(told: Told<'_>, key: &Key, conflict: Conflict) -> (String, Char
         (Fill(VERMILLION, 1.0), "not linearizable"),
         (Fill(SKY, 0.4), "the writes that they refer to"),
     ];
-    let rows = rows(told, shown.iter().map(bar).collect());
+    let rows = rows(seed, shown.iter().map(bar).collect());
     let lanes = Lanes { rows, ticks: steps.ticks(), legend, ..Lanes::default() };
     let title = format!("Key “{}” is not linearizable", key.name);
     let what = "the smallest part of its history that is not linearizable";
     let chart = Chart { x: steps.axis(), y: Axis::to(what, 1.0), lanes, ..Chart::default() };
     let [one, other] = both.map(|index| &all[index]);
-    let (first, second) = (client_name(told, one.client), client_name(told, other.client));
+    let (first, second) = (client_name(seed, one.client), client_name(seed, other.client));
     let why = match conflict {
         Conflict::Backwards(..) => format!(
             "{first} {} and gets its response; {second} starts after that and {}, which is not later in the log",
@@ -251,7 +251,7 @@ fn without_order(told: Told<'_>, key: &Key, conflict: Conflict) -> (String, Char
     let caption = format!(
         "One run, seed {}: {why}. Writes are named by their log index. Each bar is an operation, from request to \
          response. The chart omits {} on this key, because these two conflict regardless of the others.",
-        told.document.seed,
+        seed.document.seed,
         counted(all.len() - shown.len(), "operation")
     );
     (title, chart, caption)
@@ -267,27 +267,27 @@ fn words(it: &Operation) -> String {
 }
 
 /// Who held a lock.
-fn lock(told: Told<'_>, key: &Key) -> (String, Chart, String) {
+fn lock(seed: RecordedSeed<'_>, key: &Key) -> (String, Chart, String) {
     let held = key.operations.iter().take(LOCKS_MAX);
     let bar = |it: &Operation| {
         let (from, until) = (time(it.began), time(it.ended));
         (it.client, Bar { from, until, fill: Fill(BLUE, 1.0), texts: Vec::new(), spills: false })
     };
     let legend = vec![(Fill(BLUE, 1.0), "holds the lock")];
-    let rows = rows(told, held.map(bar).collect());
+    let rows = rows(seed, held.map(bar).collect());
     let chart = Chart {
-        x: Axis::to("time in seconds", time(told.document.duration)),
-        y: Axis::to(&format!("lock holders in seed {}", told.document.seed), 1.0),
-        flags: flags::of(told.scenario),
+        x: Axis::to("time in seconds", time(seed.document.duration)),
+        y: Axis::to(&format!("lock holders in seed {}", seed.document.seed), 1.0),
+        flags: flags::of(seed.scenario),
         lanes: Lanes { rows, legend, ..Lanes::default() },
         ..Chart::default()
     };
     let caption = format!(
         "One run, seed {}. A bar is the time in which a client could rely on the lock: until it released it or, if it \
          died or was cut off, until its session could have expired. Bars must never overlap in time.{}{}",
-        told.document.seed,
-        omitted(told.servers),
-        timeline::marked(told.scenario)
+        seed.document.seed,
+        omitted(seed.servers),
+        timeline::marked(seed.scenario)
     );
     (format!("Lock “{}”", key.name), chart, caption)
 }

@@ -12,7 +12,7 @@ use super::stats::{Fan, fan, grid};
 use super::{flags, timeline};
 use crate::base::{count, counted, seconds, trimmed};
 use crate::results::metrics::{ConvergencePoint, SeedResult};
-use crate::scenario::{Effect, Nanos, Scenario};
+use crate::scenario::{Datacenter, Effect, Nanos};
 
 /// Name of its files.
 pub(super) const STEM: &str = "missing";
@@ -29,7 +29,7 @@ pub(super) struct Returns<'a>(BTreeMap<&'a str, Vec<Nanos>>);
 
 impl<'a> Returns<'a> {
     /// Reads them off a scenario.
-    pub(super) fn new(scenario: &'a Scenario) -> Self {
+    pub(super) fn new(scenario: &'a Datacenter) -> Self {
         let mut all: BTreeMap<&str, Vec<Nanos>> = BTreeMap::new();
         for fault in &scenario.faults {
             let nature = fault.kind.nature();
@@ -110,7 +110,7 @@ fn still_listed(returns: &Returns<'_>, result: &SeedResult) -> Vec<(f64, f64)> {
 /// series leaves some out, so its picture is made of departures, each of which is known exactly.
 pub(super) fn figure(
     facts: &Facts,
-    scenario: &Scenario,
+    scenario: &Datacenter,
     results: &[SeedResult],
     update: bool,
 ) -> Option<Figure> {

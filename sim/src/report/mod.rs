@@ -1,7 +1,6 @@
-//! The report of a run: `summary.json` for machines, pictures, and one self-contained page for people.
+//! Shows a [`Summary`]: in the terminal, as `summary.json`, as charts and as one self-contained HTML page.
 //!
-//! Everything is a function of scenario, results and outcome: no clock, no path of this machine, no font of this
-//! machine, so that two runs of the same thing give the same bytes.
+//! The files contain no wall time, local path or system font, so the same run always gives the same bytes.
 
 mod accused;
 mod answers;
@@ -46,16 +45,15 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-pub(crate) use self::answers::Run;
-pub(crate) use self::federation::Federation;
 pub(crate) use self::markup::Page;
 pub use self::summary::SCHEMA;
+pub(crate) use self::summary::over_seeds;
 use crate::base::folder;
-use crate::results::history::document::{Document, HistoryError};
-use crate::results::metrics::SeedResult;
-use crate::results::outcome::{Aftermath, Outcome, WriteFigures};
-use crate::results::{Summary, history};
-use crate::scenario::Scenario;
+#[doc(hidden)]
+pub use crate::compat::report::{write, write_all, write_with, write_with_servers};
+use crate::results::history::document::HistoryError;
+use crate::results::outcome::WriteFigures;
+use crate::results::{PoolSummary, Summary, history};
 
 /// Why a report could not be written.
 #[derive(Debug, Error)]
@@ -63,7 +61,7 @@ pub enum ReportError {
     /// A file or folder could not be written.
     #[error("cannot write {}: {source}: {}", path.display(), folder::remedy(source))]
     Write {
-        /// Which.
+        /// Its path.
         path: PathBuf,
         /// The system's reason.
         source: std::io::Error,
@@ -85,124 +83,50 @@ impl From<folder::Unwritable> for ReportError {
     }
 }
 
-/// Writes the whole report into `out`, which is made if it is missing, and says which files it wrote.
-///
-/// `results` and `outcome` must belong to `scenario`, results in the order of [`Outcome::seeds`]. The files of an earlier
-/// run are exchanged for these when all are written, so that the folder never mixes two runs; other files stay.
-///
-/// # Errors
-///
-/// If a file cannot be written or a picture cannot be drawn.
-pub fn write(
-    scenario: &Scenario,
-    results: &[SeedResult],
-    outcome: &Outcome,
-    out: &Path,
-) -> Result<Vec<PathBuf>, ReportError> {
-    write_with(scenario, results, outcome, None, out)
-}
+/// Rows of label and text about the agents' configuration files. The first row names the files.
+type Configuration = [(&'static str, String)];
 
-/// The same, with the history of one of the seeds: a file of its own, and a part of the page.
-///
-/// # Errors
-///
-/// As [`write()`].
-pub fn write_with(
-    scenario: &Scenario,
-    results: &[SeedResult],
-    outcome: &Outcome,
-    history: Option<&Document>,
-    out: &Path,
-) -> Result<Vec<PathBuf>, ReportError> {
-    write_all(scenario, results, (outcome, None), history, out)
-}
-
-/// The same, with the figures that stand beside the outcome.
-///
-/// # Errors
-///
-/// As [`write()`].
-pub fn write_all(
-    scenario: &Scenario,
-    results: &[SeedResult],
-    judged: (&Outcome, Option<&Aftermath>),
-    history: Option<&Document>,
-    out: &Path,
-) -> Result<Vec<PathBuf>, ReportError> {
-    write_with_servers(scenario, results, (judged.0, judged.1, None), history, out)
-}
-
-/// The same, with what was measured of servers.
-///
-/// # Errors
-///
-/// As [`write()`].
-pub fn write_with_servers(
-    scenario: &Scenario,
-    results: &[SeedResult],
-    (outcome, aftermath, writes): (&Outcome, Option<&Aftermath>, Option<&WriteFigures>),
-    history: Option<&Document>,
-    out: &Path,
-) -> Result<Vec<PathBuf>, ReportError> {
-    let (recorded, configuration) = (history, &[][..]);
-    write_run(
-        Run {
-            scenario,
-            results,
-            under_serf: &[],
-            outcome,
-            aftermath,
-            writes,
-            recorded,
-            configuration,
-        },
-        out,
-    )
-}
-
-/// Writes the report of all datacenters. `configuration` has the rows about the agents' configuration files.
+/// Writes the report into `out`, and returns its files. Those of an earlier run are replaced only after all are written.
 pub(crate) fn save(
     summary: &Summary<'_>,
-    configuration: &[(&'static str, String)],
+    configuration: &Configuration,
     out: &Path,
 ) -> Result<Vec<PathBuf>, ReportError> {
-    let runs = summary.datacenters.iter().map(|it| Run {
-        scenario: it.scenario,
-        results: &it.results,
-        under_serf: &it.under_serf,
-        outcome: &it.outcome,
-        aftermath: Some(&it.recovery),
-        writes: it.writes.as_ref(),
-        recorded: it.history.as_ref(),
-        configuration,
-    });
-    let runs: Vec<_> = runs.collect();
-    match &summary.wan {
-        None => write_run(runs[0], out),
-        Some(wan) => Federation {
-            pool: wan.scenario,
-            outcome: &wan.outcome,
-            datacenters: &runs,
-            routes: &summary.routes,
-        }
-        .write(out),
+    if summary.wan.is_none() {
+        return save_pool(summary.root(), configuration, out);
     }
+    let mut written = Vec::new();
+    for pool in &summary.datacenters {
+        written.extend(save_pool(pool, configuration, &out.join(&pool.scenario.name))?);
+    }
+    let files = [
+        ("report.html".into(), federation::page(summary).into_bytes()),
+        ("federation.json".into(), federation::index(summary)?),
+    ];
+    // The file may have had one datacenter when it was last run.
+    let is_stale = |name: &str| is_ours(name) || name == "summary.json";
+    Ok([folder::exchange(out, &files, &is_stale)?, written].concat())
 }
 
-/// Writes the report of `run`, as [`write()`] describes.
-pub(crate) fn write_run(run: Run<'_>, out: &Path) -> Result<Vec<PathBuf>, ReportError> {
-    let Run { scenario, results, writes, recorded: history, .. } = run;
+/// Writes the report of one datacenter.
+pub(crate) fn save_pool(
+    pool: &PoolSummary<'_>,
+    configuration: &Configuration,
+    out: &Path,
+) -> Result<Vec<PathBuf>, ReportError> {
+    let (scenario, writes, history) = (pool.scenario, pool.writes.as_ref(), pool.history.as_ref());
+    let servers = writes.and_then(WriteFigures::recorded);
     let mut files: Vec<(String, Vec<u8>)> = Vec::new();
     let mut page = Vec::new();
-    let mut figures = figures::all(scenario, results, run.under_serf);
+    let mut figures = figures::all(scenario, &pool.results, &pool.under_serf);
     if let Some(writes) = writes {
         figures.insert(0, writes::figure(&facts::Facts::new(scenario), writes));
     }
-    if let (Some(document), Some(servers)) = (history, writes.and_then(WriteFigures::recorded)) {
-        let told = servers::Told { scenario, document, servers };
-        figures.splice(0..0, servers::figures(told));
+    if let (Some(document), Some(servers)) = (history, servers) {
+        let seed = servers::RecordedSeed { scenario, document, servers };
+        figures.splice(0..0, servers::figures(seed));
     }
-    let pictures = first::Picture::all(run, &figures)?;
+    let pictures = first::Picture::all(pool, &figures)?;
     for figure in figures {
         let drawing = match &figure.chart {
             Some(chart) => {
@@ -215,14 +139,13 @@ pub(crate) fn write_run(run: Run<'_>, out: &Path) -> Result<Vec<PathBuf>, Report
         };
         page.push((figure, drawing));
     }
-    let servers = writes.and_then(WriteFigures::recorded);
     let packed = history.map(|it| it.to_bytes_with(servers)).transpose()?;
     let recorded =
         history.zip(packed.as_deref()).map(|(document, packed)| see::Recorded { document, packed });
-    let html = html::page(run, &page, &pictures, recorded.as_ref());
+    let html = html::page(pool, configuration, &page, &pictures, recorded.as_ref());
     files.push(("report.html".into(), html.into_bytes()));
     files.extend(packed.map(|packed| (history::document::FILE.into(), packed)));
-    files.push(("summary.json".into(), summary::text(run)?.into_bytes()));
+    files.push(("summary.json".into(), summary::text(pool, configuration)?.into_bytes()));
     Ok(folder::exchange(out, &files, &is_ours)?)
 }
 

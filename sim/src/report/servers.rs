@@ -11,7 +11,7 @@ use super::{flags, keys, timeline, zones};
 use crate::base::{count, seconds, trimmed};
 use crate::results::history::{Document, leaders};
 use crate::results::metrics::servers::{Role, ServerHistory, State};
-use crate::scenario::{Scenario, named};
+use crate::scenario::{Datacenter, named};
 
 /// The names of the pictures.
 pub(super) const LEADERS: &str = "servers-leaders";
@@ -30,13 +30,13 @@ const LEVEL: u64 = 500_000;
 
 /// The recorded run as these pictures need it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Told<'a> {
-    pub(super) scenario: &'a Scenario,
+pub(super) struct RecordedSeed<'a> {
+    pub(super) scenario: &'a Datacenter,
     pub(super) document: &'a Document,
     pub(super) servers: &'a ServerHistory,
 }
 
-impl Told<'_> {
+impl RecordedSeed<'_> {
     /// `three-servers, seed 1`.
     pub(super) fn subtitle(&self) -> String {
         format!("{}, seed {}", self.scenario.name, self.document.seed)
@@ -49,10 +49,10 @@ pub(super) fn time(micros: u64) -> f64 {
 }
 
 /// All pictures of the servers of a run, the most telling first.
-pub(super) fn figures(told: Told<'_>) -> Vec<Figure> {
-    let mut figures: Vec<Figure> = zones::figure(told).into_iter().collect();
-    figures.extend([who_led(told), logs(told)]);
-    let (keys, has_conflict) = keys::figures(told);
+pub(super) fn figures(seed: RecordedSeed<'_>) -> Vec<Figure> {
+    let mut figures: Vec<Figure> = zones::figure(seed).into_iter().collect();
+    figures.extend([who_led(seed), logs(seed)]);
+    let (keys, has_conflict) = keys::figures(seed);
     let at = if has_conflict { 0 } else { figures.len() };
     figures.splice(at..at, keys);
     figures
@@ -80,8 +80,8 @@ const LEGEND: [(State, &str); 5] = [
 ];
 
 /// A band for each server, and the times in which nobody led.
-fn who_led(told: Told<'_>) -> Figure {
-    let Told { scenario, document, servers } = told;
+fn who_led(seed: RecordedSeed<'_>) -> Figure {
+    let RecordedSeed { scenario, document, servers } = seed;
     let end = document.duration;
     let lane = |server: u32| Lane {
         label: named(scenario.node_name(server)),
@@ -111,7 +111,7 @@ fn who_led(told: Told<'_>) -> Figure {
     let title = "Raft roles";
     let chart = Chart {
         title: title.into(),
-        subtitle: told.subtitle(),
+        subtitle: seed.subtitle(),
         x: Axis::to("time in seconds", time(end)),
         y: Axis::to(&format!("role of each server in seed {}", document.seed), 1.0),
         flags: flags::of(scenario),
@@ -179,8 +179,8 @@ fn without_vote(servers: &ServerHistory, server: u32, end: u64) -> Vec<Bar> {
 }
 
 /// How far the log of each server reached.
-fn logs(told: Told<'_>) -> Figure {
-    let Told { scenario, document, servers } = told;
+fn logs(seed: RecordedSeed<'_>) -> Figure {
+    let RecordedSeed { scenario, document, servers } = seed;
     let title = "Commit indexes";
     let longest = servers.logs.iter().map(|(_, _, last, _)| *last).max().unwrap_or(0);
     if longest == 0 {
@@ -210,7 +210,7 @@ fn logs(told: Told<'_>) -> Figure {
     curves.extend(ahead);
     let chart = Chart {
         title: title.into(),
-        subtitle: told.subtitle(),
+        subtitle: seed.subtitle(),
         x: Axis::to("time in seconds", time(document.duration)),
         y: Axis::to("commit index", round_up(entries(longest))),
         curves,

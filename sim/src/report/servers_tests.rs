@@ -4,29 +4,23 @@ use std::path::Path;
 
 use super::canvas::{self, FILE};
 use super::figures::Figure;
-use super::servers::{Told, figures};
+use super::servers::{RecordedSeed, figures};
 use crate::check::Standing;
-use crate::results::history::{Document, History, LIMIT};
+use crate::results::history::LIMIT;
 use crate::results::metrics::SeedResult;
-use crate::results::metrics::servers::ServerHistory;
-use crate::scenario::{Scenario, load, parse};
-use crate::world;
+use crate::run::{Options, run};
+use crate::scenario::{Datacenter, Spec, read};
 
-fn scenario(text: &str) -> Scenario {
+fn scenario(text: &str) -> Datacenter {
     let text = format!("title = \"t\"\nnodes = 5\nservers = 3\n{text}");
-    parse(&text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
+    Spec::of(&text).root().clone()
 }
 
-fn played(scenario: &Scenario, seed: u64) -> (SeedResult, Document, ServerHistory) {
-    let history = Some(History::new(scenario, LIMIT));
-    let (recorded, writes) = world::play(scenario, seed, history, &mut |_| {});
-    let servers = writes.and_then(|it| it.history).expect("it has servers");
-    (recorded.result, recorded.history.expect("a history"), servers)
-}
-
-fn drawn(scenario: &Scenario, seed: u64) -> (SeedResult, Vec<Figure>) {
-    let (result, document, servers) = played(scenario, seed);
-    (result, figures(Told { scenario, document: &document, servers: &servers }))
+fn drawn(scenario: &Datacenter, seed: u64) -> (SeedResult, Vec<Figure>) {
+    let options = Options { history: Some(LIMIT), ..Options::default() };
+    let run = run(&scenario.clone().into(), seed, &options).into_root();
+    let (document, servers) = (&run.history.unwrap(), &run.writes.unwrap().history.unwrap());
+    (run.result, figures(RecordedSeed { scenario, document, servers }))
 }
 
 fn svg(figure: &Figure) -> String {
@@ -55,8 +49,8 @@ fn names_of_keys_and_hosts_stay_text() {
     let text =
         "duration = \"9s\"\n[[work]]\nat = \"0s\"\nput = \"<b>&'\\\"</text>\"\nclients = 3\n";
     let mut scenario = scenario(text);
-    scenario.nodes[0].name = "<script>alert(1)</script>".into();
-    scenario.nodes[3].name = "</svg><i>".into();
+    scenario.scenario.nodes[0].name = "<script>alert(1)</script>".into();
+    scenario.scenario.nodes[3].name = "</svg><i>".into();
     for figure in drawn(&scenario, 1).1 {
         let svg = svg(&figure);
         for evil in ["<b>", "<script", "<i>"] {
@@ -81,10 +75,10 @@ fn a_key_has_no_order_where_the_checker_says_so() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/mutants/servers/reads_without_majority.toml");
     let set = "servers={ count = 3, mutant = \"reads_without_majority\" }";
-    let scenario = load(&file, &[set.into()]).unwrap_or_else(|errors| panic!("{errors}"));
+    let spec = Spec::parse(&read(&file).unwrap(), &file, &[set.into()]).unwrap();
     let mut broken = 0;
     for seed in 1..=12 {
-        let (result, all) = drawn(&scenario, seed);
+        let (result, all) = drawn(spec.root(), seed);
         let held = result.invariants.iter().find(|it| it.name == "linearizable");
         let fails = held.is_some_and(|it| it.standing == Standing::Fail);
         let has_none = all[0].title == "Key “a” is not linearizable";

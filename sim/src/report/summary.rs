@@ -1,22 +1,24 @@
-//! `summary.json`: every figure of a run for machines, and a promise that the same run gives the same bytes.
+//! `summary.json`: every figure of one datacenter, over all seeds and for each.
 
-mod clients;
+use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
+use uwasa_core::collections::CollectTree as _;
 
-use super::facts::{Facts, portable, portable_place};
-use super::{ReportError, answers};
+use super::Configuration;
+use super::facts::{Facts, places, portable};
+use super::servers::time;
 use crate::base::{count, reached, seconds};
-use crate::results::analytic;
+use crate::results::metric_table::{
+    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, BYTES, CONVERGED_AT, FALSE_FAILURES, LAST_FAULT, Metric,
+    RECOVERY, walk,
+};
+use crate::results::metrics::impact::{self, Impact, LostLock};
 use crate::results::metrics::{
-    self, CoordinateSample, Departure, EventSpread, FalseFailure, QuerySpread, Replies, SeedResult,
-    Totals, Verdict,
+    CoordinateSample, Departure, EventSpread, QuerySpread, Replies, SeedResult, Totals,
 };
-use crate::results::outcome::{
-    Aftermath, CoordinateFigures, DepartureFigures, EventFigures, InvariantOutcome, Miss, Note,
-    Outcome, Quantiles, WriteFigures,
-};
-use crate::scenario::Scenario;
+use crate::results::{PoolSummary, analytic};
+use crate::scenario::{Measure, Scenario};
 
 /// Version of the file's layout: raised whenever a reader of an older one would misread it. What only some runs have,
 /// `coordinates` and `queries`, is left out of the others.
@@ -24,252 +26,47 @@ pub const SCHEMA: u32 = 1;
 /// Most false failures listed per seed; the count is complete.
 const LISTED: usize = 20;
 
-#[derive(Serialize)]
-struct Summary<'a> {
-    schema: u32,
-    scenario: About<'a>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    configuration: &'a [(&'static str, String)],
-    met: bool,
-    seeds: &'a [u64],
-    expectations: Vec<Expectation<'a>>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    invariants: &'a [InvariantOutcome],
-    over_seeds: OverSeeds<'a>,
-    model: Option<Model>,
-    totals: Totals,
-    notes: &'a [Note],
-    runs: Vec<Run<'a>>,
-}
-
-#[derive(Serialize)]
-struct About<'a> {
-    name: &'a str,
-    title: &'a str,
-    file: String,
-    config_hash: String,
-    duration_s: f64,
-    nodes: usize,
-    loss: f64,
-    fanout: u32,
-    gossip_interval_s: f64,
-    probe_interval_s: f64,
-    timers: &'static str,
-}
-
-#[derive(Serialize)]
-struct Expectation<'a> {
-    place: String,
-    expected: &'a str,
-    reason: &'a str,
-    met: bool,
-    held: usize,
-    seeds: usize,
-    seeds_ppm: u32,
-    measured: &'a str,
-    figures: Option<&'a Quantiles>,
-    misses: &'a [Miss],
-}
-
-#[derive(Serialize)]
-struct OverSeeds<'a> {
-    events: &'a [EventFigures],
-    departures: &'a [DepartureFigures],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    coordinates: Option<&'a CoordinateFigures>,
-    bytes_per_node_second: &'a Quantiles,
-    false_failures: &'a Quantiles,
-    converged_at_s: &'a Quantiles,
-    #[serde(flatten)]
-    aftermath: Option<&'a Aftermath>,
-    #[serde(flatten)]
-    writes: Option<&'a WriteFigures>,
-}
-
-/// What the formulas say about one event in this cluster with every node up; times in seconds.
-#[derive(Serialize)]
-struct Model {
-    serf_simulator: [f64; 3],
-    random_phases: [f64; 4],
-    random_phases_with_probes: [f64; 4],
-    transmit_limit: u32,
-    expected_misses: f64,
-    push_pull_period_s: f64,
-    detection_median_floor_s: f64,
-}
-
-#[derive(Serialize)]
-struct Run<'a> {
-    seed: u64,
-    trace_hash: String,
-    converged_at_s: Option<f64>,
-    bytes_per_node: f64,
-    false_failures: usize,
-    #[serde(flatten)]
-    aftermath: Option<After>,
-    #[serde(flatten)]
-    writes: Option<Written>,
-    false_failures_listed: Vec<Wrong<'a>>,
-    events: Vec<Spread<'a>>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    queries: Vec<Asked<'a>>,
-    departures: Vec<Left<'a>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    coordinates: Option<Estimates>,
-    verdicts: &'a [Verdict],
-    notes: &'a [String],
-    totals: &'a Totals,
-}
-
-/// What one run says beside its result.
-#[derive(Serialize)]
-struct After {
-    /// Null: never; or there is no last fault, and `over_seeds` has no such figure.
-    whole_again_s: Option<f64>,
-    false_failures_by_healthy: usize,
-    false_failures_by_sick: usize,
-}
-
-/// What one run says of servers.
-#[derive(Serialize)]
-struct Written {
-    /// After each loss of a leader; null: never.
-    writes_again_s: Vec<Option<f64>>,
-    writes_acknowledged: u64,
-    reads_answered: u64,
-    requests_unanswered: u64,
-    leaders: u64,
-    zones: Vec<clients::Zone>,
-    locks_lost: Vec<clients::Lock>,
-}
-
-#[derive(Serialize)]
-struct Wrong<'a> {
-    at_s: f64,
-    observer: &'a str,
-    subject: &'a str,
-}
-
-#[derive(Serialize)]
-struct Spread<'a> {
-    name: &'a str,
-    from: &'a str,
-    sent_at_s: f64,
-    audience: u32,
-    delivered: usize,
-    by_push_pull: u32,
-    packets_per_node: f64,
-    t50_s: Option<f64>,
-    t95_s: Option<f64>,
-    t99_s: Option<f64>,
-    t100_s: Option<f64>,
-}
-
-#[derive(Serialize)]
-struct Asked<'a> {
-    name: &'a str,
-    from: &'a str,
-    sent_at_s: f64,
-    ended_after_s: Option<f64>,
-    refused: bool,
-    acks: Option<Back>,
-    answers: Option<Back>,
-    duplicates: u32,
-}
-
-/// Acks or answers; times after sending, of so many of the nodes that were asked.
-#[derive(Serialize)]
-struct Back {
-    audience: u32,
-    came: usize,
-    t50_s: Option<f64>,
-    t95_s: Option<f64>,
-    t100_s: Option<f64>,
-}
-
-/// Relative errors of estimated round-trip times at the last sample.
-#[derive(Serialize)]
-struct Estimates {
-    at_s: f64,
-    pairs: u32,
-    error_p50: f64,
-    error_p95: f64,
-    cached_pairs: u32,
-    cached_error_p50: Option<f64>,
-    cached_error_p95: Option<f64>,
-}
-
-#[derive(Serialize)]
-struct Left<'a> {
-    node: &'a str,
-    kind: &'a str,
-    at_s: f64,
-    observers: u32,
-    marked: usize,
-    first_suspicion_s: Option<f64>,
-    first_s: Option<f64>,
-    t50_s: Option<f64>,
-    t100_s: Option<f64>,
+/// A JSON object with its keys in the given order; `json!` would sort them. `key [if condition]: value` is optional.
+macro_rules! object {
+    ($($(#[$serde:meta])? $key:ident $([if $condition:expr])?: $value:expr,)*) => {{
+        #[allow(non_camel_case_types, reason = "each key also names the type of its value")]
+        mod fields {
+            #[derive(serde::Serialize)]
+            pub(super) struct Object<$($key),*> {
+                $($(#[$serde])? #[serde(skip_serializing_if = "Option::is_none")] pub(super) $key: Option<$key>,)*
+            }
+        }
+        fields::Object { $($key: Some($value) $(.filter(|_| $condition))?,)* }
+    }};
 }
 
 /// The text of `summary.json`.
-pub(super) fn text(run: answers::Run<'_>) -> Result<String, ReportError> {
-    let answers::Run { scenario, results, outcome, aftermath, writes, .. } = run;
-    let seeds = aftermath.map_or(&[][..], |it| &it.seeds);
-    let seeds = seeds.iter().map(Some).chain(std::iter::repeat(None));
-    let written = writes.map_or(&[][..], |it| &it.seeds);
-    let written = written.iter().map(Some).chain(std::iter::repeat(None));
-    let facts = Facts::new(scenario);
-    let summary = Summary {
+pub(super) fn text(
+    pool: &PoolSummary<'_>,
+    configuration: &Configuration,
+) -> serde_json::Result<String> {
+    let PoolSummary { scenario, results, outcome, .. } = pool;
+    let (facts, expects) = (Facts::new(scenario), outcome.expects.iter().zip(places(scenario)));
+    let summary = object! {
         schema: SCHEMA,
-        scenario: about(scenario, &facts),
-        configuration: run.configuration,
+        scenario: object! {
+            name: &scenario.name,
+            title: &scenario.title,
+            file: portable(scenario),
+            config_hash: &outcome.config_hash,
+            duration_s: seconds(scenario.duration),
+            nodes: facts.nodes,
+            loss: facts.loss,
+            fanout: facts.fanout,
+            gossip_interval_s: facts.gossip,
+            probe_interval_s: facts.probe,
+            timers: if facts.aligned { "aligned" } else { "random" },
+        },
+        configuration [if !configuration.is_empty()]: configuration,
         met: outcome.met,
         seeds: &outcome.seeds,
-        expectations: expectations(scenario, outcome),
-        invariants: &outcome.invariants,
-        over_seeds: OverSeeds {
-            events: &outcome.events,
-            departures: &outcome.departures,
-            coordinates: outcome.coordinates.as_ref(),
-            bytes_per_node_second: &outcome.bytes_per_node_second,
-            false_failures: &outcome.false_failures,
-            converged_at_s: &outcome.converged_at_s,
-            aftermath,
-            writes,
-        },
-        model: model(&facts),
-        totals: total(results),
-        notes: &outcome.notes,
-        runs: results.iter().zip(seeds.zip(written)).map(|it| one(scenario, it)).collect(),
-    };
-    let mut text = serde_json::to_string_pretty(&summary)?;
-    text.push('\n');
-    Ok(text)
-}
-
-fn about<'a>(scenario: &'a Scenario, facts: &Facts) -> About<'a> {
-    About {
-        name: &scenario.name,
-        title: &scenario.title,
-        file: portable(scenario),
-        config_hash: format!("{:016x}", scenario.config_hash),
-        duration_s: seconds(scenario.duration),
-        nodes: facts.nodes,
-        loss: facts.loss,
-        fanout: facts.fanout,
-        gossip_interval_s: facts.gossip,
-        probe_interval_s: facts.probe,
-        timers: if facts.aligned { "aligned" } else { "random" },
-    }
-}
-
-fn expectations<'a>(scenario: &Scenario, outcome: &'a Outcome) -> Vec<Expectation<'a>> {
-    outcome
-        .expects
-        .iter()
-        .map(|it| Expectation {
-            place: portable_place(scenario, &it.place),
+        expectations: Vec::from_iter(expects.map(|(it, place)| object! {
+            place: place,
             expected: &it.expected,
             reason: &it.reason,
             met: it.met,
@@ -277,13 +74,83 @@ fn expectations<'a>(scenario: &Scenario, outcome: &'a Outcome) -> Vec<Expectatio
             seeds: it.seeds,
             seeds_ppm: it.seeds_ppm,
             measured: &it.measured,
-            figures: it.figures.as_ref(),
+            figures: &it.figures,
             misses: &it.misses,
-        })
-        .collect()
+        })),
+        invariants [if !outcome.invariants.is_empty()]: &outcome.invariants,
+        over_seeds: over_seeds(pool),
+        model: model(&facts),
+        totals: total(results),
+        notes: &outcome.notes,
+        runs: Vec::from_iter((0..results.len()).map(|index| run(pool, index))),
+    };
+    Ok(serde_json::to_string_pretty(&summary)? + "\n")
 }
 
-fn model(facts: &Facts) -> Option<Model> {
+/// The figures over all seeds. `--json` prints them too.
+pub(crate) fn over_seeds(pool: &PoolSummary<'_>) -> impl Serialize {
+    let last_fault = pool.values.first().and_then(|it| it.get(LAST_FAULT));
+    object! {
+        events: &pool.outcome.events,
+        departures: &pool.outcome.departures,
+        coordinates [if pool.outcome.coordinates.is_some()]: &pool.outcome.coordinates,
+        #[serde(flatten)]
+        first: Statistics(pool, vec![BYTE_RATE, FALSE_FAILURES, CONVERGED_AT, BY_HEALTHY, BY_DEGRADED]),
+        last_fault_s [if last_fault.is_some()]: last_fault,
+        #[serde(flatten)]
+        rest: Statistics(pool, walk(&[RECOVERY])),
+        cluster_size [if pool.cluster_size.is_some()]: &pool.cluster_size,
+        #[serde(flatten)]
+        writes: &pool.writes,
+    }
+}
+
+/// The quantiles of some metrics, by key.
+struct Statistics<'a>(&'a PoolSummary<'a>, Vec<&'static Metric>);
+
+impl Serialize for Statistics<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self(pool, metrics) = self;
+        serializer
+            .collect_map(metrics.iter().filter_map(|it| Some((it.json_key(), pool.quantiles(it)?))))
+    }
+}
+
+fn run(pool: &PoolSummary<'_>, index: usize) -> impl Serialize {
+    let result = &pool.results[index];
+    let metrics = walk(&[CONVERGED_AT, BYTES, FALSE_FAILURES, RECOVERY, BY_HEALTHY, BY_DEGRADED]);
+    object! {
+        seed: result.seed,
+        trace_hash: format!("{:016x}", result.trace_hash),
+        #[serde(flatten)]
+        metrics: pool.values[index].select(&metrics),
+        #[serde(flatten)]
+        writes: pool.writes.as_ref().and_then(|it| it.seeds.get(index)).map(|it| object! {
+            writes_again_s: Vec::from_iter(it.again.iter().map(|time| time.map(seconds))),
+            writes_acknowledged: it.acknowledged,
+            reads_answered: it.reads,
+            requests_unanswered: it.unanswered,
+            leaders: it.leaders,
+            zones: zones(pool.scenario, &it.impact),
+            locks_lost: locks(pool.scenario, &it.impact),
+        }),
+        false_failures_listed: Vec::from_iter(result.false_failures.iter().take(LISTED).map(|it| object! {
+            at_s: seconds(it.at),
+            observer: &it.observer,
+            subject: &it.subject,
+        })),
+        events: Vec::from_iter(result.events.iter().map(event)),
+        queries [if !result.queries.is_empty()]: Vec::from_iter(result.queries.iter().map(query)),
+        departures: Vec::from_iter(result.departures.iter().map(departure)),
+        coordinates [if !result.coordinates.is_empty()]: result.coordinates.last().map(rtt_errors),
+        verdicts: &result.verdicts,
+        notes: &result.notes,
+        totals: &result.totals,
+    }
+}
+
+/// What the formulas predict for one event in this cluster with every node up, in seconds.
+fn model(facts: &Facts) -> Option<impl Serialize> {
     if !facts.gossips() || facts.nodes < 2 || facts.probe <= 0.0 {
         return None;
     }
@@ -293,7 +160,7 @@ fn model(facts: &Facts) -> Option<Model> {
     let limit = analytic::transmit_limit(facts.retransmit_mult, u32::try_from(facts.nodes).ok()?);
     // A microsecond is far below anything a formula can promise, and keeps the numbers readable.
     let short = |value: f64| libm::round(value * 1e6) / 1e6;
-    Some(Model {
+    Some(object! {
         serf_simulator: [0.5, 0.95, 0.99].map(|p| short(serf.time_of(p))),
         random_phases: push.milestones().map(short),
         random_phases_with_probes: probes.milestones().map(short),
@@ -304,48 +171,9 @@ fn model(facts: &Facts) -> Option<Model> {
     })
 }
 
-/// A run, and what stands beside it.
-type Told<'a> = (&'a SeedResult, (Option<&'a metrics::Aftermath>, Option<&'a metrics::Writes>));
-
-fn one<'a>(scenario: &Scenario, (result, (aftermath, writes)): Told<'a>) -> Run<'a> {
-    Run {
-        seed: result.seed,
-        trace_hash: format!("{:016x}", result.trace_hash),
-        converged_at_s: result.converged_at.map(seconds),
-        bytes_per_node: result.bytes_per_node.iter().sum(),
-        false_failures: result.false_failures.len(),
-        aftermath: aftermath.map(|it| After {
-            whole_again_s: it.whole_again.map(seconds),
-            false_failures_by_healthy: it.false_failures_told_by(false),
-            false_failures_by_sick: it.false_failures_told_by(true),
-        }),
-        writes: writes.map(|it| Written {
-            writes_again_s: it.again.iter().map(|time| time.map(seconds)).collect(),
-            writes_acknowledged: it.acknowledged,
-            reads_answered: it.reads,
-            requests_unanswered: it.unanswered,
-            leaders: it.leaders,
-            zones: clients::zones(scenario, &it.impact),
-            locks_lost: clients::locks(scenario, &it.impact),
-        }),
-        false_failures_listed: result.false_failures.iter().take(LISTED).map(wrong).collect(),
-        events: result.events.iter().map(spread).collect(),
-        queries: result.queries.iter().map(asked).collect(),
-        departures: result.departures.iter().map(left).collect(),
-        coordinates: result.coordinates.last().map(estimates),
-        verdicts: &result.verdicts,
-        notes: &result.notes,
-        totals: &result.totals,
-    }
-}
-
-fn wrong(failure: &FalseFailure) -> Wrong<'_> {
-    Wrong { at_s: seconds(failure.at), observer: &failure.observer, subject: &failure.subject }
-}
-
-fn spread(event: &EventSpread) -> Spread<'_> {
+fn event(event: &EventSpread) -> impl Serialize {
     let time = |permille| reached(&event.delays, event.audience, permille).map(seconds);
-    Spread {
+    object! {
         name: &event.name,
         from: &event.from,
         sent_at_s: seconds(event.sent_at),
@@ -360,22 +188,22 @@ fn spread(event: &EventSpread) -> Spread<'_> {
     }
 }
 
-fn asked(query: &QuerySpread) -> Asked<'_> {
-    Asked {
+fn query(query: &QuerySpread) -> impl Serialize {
+    object! {
         name: &query.name,
         from: &query.from,
         sent_at_s: seconds(query.sent_at),
         ended_after_s: query.ended_after.map(seconds),
         refused: query.refused,
-        acks: query.acks.as_ref().map(back),
-        answers: query.responses.as_ref().map(back),
+        acks: query.acks.as_ref().map(replies),
+        answers: query.responses.as_ref().map(replies),
         duplicates: query.duplicates,
     }
 }
 
-fn back(replies: &Replies) -> Back {
+fn replies(replies: &Replies) -> impl Serialize {
     let time = |permille| reached(&replies.delays, replies.audience, permille).map(seconds);
-    Back {
+    object! {
         audience: replies.audience,
         came: replies.delays.len(),
         t50_s: time(500),
@@ -384,8 +212,8 @@ fn back(replies: &Replies) -> Back {
     }
 }
 
-fn estimates(sample: &CoordinateSample) -> Estimates {
-    Estimates {
+fn rtt_errors(sample: &CoordinateSample) -> impl Serialize {
+    object! {
         at_s: seconds(sample.at),
         pairs: sample.own.pairs,
         error_p50: sample.own.p50,
@@ -396,9 +224,9 @@ fn estimates(sample: &CoordinateSample) -> Estimates {
     }
 }
 
-fn left(departure: &Departure) -> Left<'_> {
+fn departure(departure: &Departure) -> impl Serialize {
     let time = |permille| reached(&departure.delays, departure.observers, permille).map(seconds);
-    Left {
+    object! {
         node: &departure.node,
         kind: departure.kind,
         at_s: seconds(departure.at),
@@ -418,4 +246,56 @@ pub(super) fn total(results: &[SeedResult]) -> Totals {
         sum.add(&result.totals);
     }
     sum
+}
+
+fn zones(scenario: &Scenario, impact: &Impact) -> Vec<impl Serialize> {
+    let host = |host| scenario.node_name(host).to_owned();
+    let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    let outage = |it: &impact::Outage| {
+        object! {
+            measure: it.measure,
+            service: text(&it.service),
+            from_s: time(it.from),
+            until_s: time(it.until),
+            unresolved: it.unresolved,
+            clients: it.clients,
+            longest_s: time(it.longest),
+            host: host(it.host),
+            instance: it.instance.map(host),
+            error: text(&it.error),
+        }
+    };
+    let zone = |(index, zone): (u16, &impact::Zone)| {
+        let figure =
+            |it: &Measure| (it.json_key(), impact.reading(*it, Some(&zone.name), None).number(*it));
+        object! {
+            name: zone.name.clone(),
+            #[serde(flatten)]
+            figures: zone.measures.iter().map(figure).collect_tree::<BTreeMap<_, _>>(),
+            outages: impact.outages.iter().filter(|it| it.zone == index).map(outage).collect::<Vec<_>>(),
+        }
+    };
+    (0..).zip(&impact.zones).filter(|(_, zone)| !zone.measures.is_empty()).map(zone).collect()
+}
+
+fn locks(scenario: &Scenario, impact: &Impact) -> Vec<impl Serialize> {
+    let lock = |it: &LostLock| {
+        let (stopped, holder_cause) = it.stopped.clone().unzip();
+        let (ended, session_cause) = it.session_ended.clone().unzip();
+        object! {
+            key: it.key.clone(),
+            host: scenario.node_name(it.host).to_owned(),
+            zone: impact.zone_name(it.zone).to_owned(),
+            acquired_s: time(it.acquired),
+            lost_s: time(it.at),
+            why: it.why(),
+            holder_stopped_s: stopped.map(time),
+            holder_cause: holder_cause,
+            session_ended_s: ended.map(time),
+            session_cause: session_cause,
+            next_holder: it.next.map(|(_, host)| scenario.node_name(host).to_owned()),
+            handover_s: it.next.map(|_| time(it.handover)),
+        }
+    };
+    impact.locks_lost.iter().map(lock).collect()
 }

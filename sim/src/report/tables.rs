@@ -1,13 +1,15 @@
 //! The tables of the page: key numbers over seeds, totals, seed by seed.
 
-use super::answers::Run;
 use super::facts::Facts;
 use super::markup::Page;
 use super::summary;
 use crate::base::{count, counted, grouped, reached, seconds, thousands, trimmed};
-use crate::results::analytic;
+use crate::results::metric_table::{
+    BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, RECOVERY, RTT_ERROR, walk,
+};
 use crate::results::metrics::SeedResult;
-use crate::results::outcome::{Outcome, Quantiles, WHOLE_AGAIN};
+use crate::results::outcome::{Outcome, WHOLE_AGAIN};
+use crate::results::{PoolSummary, analytic};
 use crate::scenario::{Scenario, Start};
 
 /// Most seeds with a row of their own.
@@ -16,52 +18,26 @@ const SEEDS_SHOWN: usize = 50;
 const ROWS_SHOWN: usize = 24;
 
 /// Figures over all seeds.
-pub(super) fn key_numbers(page: &mut Page, run: Run<'_>, facts: &Facts) {
-    let outcome = run.outcome;
+pub(super) fn key_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts) {
+    let outcome = &pool.outcome;
     event_numbers(page, outcome, facts);
     departure_numbers(page, outcome, facts);
-    let quantiles = |it: &Quantiles, decimals: usize, unit: &str| {
-        vec![
-            figure(it.median, decimals, unit),
-            figure(it.p90, decimals, unit),
-            figure(it.p99, decimals, unit),
-            figure(it.max, decimals, unit),
-        ]
+    let mut layout = vec![BYTE_RATE, FALSE_FAILURES];
+    // After a warm start, the cluster has converged from the first moment.
+    layout.extend(is_cold(pool.scenario).then_some(CONVERGED_AT));
+    layout.push(RECOVERY);
+    layout.extend(outcome.coordinates.as_ref().and(Some(RTT_ERROR)));
+    let row = |metric: &Metric| {
+        let it = pool.quantiles(metric)?;
+        let cells = [it.median, it.p90, it.p99, it.max].map(|value| with_unit(value, metric));
+        Some([metric.label.to_owned()].into_iter().chain(cells).collect())
     };
-    // Who starts warm knows everybody from the first moment.
-    let found = is_cold(run.scenario).then_some((
-        "Time to first convergence",
-        &outcome.converged_at_s,
-        2,
-        " s",
-    ));
-    let whole = run.whole_again().map(|it| ("Time to converge after the last fault", it, 2, " s"));
-    let rows = [
-        ("Bytes sent per live node and second", &outcome.bytes_per_node_second, 0, " B/s"),
-        ("False positives (live, reachable nodes declared dead)", &outcome.false_failures, 0, ""),
-    ];
-    let estimates = outcome.coordinates.as_ref().map(|it| {
-        let it = it.error_p50.scaled(100.0);
-        let mut row = vec!["RTT estimation error (median pair, last sample)".to_owned()];
-        row.extend(quantiles(&it, 1, " %"));
-        row
-    });
-    let rows: Vec<Vec<String>> = rows
-        .into_iter()
-        .chain(found)
-        .chain(whole)
-        .map(|(name, it, decimals, unit)| {
-            let mut row = vec![name.to_owned()];
-            row.extend(quantiles(it, decimals, unit));
-            row
-        })
-        .chain(estimates)
-        .collect();
+    let rows = Vec::from_iter(walk(&layout).into_iter().filter_map(row));
     page.table(
         &["Over seeds", "#median", "#90th percentile", "#99th percentile", "#largest"],
         &rows,
     );
-    if run.whole_again().is_some() {
+    if pool.quantiles(RECOVERY).is_some() {
         page.element("p class=\"none\"", WHOLE_AGAIN);
     }
 }
@@ -191,13 +167,14 @@ pub(super) fn totals(page: &mut Page, results: &[SeedResult]) {
 }
 
 /// What each seed did.
-pub(super) fn seeds(page: &mut Page, run: Run<'_>) {
-    let (results, cold) = (run.results, is_cold(run.scenario));
+pub(super) fn seeds(page: &mut Page, pool: &PoolSummary<'_>) {
+    let (results, cold) = (&pool.results, is_cold(pool.scenario));
     let headline = results.iter().find_map(|result| result.events.first()).is_some();
     let rows: Vec<Vec<String>> = results
         .iter()
+        .zip(&pool.values)
         .take(SEEDS_SHOWN)
-        .map(|result| {
+        .map(|(result, values)| {
             let held = result.verdicts.iter().filter(|verdict| verdict.held).count();
             let mut row = vec![
                 result.seed.to_string(),
@@ -213,10 +190,8 @@ pub(super) fn seeds(page: &mut Page, run: Run<'_>) {
                     row.push(figure(time.map(seconds), 3, " s"));
                 }
             }
-            if cold {
-                row.push(figure(result.converged_at.map(seconds), 2, " s"));
-            }
-            row.push(grouped(u64::try_from(result.false_failures.len()).unwrap_or(u64::MAX)));
+            row.extend(cold.then(|| with_unit(values.get(CONVERGED_AT), CONVERGED_AT)));
+            row.push(with_unit(values.get(FALSE_FAILURES), FALSE_FAILURES));
             row
         })
         .collect();
@@ -239,6 +214,11 @@ fn is_cold(scenario: &Scenario) -> bool {
     matches!(scenario.start, Start::Cold { .. })
 }
 
-fn figure(value: Option<f64>, decimals: usize, unit: &str) -> String {
+fn with_unit(value: Option<f64>, metric: &Metric) -> String {
+    figure(value, metric.unit.decimals(), metric.unit.suffix())
+}
+
+/// A number with commas and its unit, or `never`.
+pub(super) fn figure(value: Option<f64>, decimals: usize, unit: &str) -> String {
     value.map_or_else(|| "never".into(), |value| format!("{}{unit}", thousands(value, decimals)))
 }

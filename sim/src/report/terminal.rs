@@ -1,28 +1,26 @@
-//! The outcome in words: what was expected, what was measured, how to look closer.
+//! The summary for the terminal: verdicts, key figures, and the commands that replay a failure.
 
 mod clients;
 
-use crate::base::{counted, grouped, percent};
-use crate::results::metrics::SeedResult;
+use crate::base::{counted, grouped, nanos_text, percent, thousands};
+use crate::results::metric_table::{BYTE_RATE, LAST_FAULT, Metric, RECOVERY, walk};
+use crate::results::metrics::{FalseFailure, SeedResult};
 use crate::results::outcome::{
-    Aftermath, CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, FalsePositives,
-    InvariantOutcome, Outcome, Quantiles, RouteFigures, WriteFigures, figure, size_in_words,
+    CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, InvariantOutcome, Note,
+    Outcome, Quantiles, RouteFigures, figure, size_in_words,
 };
 use crate::results::{PoolSummary, Summary};
-use crate::scenario::{Nanos, Scenario, format_duration};
+use crate::scenario::format_duration;
 
 /// Most missed seeds that are named one by one.
 const SEEDS_SHOWN: usize = 12;
 /// Most events, departures and failures that are listed.
 const ROWS_SHOWN: usize = 12;
 
-/// What came of a run; the last if there are servers.
-pub(crate) type Judged<'a> = (&'a Outcome, &'a Aftermath, Option<&'a WriteFigures>);
-
 /// Summary of a run over seeds.
 pub(crate) fn of_run(summary: &Summary<'_>, sets: &[String]) -> Vec<String> {
-    let PoolSummary { scenario, results, outcome, recovery, writes, .. } = summary.root();
-    let (judged, mut lines) = ((outcome, recovery, writes.as_ref()), head(summary));
+    let PoolSummary { results, outcome, .. } = summary.root();
+    let mut lines = head(summary);
     if summary.wan.is_some() {
         lines.extend(summary.datacenters.iter().flat_map(|it| of_datacenter(it, sets)));
         lines.push("all datacenters".into());
@@ -44,21 +42,20 @@ pub(crate) fn of_run(summary: &Summary<'_>, sets: &[String]) -> Vec<String> {
     }
     lines.extend(invariants(outcome, sets));
     lines.push(String::new());
-    lines.extend(key_figures(scenario, judged, results));
+    lines.extend(key_figures(summary.root()));
     lines
 }
 
 /// Summary of one of several datacenters: its expectations, and what its clients saw.
 fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
-    let PoolSummary { scenario, results, outcome, writes, .. } = pool;
+    let PoolSummary { scenario, outcome, .. } = pool;
     let nodes = counted(scenario.members().len(), "node");
     let mut lines = vec![format!("datacenter {}, {nodes}", scenario.name)];
     lines.extend(outcome.expects.iter().flat_map(|it| expectation(it, outcome, sets)));
-    if let Some(writes) = writes {
-        lines.extend(clients::by_zone(scenario, (outcome, results), writes));
-        lines.pop_if(|line| line.is_empty());
-        lines.extend(clients::cluster(writes));
-    }
+    lines.extend(clients::by_zone(pool));
+    lines.pop_if(|line| line.is_empty());
+    lines.extend(clients::cluster(pool));
+    lines.extend(other_metrics(pool));
     lines.extend(notes(outcome));
     lines.push(String::new());
     lines
@@ -81,7 +78,7 @@ fn route_lines(routes: &[RouteFigures]) -> Vec<String> {
 }
 
 /// One line if all held, and what broke them otherwise.
-pub(crate) fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
+fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
     let all = &outcome.invariants;
     if all.is_empty() {
         return Vec::new();
@@ -109,7 +106,7 @@ pub(crate) fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
     let mut lines = vec![format!("  {word}  {text}")];
     for broken in all {
         let Some(first) = &broken.first else { continue };
-        let at = milliseconds(first.at);
+        let at = nanos_text(first.at);
         lines.push(format!("  MISS  invariant {}", broken.name));
         lines.push(format!(
             "        violated in {} of {}",
@@ -124,10 +121,9 @@ pub(crate) fn invariants(outcome: &Outcome, sets: &[String]) -> Vec<String> {
 
 /// Summary of one seed, with more detail.
 pub(crate) fn of_seed(summary: &Summary<'_>) -> Vec<String> {
-    let PoolSummary { scenario, results, outcome, recovery: aftermath, writes, .. } =
-        summary.root();
+    let PoolSummary { results, outcome, recoveries, .. } = summary.root();
     let (None, [result]) = (&summary.wan, &results[..]) else { return of_run(summary, &[]) };
-    let (judged, mut lines) = ((outcome, aftermath, writes.as_ref()), head(summary));
+    let mut lines = head(summary);
     for (expect, verdict) in outcome.expects.iter().zip(&result.verdicts) {
         let word = if verdict.held { "PASS" } else { "MISS" };
         lines.push(format!("  {word}  {}", expect.expected));
@@ -139,10 +135,10 @@ pub(crate) fn of_seed(summary: &Summary<'_>) -> Vec<String> {
     lines.extend(invariants(outcome, &[]));
     lines.push(String::new());
     lines.push(row("trace hash", format!("{:016x}", result.trace_hash)));
-    lines.extend(key_figures(scenario, judged, std::slice::from_ref(result)));
+    lines.extend(key_figures(summary.root()));
     lines.push(String::new());
     lines.extend(totals(result));
-    lines.extend(wrongly_failed(result, aftermath));
+    lines.extend(false_positives(&result.false_failures, &recoveries[0].told_by_sick));
     lines
 }
 
@@ -193,17 +189,9 @@ fn expectation(expect: &ExpectOutcome, outcome: &Outcome, sets: &[String]) -> Ve
     lines
 }
 
-fn key_figures(
-    scenario: &Scenario,
-    (outcome, aftermath, writes): Judged<'_>,
-    results: &[SeedResult],
-) -> Vec<String> {
-    let over = median(outcome);
-    let mut lines = Vec::new();
-    if let Some(writes) = writes {
-        lines.extend(clients::by_zone(scenario, (outcome, results), writes));
-        lines.extend(clients::cluster(writes));
-    }
+fn key_figures(pool: &PoolSummary<'_>) -> Vec<String> {
+    let (outcome, over) = (&pool.outcome, median(pool));
+    let mut lines = [clients::by_zone(pool), clients::cluster(pool)].concat();
     lines.extend(outcome.events.iter().take(ROWS_SHOWN).map(|it| event(it) + over));
     lines.extend(outcome.departures.iter().take(ROWS_SHOWN).map(|it| departure(it) + over));
     let more = outcome.events.len().saturating_sub(ROWS_SHOWN)
@@ -211,223 +199,147 @@ fn key_figures(
     if more > 0 {
         lines.push(row("", format!("and {more} more events, crashes and leaves in the report")));
     }
-    lines.extend(whole_again(aftermath));
-    lines.extend(size_in_words(&aftermath.cluster_size).map(|words| row("members seen", words)));
+    lines.extend(recovery(pool));
+    let sizes = pool.cluster_size.as_deref().and_then(size_in_words);
+    lines.extend(sizes.map(|words| row("members seen", words)));
     lines.extend(outcome.coordinates.as_ref().map(coordinates));
-    let found = FalsePositives::of(results, Some(aftermath));
-    let text = format!("{} {}", grouped(found.verdicts as u64), found.details());
-    lines.push(row("false positives", text.trim_end().to_owned()));
-    let bytes = figure(outcome.bytes_per_node_second.median, 0, " B/s");
-    lines.push(row("bytes per node", format!("{bytes} sent{}", median(outcome))));
+    let found =
+        pool.false_positives().map(|(count, details)| format!("{} {details}", grouped(count)));
+    lines.push(row("false positives", found.unwrap_or_else(|| "0".into())));
+    lines
+        .extend(value(pool, BYTE_RATE).map(|it| row("bytes per node", format!("{it} sent{over}"))));
+    lines.extend(other_metrics(pool));
     lines.push(row("engine events", grouped(outcome.engine_events)));
     lines.push(speed(outcome));
     lines.extend(notes(outcome));
     lines
 }
 
-pub(crate) fn speed(Outcome { timing, .. }: &Outcome) -> String {
-    row(
-        "speed",
-        format!(
-            "{:.2} s wall time, {}x real time, {} at a time",
-            timing.wall_s,
-            grouped(whole(timing.virtual_per_wall)),
-            counted(timing.jobs, "seed")
-        ),
-    )
+/// The median of a metric, with its unit.
+fn value(pool: &PoolSummary<'_>, metric: &Metric) -> Option<String> {
+    Some(figure(pool.quantiles(metric)?.median, metric.unit.decimals(), metric.unit.suffix()))
 }
 
-pub(crate) fn notes(outcome: &Outcome) -> Vec<String> {
-    let mut lines = Vec::new();
-    for note in outcome.notes.iter().take(ROWS_SHOWN) {
-        let seeds = if outcome.seeds.len() == 1 || note.seeds == 0 {
-            String::new()
-        } else {
-            format!(
-                " (in {} of {} seeds; figures of seed {})",
-                note.seeds,
-                outcome.seeds.len(),
-                note.first_seed
-            )
-        };
-        lines.push(row("note", format!("{}{seeds}", note.text)));
-    }
-    lines
+fn other_metrics(pool: &PoolSummary<'_>) -> impl Iterator<Item = String> {
+    walk(&[]).into_iter().filter_map(|it| Some(row(it.label, value(pool, it)? + median(pool))))
 }
 
-/// What a figure over several seeds is.
-fn median(outcome: &Outcome) -> &'static str {
-    if outcome.seeds.len() == 1 { "" } else { " (median)" }
+fn speed(Outcome { timing, .. }: &Outcome) -> String {
+    let (factor, jobs) = (thousands(timing.virtual_per_wall, 0), counted(timing.jobs, "seed"));
+    row("speed", format!("{:.2} s wall time, {factor}x real time, {jobs} at a time", timing.wall_s))
 }
 
-/// How long the cluster took to be whole again; nothing if there is no time after the last fault.
-fn whole_again(aftermath: &Aftermath) -> Option<String> {
-    let (it, fault) = (aftermath.whole_again_s.as_ref()?, aftermath.last_fault_s?);
+fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
+    outcome.notes.iter().take(ROWS_SHOWN).map(|Note { text, first_seed, seeds }| {
+        let all = outcome.seeds.len();
+        let long = format!("{text} (in {seeds} of {all} seeds; figures of seed {first_seed})");
+        row("note", if all == 1 || *seeds == 0 { text.clone() } else { long })
+    })
+}
+
+/// The remark after a figure over several seeds.
+fn median(pool: &PoolSummary<'_>) -> &'static str {
+    if pool.results.len() == 1 { "" } else { " (median)" }
+}
+
+/// The only time, or the median and the tail of several.
+fn times(it: &Quantiles) -> String {
+    let [median, p99, worst] = [it.median, it.p99, it.max].map(|time| figure(time, 2, " s"));
+    if it.seeds == 1 { median } else { format!("median {median}, p99 {p99}, worst {worst}") }
+}
+
+fn recovery(pool: &PoolSummary<'_>) -> Option<String> {
+    let (it, fault) = (pool.quantiles(RECOVERY)?, pool.quantiles(LAST_FAULT)?.max?);
     let after = format!("after the last fault (at {fault:.1} s)");
-    let time = |value: Option<f64>| figure(value, 2, " s");
-    let text = match (it.median, it.seeds) {
-        (Some(only), 1) => format!("{only:.2} s {after}"),
-        _ if it.never == it.seeds => format!("never {after}"),
-        _ => format!(
-            "median {}, p99 {}, worst {} {after}{}",
-            time(it.median),
-            time(it.p99),
-            time(it.max),
-            match it.never {
-                0 => String::new(),
-                never => format!("; never in {never} of {} seeds", it.seeds),
-            }
-        ),
+    let text = match it.never {
+        0 => format!("{} {after}", times(&it)),
+        all if all == it.seeds => format!("never {after}"),
+        some => format!("{} {after}; never in {some} of {} seeds", times(&it), it.seeds),
     };
     Some(row("converged", text))
 }
 
-fn event(event: &EventFigures) -> String {
-    let at = |quantiles: &Quantiles| figure(quantiles.median, 3, " s");
-    row(
-        &format!("event {}", event.name),
-        format!(
-            "t50 {}, t95 {}, t99 {}, t100 {}",
-            at(&event.t50),
-            at(&event.t95),
-            at(&event.t99),
-            at(&event.t100)
-        ),
-    )
+fn event(EventFigures { name, t50, t95, t99, t100, .. }: &EventFigures) -> String {
+    let [t50, t95, t99, t100] = [t50, t95, t99, t100].map(|it| figure(it.median, 3, " s"));
+    row(&format!("event {name}"), format!("t50 {t50}, t95 {t95}, t99 {t99}, t100 {t100}"))
 }
 
-fn departure(departure: &DepartureFigures) -> String {
-    let at = |quantiles: &Quantiles| {
-        quantiles.median.map_or_else(|| "never".into(), |time| format!("after {time:.2} s"))
-    };
-    let suspicion = if departure.kind == "crash" {
-        format!("first suspected {}, ", at(&departure.first_suspicion))
-    } else {
-        String::new()
-    };
-    row(
-        &format!("{} {}", departure.kind, departure.node),
-        format!(
-            "{suspicion}first detected {}, by half {}, by all {}",
-            at(&departure.first),
-            at(&departure.t50),
-            at(&departure.t100)
-        ),
-    )
+fn departure(it: &DepartureFigures) -> String {
+    let [suspected, first, half, all] = [&it.first_suspicion, &it.first, &it.t50, &it.t100]
+        .map(|it| it.median.map_or_else(|| "never".into(), |time| format!("after {time:.2} s")));
+    let mut text = format!("first detected {first}, by half {half}, by all {all}");
+    if it.kind == "crash" {
+        text = format!("first suspected {suspected}, {text}");
+    }
+    row(&format!("{} {}", it.kind, it.node), text)
 }
 
-fn coordinates(figures: &CoordinateFigures) -> String {
-    let off = |quantiles: &Quantiles| figure(quantiles.scaled(100.0).median, 1, " %");
-    row(
-        "coordinates",
-        format!(
-            "RTT estimation error in the last sample: {} (median pair), {} (95th percentile)",
-            off(&figures.error_p50),
-            off(&figures.error_p95)
-        ),
-    )
+fn coordinates(CoordinateFigures { error_p50, error_p95, .. }: &CoordinateFigures) -> String {
+    let [p50, p95] = [error_p50, error_p95].map(|it| figure(it.scaled(100.0).median, 1, " %"));
+    let errors = format!("{p50} (median pair), {p95} (95th percentile)");
+    row("coordinates", format!("RTT estimation error in the last sample: {errors}"))
 }
 
 fn totals(result: &SeedResult) -> Vec<String> {
-    let totals = &result.totals;
-    let mut lines = vec![
+    let it = &result.totals;
+    let line = |label, parts: &[(u64, &str)]| {
         row(
-            "datagrams",
-            format!(
-                "{} sent, {} delivered, {} lost, {} unreachable, {} overflowed, {} duplicated",
-                grouped(totals.datagrams_sent),
-                grouped(totals.datagrams_delivered),
-                grouped(totals.datagrams_lost),
-                grouped(totals.datagrams_unreachable),
-                grouped(totals.datagrams_overflowed),
-                grouped(totals.datagrams_duplicated)
-            ),
-        ),
-        row(
-            "bytes",
-            format!(
-                "{} in datagrams, {} on {} TCP streams",
-                grouped(totals.datagram_bytes),
-                grouped(totals.stream_bytes),
-                grouped(totals.streams)
-            ),
-        ),
-        row(
-            "probes",
-            format!(
-                "{} rounds, {} needed indirect probes, {} failed",
-                grouped(totals.probes),
-                grouped(totals.probes_indirect),
-                grouped(totals.probes_failed)
-            ),
-        ),
-        row(
-            "suspicions",
-            format!(
-                "{} started, {} refuted; {} push/pulls; {} inputs rejected",
-                grouped(totals.suspicions),
-                grouped(totals.refutations),
-                grouped(totals.push_pulls),
-                grouped(totals.dropped_input)
-            ),
-        ),
+            label,
+            parts.iter().map(|(count, text)| format!("{} {text}", grouped(*count))).collect(),
+        )
+    };
+    let datagrams = [
+        (it.datagrams_sent, "sent, "),
+        (it.datagrams_delivered, "delivered, "),
+        (it.datagrams_lost, "lost, "),
+        (it.datagrams_unreachable, "unreachable, "),
+        (it.datagrams_overflowed, "overflowed, "),
+        (it.datagrams_duplicated, "duplicated"),
     ];
-    let hazards = totals.hazards().into_iter().filter(|(_, count)| *count > 0);
-    lines
-        .extend(hazards.map(|(what, count)| row("hazards", format!("{what}: {}", grouped(count)))));
-    let serf = totals.serf().into_iter().filter(|(_, count)| *count > 0);
-    let labels = std::iter::once("serf").chain(std::iter::repeat(""));
-    lines.extend(
-        serf.zip(labels)
-            .map(|((what, count), label)| row(label, format!("{what}: {}", grouped(count)))),
-    );
-    lines.push(row(
-        "first converged",
-        match result.converged_at {
-            Some(at) => {
-                format!("at {}, and stayed so until the next fault or the end", milliseconds(at))
-            }
-            None => "never".into(),
-        },
-    ));
+    let bytes = [
+        (it.datagram_bytes, "in datagrams, "),
+        (it.stream_bytes, "on "),
+        (it.streams, "TCP streams"),
+    ];
+    let probes = [
+        (it.probes, "rounds, "),
+        (it.probes_indirect, "needed indirect probes, "),
+        (it.probes_failed, "failed"),
+    ];
+    let suspicions = [
+        (it.suspicions, "started, "),
+        (it.refutations, "refuted; "),
+        (it.push_pulls, "push/pulls; "),
+        (it.dropped_input, "inputs rejected"),
+    ];
+    let mut lines = vec![
+        line("datagrams", &datagrams),
+        line("bytes", &bytes),
+        line("probes", &probes),
+        line("suspicions", &suspicions),
+    ];
+    let nonzero = |(what, count)| (count > 0).then(|| format!("{what}: {}", grouped(count)));
+    lines.extend(it.hazards().into_iter().filter_map(nonzero).map(|text| row("hazards", text)));
+    let serf = it.serf().into_iter().filter_map(nonzero).enumerate();
+    lines.extend(serf.map(|(index, text)| row(if index == 0 { "serf" } else { "" }, text)));
+    let since =
+        |at| format!("at {}, and stayed so until the next fault or the end", nanos_text(at));
+    lines.push(row("first converged", result.converged_at.map_or_else(|| "never".into(), since)));
     lines
 }
 
-fn wrongly_failed(result: &SeedResult, aftermath: &Aftermath) -> Vec<String> {
-    let all = &result.false_failures;
-    let told_by_sick = aftermath.seeds.iter().flat_map(|seed| &seed.told_by_sick);
-    let mut lines: Vec<String> = all
-        .iter()
-        .zip(told_by_sick)
-        .take(ROWS_SHOWN)
-        .map(|(it, sick)| {
-            let at = milliseconds(it.at);
-            let who = if *sick { " (degraded)" } else { "" };
-            row(
-                "false positive",
-                format!("{} declared failed by {}{who} at {at}", it.subject, it.observer),
-            )
-        })
-        .collect();
-    if all.len() > ROWS_SHOWN {
-        lines.push(row("", format!("and {} more", all.len() - ROWS_SHOWN)));
-    }
-    lines
+fn false_positives(all: &[FalseFailure], by_degraded: &[bool]) -> impl Iterator<Item = String> {
+    let lines = all.iter().zip(by_degraded).take(ROWS_SHOWN).map(|(it, is_degraded)| {
+        let (at, state) = (nanos_text(it.at), if *is_degraded { " (degraded)" } else { "" });
+        let text = format!("{} declared failed by {}{state} at {at}", it.subject, it.observer);
+        row("false positive", text)
+    });
+    let more = all.len().saturating_sub(ROWS_SHOWN);
+    lines.chain((more > 0).then(|| row("", format!("and {more} more"))))
 }
 
 fn row(label: &str, text: String) -> String {
     format!("  {label:<16} {text}")
-}
-
-#[expect(clippy::cast_possible_truncation, reason = "casts of floats saturate")]
-#[expect(clippy::cast_sign_loss, reason = "a speed is not negative")]
-fn whole(value: f64) -> u64 {
-    value.round() as u64
-}
-
-/// `7.123 s`: what happens in a run happens at odd nanoseconds that nobody wants to read.
-fn milliseconds(nanos: Nanos) -> String {
-    format!("{}.{:03} s", nanos / 1_000_000_000, nanos / 1_000_000 % 1_000)
 }
 
 /// A reason may be written over several lines in the file.

@@ -8,15 +8,15 @@ use uwasa_core::config::{Config, Options, TimerPhase};
 use uwasa_core::trace::MemberState;
 
 use super::*;
+use crate::outcome::{Aftermath, Outcome, Timing};
 use crate::results::analytic::{DetectionFloor, RandomPhase};
 use crate::results::metrics::{
     ConvergencePoint, CoordinateErrors, CoordinateSample, Departure, EventSpread, FalseFailure,
-    QuerySpread, Replies, Totals, Verdict,
+    QuerySpread, Replies, SeedResult, Totals, Verdict,
 };
-use crate::results::outcome::Timing;
 use crate::scenario::{
     Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network, NodeSpec,
-    OnDisk, Start, Work, WorkKind,
+    OnDisk, Scenario, Start, Work, WorkKind,
 };
 
 const SECOND: Nanos = 1_000_000_000;
@@ -254,23 +254,15 @@ fn judge(scenario: &Scenario, results: &[SeedResult]) -> Outcome {
     Outcome::judge(scenario, results, Timing::default())
 }
 
+/// Through the released entry point, which takes a `Scenario` that was built by hand.
 fn summary_of(
     scenario: &Scenario,
     results: &[SeedResult],
     aftermath: Option<&Aftermath>,
 ) -> String {
-    let outcome = &judge(scenario, results);
-    summary::text(Run {
-        scenario,
-        results,
-        under_serf: &[],
-        outcome,
-        aftermath,
-        writes: None,
-        recorded: None,
-        configuration: &[],
-    })
-    .unwrap()
+    let folder = Folder::new(&scenario.name);
+    write_all(scenario, results, (&judge(scenario, results), aftermath), None, &folder.0).unwrap();
+    fs::read_to_string(folder.0.join("summary.json")).unwrap()
 }
 
 struct Folder(PathBuf);

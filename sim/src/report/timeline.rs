@@ -10,7 +10,7 @@ use super::flags;
 use super::stats::{Fan, condense, fan, grid, staircase};
 use crate::base::{count, counted, quantile, seconds, sorted, thousands, trimmed};
 use crate::results::metrics::{ConvergencePoint, SeedResult};
-use crate::scenario::{Nanos, Scenario, Start};
+use crate::scenario::{Datacenter, Nanos, Start};
 
 /// From this ratio of the highest to the usual value on, bytes are drawn on a logarithmic axis.
 const WIDE_RANGE: f64 = 15.0;
@@ -22,7 +22,7 @@ const UNFINISHED: f64 = 10.0;
 /// How a cold cluster comes together; `None` for a warm start, which has nothing to form.
 pub(super) fn formation(
     facts: &Facts,
-    scenario: &Scenario,
+    scenario: &Datacenter,
     results: &[SeedResult],
 ) -> Option<Figure> {
     let Start::Cold { boot, join_after, .. } = &scenario.start else { return None };
@@ -64,12 +64,14 @@ pub(super) fn formation(
         flags: marks,
         ..Chart::default()
     };
-    let caption = formation_caption((first, last, *join_after), known, &times, end);
+    let caption = formation_caption(first, last, *join_after, known, &times, end);
     Some(Figure { stem: "formation".into(), title: title.into(), caption, chart: Some(chart) })
 }
 
 fn formation_caption(
-    (first, last, join_after): (Nanos, Nanos, Nanos),
+    first: Nanos,
+    last: Nanos,
+    join_after: Nanos,
     runs: usize,
     times: &Times,
     end: f64,
@@ -222,7 +224,7 @@ fn pieces(columns: &[(f64, Option<Fan>)], samples: usize) -> (Vec<Curve>, Vec<Ba
 }
 
 /// Who sees whom over the whole run.
-pub(super) fn view(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -> Figure {
+pub(super) fn view(facts: &Facts, scenario: &Datacenter, results: &[SeedResult]) -> Figure {
     let title = "Membership convergence";
     let end = seconds(scenario.duration);
     let known = results.iter().filter(|result| !result.convergence.is_empty()).count();
@@ -261,7 +263,7 @@ pub(super) fn view(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -
 }
 
 /// What the vertical lines of a figure are.
-pub(super) fn marked(scenario: &Scenario) -> String {
+pub(super) fn marked(scenario: &Datacenter) -> String {
     let words = flags::in_words(scenario);
     if words.is_empty() {
         return words;
@@ -270,7 +272,7 @@ pub(super) fn marked(scenario: &Scenario) -> String {
 }
 
 /// Bytes sent over the whole run.
-pub(super) fn bytes(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -> Figure {
+pub(super) fn bytes(facts: &Facts, scenario: &Datacenter, results: &[SeedResult]) -> Figure {
     let title = "Network traffic";
     let bucket = seconds(scenario.series_bucket);
     let longest = results.iter().map(|result| result.bytes_per_node.len()).max().unwrap_or(0);

@@ -1,4 +1,4 @@
-//! How writes fare when the leader of some servers is lost: the answers, and the picture that shows them.
+//! Leader failover: its headline figures and its chart.
 
 use super::answers::Answer;
 use super::axis::{Axis, round_up};
@@ -13,12 +13,10 @@ use crate::results::outcome::{Quantiles, WriteFigures};
 pub(super) const STEM: &str = "writes";
 const FAILOVER: &str = "from the loss of the leader to the next write of any client";
 
-/// What people ask first of servers.
+/// The headline figures of a scenario with servers.
 pub(super) fn answers(writes: &WriteFigures) -> Vec<Answer> {
     let again = &writes.writes_again_s;
-    let time = |value: Option<f64>| {
-        value.map_or("never".into(), |value| format!("{} s", thousands(value, 2)))
-    };
+    let time = |value| super::tables::figure(value, 2, " s");
     let first = match again.seeds {
         0 => Answer::new("0", "leaders lost", String::new()),
         1 => Answer::new(&time(again.median), FAILOVER, String::new()),

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 
-use super::answers::Run;
 use super::axis::Axis;
 use super::chart::{BLUE, Bar, Chart, Fill, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION};
 use super::figures::Figure;
 use super::markup::{Page, escape};
-use super::servers::{Told, omitted, time};
+use super::servers::{RecordedSeed, omitted, time};
 use super::{flags, timeline};
+use crate::results::PoolSummary;
 use crate::results::history::locks;
 use crate::results::metrics::impact::{LostLock, Outage};
-use crate::results::outcome::{LONGEST, Shown, WriteFigures, ZoneFigures, host_in_zone, length};
+use crate::results::outcome::{LONGEST, WriteFigures, ZoneFigures, host_in_zone, length};
 use crate::scenario::{Measure, named, short};
 
 /// The name of the chart.
@@ -31,20 +31,18 @@ const BARS_MAX: usize = 600;
 const SLOW_WRITE: u64 = 1_000_000;
 
 /// The figures of a run whose clients write, lock or look up.
-pub(super) fn measured(run: Run<'_>) -> Option<&WriteFigures> {
-    run.writes.filter(|writes| !writes.zones.is_empty())
+pub(super) fn measured<'a>(pool: &'a PoolSummary<'_>) -> Option<&'a WriteFigures> {
+    pool.writes.as_ref().filter(|writes| !writes.zones.is_empty())
 }
 
 /// The seed that is shown in detail, with the locks that were lost in it.
-fn locks_lost<'a>(run: Run<'a>, writes: &'a WriteFigures) -> Option<(u64, &'a [LostLock])> {
-    let chosen = || Some(Shown::of(run.outcome, run.results, Some(writes))?.seed);
-    let seed = run.recorded.map(|it| it.seed).or_else(chosen)?;
-    let (_, found) = run.results.iter().zip(&writes.seeds).find(|(it, _)| it.seed == seed)?;
-    Some((seed, &found.impact.locks_lost[..])).filter(|(_, lost)| !lost.is_empty())
+fn locks_lost<'a>(pool: &'a PoolSummary<'_>) -> Option<(u64, &'a [LostLock])> {
+    let seed = pool.history.as_ref().map(|it| it.seed).or_else(|| Some(pool.shown()?.seed))?;
+    Some((seed, pool.locks_lost(seed))).filter(|(_, lost)| !lost.is_empty())
 }
 
 /// The table of zones, and the first lost locks.
-pub(super) fn screen(page: &mut Page, run: Run<'_>, writes: &WriteFigures) {
+pub(super) fn screen(page: &mut Page, pool: &PoolSummary<'_>, writes: &WriteFigures) {
     let seeds = writes.seeds.len();
     page.raw("<div class=\"impact\">\n<div class=\"wide\"><table>\n");
     let over =
@@ -63,11 +61,11 @@ pub(super) fn screen(page: &mut Page, run: Run<'_>, writes: &WriteFigures) {
         page.raw("</tr>\n");
     }
     page.raw("</tbody></table></div>\n");
-    if let Some((seed, lost)) = locks_lost(run, writes) {
+    if let Some((seed, lost)) = locks_lost(pool) {
         page.raw("<div class=\"locks\">\n");
         page.element("h2", &format!("Locks lost in seed {seed}"));
         for lock in lost.iter().take(LOCKS_FIRST) {
-            let movement = escape(&lock.movement(|host| host_in_zone(run.scenario, host)));
+            let movement = escape(&lock.movement(|host| host_in_zone(pool.scenario, host)));
             page.raw(format_args!("<p>{movement}."));
             page.element("small", &format!("Why: {}.", lock.why()));
             page.raw("</p>\n");
@@ -96,9 +94,9 @@ fn cell(page: &mut Page, zone: &ZoneFigures, measure: Measure) {
 }
 
 /// The section with all lost locks of the seed that is shown.
-pub(super) fn lock_section(page: &mut Page, run: Run<'_>) {
-    let Some((seed, lost)) = run.writes.and_then(|writes| locks_lost(run, writes)) else { return };
-    let host = |host| host_in_zone(run.scenario, host);
+pub(super) fn lock_section(page: &mut Page, pool: &PoolSummary<'_>) {
+    let Some((seed, lost)) = locks_lost(pool) else { return };
+    let host = |host| host_in_zone(pool.scenario, host);
     let row = |lock: &LostLock| {
         let next = lock.next.map_or(["nobody".to_owned(), String::new()], |(_, next)| {
             [host(next), length(lock.handover)]
@@ -138,19 +136,19 @@ fn style(measure: Measure) -> (usize, String) {
 }
 
 /// The outages and lock holders of the recorded run over time; `None`: no client writes, locks or looks up.
-pub(super) fn figure(told: Told<'_>) -> Option<Figure> {
-    let Told { scenario, document, servers } = told;
-    let (mut rows, left_out) = outage_lanes(told);
+pub(super) fn figure(seed: RecordedSeed<'_>) -> Option<Figure> {
+    let RecordedSeed { scenario, document, servers } = seed;
+    let (mut rows, left_out) = outage_lanes(seed);
     let is_drawn = |fill: &Fill| rows.iter().flat_map(|row| &row.bars).any(|bar| bar.fill == *fill);
     let mut legend: Vec<_> = LEGEND.into_iter().filter(|(fill, _)| is_drawn(fill)).collect();
-    let locks = lock_lanes(told);
+    let locks = lock_lanes(seed);
     legend.extend(locks.first().map(|_| (HOLDS, "holds the lock")));
     rows.extend(locks);
     rows.first()?;
     let title = "Clients";
     let chart = Chart {
         title: title.into(),
-        subtitle: told.subtitle(),
+        subtitle: seed.subtitle(),
         x: Axis::to("time in seconds", time(document.duration)),
         y: Axis::to(&format!("what the clients in each zone saw in seed {}", document.seed), 1.0),
         flags: flags::of(scenario),
@@ -174,8 +172,8 @@ pub(super) fn figure(told: Told<'_>) -> Option<Figure> {
 }
 
 /// A row for each zone and measure, and the number of rows that were left out.
-fn outage_lanes(told: Told<'_>) -> (Vec<Lane>, usize) {
-    let impact = &told.servers.impact;
+fn outage_lanes(seed: RecordedSeed<'_>) -> (Vec<Lane>, usize) {
+    let impact = &seed.servers.impact;
     let mut all: BTreeMap<(u16, Measure), Vec<(u64, u64)>> = BTreeMap::new();
     for (index, zone) in (0..).zip(&impact.zones) {
         if zone.measures.contains(&Measure::WritesUnavailable) {
@@ -213,8 +211,8 @@ fn outage_lanes(told: Told<'_>) -> (Vec<Lane>, usize) {
 }
 
 /// A row for each of the first locks, those that were lost first.
-fn lock_lanes(told: Told<'_>) -> Vec<Lane> {
-    let Told { scenario, document, servers } = told;
+fn lock_lanes(seed: RecordedSeed<'_>) -> Vec<Lane> {
+    let RecordedSeed { scenario, document, servers } = seed;
     let mut keys: Vec<(u32, &String)> = (0..).zip(&servers.keys).collect();
     keys.order_by_key(|(_, name)| servers.impact.locks_lost.iter().all(|it| it.key != **name));
     let bar = |it: &locks::Tenure| {

@@ -5,6 +5,7 @@ pub(crate) mod availability;
 pub(crate) mod expect;
 pub(crate) mod failover;
 pub(crate) mod history;
+pub(crate) mod metric_table;
 pub(crate) mod metrics;
 pub(crate) mod notes;
 pub(crate) mod outcome;

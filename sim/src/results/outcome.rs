@@ -1,15 +1,10 @@
 //! The verdict over all seeds of one scenario: what was expected, what was measured, what was missed.
 //!
-//! A [`SeedResult`] says what one seed did. An [`Outcome`] says whether the scenario as a
-//! whole did what its file promises, and holds the key figures as quantiles over seeds. Everything but
-//! [`Outcome::timing`] is a pure function of scenario and results, so it is the same on every machine.
+//! Everything but [`Outcome::timing`] depends only on the scenario and its results, so it is the same on every machine.
 
-mod aftermath;
-mod false_positives;
 mod impact;
 mod invariants;
 mod routes;
-mod shown;
 mod size;
 mod spread;
 mod words;
@@ -21,17 +16,16 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::base::{PPM, count, quantile_among, seconds, shell_word, sorted};
+use crate::results::metric_table::{BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, Values};
 use crate::results::metrics::SeedResult;
-use crate::scenario::{Expect, ExpectKind, Nanos, Scenario};
-pub use aftermath::Aftermath;
-pub(crate) use false_positives::FalsePositives;
+use crate::scenario::{Datacenter, Expect, ExpectKind, Nanos, Scenario};
 pub use impact::ZoneFigures;
 pub(crate) use impact::{LONGEST, host_in_zone, in_zone, length};
 pub use invariants::{Failure, InvariantOutcome};
 pub(crate) use routes::RouteFigures;
-pub(crate) use shown::Shown;
 pub use size::{SizeFigures, size_in_words};
 pub use words::{WHOLE_AGAIN, expectation_in_words, state_word, status_word};
+use writes::Counts;
 pub use writes::WriteFigures;
 
 /// Verdict and key figures of one scenario over all its seeds.
@@ -47,11 +41,11 @@ pub struct Outcome {
     pub config_hash: String,
     /// Seeds in the order they were asked for; results have the same order.
     pub seeds: Vec<u64>,
-    /// Whether every expectation was met and no invariant was broken.
+    /// Whether every expectation was met and no invariant was violated.
     pub met: bool,
     /// One entry per expectation, in order of the file, those about servers last.
     pub expects: Vec<ExpectOutcome>,
-    /// One entry per invariant, in the order of the checkers; empty if nobody checked them.
+    /// One entry per invariant, in the order of the checkers; empty if none was checked.
     pub invariants: Vec<InvariantOutcome>,
     /// One entry per user event, in order of sending.
     pub events: Vec<EventFigures>,
@@ -64,8 +58,7 @@ pub struct Outcome {
     pub bytes_per_node_second: Quantiles,
     /// How often a live, reachable node was declared dead, over seeds.
     pub false_failures: Quantiles,
-    /// When all had found each other for the first time, so that it lasted until the next fault or the end; in seconds after
-    /// the start, over seeds. It says nothing about what comes after the first fault: [`Aftermath::whole_again_s`] does.
+    /// Seconds from the start to the first convergence that lasted until the next fault or the end, over seeds.
     pub converged_at_s: Quantiles,
     /// Engine events of all seeds together.
     pub engine_events: u64,
@@ -75,10 +68,10 @@ pub struct Outcome {
     pub timing: Timing,
 }
 
-/// How one expectation fared over all seeds.
+/// The verdict on one expectation over all seeds.
 #[derive(Clone, Debug, Serialize)]
 pub struct ExpectOutcome {
-    /// Where it stands: `scenarios/52-nodes.toml:31`.
+    /// Its location: `scenarios/52-nodes.toml:31`.
     pub place: String,
     /// What was expected, in words: `event "deploy" reaches 95 % of the nodes within 1 s`.
     pub expected: String,
@@ -105,7 +98,7 @@ pub struct ExpectOutcome {
 /// One seed that missed an expectation.
 #[derive(Clone, Debug, Serialize)]
 pub struct Miss {
-    /// Which.
+    /// The seed.
     pub seed: u64,
     /// What was measured instead.
     pub measured: String,
@@ -130,10 +123,10 @@ pub struct EventFigures {
     pub packets_per_node: Quantiles,
 }
 
-/// How one crash or leave was noticed, over seeds. Times in seconds after it happened.
+/// How one crash or leave was detected, over seeds. Times in seconds after it happened.
 #[derive(Clone, Debug, Serialize)]
 pub struct DepartureFigures {
-    /// Who left.
+    /// The node that crashed or left.
     pub node: String,
     /// `crash` or `leave`.
     pub kind: &'static str,
@@ -180,7 +173,7 @@ pub struct Timing {
     pub virtual_s: f64,
     /// Virtual seconds per wall second, all jobs together.
     pub virtual_per_wall: f64,
-    /// Seeds that ran side by side.
+    /// Seeds that ran in parallel.
     pub jobs: usize,
 }
 
@@ -233,6 +226,11 @@ impl Quantiles {
         }
     }
 
+    /// The quantiles of a metric over the runs that it applies to.
+    pub(crate) fn over(runs: &[Values], metric: &Metric) -> Self {
+        Self::of(runs.iter().filter_map(|it| it.sample(metric)))
+    }
+
     /// The same in another unit.
     #[must_use]
     pub fn scaled(&self, factor: f64) -> Self {
@@ -249,15 +247,20 @@ impl Quantiles {
 }
 
 impl Outcome {
-    /// Judges `results`, which must be in the order of the seeds that were asked for.
-    #[must_use]
-    pub fn judge(scenario: &Scenario, results: &[SeedResult], timing: Timing) -> Self {
+    /// Judges `results` and their `values`, both in the order of the seeds.
+    pub(crate) fn new(
+        scenario: &Datacenter,
+        results: &[SeedResult],
+        values: &[Values],
+        counts: &Counts<'_>,
+        timing: Timing,
+    ) -> Self {
         let expects: Vec<ExpectOutcome> = scenario
             .expects
             .iter()
             .enumerate()
             .map(|(index, expect)| judge_expect(scenario, results, index, expect))
-            .chain(writes::judge(scenario, results))
+            .chain(writes::judge(scenario, results, counts))
             .collect();
         let invariants = invariants::judge(scenario, results);
         Self {
@@ -273,15 +276,9 @@ impl Outcome {
             events: spread::events(results),
             departures: spread::departures(results),
             coordinates: coordinate_figures(results),
-            bytes_per_node_second: Quantiles::of(
-                results.iter().map(|result| bytes_per_second(result, scenario.series_bucket)),
-            ),
-            false_failures: Quantiles::of(
-                results.iter().map(|result| Some(count(result.false_failures.len()))),
-            ),
-            converged_at_s: Quantiles::of(
-                results.iter().map(|result| result.converged_at.map(seconds)),
-            ),
+            bytes_per_node_second: Quantiles::over(values, BYTE_RATE),
+            false_failures: Quantiles::over(values, FALSE_FAILURES),
+            converged_at_s: Quantiles::over(values, CONVERGED_AT),
             engine_events: results.iter().map(|result| result.totals.engine_events).sum(),
             notes: notes(results),
             timing,
@@ -326,7 +323,7 @@ fn judge_expect(
     }
 }
 
-/// How many seeds met expectation number `index`. What it is about is left to others.
+/// How many seeds met expectation number `index`. The caller adds the texts.
 fn tally(results: &[SeedResult], index: usize, seeds_ppm: u32) -> ExpectOutcome {
     let mut misses = Vec::new();
     for result in results {
@@ -439,14 +436,6 @@ fn coordinate_figures(results: &[SeedResult]) -> Option<CoordinateFigures> {
     })
 }
 
-pub(crate) fn bytes_per_second(result: &SeedResult, bucket: Nanos) -> Option<f64> {
-    let buckets = result.bytes_per_node.len();
-    if buckets == 0 || bucket == 0 {
-        return None;
-    }
-    Some(result.bytes_per_node.iter().sum::<f64>() / (count(buckets) * seconds(bucket)))
-}
-
 /// Notes that differ only in their figures are one note: the first seed's, with the number of seeds.
 fn notes(results: &[SeedResult]) -> Vec<Note> {
     let mut notes: Vec<(String, Note)> = Vec::new();
@@ -514,8 +503,9 @@ mod tests {
     }
 
     fn judged(results: &[SeedResult]) -> Outcome {
-        let scenario = crate::scenario::parse(TEXT, Path::new("my file.toml"), &[]).expect("valid");
-        Outcome::judge(&scenario, results, Timing::default())
+        let spec = crate::scenario::Spec::parse(TEXT, Path::new("my file.toml"), &[]).unwrap();
+        let runs = results.iter().cloned().map(Into::into).collect();
+        crate::results::PoolSummary::new(spec.root(), runs, &Timing::default()).outcome
     }
 
     #[test]

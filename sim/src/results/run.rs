@@ -2,6 +2,7 @@
 
 use super::history::Document;
 use super::metrics::{Aftermath, Route, SeedResult, Writes};
+use crate::check::oracle::Scalars;
 
 /// The result of one seed, in the shape of its [`Spec`](crate::scenario::Spec).
 #[derive(Clone, Debug)]
@@ -17,11 +18,21 @@ pub struct Run {
 #[derive(Clone, Debug)]
 pub(crate) struct PoolRun {
     pub(crate) result: SeedResult,
+    pub(crate) scalars: Scalars,
     pub(crate) recovery: Aftermath,
     /// `None` without servers.
     pub(crate) writes: Option<Writes>,
     /// `None` unless it was recorded.
     pub(crate) history: Option<Document>,
+}
+
+impl From<SeedResult> for PoolRun {
+    fn from(result: SeedResult) -> Self {
+        let (scalars, recovery, writes, history) = Default::default();
+        let mut run = Self { result, scalars, recovery, writes, history };
+        run.scalars.converged_at = run.result.converged_at;
+        run
+    }
 }
 
 impl Run {

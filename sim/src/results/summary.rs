@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::history::Document;
-use super::metrics::SeedResult;
-use super::outcome::{Aftermath, Outcome, RouteFigures, Shown, Timing, WriteFigures};
+use super::metric_table::{BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values};
+use super::metrics::impact::LostLock;
+use super::metrics::{Aftermath, SeedResult};
+use super::outcome::{Outcome, Quantiles, RouteFigures, SizeFigures, Timing, WriteFigures};
 use super::{PoolRun, Run};
-use crate::scenario::{Datacenter, Spec};
+use crate::scenario::{Datacenter, Objective, Spec};
 
 /// All finished seeds, in the shape of their [`Spec`].
 pub(crate) struct Summary<'a> {
@@ -23,7 +25,11 @@ pub(crate) struct PoolSummary<'a> {
     /// The same seeds under Serf's rules, if the scenario asks for the comparison.
     pub(crate) under_serf: Vec<SeedResult>,
     pub(crate) outcome: Outcome,
-    pub(crate) recovery: Aftermath,
+    /// The metrics of each seed.
+    pub(crate) values: Vec<Values>,
+    pub(crate) recoveries: Vec<Aftermath>,
+    /// `None`: it was not sampled.
+    pub(crate) cluster_size: Option<Vec<SizeFigures>>,
     /// `None` without servers.
     pub(crate) writes: Option<WriteFigures>,
     /// The history of one seed.
@@ -67,7 +73,7 @@ impl<'a> Summary<'a> {
     pub(crate) fn record_shown_seeds(&mut self, record: impl Fn(u64) -> Run) {
         let mut runs = BTreeMap::new();
         for (index, it) in self.datacenters.iter_mut().enumerate() {
-            let shown = Shown::of(&it.outcome, &it.results, it.writes.as_ref()).map(|it| it.seed);
+            let shown = it.shown().map(|it| it.seed);
             let recorded = it.history.as_ref().map(|it| it.seed);
             let Some(seed) = shown.filter(|_| shown != recorded) else { continue };
             let run = &mut runs.entry(seed).or_insert_with(|| record(seed)).datacenters[index];
@@ -79,14 +85,88 @@ impl<'a> Summary<'a> {
     }
 }
 
+/// The seed that a report shows in detail, and why it was chosen.
+pub(crate) struct Shown {
+    pub(crate) seed: u64,
+    pub(crate) why: &'static str,
+}
+
 impl<'a> PoolSummary<'a> {
-    fn new(scenario: &'a Datacenter, mut runs: Vec<PoolRun>, timing: &Timing) -> Self {
+    pub(crate) fn new(scenario: &'a Datacenter, mut runs: Vec<PoolRun>, timing: &Timing) -> Self {
+        let values: Vec<_> = runs.iter().map(|run| Values::of(scenario, run)).collect();
         let history = runs.iter_mut().find_map(|it| it.history.take());
-        let writes = WriteFigures::of(runs.iter_mut().filter_map(|it| it.writes.take()).collect());
-        let (results, recoveries): (Vec<_>, _) =
+        let writes: Vec<_> = runs.iter_mut().filter_map(|it| it.writes.take()).collect();
+        let (results, recoveries): (Vec<_>, Vec<_>) =
             runs.into_iter().map(|it| (it.result, it.recovery)).unzip();
-        let outcome = Outcome::judge(scenario, &results, timing.clone());
-        let recovery = Aftermath::of(scenario, recoveries);
-        Self { scenario, results, under_serf: Vec::new(), outcome, recovery, writes, history }
+        let counts = |_, Objective { measure, zone, subject, .. }: &Objective| {
+            let (zone, subject) = (zone.as_deref(), subject.as_deref());
+            let readings = writes.iter().map(|it| it.impact.reading(*measure, zone, subject));
+            Quantiles::of(readings.map(|it| Some(it.number(*measure))))
+        };
+        let outcome = Outcome::new(scenario, &results, &values, &counts, timing.clone());
+        let (writes, under_serf) = (WriteFigures::of(writes), Vec::new());
+        let cluster_size = Some(SizeFigures::all(&recoveries));
+        Self {
+            scenario,
+            results,
+            under_serf,
+            outcome,
+            values,
+            recoveries,
+            cluster_size,
+            writes,
+            history,
+        }
+    }
+
+    /// A metric over all seeds; `None`: it does not apply.
+    pub(crate) fn quantiles(&self, metric: &Metric) -> Option<Quantiles> {
+        Some(Quantiles::over(&self.values, metric)).filter(|it| it.seeds > 0)
+    }
+
+    /// The seed that the verdict is about, which names invariants before expectations. `None`: there are no results.
+    pub(crate) fn shown(&self) -> Option<Shown> {
+        let Self { outcome, results, writes, .. } = self;
+        let shown = |why| move |seed| Shown { seed, why };
+        let violating = outcome.invariants.iter().find_map(|it| Some(it.first.as_ref()?.seed));
+        let tolerated = results.iter().find(|it| it.verdicts.iter().any(|verdict| !verdict.held));
+        let worst = || Some(results.get(writes.as_ref()?.worst_seed()?)?.seed);
+        violating
+            .map(shown("the first that violates it"))
+            .or_else(|| self.first_miss().map(shown("the first that misses it")))
+            .or_else(|| tolerated.map(|it| it.seed).map(shown("the first with a tolerated miss")))
+            .or_else(|| worst().map(shown("the worst for clients")))
+            .or_else(|| results.first().map(|it| it.seed).map(shown("the first")))
+    }
+
+    /// The first seed that missed the first unmet expectation.
+    pub(crate) fn first_miss(&self) -> Option<u64> {
+        self.outcome
+            .expects
+            .iter()
+            .filter(|it| !it.met)
+            .find_map(|it| Some(it.misses.first()?.seed))
+    }
+
+    pub(crate) fn locks_lost(&self, seed: u64) -> &[LostLock] {
+        let mut all = self.results.iter().zip(self.writes.iter().flat_map(|it| &it.seeds));
+        all.find(|(it, _)| it.seed == seed).map_or(&[], |(_, it)| &it.impact.locks_lost)
+    }
+
+    /// The false positives of the worst seed, and details: `against 5 nodes, …`. `None`: no seed has any.
+    pub(crate) fn false_positives(&self) -> Option<(u64, String)> {
+        let seeds = self.outcome.seeds.iter().zip(&self.values);
+        let affected = seeds.filter(|(_, it)| it.count(FALSE_FAILURES) > 0);
+        let (seed, worst) =
+            affected.clone().rev().max_by_key(|(_, it)| it.count(FALSE_FAILURES))?;
+        let nodes = worst.count(FALSE_FAILED);
+        let mut text = format!("against {nodes} node{}", if nodes == 1 { "" } else { "s" });
+        if let (Some(healthy), Some(degraded)) = (worst.get(BY_HEALTHY), worst.get(BY_DEGRADED)) {
+            text += &format!(", {healthy} by healthy and {degraded} by degraded members");
+        }
+        if let (affected, all @ 2..) = (affected.count(), self.values.len()) {
+            text += &format!(" (seed {seed}, the worst; {affected} of {all} seeds have any)");
+        }
+        Some((worst.count(FALSE_FAILURES) as u64, text))
     }
 }

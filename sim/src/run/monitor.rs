@@ -66,14 +66,14 @@ pub(crate) fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> Po
         writes
     });
     let name_of = |node: NodeIndex| datacenter.node_name(node).to_owned();
-    let recovery = oracle.aftermath();
+    let (scalars, recovery) = (oracle.scalars(), oracle.aftermath());
     let result = SeedResult {
         seed,
         trace_hash,
         events: oracle.events.spreads(name_of),
         queries: oracle.queries.spreads(datacenter),
         departures: oracle.departures(name_of),
-        converged_at: oracle.converged_at(),
+        converged_at: scalars.converged_at,
         false_failures: oracle.false_failures(name_of),
         convergence: oracle.curve.finish(),
         coordinates: oracle.coordinates.finish(),
@@ -86,7 +86,7 @@ pub(crate) fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> Po
     // A large world and its document need not fit into memory together.
     drop((nodes, pool));
     let history = history.map(|it| it.to_document(datacenter, seed, trace_hash));
-    PoolRun { result, recovery, writes, history }
+    PoolRun { result, scalars, recovery, writes, history }
 }
 
 const fn evidence<'a>(oracle: &'a Oracle, world: WorldView<'a>) -> Evidence<'a> {

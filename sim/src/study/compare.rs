@@ -1,15 +1,18 @@
 //! Two scenarios over the same seeds: paired differences with intervals, and what they mean in words.
 //!
 //! Seed `s` of one side is paired with seed `s` of the other. The effect is the mean of the paired differences; its
-//! interval comes from a bootstrap with a fixed generator, so the same runs always give the same digits. Beside it stands
-//! a sign test, which asks only in how many seeds which side was lower.
+//! interval comes from a bootstrap with a fixed generator, so the same runs always give the same digits. A sign test
+//! asks only in how many seeds which side was lower.
+
+use std::cmp::Ordering;
 
 use serde::Serialize;
 use uwasa_core::rng::Rng;
 
 use crate::base::count;
+use crate::results::metric_table::Unit;
 use crate::results::outcome::Quantiles;
-use crate::study::sweep::Figures;
+use crate::study::sweep::{Name, Series};
 
 /// Resamples of the bootstrap.
 const RESAMPLES: usize = 4_000;
@@ -59,87 +62,67 @@ pub struct Effect {
     pub standardised: Option<f64>,
 }
 
-/// The figures of one run by name, as [`Figures::samples`] has them.
-pub type Samples = Vec<(String, Vec<Option<f64>>)>;
-
-fn samples(runs: &[Figures]) -> Vec<Samples> {
-    runs.iter().map(Figures::samples).collect()
+/// The result of a comparison.
+#[derive(Serialize)]
+pub(crate) struct Comparison {
+    pub(crate) metrics: Vec<Metric>,
+    /// The names of the figures that only one side has.
+    pub(crate) only_a: Vec<String>,
+    pub(crate) only_b: Vec<String>,
+    /// The name of each of `metrics`.
+    #[serde(skip)]
+    pub(crate) names: Vec<Name>,
 }
 
-/// Compares figures that were measured with the same seeds in the same order.
-#[must_use]
-pub fn compare(a: &[Figures], b: &[Figures]) -> Vec<Metric> {
-    compare_samples(&samples(a), &samples(b))
+impl Comparison {
+    /// `a` and `b` have the series of each run, for the same seeds in the same order.
+    pub(crate) fn of(a: &[Vec<Series>], b: &[Vec<Series>]) -> Self {
+        let (mut metrics, mut names, mut only_a) = (Vec::new(), Vec::new(), Vec::new());
+        let mut b = per_seed(b);
+        for Series { name, unit, samples } in per_seed(a) {
+            let Some(at) = b.iter().position(|it| it.name == name) else {
+                only_a.push(name.to_string());
+                continue;
+            };
+            let stream = metrics.len() as u64;
+            metrics.push(metric(stream, &name.to_string(), unit, &samples, &b.remove(at).samples));
+            names.push(name);
+        }
+        Self { metrics, only_a, only_b: b.iter().map(|it| it.name.to_string()).collect(), names }
+    }
 }
 
-/// The same of whatever figures the runs have.
-#[must_use]
-pub fn compare_samples(a: &[Samples], b: &[Samples]) -> Vec<Metric> {
-    let (a, b) = (per_seed(a), per_seed(b));
-    let both = a.iter().filter_map(|(name, left)| {
-        let (_, right) = b.iter().find(|(known, _)| known == name)?;
-        Some((name, left, right))
-    });
-    (0..).zip(both).map(|(stream, (name, left, right))| metric(stream, name, left, right)).collect()
-}
-
-/// Names of figures that only one side has: those of A, those of B.
-#[must_use]
-pub fn unpaired(a: &[Figures], b: &[Figures]) -> [Vec<String>; 2] {
-    unpaired_samples(&samples(a), &samples(b))
-}
-
-/// The same of whatever figures the runs have.
-#[must_use]
-pub fn unpaired_samples(a: &[Samples], b: &[Samples]) -> [Vec<String>; 2] {
-    let (a, b) = (per_seed(a), per_seed(b));
-    let only = |here: &[(String, Vec<Option<f64>>)], there: &[(String, Vec<Option<f64>>)]| {
-        let missing = |name: &String| there.iter().all(|(known, _)| known != name);
-        here.iter().map(|(name, _)| name.clone()).filter(missing).collect()
-    };
-    [only(&a, &b), only(&b, &a)]
-}
-
-/// One number per seed and figure: the mean of its samples, `None` if one of them never came.
-fn per_seed(runs: &[Samples]) -> Vec<(String, Vec<Option<f64>>)> {
-    let mut all: Vec<(String, Vec<Option<f64>>)> = Vec::new();
+/// One number per seed and figure: the mean of its samples, `None` if one of them never happened.
+fn per_seed(runs: &[Vec<Series>]) -> Vec<Series> {
+    let mut all: Vec<Series> = Vec::new();
     for (index, run) in runs.iter().enumerate() {
-        for (name, samples) in run {
+        for Series { name, unit, samples } in run {
             let known: Option<Vec<f64>> = samples.iter().copied().collect();
-            let mean = known.map(|known| mean(&known));
-            let at = all.iter().position(|(known, _)| known == name).unwrap_or_else(|| {
-                all.push((name.clone(), vec![None; runs.len()]));
+            let at = all.iter().position(|it| it.name == *name).unwrap_or_else(|| {
+                all.push(Series {
+                    name: name.clone(),
+                    unit: *unit,
+                    samples: vec![None; runs.len()],
+                });
                 all.len() - 1
             });
-            all[at].1[index] = mean;
+            all[at].samples[index] = known.as_deref().map(mean);
         }
     }
     all
 }
 
-fn metric(stream: u64, name: &str, a: &[Option<f64>], b: &[Option<f64>]) -> Metric {
-    let (mut b_lower, mut equal, mut b_higher) = (0, 0, 0);
-    let mut differences = Vec::new();
-    for (left, right) in a.iter().zip(b) {
-        match (left, right) {
-            (Some(left), Some(right)) => {
-                differences.push(right - left);
-                match right.total_cmp(left) {
-                    std::cmp::Ordering::Less => b_lower += 1,
-                    std::cmp::Ordering::Equal => equal += 1,
-                    std::cmp::Ordering::Greater => b_higher += 1,
-                }
-            }
-            (Some(_), None) => b_higher += 1,
-            (None, Some(_)) => b_lower += 1,
-            (None, None) => equal += 1,
-        }
-    }
+fn metric(stream: u64, name: &str, unit: Unit, a: &[Option<f64>], b: &[Option<f64>]) -> Metric {
+    let pairs = || a.iter().copied().zip(b.iter().copied());
+    let differences: Vec<f64> = pairs().filter_map(|(a, b)| Some(b? - a?)).collect();
+    let rank = |value: Option<f64>| value.unwrap_or(f64::INFINITY);
+    let [b_lower, equal, b_higher] = [Ordering::Less, Ordering::Equal, Ordering::Greater]
+        .map(|order| pairs().filter(|(a, b)| rank(*b).total_cmp(&rank(*a)) == order).count());
     let effect = effect(stream, &differences);
     let p = sign_test(b_lower, b_higher);
     let mut metric = Metric {
         name: name.to_owned(),
-        unit: unit(name),
+        unit: unit.symbol(),
         a: Quantiles::of(a.iter().copied()),
         b: Quantiles::of(b.iter().copied()),
         effect,
@@ -149,7 +132,7 @@ fn metric(stream: u64, name: &str, a: &[Option<f64>], b: &[Option<f64>]) -> Metr
         p,
         words: String::new(),
     };
-    metric.words = words(&metric);
+    metric.words = words(&metric, unit);
     metric
 }
 
@@ -196,19 +179,8 @@ fn mean(values: &[f64]) -> f64 {
     values.iter().sum::<f64>() / count(values.len().max(1))
 }
 
-fn unit(name: &str) -> &'static str {
-    match name {
-        "bytes_per_node_second" => "B/s",
-        "datagrams_per_node_second" => "/s",
-        "held" | "invariants_broken" => "",
-        zone if zone.ends_with(".locks_lost") || zone.ends_with(".unresolved") => "",
-        counted if counted.starts_with("false_fail") || counted.ends_with("packets_per_node") => "",
-        _ => "s",
-    }
-}
-
 /// The sentence of a metric: what B does otherwise, by how much, how sure that is.
-fn words(metric: &Metric) -> String {
+fn words(metric: &Metric, kind: Unit) -> String {
     let pairs = metric.b_lower + metric.equal + metric.b_higher;
     if pairs == metric.a.never && pairs == metric.b.never {
         return "never on either side".into();
@@ -224,8 +196,7 @@ fn words(metric: &Metric) -> String {
         };
     };
     let decimals = decimals(effect.mean.abs().max(effect.low.abs()).max(effect.high.abs()));
-    let space = if metric.unit.is_empty() || metric.unit.starts_with('/') { "" } else { " " };
-    let unit = format!("{space}{}", metric.unit);
+    let unit = kind.suffix();
     let p = if metric.p < 0.001 { "p < 0.001".into() } else { format!("p = {:.3}", metric.p) };
     let (low, high) = (effect.low, effect.high);
     if (low..=high).contains(&0.0) {
@@ -236,11 +207,11 @@ fn words(metric: &Metric) -> String {
     }
     let lower = effect.mean < 0.0;
     let (near, far) = if lower { (-high, -low) } else { (low, high) };
-    let direction = match (metric.unit, lower) {
-        ("s", true) if metric.name.starts_with("zone.") => "shorter",
-        ("s", false) if metric.name.starts_with("zone.") => "longer",
-        ("s", true) => "faster",
-        ("s", false) => "slower",
+    let direction = match (kind, lower) {
+        (Unit::Duration, true) => "shorter",
+        (Unit::Duration, false) => "longer",
+        (Unit::Seconds, true) => "faster",
+        (Unit::Seconds, false) => "slower",
         (_, true) => "less",
         (_, false) => "more",
     };
@@ -312,19 +283,20 @@ mod tests {
     #[test]
     fn sentences_say_who_is_better_by_how_much() {
         let column = |values: &[f64]| values.iter().copied().map(Some).collect::<Vec<_>>();
-        let faster = metric(0, "crash.first", &column(&[10.0; 12]), &column(&[8.2; 12]));
+        let compared = |unit, a: &[_], b: &[_]| metric(0, "x", unit, a, b);
+        let faster = compared(Unit::Seconds, &column(&[10.0; 12]), &column(&[8.2; 12]));
         assert_eq!(faster.words, "B 1.80 s faster [1.80, 1.80], in 12 of 12 seeds, p < 0.001");
-        let more = metric(0, "bytes_per_node_second", &column(&[100.0; 12]), &column(&[350.0; 12]));
+        let more = compared(Unit::BytesPerSecond, &column(&[100.0; 12]), &column(&[350.0; 12]));
         assert_eq!(more.words, "B 250 B/s more [250, 250], in 12 of 12 seeds, p < 0.001");
-        let same = metric(0, "false_failed", &column(&[0.0; 3]), &column(&[0.0; 3]));
+        let same = compared(Unit::Count, &column(&[0.0; 3]), &column(&[0.0; 3]));
         assert_eq!(same.words, "equal in every seed");
-        let never = metric(0, "crash.t100", &[Some(1.0), Some(1.0)], &[None, Some(1.0)]);
+        let never = compared(Unit::Seconds, &[Some(1.0), Some(1.0)], &[None, Some(1.0)]);
         assert_eq!((never.b_higher, never.equal), (1, 1), "never is later than any time");
-        let gone = metric(0, "whole_again", &column(&[4.0; 2]), &[None, None]);
+        let gone = compared(Unit::Seconds, &column(&[4.0; 2]), &[None, None]);
         assert_eq!(gone.words, "never in B");
-        let nothing = metric(0, "whole_again", &[None, None], &[None, None]);
+        let nothing = compared(Unit::Seconds, &[None, None], &[None, None]);
         assert_eq!(nothing.words, "never on either side");
-        let unclear = metric(0, "crash.first", &column(&[1.0, 2.0]), &column(&[2.0, 1.0]));
+        let unclear = compared(Unit::Seconds, &column(&[1.0, 2.0]), &column(&[2.0, 1.0]));
         assert!(
             unclear.words.starts_with("no difference shown: +0.00 s [-1.00, +1.00]"),
             "{}",

@@ -1,6 +1,7 @@
 //! Scenarios with several datacenters: their files, what a cut does, their reports, and the planted bugs of federation.
 
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use rayon::prelude::*;
@@ -172,30 +173,35 @@ fn mistakes_name_their_key_and_remedy() {
     assert!(parsed(single, &[]).unwrap_err().contains("add [[datacenter]] blocks"));
 }
 
+/// A directory with nothing but [`THREE`] in `three.toml`.
+fn directory(name: &str) -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let _none = fs::remove_dir_all(&dir);
+    fs::create_dir_all(&dir).expect("a directory");
+    fs::write(dir.join("three.toml"), THREE).expect("a scenario");
+    dir
+}
+
+/// The output of a command that must exit with `code`.
+fn sim(dir: &Path, command: &str, sets: &[&str], code: i32) -> String {
+    let args = command.split(' ').chain(sets.iter().flat_map(|set| ["--set", set]));
+    let output = Command::new(env!("CARGO_BIN_EXE_sim")).current_dir(dir).args(args).output();
+    let Output { status, stdout, stderr } = output.expect("sim starts");
+    let text = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
+    assert_eq!(status.code(), Some(code), "{command}: {text}");
+    text
+}
+
 #[test]
-fn the_report_has_each_datacenter_and_other_verbs_say_what_they_take() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("datacenters");
-    let _none = std::fs::remove_dir_all(&dir);
-    std::fs::create_dir_all(&dir).unwrap();
-    std::fs::write(dir.join("three.toml"), THREE).unwrap();
-    let sim = |args: &[&str]| {
-        Command::new(env!("CARGO_BIN_EXE_sim")).current_dir(&dir).args(args).output().unwrap()
-    };
-    let said = |it: &Output| {
-        (
-            it.status.code(),
-            String::from_utf8_lossy(&[&it.stdout[..], &it.stderr].concat()).into_owned(),
-        )
-    };
+fn the_report_has_each_datacenter() {
+    let dir = directory("datacenters");
     let impossible = "datacenter[1].expect=[{ writes_unavailable = { at_most = '1ns' } }]";
-    let (code, text) = said(&sim(&["run", "three.toml", "--set", CUT, "--set", impossible]));
+    let text = sim(&dir, "run three.toml", &[CUT, impossible], 1);
     assert!(
-        code == Some(1)
-            && text.contains("eu → us: put \"k\"")
-            && text.contains("sim replay three.toml --seed 1"),
+        text.contains("eu → us: put \"k\"") && text.contains("sim replay three.toml --seed 1"),
         "{text}"
     );
-    let read = |file: &str| std::fs::read_to_string(dir.join("reports/three").join(file)).unwrap();
+    let read = |file: &str| fs::read_to_string(dir.join("reports/three").join(file)).unwrap();
     let page = read("report.html");
     assert!(
         page.contains("Three &lt;b&gt;")
@@ -213,17 +219,76 @@ fn the_report_has_each_datacenter_and_other_verbs_say_what_they_take() {
         summary["routes"][0]["recovery_s"]["max"].is_number()
             && read("us/summary.json").contains("writes_unavailable_s")
     );
-    assert_eq!(said(&sim(&["replay", "three.toml", "--seed", "2"])).0, Some(0));
-    assert_eq!(
-        said(&sim(&["replay", "three.toml", "--seed", "2", "--set", impossible])).0,
-        Some(1)
-    );
-    for verb in
-        [&["sweep", "three.toml", "--out", "swept"][..], &["compare", "three.toml", "three.toml"]]
-    {
-        let (code, text) = said(&sim(verb));
-        assert!(code == Some(2) && text.contains("has several datacenters"), "{text}");
+    sim(&dir, "replay three.toml --seed 2", &[], 0);
+    sim(&dir, "replay three.toml --seed 2", &[impossible], 1);
+}
+
+#[test]
+fn a_sweep_names_each_pool_and_route_and_can_be_sharded_and_resumed() {
+    let dir = directory("datacenters-sweep");
+    let sweep = |rest| sim(&dir, &format!("sweep three.toml --seeds 2 --out {rest}"), &[CUT], 0);
+    let read = |out: &str, file: &str| fs::read_to_string(dir.join(out).join(file)).unwrap();
+    let (table, csv) = (sweep("whole"), read("whole", "table.csv"));
+    for cell in ["whole run |", "asia |", "WAN pool |", "eu.us+asia.dns_failover |"] {
+        assert!(table.contains(cell), "{cell}: {table}");
     }
+    let maximum = |name: &str| {
+        let line = csv.lines().find(|line| line.starts_with(&format!("{name},2,0,")))?;
+        line.rsplit(',').next()?.parse::<f64>().ok()
+    };
+    assert!(maximum("route.eu.us.put.outage") > Some(24.0), "{csv}");
+    assert_eq!(maximum("route.eu.us+asia.dns_failover.outage"), Some(0.0));
+    assert!(maximum("datacenter.us.zone.default.writes_unavailable").is_some());
+    assert!(maximum("wan.bytes_per_node_second") > Some(0.0));
+    assert_eq!(["held", "wan.held", "bytes_per_node_second"].map(maximum), [Some(1.0), None, None]);
+
+    sweep("first --shard 1/2");
+    sweep("second --shard 2/2");
+    sim(&dir, "merge first second --out merged", &[], 0);
+    fs::create_dir(dir.join("resumed")).unwrap();
+    fs::write(dir.join("resumed/sweep.json"), read("whole", "sweep.json")).unwrap();
+    fs::write(dir.join("resumed/rows.jsonl"), read("second", "results.jsonl") + "{\"un").unwrap();
+    assert!(sweep("resumed").contains("1 unit of them from an earlier run"));
+    for file in ["results.jsonl", "table.csv", "table.md"] {
+        assert!(
+            ["merged", "resumed"].iter().all(|it| read(it, file) == read("whole", file)),
+            "{file}"
+        );
+    }
+}
+
+#[test]
+fn a_comparison_pairs_datacenters_and_routes_by_name() {
+    let command = "compare three.toml --seeds 1 --set-b wan.fault[0].for=10s --set-b datacenter[0].work[1]={at='12s',put='j',datacenter='us'}";
+    let text = sim(&directory("datacenters-compare"), command, &[CUT], 0);
+    for (start, part) in [
+        ("route.eu.us.put.outage ", " s shorter"),
+        ("datacenter.asia.false_failures ", "equal in every seed"),
+        ("wan.bytes_per_node_second ", "B/s"),
+        ("only in A", "route.eu.us.dns.failed"),
+        ("only in B", "route.eu.us.put_2.failed"),
+    ] {
+        assert!(
+            text.lines().any(|it| it.starts_with(start) && it.contains(part)),
+            "{start}: {text}"
+        );
+    }
+}
+
+#[test]
+fn why_explains_the_named_datacenter_of_a_report_or_a_scenario() {
+    let dir = directory("datacenters-why");
+    let sets = ["duration=15s", "datacenter[1].nodes={ name = 'west{n}' }"];
+    sim(&dir, "run three.toml --seeds 1", &sets, 0);
+    let [stored, rerun] =
+        [("reports/three", &[][..]), ("three.toml", &sets)].map(|(source, sets)| {
+            let why = |flag, code| sim(&dir, &format!("why {source} --leader{flag}"), sets, code);
+            assert!(why("", 2).contains("add --datacenter with one of eu, us, asia"));
+            assert!(why(" --datacenter mars", 2).contains("`mars`: no such datacenter"));
+            assert!(!why(" --datacenter eu", 0).contains("west"));
+            why(" --datacenter us", 0)
+        });
+    assert!(stored.contains("west") && stored == rerun, "{stored}\n{rerun}");
 }
 
 #[test]

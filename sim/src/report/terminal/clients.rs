@@ -1,41 +1,32 @@
 //! What the clients of servers experienced, for the terminal.
 
-use super::{ROWS_SHOWN, row, whole};
-use crate::base::grouped;
-use crate::results::metrics::SeedResult;
-use crate::results::outcome::{
-    LONGEST, Outcome, Quantiles, Shown, WriteFigures, ZoneFigures, figure, host_in_zone,
-};
-use crate::scenario::{Measure, Scenario};
+use super::{ROWS_SHOWN, median, row, times};
+use crate::base::thousands;
+use crate::results::PoolSummary;
+use crate::results::outcome::{LONGEST, ZoneFigures, host_in_zone};
+use crate::scenario::Measure;
 
 /// Most zones side by side.
 const COLUMNS: usize = 3;
 
 /// The table of zones, and the locks that were lost in the seed that the report shows.
-pub(super) fn by_zone(
-    scenario: &Scenario,
-    (outcome, results): (&Outcome, &[SeedResult]),
-    writes: &WriteFigures,
-) -> Vec<String> {
+pub(super) fn by_zone(pool: &PoolSummary<'_>) -> Vec<String> {
     let mut lines = Vec::new();
-    if writes.zones.is_empty() {
-        return lines;
-    }
+    let Some(writes) = crate::report::zones::measured(pool) else { return lines };
     for zones in writes.zones.chunks(COLUMNS) {
-        lines.extend(table(zones, results.len()));
+        lines.extend(table(zones, pool.results.len()));
     }
-    lines.push(match results.len() {
+    lines.push(match pool.results.len() {
         1 => format!("  {LONGEST}."),
         seeds => format!("  {LONGEST}: median (worst) of {seeds} seeds."),
     });
-    let shown = Shown::of(outcome, results, Some(writes)).map_or(0, |it| it.seed);
-    let seed = results.iter().zip(&writes.seeds).find(|(result, _)| result.seed == shown);
-    let lost = seed.map_or(&[][..], |(_, seed)| &seed.impact.locks_lost);
+    let shown = pool.shown().map_or(0, |it| it.seed);
+    let lost = pool.locks_lost(shown);
     if !lost.is_empty() {
         lines.push(String::new());
     }
     for lock in lost.iter().take(ROWS_SHOWN) {
-        let movement = lock.movement(|host| host_in_zone(scenario, host));
+        let movement = lock.movement(|host| host_in_zone(pool.scenario, host));
         lines.push(row("lock lost", format!("seed {shown}: {movement}")));
         lines.push(row("", format!("why: {}", lock.why())));
     }
@@ -68,33 +59,20 @@ fn table(zones: &[ZoneFigures], seeds: usize) -> Vec<String> {
 }
 
 /// Figures of the cluster as a whole.
-pub(super) fn cluster(writes: &WriteFigures) -> Vec<String> {
-    let again = &writes.writes_again_s;
-    let time = |value: Option<f64>| figure(value, 2, " s");
+pub(super) fn cluster(pool: &PoolSummary<'_>) -> Vec<String> {
+    let Some(writes) = &pool.writes else { return Vec::new() };
+    let (again, over) = (&writes.writes_again_s, median(pool));
     let what = "from the loss of the leader to the next write of any client";
-    let text = match again.seeds {
+    let failover = match again.seeds {
         0 if writes.writes_acknowledged.max == Some(0.0) => "no writes".to_owned(),
         0 => "no leader was lost".to_owned(),
-        1 => format!("{} {what}", time(again.median)),
-        losses => format!(
-            "median {}, p99 {}, worst {} {what} ({losses} losses)",
-            time(again.median),
-            time(again.p99),
-            time(again.max)
-        ),
+        1 => format!("{} {what}", times(again)),
+        losses => format!("{} {what} ({losses} losses)", times(again)),
     };
-    let count = |it: &Quantiles| grouped(whole(it.median.unwrap_or_default()));
-    let over = if writes.seeds.len() == 1 { "" } else { " (median)" };
-    vec![
-        row("leader failover", text),
-        row(
-            "writes",
-            format!(
-                "{} acknowledged; {} reads and writes failed or timed out{over}",
-                count(&writes.writes_acknowledged),
-                count(&writes.requests_unanswered)
-            ),
-        ),
-        row("leaders", format!("{} terms had a leader{over}", count(&writes.leaders))),
-    ]
+    let counts = [&writes.writes_acknowledged, &writes.requests_unanswered, &writes.leaders];
+    let [acked, failed, terms] = counts.map(|it| thousands(it.median.unwrap_or_default(), 0));
+    let writes =
+        format!("{acked} acknowledged; {failed} reads and writes failed or timed out{over}");
+    let leaders = format!("{terms} terms had a leader{over}");
+    vec![row("leader failover", failover), row("writes", writes), row("leaders", leaders)]
 }

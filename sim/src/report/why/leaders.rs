@@ -101,7 +101,7 @@ impl<'a> WhyLeader<'a> {
         let loss = since.unwrap_or(index);
         let (lost, at) = (loss.checked_sub(1).and_then(|it| leads[it].leader), leads[loss].at);
         let term = lost.map_or(0, |(_, term)| term);
-        let mut lines = lost.map_or_else(Vec::new, |lost| self.causes(lost, at));
+        let mut lines = lost.map_or_else(Vec::new, |(server, term)| self.causes(server, term, at));
         let next = all.iter().find_map(|it| {
             // A paused leader may go on in its term, and a new cluster starts with a low one.
             let (server, later) = it.leader.filter(|(_, later)| *later > term || it.at > at)?;
@@ -110,8 +110,8 @@ impl<'a> WhyLeader<'a> {
         let end = self.document.duration;
         let (until, later, text) =
             next.unwrap_or_else(|| (end, term, "the run ends without a new leader".to_owned()));
-        self.add_elections((at, until), if later < term { 0 } else { term }, &mut lines);
-        self.add_cluster_events((at, until), &mut lines);
+        self.add_elections(at, until, if later < term { 0 } else { term }, &mut lines);
+        self.add_cluster_events(at, until, &mut lines);
         lines.push(Line { at: until, text });
         lines.order_by_key(|line| line.at);
         lines
@@ -123,7 +123,7 @@ impl<'a> WhyLeader<'a> {
     }
 
     /// Why a server ceased to lead, or to be followed, at a moment.
-    fn causes(&self, (server, term): (u32, u64), loss: u64) -> Vec<Line> {
+    fn causes(&self, server: u32, term: u64, loss: u64) -> Vec<Line> {
         let name = self.name(server);
         let line = |at: u64, text: String| Line { at, text };
         let ends =
@@ -209,7 +209,7 @@ impl<'a> WhyLeader<'a> {
     }
 
     /// Changes of the membership, faults that hit a role and servers that exit, from shortly before a loss on.
-    fn add_cluster_events(&self, (loss, until): (u64, u64), lines: &mut Vec<Line>) {
+    fn add_cluster_events(&self, loss: u64, until: u64, lines: &mut Vec<Line>) {
         let run = Run { document: self.document, servers: self.servers };
         let line = |event: &Event| {
             let text = if let Change::Voters(voters) = &event.change {
@@ -226,7 +226,7 @@ impl<'a> WhyLeader<'a> {
     }
 
     /// Who asked for votes from about the loss of a leader on, with what came of it, and whose disk was slow.
-    fn add_elections(&self, (loss, until): (u64, u64), term: u64, lines: &mut Vec<Line>) {
+    fn add_elections(&self, loss: u64, until: u64, term: u64, lines: &mut Vec<Line>) {
         let (since, slow_since) =
             (loss.saturating_sub(CAUSES_WITHIN), loss.saturating_sub(DISKS_WITHIN));
         let mut told: Vec<Line> = self

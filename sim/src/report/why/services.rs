@@ -60,9 +60,9 @@ fn causes(run: Run<'_>, service: u32, outage: &Outage) -> Vec<Line> {
             lines.extend(run.host_lines(host, &period));
         }
         // An instance can be withheld because of a failure that is long past.
-        let since = failing_since(run, (service, host), *period.start())..=outage.until;
+        let since = failing_since(run, service, host, *period.start())..=outage.until;
         lines.extend(run.serf_health(host, &since));
-        lines.extend(instance_lines(run, (service, host), &since));
+        lines.extend(instance_lines(run, service, host, &since));
     }
     let text = format!("on {client}, {} {symptom}", outage.measure.label());
     lines.push(Line { at: outage.from, text });
@@ -92,7 +92,7 @@ fn ending(run: Run<'_>, service: u32, outage: &Outage) -> String {
 
 /// When the catalog's last failure of an instance began, if it lasted at `at`; otherwise `at`.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other changes are not about the catalog")]
-fn failing_since(run: Run<'_>, (service, host): (u32, u32), at: u64) -> u64 {
+fn failing_since(run: Run<'_>, service: u32, host: u32, at: u64) -> u64 {
     let listed = |event: &Event| match event.change {
         Change::Listed(found, status) if (found, event.host) == (service, host) => {
             Some((event.at, status))
@@ -110,7 +110,8 @@ fn failing_since(run: Run<'_>, (service, host): (u32, u32), at: u64) -> u64 {
 #[expect(clippy::wildcard_enum_match_arm, reason = "other changes are not about instances")]
 fn instance_lines(
     run: Run<'_>,
-    (service, host): (u32, u32),
+    service: u32,
+    host: u32,
     period: &RangeInclusive<u64>,
 ) -> Vec<Line> {
     let (name, host_name) = (&run.servers.services[service as usize], run.name(host));

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use super::Why;
-use crate::results::history::{Document, History, LIMIT};
-use crate::scenario::{LATER_RULES, parse};
-use crate::world;
+use crate::results::PoolRun;
+use crate::results::history::{Document, LIMIT};
+use crate::run::{Options, run};
+use crate::scenario::{LATER_RULES, Spec};
 
 const CLUSTER: &str =
     "nodes = { count = 8, name = \"host{n}\" }\nduration = \"60s\"\nstart = \"warm\"\n";
@@ -14,9 +15,13 @@ fn recorded(text: &str, limit: usize) -> Document {
     let text = format!("title = \"T\"\n{CLUSTER}{text}");
     // Without these rules a few nodes already have chains of several hops.
     let sets = LATER_RULES.map(|rule| format!("config.{rule}=false"));
-    let scenario = parse(&text, Path::new("test.toml"), &sets).expect("a scenario");
-    let history = History::new(&scenario, limit);
-    world::run_recorded(&scenario, 1, Some(history), &mut |_| {}).1.expect("a history")
+    played(&Spec::parse(&text, Path::new("test.toml"), &sets).unwrap(), Some(limit))
+        .history
+        .unwrap()
+}
+
+fn played(spec: &Spec, history: Option<usize>) -> PoolRun {
+    run(spec, 1, &Options { history, ..Options::default() }).into_root()
 }
 
 fn told(text: &str, observer: &str, subject: &str) -> String {
@@ -105,11 +110,7 @@ fn the_limit_is_kept_and_said() {
     let text = "title = \"T\"\nnodes = 40\nduration = \"10s\"\nstart = { kind = \"cold\", stagger = \"0s\", \
                 join = \"discover\", discover_limit = 3, join_after = \"200ms\" }\n[[work]]\nat = \"5s\"\n\
                 event = \"deploy\"\n";
-    let scenario = parse(text, Path::new("test.toml"), &[]).expect("a scenario");
-    let of = |limit: usize| {
-        let history = Some(History::new(&scenario, limit));
-        world::run_recorded(&scenario, 1, history, &mut |_| {}).1.expect("a history")
-    };
+    let of = |limit| played(&Spec::of(text), Some(limit)).history.unwrap();
     let (small, whole) = (of(1_000), of(LIMIT));
     assert!(whole.len() > 1_560, "every pair meets: {}", whole.len());
     assert!(small.len() <= 1_000, "{}", small.len());
@@ -122,9 +123,6 @@ fn the_limit_is_kept_and_said() {
 #[test]
 fn a_recorded_run_has_the_same_hash() {
     let text = format!("title = \"T\"\n{CLUSTER}[[fault]]\nat = \"5s\"\ncrash = [\"host3\"]\n");
-    let scenario = parse(&text, Path::new("test.toml"), &[]).expect("a scenario");
-    let alone = world::run(&scenario, 1, &mut |_| {});
-    let history = Some(History::new(&scenario, LIMIT));
-    let heard = world::run_recorded(&scenario, 1, history, &mut |_| {}).0;
-    assert_eq!(alone.trace_hash, heard.trace_hash);
+    let hash = |history| played(&Spec::of(&text), history).result.trace_hash;
+    assert_eq!(hash(None), hash(Some(LIMIT)));
 }

@@ -1,10 +1,10 @@
-//! How each invariant fared over all seeds.
+//! The verdict on each invariant over all seeds.
 
 use serde::Serialize;
 
 use crate::check::{self, Standing};
 use crate::results::metrics::SeedResult;
-use crate::scenario::{Nanos, Scenario};
+use crate::scenario::{Datacenter, Nanos, Scenario};
 
 /// One invariant over all seeds.
 #[derive(Clone, Debug, Serialize)]
@@ -40,11 +40,11 @@ pub struct Failure {
 }
 
 /// Counts the verdicts of all seeds.
-pub(super) fn judge(scenario: &Scenario, results: &[SeedResult]) -> Vec<InvariantOutcome> {
+pub(super) fn judge(scenario: &Datacenter, results: &[SeedResult]) -> Vec<InvariantOutcome> {
     if results.iter().all(|result| result.invariants.is_empty()) {
         return Vec::new();
     }
-    check::names_of(scenario).into_iter().map(|name| judge_one(name, scenario, results)).collect()
+    check::names_for(scenario).into_iter().map(|name| judge_one(name, scenario, results)).collect()
 }
 
 fn judge_one(name: &'static str, scenario: &Scenario, results: &[SeedResult]) -> InvariantOutcome {
@@ -78,22 +78,21 @@ fn judge_one(name: &'static str, scenario: &Scenario, results: &[SeedResult]) ->
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
     use crate::check::Violation;
-    use crate::scenario::parse;
-    use crate::world::run;
+    use crate::run::{Options, run};
+    use crate::scenario::Spec;
 
     #[test]
     fn the_first_seed_that_breaks_an_invariant_is_named() {
         let text = "title = \"t\"\nnodes = 3\nduration = \"2s\"\nunchecked = [\"edges\"]\n";
-        let scenario = parse(text, Path::new("t.toml"), &[]).expect("a valid scenario");
-        let mut results: Vec<_> = (1..=3).map(|seed| run(&scenario, seed, &mut |_| ())).collect();
+        let spec = Spec::of(text);
+        let mut results: Vec<_> =
+            (1..=3).map(|seed| run(&spec, seed, &Options::default()).into_root().result).collect();
         let broken = &mut results[1].invariants[0];
         broken.standing = Standing::Fail;
         broken.first = Some(Violation { at: 7, text: "it fell".into() });
-        let outcomes = judge(&scenario, &results);
+        let outcomes = judge(spec.root(), &results);
         let first = outcomes[0].first.as_ref().expect("one failed");
         assert_eq!((outcomes[0].fail, first.seed, first.at, &*first.text), (1, 2, 7, "it fell"));
         let edges = outcomes.iter().find(|it| it.name == "edges").expect("listed");

@@ -1,4 +1,4 @@
-//! How the requests to other datacenters fared, over all seeds.
+//! The requests to other datacenters, over all seeds.
 
 use serde::Serialize;
 
@@ -60,6 +60,17 @@ impl RouteFigures {
         all
     }
 
+    pub(crate) const fn verb(group: &RemoteClients) -> &'static str {
+        match group.verb {
+            RemoteVerb::Put => "put",
+            RemoteVerb::Read(ReadMode::Default) => "read",
+            RemoteVerb::Read(ReadMode::Consistent) => "consistent read",
+            RemoteVerb::Read(ReadMode::Stale) => "stale read",
+            RemoteVerb::Dns => "DNS",
+            RemoteVerb::Failover => "DNS failover",
+        }
+    }
+
     /// `dc1 → dc2: put "a"`.
     pub(crate) fn heading(&self) -> String {
         format!("{} → {}: {}", self.from, self.to.join(", "), self.request)
@@ -81,14 +92,7 @@ impl RouteFigures {
 }
 
 fn request(group: &RemoteClients) -> String {
-    let verb = match group.verb {
-        RemoteVerb::Put => "put",
-        RemoteVerb::Read(ReadMode::Default) => "read",
-        RemoteVerb::Read(ReadMode::Consistent) => "consistent read",
-        RemoteVerb::Read(ReadMode::Stale) => "stale read",
-        RemoteVerb::Dns => "DNS",
-        RemoteVerb::Failover => "DNS failover",
-    };
+    let verb = RouteFigures::verb(group);
     match &group.names[..] {
         [only] => format!("{verb} \"{}\"", named(only)),
         names => format!("{verb}, {} keys", names.len()),

@@ -21,29 +21,31 @@ pub struct SizeFigures {
     pub seen_most: u64,
 }
 
-/// Takes the samples of all seeds together; they are of the same moments.
-pub(super) fn figures(seeds: &[Aftermath]) -> Vec<SizeFigures> {
-    let Some(first) = seeds.first() else { return Vec::new() };
-    let at = |(index, sample): (usize, &ClusterSize)| {
-        let column = |pick: fn(&ClusterSize) -> u64| {
-            let mut values: Vec<u64> =
-                seeds.iter().filter_map(|it| it.cluster_size.get(index)).map(pick).collect();
-            values.order();
-            values
+impl SizeFigures {
+    /// Takes the samples of all seeds together; they are of the same moments.
+    pub(crate) fn all(seeds: &[Aftermath]) -> Vec<Self> {
+        let Some(first) = seeds.first() else { return Vec::new() };
+        let at = |(index, sample): (usize, &ClusterSize)| {
+            let column = |pick: fn(&ClusterSize) -> u64| {
+                let mut values: Vec<u64> =
+                    seeds.iter().filter_map(|it| it.cluster_size.get(index)).map(pick).collect();
+                values.order();
+                values
+            };
+            let middle = |values: Vec<u64>| values.get(values.len() / 2).copied().unwrap_or(0);
+            Self {
+                at_s: seconds(sample.at),
+                living: middle(column(|it| it.living)),
+                seen_least: column(|it| it.seen_least).first().copied().unwrap_or(0),
+                seen_median: middle(column(|it| it.seen_median)),
+                seen_most: column(|it| it.seen_most).last().copied().unwrap_or(0),
+            }
         };
-        let middle = |values: Vec<u64>| values.get(values.len() / 2).copied().unwrap_or(0);
-        SizeFigures {
-            at_s: seconds(sample.at),
-            living: middle(column(|it| it.living)),
-            seen_least: column(|it| it.seen_least).first().copied().unwrap_or(0),
-            seen_median: middle(column(|it| it.seen_median)),
-            seen_most: column(|it| it.seen_most).last().copied().unwrap_or(0),
-        }
-    };
-    first.cluster_size.iter().enumerate().map(at).collect()
+        first.cluster_size.iter().enumerate().map(at).collect()
+    }
 }
 
-/// The median sight of the cluster as a sentence: `52, 26 from 48 s, 52 from 112 s`. `None`: nothing was measured, or the
+/// The median size of a member list as a sentence: `52, 26 from 48 s, 52 from 112 s`. `None`: nothing was measured, or the
 /// changes are too many to read.
 #[must_use]
 pub fn size_in_words(sizes: &[SizeFigures]) -> Option<String> {

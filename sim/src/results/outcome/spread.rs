@@ -85,11 +85,9 @@ pub(super) fn departures(results: &[SeedResult]) -> Vec<DepartureFigures> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
     use super::*;
-    use crate::scenario::parse;
-    use crate::world::run;
+    use crate::run::{Options, run};
+    use crate::scenario::Spec;
 
     /// The second departure of one seed was taken for the second of the other, whoever it was.
     #[test]
@@ -97,8 +95,9 @@ mod tests {
         let text = "title = \"t\"\nnodes = 6\nduration = \"40s\"\n\
                     [[fault]]\nat = \"1s\"\ncrash = [\"host2\"]\n\
                     [[work]]\nat = \"20s\"\nleave = [\"host3\"]\n";
-        let scenario = parse(text, Path::new("t.toml"), &[]).expect("a valid scenario");
-        let mut results: Vec<_> = (1..=2).map(|seed| run(&scenario, seed, &mut |_| ())).collect();
+        let spec = Spec::of(text);
+        let mut results: Vec<_> =
+            (1..=2).map(|seed| run(&spec, seed, &Options::default()).into_root().result).collect();
         results[1].departures.remove(0);
         let figures = departures(&results);
         let seeds = |index: usize| (figures[index].node.as_str(), figures[index].t100.seeds);

@@ -1,4 +1,4 @@
-//! How writes fared where a scenario has servers, over all seeds.
+//! Writes and leader failovers over all seeds, and the expectations about them.
 
 use serde::Serialize;
 
@@ -8,9 +8,9 @@ use crate::base::seconds;
 use crate::results::metrics::impact::Impact;
 use crate::results::metrics::servers::ServerHistory;
 use crate::results::metrics::{SeedResult, Verdict, Writes};
-use crate::scenario::{Measure, Objective, Scenario, WritesAgain};
+use crate::scenario::{Datacenter, Measure, Objective, Scenario, WritesAgain};
 
-/// Figures over seeds that stand beside those of an [`Outcome`](super::Outcome).
+/// The metrics of servers and their clients, over seeds.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 #[non_exhaustive]
 pub struct WriteFigures {
@@ -19,7 +19,7 @@ pub struct WriteFigures {
     pub writes_again_s: Quantiles,
     /// Writes that were acknowledged, over seeds.
     pub writes_acknowledged: Quantiles,
-    /// Terms in which somebody led, over seeds.
+    /// Terms that had a leader, over seeds.
     pub leaders: Quantiles,
     /// Requests without an answer in time, over seeds.
     pub requests_unanswered: Quantiles,
@@ -35,10 +35,8 @@ impl WriteFigures {
     #[must_use]
     pub fn of(seeds: Vec<Writes>) -> Option<Self> {
         seeds.first()?;
-        let over = |pick: fn(&Writes) -> u64| {
-            let count = |seed| super::count(usize::try_from(pick(seed)).unwrap_or(usize::MAX));
-            Quantiles::of(seeds.iter().map(|seed| Some(count(seed))))
-        };
+        let over =
+            |pick: fn(&Writes) -> u64| Quantiles::of(seeds.iter().map(|it| Some(pick(it) as f64)));
         let again = seeds.iter().flat_map(|seed| &seed.again);
         Some(Self {
             writes_again_s: Quantiles::of(again.map(|time| time.map(seconds))),
@@ -51,7 +49,7 @@ impl WriteFigures {
     }
 
     /// The position of the seed that was worst for clients: by lost locks, then by the sum of the times of all zones.
-    pub(super) fn worst_seed(&self) -> Option<usize> {
+    pub(crate) fn worst_seed(&self) -> Option<usize> {
         let harm = |impact: &Impact| {
             let times = impact.zones.iter().flat_map(|zone| {
                 let read =
@@ -64,7 +62,7 @@ impl WriteFigures {
         (0..self.seeds.len()).rev().max_by_key(|index| harm(&self.seeds[*index].impact))
     }
 
-    /// What servers did in the run that was recorded; `None`: nobody kept it.
+    /// What servers did in the run that was recorded; `None`: none was.
     #[must_use]
     pub fn recorded(&self) -> Option<&ServerHistory> {
         self.seeds.iter().find_map(|seed| seed.history.as_ref())
@@ -79,13 +77,22 @@ impl WriteFigures {
     }
 }
 
-/// How each expectation about servers fared. Their verdicts stand behind those of the others.
-pub(super) fn judge(scenario: &Scenario, results: &[SeedResult]) -> Vec<ExpectOutcome> {
+/// The counts of an objective over all seeds, by the index of its verdict. A [`Verdict`] has no field for a count.
+pub(super) type Counts<'a> = dyn Fn(usize, &Objective) -> Quantiles + 'a;
+
+/// Judges the expectations about servers. Their verdicts follow those of the others.
+pub(super) fn judge(
+    scenario: &Datacenter,
+    results: &[SeedResult],
+    counts: &Counts<'_>,
+) -> Vec<ExpectOutcome> {
     let Some(servers) = scenario.servers() else { return Vec::new() };
     let first = scenario.expects.len();
-    let failovers = (first..).zip(&servers.expects).map(|it| failover(scenario, results, it));
+    let failovers =
+        (first..).zip(&servers.expects).map(|(index, it)| failover(scenario, results, index, it));
     let objectives = (first + servers.expects.len()..).zip(&servers.objectives);
-    failovers.chain(objectives.map(|it| objective(scenario, results, it))).collect()
+    let objectives = objectives.map(|(index, it)| objective(scenario, results, index, it, counts));
+    failovers.chain(objectives).collect()
 }
 
 fn verdicts(results: &[SeedResult], index: usize) -> impl Iterator<Item = &Verdict> {
@@ -95,7 +102,8 @@ fn verdicts(results: &[SeedResult], index: usize) -> impl Iterator<Item = &Verdi
 fn failover(
     scenario: &Scenario,
     results: &[SeedResult],
-    (index, expect): (usize, &WritesAgain),
+    index: usize,
+    expect: &WritesAgain,
 ) -> ExpectOutcome {
     // A verdict that holds without a time is that of a seed in which the leader survived.
     let with_loss = verdicts(results, index).filter(|it| !it.held || it.at.is_some());
@@ -123,12 +131,12 @@ fn failover(
 fn objective(
     scenario: &Scenario,
     results: &[SeedResult],
-    (index, objective): (usize, &Objective),
+    index: usize,
+    objective: &Objective,
+    counts: &Counts<'_>,
 ) -> ExpectOutcome {
     let is_count = objective.measure.is_count();
-    // A verdict has no field for a count, so its text is the number.
-    let counts = || Quantiles::of(verdicts(results, index).map(|it| it.measured.parse().ok()));
-    let figures = if is_count { counts() } else { times(results, index) };
+    let figures = if is_count { counts(index, objective) } else { times(results, index) };
     let words = |value: Option<f64>| match value {
         None => "did not end".to_owned(),
         Some(count) if is_count => format!("{count}"),

@@ -4,28 +4,30 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{count, seconds};
+use crate::base::seconds;
+use crate::results::Run;
 use crate::results::metrics::Writes;
-use crate::scenario::Measure;
+use crate::results::outcome::RouteFigures;
+use crate::scenario::Spec;
 
 /// The figures of a run with servers. Rows of older sweeps lack them.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct ClientFigures {
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ClientRow {
     /// After each loss of a leader, the time until any client wrote again.
-    writes_again_s: Vec<Option<f64>>,
-    zones: Vec<Zone>,
+    pub(super) writes_again_s: Vec<Option<f64>>,
+    pub(super) zones: Vec<Zone>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Zone {
-    name: String,
+#[derive(Serialize, Deserialize)]
+pub(super) struct Zone {
+    pub(super) name: String,
     /// The keys of the figures that are only lower bounds.
-    unresolved: Vec<String>,
+    pub(super) unresolved: Vec<String>,
     #[serde(flatten)]
-    figures: BTreeMap<String, f64>,
+    pub(super) figures: BTreeMap<String, f64>,
 }
 
-impl ClientFigures {
+impl ClientRow {
     pub(crate) fn of(writes: &Writes) -> Self {
         let mut zones = Vec::new();
         for zone in writes.impact.zones.iter().filter(|zone| !zone.measures.is_empty()) {
@@ -39,30 +41,42 @@ impl ClientFigures {
         }
         Self { writes_again_s: writes.again.iter().map(|it| it.map(seconds)).collect(), zones }
     }
-
-    /// The figures of the zones by name, such as `zone.a.dns_dead`.
-    pub(crate) fn samples(&self) -> Vec<(String, Vec<Option<f64>>)> {
-        let mut samples = Vec::new();
-        for Zone { name, unresolved, figures } in &self.zones {
-            let measures = Measure::ALL
-                .iter()
-                .filter_map(|it| Some((it.key(), *figures.get(&it.json_key())?)));
-            for (key, value) in measures.chain([(UNRESOLVED, count(unresolved.len()))]) {
-                samples.push((format!("zone.{name}.{key}"), vec![Some(value)]));
-            }
-        }
-        samples
-    }
-
-    /// The same, and the failover time of each lost leader. A comparison leaves that out: seeds without a loss have no pair.
-    pub(super) fn all_samples(&self) -> Vec<(String, Vec<Option<f64>>)> {
-        let mut samples = self.samples();
-        if !self.writes_again_s.is_empty() {
-            samples.push(("writes_again".into(), self.writes_again_s.clone()));
-        }
-        samples
-    }
 }
 
-/// The sample that counts a zone's figures that are only lower bounds.
-pub(super) const UNRESOLVED: &str = "unresolved";
+/// One group of clients that send requests to other datacenters.
+#[derive(Serialize, Deserialize)]
+pub(super) struct RouteRow {
+    /// `eu.us.put` or `eu.us+asia.dns_failover`; `eu.us.put_2` for a second group of the same kind.
+    pub(super) name: String,
+    pub(super) requests: u64,
+    pub(super) failed: u64,
+    pub(super) slowest_answer_s: Option<f64>,
+    /// This and the following times are zero if no request failed, so that every seed has a value to compare.
+    pub(super) slowest_failure_s: f64,
+    pub(super) outage_s: f64,
+    pub(super) recovery_s: Option<f64>,
+}
+
+impl RouteRow {
+    pub(super) fn all(spec: &Spec, run: &Run) -> Vec<Self> {
+        let (mut rows, mut seen) = (Vec::new(), BTreeMap::new());
+        for (from, routes) in spec.datacenters.iter().zip(&run.routes) {
+            for (group, route) in from.servers().iter().flat_map(|it| &it.remote).zip(routes) {
+                let to = group.datacenters.iter().map(|to| spec.datacenters[*to].name.as_str());
+                let verb = RouteFigures::verb(group).to_lowercase().replace(' ', "_");
+                let name = format!("{}.{}.{verb}", from.name, Vec::from_iter(to).join("+"));
+                let nth = *seen.entry(name.clone()).and_modify(|it| *it += 1).or_insert(1);
+                rows.push(Self {
+                    name: if nth == 1 { name } else { format!("{name}_{nth}") },
+                    requests: route.requests,
+                    failed: route.failed,
+                    slowest_answer_s: route.slowest_answer.map(seconds),
+                    slowest_failure_s: route.slowest_failure.map_or(0.0, seconds),
+                    outage_s: seconds(route.outage),
+                    recovery_s: route.recovery.or((route.failed == 0).then_some(0)).map(seconds),
+                });
+            }
+        }
+        rows
+    }
+}

@@ -7,9 +7,9 @@ mod places;
 mod plan;
 mod row;
 mod run;
+mod series;
 mod store;
 mod table;
-mod whole;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,14 +20,16 @@ use uwasa_core::text::shown;
 use crate::base::folder;
 use crate::run::runner::RunError;
 
-pub(crate) use clients::ClientFigures;
 pub use grid::{Axis, Grid, Point, Shard};
 pub use merge::merge;
+pub(crate) use places::Places;
 pub use plan::{Manifest, Order, Plan};
-pub use row::{Aftermath, Event, Figures, Gone, Invariant, Row, Sizes, Verdict};
+pub use row::{Event, Gone, Invariant, Sizes, Verdict};
+pub(crate) use row::{Line, PoolRow, REQUIRED, RunRow};
 pub use run::{Done, Sweep};
+pub(crate) use series::{Collector, Name, Scope, Series, Subject};
+pub(crate) use store::find;
 pub use store::{CSV, MARKDOWN, RESULTS, Store};
-pub use whole::{Finished, Lines, read};
 
 /// Why a sweep could not be done.
 #[derive(Debug, Error)]

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::SweepError;
 use super::plan::Manifest;
-use super::row::Row;
+use super::row::{Line, REQUIRED};
 
 /// Most bytes of a row.
 const ROW_MAX: u64 = 64 << 20;
@@ -31,7 +31,7 @@ impl Place {
 
 /// Finished units by index.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Places {
+pub(crate) struct Places {
     files: Vec<PathBuf>,
     of: BTreeMap<usize, Place>,
 }
@@ -114,7 +114,7 @@ impl Places {
     }
 
     /// All rows in order, each with its unit.
-    pub(super) fn lines(
+    pub(crate) fn lines(
         &self,
     ) -> Result<impl Iterator<Item = Result<(usize, String), SweepError>>, SweepError> {
         let mut reader = self.reader()?;
@@ -157,8 +157,11 @@ impl Reader<'_> {
 /// The unit of a line, if it is a row of this sweep.
 fn checked(line: &[u8], manifest: &Manifest) -> Result<usize, String> {
     let text = str::from_utf8(line).map_err(|_| "is not UTF-8".to_owned())?;
-    let row: Row =
+    let row: Line =
         serde_json::from_str(text).map_err(|error| format!("is not a valid row: {error}"))?;
+    if let Some(metric) = REQUIRED.iter().find(|it| row.run.root.values.sample(it).is_none()) {
+        return Err(format!("is not a valid row: missing field `{}`", metric.json_key()));
+    }
     let (point, seed) = manifest
         .unit(row.unit)
         .filter(|_| manifest.shard.holds(row.unit))

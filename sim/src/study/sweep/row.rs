@@ -1,96 +1,123 @@
-//! What a sweep keeps of one run: the key figures, one row of JSON.
+//! What a sweep stores of one run: a line of JSON. Times are in seconds, and `null` means never.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use uwasa_core::collections::Order as _;
 
-use super::ClientFigures;
+use super::clients::{ClientRow, RouteRow};
 use crate::base::{count, reached, seconds};
 use crate::check::Standing;
-use crate::results::metrics::{self, ClusterSize, Departure, EventSpread, SeedResult};
-use crate::results::outcome::bytes_per_second;
-use crate::scenario::Scenario;
+use crate::results::metric_table::{
+    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, CONVERGED_AT, DATAGRAMS, FALSE_FAILED, FALSE_FAILURES,
+    LAST_FAULT, Metric, PROBES_FAILED, RECOVERY, REFUTATIONS, SUSPICIONS, Values, walk,
+};
+use crate::results::metrics::{self, ClusterSize, Departure, EventSpread};
+use crate::results::{PoolRun, Run};
+use crate::scenario::{Datacenter, Spec};
 
-/// The key figures of one run. Times in seconds; `null` where something never happened.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Row {
-    /// Index of the unit: index of the point times the number of seeds, plus the index of the seed.
-    pub unit: usize,
-    /// What the point changes.
-    pub point: BTreeMap<String, Value>,
-    /// The seed.
-    pub seed: u64,
-    /// The figures.
+/// The metrics that every release has stored.
+pub(crate) const REQUIRED: [&Metric; 8] = [
+    FALSE_FAILED,
+    FALSE_FAILURES,
+    BYTE_RATE,
+    DATAGRAMS,
+    CONVERGED_AT,
+    PROBES_FAILED,
+    SUSPICIONS,
+    REFUTATIONS,
+];
+
+/// A line of `results.jsonl`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Line {
+    /// The index of the point times the number of seeds, plus the index of the seed.
+    pub(crate) unit: usize,
+    pub(crate) point: BTreeMap<String, Value>,
+    pub(crate) seed: u64,
     #[serde(flatten)]
-    pub figures: Figures,
+    pub(crate) run: RunRow,
 }
 
-/// The key figures of one run, whatever it was run for.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Figures {
-    /// Hash of the resolved scenario, 16 hexadecimal digits.
-    pub config_hash: String,
-    /// Trace hash, 16 hexadecimal digits.
-    pub trace_hash: String,
-    /// Members.
-    pub nodes: usize,
-    /// Virtual time simulated.
-    pub duration_s: f64,
-    /// Whether every expectation held in this seed.
-    pub held: bool,
-    /// Verdict on each expectation, in order of the file.
-    pub verdicts: Vec<Verdict>,
-    /// Each invariant that was checked.
-    pub invariants: Vec<Invariant>,
-    /// Each user event, in order of sending.
-    pub events: Vec<Event>,
-    /// Each crash and leave, in order of time.
-    pub departures: Vec<Gone>,
-    /// Members that somebody declared failed while they were up and reachable.
-    pub false_failed: usize,
-    /// How often somebody declared such a member failed.
-    pub false_failures: usize,
-    /// Mean bytes sent per living node and second.
-    pub bytes_per_node_second: Option<f64>,
-    /// Datagrams sent, all nodes together.
-    pub datagrams: u64,
-    /// When all had found each other for the first time, lasting until the next fault.
-    pub converged_at_s: Option<f64>,
-    /// Probe rounds that failed.
-    pub probes_failed: u64,
-    /// Suspicions started.
-    pub suspicions: u64,
-    /// Refutations.
-    pub refutations: u64,
+/// The figures of a [`Run`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct RunRow {
+    /// The only datacenter, or the WAN pool with the trace hash, the verdicts and the invariants of the whole run.
+    #[serde(flatten)]
+    pub(crate) root: PoolRow,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) datacenters: Vec<DatacenterRow>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) routes: Vec<RouteRow>,
 }
 
-/// What a run says beside its key figures: how the cluster fared after the faults and over time. Rows of older sweeps lack
-/// it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Aftermath {
-    /// How often a healthy member declared one failed that was up and reachable.
-    pub false_failures_by_healthy: usize,
-    /// How often a member did whom a fault made sick.
-    pub false_failures_by_sick: usize,
-    /// The moment of the last fault; `null`: there is no time after it.
-    pub last_fault_s: Option<f64>,
-    /// How long after it the cluster was whole again.
-    pub whole_again_s: Option<f64>,
-    /// How many members there were and were seen over time.
-    pub cluster_size: Sizes,
+#[derive(Serialize, Deserialize)]
+pub(super) struct DatacenterRow {
+    pub(super) name: String,
+    #[serde(flatten)]
+    pub(super) pool: PoolRow,
 }
 
-/// A line of the results.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Line {
+/// The figures of a [`PoolRun`]. Rows of older sweeps lack some metrics and the optional fields.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct PoolRow {
+    pub(crate) config_hash: String,
+    pub(crate) trace_hash: String,
+    pub(crate) nodes: usize,
+    pub(crate) duration_s: f64,
+    /// Whether every expectation held.
+    pub(crate) held: bool,
+    pub(crate) verdicts: Vec<Verdict>,
+    pub(crate) invariants: Vec<Invariant>,
+    pub(crate) events: Vec<Event>,
+    pub(crate) departures: Vec<Gone>,
     #[serde(flatten)]
-    pub(super) row: Row,
+    pub(crate) values: Values,
+    pub(crate) cluster_size: Option<Sizes>,
     #[serde(flatten)]
-    pub(super) aftermath: Option<Aftermath>,
-    #[serde(flatten)]
-    pub(super) clients: Option<ClientFigures>,
+    pub(crate) clients: Option<ClientRow>,
+}
+
+impl RunRow {
+    pub(crate) fn of(spec: &Spec, run: &Run) -> Self {
+        let pools = spec.datacenters.iter().zip(&run.datacenters).filter(|_| spec.wan.is_some());
+        let rows = pools
+            .map(|(it, run)| DatacenterRow { name: it.name.clone(), pool: PoolRow::of(it, run) });
+        let root = PoolRow::of(spec.root(), run.root());
+        Self { root, datacenters: rows.collect(), routes: RouteRow::all(spec, run) }
+    }
+}
+
+impl PoolRow {
+    pub(crate) fn of(pool: &Datacenter, run: &PoolRun) -> Self {
+        let result = &run.result;
+        let verdict = |it: &metrics::Verdict| Verdict { held: it.held, at_s: it.at.map(seconds) };
+        let layout = [&REQUIRED[..], &[BY_HEALTHY, BY_DEGRADED, LAST_FAULT, RECOVERY]].concat();
+        Self {
+            config_hash: format!("{:016x}", pool.config_hash),
+            trace_hash: format!("{:016x}", result.trace_hash),
+            nodes: pool.members().len(),
+            duration_s: seconds(pool.duration),
+            held: result.verdicts.iter().all(|verdict| verdict.held),
+            verdicts: result.verdicts.iter().map(verdict).collect(),
+            invariants: result.invariants.iter().map(invariant).collect(),
+            events: result.events.iter().map(event).collect(),
+            departures: result.departures.iter().map(gone).collect(),
+            values: Values::of(pool, run).select(&walk(&layout)),
+            cluster_size: Some(Sizes::of(&run.recovery.cluster_size)),
+            clients: run.writes.as_ref().map(ClientRow::of),
+        }
+    }
+
+    pub(crate) fn datagrams_per_node_second(&self) -> f64 {
+        let node_seconds = (count(self.nodes) * self.duration_s).max(f64::MIN_POSITIVE);
+        count(self.values.count(DATAGRAMS)) / node_seconds
+    }
+
+    /// The number of violated invariants.
+    pub(crate) fn broken(&self) -> usize {
+        self.invariants.iter().filter(|invariant| invariant.standing == "fail").count()
+    }
 }
 
 /// Samples of the size of the cluster, a list for each figure.
@@ -102,14 +129,14 @@ pub struct Sizes {
     pub living: Vec<u64>,
     /// The fewest that a living member sees, itself included.
     pub seen_least: Vec<u64>,
-    /// As many does the median one see.
+    /// The number that the median member sees.
     pub seen_median: Vec<u64>,
     /// The most that one sees.
     pub seen_most: Vec<u64>,
 }
 
 impl Sizes {
-    fn of(samples: &[ClusterSize]) -> Self {
+    pub(crate) fn of(samples: &[ClusterSize]) -> Self {
         let column =
             |pick: fn(&ClusterSize) -> u64| -> Vec<u64> { samples.iter().map(pick).collect() };
         Self {
@@ -157,10 +184,10 @@ pub struct Event {
     pub packets_per_node: f64,
 }
 
-/// How one crash or leave was noticed: times after it happened.
+/// How one crash or leave was detected: times after it happened.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Gone {
-    /// Who.
+    /// The node that crashed or left.
     pub node: String,
     /// `crash` or `leave`.
     pub kind: String,
@@ -172,122 +199,6 @@ pub struct Gone {
     pub t50: Option<f64>,
     /// Every observer.
     pub t100: Option<f64>,
-}
-
-impl Figures {
-    /// The key figures of one seed of `scenario`.
-    #[must_use]
-    pub fn of(scenario: &Scenario, result: &SeedResult) -> Self {
-        let verdict = |it: &metrics::Verdict| Verdict { held: it.held, at_s: it.at.map(seconds) };
-        let mut failed: Vec<&str> =
-            result.false_failures.iter().map(|failure| failure.subject.as_str()).collect();
-        failed.order();
-        failed.dedup();
-        Self {
-            config_hash: format!("{:016x}", scenario.config_hash),
-            trace_hash: format!("{:016x}", result.trace_hash),
-            nodes: scenario.members().len(),
-            duration_s: seconds(scenario.duration),
-            held: result.verdicts.iter().all(|verdict| verdict.held),
-            verdicts: result.verdicts.iter().map(verdict).collect(),
-            invariants: result.invariants.iter().map(invariant).collect(),
-            events: result.events.iter().map(event).collect(),
-            departures: result.departures.iter().map(gone).collect(),
-            false_failed: failed.len(),
-            false_failures: result.false_failures.len(),
-            bytes_per_node_second: bytes_per_second(result, scenario.series_bucket),
-            datagrams: result.totals.datagrams_sent,
-            converged_at_s: result.converged_at.map(seconds),
-            probes_failed: result.totals.probes_failed,
-            suspicions: result.totals.suspicions,
-            refutations: result.totals.refutations,
-        }
-    }
-
-    /// Datagrams sent per member and second.
-    #[must_use]
-    pub fn datagrams_per_node_second(&self) -> f64 {
-        #[expect(clippy::cast_precision_loss, reason = "a mean needs no 53 bits")]
-        let datagrams = self.datagrams as f64;
-        datagrams / (count(self.nodes) * self.duration_s).max(f64::MIN_POSITIVE)
-    }
-
-    /// How many invariants were broken.
-    #[must_use]
-    pub fn broken(&self) -> usize {
-        self.invariants.iter().filter(|invariant| invariant.standing == "fail").count()
-    }
-
-    /// Every figure as a named number, several of one kind together: `event.deploy.t95` holds that of every event named
-    /// deploy. In a fixed order.
-    #[must_use]
-    pub fn samples(&self) -> Vec<(String, Vec<Option<f64>>)> {
-        let mut samples = Samples::default();
-        for event in &self.events {
-            let name = &event.name;
-            samples.add(format!("event.{name}.t50"), event.t50);
-            samples.add(format!("event.{name}.t95"), event.t95);
-            samples.add(format!("event.{name}.t99"), event.t99);
-            samples.add(format!("event.{name}.t100"), event.t100);
-            samples.add(format!("event.{name}.packets_per_node"), Some(event.packets_per_node));
-        }
-        for gone in &self.departures {
-            let kind = &gone.kind;
-            if kind == "crash" {
-                samples.add("crash.first_suspicion".into(), gone.first_suspicion);
-            }
-            samples.add(format!("{kind}.first"), gone.first);
-            samples.add(format!("{kind}.t50"), gone.t50);
-            samples.add(format!("{kind}.t100"), gone.t100);
-        }
-        samples.add("false_failed".into(), Some(count(self.false_failed)));
-        samples.add("false_failures".into(), Some(count(self.false_failures)));
-        samples.add("bytes_per_node_second".into(), self.bytes_per_node_second);
-        samples.add("datagrams_per_node_second".into(), Some(self.datagrams_per_node_second()));
-        samples.add("converged_at".into(), self.converged_at_s);
-        samples.add("held".into(), Some(if self.held { 1.0 } else { 0.0 }));
-        samples.add("invariants_broken".into(), Some(count(self.broken())));
-        samples.0
-    }
-}
-
-impl Aftermath {
-    /// The same of one seed of `scenario`.
-    #[must_use]
-    pub fn of(scenario: &Scenario, seed: &metrics::Aftermath) -> Self {
-        Self {
-            false_failures_by_healthy: seed.false_failures_told_by(false),
-            false_failures_by_sick: seed.false_failures_told_by(true),
-            last_fault_s: scenario.last_fault().map(seconds),
-            whole_again_s: seed.whole_again.map(seconds),
-            cluster_size: Sizes::of(&seed.cluster_size),
-        }
-    }
-
-    /// As [`Figures::samples`], without the size of the cluster.
-    #[must_use]
-    pub fn samples(&self) -> Vec<(String, Vec<Option<f64>>)> {
-        let mut samples = Samples::default();
-        let (healthy, sick) = (self.false_failures_by_healthy, self.false_failures_by_sick);
-        samples.add("false_failures_by_healthy".into(), Some(count(healthy)));
-        samples.add("false_failures_by_sick".into(), Some(count(sick)));
-        if self.last_fault_s.is_some() {
-            samples.add("whole_again".into(), self.whole_again_s);
-        }
-        samples.0
-    }
-}
-
-#[derive(Default)]
-struct Samples(Vec<(String, Vec<Option<f64>>)>);
-
-impl Samples {
-    fn add(&mut self, name: String, value: Option<f64>) {
-        match self.0.iter_mut().find(|(known, _)| *known == name) {
-            Some((_, values)) => values.push(value),
-            None => self.0.push((name, vec![value])),
-        }
-    }
 }
 
 fn invariant(invariant: &crate::check::Invariant) -> Invariant {

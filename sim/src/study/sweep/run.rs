@@ -4,15 +4,15 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use super::SweepError;
 use super::places::Places;
 use super::plan::Plan;
-use super::row::{Aftermath, Figures, Line, Row};
+use super::row::{Line, RunRow};
 use super::store::Store;
-use super::{ClientFigures, SweepError};
 use crate::base::parallel;
 use crate::run::runner::{Progress, RunError};
 
-/// What came of a sweep.
+/// The result of a sweep.
 #[derive(Clone, Debug)]
 pub struct Done {
     /// The summary table.
@@ -91,14 +91,14 @@ impl<'a> Sweep<'a> {
         }
         let (mut missed, mut broken) = (0, 0);
         let table = sink.store.complete(sink.places.lines()?, |row| {
-            missed += usize::from(!row.figures.held);
-            broken += usize::from(row.figures.broken() > 0);
+            missed += usize::from(!row.run.root.held);
+            broken += usize::from(row.run.root.broken() > 0);
         })?;
         Ok(Done { table, units, resumed, missed, broken })
     }
 }
 
-/// The row of one unit; `None`: it was given up.
+/// The row of one unit; `None`: it was cancelled.
 fn run_unit(plan: &Plan, unit: usize, progress: &Progress) -> Result<Option<String>, SweepError> {
     let Some((point, seed)) = plan.manifest.unit(unit) else {
         return Err(SweepError::Input(vec![format!("unit {unit} is not in the sweep")]));
@@ -106,18 +106,14 @@ fn run_unit(plan: &Plan, unit: usize, progress: &Progress) -> Result<Option<Stri
     // Read anew for each unit: a thousand worlds of ten thousand nodes are not kept for later.
     let spec = plan.spec(&point).map_err(|errors| SweepError::Input(errors.messages))?;
     let failed = |error| SweepError::Runs(vec![(plan.manifest.unit_in_words(unit), error)]);
-    let done = progress.run(&spec, seed, None).map_err(failed)?;
-    let Some(done) = done.map(crate::run::Run::into_root) else { return Ok(None) };
-    let figures = Figures::of(spec.root(), &done.result);
-    let row = Row { unit, point: point.values(), seed, figures };
-    let aftermath = Some(Aftermath::of(spec.root(), &done.recovery));
-    let line = Line { row, aftermath, clients: done.writes.as_ref().map(ClientFigures::of) };
+    let Some(run) = progress.run(&spec, seed, None).map_err(failed)? else { return Ok(None) };
+    let line = Line { unit, point: point.values(), seed, run: RunRow::of(&spec, &run) };
     serde_json::to_string(&line).map(Some).map_err(|error| {
         SweepError::Input(vec![format!("cannot encode unit {unit} as JSON: {error}")])
     })
 }
 
-/// Puts a row away. A full disk stops the sweep; a unit that failed does not stop the others.
+/// Stores a row. A full disk stops the sweep; a unit that failed does not stop the others.
 fn keep(
     sink: &Mutex<Sink>,
     stop: &AtomicBool,

@@ -3,8 +3,7 @@
 //! While a sweep runs, each finished unit is one line of `rows.jsonl`, written and synced before the next of that thread
 //! starts. A kill can tear the last line only; it is dropped when the sweep goes on. When all units are there, they are
 //! written in order to `results.jsonl` under another name and renamed, and the journal goes. A results file is therefore
-//! always whole, and its bytes do not depend on jobs, kills or shards. Rows stay on the disk: memory holds only where they
-//! lie, so that a million of them need no more room than a page of a browser.
+//! always whole, and its bytes do not depend on jobs, kills or shards. Rows stay on the disk: memory holds only their offsets.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufWriter, ErrorKind, Write};
@@ -15,7 +14,7 @@ use serde::Deserialize;
 use super::SweepError;
 use super::places::{Place, Places};
 use super::plan::{Manifest, SCHEMA};
-use super::row::{Line, Row};
+use super::row::Line;
 use super::table::Tables;
 use crate::base::folder;
 use crate::base::input;
@@ -26,7 +25,7 @@ const JOURNAL: &str = "rows.jsonl";
 pub const RESULTS: &str = "results.jsonl";
 /// Quantiles of every figure at every point.
 pub const CSV: &str = "table.csv";
-/// The figures people look at first.
+/// The main figures.
 pub const MARKDOWN: &str = "table.md";
 
 /// A folder that takes rows.
@@ -44,7 +43,7 @@ impl Store {
     ///
     /// # Errors
     /// [`SweepError::Input`] if the folder holds another sweep or damaged rows; [`SweepError::Disk`].
-    pub(super) fn resume(dir: &Path, manifest: Manifest) -> Result<(Self, Places), SweepError> {
+    pub(crate) fn resume(dir: &Path, manifest: Manifest) -> Result<(Self, Places), SweepError> {
         folder::check(dir).map_err(|error| SweepError::disk(&error.path, error.source))?;
         if let Some(found) = read_manifest(dir)? {
             let mut differences = found.differences(&manifest);
@@ -118,10 +117,10 @@ impl Store {
 
     /// Writes results and tables of a sweep whose units are all finished: `lines` are their rows in order, and `seen` gets
     /// each. Returns the summary table.
-    pub(super) fn complete(
+    pub(crate) fn complete(
         mut self,
         lines: impl Iterator<Item = Result<(usize, String), SweepError>>,
-        mut seen: impl FnMut(Row),
+        mut seen: impl FnMut(Line),
     ) -> Result<String, SweepError> {
         self.journal = None;
         let (mut results, mut csv) = (Draft::new(&self.dir, RESULTS)?, Draft::new(&self.dir, CSV)?);
@@ -135,7 +134,7 @@ impl Store {
             results.write(&line)?;
             results.write("\n")?;
             csv.write(&tables.add(&parsed))?;
-            seen(parsed.row);
+            seen(parsed);
         }
         csv.write(&tables.end_point())?;
         let table = tables.markdown();
@@ -155,7 +154,7 @@ impl Store {
 }
 
 /// The manifest of a folder, and where the rows of its finished units lie; the folder is left as it is.
-pub(super) fn find(dir: &Path) -> Result<(Manifest, Places), SweepError> {
+pub(crate) fn find(dir: &Path) -> Result<(Manifest, Places), SweepError> {
     let manifest = read_manifest(dir)?.ok_or_else(|| {
         SweepError::Input(vec![format!("{}: holds no sweep: it has no {MANIFEST}", dir.display())])
     })?;

@@ -1,205 +1,151 @@
-//! A sweep as tables: every figure of every point as quantiles, and the few that people look at first.
+//! The tables of a sweep: `table.csv` with the quantiles of every figure, and `table.md` with the main ones.
 
-use super::clients::{ClientFigures, UNRESOLVED};
 use super::plan::Manifest;
-use super::row::{self, Sizes};
+use super::row::Line;
+use super::series::{BROKEN, Collector, FAILOVER, HELD, Name, Scope, Series, Subject, UNRESOLVED};
+use crate::results::metric_table::{
+    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk,
+};
 use crate::results::outcome::{LONGEST, Quantiles, WHOLE_AGAIN, figure};
 use crate::scenario::Measure;
 
-/// Samples of one figure at one point.
-type Samples = Vec<Option<f64>>;
+const ROUTES_LEGEND: &str = "A route is `from.to.request`. Each cell is the median (maximum) over the seeds; times are in \
+    seconds. `recovery`: from the end of a cut to the next answer; 0 if no request failed, `never` if no cut ended with one.";
 
-/// All samples of one point, figures in the order in which they first came up.
-#[derive(Default)]
-struct PointFigures {
-    runs: usize,
-    figures: Vec<(String, Samples)>,
-}
-
-impl PointFigures {
-    fn add(&mut self, row::Line { row, aftermath, clients }: &row::Line) {
-        self.runs += 1;
-        let beside =
-            aftermath.iter().flat_map(|it| it.samples().into_iter().chain(sizes(&it.cluster_size)));
-        for (name, values) in row
-            .figures
-            .samples()
-            .into_iter()
-            .chain(beside)
-            .chain(clients.iter().flat_map(ClientFigures::all_samples))
-        {
-            match self.figures.iter_mut().find(|(known, _)| *known == name) {
-                Some((_, samples)) => samples.extend(values),
-                None => self.figures.push((name, values)),
-            }
-        }
-    }
-
-    /// Each zone with its cells, by the key of their column.
-    fn zones(&self) -> Vec<ZoneCells> {
-        let mut zones: Vec<ZoneCells> = Vec::new();
-        for (name, samples) in &self.figures {
-            let Some((zone, key)) = name.strip_prefix("zone.").and_then(|it| it.rsplit_once('.'))
-            else {
-                continue;
-            };
-            let it = Quantiles::of(samples.iter().copied());
-            let decimals = if key == Measure::LocksLost.key() { 0 } else { 2 };
-            let [median, worst] = [it.median, it.max].map(|it| figure(it, decimals, ""));
-            let cell = if key == UNRESOLVED { sum(samples) } else { format!("{median} ({worst})") };
-            match zones.iter_mut().find(|(known, _)| known == zone) {
-                Some((_, cells)) => cells.push((key.to_owned(), cell)),
-                None => zones.push((zone.to_owned(), vec![(key.to_owned(), cell)])),
-            }
-        }
-        zones
-    }
-
-    /// Samples of all figures whose name starts and ends so.
-    fn like(&self, start: &str, end: &str) -> Samples {
-        let matching =
-            self.figures.iter().filter(|(name, _)| name.starts_with(start) && name.ends_with(end));
-        matching.flat_map(|(_, samples)| samples.iter().copied()).collect()
-    }
-}
-
-/// How many members the median one sees, each moment a figure of its own.
-fn sizes(it: &Sizes) -> impl Iterator<Item = (String, Samples)> {
-    it.at_s.iter().zip(&it.seen_median).map(|(at, seen)| {
-        let seen = u32::try_from(*seen).unwrap_or(u32::MAX);
-        (format!("members_seen.{at}s"), vec![Some(f64::from(seen))])
-    })
-}
-
-/// One line of the summary: a point, and a cell for each of [`COLUMNS`], empty if it has no such figure.
-struct Line {
+/// A row of a Markdown table: its point, and its cells with the headings of their columns.
+struct TableRow {
     point: usize,
-    runs: usize,
-    held: String,
-    cells: Vec<Option<String>>,
-    zones: Vec<ZoneCells>,
+    cells: Vec<(String, String)>,
 }
 
-/// The name of a zone, and pairs of a column's key and its cell.
-type ZoneCells = (String, Vec<(String, String)>);
-
-/// Both tables, made from rows in order: figures are kept only of the point that the rows are at.
+/// Builds the tables from lines in order. It keeps the samples of the current point only.
 pub(super) struct Tables<'a> {
     manifest: &'a Manifest,
     point: usize,
-    figures: PointFigures,
-    lines: Vec<Line>,
+    runs: usize,
+    samples: Collector,
+    pools: Vec<TableRow>,
+    zones: Vec<TableRow>,
+    routes: Vec<TableRow>,
 }
 
 impl<'a> Tables<'a> {
     pub(super) fn new(manifest: &'a Manifest) -> Self {
-        Self { manifest, point: 0, figures: PointFigures::default(), lines: Vec::new() }
+        let (samples, pools, zones, routes) = Default::default();
+        Self { manifest, point: 0, runs: 0, samples, pools, zones, routes }
     }
 
-    /// The first line of the table of figures.
+    /// The first line of the CSV file.
     pub(super) fn head(&self) -> String {
         let axes: String =
             self.manifest.grid.0.iter().map(|axis| format!("{},", quoted(&axis.key))).collect();
         format!("{axes}figure,samples,never,min,median,p90,p99,max\n")
     }
 
-    /// Takes a row; returns the figures of the point before, if this one begins another.
-    pub(super) fn add(&mut self, line: &row::Line) -> String {
-        let point = line.row.unit.checked_div(self.manifest.seeds.len()).unwrap_or(0);
+    /// Adds a run. If it starts another point, returns the CSV lines of the previous one.
+    pub(super) fn add(&mut self, line: &Line) -> String {
+        let point = line.unit.checked_div(self.manifest.seeds.len()).unwrap_or(0);
         let before = if point == self.point { String::new() } else { self.end_point() };
-        self.point = point;
-        self.figures.add(line);
+        (self.point, self.runs) = (point, self.runs + 1);
+        self.samples.add_run(&line.run);
         before
     }
 
-    /// The figures of the point that the rows were at: the axes, the figure, how many samples, in how many it never
-    /// happened, quantiles.
+    /// Ends the current point, and returns its CSV lines.
     pub(super) fn end_point(&mut self) -> String {
-        let it = std::mem::take(&mut self.figures);
-        if it.runs == 0 {
-            return String::new();
-        }
-        let cell = |column: &Column| {
-            let samples = it.like(column.start, column.end);
-            (!samples.is_empty()).then(|| (column.cell)(&samples))
-        };
-        self.lines.push(Line {
-            point: self.point,
-            runs: it.runs,
-            held: sum(&it.like("held", "")),
-            cells: COLUMNS.iter().map(cell).collect(),
-            zones: it.zones(),
-        });
+        let all = std::mem::take(&mut self.samples).series;
+        self.add_rows(&all);
+        self.runs = 0;
         let point = self.manifest.grid.point(self.point);
-        let values: String =
-            point.0.iter().map(|(_, value)| format!("{},", quoted(value))).collect();
-        let mut text = String::new();
-        for (name, samples) in it.figures {
+        let axes: String = point.0.iter().map(|(_, value)| format!("{},", quoted(value))).collect();
+        let line = |Series { name, samples, .. }| {
             let it = Quantiles::of(samples);
             let cells = [it.min, it.median, it.p90, it.p99, it.max]
                 .map(|value| value.map_or_else(String::new, |value| value.to_string()))
                 .join(",");
-            let name = quoted(&name);
-            text.push_str(&format!("{values}{name},{},{},{cells}\n", it.seeds, it.never));
-        }
-        text
+            format!("{axes}{},{},{},{cells}\n", quoted(&name.to_string()), it.seeds, it.never)
+        };
+        all.into_iter().map(line).collect()
     }
 
-    /// One line per point as a table of Markdown that is readable as it is: median and, in brackets, 90th percentile.
-    pub(super) fn markdown(&self) -> String {
-        let present: Vec<usize> = (0..COLUMNS.len())
-            .filter(|column| self.lines.iter().any(|line| line.cells[*column].is_some()))
-            .collect();
-        let mut head: Vec<String> =
-            self.manifest.grid.0.iter().map(|axis| axis.key.clone()).collect();
-        head.extend(["runs", "held"].map(str::to_owned));
-        head.extend(present.iter().map(|column| COLUMNS[*column].head.to_owned()));
-        let mut table = vec![head];
-        for line in &self.lines {
-            let point = self.manifest.grid.point(line.point);
-            let mut cells: Vec<String> = point.0.into_iter().map(|(_, value)| value).collect();
-            cells.extend([line.runs.to_string(), line.held.clone()]);
-            cells.extend(present.iter().map(|column| {
-                line.cells[*column].clone().unwrap_or_else(|| (COLUMNS[*column].cell)(&Vec::new()))
-            }));
-            table.push(cells);
+    /// Adds a Markdown row for each pool, zone and route of the current point.
+    fn add_rows(&mut self, all: &[Series]) {
+        let is_federation = all.iter().any(|it| it.name.scope == Scope::Wan);
+        let mut done = Vec::new();
+        for Name { scope, subject, .. } in all.iter().map(|it| &it.name) {
+            let (rows, heading, label) = match subject {
+                _ if done.contains(&(scope, subject)) => continue,
+                Subject::Pool => (&mut self.pools, "runs", self.runs.to_string()),
+                Subject::Zone(name) => (&mut self.zones, "zone", name.clone()),
+                Subject::Route(name) => (&mut self.routes, "route", name.clone()),
+                Subject::Event(_) | Subject::Crash | Subject::Leave => continue,
+            };
+            done.push((scope, subject));
+            let pool = match scope {
+                Scope::Run => "whole run",
+                Scope::Datacenter(name) => name,
+                Scope::Wan => "WAN pool",
+            };
+            let mut cells = vec![(heading.to_owned(), label)];
+            let has_pool = is_federation && !matches!(subject, Subject::Route(_));
+            cells.extend(has_pool.then(|| ("datacenter".into(), pool.into())));
+            let own = Vec::from_iter(all.iter().filter(|it| it.name.scope == *scope));
+            if *subject == Subject::Pool {
+                cells.extend(columns().filter_map(|it| Some((it.head.into(), it.cell(&own)?))));
+            } else {
+                let own = own.iter().filter(|it| it.name.subject == *subject);
+                cells.extend(own.map(|it| (it.name.key.clone(), client_cell(it))));
+            }
+            rows.push(TableRow { point: self.point, cells });
         }
+    }
+
+    /// The text of `table.md`.
+    pub(super) fn markdown(&self) -> String {
         let note = "Times are in seconds: the median (90th percentile) over all events, crashes, leaves or lost leaders of all seeds; `never` if \
             that share was not reached. `held`: runs that met every expectation. `false positives`: verdicts that a live, \
             reachable node had failed, summed over all runs.\n";
         let beside = "`by healthy`, `by degraded`: false positive verdicts, by the state of the observer. `broken`: invariant \
             violations, summed over all runs.";
-        // The tables of older rows stay as they were.
-        let told = present.iter().any(|column| COLUMNS[*column].head == "by healthy");
-        let beside = if told { format!("{beside}\n{WHOLE_AGAIN}\n") } else { String::new() };
-        format!("{}\n{note}{beside}{}", aligned(&table), self.zones())
+        let heads = ["datacenter", "runs"].into_iter().chain(columns().map(|it| it.head));
+        let mut text = format!("{}\n{note}", self.table(&self.pools, heads.collect()));
+        // Rows of the first release have none of these columns.
+        if has_column(&self.pools, "by healthy") {
+            text += &format!("{beside}\n{WHOLE_AGAIN}\n");
+        }
+        if !self.zones.is_empty() {
+            let measures = Measure::ALL.iter().map(|it| it.key());
+            let heads = ["datacenter", "zone"].into_iter().chain(measures).chain([UNRESOLVED]);
+            text += &format!(
+                "\n{}\n{LONGEST}, in seconds: median (worst) over the seeds. `{UNRESOLVED}`: figures that are lower bounds \
+                 because the outage did not end, summed over all runs.\n",
+                self.table(&self.zones, heads.collect())
+            );
+        }
+        if let Some(first) = self.routes.first() {
+            let heads = first.cells.iter().map(|(head, _)| head.as_str()).collect();
+            text += &format!("\n{}\n{ROUTES_LEGEND}\n", self.table(&self.routes, heads));
+        }
+        text
     }
 
-    /// The table with a line for each point and zone; empty if no run had clients.
-    fn zones(&self) -> String {
-        let all =
-            || self.lines.iter().flat_map(|line| line.zones.iter().map(move |it| (line.point, it)));
-        let is_present = |key: &&str| all().flat_map(|(_, zone)| &zone.1).any(|(it, _)| it == key);
-        let keys = Measure::ALL.iter().map(|it| it.key()).chain([UNRESOLVED]);
-        let keys: Vec<&str> = keys.filter(is_present).collect();
-        if keys.is_empty() {
-            return String::new();
-        }
+    /// The axes of the grid, and those of the columns `heads` that some row has.
+    fn table(&self, rows: &[TableRow], mut heads: Vec<&str>) -> String {
+        // A shard may have no units.
+        heads.retain(|head| ["runs", HELD].contains(head) || has_column(rows, head));
         let axes = self.manifest.grid.0.iter().map(|axis| axis.key.as_str());
-        let mut table = vec![axes.chain(["zone"]).chain(keys.clone()).map(str::to_owned).collect()];
-        for (point, (zone, cells)) in all() {
-            let point = self.manifest.grid.point(point).0.into_iter().map(|(_, value)| value);
-            let cell = |key: &&str| {
-                cells.iter().find(|(it, _)| it == key).map_or("-", |it| &it.1).to_owned()
-            };
-            table.push(point.chain([zone.clone()]).chain(keys.iter().map(cell)).collect());
+        let mut table = vec![axes.chain(heads.clone()).map(str::to_owned).collect()];
+        for TableRow { point, cells } in rows {
+            let point = self.manifest.grid.point(*point).0.into_iter().map(|(_, value)| value);
+            let cell = |head| cells.iter().find(|(it, _)| it == head).map_or("-", |it| &it.1);
+            table.push(point.chain(heads.iter().map(|head| cell(*head).to_owned())).collect());
         }
-        format!(
-            "\n{}\n{LONGEST}, in seconds: median (worst) over the seeds. `{UNRESOLVED}`: figures that are lower bounds \
-             because the outage did not end, summed over all runs.\n",
-            aligned(&table)
-        )
+        aligned(&table)
     }
+}
+
+fn has_column(rows: &[TableRow], head: &str) -> bool {
+    rows.iter().flat_map(|row| &row.cells).any(|(it, _)| it == head)
 }
 
 /// A field of a CSV file, quoted where it must be.
@@ -211,30 +157,66 @@ fn quoted(text: &str) -> String {
     }
 }
 
-/// A column of the summary: its head, the figures it takes, and how a cell is written.
+/// A column of the table of pools.
 struct Column {
     head: &'static str,
-    start: &'static str,
-    end: &'static str,
-    cell: fn(&Samples) -> String,
+    subject: fn(&Subject) -> bool,
+    key: &'static str,
 }
 
-const COLUMNS: [Column; 14] = [
-    Column { head: "leader failover", start: "writes_again", end: "", cell: times },
-    Column { head: "event t50", start: "event.", end: ".t50", cell: times },
-    Column { head: "event t95", start: "event.", end: ".t95", cell: times },
-    Column { head: "event t99", start: "event.", end: ".t99", cell: times },
-    Column { head: "event t100", start: "event.", end: ".t100", cell: times },
-    Column { head: "crash first", start: "crash.first", end: "first", cell: times },
-    Column { head: "crash t100", start: "crash.", end: ".t100", cell: times },
-    Column { head: "leave t100", start: "leave.", end: ".t100", cell: times },
-    Column { head: "converged (p99, worst)", start: "whole_again", end: "", cell: tail },
-    Column { head: "false positives", start: "false_failures", end: "failures", cell: sum },
-    Column { head: "by healthy", start: "false_failures_by_healthy", end: "", cell: sum },
-    Column { head: "by degraded", start: "false_failures_by_sick", end: "", cell: sum },
-    Column { head: "B/s per node", start: "bytes_per_node_second", end: "", cell: whole },
-    Column { head: "broken", start: "invariants_broken", end: "", cell: sum },
-];
+fn columns() -> impl Iterator<Item = Column> {
+    let pool = |head, key| Column { head, key, subject: |it| *it == Subject::Pool };
+    let event = |head, key| Column { head, key, subject: |it| matches!(it, Subject::Event(_)) };
+    let crash = |head, key| Column { head, key, subject: |it| *it == Subject::Crash };
+    let layout = [
+        pool("held", HELD),
+        pool("leader failover", FAILOVER),
+        event("event t50", "t50"),
+        event("event t95", "t95"),
+        event("event t99", "t99"),
+        event("event t100", "t100"),
+        crash("crash first", "first"),
+        crash("crash t100", "t100"),
+        Column { head: "leave t100", key: "t100", subject: |it| *it == Subject::Leave },
+        pool("converged (p99, worst)", RECOVERY.key),
+        pool("false positives", FALSE_FAILURES.key),
+        pool("by healthy", BY_HEALTHY.key),
+        pool("by degraded", BY_DEGRADED.key),
+        pool("B/s per node", BYTE_RATE.key),
+        pool("broken", BROKEN),
+    ];
+    layout.into_iter().chain(walk(&[]).into_iter().map(move |it| pool(it.label, it.key)))
+}
+
+impl Column {
+    /// The sum of a count, the median and the tail of a time, or else the median. `None`: there is no such figure.
+    fn cell(&self, all: &[&Series]) -> Option<String> {
+        let own =
+            all.iter().filter(|it| it.name.key == self.key && (self.subject)(&it.name.subject));
+        let unit = own.clone().next()?.unit;
+        let samples = own.flat_map(|it| &it.samples).copied();
+        let it = Quantiles::of(samples.clone());
+        let [median, p90, p99, max] =
+            [it.median, it.p90, it.p99, it.max].map(|it| figure(it, unit.decimals(), ""));
+        Some(match unit {
+            Unit::Count => format!("{:.0}", samples.flatten().sum::<f64>()),
+            Unit::Seconds if self.key == RECOVERY.key => format!("{median} ({p99}, {max})"),
+            Unit::Seconds | Unit::Duration => format!("{median} ({p90})"),
+            _ if it.median.is_none() => "-".into(),
+            Unit::Mean | Unit::Percent | Unit::PerSecond | Unit::BytesPerSecond => median,
+        })
+    }
+}
+
+/// A cell of a zone or a route.
+fn client_cell(Series { name, unit, samples }: &Series) -> String {
+    if name.key == UNRESOLVED {
+        return format!("{:.0}", samples.iter().flatten().sum::<f64>());
+    }
+    let it = Quantiles::of(samples.iter().copied());
+    let [median, worst] = [it.median, it.max].map(|it| figure(it, unit.decimals(), ""));
+    format!("{median} ({worst})")
+}
 
 fn aligned(table: &[Vec<String>]) -> String {
     let width = |column: usize| {
@@ -260,36 +242,6 @@ fn aligned(table: &[Vec<String>]) -> String {
         }
     }
     text
-}
-
-/// Median, 99th percentile and worst.
-fn tail(samples: &Samples) -> String {
-    let it = Quantiles::of(samples.iter().copied());
-    if it.seeds == 0 {
-        return "-".into();
-    }
-    format!("{} ({}, {})", time(it.median), time(it.p99), time(it.max))
-}
-
-fn time(value: Option<f64>) -> String {
-    figure(value, 2, "")
-}
-
-fn times(samples: &Samples) -> String {
-    let it = Quantiles::of(samples.iter().copied());
-    if it.seeds == 0 {
-        return "-".into();
-    }
-    format!("{} ({})", time(it.median), time(it.p90))
-}
-
-fn whole(samples: &Samples) -> String {
-    let it = Quantiles::of(samples.iter().copied());
-    it.median.map_or_else(|| "-".into(), |median| format!("{median:.0}"))
-}
-
-fn sum(samples: &Samples) -> String {
-    format!("{:.0}", samples.iter().flatten().sum::<f64>())
 }
 
 #[cfg(test)]

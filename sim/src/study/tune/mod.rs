@@ -1,7 +1,7 @@
-//! `sim tune`: settings that meet wishes, found by formulas first and by simulation then.
+//! `sim tune`: settings that meet targets, found by formulas first and by simulation then.
 //!
-//! The formulas look at every point of a lattice and leave out what cannot meet the wishes. What remains is simulated:
-//! all with one seed, the better half with more, and so on, until one is left that is run until its wishes are proven or
+//! The formulas look at every point of a lattice and leave out what cannot meet the targets. What remains is simulated:
+//! all with one seed, the better half with more, and so on, until one is left that is run until its targets are proven or
 //! the budget is used up. Nothing that is reported comes from a formula unless it says so.
 
 mod bounds;
@@ -21,15 +21,16 @@ use thiserror::Error;
 use uwasa_core::collections::Order as _;
 
 use crate::base::{parallel, trimmed};
+use crate::results::metric_table::RECOVERY;
 use crate::results::outcome::Quantiles;
 use crate::run::runner::{Progress, RunError};
 use crate::scenario::{Nanos, ScenarioErrors, Spec};
-use crate::study::sweep::{Aftermath, Figures};
+use crate::study::sweep::PoolRow;
 
 pub use crate::base::folder::Unwritable as WriteError;
 pub use bounds::{binomial_upper, poisson_upper};
 pub(crate) use output::write_with;
-pub use output::{agent_words, fresh_seeds, write, write_all};
+pub use output::{agent_words, fresh_seeds};
 pub use space::{Guess, Setting};
 pub use trial::{Answer, Standing, Trial, WEEK, scenario};
 pub use wish::{Pauses, Want, Wish, latency, loss};
@@ -45,7 +46,7 @@ pub struct Ask {
     pub latency: (Nanos, Nanos),
     /// Nodes that stop for moments.
     pub pauses: Option<Pauses>,
-    /// The wishes, at least one.
+    /// The targets, at least one.
     pub wants: Vec<Want>,
     /// Seeds to search with; no setting runs with a seed twice.
     pub seeds: Vec<u64>,
@@ -94,12 +95,12 @@ impl Tuned {
     }
 }
 
-/// The same, and what stands beside it.
+/// The result of a search, with the recovery times.
 #[derive(Clone, Debug)]
 pub struct Searched {
     /// What the search found.
     pub tuned: Tuned,
-    /// How long after the last crash of a run the cluster was whole again, in seconds, for each of [`Tuned::tried`]. Of no
+    /// How long after the last crash of a run the cluster had converged, in seconds, for each of [`Tuned::tried`]. Of no
     /// run if pauses go on to the end.
     pub whole_again_s: Vec<Quantiles>,
 }
@@ -134,16 +135,7 @@ const VARIED: usize = 2;
 /// Seeds at a time for the one that is to be proven.
 const PROOF_STEP: usize = 8;
 
-/// Searches, at most `jobs` runs at once. The answer does not depend on `jobs`. If it is stopped, the answer is the best
-/// that the finished runs tell.
-///
-/// # Errors
-/// [`TuneError`].
-pub fn tune(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Tuned, TuneError> {
-    search(ask, jobs, progress).map(|it| it.tuned)
-}
-
-/// The same, with what stands beside it.
+/// Searches with at most `jobs` runs at once, which does not affect the result. After a stop it ranks the finished runs.
 ///
 /// # Errors
 /// [`TuneError`].
@@ -151,7 +143,7 @@ pub fn search(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Searched, T
     let pool = parallel::pool(jobs)?;
     let chosen = space::candidates(ask, FIRST_ROUND);
     let mut search =
-        Search { ask, pool, progress, tried: Vec::new(), whole: BTreeMap::new(), runs: 0 };
+        Search { ask, pool, progress, tried: Vec::new(), recovery: BTreeMap::new(), runs: 0 };
     search.tried.extend(chosen.into_iter().map(untried));
     let mut alive: Vec<usize> = (0..search.tried.len()).collect();
     for (round, (seeds, keep)) in ROUNDS.into_iter().enumerate() {
@@ -183,14 +175,14 @@ pub fn search(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Searched, T
     // What ran with many seeds stands before what was dropped after one lucky one.
     let (last, dropped): (Vec<usize>, Vec<usize>) =
         order.into_iter().partition(|at| alive.contains(at));
-    let Search { mut tried, mut whole, runs, .. } = search;
+    let Search { mut tried, mut recovery, runs, .. } = search;
     let objectives: Vec<[f64; 3]> = tried.iter().map(|it| objectives(&it.trial)).collect();
     for (it, undominated) in tried.iter_mut().zip(pareto(&objectives)) {
         it.pareto = undominated;
     }
     let order = [last, dropped].concat();
     let tried = order.iter().map(|at| tried[*at].clone()).collect();
-    let times = order.iter().map(|at| Quantiles::of(whole.remove(at).unwrap_or_default()));
+    let times = order.iter().map(|at| Quantiles::of(recovery.remove(at).unwrap_or_default()));
     let whole_again_s = times.collect();
     Ok(Searched { tuned: Tuned { tried, looked_at: space::looked_at(ask), runs }, whole_again_s })
 }
@@ -209,11 +201,12 @@ pub fn default_detection(
     progress: &Progress,
 ) -> Result<(Option<f64>, usize), TuneError> {
     let pool = parallel::pool(jobs)?;
-    // Without a wish that names a time, crashes are looked at for long enough.
+    // Without a target that names a time, crashes are looked at for long enough.
     let ask = Ask { wants: Vec::new(), ..ask.clone() };
     let guess = Guess::new(&ask, &Setting::LAN);
     let tried = vec![untried((Setting::LAN, guess))];
-    let mut search = Search { ask: &ask, pool, progress, tried, whole: BTreeMap::new(), runs: 0 };
+    let mut search =
+        Search { ask: &ask, pool, progress, tried, recovery: BTreeMap::new(), runs: 0 };
     search.run(&[0], DEFAULT_RUNS)?;
     let trial = &search.tried[0].trial;
     Ok((trial.detect_p95().filter(|_| trial.runs > 0), search.runs))
@@ -223,16 +216,13 @@ fn untried((setting, guess): (Setting, Guess)) -> Tried {
     Tried { setting, guess, trial: Trial::default(), pareto: false }
 }
 
-/// Which setting ran, and what its run showed.
-type Measured = (usize, Figures, Aftermath);
-
 struct Search<'a> {
     ask: &'a Ask,
     pool: rayon::ThreadPool,
     progress: &'a Progress,
     tried: Vec<Tried>,
-    /// Of each that ran, seconds from the last crash of each run until the cluster was whole again.
-    whole: BTreeMap<usize, Vec<Option<f64>>>,
+    /// Of each that ran, seconds from the last crash of each run until the cluster had converged.
+    recovery: BTreeMap<usize, Vec<Option<f64>>>,
     runs: usize,
 }
 
@@ -252,26 +242,22 @@ impl Search<'_> {
             let text = scenario(self.ask, &self.tried[*at].setting, "1");
             let spec = Spec::parse(&text, Path::new("tuned.toml"), &[])?;
             let done = self.progress.run(&spec, *seed, None)?;
-            Ok(done.map(|it| {
-                let aftermath = Aftermath::of(spec.root(), &it.root().recovery);
-                (*at, Figures::of(spec.root(), &it.root().result), aftermath)
-            }))
+            Ok(done.map(|it| (*at, PoolRow::of(spec.root(), it.root()))))
         };
-        let done: Vec<Result<Option<Measured>, TuneError>> =
+        let done: Vec<Result<_, TuneError>> =
             self.pool.install(|| parallel::map(&units, &|_, unit| run(unit)));
         let before = self.runs;
         for one in done {
             // A run that was given up says nothing.
-            let Some((at, figures, aftermath)) = one? else { continue };
-            self.tried[at].trial.add(&figures);
-            let whole = aftermath.last_fault_s.map(|_| aftermath.whole_again_s);
-            self.whole.entry(at).or_default().extend(whole);
+            let Some((at, row)) = one? else { continue };
+            self.tried[at].trial.add_run(&row);
+            self.recovery.entry(at).or_default().extend(row.values.sample(RECOVERY));
             self.runs += 1;
         }
         Ok(self.runs - before)
     }
 
-    /// These settings, best first: nearest to the wishes, then the fewest false failures by the formulas, then the fewest
+    /// These settings, best first: nearest to the targets, then the fewest false failures by the formulas, then the fewest
     /// bytes. Those without a run are last.
     fn ranked(&self, mut which: Vec<usize>) -> Vec<usize> {
         let key = |at: usize| {
@@ -344,10 +330,10 @@ mod tests {
             budget: 45,
         };
         let progress = Progress::default();
-        let tuned = tune(&ask, 1, &progress).unwrap();
+        let tuned = search(&ask, 1, &progress).unwrap();
         assert!(tuned.runs <= 45, "{}", tuned.runs);
         assert_eq!(progress.seeds_done(), tuned.runs);
-        let again = tune(&ask, 3, &Progress::default()).unwrap();
+        let again = search(&ask, 3, &Progress::default()).unwrap();
         assert_eq!(tuned.tried[0].setting, again.tried[0].setting);
         assert!(tuned.tried[0].trial.distance(&ask) < 1e-9);
     }

@@ -1,11 +1,11 @@
-//! What a search leaves behind: a scenario that confirms it, a page, numbers, words for the agent.
+//! The files of a search: a scenario that confirms it, the agent configuration, JSON and a page.
 
 use std::path::{Path, PathBuf};
 
 use super::page::page;
 use super::pareto::picture;
 use super::trial::{Answer, WEEK, scenario};
-use super::{Ask, Searched, Tried, Tuned, poisson_upper};
+use super::{Ask, Tried, Tuned, poisson_upper};
 use crate::base::folder::{self, Unwritable as WriteError};
 use crate::results::outcome::Quantiles;
 use serde::Serialize;
@@ -22,7 +22,7 @@ pub fn fresh_seeds(ask: &Ask) -> String {
     format!("{first}..{}", first.saturating_add(FRESH - 1))
 }
 
-/// What an agent is told: its configuration, to be pasted as it stands, and how a known profile fared beside it.
+/// The agent configuration, ready to paste, and the results of a built-in profile for comparison.
 #[must_use]
 pub fn agent_words(tuned: &Tuned) -> Vec<String> {
     let Some(best) = tuned.tried.first() else { return Vec::new() };
@@ -77,23 +77,7 @@ struct Document<'a> {
     tried: Vec<JsonTried<'a>>,
 }
 
-/// Writes `tuned.toml`, `agent.json`, `tune.json`, `pareto.svg` and `report.html` to `out`, and returns where.
-///
-/// # Errors
-/// The file that could not be written.
-pub fn write(ask: &Ask, tuned: &Tuned, out: &Path) -> Result<Vec<PathBuf>, WriteError> {
-    write_with(ask, tuned, &[], &[], out)
-}
-
-/// The same, with what stands beside it in `tune.json`.
-///
-/// # Errors
-/// The file that could not be written.
-pub fn write_all(ask: &Ask, found: &Searched, out: &Path) -> Result<Vec<PathBuf>, WriteError> {
-    write_with(ask, &found.tuned, &found.whole_again_s, &[], out)
-}
-
-/// `remarks` stand beside the verdict of the page.
+/// Writes `tuned.toml`, `agent.json`, `tune.json`, `pareto.svg` and `report.html` to `out`. `remarks` follow the verdict.
 pub(crate) fn write_with(
     ask: &Ask,
     tuned: &Tuned,

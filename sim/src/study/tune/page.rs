@@ -1,4 +1,4 @@
-//! `report.html` of a search. Its first screen: whether the wishes can be met, and with which configuration.
+//! `report.html` of a search. Its first screen: whether the targets can be met, and with which configuration.
 
 use super::pareto::picture;
 use super::{Ask, Setting, Standing, Tried, Tuned, fresh_seeds, scenario};
@@ -66,7 +66,7 @@ fn answers(page: &mut Page, ask: &Ask, best: &Tried, remarks: &[String]) {
     page.raw("</ul>\n");
 }
 
-/// What comes with the settings, whether there was a wish about it or not.
+/// What comes with the settings, whether there was a target about it or not.
 fn cost(best: &Tried, whole_again_s: Option<&Quantiles>) -> String {
     let mut text = format!(
         "With these settings a node sends {} B/s on average ({}).",

@@ -196,7 +196,7 @@ impl Guess {
         }
     }
 
-    /// How badly the wishes are missed, with some room for what a formula does not know; 0: not at all.
+    /// How badly the targets are missed, with some room for what a formula does not know; 0: not at all.
     #[must_use]
     pub fn penalty(&self, ask: &Ask) -> f64 {
         let over = |ratio: f64, room: f64| (ratio / room - 1.0).max(0.0);

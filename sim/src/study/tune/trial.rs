@@ -1,4 +1,4 @@
-//! One setting under test: the scenario that puts the wishes to it, and what its runs showed.
+//! One setting under test: the scenario that puts the targets to it, and what its runs showed.
 
 use std::collections::BTreeSet;
 
@@ -10,9 +10,10 @@ use super::space::Setting;
 use super::wish::{CRASHES_PER_MILLE, span_of};
 use super::{Ask, Want};
 use crate::base::{count, quantile_among, seconds, sorted};
+use crate::results::metric_table::{BYTE_RATE, FALSE_FAILED};
 use crate::results::outcome::Quantiles;
 use crate::scenario::{Nanos, format_duration, normal_quantile};
-use crate::study::sweep::Figures;
+use crate::study::sweep::PoolRow;
 
 /// Crashes of one run.
 const CRASHES: u32 = 5;
@@ -20,10 +21,10 @@ const CRASHES: u32 = 5;
 const START: Nanos = 10_000_000_000;
 /// How long an event comes before a crash.
 const LEAD: Nanos = 3_000_000_000;
-/// How long a crash is looked at if no wish says it.
+/// How long a crash is looked at if no target says it.
 const HORIZON: Nanos = 20_000_000_000;
 const SECOND: Nanos = 1_000_000_000;
-/// What a wish that nothing ever met counts, in wishes.
+/// What a target that nothing ever met counts, in targets.
 const NEVER: f64 = 10.0;
 /// The 99th percentile of the standard normal distribution.
 const Z99: f64 = 2.326_347_874_040_841;
@@ -48,7 +49,7 @@ pub struct Trial {
     pub node_seconds: f64,
 }
 
-/// How a wish fared.
+/// The verdict on a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Standing {
@@ -70,7 +71,7 @@ impl Standing {
         }
     }
 
-    /// What is said of the best settings if their worst wish fared so.
+    /// What is said of the best settings if this is their worst verdict.
     pub(crate) const fn verdict(self) -> &'static str {
         match self {
             Self::Met => "These settings meet every target",
@@ -80,12 +81,12 @@ impl Standing {
     }
 }
 
-/// One wish and how it fared.
+/// One target and its verdict.
 #[derive(Clone, Debug, Serialize)]
 pub struct Answer {
-    /// The wish in words.
+    /// The target in words.
     pub wish: String,
-    /// How it fared.
+    /// The verdict.
     pub standing: Standing,
     /// What was measured, in words.
     pub measured: String,
@@ -93,19 +94,19 @@ pub struct Answer {
 
 impl Trial {
     /// Adds one run.
-    pub fn add(&mut self, figures: &Figures) {
+    pub(crate) fn add_run(&mut self, row: &PoolRow) {
         self.runs += 1;
-        self.detected.extend(figures.departures.iter().map(|gone| gone.t100));
-        for event in &figures.events {
+        self.detected.extend(row.departures.iter().map(|gone| gone.t100));
+        for event in &row.events {
             for (samples, time) in
                 self.events.iter_mut().zip([event.t50, event.t95, event.t99, event.t100])
             {
                 samples.push(time);
             }
         }
-        self.bytes.extend(figures.bytes_per_node_second);
-        self.false_failed += figures.false_failed;
-        self.node_seconds += count(figures.nodes) * figures.duration_s;
+        self.bytes.extend(row.values.get(BYTE_RATE));
+        self.false_failed += row.values.count(FALSE_FAILED);
+        self.node_seconds += count(row.nodes) * row.duration_s;
     }
 
     /// 95th percentile of the detection times, in seconds; `None`: not so many crashes were known to everybody.
@@ -127,7 +128,7 @@ impl Trial {
         WEEK * count(self.false_failed) / self.node_seconds.max(f64::MIN_POSITIVE)
     }
 
-    /// How far the runs are from the wishes, in wishes; 0: all met, as far as these runs tell.
+    /// How far the runs are from the targets, in targets; 0: all met, as far as these runs tell.
     #[must_use]
     pub fn distance(&self, ask: &Ask) -> f64 {
         let over = |ratio: f64| (ratio - 1.0).clamp(0.0, NEVER);
@@ -146,7 +147,7 @@ impl Trial {
         ask.wants.iter().map(distance).sum()
     }
 
-    /// How each wish fared.
+    /// How each target fared.
     #[must_use]
     pub fn answers(&self, ask: &Ask) -> Vec<Answer> {
         ask.wants
@@ -260,7 +261,7 @@ fn horizon(ask: &Ask) -> Nanos {
     wishes.max().unwrap_or(HORIZON).max(SECOND)
 }
 
-/// The scenario that puts the wishes to a setting; `seeds` as a scenario file writes them.
+/// The scenario that puts the targets to a setting; `seeds` as a scenario file writes them.
 #[must_use]
 pub fn scenario(ask: &Ask, setting: &Setting, seeds: &str) -> String {
     let victims = victims(ask.nodes);

@@ -7,7 +7,7 @@ use crate::scenario::{Nanos, format_duration, parse_duration, parse_size};
 /// Of so many crashes in a thousand every living node must know in time.
 pub(super) const CRASHES_PER_MILLE: u32 = 950;
 
-/// One wish.
+/// One target.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Want {
     /// Of 100 crashes, 95 are known to every living node within this time.
@@ -35,11 +35,11 @@ pub enum Want {
     },
 }
 
-/// A wish as the command line has it: one that can be put to the test, or one that is measured against the settings that
+/// A target as the command line has it: one that can be put to the test, or one that is measured against the settings that
 /// agents have from the start.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Wish {
-    /// A wish.
+    /// A target.
     Want(Want),
     /// Crashes are known so many times as fast as with the profile `lan`.
     Faster(f64),
@@ -133,7 +133,7 @@ fn failure_rate(text: &str) -> Result<f64, String> {
 }
 
 impl Want {
-    /// The wish in words.
+    /// The target in words.
     #[must_use]
     pub fn words(&self) -> String {
         match self {

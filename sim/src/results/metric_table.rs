@@ -1,0 +1,209 @@
+//! The table of metrics: the numbers that one run yields for each gossip pool.
+//!
+//! To add a metric, add an entry to the table. It then appears in the terminal, `report.html`, `summary.json`, `--json`,
+//! `sim sweep` and `sim compare`, because each of them calls [`walk`]. If no run has its data yet, measure it in a field of
+//! [`Scalars`](crate::check::oracle::Scalars).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
+use uwasa_core::collections::CollectTree as _;
+
+use super::PoolRun;
+use crate::base::{count, seconds};
+use crate::scenario::Datacenter;
+
+/// Declares a constant for each entry, and the list of all.
+macro_rules! metrics {
+    ($($name:ident = $metric:expr;)*) => {
+        $(pub(crate) const $name: &Metric = &$metric;)*
+        const ALL: &[&Metric] = &[$($name),*];
+    };
+}
+
+metrics! {
+    CONVERGED_AT = metric("converged_at", "Time to first convergence", Unit::Seconds,
+        |_, run| run.scalars.converged_at.map(seconds)).placed();
+    LAST_FAULT = metric("last_fault", "End of the last fault", Unit::Seconds,
+        |pool, _| pool.last_fault().map(seconds)).placed();
+    RECOVERY = metric("whole_again", "Time to converge after the last fault", Unit::Seconds,
+        |_, run| run.recovery.whole_again.map(seconds)).only_with(LAST_FAULT).placed();
+    FALSE_FAILURES = metric("false_failures", "False positives (live, reachable nodes declared dead)", Unit::Count,
+        |_, run| Some(count(run.result.false_failures.len()))).placed();
+    BY_HEALTHY = metric("false_failures_by_healthy", "False positives by healthy observers", Unit::Count,
+        |_, run| Some(count(run.recovery.false_failures_told_by(false)))).placed();
+    BY_DEGRADED = metric("false_failures_by_sick", "False positives by degraded observers", Unit::Count,
+        |_, run| Some(count(run.recovery.false_failures_told_by(true)))).placed();
+    FALSE_FAILED = metric("false_failed", "Nodes with a false positive", Unit::Count,
+        falsely_failed_nodes).placed();
+    BYTE_RATE = metric("bytes_per_node_second", "Bytes sent per live node and second", Unit::BytesPerSecond,
+        bytes_per_node_second).placed();
+    BYTES = metric("bytes_per_node", "Bytes sent per live node", Unit::Mean,
+        |_, run| Some(run.result.bytes_per_node.iter().sum())).placed();
+    RTT_ERROR = metric("rtt_error", "RTT estimation error (median pair, last sample)", Unit::Percent,
+        |_, run| Some(100.0 * run.result.coordinates.last()?.own.p50)).placed();
+    DATAGRAMS = metric("datagrams", "Datagrams sent", Unit::Count,
+        |_, run| Some(run.result.totals.datagrams_sent as f64)).placed();
+    PROBES_FAILED = metric("probes_failed", "Probe rounds that failed", Unit::Count,
+        |_, run| Some(run.result.totals.probes_failed as f64)).placed();
+    SUSPICIONS = metric("suspicions", "Suspicions started", Unit::Count,
+        |_, run| Some(run.result.totals.suspicions as f64)).placed();
+    REFUTATIONS = metric("refutations", "Refutations", Unit::Count,
+        |_, run| Some(run.result.totals.refutations as f64)).placed();
+}
+
+fn falsely_failed_nodes(_: &Datacenter, run: &PoolRun) -> Option<f64> {
+    let nodes: BTreeSet<_> = run.result.false_failures.iter().map(|it| &it.subject).collect_tree();
+    Some(count(nodes.len()))
+}
+
+fn bytes_per_node_second(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
+    let buckets = &run.result.bytes_per_node;
+    let time = count(buckets.len()) * seconds(pool.series_bucket);
+    (time > 0.0).then(|| buckets.iter().sum::<f64>() / time)
+}
+
+/// The metrics of one output: those of its `layout`, then all that are not [placed](Metric::placed).
+pub(crate) fn walk(layout: &[&'static Metric]) -> Vec<&'static Metric> {
+    layout.iter().chain(ALL.iter().filter(|it| !it.is_placed)).copied().collect()
+}
+
+/// `None`: it never happened.
+type Read = fn(&Datacenter, &PoolRun) -> Option<f64>;
+
+pub(crate) struct Metric {
+    /// Its name in `table.csv` and `sim compare`. JSON adds `_s` to that of a time.
+    pub(crate) key: &'static str,
+    pub(crate) label: &'static str,
+    pub(crate) unit: Unit,
+    read: Read,
+    only_with: Option<&'static Self>,
+    is_placed: bool,
+}
+
+const fn metric(key: &'static str, label: &'static str, unit: Unit, read: Read) -> Metric {
+    Metric { key, label, unit, read, only_with: None, is_placed: false }
+}
+
+impl Metric {
+    /// Shows it only where a layout names it. The released formats differ in their choice and order of metrics.
+    const fn placed(self) -> Self {
+        Self { is_placed: true, ..self }
+    }
+
+    /// Leaves it out of the statistics of runs in which `other` has no value.
+    const fn only_with(self, other: &'static Self) -> Self {
+        Self { only_with: Some(other), ..self }
+    }
+
+    pub(crate) fn json_key(&self) -> String {
+        format!("{}{}", self.key, if self.unit.symbol() == "s" { "_s" } else { "" })
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Unit {
+    /// A whole number.
+    Count,
+    /// The mean of a count.
+    Mean,
+    Percent,
+    /// The time until something happens.
+    Seconds,
+    /// The time that something lasts, in seconds.
+    Duration,
+    PerSecond,
+    BytesPerSecond,
+}
+
+impl Unit {
+    /// What follows a number.
+    pub(crate) const fn suffix(self) -> &'static str {
+        match self {
+            Self::Count | Self::Mean => "",
+            Self::Percent => " %",
+            Self::Seconds | Self::Duration => " s",
+            Self::PerSecond => "/s",
+            Self::BytesPerSecond => " B/s",
+        }
+    }
+
+    pub(crate) fn symbol(self) -> &'static str {
+        self.suffix().trim_start()
+    }
+
+    pub(crate) const fn decimals(self) -> usize {
+        match self {
+            Self::Count | Self::BytesPerSecond => 0,
+            Self::Percent => 1,
+            Self::Mean | Self::Seconds | Self::Duration | Self::PerSecond => 2,
+        }
+    }
+}
+
+/// The values of some metrics in one run. In JSON they are an object with the keys in this order.
+pub(crate) struct Values(pub(crate) Vec<(&'static Metric, Option<f64>)>);
+
+impl Values {
+    /// Reads every metric.
+    pub(crate) fn of(pool: &Datacenter, run: &PoolRun) -> Self {
+        Self(ALL.iter().map(|it| (*it, (it.read)(pool, run))).collect())
+    }
+
+    /// Those of `metrics`, in their order.
+    pub(crate) fn select(&self, metrics: &[&'static Metric]) -> Self {
+        Self(metrics.iter().filter_map(|it| Some((*it, self.find(it)?))).collect())
+    }
+
+    /// `None`: the metric was not stored, or does not apply. `Some(None)`: it never happened.
+    pub(crate) fn sample(&self, metric: &Metric) -> Option<Option<f64>> {
+        self.find(metric).filter(|_| metric.only_with.is_none_or(|it| self.get(it).is_some()))
+    }
+
+    pub(crate) fn get(&self, metric: &Metric) -> Option<f64> {
+        self.find(metric).flatten()
+    }
+
+    /// The value of a [`Unit::Count`].
+    #[expect(clippy::cast_possible_truncation, reason = "a whole number below 2^53")]
+    pub(crate) fn count(&self, metric: &Metric) -> usize {
+        self.get(metric).unwrap_or(0.0) as usize
+    }
+
+    fn find(&self, metric: &Metric) -> Option<Option<f64>> {
+        self.0.iter().find(|(it, _)| it.key == metric.key).map(|(_, value)| *value)
+    }
+}
+
+impl Serialize for Values {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.0.iter().map(|&(metric, value)| {
+            let is_count = metric.unit == Unit::Count && value.is_some();
+            (
+                metric.json_key(),
+                if is_count { self.count(metric).into() } else { Value::from(value) },
+            )
+        }))
+    }
+}
+
+impl<'de> Deserialize<'de> for Values {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let object = BTreeMap::<String, Value>::deserialize(deserializer)?;
+        let stored = ALL.iter().filter_map(|it| {
+            Some(Option::deserialize(object.get(&it.json_key())?).map(|value| (*it, value)))
+        });
+        stored.collect::<Result<_, _>>().map(Self).map_err(serde::de::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_unique() {
+        assert_eq!(ALL.iter().map(|it| it.key).collect::<BTreeSet<_>>().len(), ALL.len());
+    }
+}

@@ -1,0 +1,191 @@
+//! The figures of rows as named series of samples: the input of a sweep's tables and of `sim compare`.
+
+use std::fmt;
+
+use super::clients::RouteRow;
+use super::row::{Event, PoolRow, RunRow};
+use crate::base::count;
+use crate::results::metric_table::{
+    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, CONVERGED_AT, FALSE_FAILED, FALSE_FAILURES, Metric,
+    RECOVERY, Unit, walk,
+};
+use crate::scenario::Measure;
+
+pub(super) const HELD: &str = "held";
+pub(super) const BROKEN: &str = "invariants_broken";
+pub(super) const FAILOVER: &str = "writes_again";
+/// The number of a zone's figures that are only lower bounds.
+pub(super) const UNRESOLVED: &str = "unresolved";
+
+/// The part of a run that a figure belongs to.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// The whole run, or its only datacenter.
+    #[default]
+    Run,
+    Datacenter(String),
+    Wan,
+}
+
+/// What a figure is about.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum Subject {
+    Pool,
+    Event(String),
+    Crash,
+    Leave,
+    Zone(String),
+    Route(String),
+}
+
+/// The name of a figure: `crash.t100`, `datacenter.eu.zone.a.dns_dead`.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Name {
+    pub(crate) scope: Scope,
+    pub(crate) subject: Subject,
+    pub(crate) key: String,
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { scope, subject, key } = self;
+        match scope {
+            Scope::Run => {}
+            Scope::Datacenter(name) => write!(out, "datacenter.{name}.")?,
+            Scope::Wan => write!(out, "wan.")?,
+        }
+        match subject {
+            Subject::Pool => write!(out, "{key}"),
+            Subject::Event(name) => write!(out, "event.{name}.{key}"),
+            Subject::Crash => write!(out, "crash.{key}"),
+            Subject::Leave => write!(out, "leave.{key}"),
+            Subject::Zone(name) => write!(out, "zone.{name}.{key}"),
+            Subject::Route(name) => write!(out, "route.{name}.{key}"),
+        }
+    }
+}
+
+/// The samples of one figure; `None`: it never happened.
+pub(crate) struct Series {
+    pub(crate) name: Name,
+    pub(crate) unit: Unit,
+    pub(crate) samples: Vec<Option<f64>>,
+}
+
+/// Collects series in the order in which their names first occur.
+#[derive(Default)]
+pub(crate) struct Collector {
+    pub(crate) series: Vec<Series>,
+    scope: Scope,
+}
+
+impl Collector {
+    /// The figures that every seed has, so that a comparison can pair them.
+    pub(crate) fn paired(row: &RunRow) -> Vec<Series> {
+        let mut all = Self::default();
+        all.visit(row, |all, pool| {
+            all.zones(pool);
+            all.gossip(pool);
+        });
+        all.series
+    }
+
+    /// Adds every figure of a run.
+    pub(super) fn add_run(&mut self, row: &RunRow) {
+        self.visit(row, |all, pool| {
+            all.gossip(pool);
+            for (at, seen) in
+                pool.cluster_size.iter().flat_map(|it| it.at_s.iter().zip(&it.seen_median))
+            {
+                all.add(&Subject::Pool, &format!("members_seen.{at}s"), Unit::Count, *seen as f64);
+            }
+            all.zones(pool);
+            for time in pool.clients.iter().flat_map(|it| &it.writes_again_s) {
+                all.add(&Subject::Pool, FAILOVER, Unit::Seconds, *time);
+            }
+        });
+    }
+
+    fn visit(&mut self, row: &RunRow, add_pool: fn(&mut Self, &PoolRow)) {
+        self.scope = Scope::Run;
+        if !row.datacenters.is_empty() {
+            self.verdict(&row.root);
+            row.routes.iter().for_each(|it| self.route(it));
+            for it in &row.datacenters {
+                self.scope = Scope::Datacenter(it.name.clone());
+                add_pool(self, &it.pool);
+            }
+            self.scope = Scope::Wan;
+        }
+        add_pool(self, &row.root);
+    }
+
+    fn add(&mut self, subject: &Subject, key: &str, unit: Unit, sample: impl Into<Option<f64>>) {
+        let name = Name { scope: self.scope.clone(), subject: subject.clone(), key: key.into() };
+        match self.series.iter_mut().find(|it| it.name == name) {
+            Some(series) => series.samples.push(sample.into()),
+            None => self.series.push(Series { name, unit, samples: vec![sample.into()] }),
+        }
+    }
+
+    pub(crate) fn gossip(&mut self, row: &PoolRow) {
+        for Event { name, t50, t95, t99, t100, packets_per_node } in &row.events {
+            let subject = &Subject::Event(name.clone());
+            for (key, time) in [("t50", t50), ("t95", t95), ("t99", t99), ("t100", t100)] {
+                self.add(subject, key, Unit::Seconds, *time);
+            }
+            self.add(subject, "packets_per_node", Unit::Mean, *packets_per_node);
+        }
+        for it in &row.departures {
+            let subject = if it.kind == "crash" { Subject::Crash } else { Subject::Leave };
+            if subject == Subject::Crash {
+                self.add(&subject, "first_suspicion", Unit::Seconds, it.first_suspicion);
+            }
+            for (key, time) in [("first", it.first), ("t50", it.t50), ("t100", it.t100)] {
+                self.add(&subject, key, Unit::Seconds, time);
+            }
+        }
+        self.metrics(row, &[FALSE_FAILED, FALSE_FAILURES, BYTE_RATE]);
+        let rate = row.datagrams_per_node_second();
+        self.add(&Subject::Pool, "datagrams_per_node_second", Unit::PerSecond, rate);
+        self.metrics(row, &[CONVERGED_AT]);
+        // The row of the WAN pool carries the verdict of the whole run.
+        if self.scope != Scope::Wan {
+            self.verdict(row);
+        }
+        self.metrics(row, &walk(&[BY_HEALTHY, BY_DEGRADED, RECOVERY]));
+    }
+
+    fn metrics(&mut self, row: &PoolRow, metrics: &[&Metric]) {
+        for (it, sample) in metrics.iter().filter_map(|it| Some((it, row.values.sample(it)?))) {
+            self.add(&Subject::Pool, it.key, it.unit, sample);
+        }
+    }
+
+    fn verdict(&mut self, row: &PoolRow) {
+        self.add(&Subject::Pool, HELD, Unit::Count, f64::from(row.held));
+        self.add(&Subject::Pool, BROKEN, Unit::Count, count(row.broken()));
+    }
+
+    fn zones(&mut self, row: &PoolRow) {
+        for zone in row.clients.iter().flat_map(|it| &it.zones) {
+            let subject = &Subject::Zone(zone.name.clone());
+            for measure in Measure::ALL {
+                let Some(value) = zone.figures.get(&measure.json_key()) else { continue };
+                let unit = if measure.is_count() { Unit::Count } else { Unit::Duration };
+                self.add(subject, measure.key(), unit, *value);
+            }
+            self.add(subject, UNRESOLVED, Unit::Count, count(zone.unresolved.len()));
+        }
+    }
+
+    fn route(&mut self, route: &RouteRow) {
+        let subject = &Subject::Route(route.name.clone());
+        self.add(subject, "requests", Unit::Count, route.requests as f64);
+        self.add(subject, "failed", Unit::Count, route.failed as f64);
+        self.add(subject, "slowest_answer", Unit::Seconds, route.slowest_answer_s);
+        self.add(subject, "slowest_failure", Unit::Seconds, route.slowest_failure_s);
+        self.add(subject, "outage", Unit::Duration, route.outage_s);
+        self.add(subject, "recovery", Unit::Seconds, route.recovery_s);
+    }
+}
