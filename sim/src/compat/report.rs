@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::outcome::{Aftermath, Outcome, WriteFigures};
+use crate::report::overlay::{Measured, Overlay, OverlayError, draw};
 use crate::report::{ReportError, save_pool};
 use crate::results::history::Document;
 use crate::results::metric_table::{BY_DEGRADED, BY_HEALTHY, LAST_FAULT, RECOVERY};
@@ -59,4 +60,13 @@ pub fn write_with_servers(
         values.0.retain(|(metric, _)| !unmeasured.contains(&metric.key));
     }
     save_pool(&pool, &[], out)
+}
+
+pub fn write_overlay(
+    scenario: &Scenario,
+    results: &[SeedResult],
+    measured: &Path,
+    out: &Path,
+) -> Result<Overlay, OverlayError> {
+    draw(scenario, results, &Measured::read(measured)?, out)
 }

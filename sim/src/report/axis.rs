@@ -7,7 +7,7 @@ const DECADES_WITH_STEPS: f64 = 4.0;
 
 /// A linear axis from zero, or a logarithmic one from `start`.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Axis {
+pub(crate) struct Axis {
     /// Quantity and unit.
     pub(super) label: String,
     /// Where a logarithmic axis starts; 0: linear.
@@ -24,7 +24,7 @@ pub(super) struct Axis {
 
 impl Axis {
     /// An axis in percent, with a little air above 100.
-    pub(super) fn percent(label: &str) -> Self {
+    pub(crate) fn percent(label: &str) -> Self {
         Self {
             label: label.to_owned(),
             end: 104.0,
@@ -39,8 +39,13 @@ impl Axis {
         Self { label: label.to_owned(), end, ..Self::default() }
     }
 
+    /// An axis from 0 to a round number that is at least `end`.
+    pub(crate) fn fitting(label: &str, end: f64) -> Self {
+        Self::to(label, round_up(end))
+    }
+
     /// A logarithmic axis; both ends must be positive. `below`: what is less than `start`, zero too, is drawn there.
-    pub(super) fn logarithmic(label: &str, start: f64, end: f64, below: bool) -> Self {
+    pub(crate) fn logarithmic(label: &str, start: f64, end: f64, below: bool) -> Self {
         Self { label: label.to_owned(), start, end, below, ..Self::default() }
     }
 

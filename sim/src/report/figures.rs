@@ -7,9 +7,9 @@ use super::axis::{Axis, round_up};
 use super::canvas::Color;
 use super::chart::{BLUE, Band, Chart, Curve, GREEN, Mark, ORANGE, PURPLE, Stroke, VERMILLION};
 use super::facts::Facts;
-use super::stats::{Fan, fan, grid, staircase};
+use super::stats::{Fan, coverage, fans, grid, staircase};
 use super::{coordinates, departures, missing, queries, timeline};
-use crate::base::{count, counted, quantile, reached, seconds, sorted};
+use crate::base::{counted, quantile, reached, seconds, sorted};
 use crate::results::metrics::{EventSpread, SeedResult};
 use crate::scenario::Datacenter;
 use crate::scenario::named;
@@ -153,11 +153,8 @@ fn one_event(
 }
 
 fn spread_curves(spreads: &[&EventSpread], end: f64, color: Color) -> (Vec<Curve>, Vec<Band>) {
-    let at = |t| {
-        let mut shares: Vec<f64> = spreads.iter().map(|spread| share(spread, t)).collect();
-        Some((t, fan(&mut shares)?))
-    };
-    fan_curves(&grid(end, POINTS).filter_map(at).collect::<Vec<_>>(), spreads.len(), color)
+    let fans = fans(grid(end, POINTS), spreads, |it, t| coverage(&it.delays, it.audience, t));
+    fan_curves(&fans, spreads.len(), color)
 }
 
 fn convergence_caption(facts: &Facts, spreads: &[&EventSpread], is_compared: bool) -> String {
@@ -206,11 +203,6 @@ fn spread_end(facts: &Facts, nodes: f64, spreads: &[&EventSpread]) -> f64 {
     let measured = quantile(&late, 950).unwrap_or(0.0) * 1.1;
     let model = if facts.gossips() { facts.serf(nodes).time_of(0.99).min(30.0) } else { 0.0 };
     round_up(measured.max(model).max(2.2))
-}
-
-fn share(spread: &EventSpread, t: f64) -> f64 {
-    let have = spread.delays.partition_point(|&delay| seconds(delay) <= t);
-    (100.0 * count(have) / f64::from(spread.audience.max(1))).min(100.0)
 }
 
 /// How many runs a band needs before it leaves any out: with fewer, the 5th percentile is the lowest of them.

@@ -8,7 +8,7 @@ use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke, VERMILLION};
 use super::facts::Facts;
 use super::figures::{Figure, fan_curves};
-use super::stats::{Fan, fan, grid};
+use super::stats::{Fan, fans, grid};
 use super::{flags, timeline};
 use crate::base::{count, counted, seconds, trimmed};
 use crate::results::metrics::{ConvergencePoint, SeedResult};
@@ -50,7 +50,7 @@ impl<'a> Returns<'a> {
         times.get(times.partition_point(|&start| start < at)).copied()
     }
 
-    /// How many members are away from each moment on: stopped or saying goodbye, and not started again.
+    /// How many members are away from each moment on: stopped or leaving, and not started again.
     pub(super) fn away(&self, result: &SeedResult) -> Vec<(Nanos, usize)> {
         let mut steps: Vec<(Nanos, bool)> = Vec::new();
         for gone in &result.departures {
@@ -182,10 +182,5 @@ fn highest(
         let inside = levels[first..].iter().take_while(|&&(at, _)| at < from + width - 1e-9);
         inside.map(|&(_, level)| level).fold(0.0, f64::max)
     };
-    grid(width * f64::from(COLUMNS), COLUMNS)
-        .filter_map(|t| {
-            let mut all: Vec<f64> = runs.iter().map(|levels| within(levels, t)).collect();
-            Some((t, fan(&mut all)?))
-        })
-        .collect()
+    fans(grid(width * f64::from(COLUMNS), COLUMNS), &runs, within)
 }

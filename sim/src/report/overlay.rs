@@ -9,10 +9,11 @@ use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke, VERMILLION};
 use super::facts::Facts;
 use super::figures::{POINTS, fan_curves};
-use super::stats::{Fan, fan, grid};
+use super::stats::{Fan, fans, grid};
 use super::{ReportError, canvas};
-use crate::base::input;
-use crate::base::{count, counted, folder, quantile, seconds, sorted};
+use crate::base::{count, counted, folder, input, quantile, quantile_among, seconds, sorted};
+#[doc(hidden)]
+pub use crate::compat::report::write_overlay as write;
 use crate::results::metrics::SeedResult;
 use crate::scenario::Scenario;
 
@@ -25,7 +26,7 @@ pub enum MeasuredError {
     /// The file cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Read {
-        /// Which.
+        /// The file.
         path: PathBuf,
         /// Why not.
         source: std::io::Error,
@@ -80,8 +81,7 @@ impl Course {
     }
 
     fn reached(&self, permille: u32) -> Option<f64> {
-        let needed = (u64::from(self.audience) * u64::from(permille)).div_ceil(1_000).max(1);
-        self.delays.get(usize::try_from(needed).ok()? - 1).copied()
+        quantile_among(&self.delays, self.audience as usize, permille as usize)
     }
 }
 
@@ -118,7 +118,7 @@ impl Measured {
     }
 }
 
-/// What [`write()`] made.
+/// What [`draw`] made.
 #[derive(Debug)]
 pub struct Overlay {
     /// The pictures.
@@ -127,25 +127,11 @@ pub struct Overlay {
     pub table: String,
 }
 
-/// Draws what agents measured, in the lines of a swarm's report, over what `results` say, into `out`.
+/// Draws the measurements of real agents over `results`, into `out`.
 ///
 /// # Errors
 ///
-/// [`MeasuredError`] if the measurements cannot be used, [`ReportError`] if a picture cannot be made.
-pub fn write(
-    scenario: &Scenario,
-    results: &[SeedResult],
-    measured: &Path,
-    out: &Path,
-) -> Result<Overlay, OverlayError> {
-    draw(scenario, results, &Measured::read(measured)?, out)
-}
-
-/// The same for measurements that were read before.
-///
-/// # Errors
-///
-/// As [`write()`].
+/// If the measurements do not fit the scenario, or a chart cannot be written.
 pub fn draw(
     scenario: &Scenario,
     results: &[SeedResult],
@@ -209,11 +195,8 @@ fn pairs(results: &[SeedResult], lines: &[Line]) -> Vec<Pair> {
         audience,
         delays: delays.iter().map(|&delay| seconds(delay)).collect(),
     };
-    let measured = |delays: &[f64], audience: u32| {
-        let mut delays = delays.to_vec();
-        delays.sort_by(f64::total_cmp);
-        Course { audience, delays }
-    };
+    let measured =
+        |delays: &[f64], audience: u32| Course { audience, delays: sorted(delays.to_vec()) };
     let departures = |kind: &str| {
         let simulated: Vec<Course> = results
             .iter()
@@ -270,11 +253,12 @@ fn chart(facts: &Facts, pair: &Pair) -> Chart {
     let latest = pair.simulated.iter().chain(&pair.measured).filter_map(|it| it.reached(990));
     let latest = sorted(latest);
     let end = round_up(1.1 * quantile(&latest, 980).unwrap_or(1.0));
-    let (mut curves, bands) = fan_curves(&fans(&pair.simulated, end), pair.simulated.len(), BLUE);
+    let over = |courses: &[Course]| fans(grid(end, POINTS), courses, Course::share);
+    let (mut curves, bands) = fan_curves(&over(&pair.simulated), pair.simulated.len(), BLUE);
     if let Some(curve) = curves.first_mut() {
         curve.label = format!("simulator, {}", curve.label);
     }
-    curves.extend(measured_curves(&fans(&pair.measured, end), pair.measured.len()));
+    curves.extend(measured_curves(&over(&pair.measured), pair.measured.len()));
     Chart {
         title: pair.title.into(),
         subtitle: facts.setting(pair.simulated.len()),
@@ -284,15 +268,6 @@ fn chart(facts: &Facts, pair: &Pair) -> Chart {
         bands,
         ..Chart::default()
     }
-}
-
-fn fans(courses: &[Course], end: f64) -> Vec<(f64, Fan)> {
-    grid(end, POINTS)
-        .filter_map(|t| {
-            let mut shares: Vec<f64> = courses.iter().map(|course| course.share(t)).collect();
-            fan(&mut shares).map(|fan| (t, fan))
-        })
-        .collect()
 }
 
 /// The median of the agents, and where nine out of ten of their runs lie.

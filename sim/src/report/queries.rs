@@ -2,15 +2,12 @@
 
 use super::axis::{Axis, nice_step, round_up};
 use super::canvas::Color;
-use super::chart::{
-    BLUE, Band, Chart, Curve, Flag, GREEN, ORANGE, PURPLE, SKY, Stroke, VERMILLION,
-};
+use super::chart::{BLUE, Chart, Curve, Flag, GREEN, ORANGE, PURPLE, SKY, Stroke, VERMILLION};
 use super::facts::Facts;
 use super::figures::{Figure, POINTS, fan_curves, median_of, within_band};
-use super::stats::{Fan, fan, grid};
-use crate::base::{count, counted, reached, seconds, trimmed};
+use super::stats::{coverage, fans, grid};
+use crate::base::{counted, reached, seconds, trimmed};
 use crate::results::metrics::{QuerySpread, Replies, SeedResult};
-use crate::scenario::Nanos;
 use crate::scenario::named;
 
 /// Most queries that get curves of their own.
@@ -40,7 +37,9 @@ pub(super) fn figure(facts: &Facts, results: &[SeedResult]) -> Option<Figure> {
     for (group, color) in groups.iter().zip(PALETTE) {
         let mut area = None;
         for (what, replies) in group.parts() {
-            let (drawn, band) = curves_of(&replies, &span.until(group.deadline()), color);
+            let times = span.until(group.deadline());
+            let fans = fans(times, &replies, |it, t| coverage(&it.delays, it.audience, t));
+            let (drawn, band) = fan_curves(&fans, replies.len(), color);
             curves.extend(drawn.into_iter().map(|curve| {
                 let label = format!("{}: {what}", group.label);
                 let (stroke, width) =
@@ -149,7 +148,7 @@ impl Span {
         Axis::to("seconds since the query was sent", self.end)
     }
 
-    /// Times at which curves are read, up to the deadline: what comes later is not heard.
+    /// Times at which curves are read, up to the deadline: later replies are ignored.
     fn until(&self, deadline: Option<f64>) -> Vec<f64> {
         let at = |part: f64| {
             if self.start > 0.0 {
@@ -161,21 +160,6 @@ impl Span {
         let last = deadline.unwrap_or(self.end).min(self.end);
         grid(1.0, POINTS).map(at).filter(|&t| t < last).chain([last]).collect()
     }
-}
-
-/// Median and band of what has come back, in percent of those that were asked.
-fn curves_of(replies: &[&Replies], times: &[f64], color: Color) -> (Vec<Curve>, Vec<Band>) {
-    let mut fans: Vec<(f64, Fan)> = Vec::new();
-    for &t in times {
-        let mut shares: Vec<f64> = replies.iter().map(|it| share(it, t)).collect();
-        fans.extend(fan(&mut shares).map(|fan| (t, fan)));
-    }
-    fan_curves(&fans, replies.len(), color)
-}
-
-fn share(replies: &Replies, t: f64) -> f64 {
-    let have = replies.delays.partition_point(|&delay: &Nanos| seconds(delay) <= t);
-    (100.0 * count(have) / f64::from(replies.audience.max(1))).min(100.0)
 }
 
 /// When the asking nodes stop waiting. Only the first says what it is: there is little room.

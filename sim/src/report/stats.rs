@@ -1,6 +1,6 @@
 //! The arithmetic of charts: percentile bands over seeds, and downsampling of curves.
 
-use crate::base::{count, quantile};
+use crate::base::{Nanos, count, quantile, seconds};
 
 /// What a band over seeds shows at one place.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -21,6 +21,22 @@ pub(crate) fn fan(values: &mut [f64]) -> Option<Fan> {
         mid: quantile(values, 500)?,
         high: quantile(values, 950)?,
     })
+}
+
+/// At each of `times`, the fan of `value` over `runs`.
+pub(crate) fn fans<T>(
+    times: impl IntoIterator<Item = f64>,
+    runs: &[T],
+    value: impl Fn(&T, f64) -> f64,
+) -> Vec<(f64, Fan)> {
+    let at = |t| Some((t, fan(&mut Vec::from_iter(runs.iter().map(|run| value(run, t))))?));
+    times.into_iter().filter_map(at).collect()
+}
+
+/// The percentage of `audience` that was reached after `t` seconds. `delays` must be ascending.
+pub(crate) fn coverage(delays: &[Nanos], audience: u32, t: f64) -> f64 {
+    let reached = delays.partition_point(|&delay| seconds(delay) <= t);
+    (100.0 * count(reached) / f64::from(audience.max(1))).min(100.0)
 }
 
 /// `steps + 1` evenly spaced numbers from 0 to `end`.

@@ -15,7 +15,7 @@ use crate::scenario::{Datacenter, Nanos, Start};
 /// From this ratio of the highest to the usual value on, bytes are drawn on a logarithmic axis.
 const WIDE_RANGE: f64 = 15.0;
 /// How many times longer than 99 % of the pairs the last ones may take and still be shown.
-const PATIENCE: f64 = 6.0;
+const TAIL_MAX: f64 = 6.0;
 /// Shown of a formation that never completes, after the last boot.
 const UNFINISHED: f64 = 10.0;
 
@@ -142,7 +142,7 @@ impl Times {
         let late = |times: &[f64]| quantile(times, 950);
         let all = late(&self.all).map_or(f64::INFINITY, |all| 1.5 * all);
         let nearly = late(&self.nearly)
-            .map_or(f64::INFINITY, |nearly| last_boot + PATIENCE * (nearly - last_boot));
+            .map_or(f64::INFINITY, |nearly| last_boot + TAIL_MAX * (nearly - last_boot));
         let end = all.min(nearly);
         let end = if end.is_finite() { end } else { last_boot + UNFINISHED };
         end.max(1.1 * last_boot).max(0.1)

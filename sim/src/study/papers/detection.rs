@@ -8,7 +8,7 @@ use super::rules::verdicts;
 use super::sheet::{Gate, Sheet};
 use super::words::{ratio, secs, size};
 use crate::base::{count, parallel, quantile, reached, seconds, sorted};
-use crate::report::plot::{Dash, Line, Plot, Scale};
+use crate::report::plot::{Axis, Line, Plot, Stroke};
 use crate::report::stats::staircase;
 use crate::results::analytic::{DetectionFloor, RandomPhase};
 use crate::results::metrics::SeedResult;
@@ -272,7 +272,7 @@ fn chart(measured: &[Measured]) -> Plot {
             label: format!("{} members, median {} s", size(it.nodes), secs(it.first_p50)),
             points: staircase(&it.firsts, it.seeds, end, 200),
             color,
-            dash: Dash::Solid,
+            stroke: Stroke::Solid,
         });
         let floor = floor(it.nodes);
         let points = (0..=99_u32).map(|percent| {
@@ -283,15 +283,15 @@ fn chart(measured: &[Measured]) -> Plot {
             label: String::new(),
             points: points.collect(),
             color,
-            dash: Dash::Dashed,
+            stroke: Stroke::Dashed,
         });
     }
     Plot {
         stem: "detection".into(),
         title: "A killed member is declared failed".into(),
         subtitle: "LAN preset, idle network; dashed: the protocol's lower bound".into(),
-        x: Scale::Linear { label: "seconds after the kill".into(), end },
-        y: Scale::Percent { label: "kills detected by at least one member".into() },
+        x: Axis::fitting("seconds after the kill", end),
+        y: Axis::percent("kills detected by at least one member"),
         lines,
         band: None,
         marks: Vec::new(),

@@ -6,7 +6,7 @@ use super::load;
 use super::models;
 use super::{CONFIGURATIONS, Configuration, TUNED, blocked, slow};
 use crate::base::{count, grouped};
-use crate::report::plot::{Dash, Line, Plot, Scale};
+use crate::report::plot::{Axis, Line, Plot, Stroke};
 use crate::study::papers::lab::{File, Lab, Run, scenario_file};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent};
@@ -317,7 +317,7 @@ fn by_concurrent(sheet: &mut Sheet, outcomes: &[Outcome]) {
         label: it.configuration.into(),
         points: it.by_concurrent.iter().map(|(c, sum)| (f64::from(*c), per_run(*sum))).collect(),
         color,
-        dash: Dash::Solid,
+        stroke: Stroke::Solid,
     };
     let mut lines: Vec<Line> = outcomes.iter().enumerate().map(line).collect();
     for (label, place, color) in [("SWIM, published", 0, 0), ("Lifeguard, published", 1, 4)] {
@@ -325,19 +325,20 @@ fn by_concurrent(sheet: &mut Sheet, outcomes: &[Outcome]) {
             label: label.into(),
             points: published(place),
             color,
-            dash: Dash::Dashed,
+            stroke: Stroke::Dashed,
         });
     }
     sheet.plot(Plot {
         stem: "false-positives".into(),
         title: "False positives by concurrent anomalies".into(),
         subtitle: format!("128 members, 120 s, {} runs per configuration", swim.runs),
-        x: Scale::Linear { label: "concurrent anomalies".into(), end: 32.0 },
-        y: Scale::Logarithmic {
-            label: "failure events about healthy members, per run".into(),
-            start: 0.001,
-            end: 1_000.0,
-        },
+        x: Axis::fitting("concurrent anomalies", 32.0),
+        y: Axis::logarithmic(
+            "failure events about healthy members, per run",
+            0.001,
+            1_000.0,
+            false,
+        ),
         lines,
         band: None,
         marks: Vec::new(),

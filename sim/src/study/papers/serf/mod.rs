@@ -13,7 +13,7 @@ use super::lab::{File, Lab, scenario_file, sets};
 use super::rules::Model;
 use super::sheet::{Gate, Sheet};
 use super::words::{percent, ratio, secs, size};
-use crate::report::plot::{Area, Dash, Line, Plot, Scale};
+use crate::report::plot::{Area, Axis, Line, Plot, Stroke};
 
 const FILE: File = scenario_file!("serf.toml");
 const LOSSES: [(u32, &str); 4] =
@@ -114,20 +114,21 @@ fn cell(
     let median = |spreads: &[cell::Spread]| -> Vec<(f64, f64)> {
         fans(spreads, end).into_iter().map(|(t, fan)| (t, fan.mid)).collect()
     };
-    let line = |label: &str, points, color, dash| Line { label: label.into(), points, color, dash };
+    let line =
+        |label: &str, points, color, stroke| Line { label: label.into(), points, color, stroke };
     let measured = fans(&spreads, end);
     cell.plot = Some(Plot {
         stem: format!("n{}-loss{}", it.nodes, loss_ppm / 10_000),
         title: format!("One event, {} members, {} loss", size(it.nodes), percent(loss, 0)),
         subtitle: format!("full protocol, LAN preset, 0.5 ms of delay, {seeds} seeds"),
-        x: Scale::Linear { label: "seconds since the event was sent".into(), end },
-        y: Scale::Percent { label: "members that have the event".into() },
+        x: Axis::fitting("seconds since the event was sent", end),
+        y: Axis::percent("members that have the event"),
         lines: vec![
-            line("simulator, median", median(&spreads), 0, Dash::Solid),
-            line("Serf's page", page_points(it.nodes, loss, end), 1, Dash::Dashed),
-            line("rules A: lockstep", median(&models[0]), 4, Dash::Dotted),
-            line("rules B: random phases", median(&models[1]), 3, Dash::Dotted),
-            line("rules C: and probes carry it", median(&models[2]), 2, Dash::Dotted),
+            line("simulator, median", median(&spreads), 0, Stroke::Solid),
+            line("Serf's page", page_points(it.nodes, loss, end), 1, Stroke::Dashed),
+            line("rules A: lockstep", median(&models[0]), 4, Stroke::Dotted),
+            line("rules B: random phases", median(&models[1]), 3, Stroke::Dotted),
+            line("rules C: and probes carry it", median(&models[2]), 2, Stroke::Dotted),
         ],
         band: Some(Area {
             label: "5th to 95th percentile".into(),

@@ -7,7 +7,7 @@ use uwasa_core::collections::CollectTree as _;
 
 use super::load::mean;
 use crate::base::{count, quantile, sorted};
-use crate::report::plot::{Dash, Line, Plot, Scale};
+use crate::report::plot::{Axis, Line, Plot, Stroke};
 use crate::report::stats::staircase;
 use crate::study::papers::PapersError;
 use crate::study::papers::lab::{File, Lab, Run, scenario_file, sets};
@@ -236,14 +236,14 @@ fn loss_plot(rows: &[Survivors], seeds: u64) -> Plot {
         label: it.variant.into(),
         points: staircase(&it.sorted, it.sorted.len(), 18.0, 400),
         color,
-        dash: Dash::Solid,
+        stroke: Stroke::Solid,
     };
     Plot {
         stem: "loss-test".into(),
         title: "Loss test: members that were never declared failed".into(),
         subtitle: format!("17 members, 10 % loss, 175 s, {seeds} seeds; marks: the paper's runs"),
-        x: Scale::Linear { label: "members never declared failed".into(), end: 18.0 },
-        y: Scale::Percent { label: "cumulative share of runs".into() },
+        x: Axis::fitting("members never declared failed", 18.0),
+        y: Axis::percent("cumulative share of runs"),
         lines: rows.iter().enumerate().map(line).collect(),
         band: None,
         marks: vec![("infection: 4".into(), (4.0, 50.0)), ("suspicion: 12".into(), (12.0, 50.0))],

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::PERIOD;
 use crate::base::{count, quantile, reached, seconds, sorted};
-use crate::report::plot::{Dash, Line, Plot, Scale};
+use crate::report::plot::{Axis, Line, Plot, Stroke};
 use crate::results::metrics::SeedResult;
 use crate::study::papers::PapersError;
 use crate::study::papers::lab::{File, Lab, scenario_file, sets};
@@ -152,24 +152,24 @@ fn slope(rows: &[Row]) -> f64 {
 }
 
 fn chart(rows: &[Row]) -> Plot {
-    let line = |label: &str, color, dash, pick: fn(&Row) -> f64| Line {
+    let line = |label: &str, color, stroke, pick: fn(&Row) -> f64| Line {
         label: label.into(),
         points: rows.iter().map(|it| (f64::from(it.nodes), pick(it))).collect(),
         color,
-        dash,
+        stroke,
     };
     let end = rows.last().map_or(1_024.0, |it| f64::from(it.nodes));
     Plot {
         stem: "infection".into(),
         title: "An update piggybacked on pings and acks only".into(),
         subtitle: "medians; a straight line means logarithmic growth".into(),
-        x: Scale::Logarithmic { label: "members".into(), start: 8.0, end },
-        y: Scale::Linear { label: "protocol periods".into(), end: 7.0 },
+        x: Axis::logarithmic("members", 8.0, end, false),
+        y: Axis::fitting("protocol periods", 7.0),
         lines: vec![
-            line("simulator, 50 %", 0, Dash::Solid, |it| it.half),
-            line("simulator, 95 %", 2, Dash::Solid, |it| it.most),
-            line("SWIM's curve, 50 %", 0, Dash::Dashed, |it| it.half_predicted),
-            line("SWIM's curve, 95 %", 2, Dash::Dashed, |it| it.most_predicted),
+            line("simulator, 50 %", 0, Stroke::Solid, |it| it.half),
+            line("simulator, 95 %", 2, Stroke::Solid, |it| it.most),
+            line("SWIM's curve, 50 %", 0, Stroke::Dashed, |it| it.half_predicted),
+            line("SWIM's curve, 95 %", 2, Stroke::Dashed, |it| it.most_predicted),
         ],
         band: None,
         marks: Vec::new(),

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::{PERIOD, mean_periods};
 use crate::base::{count, seconds};
-use crate::report::plot::{Dash, Line, Plot, Scale};
+use crate::report::plot::{Axis, Line, Plot, Stroke};
 use crate::results::metrics::SeedResult;
 use crate::study::papers::PapersError;
 use crate::study::papers::lab::{File, Lab, scenario_file, sets};
@@ -117,23 +117,23 @@ fn wait(nodes: u32) -> f64 {
 }
 
 fn chart(rows: &[Row]) -> Plot {
-    let line = |label: &str, color, dash, pick: fn(&Row) -> f64| Line {
+    let line = |label: &str, color, stroke, pick: fn(&Row) -> f64| Line {
         label: label.into(),
         points: rows.iter().map(|it| (f64::from(it.nodes), pick(it))).collect(),
         color,
-        dash,
+        stroke,
     };
     Plot {
         stem: "detection".into(),
         title: "Periods until a crash is detected".into(),
         subtitle: "mean over crashes; independent of the cluster size".into(),
-        x: Scale::Logarithmic { label: "members".into(), start: 8.0, end: 256.0 },
-        y: Scale::Linear { label: "protocol periods".into(), end: 2.0 },
+        x: Axis::logarithmic("members", 8.0, 256.0, false),
+        y: Axis::fitting("protocol periods", 2.0),
         lines: vec![
-            line("simulator, lockstep", 0, Dash::Solid, |it| it.lockstep),
-            line("e / (e − 1)", 1, Dash::Dashed, |_| libm::exp(1.0) / (libm::exp(1.0) - 1.0)),
-            line("exact for N", 2, Dash::Dotted, |it| it.predicted),
-            line("simulator, wait at random phases", 4, Dash::Solid, |it| it.random_wait),
+            line("simulator, lockstep", 0, Stroke::Solid, |it| it.lockstep),
+            line("e / (e − 1)", 1, Stroke::Dashed, |_| libm::exp(1.0) / (libm::exp(1.0) - 1.0)),
+            line("exact for N", 2, Stroke::Dotted, |it| it.predicted),
+            line("simulator, wait at random phases", 4, Stroke::Solid, |it| it.random_wait),
         ],
         band: None,
         marks: Vec::new(),
