@@ -4,6 +4,7 @@
 
 mod answers;
 pub(crate) mod dial;
+mod error;
 mod objects;
 pub mod syntax;
 
@@ -20,6 +21,7 @@ use uwasa_core::wire::msgpack::{DecodeError, Dialect, Writer};
 use super::errors::{AUTH_REQUIRED, HANDSHAKE_REQUIRED, UNSUPPORTED_COMMAND};
 pub use answers::{Header, KeyReport, Member, QueryRecord, Stats, Texts};
 use dial::Wire;
+pub use error::ClientError;
 use objects::Objects;
 
 /// Longest time for the writing of one request.
@@ -46,48 +48,6 @@ const VERSION: i64 = 1;
 
 /// Errors after which no body follows, whatever the command.
 const WITHOUT_BODY: [&str; 3] = [HANDSHAKE_REQUIRED, AUTH_REQUIRED, UNSUPPORTED_COMMAND];
-
-/// Why a request failed, in the words that Serf's client has for it.
-#[derive(Debug, thiserror::Error)]
-pub enum ClientError {
-    /// No connection, or none that is answered.
-    #[error("{0}")]
-    Dial(String),
-    /// The agent refused.
-    #[error("{0}")]
-    Agent(String),
-    /// The connection ended before an answer.
-    #[error("client closed")]
-    Closed,
-    /// The connection ended between the two parts of an answer.
-    #[error("EOF")]
-    End,
-    /// The connection ended inside of an answer.
-    #[error("unexpected EOF")]
-    Cut,
-    /// An answer that cannot be read.
-    #[error("{0}")]
-    Decode(#[from] DecodeError),
-    /// An answer of more than 64 MiB.
-    #[error("the agent's answer is too large")]
-    TooLarge,
-}
-
-impl ClientError {
-    fn silent(addr: &str) -> Self {
-        Self::Dial(format!("no answer from {addr} within {} s", SILENCE_MAX.as_secs()))
-    }
-
-    /// For an error on an established connection: whether the agent failed to respond in time.
-    pub(crate) fn is_silence(&self) -> bool {
-        matches!(self, Self::Dial(_))
-    }
-
-    /// Whether the agent replied that it does not know the command.
-    pub(crate) fn is_unsupported_command(&self) -> bool {
-        matches!(self, Self::Agent(text) if text == UNSUPPORTED_COMMAND)
-    }
-}
 
 /// A query to send.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
