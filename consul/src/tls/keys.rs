@@ -69,10 +69,13 @@ mod tests {
 
     #[test]
     fn a_new_key_names_its_curve_and_can_be_read_back() {
-        let (pair, pem) = new_key().unwrap();
-        let der = PrivateKeyDer::from_pem_slice(pem.as_bytes()).unwrap();
-        assert_eq!(EcPrivateKey::from_der(der.secret_der()).unwrap().parameters, Some(P256.into()));
-        let read = KeyPair::try_from(pkcs8(&pem).unwrap()).unwrap();
+        let (pair, pem) = new_key().expect("a valid key");
+        let der = PrivateKeyDer::from_pem_slice(pem.as_bytes()).expect("a valid key");
+        assert_eq!(
+            EcPrivateKey::from_der(der.secret_der()).expect("a valid key").parameters,
+            Some(P256.into())
+        );
+        let read = KeyPair::try_from(pkcs8(&pem).expect("a valid key")).unwrap();
         assert_eq!(read.public_key_raw(), pair.public_key_raw());
     }
 }
