@@ -108,6 +108,8 @@ impl<L: Listener> Observer for Adapter<L> {
 #[derive(Debug)]
 pub struct World<'a> {
     world: world::World<'a>,
+    /// A `const fn` cannot downcast, so between calls the oracle is here and the monitor has a spare.
+    oracle: Oracle,
     datacenter: Datacenter,
     seed: u64,
     verdicts: Verdicts,
@@ -129,8 +131,11 @@ impl<'a> World<'a> {
         // The world must borrow from the caller, not from `datacenter`.
         let Setup { servers, variants, key, .. } = Setup::new(&datacenter, seed, 0);
         let setup = Setup { scenario, servers, variants, key };
+        let oracle = Oracle::new(scenario, 0, &mut setup.sample_rng());
         let world = monitor::start(&datacenter, setup, &Options::unchecked(), extra);
-        Self { world, datacenter, seed, verdicts: Verdicts::default() }
+        let mut this = Self { world, oracle, datacenter, seed, verdicts: Verdicts::default() };
+        this.swap_oracle();
+        this
     }
 
     pub const fn now(&self) -> Nanos {
@@ -141,9 +146,14 @@ impl<'a> World<'a> {
         &self.world.fabric.totals
     }
 
-    pub fn oracle(&self) -> &Oracle {
-        let monitor: &dyn Any = &*self.world.observers.monitor;
-        &monitor.downcast_ref::<monitor::PoolMonitor>().expect("`start` has built the world").oracle
+    pub const fn oracle(&self) -> &Oracle {
+        &self.oracle
+    }
+
+    fn swap_oracle(&mut self) {
+        let monitor: &mut dyn Any = &mut *self.world.observers.monitor;
+        let monitor: &mut monitor::PoolMonitor = monitor.downcast_mut().expect("`start` built it");
+        std::mem::swap(&mut self.oracle, &mut monitor.oracle);
     }
 
     pub fn node(&self, node: NodeIndex) -> Option<&Node> {
@@ -151,11 +161,16 @@ impl<'a> World<'a> {
     }
 
     pub fn run_until(&mut self, until: Nanos) {
+        self.swap_oracle();
         self.world.run_until(until);
+        self.swap_oracle();
     }
 
     pub fn step(&mut self, limit: Nanos) -> bool {
-        self.world.step(limit)
+        self.swap_oracle();
+        let was_due = self.world.step(limit);
+        self.swap_oracle();
+        was_due
     }
 
     pub fn finish(self) -> SeedResult {
@@ -167,7 +182,8 @@ impl<'a> World<'a> {
         (result, aftermath)
     }
 
-    pub fn finish_with_writes(self) -> (SeedResult, Aftermath, Option<Writes>) {
+    pub fn finish_with_writes(mut self) -> (SeedResult, Aftermath, Option<Writes>) {
+        self.swap_oracle();
         let run = monitor::finish(self.world, &self.datacenter, self.seed);
         let invariants = self.verdicts.get().cloned().unwrap_or_default();
         (SeedResult { invariants, ..run.result }, run.recovery, run.writes)
