@@ -1,4 +1,4 @@
-//! A follower that receives snapshots. Clusters are tested in `tests/it/cluster`.
+//! A follower that receives snapshots. Clusters are tested in the simulator.
 
 use core::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A single server with a disk in memory. Clusters are tested in `tests/it/cluster`.
+//! A single server with a disk in memory. Clusters are tested in the simulator.
 
 use core::time::Duration;
 

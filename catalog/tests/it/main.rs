@@ -6,7 +6,7 @@
     reason = "a test may panic on an unexpected value"
 )]
 
-mod cluster;
 mod compat;
 mod log_format;
+mod old_wal;
 mod properties;

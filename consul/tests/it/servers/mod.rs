@@ -8,7 +8,6 @@ mod clients;
 mod damage;
 mod datacenters;
 mod faults;
-#[path = "../../../../catalog/tests/it/cluster/history.rs"]
 mod history;
 mod keys;
 mod lan;

@@ -17,6 +17,8 @@ mod operator;
 mod orders;
 mod reach;
 mod service;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -162,6 +164,8 @@ pub(crate) struct Cluster {
     /// A process has started or ended since [`Self::follow_hosts`].
     hosts_changed: bool,
     facts: Facts,
+    #[cfg(test)]
+    script: Option<tests::script::Script>,
 }
 
 impl std::fmt::Debug for Cluster {
@@ -206,6 +210,8 @@ impl Cluster {
             orders: Vec::new(),
             hosts_changed: false,
             facts: Facts::default(),
+            #[cfg(test)]
+            script: None,
             plan,
         })
     }

@@ -22,7 +22,7 @@ const ENTRY_BYTES: u64 = 128;
 
 #[derive(Default)]
 pub(super) struct Disk {
-    files: MemoryFiles,
+    pub(super) files: MemoryFiles,
     /// The jobs of the WAL's lane and of the background lane. The first of each is in progress.
     lanes: [VecDeque<Job>; 2],
     /// When each hang that is in force ends, by its action.
@@ -107,6 +107,9 @@ impl Cluster {
 
     fn begin_job(&mut self, host: NodeIndex, lane: u8) {
         let takes = draw_latency(&self.plan.sync, &mut self.hosts[host as usize].rng);
+        #[cfg(test)]
+        let takes =
+            takes + self.script.as_mut().map_or(0, |it| it.disk_delay(host, lane, self.facts.now));
         self.finish_after(host, lane, takes);
     }
 

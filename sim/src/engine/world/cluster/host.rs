@@ -295,6 +295,8 @@ impl Cluster {
     pub(super) fn drain(&mut self, host: NodeIndex, around: &mut Around<'_>) {
         let holders = self.observe(host);
         while let Some(output) = self.process(host).and_then(|it| it.agent.next_output()) {
+            #[cfg(test)]
+            let Some(output) = self.intercept(host, output) else { continue };
             self.carry_out(host, output, around);
         }
         // After the outputs, because these tell why a session has ended.

@@ -156,6 +156,8 @@ impl Cluster {
             server.compaction = super::disk::compaction(plan.snapshot_every);
             settings.server = Some(server);
         }
+        #[cfg(test)]
+        self.script.iter().for_each(|script| script.configure(host, &mut settings));
         settings
     }
 
@@ -165,6 +167,10 @@ impl Cluster {
         host: NodeIndex,
         around: &Around<'_>,
     ) -> Vec<Arc<Member>> {
+        #[cfg(test)]
+        if let Some(script) = &self.script {
+            return script.members(host);
+        }
         let Some(node) = &around.nodes[host as usize] else { return Vec::new() };
         let is_server = self.hosts[host as usize].is_server;
         let all = if is_server { around.scenario.members_len() } else { self.plan.hosts() };

@@ -83,6 +83,10 @@ impl Cluster {
             if let Some(vote) = replica::vote_in(bytes) {
                 self.facts.emit(host, ServerFact::Votes { to, vote, arrives });
             }
+            #[cfg(test)]
+            if let Some(script) = &mut self.script {
+                return script.send_raft(to, link, side, bytes, arrives, now);
+            }
         } else {
             around.digest.add_server(now, host, to.into(), &(message.size() as u64).to_le_bytes());
         }

@@ -4,12 +4,12 @@ use serde_json::Value;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
 use super::runs;
-use super::world::World;
+use super::testbed::Testbed;
 
 const TTL: u64 = 10 * SECOND;
 
 /// Waits for a leader.
-fn leader(world: &mut World) -> usize {
+fn leader(world: &mut Testbed) -> usize {
     let found = (0..1_000).find_map(|_| {
         world.pass(10 * MILLISECOND);
         world.leader()
@@ -18,8 +18,8 @@ fn leader(world: &mut World) -> usize {
 }
 
 /// Returns a cluster whose leader has just created `count` sessions, and the path that renews one of them.
-fn with_sessions(seed: u64, count: usize) -> (World, usize, String) {
-    let mut world = World::new(seed, 3, 0);
+fn with_sessions(seed: u64, count: usize) -> (Testbed, usize, String) {
+    let mut world = Testbed::new(seed, 3, 0);
     let leader = leader(&mut world);
     let create = |_| world.send(leader, "PUT", "/v1/session/create", r#"{"TTL":"10s"}"#);
     let last = (0..count).map(create).max().expect("a session");
@@ -28,7 +28,7 @@ fn with_sessions(seed: u64, count: usize) -> (World, usize, String) {
     (world, leader, format!("/v1/session/renew/{}", created["ID"].as_str().expect("an id")))
 }
 
-fn living(world: &World, machine: usize) -> usize {
+fn living(world: &Testbed, machine: usize) -> usize {
     world.replica(machine).store().sessions().all().count()
 }
 
@@ -38,7 +38,7 @@ fn an_election_ends_no_session_and_gives_each_twice_its_ttl_anew() {
         let (mut world, mut is_leader, renew) = with_sessions(seed, 1_000);
         for _ in 0..5 {
             world.pass(2 * TTL - 20 * MILLISECOND);
-            assert_eq!(living(&world, is_leader), 1_000, "seed {seed}");
+            assert_eq!(living(&world, is_leader), 1_000);
             world.kill(is_leader);
             world.start_later(is_leader, SECOND);
             is_leader = leader(&mut world);
@@ -46,7 +46,7 @@ fn an_election_ends_no_session_and_gives_each_twice_its_ttl_anew() {
         world.pass(TTL);
         world.send(is_leader, "PUT", &renew, "");
         world.pass(TTL + TTL / 2);
-        assert_eq!(living(&world, is_leader), 1, "seed {seed}: only one was renewed");
+        assert_eq!(living(&world, is_leader), 1, "only one was renewed");
     }
 }
 

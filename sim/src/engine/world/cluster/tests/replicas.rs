@@ -1,19 +1,18 @@
 //! Replicas that differ, lag or are slow.
-#![allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
 
 use std::time::Duration;
 
 use serde_json::Value;
 use uwasa_catalog::raft::record::{self, Next};
 use uwasa_catalog::storage::Files as _;
-use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
 use super::agents::{CLIENT, ask, cluster, get, put, text, watch};
-use super::world::{World, node_id};
-use super::{check, runs};
+use super::runs;
+use super::testbed::{Testbed, node_id};
 
 /// Restarts a server with a WAL that has valid checksums, and `wrong` in place of `right`.
-fn corrupt(world: &mut World, machine: usize) {
+fn corrupt(world: &mut Testbed, machine: usize) {
     world.kill(machine);
     let files = world.files(machine);
     for name in files.list("server").unwrap().iter().filter(|name| name.starts_with("log-")) {
@@ -31,7 +30,7 @@ fn corrupt(world: &mut World, machine: usize) {
     world.start(machine);
 }
 
-fn verify(world: &mut World, machine: usize) -> Vec<Value> {
+fn verify(world: &mut Testbed, machine: usize) -> Vec<Value> {
     let ticket = world.send(machine, "POST", "/v1/operator/raft/verify", "");
     let report: Value = serde_json::from_slice(&world.response(ticket, 50 * SECOND).body).unwrap();
     report["Servers"].as_array().unwrap().iter().map(|it| it["Status"].clone()).collect()
@@ -44,6 +43,7 @@ fn a_corrupt_replica_is_reported_within_two_minutes_and_until_it_is_repaired() {
         put(&mut world, CLIENT, "/v1/kv/k", "right");
         assert_eq!(verify(&mut world, CLIENT), ["ok"; 3]);
         corrupt(&mut world, bad);
+        world.unchecked = &["acknowledged", "replicas_equal"];
         world.wait_for(120 * SECOND, "the report", |world| {
             (0..3).all(|machine| world.agent(machine).view().diverged_servers() == 1)
         });
@@ -60,7 +60,7 @@ fn a_corrupt_replica_is_reported_within_two_minutes_and_until_it_is_repaired() {
         );
 
         world.kill(bad);
-        world.files(bad).wipe();
+        world.cluster.hosts[bad].disk.wipe_before_start();
         world.start(bad);
         world.pass(15 * SECOND);
         assert_eq!(verify(&mut world, CLIENT), ["ok"; 3]);
@@ -70,7 +70,7 @@ fn a_corrupt_replica_is_reported_within_two_minutes_and_until_it_is_repaired() {
 
 #[test]
 fn writes_and_a_dead_server_raise_no_false_alarm() {
-    let mut world = World::new(1, 3, 4);
+    let mut world = Testbed::new(1, 3, 130);
     let leader = world.leader().unwrap();
     world.kill((leader + 1) % 3);
     world.pass(3 * SECOND);
@@ -92,11 +92,11 @@ fn the_lease_ends_before_the_shortest_election_timeout_of_any_server() {
     ask(&mut world, 0, "POST", &format!("/v1/operator/raft/transfer-leader?id={}", node_id(0)), "");
     ask(&mut world, 0, "GET", "/v1/kv/k?consistent", "");
     let lease = world.agent(0).view().lease_expiry.expect("a lease");
-    world.network.sides[0] = 1;
+    world.isolate(&[0]);
     world.wait_for(5 * SECOND, "a successor", |world| {
         (1..3).any(|it| world.replica(it).is_leader())
     });
-    assert!(lease < world.now);
+    assert!(lease.as_nanos() < world.now());
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn staleness_counts_from_what_a_follower_has_applied() {
         assert_eq!(ask(&mut world, follower, "GET", "/v1/kv/k?raw&max_stale=500ms", "").1, "new");
         assert_eq!(text(&mut world, query).1, "new");
         assert_eq!(ask(&mut world, follower, "GET", "/v1/kv/k?raw&stale", "").1, "new");
-        world.network.sides[follower] = 1;
+        world.isolate(&[follower]);
         assert_eq!(
             ask(&mut world, follower, "GET", "/v1/kv/k?raw&stale", "").1,
             "old",
@@ -130,7 +130,7 @@ fn max_stale_holds_during_a_blocking_query_and_after_a_restart() {
     let (mut world, leader) = cluster(1);
     let follower = (leader + 1) % 3;
     let query = watch(&mut world, follower, "max_stale=6s&wait=5m");
-    world.network.sides[follower] = 1;
+    world.isolate(&[follower]);
     assert_eq!(text(&mut world, query).0, 500);
     world.kill(follower);
     world.start(follower);
@@ -158,21 +158,20 @@ fn a_leader_with_a_slow_disk_hands_over_and_no_write_fails() {
         let (mut world, old) = cluster(seed);
         world.machines[old].fsync = 700 * MILLISECOND;
         (0..20).for_each(|_| _ = put(&mut world, CLIENT, "/v1/kv/k", ""));
-        assert!(world.leader().is_some_and(|leader| leader != old), "seed {seed}");
+        assert!(world.leader().is_some_and(|leader| leader != old));
     }
 }
 
 #[test]
 fn a_leader_stays_if_all_disks_are_slow() {
     for fsync in [100, 700, 3_000] {
-        let mut world = World::new(fsync, 3, 3);
-        world.clients.pause = 300 * MILLISECOND;
+        let mut world = Testbed::new(fsync, 3, 20);
         let term = world.replica(0).last().term;
         world.machines.iter_mut().for_each(|it| it.fsync = fsync * MILLISECOND);
         world.pass(60 * SECOND);
         assert_eq!(world.replica(0).last().term, term, "{fsync} ms");
         world.machines.iter_mut().for_each(|it| it.fsync = 0);
-        check(world, fsync, 20);
+        world.check(20);
     }
 }
 
@@ -192,10 +191,12 @@ fn a_transfer_succeeds_only_if_its_target_leads() {
 fn a_sole_voter_whose_disk_fills_keeps_a_committed_membership_change() {
     // The disk fills between the commit of a change and its application: the addition, then the promotion.
     for servers in [1, 2] {
-        let mut world = World::new(1, 1, 0);
+        let mut world = Testbed::new(1, 1, 0);
         let new = world.add();
         world.machines[0].fsync = 20 * MILLISECOND;
-        let committed = |world: &World| world.replica(0).status(world.now).commit_index;
+        let committed = |world: &Testbed| {
+            world.replica(0).status(Instant::from_nanos(world.now())).commit_index
+        };
         world.wait_for(60 * SECOND, "the change is committed", |world| {
             let replica = world.replica(0);
             replica.servers().all().count() == servers && committed(world) > replica.store().index()

@@ -5,29 +5,30 @@ use uwasa_catalog::agent::{Input, MemberStatus};
 use uwasa_catalog::server::SessionEnd;
 use uwasa_core::time::SECOND;
 
-use super::network::BOTH_SIDES;
 use super::runs;
-use super::world::{Ticket, World};
+use super::script::Ticket;
+use super::testbed::Testbed;
 
 pub(super) const CLIENT: usize = 3;
 
 /// Three servers and a client agent that is in the catalog. Also returns the leader.
-pub(super) fn cluster(seed: u64) -> (World, usize) {
-    let mut world = World::new(seed, 3, 0);
-    assert_eq!(world.add_client_agent(), CLIENT);
+pub(super) fn cluster(seed: u64) -> (Testbed, usize) {
+    let mut world = Testbed::new(seed, 3, 0);
+    assert_eq!(world.add_machine(None), CLIENT);
     world.pass(5 * SECOND);
     let leader = world.leader().expect("a leader");
+    assert!(world.replica(leader).store().nodes().get("n3").is_some());
     (world, leader)
 }
 
 /// The status and the body of a response, which must come within 20 s.
-pub(super) fn text(world: &mut World, ticket: Ticket) -> (u16, String) {
+pub(super) fn text(world: &mut Testbed, ticket: Ticket) -> (u16, String) {
     let response = world.response(ticket, 20 * SECOND);
     (response.status, String::from_utf8_lossy(&response.body).trim().to_owned())
 }
 
 pub(super) fn ask(
-    world: &mut World,
+    world: &mut Testbed,
     machine: usize,
     method: &str,
     target: &str,
@@ -37,19 +38,19 @@ pub(super) fn ask(
     text(world, ticket)
 }
 
-pub(super) fn put(world: &mut World, machine: usize, target: &str, body: &str) -> String {
+pub(super) fn put(world: &mut Testbed, machine: usize, target: &str, body: &str) -> String {
     let (status, text) = ask(world, machine, "PUT", target, body);
     assert_eq!(status, 200, "{target}: {text}");
     text
 }
 
-pub(super) fn get(world: &mut World, machine: usize, target: &str) -> Value {
+pub(super) fn get(world: &mut Testbed, machine: usize, target: &str) -> Value {
     let (_, text) = ask(world, machine, "GET", target, "");
     serde_json::from_str(&text).unwrap_or_else(|_| panic!("{target}: {text}"))
 }
 
 /// Writes the key `k`, and starts a blocking query for its next change.
-pub(super) fn watch(world: &mut World, machine: usize, options: &str) -> Ticket {
+pub(super) fn watch(world: &mut Testbed, machine: usize, options: &str) -> Ticket {
     put(world, machine, "/v1/kv/k", "old");
     let index = get(world, machine, "/v1/kv/k")[0]["ModifyIndex"].clone();
     let ticket = world.send(machine, "GET", &format!("/v1/kv/k?raw&index={index}&{options}"), "");
@@ -77,14 +78,14 @@ fn a_write_waits_for_an_election_and_fails_without_a_quorum() {
         let dead = world.replica(a).leader();
         world.kill(leader);
         world.wait_for(5 * SECOND, "a campaign", |world| world.replica(a).leader() != dead);
-        assert_eq!(put(&mut world, a, "/v1/kv/k", "1"), "true", "seed {seed}");
+        assert_eq!(put(&mut world, a, "/v1/kv/k", "1"), "true");
         world.kill(b);
         world.pass(5 * SECOND);
-        let began = world.now;
+        let began = world.now();
         let refused = ask(&mut world, a, "PUT", "/v1/kv/k", "2");
-        assert_eq!(refused, (500, "No cluster leader".to_owned()), "seed {seed}");
-        assert_eq!(world.now.nanos_since(began) / SECOND, 7, "rpc_hold_timeout");
-        assert_eq!(get(&mut world, a, "/v1/kv/k?raw&stale"), 1, "seed {seed}");
+        assert_eq!(refused, (500, "No cluster leader".to_owned()));
+        assert_eq!((world.now() - began) / SECOND, 7, "rpc_hold_timeout");
+        assert_eq!(get(&mut world, a, "/v1/kv/k?raw&stale"), 1);
     }
 }
 
@@ -93,11 +94,11 @@ fn a_client_leaves_a_server_that_is_cut_off_from_the_others() {
     for seed in 0..runs(10) {
         let (mut world, _) = cluster(seed);
         let query = watch(&mut world, CLIENT, "stale&wait=5m");
-        let server = world.network.peers(CLIENT)[0];
-        (world.network.sides[server], world.network.sides[CLIENT]) = (1, BOTH_SIDES);
+        let [server] = world.peers(CLIENT)[..] else { panic!("the client has not one server") };
+        world.partition([&[server], &[(server + 1) % 3, (server + 2) % 3]]);
         world.pass(6 * SECOND);
-        assert_eq!(put(&mut world, CLIENT, "/v1/kv/k", "new"), "true", "seed {seed}");
-        assert_eq!(text(&mut world, query), (200, "new".to_owned()), "seed {seed}");
+        assert_eq!(put(&mut world, CLIENT, "/v1/kv/k", "new"), "true");
+        assert_eq!(text(&mut world, query), (200, "new".to_owned()));
     }
 }
 
@@ -109,10 +110,10 @@ fn a_blocking_query_survives_a_change_of_leader_and_sees_the_next_write() {
         let queries = [follower, CLIENT].map(|machine| watch(&mut world, machine, "wait=5m"));
         world.kill(leader);
         world.pass(10 * SECOND);
-        assert!(!queries.iter().any(|query| world.has_response(*query)), "seed {seed}");
+        assert!(!queries.iter().any(|query| world.has_response(*query)));
         put(&mut world, follower, "/v1/kv/k", "new");
         for query in queries {
-            assert_eq!(text(&mut world, query), (200, "new".to_owned()), "seed {seed}");
+            assert_eq!(text(&mut world, query), (200, "new".to_owned()));
         }
     }
 }
@@ -135,11 +136,12 @@ fn a_blocking_query_survives_several_changes_of_leader() {
             let leader = world.leader().expect("a leader");
             world.pause(leader, 4 * SECOND);
             world.pass(10 * SECOND);
+            assert_ne!(world.leader(), Some(leader));
         }
-        assert!(!queries.iter().any(|query| world.has_response(*query)), "seed {seed}");
+        assert!(!queries.iter().any(|query| world.has_response(*query)));
         put(&mut world, CLIENT, "/v1/kv/k", "new");
         for query in queries {
-            assert_eq!(text(&mut world, query), (200, "new".to_owned()), "seed {seed}");
+            assert_eq!(text(&mut world, query), (200, "new".to_owned()));
         }
     }
 }
@@ -181,6 +183,7 @@ fn a_local_change_is_in_the_catalog_when_its_request_ends() {
 fn a_registration_brings_back_a_node_that_the_catalog_has_lost() {
     let (mut world, leader) = cluster(1);
     put(&mut world, leader, "/v1/catalog/deregister", r#"{"Node":"n3"}"#);
+    assert!(world.replica(leader).store().nodes().get("n3").is_none());
     put(&mut world, CLIENT, "/v1/agent/service/register", r#"{"Name":"web"}"#);
     assert!(world.replica(leader).store().services().get("n3", "web").is_some());
 }
@@ -190,9 +193,9 @@ fn only_the_first_registration_waits_for_servers_without_a_quorum() {
     let (mut world, _) = cluster(1);
     (0..3).for_each(|server| world.hang(server, 10 * SECOND));
     for (name, seconds) in [("a", 3), ("b", 0)] {
-        let began = world.now;
+        let began = world.now();
         put(&mut world, CLIENT, "/v1/agent/service/register", &format!(r#"{{"Name":"{name}"}}"#));
-        assert_eq!(world.now.nanos_since(began) / SECOND, seconds);
+        assert_eq!((world.now() - began) / SECOND, seconds);
     }
     world.pass(20 * SECOND);
     let services = get(&mut world, CLIENT, "/v1/catalog/services");
@@ -202,7 +205,7 @@ fn only_the_first_registration_waits_for_servers_without_a_quorum() {
 #[test]
 fn the_catalog_follows_an_agent_through_edits_and_partitions() {
     let (mut world, leader) = cluster(1);
-    let passing = |world: &mut World| {
+    let passing = |world: &mut Testbed| {
         world.pass(SECOND);
         get(world, leader, "/v1/health/service/web?passing").as_array().expect("a list").len()
     };
@@ -215,11 +218,11 @@ fn the_catalog_follows_an_agent_through_edits_and_partitions() {
     world.pass(60 * SECOND);
     assert_eq!(passing(&mut world), 1, "a full sync reverts the edit");
 
-    world.network.sides[CLIENT] = 1;
+    world.isolate(&[CLIENT]);
     put(&mut world, CLIENT, "/v1/agent/check/fail/service:web", "");
     world.pass(30 * SECOND);
     assert_eq!(passing(&mut world), 1);
-    world.network.sides[CLIENT] = 0;
+    world.heal();
     world.pass(5 * SECOND);
     assert_eq!(passing(&mut world), 0, "the failure is synced after the partition");
 }
@@ -227,7 +230,7 @@ fn the_catalog_follows_an_agent_through_edits_and_partitions() {
 #[test]
 fn a_failed_member_loses_its_lock_long_before_its_ttl_and_one_that_left_its_node() {
     let (mut world, leader) = cluster(1);
-    let acquire = |world: &mut World, machine| {
+    let acquire = |world: &mut Testbed, machine| {
         let created = put(world, machine, "/v1/session/create", r#"{"TTL":"120s"}"#);
         let created: Value = serde_json::from_str(&created).expect("JSON");
         let id = created["ID"].as_str().expect("an id");
@@ -250,6 +253,7 @@ fn a_failed_member_loses_its_lock_long_before_its_ttl_and_one_that_left_its_node
 fn a_new_leader_marks_a_member_that_failed_during_the_election() {
     let (mut world, leader) = cluster(1);
     world.kill(leader);
+    assert_eq!(world.leader(), None);
     world.lose(CLIENT);
     world.pass(5 * SECOND);
     assert_eq!(get(&mut world, (leader + 1) % 3, "/v1/health/node/n3")[0]["Status"], "critical");
@@ -263,7 +267,7 @@ fn a_leader_that_leaves_hands_over_and_is_removed_before_it_ends() {
         world.wait_for(8 * SECOND, "the leave", |world| !world.is_up(old));
         let others: Vec<usize> = (0..3).filter(|machine| *machine != old).collect();
         let new = world.leader().expect("a new leader");
-        assert_eq!(world.voters(new), others, "seed {seed}");
-        assert_eq!(put(&mut world, new, "/v1/kv/k", ""), "true", "seed {seed}");
+        assert_eq!(world.voters(new), others);
+        assert_eq!(put(&mut world, new, "/v1/kv/k", ""), "true");
     }
 }

@@ -1,5 +1,4 @@
 //! Operators' mistakes that must not make two clusters, or leave a voter that never votes.
-#![allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
 
 use uwasa_catalog::agent::{Input, MemberStatus};
 use uwasa_catalog::storage::Files as _;
@@ -7,20 +6,21 @@ use uwasa_core::time::SECOND;
 
 use super::agents::{CLIENT, ask, cluster, get, put};
 use super::runs;
-use super::world::{World, node_id};
+use super::testbed::{Testbed, node_id};
 
 /// Prepares a server with another name and a copy of this one's data directory.
-fn copy(world: &mut World, original: usize) -> usize {
+fn copy(world: &mut Testbed, original: usize) -> usize {
     let clone = world.prepare(Some(3));
     let (from, to) = (world.files(original), world.files(clone));
     to.create_dir("server").unwrap();
     for name in from.list("server").unwrap().iter().map(|name| format!("server/{name}")) {
         to.replace(&name, &from.read(&name).unwrap()).unwrap();
     }
+    assert!(to.list("server").unwrap().iter().any(|name| name.starts_with("log-")));
     clone
 }
 
-fn wait_for_voters(world: &mut World, voters: &[usize]) {
+fn wait_for_voters(world: &mut Testbed, voters: &[usize]) {
     let mut voters = voters.to_vec();
     voters.sort_unstable();
     world.wait_for(30 * SECOND, "the voters", |world| {
@@ -28,13 +28,13 @@ fn wait_for_voters(world: &mut World, voters: &[usize]) {
     });
 }
 
-fn prune(world: &mut World, dead: usize) {
+fn prune(world: &mut Testbed, dead: usize) {
     world.machines[dead].is_hidden = true;
     (0..world.size()).for_each(|machine| world.input(machine, Input::Reaped(format!("n{dead}"))));
     world.pass(SECOND);
 }
 
-fn consul_instances(world: &mut World, machine: usize) -> usize {
+fn consul_instances(world: &mut Testbed, machine: usize) -> usize {
     get(world, machine, "/v1/health/service/consul").as_array().unwrap().len()
 }
 
@@ -43,19 +43,19 @@ fn a_copied_directory_gives_no_quorum_to_a_minority_and_becomes_a_server_of_its_
     let (mut world, leader) = cluster(1);
     let (original, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let clone = copy(&mut world, original);
-    (world.network.sides[clone], world.network.sides[other]) = (1, 1);
+    world.isolate(&[clone, other]);
     world.boot(clone);
     world.pass(30 * SECOND);
     assert_eq!(ask(&mut world, other, "PUT", "/v1/kv/k", "1").0, 500);
     put(&mut world, leader, "/v1/kv/k", "2");
-    world.network.sides.fill(0);
+    world.heal();
     wait_for_voters(&mut world, &[0, 1, 2, clone]);
     assert_eq!(get(&mut world, clone, "/v1/kv/k?raw&stale"), 2);
 }
 
 #[test]
 fn a_copy_of_a_single_server_joins_its_original() {
-    let mut world = World::new(1, 1, 0);
+    let mut world = Testbed::new(1, 1, 0);
     let clone = copy(&mut world, 0);
     world.machines[clone].seeds = vec![0];
     world.boot(clone);
@@ -64,7 +64,7 @@ fn a_copy_of_a_single_server_joins_its_original() {
 
 #[test]
 fn a_copy_of_a_single_server_without_a_join_list_waits_for_gossip_to_rejoin() {
-    let mut world = World::new(1, 1, 0);
+    let mut world = Testbed::new(1, 1, 0);
     let clone = copy(&mut world, 0);
     world.start(clone);
     world.pass(SECOND);
@@ -97,21 +97,21 @@ fn a_copy_with_its_originals_node_id_votes_only_when_the_original_is_gone() {
 #[test]
 fn two_copies_do_not_vouch_for_each_other() {
     let (mut world, _) = cluster(1);
-    world.network.sides[2] = 1;
-    for original in [0, 1] {
-        let clone = copy(&mut world, original);
-        world.network.sides[clone] = 1;
+    let clones = [0, 1].map(|original| copy(&mut world, original));
+    world.isolate(&[2, clones[0], clones[1]]);
+    for (original, clone) in clones.into_iter().enumerate() {
         world.machines[original].is_hidden = true;
         world.boot(clone);
     }
     world.pass(20 * SECOND);
+    assert!(world.peers(clones[0]).contains(&clones[1]));
     assert_eq!(ask(&mut world, 2, "PUT", "/v1/kv/k", "").0, 500);
 }
 
 #[test]
 fn an_old_copy_of_a_sole_voter_does_not_take_over_the_grown_cluster() {
     for is_alone_at_first in [false, true] {
-        let mut world = World::new(1, 1, 0);
+        let mut world = Testbed::new(1, 1, 0);
         let clone = copy(&mut world, 0);
         let mut voters = vec![0, world.add(), world.add()];
         wait_for_voters(&mut world, &voters);
@@ -137,7 +137,7 @@ fn an_old_copy_of_a_sole_voter_does_not_take_over_the_grown_cluster() {
 #[test]
 fn any_number_of_servers_can_be_renamed_at_once() {
     for (servers, renamed) in [(1, 1), (2, 1), (3, 1), (3, 2), (3, 3), (5, 3)] {
-        let mut world = World::new(1, servers, 0);
+        let mut world = Testbed::new(1, servers, 0);
         put(&mut world, 0, "/v1/kv/k", "1");
         (0..renamed).for_each(|old| world.lose(old));
         for old in 0..renamed {
@@ -170,17 +170,19 @@ fn a_server_that_is_renamed_beside_a_dead_one_votes_on_the_operators_word() {
 fn no_cluster_bootstraps_beside_live_servers_that_do_not_answer() {
     let (mut world, leader) = cluster(1);
     put(&mut world, leader, "/v1/kv/k", "1");
-    let new = [3, 3, 3].map(|expect| world.add_machine(Some(expect)));
-    new.iter().for_each(|machine| world.network.sides[*machine] = 1);
+    let new = [3, 3, 3].map(|expect| world.prepare(Some(expect)));
+    world.isolate(&new);
+    new.iter().for_each(|machine| world.boot(*machine));
     world.pass(60 * SECOND);
-    world.network.sides.fill(0);
+    assert!(new[1..].iter().all(|other| world.peers(new[0]).contains(other)));
+    world.heal();
     new.iter().for_each(|machine| assert_eq!(get(&mut world, *machine, "/v1/kv/k?raw"), 1));
 }
 
 #[test]
 fn a_server_bootstraps_alone_only_if_its_join_list_shows_no_cluster() {
     for is_seed_up in [true, false] {
-        let mut world = World::new(1, 1, 0);
+        let mut world = Testbed::new(1, 1, 0);
         if !is_seed_up {
             world.kill(0);
         }
@@ -207,6 +209,7 @@ fn a_client_stays_with_its_cluster_through_restarts_and_an_outage() {
         world.start(CLIENT);
         assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw"), 1);
     }
+    assert!(world.agent(rival).view().status.leads);
     (0..3).for_each(|server| world.lose(server));
     world.pass(10 * SECOND);
     assert_eq!(ask(&mut world, CLIENT, "GET", "/v1/kv/k", "").0, 500);
@@ -229,7 +232,7 @@ fn a_client_that_meets_a_server_before_its_rival_does_not_take_the_rivals_id() {
     world.machines[CLIENT].is_hidden = true;
     world.boot(twin);
     world.pass(10 * SECOND);
-    let has = |world: &World, node| world.replica(leader).store().nodes().get(node).is_some();
+    let has = |world: &Testbed, node| world.replica(leader).store().nodes().get(node).is_some();
     assert!(has(&world, "n3") && !has(&world, "n4"));
     world.lose(CLIENT);
     world.wait_for(10 * SECOND, "the takeover", |world| has(world, "n4") && !has(world, "n3"));
@@ -250,18 +253,20 @@ fn a_server_that_becomes_a_client_stops_counting() {
 fn a_server_that_is_pruned_without_a_leader_goes_when_there_is_one() {
     let (mut world, _) = cluster(1);
     world.lose(0);
-    world.network.sides[1] = 1;
+    world.isolate(&[1]);
     world.pass(5 * SECOND);
+    assert_eq!(world.leader(), None);
     world.gossip(0, MemberStatus::Left);
     prune(&mut world, 0);
-    world.network.sides[1] = 0;
+    world.heal();
     wait_for_voters(&mut world, &[1, 2]);
 }
 
 #[test]
 fn a_voter_that_gossip_has_forgotten_is_removed_by_name_or_last_address() {
-    for by in ["id=n0", "address=192.0.2.0:8300"] {
+    for by_name in [true, false] {
         let (mut world, _) = cluster(1);
+        let by = if by_name { "id=n0".into() } else { format!("address={}", world.address(0)) };
         world.lose(0);
         prune(&mut world, 0);
         for server in [1, 2] {
@@ -287,12 +292,12 @@ fn servers_can_be_replaced_before_gossip_has_noticed_their_death() {
             new.push(added);
             world
                 .wait_for(10 * SECOND, "a promotion", |world| world.voters(added).contains(&added));
-            assert!(!world.voters(added).contains(&old), "seed {seed}");
+            assert!(!world.voters(added).contains(&old));
             world.pass(SECOND / 2);
         }
         wait_for_voters(&mut world, &new);
         (0..3).for_each(|old| world.lose(old));
         world.pass(10 * SECOND);
-        assert_eq!(consul_instances(&mut world, new[0]), 3, "seed {seed}");
+        assert_eq!(consul_instances(&mut world, new[0]), 3);
     }
 }

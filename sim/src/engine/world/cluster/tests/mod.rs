@@ -1,0 +1,21 @@
+//! Regression tests of the `consul` agent that a scenario file cannot express: they send single requests, look into replicas,
+//! or need gossip to report a member at an exact moment.
+#![allow(clippy::wildcard_enum_match_arm, reason = "a test looks at few variants")]
+
+mod agents;
+mod faults;
+mod mistakes;
+mod replicas;
+mod routine;
+pub(super) mod script;
+mod sessions;
+mod testbed;
+
+fn is_heavy() -> bool {
+    std::env::var_os("UWASA_HEAVY").is_some()
+}
+
+/// The number of runs; `UWASA_HEAVY=1` multiplies it by 100.
+fn runs(few: u64) -> u64 {
+    if is_heavy() { 100 * few } else { few }
+}
