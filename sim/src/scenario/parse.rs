@@ -66,18 +66,14 @@ pub fn parse_seeds(text: &str) -> Result<Vec<u64>, String> {
 fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option<Datacenter> {
     let (root, federation) = (&part.root, part.federation.as_ref());
     let mut table = part.field().table("a table", problems)?;
-    let title = table
-        .required("title", "title = \"What this scenario shows\"", problems)
-        .and_then(|field| field.string("one line of text", problems));
-    let description =
-        table.field("description").and_then(|field| field.string("a few lines of text", problems));
+    let (title, description) = heading(&mut table, problems);
     let seeds = seeds(&mut table, problems);
     let duration = table
         .required("duration", "duration = \"60s\", the virtual time to simulate", problems)
         .and_then(|field| field.positive(problems));
     let series_bucket = series_bucket(&mut table, duration, problems);
     let compare_with_serf =
-        table.field("compare_with_serf").and_then(|field| field.boolean(problems));
+        table.field("compare_with_serf").and_then(|field| field.boolean(problems)) == Some(true);
     let nodes::Nodes { specs, names, regions, takers, like_serf } =
         nodes::read(&mut table, duration, problems);
     let mut settings = settings::read(&mut table, problems);
@@ -131,13 +127,21 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         series_bucket: series_bucket?,
     };
     scenario.config_hash = hash::config_hash(&scenario, servers.as_ref(), &fault_variants);
-    Some(Datacenter {
-        scenario,
-        servers: servers.map(Into::into),
-        fault_variants,
-        is_wan: false,
-        compare_with_serf: compare_with_serf == Some(true),
-    })
+    let servers = servers.map(Into::into);
+    Some(Datacenter { scenario, servers, fault_variants, is_wan: false, compare_with_serf })
+}
+
+/// The title and the description.
+fn heading<'a>(
+    table: &mut Table<'a>,
+    problems: &mut Problems<'_>,
+) -> (Option<&'a str>, Option<&'a str>) {
+    let title = table
+        .required("title", "title = \"What this scenario shows\"", problems)
+        .and_then(|field| field.string("one line of text", problems));
+    let description =
+        table.field("description").and_then(|field| field.string("a few lines of text", problems));
+    (title, description)
 }
 
 /// Keys that people look for at the top and that live elsewhere.

@@ -47,16 +47,10 @@ impl World<'_> {
         let mut events = Vec::new();
         while let Some(effect) = self.outbox.pop() {
             self.digest.add(now, node, &effect);
-            if self.observers.wants_facts {
-                let fact = match &effect {
-                    Output::Trace(trace) => Some(Fact::Trace(trace)),
-                    Output::Event(event) => Some(Fact::Event(event)),
-                    Output::Done { op, result } => Some(Fact::Done { op: op.0, result }),
-                    Output::Datagram { .. } | Output::Stream { .. } | Output::Persist(_) => None,
-                };
-                if let Some(fact) = fact {
-                    self.observers.emit(node, &fact, view!(self));
-                }
+            if self.observers.wants_facts
+                && let Some(fact) = as_fact(&effect)
+            {
+                self.observers.emit(node, &fact, view!(self));
             }
             match effect {
                 Output::Datagram { to, bytes } if blocked => {
@@ -140,4 +134,13 @@ impl World<'_> {
 const fn is_measured(trace: &Trace) -> bool {
     use Trace::{Edge, EventAccepted, QueryAccepted, QueryReplied};
     matches!(trace, Edge { .. } | EventAccepted { .. } | QueryAccepted { .. } | QueryReplied { .. })
+}
+
+const fn as_fact<'a>(output: &'a Output<'_>) -> Option<Fact<'a>> {
+    match output {
+        Output::Trace(trace) => Some(Fact::Trace(trace)),
+        Output::Event(event) => Some(Fact::Event(event)),
+        Output::Done { op, result } => Some(Fact::Done { op: op.0, result }),
+        Output::Datagram { .. } | Output::Stream { .. } | Output::Persist(_) => None,
+    }
 }
