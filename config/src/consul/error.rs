@@ -37,7 +37,11 @@ impl ParseError {
             Self::Keys(errors) => {
                 let reasons = errors.first.iter_mut().filter_map(|key| key.error.reason.as_mut());
                 for reason in reasons.filter(|reason| reason.starts_with("expected ")) {
-                    reason.truncate(reason.find(": ").unwrap_or(reason.len()));
+                    // After "got" comes the value, or its type and then the value.
+                    let is_bare =
+                        reason.split_once(", got ").is_some_and(|it| !it.1.starts_with("a "));
+                    let before_value = if is_bare { ", got " } else { ": " };
+                    reason.truncate(reason.find(before_value).unwrap_or(reason.len()));
                 }
             }
         }

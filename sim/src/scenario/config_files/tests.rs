@@ -278,6 +278,7 @@ fn errors_do_not_quote_secrets() {
         ("a.hcl", "encrypt = [\"SECRET\"]"),
         ("a.hcl", "http_config = \"SECRET\""),
         ("a.hcl", "services = \"SECRET\""),
+        ("a.hcl", "limits { rpc_rate = \"SECRET\" }"),
         ("a.hcl", "check { header = \"SECRET\" }"),
         ("a.json", "{\"encrypt\": SECRET}"),
         ("a.json", "{\"encrypt_key\": [\"SECRET\"]}"),
