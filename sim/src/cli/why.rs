@@ -300,6 +300,9 @@ fn report_of(args: &WhyArgs) -> Result<PathBuf, String> {
             .as_array()
             .ok_or_else(|| unreadable(&"it lists no datacenters"))?;
         names.extend(all.iter().filter_map(|it| it["name"].as_str()).map(String::from));
+    } else if args.source.is_dir() && !args.source.join(FILE).exists() {
+        // It is no report at all, which `read` explains.
+        return Ok(args.source.clone());
     }
     Ok(datacenter(args, &names)?.map_or(args.source.clone(), |at| args.source.join(&names[at])))
 }
@@ -312,7 +315,9 @@ fn unknown(name: &str, role: &str, document: &Document) -> String {
 /// A known name that is close to `name`, or else the first few.
 fn hint(name: &str, known: &[&String]) -> String {
     const SHOWN: usize = 6;
-    let distances = known.iter().map(|it| (strsim::damerau_levenshtein(it, name), it));
+    let distances = known
+        .iter()
+        .map(|it| (strsim::damerau_levenshtein(&it.to_lowercase(), &name.to_lowercase()), it));
     if let Some((_, near)) = distances.filter(|(distance, _)| *distance <= 2).min() {
         return format!("did you mean {near}?");
     }
@@ -321,5 +326,13 @@ fn hint(name: &str, known: &[&String]) -> String {
         0 => "the run had none".into(),
         1..=SHOWN => format!("the run had {}", some.join(", ")),
         all => format!("the run had {} and {} more", some.join(", "), all - SHOWN),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_name_in_the_wrong_case_is_closer_than_another_short_one() {
+        assert_eq!(super::hint("US", &[&"eu".into(), &"us".into()]), "did you mean us?");
     }
 }
