@@ -211,3 +211,42 @@ fn a_sole_voter_whose_disk_fills_keeps_a_committed_membership_change() {
         assert_eq!(world.replica(0).entry(index), entry);
     }
 }
+
+#[test]
+fn reads_agree_with_the_index_in_the_response_to_a_transaction() {
+    for seed in 0..runs(3) {
+        let mut world = Testbed::new(seed, 3, 10);
+        (world.loss, world.duplicates) = (20_000, 20_000);
+        // The newest modify index in any response, and the value that came with it.
+        let (mut newest, mut written) = ((0, 0), 0);
+        for step in 1..=120 {
+            if step % 30 == 0 {
+                world.isolate(&Vec::from_iter(world.leader()));
+            } else if step % 30 == 5 {
+                world.heal();
+            }
+            let (machine, kind) = (world.rng.index(3), world.rng.below(4));
+            let write = format!(r#"[{{"KV":{{"Verb":"set","Key":"t","Flags":{step}}}}}]"#);
+            let ticket = match kind {
+                0 => world.send(machine, "GET", "/v1/kv/t", ""),
+                1 => world.send(machine, "GET", "/v1/kv/t?consistent", ""),
+                _ => world.send(machine, "PUT", "/v1/txn", &write),
+            };
+            let response = world.response(ticket, 300 * SECOND);
+            if response.status == 500 || (response.status == 404 && newest.0 == 0) {
+                continue;
+            }
+            assert_eq!(response.status, 200, "{response:?}");
+            let body: Value = serde_json::from_slice(&response.body).unwrap();
+            let row = if kind > 1 { &body["Results"][0]["KV"] } else { &body[0] };
+            let seen = (row["ModifyIndex"].as_u64().unwrap(), row["Flags"].as_u64().unwrap());
+            let is_newer = seen.0 > newest.0 && seen.1 != newest.1;
+            let is_valid =
+                if kind > 1 { is_newer && seen.1 == step } else { is_newer || seen == newest };
+            assert!(is_valid, "step {step}: {seen:?} after {newest:?}");
+            (newest, written) = (seen, written + u32::from(kind > 1));
+        }
+        assert!(written > 20, "only {written} writes");
+        world.check(20);
+    }
+}
