@@ -75,7 +75,7 @@ mod tests {
             EcPrivateKey::from_der(der.secret_der()).expect("a valid key").parameters,
             Some(P256.into())
         );
-        let read = KeyPair::try_from(pkcs8(&pem).expect("a valid key")).unwrap();
+        let read = KeyPair::try_from(pkcs8(&pem).expect("a valid key")).expect("a key pair");
         assert_eq!(read.public_key_raw(), pair.public_key_raw());
     }
 }
