@@ -1,5 +1,6 @@
 //! The released API: former paths, entry points and types, as adapters over today's. No other module uses it.
 
+#![allow(clippy::disallowed_methods, reason = "adapters parse a scenario's text again")]
 #![allow(missing_docs, reason = "hidden from the API documentation")]
 
 pub(crate) mod check;

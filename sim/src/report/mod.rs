@@ -1,4 +1,4 @@
-//! Shows a [`Summary`]: in the terminal, as `summary.json`, as charts and as one self-contained HTML page.
+//! Shows a `Summary`: in the terminal, as `summary.json`, as charts and as one self-contained HTML page.
 //!
 //! The files contain no wall time, local path or system font, so the same run always gives the same bytes.
 

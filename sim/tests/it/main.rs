@@ -5,10 +5,12 @@
 mod anomalies;
 mod answers;
 mod audit;
+#[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod browser;
 mod cli;
 mod clusters;
 mod config_files;
+#[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod datacenters;
 mod determinism;
 mod files;
@@ -28,6 +30,7 @@ mod scenario_serf;
 mod scenario_work;
 mod serf;
 mod server_history;
+#[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod server_mutants;
 mod servers;
 mod swarm;
