@@ -87,7 +87,8 @@ impl Fields {
     }
 
     fn word(&mut self, word: u64) {
-        self.bytes[self.len..self.len + 8].copy_from_slice(&word.to_le_bytes());
+        // `copy_from_slice` is not inlined across codegen units, and then calls `memcpy` for each word.
+        *self.bytes[self.len..].first_chunk_mut().expect("the fields fit") = word.to_le_bytes();
         self.len += 8;
     }
 
