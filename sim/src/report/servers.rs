@@ -227,7 +227,7 @@ fn logs(seed: RecordedSeed<'_>) -> Figure {
     Figure { stem: LOGS.into(), title: title.into(), caption, chart: Some(chart) }
 }
 
-/// A line that stays level until the next look: what is not told has not changed.
+/// A step line: a value holds until the next sample.
 fn level(looks: impl Iterator<Item = (f64, f64)>) -> Vec<(f64, f64)> {
     let mut points: Vec<(f64, f64)> = Vec::new();
     for (at, count) in looks {

@@ -69,7 +69,7 @@ const SHORT_FORMS: [(&str, &str); 3] =
 /// Most steps of the key of a `--set`: more than any scenario has, few enough to be walked by recursion.
 const STEPS_MAX: usize = 16;
 
-/// Syntax errors that are told; a file that has more is most likely no TOML at all.
+/// The syntax errors to show; a file that has more is most likely no TOML at all.
 const SYNTAX_SHOWN: usize = 10;
 
 /// Reads `text`; syntax errors become problems.

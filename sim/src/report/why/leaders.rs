@@ -13,7 +13,7 @@ use crate::results::metrics::servers::{
     Ballot, Change, Election, Event, Role, ServerHistory, State,
 };
 
-/// Most elections and slow disks that are told one by one.
+/// Most elections and slow disks that are listed.
 const TOLD_MAX: usize = 24;
 /// How long before the loss of a leader something counts that may have caused it.
 const CAUSES_WITHIN: u64 = 10_000_000;

@@ -49,7 +49,7 @@ impl SizeFigures {
 /// changes are too many to read.
 #[must_use]
 pub fn size_in_words(sizes: &[SizeFigures]) -> Option<String> {
-    /// Most changes that are told one by one.
+    /// Most changes that are listed.
     const CHANGES: usize = 6;
     let mut last = sizes.first()?.seen_median;
     let mut parts = vec![last.to_string()];

@@ -78,7 +78,7 @@ pub enum PapersError {
 /// Runs the experiments of a paper and writes its report into a folder of its name in `out`.
 ///
 /// `jobs` worlds run at once; the figures do not depend on it. `log`
-/// hears what is being done.
+/// receives progress messages.
 ///
 /// # Errors
 /// If a scenario is refused, threads are missing or a file cannot be written. A missed gate is no error.

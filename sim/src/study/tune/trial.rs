@@ -147,7 +147,7 @@ impl Trial {
         ask.wants.iter().map(distance).sum()
     }
 
-    /// How each target fared.
+    /// The verdict on each target.
     #[must_use]
     pub fn answers(&self, ask: &Ask) -> Vec<Answer> {
         ask.wants
