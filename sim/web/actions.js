@@ -51,8 +51,10 @@ export function partition(isOnFirstSide) {
   const { names, members } = currentPool();
   /** @type {string[][]} */
   const sides = [[], []];
+  // The parser splits a range at its first two dots.
+  const allowsRanges = !names.some(name => `${name}.`.includes(".."));
   for (let first = 0, last = 0; first < names.length; first = ++last) {
-    while (last + 1 < members && isOnFirstSide(last + 1) === isOnFirstSide(first)) last++;
+    while (allowsRanges && last + 1 < members && isOnFirstSide(last + 1) === isOnFirstSide(first)) last++;
     sides[isOnFirstSide(first) ? 0 : 1].push(first === last ? names[first] : `${names[first]}..${names[last]}`);
   }
   if (sides.every(side => side.length)) add("fault", { partition: sides });
@@ -74,7 +76,7 @@ function actions(frame) {
     restart: !isWan && (() => add("fault", { restart: [name], ...(isRunning && { every: "1s" }) })),
     isolate: names.length > 1 && (() => partition(node => node === state.selected)),
     explain,
-    event: !isWan && frame.running > 0 && (() => add("work", { event, ...(isRunning && { from: name }) })),
+    event: !isWan && frame.running > 0 && (() => add("work", { event, ...(isRunning && power !== POWER.paused && { from: name }) })),
     split: names.length > 1 && (() => partition(node => node < names.length / 2)),
     heal: frame.cuts[0] > 0 && (() => end(["partition", "cut"])),
     undo: state.undo.length > 0 && (() => request(undo)),

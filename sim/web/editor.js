@@ -6,6 +6,8 @@ import { open, request, state, update } from "./session.js";
 
 const ERRORS_MAX = 50;
 const text = field("text");
+/** What the user last typed, until it has run. Actions and inputs replace the text in the editor. */
+let draft = "";
 
 /**
  * 0 if the message names none.
@@ -36,6 +38,8 @@ function goTo(line) {
  */
 export function drawEditor(source, errors = []) {
   if (text.value !== source) text.value = source;
+  if (draft === state.scenario.text) draft = "";
+  byId("restore").hidden = !draft || draft === source;
   text.ariaInvalid = String(errors.length > 0);
   byId("errors").replaceChildren(...errors.map(error => h("li", {}, h("button", { onclick: () => goTo(lineOf(error)) }, error))));
   drawLines(errors.map(lineOf));
@@ -78,7 +82,15 @@ export function setUpEditor(library) {
   };
   // So that the same scenario can be opened again.
   menu.onblur = () => (menu.value = "");
-  text.oninput = () => drawLines();
+  text.oninput = () => {
+    draft = text.value === state.scenario.text ? "" : text.value;
+    byId("restore").hidden = true;
+    drawLines();
+  };
+  byId("restore").onclick = () => {
+    drawEditor(draft);
+    text.focus();
+  };
   text.onscroll = () => (byId("lines").scrollTop = text.scrollTop);
   text.onkeydown = event => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) byId("apply").click();

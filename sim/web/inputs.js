@@ -10,7 +10,7 @@ import { currentPool, open, poolPath, request, state } from "./session.js";
  * @property {number[]} stops The positions of the slider. The field takes the values between them too.
  * @property {string} step
  * @property {(pool: Pool) => number | string} read
- * @property {(value: number, pool: Pool) => Edit} write
+ * @property {(value: number, pool: Pool, typed: string) => Edit} write
  */
 
 /** @type {(key: string, value: string | number) => Edit} */
@@ -63,14 +63,17 @@ const INPUTS = {
     stops: Array.from({ length: 20 }, (_, index) => index + 1),
     step: "1",
     read: () => state.scenario.seed,
-    write: value => ({ path: ["seeds"], set: `[${value}]` }),
+    // A seed can have more bits than a number.
+    write: (value, _, typed) => ({ path: ["seeds"], set: `[${/^\d+$/.test(typed) ? BigInt(typed) : value}]` }),
   },
 };
 
-/** @type {Map<string, number>} A moving slider outruns the engine, and only its last value counts. */
+/** @type {Map<string, string>} A moving slider outruns the engine, and only its last value counts. */
 const waiting = new Map();
+/** The field whose value the user has not finished. */
+let typing = "";
 
-/** @type {(id: string, value: number) => void} */
+/** @type {(id: string, value: string) => void} */
 function change(id, value) {
   if (!currentPool()) return;
   if (!waiting.size) request(applyWaiting);
@@ -78,14 +81,14 @@ function change(id, value) {
 }
 
 function applyWaiting() {
-  const edits = [...waiting].map(([id, value]) => INPUTS[id].write(value, currentPool()));
+  const edits = [...waiting].map(([id, value]) => INPUTS[id].write(Number(value), currentPool(), value));
   waiting.clear();
   return open(state.scenario.text, { edits }).finally(drawInputs);
 }
 
 export function drawInputs() {
   for (const [id, { stops, read }] of Object.entries(INPUTS)) {
-    if (waiting.has(id)) continue;
+    if (waiting.has(id) || id === typing) continue;
     const [value, slider] = [String(read(currentPool())), field(`${id}-slider`)];
     field(id).value = slider.ariaValueText = value;
     slider.value = String(stops.filter(stop => stop < Number(value)).length);
@@ -97,8 +100,13 @@ export function setUpInputs() {
   for (const [id, { label, stops, step }] of Object.entries(INPUTS)) {
     const slider = h("input", { id: `${id}-slider`, type: "range", max: String(stops.length - 1), ariaLabel: label });
     const number = h("input", { id, type: "number", min: "0", step, required: true, value: "0" });
-    slider.oninput = () => change(id, (number.valueAsNumber = stops[slider.valueAsNumber]));
-    number.onchange = () => number.reportValidity() && change(id, number.valueAsNumber);
+    slider.oninput = () => change(id, (number.value = String(stops[slider.valueAsNumber])));
+    number.oninput = () => (typing = id);
+    number.onblur = () => (typing = "");
+    number.onchange = () => {
+      typing = "";
+      if (number.reportValidity()) change(id, number.value);
+    };
     byId("inputs").append(h("label", { htmlFor: id }, label), slider, number);
   }
 }

@@ -2,7 +2,7 @@
 
 import { drawActions } from "./actions.js";
 import { drawCluster, setUpCluster } from "./cluster.js";
-import { byId, isStale, setText } from "./dom.js";
+import { byId, field, isStale, setText } from "./dom.js";
 import { drawEditor, openText, setUpEditor } from "./editor.js";
 import { ask } from "./engine.js";
 import { drawInputs, setUpInputs } from "./inputs.js";
@@ -21,7 +21,10 @@ function draw() {
   setText("message", state.message);
   byId("live").ariaBusy = String(state.pending > 0 || (currentPool() !== undefined && state.time > horizon()));
   if (!currentPool()) return;
-  if (isStale("scenario", state.scenario)) drawEditor(state.scenario.text);
+  if (isStale("scenario", state.scenario)) {
+    drawEditor(state.scenario.text);
+    field("download").disabled = field("share").disabled = false;
+  }
   if (isStale("pool", currentPool())) {
     drawPool();
     drawInputs();

@@ -100,8 +100,10 @@ function askJob(op, fields) {
 async function advanceRun(steps) {
   /** @type {News} */
   const news = await askJob("advance", { ...run, steps, pool: state.pool, observer: state.observer, ...recording.lengths });
+  const before = horizon();
   recording.append(news);
-  update({ result: news.result });
+  // A large world needs many slices for one sample. Drawing after each would use up their time, and shrink them to the minimum.
+  if (horizon() > before || news.result) update({ result: news.result });
 }
 
 async function advancePlot() {
@@ -161,6 +163,8 @@ export function resume() {
 /** @param {number} pool */
 export function showPool(pool) {
   request(async () => {
+    // An earlier request may have replaced the scenario whose menu offered it.
+    if (pool >= state.scenario.pools.length) return;
     state.pool = pool;
     startTape();
     update({ tape: recording, why: "" });
@@ -171,11 +175,12 @@ export function showPool(pool) {
 
 /** @param {number} observer */
 export function showView(observer) {
-  request(() => {
+  request(async () => {
+    if (observer >= recording.hosts) return;
     recording.forgetView();
     state.tape.forgetView();
     update({ observer, why: "" });
-    return advanceRun(0);
+    await advanceRun(0);
   });
 }
 
@@ -183,6 +188,6 @@ export function explain() {
   const question = { ...run, pool: state.pool, observer: state.observer, subject: state.selected, at: Math.floor(state.time) };
   request(async () => {
     if (horizon() < question.at) throw new Error("The run has not reached this time yet.");
-    update({ why: (await askJob("why", question)).text });
+    update({ why: (await askJob("why", question)).text, message: "" });
   });
 }

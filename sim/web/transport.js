@@ -41,7 +41,7 @@ export function setUpTransport() {
   byId("time").oninput = () => update({ time: Math.round(field("time").valueAsNumber * 1e6) });
   document.onkeydown = ({ key, target, ctrlKey, metaKey, altKey }) => {
     const isTyping = target instanceof Element && target.matches("textarea, select, [type=number]");
-    const id = { j: "back", k: "play", l: "step" }[key];
+    const id = { j: "back", k: "play", l: "step" }[key.toLowerCase()];
     if (id && !(isTyping || ctrlKey || metaKey || altKey)) byId(id).click();
   };
 }

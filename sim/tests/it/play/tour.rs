@@ -9,6 +9,8 @@ use serde_json::json;
 use super::page::Page;
 use super::{Server, hash_of};
 
+const FIVE: &str = "title = 'Five'\nnodes = 5\nduration = '9s'\n";
+
 #[test]
 fn with_the_native_engine() {
     tour(&Server::native(), "play-native");
@@ -34,6 +36,13 @@ fn tour(server: &Server, name: &str) {
         the_download_has_the_same_hash(page, &downloads);
     }
     a_link_has_the_same_hash(page);
+    a_damaged_link_leaves_nothing_to_share(page);
+    a_replaced_draft_can_be_restored(page);
+    an_answer_spares_the_field_being_typed(page);
+    a_seed_keeps_more_than_53_bits(page);
+    a_paused_node_is_not_the_sender(page);
+    names_with_dots_form_no_ranges(page);
+    choices_from_a_replaced_menu_are_ignored(page);
     stop_halts_the_engine(page);
     errors_have_lines_and_names_stay_text(page);
     it_is_accessible_at_both_widths(page);
@@ -45,6 +54,9 @@ fn time_moves_both_ways(page: &mut Page) {
     page.shows("legend", "1 got “deploy”");
     page.key("l");
     page.shows("legend", "50 running");
+    page.key("J");
+    page.shows("legend", "51 running");
+    page.key("L");
     page.click("back");
     page.shows("legend", "51 running");
     page.set("speed", "0.001");
@@ -178,6 +190,58 @@ fn a_link_has_the_same_hash(page: &mut Page) {
     assert_eq!(page.hash(), hash);
     page.0.eval("location.hash = location.hash.slice(0, -12)");
     page.until("$('message').textContent.includes('damaged')");
+}
+
+fn a_damaged_link_leaves_nothing_to_share(page: &mut Page) {
+    let link = page.string("location.href.split('#')[0] + '#s=eJwr'");
+    page.visit(&link);
+    page.shows("message", "damaged");
+    page.until("$('share').disabled && $('download').disabled");
+}
+
+fn a_replaced_draft_can_be_restored(page: &mut Page) {
+    page.run(FIVE);
+    page.click("split");
+    page.until("$('restore').hidden");
+    page.set("text", "unfinished");
+    page.click("crash");
+    page.until("!$('restore').hidden");
+    page.click("restore");
+    page.shows("text", "unfinished");
+}
+
+fn an_answer_spares_the_field_being_typed(page: &mut Page) {
+    page.run(FIVE);
+    page.0.eval("$('loss').value = '2'; $('loss').dispatchEvent(new Event('input'))");
+    page.click("crash");
+    page.until("$('loss').value === '2'");
+}
+
+fn a_seed_keeps_more_than_53_bits(page: &mut Page) {
+    page.set("seed", "9007199254740993");
+    page.shows("text", "seeds = [9007199254740993]");
+}
+
+fn a_paused_node_is_not_the_sender(page: &mut Page) {
+    page.run(FIVE);
+    page.click("freeze");
+    page.click("event");
+    page.set("time", "3");
+    page.shows("legend", "4 got");
+}
+
+fn names_with_dots_form_no_ranges(page: &mut Page) {
+    page.run("title = 'Dots'\nnodes = ['a.example.', 'b', 'c..d', 'e']\nduration = '9s'");
+    page.click("split");
+    page.shows("legend", "2 groups");
+}
+
+fn choices_from_a_replaced_menu_are_ignored(page: &mut Page) {
+    page.run("title = 'Two'\nnodes = 6\nservers = 1\nduration = '1s'\n[[datacenter]]\nname = 'a'\n[[datacenter]]\nname = 'b'\n");
+    page.set("text", FIVE);
+    page.0.eval("$('apply').click(); for (const [id, value] of [['pool', 2], ['observer', 5]]) { $(id).value = value; $(id).onchange(); }");
+    page.until("true");
+    page.shows("legend", "5 running");
 }
 
 fn stop_halts_the_engine(page: &mut Page) {
