@@ -1,67 +1,89 @@
-//! A map from member ids that takes little more memory than its values. It is for Uwasa's crates, and no API.
+//! A map from dense ids that takes little more memory than its values. It is for Uwasa's crates, and no API.
 //!
 //! In a partition every node keeps several values about half of the members. A hash table would take up to four times as much,
 //! and keep it afterwards.
 
+mod group;
+
+use core::marker::PhantomData;
+
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+pub(crate) use self::group::Group;
 use crate::idmap::IdMap;
 use crate::ids::NodeId;
 
 /// A page grows by about so many bytes: smaller steps spend their time in the allocator.
 const GROWTH_BYTES: usize = 128;
 
+/// The key of a [`PagedMap`].
+pub trait Id: Copy {
+    /// Its position among all ids.
+    fn number(self) -> u64;
+}
+
+impl Id for u64 {
+    fn number(self) -> u64 {
+        self
+    }
+}
+
+impl Id for NodeId {
+    fn number(self) -> u64 {
+        self.0.into()
+    }
+}
+
 /// The values of 64 consecutive ids.
 #[derive(Clone, Debug)]
 struct Page<V> {
-    number: u32,
-    /// A bit for each id that has a value.
-    present: u64,
+    present: Group,
     values: Vec<V>,
 }
 
 impl<V> Page<V> {
-    /// Where the value of `id` is, or belongs.
+    const STEP: usize = (GROWTH_BYTES / size_of::<V>().next_multiple_of(2)).next_power_of_two();
+
+    /// Where the value of the one id in `id` is, or belongs.
     #[inline]
-    fn rank(&self, id: NodeId) -> Result<usize, usize> {
-        let rank = (self.present & (bit(id) - 1)).count_ones() as usize;
-        if self.present & bit(id) == 0 { Err(rank) } else { Ok(rank) }
+    fn rank(&self, id: Group) -> Result<usize, usize> {
+        let rank = (self.present.bits & (id.bits - 1)).count_ones() as usize;
+        if self.present.bits & id.bits == 0 { Err(rank) } else { Ok(rank) }
+    }
+
+    /// Moves the values to a block with room for one step more. glibc's `realloc` would bypass its cache of free blocks.
+    #[inline(never)]
+    fn refit(&mut self) {
+        let len = self.values.len();
+        let capacity = if len == 0 { 2 } else { (len + 1).next_multiple_of(Self::STEP) };
+        let mut values = Vec::with_capacity(capacity);
+        values.append(&mut self.values);
+        self.values = values;
     }
 }
 
-const fn bit(id: NodeId) -> u64 {
-    1 << (id.0 % u64::BITS)
-}
-
-fn ids(number: u32, mut present: u64) -> impl Iterator<Item = NodeId> {
-    core::iter::from_fn(move || {
-        let offset = present.trailing_zeros();
-        present &= present.checked_sub(1)?;
-        Some(NodeId(number * u64::BITS + offset))
-    })
-}
-
-/// An ordered map from member ids.
+/// An ordered map from dense ids.
 #[derive(Clone, Debug)]
-pub struct PagedMap<V> {
-    /// By number; none is empty.
+pub struct PagedMap<V, K = NodeId> {
+    /// In order; none is empty.
     pages: Vec<Page<V>>,
+    key: PhantomData<K>,
 }
 
-impl<V> Default for PagedMap<V> {
+impl<V, K> Default for PagedMap<V, K> {
     fn default() -> Self {
-        Self { pages: Vec::new() }
+        Self { pages: Vec::new(), key: PhantomData }
     }
 }
 
-impl<V> PagedMap<V> {
-    /// Where the page of `id` is, or belongs.
+impl<V, K: Id> PagedMap<V, K> {
+    /// Where the page of `ids` is, or belongs.
     #[inline]
-    fn page(&self, id: NodeId) -> Result<usize, usize> {
-        let number = id.0 / u64::BITS;
-        match self.pages.get(number as usize) {
-            Some(page) if page.number == number => Ok(number as usize),
-            _ => self.pages.binary_search_by_key(&number, |page| page.number),
+    fn page(&self, ids: Group) -> Result<usize, usize> {
+        let guess = usize::try_from(ids.page).unwrap_or(usize::MAX);
+        match self.pages.get(guess) {
+            Some(page) if page.present.page == ids.page => Ok(guess),
+            _ => self.pages.binary_search_by_key(&ids.page, |page| page.present.page),
         }
     }
 
@@ -70,69 +92,98 @@ impl<V> PagedMap<V> {
         self.pages.is_empty()
     }
 
-    /// The value of `id`.
-    #[inline]
-    pub fn get(&self, id: &NodeId) -> Option<&V> {
-        let page = &self.pages[self.page(*id).ok()?];
-        page.values.get(page.rank(*id).ok()?)
+    /// The memory with which every lookup begins.
+    pub(crate) fn directory(&self) -> &[impl Sized] {
+        &self.pages
     }
 
     /// The value of `id`.
     #[inline]
-    pub fn get_mut(&mut self, id: &NodeId) -> Option<&mut V> {
-        let at = self.page(*id).ok()?;
+    pub fn get(&self, id: &K) -> Option<&V> {
+        let id = Group::of(id.number());
+        let page = &self.pages[self.page(id).ok()?];
+        page.values.get(page.rank(id).ok()?)
+    }
+
+    /// The values of `ids`, in order.
+    #[inline]
+    pub(crate) fn get_group(&self, ids: Group) -> impl DoubleEndedIterator<Item = &V> {
+        let page = self.page(ids).ok().map(|at| &self.pages[at]);
+        ids.filter_map(move |id| page?.values.get(page?.rank(Group::of(id)).ok()?))
+    }
+
+    /// The value of `id`.
+    #[inline]
+    pub fn get_mut(&mut self, id: &K) -> Option<&mut V> {
+        let id = Group::of(id.number());
+        let at = self.page(id).ok()?;
         let page = &mut self.pages[at];
-        let rank = page.rank(*id).ok()?;
+        let rank = page.rank(id).ok()?;
         page.values.get_mut(rank)
     }
 
     /// Sets the value of `id`, and returns the former one.
-    pub fn insert(&mut self, id: NodeId, value: V) -> Option<V> {
+    pub fn insert(&mut self, id: K, value: V) -> Option<V> {
+        let id = Group::of(id.number());
         let at = self.page(id).unwrap_or_else(|at| {
-            let page = Page { number: id.0 / u64::BITS, present: 0, values: Vec::new() };
             if self.pages.is_empty() {
                 self.pages.reserve_exact(1);
             }
-            self.pages.insert(at, page);
+            self.pages.insert(at, Page { present: Group { bits: 0, ..id }, values: Vec::new() });
             at
         });
         let page = &mut self.pages[at];
         match page.rank(id) {
             Ok(rank) => Some(core::mem::replace(&mut page.values[rank], value)),
             Err(rank) => {
-                let len = page.values.len();
-                if len == page.values.capacity() {
-                    let step = (GROWTH_BYTES / size_of::<V>().max(2)).next_power_of_two();
-                    page.values.reserve_exact(if len == 0 { 2 } else { step - len % step });
+                if page.values.len() == page.values.capacity() {
+                    page.refit();
                 }
                 page.values.insert(rank, value);
-                page.present |= bit(id);
+                page.present.bits |= id.bits;
                 None
             }
         }
     }
 
     /// Takes the value of `id` out.
-    pub fn remove(&mut self, id: &NodeId) -> Option<V> {
-        let at = self.page(*id).ok()?;
+    pub fn remove(&mut self, id: &K) -> Option<V> {
+        let id = Group::of(id.number());
+        let at = self.page(id).ok()?;
         let page = &mut self.pages[at];
-        let value = page.values.remove(page.rank(*id).ok()?);
-        page.present &= !bit(*id);
-        if page.present == 0 {
+        let value = page.values.remove(page.rank(id).ok()?);
+        page.present.bits &= !id.bits;
+        if page.values.is_empty() {
             self.pages.remove(at);
+        } else if page.values.capacity() - page.values.len() > Page::<V>::STEP * 3 / 2 {
+            page.refit();
         }
         Some(value)
     }
 
+    pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
+        self.pages.iter().flat_map(|page| &page.values)
+    }
+
+    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        self.pages.iter_mut().flat_map(|page| &mut page.values)
+    }
+}
+
+fn node_ids(group: Group) -> impl Iterator<Item = NodeId> {
+    group.map(|number| NodeId(u32::try_from(number).expect("the number of a node id")))
+}
+
+impl<V> PagedMap<V> {
     /// All entries, by id.
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = (NodeId, &mut V)> {
-        self.pages.iter_mut().flat_map(|page| ids(page.number, page.present).zip(&mut page.values))
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (NodeId, &mut V)> {
+        self.pages.iter_mut().flat_map(|page| node_ids(page.present).zip(&mut page.values))
     }
 }
 
 impl<V: Serialize> Serialize for PagedMap<V> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let entries = self.pages.iter().flat_map(|it| ids(it.number, it.present).zip(&it.values));
+        let entries = self.pages.iter().flat_map(|it| node_ids(it.present).zip(&it.values));
         // MessagePack needs the length first.
         serializer.collect_map(entries.collect::<Vec<_>>())
     }

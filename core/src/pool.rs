@@ -1,5 +1,7 @@
 //! Interned names and member profiles: one pool per process, shared by every node in it.
 
+mod ends;
+
 use core::hash::BuildHasher as _;
 use core::net::SocketAddr;
 use std::collections::BTreeSet;
@@ -9,9 +11,12 @@ use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use serde::{Deserialize, Serialize};
 
+use self::ends::Ends;
 pub use crate::ids::{NodeId, ProfileId, Vsn, WireAddr};
 use crate::msg::swim::{Alive, PushPullNode};
-use crate::wire::swim::{NodeTemplate, encode_node_template};
+use crate::paged::PagedMap;
+use crate::wire::msgpack::{Dialect, Writer};
+use crate::wire::swim::{NodeTemplate, encode_alive_head, encode_alive_tail, encode_node_template};
 
 /// A member's advertised address, versions and metadata. Immutable and deduplicated.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
@@ -39,6 +44,9 @@ impl Profile {
 /// Whose the forgotten profiles are: a use of one fails loudly.
 const NOBODY: NodeId = NodeId(u32::MAX);
 
+/// Longest join intent that the pool keeps. A peer may pad one to the size of a packet.
+const SHARED_BYTES_MAX: usize = 64;
+
 /// The position of a name in the gossip ring. It is the same in every process, and separates hosts with similar names,
 /// which tend to fail together.
 pub(crate) fn ring_position(name: &str) -> u32 {
@@ -51,16 +59,18 @@ pub struct Pool {
     seed: u64,
     hasher: FixedState,
     names: Vec<Box<str>>,
-    by_name: HashTable<u32>,
+    by_name: HashTable<(Ends, NodeId)>,
     /// All names by [`ring_position`].
     ring: BTreeSet<(u32, NodeId)>,
     profiles: Vec<Profile>,
     /// Places in `profiles` that may be taken again.
     free: Vec<u32>,
     by_profile: HashTable<u32>,
-    /// Push/pull entries of profiles back to back, incarnation and state cut out.
+    /// The push/pull entry and the alive message of each profile, back to back, with incarnation and state cut out.
     templates: Vec<u8>,
     cuts: Vec<Cuts>,
+    /// The last join intent that was queued about each member.
+    joins: PagedMap<Bytes>,
 }
 
 /// A pool in a checkpoint.
@@ -73,11 +83,13 @@ pub(crate) struct SavedPool {
 }
 
 /// Where one template lies in `Pool::templates`, and where its cuts are.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Cuts {
     start: usize,
     incarnation: usize,
     state: usize,
+    alive: usize,
+    alive_incarnation: usize,
     end: usize,
 }
 
@@ -96,6 +108,7 @@ impl Pool {
             by_profile: HashTable::new(),
             templates: Vec::new(),
             cuts: Vec::new(),
+            joins: PagedMap::default(),
         }
     }
 
@@ -113,7 +126,7 @@ impl Pool {
         for profile in saved.profiles {
             if profile.node == NOBODY {
                 pool.profiles.push(profile);
-                pool.cuts.push(Cuts { start: 0, incarnation: 0, state: 0, end: 0 });
+                pool.cuts.push(Cuts::default());
             } else {
                 pool.intern_profile(profile);
             }
@@ -167,8 +180,10 @@ impl Pool {
     /// The id of `name`, if it was interned.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<NodeId> {
-        let hash = self.hash_name(name);
-        self.by_name.find(hash, |&index| *self.names[index as usize] == *name).copied().map(NodeId)
+        let ends = Ends::of(name);
+        let is_it =
+            |it: &(Ends, NodeId)| it.0 == ends && (ends.is_whole() || self.name(it.1) == name);
+        self.by_name.find(self.hash_name(name), is_it).map(|it| it.1)
     }
 
     /// Like [`Pool::find`], trying `guess` first: push/pull lists are mostly in the order of ids.
@@ -182,17 +197,15 @@ impl Pool {
 
     /// The id of `name`, interning it if new. Only an accepted `alive` may cause this.
     pub fn intern(&mut self, name: &str) -> NodeId {
-        let hash = self.hash_name(name);
-        if let Some(&index) = self.by_name.find(hash, |&index| *self.names[index as usize] == *name)
-        {
-            return NodeId(index);
+        if let Some(id) = self.find(name) {
+            return id;
         }
-        let index = u32::try_from(self.names.len()).expect("fewer than 2^32 names");
+        let id = NodeId(u32::try_from(self.names.len()).expect("fewer than 2^32 names"));
         self.names.push(name.into());
-        self.ring.insert((ring_position(name), NodeId(index)));
-        let (names, hasher) = (&self.names, &self.hasher);
-        self.by_name.insert_unique(hash, index, |&other| hasher.hash_one(&*names[other as usize]));
-        NodeId(index)
+        self.ring.insert((ring_position(name), id));
+        let hash = |id: NodeId| self.hasher.hash_one(&*self.names[id.index()]);
+        self.by_name.insert_unique(hash(id), (Ends::of(name), id), |it| hash(it.1));
+        id
     }
 
     /// All other names in the order of the gossip ring, beginning with the successor of `id`.
@@ -277,7 +290,12 @@ impl Pool {
             vsn: alive.vsn,
         };
         let [incarnation, state] = encode_node_template(&node, &mut templates);
-        let cuts = Cuts { start, incarnation, state, end: templates.len() };
+        let mut cuts =
+            Cuts { start, incarnation, state, alive: templates.len(), ..Cuts::default() };
+        encode_alive_head(&alive, &mut templates);
+        cuts.alive_incarnation = templates.len();
+        encode_alive_tail(&alive, &mut templates);
+        cuts.end = templates.len();
         self.templates = templates;
         cuts
     }
@@ -285,12 +303,33 @@ impl Pool {
     /// The push/pull entry of a profile, ready to be completed by incarnation and state.
     #[must_use]
     pub fn template(&self, id: ProfileId) -> NodeTemplate<'_> {
-        let Cuts { start, incarnation, state, end } = self.cuts[id.0 as usize];
+        let Cuts { start, incarnation, state, alive, .. } = self.cuts[id.0 as usize];
         NodeTemplate {
             head: &self.templates[start..incarnation],
             middle: &self.templates[incarnation..state],
-            tail: &self.templates[state..end],
+            tail: &self.templates[state..alive],
         }
+    }
+
+    /// Appends [`Pool::alive_message`], encoded.
+    pub(crate) fn encode_alive(&self, id: ProfileId, incarnation: u32, out: &mut Vec<u8>) {
+        let Cuts { alive, alive_incarnation, end, .. } = self.cuts[id.0 as usize];
+        out.extend_from_slice(&self.templates[alive..alive_incarnation]);
+        Writer::new(out, Dialect::Gossip).unsigned(incarnation.into());
+        out.extend_from_slice(&self.templates[alive_incarnation..end]);
+    }
+
+    /// A copy of a join intent about `name`, which all nodes that queue it share.
+    pub(crate) fn share_join(&mut self, name: &str, message: &[u8]) -> Bytes {
+        let id = self.find(name).filter(|_| message.len() <= SHARED_BYTES_MAX);
+        if let Some(last) = id.and_then(|id| self.joins.get(&id)).filter(|it| **it == *message) {
+            return last.clone();
+        }
+        let copy = Bytes::copy_from_slice(message);
+        if let Some(id) = id {
+            self.joins.insert(id, copy.clone());
+        }
+        copy
     }
 
     /// A 64-bit hash of any bytes; stable for the life of the pool, and not foreseeable from outside.
@@ -334,6 +373,24 @@ mod tests {
     }
 
     #[test]
+    fn names_that_differ_only_in_the_middle_stay_apart() {
+        let mut pool = Pool::new(1);
+        for number in 0..2_000 {
+            assert_eq!(pool.intern(&format!("database-{number}.example.org")), NodeId(number));
+        }
+    }
+
+    #[test]
+    fn a_join_intent_is_shared_only_while_it_is_equal() {
+        let mut pool = Pool::new(1);
+        pool.intern("a");
+        let first = pool.share_join("a", b"one");
+        assert_eq!(pool.share_join("a", b"one").as_ptr(), first.as_ptr());
+        assert_eq!(pool.share_join("a", b"two"), "two");
+        assert_eq!(pool.share_join("unknown", b"three"), "three");
+    }
+
+    #[test]
     fn a_wrong_guess_still_finds_the_name() {
         let mut pool = Pool::new(1);
         let first = pool.intern("a");
@@ -371,10 +428,14 @@ mod tests {
                 assert!(!kept.contains(&id));
             }
         }
-        assert_eq!((pool.profiles.len(), pool.templates.len()), (100, bytes + 98 * 2));
+        assert_eq!((pool.profiles.len(), pool.templates.len()), (100, bytes + 98 * 4));
         assert_eq!(kept.map(|id| pool.profile(id).port), [4, 100]);
         assert_eq!(kept.map(|id| pool.template(id).middle.to_vec()), entries);
         assert_eq!(kept.map(|id| pool.template(id).head.to_vec()), heads);
         assert_eq!(pool.intern_profile(profile(node, 4)), kept[0]);
+        let (mut copied, mut encoded) = (Vec::new(), Vec::new());
+        pool.encode_alive(kept[1], 300, &mut copied);
+        crate::wire::swim::encode_alive(&pool.alive_message(kept[1], 300), &mut encoded);
+        assert_eq!(copied, encoded);
     }
 }

@@ -8,14 +8,14 @@ pub(crate) mod bench;
 mod buckets;
 mod late;
 mod oldest_first;
-
-use core::ops::Range;
+mod store;
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use self::buckets::{Buckets, Entry};
-use crate::paged::PagedMap;
+use self::buckets::Class;
+use self::store::{Entry, Store};
+use crate::paged::{Group, PagedMap};
 use crate::pool::NodeId;
 
 /// Finds a broadcast. It leaves out the number of transmissions, which changes far more often than it is needed.
@@ -58,7 +58,7 @@ pub(crate) struct Taken {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct BroadcastQueue<T> {
     #[serde(rename = "tiers")]
-    buckets: Buckets<T>,
+    store: Store<T>,
     by_subject: PagedMap<Key>,
     len: usize,
     last_id: u64,
@@ -72,7 +72,7 @@ pub(crate) struct BroadcastQueue<T> {
 impl<T> Default for BroadcastQueue<T> {
     fn default() -> Self {
         Self {
-            buckets: Buckets(Vec::new()),
+            store: Store::default(),
             by_subject: PagedMap::default(),
             len: 0,
             last_id: 0,
@@ -100,22 +100,18 @@ impl<T> BroadcastQueue<T> {
     }
 
     /// The memory with which every use of the queue begins.
-    pub(crate) fn directory(&self) -> &[impl Sized] {
-        &self.buckets.0
+    pub(crate) fn directories(&self) -> (&[impl Sized], &[impl Sized]) {
+        (&self.store.buckets.0, self.store.entries.directory())
     }
 
     /// Every queued item.
     pub(crate) fn items(&self) -> impl Iterator<Item = &T> {
-        self.buckets.0.iter().flat_map(|bucket| &bucket.entries).map(|entry| &entry.item)
+        self.store.entries.values().map(|entry| &entry.item)
     }
 
     /// Every queued item, to be replaced by one of the same length.
     pub(crate) fn items_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.buckets
-            .0
-            .iter_mut()
-            .flat_map(|bucket| &mut bucket.entries)
-            .map(|entry| &mut entry.item)
+        self.store.entries.values_mut().map(|entry| &mut entry.item)
     }
 
     /// Queues `item`, whose message is `bytes` long. Returns its ticket and the broadcast it superseded.
@@ -129,12 +125,11 @@ impl<T> BroadcastQueue<T> {
         let id = self.last_id;
         let bytes = u32::try_from(bytes).expect("a broadcast is far below 4 GiB");
         let old = subject.and_then(|subject| self.by_subject.insert(subject, Key { bytes, id }));
-        self.buckets.push(bytes, Entry { id, subject, item });
-        let place = old.and_then(|old| self.buckets.find(old.bytes, old.id));
-        let superseded = place.map(|(at, position)| {
-            let entry = self.buckets.remove(at, position);
-            self.release(entry.id);
-            entry.item
+        self.store.insert(Class::new(0, bytes), id, Entry { subject, item });
+        let superseded = old.and_then(|Key { bytes, id }| {
+            self.store.buckets.remove(bytes, id);
+            self.release(id);
+            Some(self.store.entries.remove(&id)?.item)
         });
         self.len += usize::from(superseded.is_none());
         (Ticket(id), superseded)
@@ -168,64 +163,73 @@ impl<T> BroadcastQueue<T> {
     pub(crate) fn take(
         &mut self,
         take: Take,
-        mut emit: impl FnMut(&T),
+        emit: impl FnMut(&T),
         mut finished: impl FnMut(T),
     ) -> Taken {
         let mut taken = Taken::default();
-        self.buckets.preload();
-        // They advance after the walk, so that nothing is taken twice in one call.
-        let mut again: SmallVec<[(usize, Range<usize>); 16]> = SmallVec::new();
-        let mut at = 0;
-        while let Some(bucket) = self.buckets.0.get(at) {
-            let (cost, left) = (take.overhead + bucket.bytes as usize, take.room - taken.bytes);
-            if cost > left {
-                at += 1;
-                continue;
+        let mut chosen: SmallVec<[(Class, Group); 32]> = SmallVec::new();
+        for bucket in &mut self.store.buckets.0 {
+            let class = bucket.class;
+            let (cost, left) = (take.overhead + class.bytes() as usize, take.room - taken.bytes);
+            if cost <= left {
+                let count_max = (left / cost).min(take.parts_max - taken.parts);
+                let id_max = self.ripeness.sendable_max(class, &take);
+                let count = bucket.take_newest(id_max, count_max, |ids| chosen.push((class, ids)));
+                taken.bytes += count * cost;
+                taken.parts += count;
             }
-            let end = self.sendable(bucket, &take);
-            let count = end.min(left / cost).min(take.parts_max - taken.parts);
-            let run = end - count..end;
-            bucket.entries.range(run.clone()).rev().for_each(|entry| emit(&entry.item));
-            taken.bytes += count * cost;
-            taken.parts += count;
-            if bucket.transmits + 1 >= take.limit {
-                let remains = count < bucket.entries.len();
-                run.rev().for_each(|position| finished(self.finish(at, position)));
-                at += usize::from(remains);
-                continue;
-            }
-            if count > 0 {
-                again.push((at, run));
-            }
-            at += 1;
         }
-        while let Some((at, run)) = again.pop() {
-            self.buckets.advance(at, run);
+        self.emit(&chosen, emit);
+        for &(class, ids) in &chosen {
+            self.advance(class, ids, take.limit, &mut finished);
         }
+        self.store.buckets.trim();
         taken
+    }
+
+    fn emit(&self, chosen: &[(Class, Group)], emit: impl FnMut(&T)) {
+        let mut items: SmallVec<[&T; 64]> = SmallVec::new();
+        for &(_, ids) in chosen {
+            for entry in self.store.entries.get_group(ids).rev() {
+                // In this short loop the cache misses overlap.
+                core::hint::black_box(entry.subject);
+                items.push(&entry.item);
+            }
+        }
+        items.iter().copied().for_each(emit);
+    }
+
+    /// Counts one transmission for broadcasts that were taken out of their bucket.
+    fn advance(&mut self, class: Class, ids: Group, limit: u32, finished: impl FnMut(T)) {
+        if class.next().transmits < limit {
+            self.store.buckets.insert(class.next(), ids);
+        } else {
+            ids.rev().map(|id| self.finish(id)).for_each(finished);
+        }
     }
 
     /// Drops broadcasts from the end of the order until `keep` remain. Returns how many were dropped.
     pub(crate) fn prune(&mut self, keep: usize) -> usize {
         let before = self.len;
         while self.len > keep
-            && let Some(last) = self.buckets.0.len().checked_sub(1)
+            && let Some(id) = self.store.buckets.pop()
         {
-            self.finish(last, 0);
+            self.finish(id);
         }
         before - self.len
     }
 
-    /// Takes a broadcast out for good.
-    fn finish(&mut self, at: usize, position: usize) -> T {
-        let entry = self.buckets.remove(at, position);
+    /// Forgets a broadcast that was taken out of its bucket.
+    fn finish(&mut self, id: u64) -> T {
+        let entry = self.store.entries.remove(&id).expect("a queued id has an entry");
         self.len -= 1;
         if self.len == 0 {
-            self.by_subject = PagedMap::default();
+            // An empty queue holds no memory, since most nodes have nothing to send.
+            (self.store, self.by_subject) = Default::default();
         } else if let Some(subject) = entry.subject {
             self.by_subject.remove(&subject);
         }
-        self.release(entry.id);
+        self.release(id);
         entry.item
     }
 }

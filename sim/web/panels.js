@@ -3,7 +3,7 @@
 /** @import {Frame} from "./tape.js" */
 import { look } from "./cluster.js";
 import { byId, field, h, isStale, seconds, setText } from "./dom.js";
-import { currentPool, hasWork, horizon, resume, showPool, showView, state, update } from "./session.js";
+import { currentPool, hasWork, horizon, isComputing, isInquiring, resume, showPool, showView, state, stop, update } from "./session.js";
 import { ROLES } from "./tape.js";
 
 /** What changes only with the scenario or the pool. */
@@ -64,11 +64,13 @@ export function drawPanels(frame) {
   if (currentPool().hasServers) setText("servers", servers(frame));
   if (isStale("selected", state.selected)) field("node").value = `${state.selected}`;
   setText("status", status());
-  setText("stop", state.isStopped && hasWork() ? "Continue" : "Stop");
-  byId("stop").ariaDisabled = String(!hasWork());
+  setText("stop", hasWork() && !isComputing() ? "Continue" : "Stop");
+  byId("stop").ariaDisabled = String(!hasWork() && !isComputing());
   if (isStale("result", state.result)) byId("problems").replaceChildren(...(state.result?.problems ?? []).map(it => h("li", {}, it)));
   if (isStale("why", state.why)) {
-    Object.assign(byId("why"), { hidden: !state.why, textContent: state.why }).scrollIntoView({ block: "nearest" });
+    const wasHidden = byId("why").hidden;
+    Object.assign(byId("why"), { hidden: !state.why, textContent: state.why, ariaBusy: String(isInquiring()) });
+    if (wasHidden || !isInquiring()) byId("why").scrollIntoView({ block: "nearest" });
   }
 }
 
@@ -76,6 +78,6 @@ export function setUpPanels() {
   byId("pool").onchange = () => showPool(Number(field("pool").value));
   byId("observer").onchange = () => showView(Number(field("observer").value));
   byId("node").onchange = () => update({ selected: Number(field("node").value), why: "" });
-  byId("stop").onclick = () => hasWork() && (state.isStopped ? resume() : update({ isStopped: true }));
+  byId("stop").onclick = () => (isComputing() ? stop() : hasWork() && resume());
   byId("dismiss").onclick = () => update({ message: "" });
 }

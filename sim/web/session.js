@@ -1,6 +1,7 @@
-// The state of the page, and the requests that change it. They run one after the other, between slices of the two jobs.
+// The state of the page, and the requests that change it. They run one after the other, between slices of the jobs.
 
 /** @import {Edit, News, Result, Scenario} from "./types.js" */
+import { seconds } from "./dom.js";
 import { ask } from "./engine.js";
 import { toFragment } from "./link.js";
 import { Tape } from "./tape.js";
@@ -38,15 +39,19 @@ export const state = {
 const tab = crypto.getRandomValues(new Uint32Array(2)).join("-");
 const run = { job: `${tab}/run`, steps: STEPS.first };
 const plot = { job: `${tab}/plot`, steps: STEPS.first };
+/** Repeats the run up to `at` for a `why` beyond the history. It goes on while the page shows its `progress`. */
+const inquiry = { job: `${tab}/why`, steps: STEPS.first, at: 0, progress: "-" };
 let recording = state.tape;
 let queue = Promise.resolve();
 let isPumping = false;
 /** The engine may no longer have the jobs. */
 let isBroken = false;
 
+export const isInquiring = () => state.why === inquiry.progress;
 export const currentPool = () => state.scenario.pools[state.pool];
 export const horizon = () => recording.horizon;
 export const hasWork = () => state.scenario.pools.length > 0 && (!state.result || !state.plot.isDone || isBroken);
+export const isComputing = () => isInquiring() || (hasWork() && !state.isStopped);
 
 /** @param {Partial<typeof state>} changes */
 export function update(changes = {}) {
@@ -72,7 +77,7 @@ export function request(task) {
 async function pump() {
   if (isPumping) return;
   isPumping = true;
-  for (let turn = 0; hasWork() && !state.isStopped; turn++) {
+  for (let turn = 0; isComputing(); turn++) {
     await (queue = queue.then(() => slice(turn)).catch(report));
   }
   isPumping = false;
@@ -80,10 +85,10 @@ async function pump() {
 
 /** @param {number} turn */
 async function slice(turn) {
-  if (state.isStopped) return;
+  if (!isComputing()) return;
   const isPlot = !state.plot.isDone && (state.plot.nodes <= QUICK_PLOT_NODES || state.result || turn % 2);
-  const [job, began] = [isPlot ? plot : run, performance.now()];
-  await (isPlot ? advancePlot() : advanceRun(run.steps));
+  const [job, began] = [isInquiring() ? inquiry : isPlot ? plot : run, performance.now()];
+  await (job === inquiry ? advanceInquiry() : isPlot ? advancePlot() : advanceRun(run.steps));
   const fitting = job.steps * Math.min(2, SLICE_MS / (performance.now() - began));
   job.steps = Math.round(Math.min(STEPS.max, Math.max(STEPS.min, fitting)));
 }
@@ -109,6 +114,19 @@ async function advanceRun(steps) {
 async function advancePlot() {
   const { trials, isDone, limit } = await askJob("advance", plot);
   if (trials.length) update({ plot: { ...state.plot, trials: state.plot.trials.concat(trials), isDone, limit } });
+}
+
+async function advanceInquiry() {
+  const { text, reached } = await ask("advance", inquiry).catch(error => ({ text: `No answer: ${error.message}` }));
+  if (!isInquiring()) return;
+  if (text) update({ why: text });
+  else showProgress(reached);
+}
+
+/** @param {number} reached */
+function showProgress(reached) {
+  inquiry.progress = `The history ends before this time. Repeating the run for this node: ${seconds(reached, 0)} of ${seconds(inquiry.at, 0)}.`;
+  if (!isInquiring()) update({ why: inquiry.progress });
 }
 
 async function startPlot() {
@@ -156,6 +174,8 @@ export function poolPath() {
   return currentPool().isWan ? ["wan"] : ["datacenter", state.pool];
 }
 
+export const stop = () => update({ isStopped: true, why: isInquiring() ? "" : state.why });
+
 export function resume() {
   request(async () => (isBroken ? open(state.scenario.text, { time: state.time, isAction: true }) : update({ isStopped: false })));
 }
@@ -188,6 +208,11 @@ export function explain() {
   const question = { ...run, pool: state.pool, observer: state.observer, subject: state.selected, at: Math.floor(state.time) };
   request(async () => {
     if (horizon() < question.at) throw new Error("The run has not reached this time yet.");
-    update({ why: (await askJob("why", question)).text, message: "" });
+    const { text, observer } = await askJob("why", question);
+    if (text) return update({ why: text, message: "" });
+    await ask("inquire", { ...question, observer, job: inquiry.job, text: state.scenario.text });
+    Object.assign(inquiry, { at: question.at, steps: STEPS.first });
+    update({ message: "" });
+    showProgress(0);
   });
 }

@@ -1,4 +1,4 @@
-//! Alive, suspect and dead messages in: decode, check, hand to SWIM.
+//! Gossip about members in: decode in batches, check, hand to the layers.
 
 use core::net::SocketAddr;
 
@@ -7,12 +7,14 @@ use smallvec::SmallVec;
 use super::{Node, Turn};
 use crate::config::{NAME_BYTES_KEPT_MAX, is_strict_name};
 use crate::layer::Name;
+use crate::msg::serf::{JoinIntent, SerfMessageType};
 use crate::msg::swim::{Alive, Dead, MessageType, PushPullNode, Suspect};
+use crate::note::Note;
 use crate::pool::{NodeId, Vsn, WireAddr};
 use crate::stats::DropReason;
 use crate::swim::AliveClaim;
 use crate::trace::Cause;
-use crate::wire::swim;
+use crate::wire::{serf, swim};
 
 /// Largest metadata kept, in bytes. Senders keep to 512; Go's receivers accept more.
 const META_BYTES_KEPT_MAX: usize = 1_024;
@@ -23,6 +25,8 @@ enum Received<'a> {
     Alive(Alive<'a>),
     Suspect(Suspect<'a>),
     Dead(Dead<'a>),
+    /// With its message, which is passed on as it is.
+    Join(JoinIntent<'a>, &'a [u8]),
 }
 
 impl<'a> Received<'a> {
@@ -36,6 +40,9 @@ impl<'a> Received<'a> {
             swim::decode_suspect(body).ok().map(Self::Suspect)
         } else if kind == MessageType::Dead as u8 {
             swim::decode_dead(body).ok().map(Self::Dead)
+        } else if kind == MessageType::User as u8 {
+            let intent = body.strip_prefix(&[SerfMessageType::Join as u8])?;
+            Some(Self::Join(serf::decode_join_intent(intent).ok()?, body))
         } else {
             None
         }
@@ -44,7 +51,8 @@ impl<'a> Received<'a> {
     const fn subject(&self) -> &'a str {
         let (Self::Alive(Alive { node, .. })
         | Self::Suspect(Suspect { node, .. })
-        | Self::Dead(Dead { node, .. })) = self;
+        | Self::Dead(Dead { node, .. })
+        | Self::Join(JoinIntent { node, .. }, _)) = self;
         node
     }
 }
@@ -69,6 +77,7 @@ impl Node {
             let subject = subject.or_else(|| turn.pool.find(fact.subject()));
             match fact {
                 Received::Alive(alive) => self.on_alive(from, alive, subject, turn),
+                Received::Join(intent, message) => self.on_join_intent(intent, message, turn),
                 Received::Suspect(it) => {
                     self.on_accusation(subject, it.from, it.incarnation, false, turn)
                 }
@@ -78,6 +87,18 @@ impl Node {
             }
         }
         facts.len()
+    }
+
+    pub(super) fn on_join_intent(
+        &mut self,
+        intent: &JoinIntent<'_>,
+        message: &[u8],
+        turn: &mut Turn<'_>,
+    ) {
+        let (kind, bytes) = (SerfMessageType::Join, message.len());
+        turn.out.note(|| Note::Heard { kind, name: intent.node.into(), bytes });
+        let (serf, swim, mut cx) = self.serf(turn);
+        serf.on_join_message(intent, message, swim, &mut cx);
     }
 
     fn on_alive(

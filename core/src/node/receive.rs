@@ -208,11 +208,8 @@ impl Node {
                 let (serf, swim, mut cx) = self.serf(turn);
                 serf.on_leave_message(&intent, message, swim, &mut cx);
             }),
-            Some(kind @ SerfMessageType::Join) => serf::decode_join_intent(body).map(|intent| {
-                turn.out.note(|| Note::Heard { kind, name: intent.node.into(), bytes });
-                let (serf, swim, mut cx) = self.serf(turn);
-                serf.on_join_message(&intent, message, swim, &mut cx);
-            }),
+            Some(SerfMessageType::Join) => serf::decode_join_intent(body)
+                .map(|intent| self.on_join_intent(&intent, message, turn)),
             Some(kind @ SerfMessageType::UserEvent) => serf::decode_user_event(body).map(|event| {
                 turn.out.note(|| Note::Heard { kind, name: event.name.into(), bytes });
                 let (serf, swim, mut cx) = self.serf(turn);

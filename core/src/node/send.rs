@@ -215,7 +215,7 @@ fn wants_crc(pool: &Pool, peer: ProfileId) -> bool {
 fn encode_fact(fact: &Fact, pool: &Pool, out: &mut Vec<u8>) {
     match fact {
         Fact::Alive { profile, incarnation } => {
-            swim::encode_alive(&pool.alive_message(*profile, *incarnation), out);
+            pool.encode_alive(*profile, *incarnation, out);
         }
         Fact::Suspect { node, incarnation, from } => {
             let (incarnation, node) = (*incarnation, pool.name(*node));

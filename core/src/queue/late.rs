@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::buckets::Bucket;
+use super::buckets::{Bucket, Class};
 use super::{BroadcastQueue, Take};
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -15,10 +15,11 @@ pub(super) struct Ripeness {
     batch: u64,
 }
 
-impl Take {
-    /// Whether the next transmission of a broadcast that has had `transmits` is a late one.
-    fn is_late(&self, transmits: u32) -> bool {
-        self.late > 0 && transmits.saturating_add(self.late) >= self.limit
+impl Ripeness {
+    /// The greatest id of a class that may be sent now.
+    pub(super) fn sendable_max(&self, class: Class, take: &Take) -> u64 {
+        let is_late = take.late > 0 && class.transmits.saturating_add(take.late) >= take.limit;
+        if is_late { self.ripe } else { u64::MAX }
     }
 }
 
@@ -40,16 +41,7 @@ impl<T> BroadcastQueue<T> {
 
     /// Whether anything can be sent, if only the first `early` transmissions are free.
     pub(crate) fn has_sendable(&self, early: u32) -> bool {
-        let is_ripe = |bucket: &Bucket<T>| bucket.entries[0].id <= self.ripeness.ripe;
-        self.buckets.0.iter().any(|bucket| bucket.transmits < early || is_ripe(bucket))
-    }
-
-    /// How many entries of a bucket, the oldest ones, may be sent now.
-    pub(super) fn sendable(&self, bucket: &Bucket<T>, take: &Take) -> usize {
-        if take.is_late(bucket.transmits) {
-            bucket.position(self.ripeness.ripe.saturating_add(1))
-        } else {
-            bucket.entries.len()
-        }
+        let is_ripe = |it: &Bucket| it.ids().next().is_some_and(|id| id <= self.ripeness.ripe);
+        self.store.buckets.0.iter().any(|it| it.class.transmits < early || is_ripe(it))
     }
 }

@@ -2,12 +2,13 @@
 
 use smallvec::SmallVec;
 
+use super::buckets::Class;
 use super::{BroadcastQueue, Take, Taken};
+use crate::paged::Group;
 
 #[derive(Clone, Copy)]
 struct Place {
-    transmits: u32,
-    bytes: u32,
+    class: Class,
     id: u64,
 }
 
@@ -20,13 +21,13 @@ impl<T> BroadcastQueue<T> {
         round: u32,
         mut emit: impl FnMut(&T),
     ) -> Taken {
-        let rounds = |place: &Place| place.transmits / round.max(1);
+        let rounds = |place: &Place| place.class.transmits / round.max(1);
         let mut places: SmallVec<[Place; 8]> = self.sendable_places(take).collect();
         places.sort_unstable_by_key(|place| (rounds(place), place.id));
         let mut taken = Taken::default();
         for peers in places.chunk_by(|one, other| rounds(one) == rounds(other)) {
             for &place in peers {
-                let cost = take.overhead + place.bytes as usize;
+                let cost = take.overhead + place.class.bytes() as usize;
                 if cost > take.room {
                     // It waits for an emptier packet, which may take long: it must not hold up the others.
                     continue;
@@ -35,27 +36,20 @@ impl<T> BroadcastQueue<T> {
                     // A younger one that is small enough must not overtake it.
                     break;
                 }
-                let Some((at, position)) = self.buckets.find(place.bytes, place.id) else {
-                    continue;
-                };
-                emit(&self.buckets.0[at].entries[position].item);
+                emit(&self.store.entry(place.id).item);
                 taken.bytes += cost;
                 taken.parts += 1;
-                if place.transmits + 1 < take.limit {
-                    self.buckets.advance(at, position..position + 1);
-                } else {
-                    self.finish(at, position);
-                }
+                self.store.buckets.remove(place.class.bytes(), place.id);
+                self.advance(place.class, Group::of(place.id), take.limit, drop);
             }
         }
         taken
     }
 
     fn sendable_places(&self, take: Take) -> impl Iterator<Item = Place> {
-        self.buckets.0.iter().flat_map(move |bucket| {
-            let (transmits, bytes) = (bucket.transmits, bucket.bytes);
-            let entries = bucket.entries.range(..self.sendable(bucket, &take));
-            entries.map(move |entry| Place { transmits, bytes, id: entry.id })
+        self.store.buckets.0.iter().flat_map(move |bucket| {
+            let (class, id_max) = (bucket.class, self.ripeness.sendable_max(bucket.class, &take));
+            bucket.ids().take_while(move |id| *id <= id_max).map(move |id| Place { class, id })
         })
     }
 }

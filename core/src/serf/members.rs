@@ -146,7 +146,7 @@ impl Serf {
         cx: &mut SwimCx<'_>,
     ) {
         if self.join_intent(intent, EventPath::Gossip, swim, cx) {
-            let message = Bytes::copy_from_slice(message);
+            let message = cx.pool.share_join(intent.node, message);
             self.outgoing.push(QueueKind::Intent, message, swim, cx);
         }
     }

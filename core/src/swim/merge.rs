@@ -114,7 +114,8 @@ impl Swim {
         address: Address,
         cx: &mut SwimCx<'_>,
     ) -> Option<ProfileId> {
-        if cx.config.is_mutant(Mutant::StaleProfileKept) {
+        let is_same = address == Address::Known && !contradicts(claim, old, cx.pool);
+        if is_same || cx.config.is_mutant(Mutant::StaleProfileKept) {
             return Some(old.profile);
         }
         let profile = claim.profile(cx.pool.profile(old.profile).node);
@@ -443,10 +444,10 @@ impl Swim {
     }
 }
 
-/// Whether a claim at the own incarnation says something else about this node than it does itself.
-fn contradicts(claim: &AliveClaim<'_>, own: Member, pool: &Pool) -> bool {
-    let own = pool.profile(own.profile);
-    claim.meta != &*own.meta || claim.vsn != own.vsn
+/// Whether a claim has other metadata or versions than the record.
+fn contradicts(claim: &AliveClaim<'_>, known: Member, pool: &Pool) -> bool {
+    let known = pool.profile(known.profile);
+    claim.meta != &*known.meta || claim.vsn != known.vsn
 }
 
 /// Somebody else claims the name of a member that is alive, or whose name must not move.

@@ -27,8 +27,8 @@ pub(crate) struct Suspicion {
 pub(super) struct Check {
     /// When the next step is due. It has a timer of its own.
     pub(super) due: Option<Instant>,
-    /// The ping that is not answered: when it was sent, and its sequence number.
-    pub(super) sent: Option<(Instant, u32)>,
+    /// The ping that is not answered.
+    pub(super) sent: Option<Sent>,
     /// This node's own link seemed to work when it sent that ping.
     pub(super) is_trusted: bool,
     /// The suspect has answered, so the next step fetches its refutation.
@@ -36,6 +36,11 @@ pub(super) struct Check {
     /// Confirmations do not move the deadline before this time.
     pub(super) not_before: Instant,
 }
+
+/// When a ping was sent, and its sequence number. Packed, because a partition causes one for each pair of members.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[repr(C, packed(4))]
+pub(super) struct Sent(pub(super) Instant, pub(super) u32);
 
 impl Suspicion {
     /// A suspicion first raised by the accuser with this name hash, in a table of `n` members.

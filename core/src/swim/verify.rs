@@ -8,7 +8,7 @@ use crate::layer::{Name, Send, SwimCx};
 use crate::note::Note;
 use crate::pool::NodeId;
 use crate::swim::merge::trace_suspicion;
-use crate::swim::suspicion::{Check, Suspicion};
+use crate::swim::suspicion::{Check, Sent, Suspicion};
 use crate::swim::{Member, Swim};
 use crate::time::{Instant, duration_nanos};
 use crate::timers::TimerKind;
@@ -44,7 +44,9 @@ impl Swim {
     /// The deadline has moved: a second check precedes it, unless the first one is recent enough.
     fn plan_last_check(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
         let Some(suspicion) = self.suspicions.get_mut(&node) else { return };
-        let Some((sent, _)) = suspicion.check.as_ref().and_then(|check| check.sent) else { return };
+        let Some(Sent(sent, _)) = suspicion.check.as_ref().and_then(|check| check.sent) else {
+            return;
+        };
         let due = before_deadline(suspicion, cx);
         let is_needed = due > cx.now && due > sent + cx.config.probe_timeout;
         set_due(node, suspicion, is_needed.then_some(due), cx);
@@ -73,7 +75,7 @@ impl Swim {
         let Some(check) = &mut suspicion.check else { return };
         let answer_by = cx.now + cx.config.probe_timeout;
         (check.sent, check.is_trusted, check.is_answered) =
-            (Some((cx.now, seq_no)), is_trusted, false);
+            (Some(Sent(cx.now, seq_no)), is_trusted, false);
         check.not_before = check.not_before.max(answer_by);
         let Member { profile, incarnation, .. } = member;
         cx.send(Send::PingSuspect { target: profile, seq_no, incarnation });
@@ -144,7 +146,7 @@ impl Swim {
 
 /// When the unanswered ping was sent, if it is recent and this node's own link seemed to work.
 fn trusted_ping(suspicion: &Suspicion, now: Instant) -> Option<Instant> {
-    let (sent, _) = suspicion.check.as_ref().filter(|check| check.is_trusted)?.sent?;
+    let Sent(sent, _) = suspicion.check.as_ref().filter(|check| check.is_trusted)?.sent?;
     (now.nanos_since(sent) <= suspicion.timeout_min()).then_some(sent)
 }
 

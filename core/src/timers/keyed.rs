@@ -10,22 +10,27 @@ use crate::time::Instant;
 
 type Timer = (Instant, TimerKind);
 
+/// A suspicion's timer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[repr(C, packed(4))]
+struct Due(Instant, NodeId);
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<Timer>", into = "Vec<Timer>")]
 pub(super) struct Keyed {
     /// Apart, with smaller keys: in a partition there are two for each member of the other side.
-    suspicions: BTreeSet<(Instant, NodeId)>,
+    suspicions: BTreeSet<Due>,
     others: BTreeSet<Timer>,
 }
 
-fn of_suspicion(&(at, node): &(Instant, NodeId)) -> Timer {
+fn of_suspicion(&Due(at, node): &Due) -> Timer {
     (at, TimerKind::Suspicion(node))
 }
 
 impl Keyed {
     pub(super) fn insert(&mut self, at: Instant, kind: TimerKind) {
         if let TimerKind::Suspicion(node) = kind {
-            self.suspicions.insert((at, node));
+            self.suspicions.insert(Due(at, node));
         } else {
             self.others.insert((at, kind));
         }
@@ -33,7 +38,7 @@ impl Keyed {
 
     pub(super) fn remove(&mut self, at: Instant, kind: TimerKind) {
         if let TimerKind::Suspicion(node) = kind {
-            self.suspicions.remove(&(at, node));
+            self.suspicions.remove(&Due(at, node));
         } else {
             self.others.remove(&(at, kind));
         }

@@ -234,12 +234,23 @@ decoder! {
 
 /// Appends an alive (type 4).
 pub fn encode_alive(alive: &Alive<'_>, out: &mut Vec<u8>) {
+    encode_alive_head(alive, out);
+    Writer::new(out, Dialect::Gossip).unsigned(alive.incarnation.into());
+    encode_alive_tail(alive, out);
+}
+
+/// Appends an alive up to its incarnation.
+pub(crate) fn encode_alive_head(alive: &Alive<'_>, out: &mut Vec<u8>) {
     let mut writer = Writer::new(out, Dialect::Gossip);
     writer.message(MessageType::Alive as u8, 6);
     writer.literal(key!("Addr"));
     writer.bytes(alive.addr);
     writer.literal(key!("Incarnation"));
-    writer.unsigned(alive.incarnation.into());
+}
+
+/// Appends what follows the incarnation of an alive.
+pub(crate) fn encode_alive_tail(alive: &Alive<'_>, out: &mut Vec<u8>) {
+    let mut writer = Writer::new(out, Dialect::Gossip);
     writer.literal(key!("Meta"));
     writer.bytes(alive.meta);
     writer.literal(key!("Node"));

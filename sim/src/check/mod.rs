@@ -18,6 +18,7 @@ mod invariants;
 pub mod limits;
 mod network;
 pub(crate) mod oracle;
+mod pairs;
 mod parse;
 pub mod phase;
 mod places;

@@ -4,10 +4,10 @@ use serde_json::{Value, json};
 use uwasa_core::collections::Order as _;
 use uwasa_core::time::MILLISECOND;
 
+use super::inquiry::Question;
 use super::tape::SharedTape;
 use super::{Running, limits, micros, number};
 use crate::base::nanos_text;
-use crate::report::why::Why;
 use crate::results::Run;
 use crate::run::{Options, Simulation};
 use crate::scenario::{Nanos, Spec};
@@ -88,23 +88,24 @@ impl Live {
         }))
     }
 
-    /// Without an observer it explains the oldest verdict that still stands.
+    /// Without an observer it explains the oldest verdict that still stands. If the history ends too early, the answer has no
+    /// `text`, but the `observer` for an inquiry.
     pub(super) fn why(&self, request: &Value) -> Result<Value, String> {
-        let (index, at) = (number(request, "pool")?, number(request, "at")?);
-        let pool = self.running.borrow_owner().pools().nth(index).ok_or("no such pool")?;
-        let (tape, subject) = (self.tapes[index].lock(), number(request, "subject")?);
-        let asked = number(request, "observer").ok().filter(|it| *it != subject);
-        if u32::max(subject, asked.unwrap_or(0)) as usize >= pool.nodes.len() {
-            return Err("no such node".into());
+        let spec = self.running.borrow_owner();
+        let mut question = Question::read(request, spec)?;
+        let tape = self.tapes[question.pool].lock();
+        if question.observer == question.subject {
+            let Some(accuser) = tape.first_accuser(question.subject, question.at) else {
+                let name = question.datacenter(spec).node_name(question.subject);
+                let text = format!("No running node suspects {name} at this time.");
+                return Ok(json!({ "text": text }));
+            };
+            question.observer = accuser;
         }
-        let text = match asked.or_else(|| tape.first_accuser(subject, at)) {
-            Some(observer) => {
-                let document = tape.history.to_document(pool, pool.seeds[0], 0);
-                Why::new(&document).text(observer, subject, Some(at))
-            }
-            None => format!("No running node suspects {} at this time.", pool.node_name(subject)),
-        };
-        Ok(json!({ "text": text }))
+        if tape.history.full_since().is_some_and(|since| micros(since) <= question.at) {
+            return Ok(json!({ "observer": question.observer }));
+        }
+        Ok(question.answer(&tape.history, spec))
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod describe;
 mod edit;
+mod inquiry;
 mod limits;
 mod live;
 mod plot;
@@ -12,6 +13,7 @@ mod tape;
 
 use serde_json::{Value, json};
 
+use self::inquiry::{Inquiry, Question};
 pub(crate) use self::limits::{REQUEST_BYTES_MAX, admit};
 use self::live::Live;
 use self::plot::Plot;
@@ -21,7 +23,7 @@ use crate::scenario::{Nanos, Spec};
 
 /// What messages call the page's scenario.
 const FILE: &str = "scenario.toml";
-/// A tab has two.
+/// A tab has up to three.
 const JOBS_MAX: usize = 16;
 /// The pairs of nodes in all jobs together: memory grows with them.
 const PAIRS_MAX: usize = 3 * limits::NODES_MAX * limits::NODES_MAX;
@@ -47,6 +49,7 @@ struct Job {
 enum Work {
     Live(Box<Live>),
     Plot(Box<Plot>),
+    Inquiry(Box<Inquiry>),
 }
 
 /// Answers the requests of any number of pages.
@@ -97,16 +100,25 @@ impl Player {
                 self.start_job(request, pool.nodes.len(), || Work::Plot(plot.into()))?;
                 Ok(json!({}))
             }
+            "inquire" => {
+                let spec = admit(string(request, "text")?, FILE.as_ref())?;
+                let (question, nodes) = (Question::read(request, &spec)?, spec.hosts_len());
+                self.start_job(request, nodes, || {
+                    Work::Inquiry(Inquiry::new(spec, question).into())
+                })?;
+                Ok(json!({}))
+            }
             "advance" => {
                 let steps = number::<u64>(request, "steps")?.min(SLICE_STEPS_MAX);
                 match self.job(request)? {
                     Work::Live(live) => live.advance(steps).and_then(|()| live.news(request)),
                     Work::Plot(plot) => plot.advance(steps),
+                    Work::Inquiry(inquiry) => inquiry.advance(steps),
                 }
             }
             "why" => match self.job(request)? {
                 Work::Live(live) => live.why(request),
-                Work::Plot(_) => Err("a plot has no history".into()),
+                Work::Plot(_) | Work::Inquiry(_) => Err("this job is not a run".into()),
             },
             other => Err(format!("invalid request: no operation \"{other}\"")),
         }

@@ -92,11 +92,7 @@ impl Packer {
         rng: &mut Rng,
     ) -> &[u8] {
         assert!(!self.is_empty(), "a packet needs a message");
-        let mut start = HEADROOM;
-        if self.count() > 1 {
-            let header = self.compound_header();
-            start = prepend(&mut self.messages, start, &header);
-        }
+        let mut start = if self.count() > 1 { self.prepend_compound_header() } else { HEADROOM };
         let mut buffer = &mut self.messages;
         if rules.compression {
             let message = buffer.get(start..).unwrap_or_default();
@@ -133,17 +129,17 @@ impl Packer {
         buffer.get(start..).unwrap_or_default()
     }
 
-    fn compound_header(&self) -> SmallVec<[u8; 256]> {
-        let mut header = SmallVec::new();
+    /// Returns where the header starts.
+    fn prepend_compound_header(&mut self) -> usize {
         let count = u8::try_from(self.count()).expect("a packet has at most 127 messages");
-        header.extend_from_slice(&[MessageType::Compound as u8, count]);
+        let lengths = HEADROOM - self.count() * PART_LEN_BYTES;
         let mut start = HEADROOM;
-        for &end in &self.ends {
+        for (at, &end) in (lengths + PART_LEN_BYTES..).step_by(PART_LEN_BYTES).zip(&self.ends) {
             let len = u16::try_from(end - start).expect("checked when it was pushed");
-            header.extend_from_slice(&len.to_be_bytes());
+            prepend(&mut self.messages, at, &len.to_be_bytes());
             start = end;
         }
-        header
+        prepend(&mut self.messages, lengths, &[MessageType::Compound as u8, count])
     }
 }
 

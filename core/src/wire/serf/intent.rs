@@ -53,6 +53,16 @@ pub fn encode_join_intent(intent: &JoinIntent<'_>, out: &mut Vec<u8>) {
 /// # Errors
 /// [`DecodeError`] if the body is malformed.
 pub fn decode_join_intent(body: &[u8]) -> Result<JoinIntent<'_>, DecodeError> {
+    // The layout that every known peer writes.
+    let mut reader = Reader::new(body);
+    if reader.fixed_map(2)
+        && reader.literal(key!("LTime"))
+        && let Ok(ltime) = reader.unsigned()
+        && reader.literal(key!("Node"))
+        && let Ok(node) = reader.text()
+    {
+        return Ok(JoinIntent { ltime, node });
+    }
     let mut intent = JoinIntent::default();
     Reader::new(body).structure(JOIN, |reader, key| {
         match key {

@@ -8,7 +8,7 @@
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{Accusation, Cause, MemberState, ProbeOutcome, Trace};
 
-use crate::base::PairMap;
+use crate::check::pairs::PairMap;
 use crate::check::tampering::Tamper;
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage};
 use crate::engine::fact::{Fact, Moment};

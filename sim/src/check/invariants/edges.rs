@@ -7,7 +7,7 @@
 
 use uwasa_core::trace::{Cause, MemberState, MemberStatus, Trace};
 
-use crate::base::PairMap;
+use crate::check::pairs::PairMap;
 use crate::check::{Finding, GossipChecker, Kind, Set, Stage};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::NodeIndex;

@@ -8,7 +8,7 @@
 use uwasa_core::pool::{NodeId, ProfileId};
 use uwasa_core::trace::{MemberState, Trace};
 
-use crate::base::PairMap;
+use crate::check::pairs::PairMap;
 use crate::check::places::{Place, Places};
 use crate::check::tampering::Tamper;
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage};

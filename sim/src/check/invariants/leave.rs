@@ -6,7 +6,7 @@
 
 use uwasa_core::trace::{IntentKind, MemberStatus, Trace};
 
-use crate::base::PairMap;
+use crate::check::pairs::PairMap;
 use crate::check::{Finding, GossipChecker, Kind, Stage};
 use crate::engine::fact::{Fact, Moment};
 

@@ -7,7 +7,7 @@
 
 use uwasa_core::trace::{MemberState, Trace};
 
-use crate::base::PairMap;
+use crate::check::pairs::PairMap;
 use crate::check::places::{Place, Places};
 use crate::check::{Finding, GossipChecker, Kind, Stage};
 use crate::engine::fact::{Fact, Moment};

@@ -8,7 +8,7 @@
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
 
-use crate::base::PairMap;
+use crate::check::pairs::PairMap;
 use crate::check::tampering::{Tamper, Topic};
 use crate::check::{Finding, GossipChecker, Kind, Stage};
 use crate::engine::fact::{Fact, Moment};

@@ -19,6 +19,7 @@ mod spans;
 use std::collections::BTreeMap;
 
 use uwasa_core::event::Event;
+use uwasa_core::paged::PagedMap;
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{Cause, EventPath, IntentKind, MemberState, ProbeOutcome, Trace};
 
@@ -26,7 +27,6 @@ pub use self::document::Document;
 use self::probes::Probes;
 use self::record::{NOBODY, Record, Source, What};
 use self::spans::Spans;
-use crate::base::PairMap;
 use crate::engine::fact::{Arrived, Fact, Moment, ServerFact, WorldView};
 use crate::results::metrics::servers::ServerHistory;
 use crate::scenario::{Datacenter, Nanos, Start};
@@ -81,8 +81,10 @@ pub struct History {
     touched: BTreeMap<u32, usize>,
     /// Paths of what was accepted in the current input: Lamport time and way.
     accepted: Vec<(u64, EventPath)>,
-    /// By observer and subject: the confirmations of each running suspicion.
-    confirmations: PairMap<u32>,
+    /// By subject and observer: the confirmations of each running suspicion.
+    confirmations: Vec<PagedMap<u32>>,
+    /// The only subject of its records, apart from starts and ends of processes.
+    only: Option<u32>,
     servers: Option<servers::Recorder>,
 }
 
@@ -106,9 +108,19 @@ impl History {
             input: 0,
             touched: BTreeMap::new(),
             accepted: Vec::new(),
-            confirmations: PairMap::default(),
+            confirmations: Vec::new(),
+            only: None,
             servers: servers::Recorder::new(scenario, limit),
         }
+    }
+
+    pub(crate) fn only_about(self, subject: u32) -> Self {
+        Self { only: Some(subject), ..self }
+    }
+
+    /// When the limit first left out a record other than a first contact.
+    pub(crate) fn full_since(&self) -> Option<Nanos> {
+        (self.cut.others > 0).then_some(self.cut.at)
     }
 
     fn records_max(&self) -> usize {
@@ -183,6 +195,10 @@ impl History {
 
     /// Keeps a record unless the limit is reached.
     fn add(&mut self, moment: Moment, subject: u32, what: What) -> Option<&mut Record> {
+        let is_process = matches!(what, What::Started { .. } | What::Ended(_));
+        if self.only.is_some_and(|only| only != subject) && !is_process {
+            return None;
+        }
         let contact = matches!(what, What::Edge { from: None, to: Some(MemberState::Alive), .. });
         let room = self.records.len() < self.records_max();
         if contact && (!room || self.contacts >= self.records_max() / 2) {
@@ -323,8 +339,13 @@ impl History {
         }
     }
 
+    fn confirmations(&mut self, subject: u32) -> &mut PagedMap<u32> {
+        self.confirmations.resize_with(self.names.len(), PagedMap::default);
+        &mut self.confirmations[subject as usize]
+    }
+
     fn on_edge(&mut self, moment: Moment, subject: u32, what: What) {
-        self.confirmations.remove(&(moment.node, NodeId(subject)));
+        self.confirmations(subject).remove(&NodeId(moment.node));
         // A node's own record is of interest only where it says goodbye.
         let goodbye = matches!(what, What::Edge { to: Some(MemberState::Left), .. });
         if subject != moment.node || goodbye {
@@ -334,7 +355,7 @@ impl History {
 
     fn on_suspicion(&mut self, moment: Moment, subject: u32, count: (u32, u32), deadline: Nanos) {
         let input = self.input;
-        match self.confirmations.insert((moment.node, NodeId(subject)), count.0) {
+        match self.confirmations(subject).insert(NodeId(moment.node), count.0) {
             Some(before) if count.0 > before => {
                 self.add(moment, subject, What::Confirmed { count, deadline });
             }

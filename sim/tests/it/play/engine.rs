@@ -177,3 +177,20 @@ fn a_refused_change_and_an_unknown_node_are_named() {
     let why = json!({"op": "why", "job": "a", "pool": 0, "at": 0, "subject": 5});
     assert_eq!(ask(player, &why)["error"], "no such node");
 }
+
+#[test]
+fn an_inquiry_gives_the_answers_of_the_whole_history() {
+    let text = "title = 't'\nnodes = 6\nduration = '30s'\nnetwork = { loss = 0.2 }\n\
+                fault = [{ at = '1s', partition = [0.5, 0.5] }, { at = '9s', crash = 'host2' }]";
+    let player = &mut Player::default();
+    open(player, "run", text, &json!([]));
+    assert!(advance(player, "run", 50_000)["result"].is_object());
+    for (observer, subject) in [(0, 1), (0, 4), (5, 1), (3, 2)] {
+        let question = |op, job| json!({"op": op, "job": job, "text": text, "pool": 0, "at": u64::MAX, "observer": observer, "subject": subject});
+        let whole = ask(player, &question("why", "run"));
+        assert!(whole["text"].as_str().expect("an answer").contains("probe"), "{whole}");
+        assert_eq!(ask(player, &question("inquire", "why")), json!({}));
+        assert!(advance(player, "why", 100)["reached"].is_u64());
+        assert_eq!(advance(player, "why", 50_000), whole);
+    }
+}

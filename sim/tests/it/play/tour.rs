@@ -43,6 +43,7 @@ fn tour(server: &Server, name: &str) {
     a_paused_node_is_not_the_sender(page);
     names_with_dots_form_no_ranges(page);
     choices_from_a_replaced_menu_are_ignored(page);
+    why_outlasts_a_full_history(page);
     stop_halts_the_engine(page);
     errors_have_lines_and_names_stay_text(page);
     it_is_accessible_at_both_widths(page);
@@ -242,6 +243,24 @@ fn choices_from_a_replaced_menu_are_ignored(page: &mut Page) {
     page.0.eval("$('apply').click(); for (const [id, value] of [['pool', 2], ['observer', 5]]) { $(id).value = value; $(id).onchange(); }");
     page.until("true");
     page.shows("legend", "5 running");
+}
+
+fn why_outlasts_a_full_history(page: &mut Page) {
+    // 303,000 deliveries fill the history before the crash.
+    page.run(
+        "title = 'Full'\nnodes = 101\nduration = '80s'\n\
+         config = { compression = false, retransmit_mult = 2 }\n\
+         work = [{ at = '1s', event = 'e', every = '15ms', count = 3000 }]\n\
+         fault = [{ at = '60s', crash = 'host1' }]\n",
+    );
+    page.set("time", "80");
+    page.set("node", "0");
+    let ask = "$('explain').click(); until(() => $('why').textContent.includes('Repeating'))";
+    page.0.eval(&format!("{ask}.then(() => $('stop').click())"));
+    page.until("$('why').hidden");
+    page.0.eval(ask);
+    page.until("$('why').ariaBusy === 'false'");
+    page.shows("why", "probe");
 }
 
 fn stop_halts_the_engine(page: &mut Page) {
