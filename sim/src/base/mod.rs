@@ -14,5 +14,5 @@ pub use number::{Nanos, nanos_text};
 pub(crate) use number::{PPM, count, micros_text, quota, seconds};
 pub(crate) use prefetch::{prefetch, prefetch_span};
 pub(crate) use quantile::{quantile, quantile_among, reached, sorted};
-pub(crate) use text::{counted, grouped, percent, thousands, trimmed};
+pub(crate) use text::{counted, grouped, percent, real_time, thousands, trimmed};
 pub(crate) use uwasa_platform::quote::shell_word;

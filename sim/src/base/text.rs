@@ -15,6 +15,11 @@ pub(crate) fn thousands(value: f64, decimals: usize) -> String {
     with_commas(format!("{value:.decimals$}"))
 }
 
+/// `1,200x real time`, `0.43x real time`.
+pub(crate) fn real_time(factor: f64) -> String {
+    format!("{}x real time", thousands(factor, if factor < 1.0 { 2 } else { 0 }))
+}
+
 fn with_commas(mut number: String) -> String {
     let digits = usize::from(number.starts_with('-'))..number.find('.').unwrap_or(number.len());
     digits.skip(1).rev().skip(2).step_by(3).for_each(|at| number.insert(at, ','));
@@ -39,6 +44,11 @@ pub(crate) fn percent(ppm: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_slow_run_is_not_rounded_to_zero() {
+        assert_eq!([0.426, 1_200.4].map(real_time), ["0.43x real time", "1,200x real time"]);
+    }
 
     #[test]
     fn numbers_are_readable() {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use uwasa_core::text;
 
-use crate::base::grouped;
+use crate::base::{real_time, seconds};
 use crate::run::runner::Progress;
 use crate::scenario::Nanos;
 
@@ -92,16 +92,11 @@ impl View<'_> {
 
     fn words(&self) -> String {
         let done = self.progress.seeds_done();
-        let elapsed_ms = self.started.elapsed().as_millis().max(1);
-        let per_second = u128::from(self.progress.virtual_nanos()) / elapsed_ms / 1_000_000;
+        let elapsed = self.started.elapsed().as_secs_f64().max(0.001);
+        let speed = real_time(seconds(self.progress.virtual_nanos()) / elapsed);
         let percent = (u128::from(self.progress.virtual_nanos()) * 100)
             .checked_div(self.todo.total.into())
             .map_or_else(String::new, |percent| format!(", {percent} %"));
-        format!(
-            "{done} of {} {}{percent}, {}x real time",
-            self.todo.runs,
-            self.todo.noun,
-            grouped(u64::try_from(per_second).unwrap_or(u64::MAX))
-        )
+        format!("{done} of {} {}{percent}, {speed}", self.todo.runs, self.todo.noun)
     }
 }

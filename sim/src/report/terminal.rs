@@ -2,7 +2,7 @@
 
 mod clients;
 
-use crate::base::{counted, grouped, nanos_text, percent, thousands};
+use crate::base::{counted, grouped, nanos_text, percent, real_time};
 use crate::results::metric_table::{BYTE_RATE, LAST_FAULT, Metric, RECOVERY, walk};
 use crate::results::metrics::{FalseFailure, SeedResult};
 use crate::results::outcome::{
@@ -229,8 +229,8 @@ fn other_metrics(pool: &PoolSummary<'_>) -> impl Iterator<Item = String> {
 }
 
 fn speed(Outcome { timing, .. }: &Outcome) -> String {
-    let (factor, jobs) = (thousands(timing.virtual_per_wall, 0), counted(timing.jobs, "seed"));
-    row("speed", format!("{:.2} s wall time, {factor}x real time, {jobs} at a time", timing.wall_s))
+    let (factor, jobs) = (real_time(timing.virtual_per_wall), counted(timing.jobs, "seed"));
+    row("speed", format!("{:.2} s wall time, {factor}, {jobs} at a time", timing.wall_s))
 }
 
 fn notes(outcome: &Outcome) -> impl Iterator<Item = String> {
