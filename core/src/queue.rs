@@ -168,22 +168,34 @@ impl<T> BroadcastQueue<T> {
     ) -> Taken {
         let mut taken = Taken::default();
         let mut chosen: SmallVec<[(Class, Group); 32]> = SmallVec::new();
-        for bucket in &mut self.store.buckets.0 {
-            let class = bucket.class;
-            let (cost, left) = (take.overhead + class.bytes() as usize, take.room - taken.bytes);
-            if cost <= left {
-                let count_max = (left / cost).min(take.parts_max - taken.parts);
-                let id_max = self.ripeness.sendable_max(class, &take);
-                let count = bucket.take_newest(id_max, count_max, |ids| chosen.push((class, ids)));
-                taken.bytes += count * cost;
-                taken.parts += count;
+        let (buckets, mut at) = (&mut self.store.buckets.0, 0);
+        while taken.parts < take.parts_max
+            && let Some(bucket) = buckets.get_mut(at)
+        {
+            let (class, left) = (bucket.class, take.room - taken.bytes);
+            let cost = |class: Class| take.overhead + class.bytes() as usize;
+            if cost(class) > left {
+                // User events come in hundreds of sizes.
+                at += buckets[at..].partition_point(|it| {
+                    it.class.transmits == class.transmits && cost(it.class) > left
+                });
+                continue;
+            }
+            let count_max = (left / cost(class)).min(take.parts_max - taken.parts);
+            let id_max = self.ripeness.sendable_max(class, &take);
+            let count = bucket.take_newest(id_max, count_max, |ids| chosen.push((class, ids)));
+            taken.bytes += count * cost(class);
+            taken.parts += count;
+            if bucket.is_empty() {
+                buckets.remove(at);
+            } else {
+                at += 1;
             }
         }
         self.emit(&chosen, emit);
         for &(class, ids) in &chosen {
             self.advance(class, ids, take.limit, &mut finished);
         }
-        self.store.buckets.trim();
         taken
     }
 

@@ -42,6 +42,10 @@ impl Bucket {
         self.groups.iter().copied().flatten()
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.groups.is_empty()
+    }
+
     fn search(&self, group: Group) -> Result<usize, usize> {
         self.groups.binary_search_by_key(&group.page, |it| it.page)
     }
@@ -81,7 +85,7 @@ impl Bucket {
     }
 }
 
-/// By class. No bucket is empty, except between [`Bucket::take_newest`] and [`Buckets::trim`].
+/// By class. No bucket is empty.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Buckets(pub(super) Vec<Bucket>);
 
@@ -101,13 +105,14 @@ impl Buckets {
     /// Removes the broadcast `id`, whose message is `bytes` long.
     pub(super) fn remove(&mut self, bytes: u32, id: u64) {
         let group = Group::of(id);
-        for bucket in self.0.iter_mut().filter(|it| it.class.bytes() == bytes) {
-            if let Ok(at) = bucket.search(group)
+        for (index, bucket) in self.0.iter_mut().enumerate() {
+            if bucket.class.bytes() == bytes
+                && let Ok(at) = bucket.search(group)
                 && bucket.groups[at].bits & group.bits != 0
             {
                 bucket.clear(at, group);
-                if bucket.groups.is_empty() {
-                    self.trim();
+                if bucket.is_empty() {
+                    self.0.remove(index);
                 }
                 return;
             }
@@ -119,11 +124,7 @@ impl Buckets {
         let last = self.0.last_mut()?;
         let id = last.ids().next()?;
         last.clear(0, Group::of(id));
-        self.0.pop_if(|it| it.groups.is_empty());
+        self.0.pop_if(|it| it.is_empty());
         Some(id)
-    }
-
-    pub(super) fn trim(&mut self) {
-        self.0.retain(|it| !it.groups.is_empty());
     }
 }
