@@ -125,6 +125,7 @@ class Run {
     text += "\n";
     const { row, view } = changes[explained];
     if (row !== null) for (const [time, words] of this.chain(row)) text += line(time, words);
+    else if (view === VIEW.none && this.assumed) text += "No changes are recorded: the limit may have omitted this first contact.\n";
     else if (view === VIEW.none) text += "No changes: the observer had not heard of the subject.\n";
     else text += "No changes: in this scenario all nodes know each other from the start.\n";
     return this.omitted ? `${text}\n${this.omitted}\n` : text;

@@ -40,7 +40,7 @@ const tab = crypto.getRandomValues(new Uint32Array(2)).join("-");
 const run = { job: `${tab}/run`, steps: STEPS.first };
 const plot = { job: `${tab}/plot`, steps: STEPS.first };
 /** Repeats the run up to `at` for a `why` beyond the history. It goes on while the page shows its `progress`. */
-const inquiry = { job: `${tab}/why`, steps: STEPS.first, at: 0, progress: "-" };
+const inquiry = { job: `${tab}/why`, steps: STEPS.first, at: 0, progress: "-", isOpen: false };
 let recording = state.tape;
 let queue = Promise.resolve();
 let isPumping = false;
@@ -77,7 +77,7 @@ export function request(task) {
 async function pump() {
   if (isPumping) return;
   isPumping = true;
-  for (let turn = 0; isComputing(); turn++) {
+  for (let turn = 0; isComputing() || inquiry.isOpen; turn++) {
     await (queue = queue.then(() => slice(turn)).catch(report));
   }
   isPumping = false;
@@ -85,6 +85,10 @@ async function pump() {
 
 /** @param {number} turn */
 async function slice(turn) {
+  if (inquiry.isOpen && !isInquiring()) {
+    inquiry.isOpen = false;
+    await ask("close", inquiry);
+  }
   if (!isComputing()) return;
   const isPlot = !state.plot.isDone && (state.plot.nodes <= QUICK_PLOT_NODES || state.result || turn % 2);
   const [job, began] = [isInquiring() ? inquiry : isPlot ? plot : run, performance.now()];
@@ -116,10 +120,16 @@ async function advancePlot() {
   if (trials.length) update({ plot: { ...state.plot, trials: state.plot.trials.concat(trials), isDone, limit } });
 }
 
+/** @param {Error} error */
+function abandonInquiry(error) {
+  update({ why: "" });
+  throw error;
+}
+
 async function advanceInquiry() {
-  const { text, reached } = await ask("advance", inquiry).catch(error => ({ text: `No answer: ${error.message}` }));
+  const { text, reached } = await ask("advance", inquiry).catch(abandonInquiry);
   if (!isInquiring()) return;
-  if (text) update({ why: text });
+  if (text) update({ why: `${text}\nThis covers the run up to ${seconds(inquiry.at)}.` });
   else showProgress(reached);
 }
 
@@ -205,14 +215,17 @@ export function showView(observer) {
 }
 
 export function explain() {
+  const wasStopped = state.isStopped;
   const question = { ...run, pool: state.pool, observer: state.observer, subject: state.selected, at: Math.floor(state.time) };
   request(async () => {
     if (horizon() < question.at) throw new Error("The run has not reached this time yet.");
     const { text, observer } = await askJob("why", question);
+    if (state.selected !== question.subject) return;
     if (text) return update({ why: text, message: "" });
-    await ask("inquire", { ...question, observer, job: inquiry.job, text: state.scenario.text });
-    Object.assign(inquiry, { at: question.at, steps: STEPS.first });
+    if (state.isStopped && !wasStopped) return;
+    Object.assign(inquiry, { at: question.at, steps: STEPS.first, isOpen: true });
     update({ message: "" });
     showProgress(0);
+    await ask("inquire", { ...question, observer, job: inquiry.job, text: state.scenario.text }).catch(abandonInquiry);
   });
 }

@@ -116,6 +116,11 @@ impl Player {
                     Work::Inquiry(inquiry) => inquiry.advance(steps),
                 }
             }
+            "close" => {
+                let id = string(request, "job")?;
+                self.jobs.retain(|job| job.id != id);
+                Ok(json!({}))
+            }
             "why" => match self.job(request)? {
                 Work::Live(live) => live.why(request),
                 Work::Plot(_) | Work::Inquiry(_) => Err("this job is not a run".into()),

@@ -167,7 +167,7 @@ impl<'a> Why<'a> {
         let mut text =
             why::layout((name(observer), name(subject)), &changes, Some(answer.explained), &causes);
         if causes.is_empty() {
-            text.push_str(Self::nothing(&answer));
+            text.push_str(self.nothing(&answer));
         }
         if !self.document.omitted.is_empty() {
             text.push_str(&format!("\n{}\n", shown(&self.document.omitted, "")));
@@ -176,8 +176,11 @@ impl<'a> Why<'a> {
     }
 
     /// What to say where no row explains the view.
-    fn nothing(answer: &Answer) -> &'static str {
-        if answer.changes[answer.explained].view == view::NONE {
+    fn nothing(&self, answer: &Answer) -> &'static str {
+        let is_unknown = answer.changes[answer.explained].view == view::NONE;
+        if is_unknown && self.document.assumed {
+            "No changes are recorded: the limit may have omitted this first contact.\n"
+        } else if is_unknown {
             "No changes: the observer had not heard of the subject.\n"
         } else {
             "No changes: in this scenario all nodes know each other from the start.\n"

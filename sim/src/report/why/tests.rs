@@ -117,6 +117,13 @@ fn the_limit_is_kept_and_said() {
     assert!(small.assumed && small.omitted.contains("omitted"), "{}", small.omitted);
     assert!(small.messages.iter().any(|it| it.kind == "event"), "contacts leave room for the rest");
     assert_eq!(whole.omitted, "");
+    let answers: String = (1..40)
+        .map(|it| Why::new(&small).text(0, it, None) + &Why::new(&small).text(it, it - 1, None))
+        .collect();
+    assert!(
+        answers.contains("may have omitted") && !answers.contains("had not heard"),
+        "{answers}"
+    );
 }
 
 /// Whether somebody listens changes nothing.

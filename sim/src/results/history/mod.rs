@@ -43,6 +43,8 @@ pub(crate) struct Cut {
     pub(crate) others: u64,
     /// When the first record of the other kinds was left out.
     pub(crate) at: Nanos,
+    /// When the first record of any kind was left out.
+    since: Option<Nanos>,
 }
 
 /// A user event or a query, as nodes accept it.
@@ -118,9 +120,9 @@ impl History {
         Self { only: Some(subject), ..self }
     }
 
-    /// When the limit first left out a record other than a first contact.
+    /// When the limit first left out a record.
     pub(crate) fn full_since(&self) -> Option<Nanos> {
-        (self.cut.others > 0).then_some(self.cut.at)
+        self.cut.since
     }
 
     fn records_max(&self) -> usize {
@@ -203,6 +205,7 @@ impl History {
         let room = self.records.len() < self.records_max();
         if contact && (!room || self.contacts >= self.records_max() / 2) {
             self.cut.contacts += 1;
+            self.cut.since.get_or_insert(moment.at);
             return None;
         }
         if !room {
@@ -210,6 +213,7 @@ impl History {
                 self.cut.at = moment.at;
             }
             self.cut.others += 1;
+            self.cut.since.get_or_insert(moment.at);
             return None;
         }
         self.contacts += usize::from(contact);

@@ -192,5 +192,19 @@ fn an_inquiry_gives_the_answers_of_the_whole_history() {
         assert_eq!(ask(player, &question("inquire", "why")), json!({}));
         assert!(advance(player, "why", 100)["reached"].is_u64());
         assert_eq!(advance(player, "why", 50_000), whole);
+        ask(player, &question("close", "why"));
+        assert!(advance(player, "why", 1)["error"].is_string());
     }
+}
+
+#[test]
+fn omitted_first_contacts_call_for_an_inquiry() {
+    let text = "title = 't'\nnodes = 600\nduration = '2s'\nstart = { kind = 'cold', stagger = '1s' }\n\
+                config = { compression = false }";
+    let player = &mut Player::default();
+    assert_eq!(open(player, "a", text, &json!([]))["error"], Value::Null);
+    while advance(player, "a", 50_000)["result"].is_null() {}
+    let why =
+        json!({"op": "why", "job": "a", "pool": 0, "at": 2_000_000, "observer": 1, "subject": 2});
+    assert_eq!(ask(player, &why), json!({"observer": 1}));
 }

@@ -255,6 +255,10 @@ fn why_outlasts_a_full_history(page: &mut Page) {
     );
     page.set("time", "80");
     page.set("node", "0");
+    page.0
+        .eval("$('explain').click(); $('node').value = 1; $('node').onchange(); until(() => true)");
+    assert_eq!(page.text("why"), "");
+    page.set("node", "0");
     let ask = "$('explain').click(); until(() => $('why').textContent.includes('Repeating'))";
     page.0.eval(&format!("{ask}.then(() => $('stop').click())"));
     page.until("$('why').hidden");
