@@ -246,11 +246,11 @@ fn choices_from_a_replaced_menu_are_ignored(page: &mut Page) {
 }
 
 fn why_outlasts_a_full_history(page: &mut Page) {
-    // 303,000 deliveries fill the history before the crash.
+    // The deliveries fill the history before the crash. Without payloads, concurrent events would count as one.
     page.run(
         "title = 'Full'\nnodes = 101\nduration = '80s'\n\
          config = { compression = false, retransmit_mult = 2 }\n\
-         work = [{ at = '1s', event = 'e', every = '15ms', count = 3000 }]\n\
+         work = [{ at = '1s', event = 'e', every = '15ms', count = 3300, payload = '{n}' }]\n\
          fault = [{ at = '60s', crash = 'host1' }]\n",
     );
     page.set("time", "80");
