@@ -259,6 +259,18 @@ fn why_outlasts_a_full_history(page: &mut Page) {
         .eval("$('explain').click(); $('node').value = 1; $('node').onchange(); until(() => true)");
     assert_eq!(page.text("why"), "");
     page.set("node", "0");
+    // The page draws once per frame. Hold the replay's first slice, so that it cannot end between two frames.
+    page.0.eval(
+        "for (const [owner, name] of [[window, 'fetch'], [Worker.prototype, 'postMessage']]) {
+            const send = owner[name];
+            let previous;
+            owner[name] = async function (body, options) {
+                if (previous === 'inquire') await new Promise(requestAnimationFrame);
+                previous = JSON.parse(options?.body ?? body).op;
+                return send.call(this, body, options);
+            };
+        }",
+    );
     let ask = "$('explain').click(); until(() => $('why').textContent.includes('Repeating'))";
     page.0.eval(&format!("{ask}.then(() => $('stop').click())"));
     page.until("$('why').hidden");
