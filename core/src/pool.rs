@@ -391,6 +391,14 @@ mod tests {
     }
 
     #[test]
+    fn a_padded_join_intent_is_not_kept() {
+        let mut pool = Pool::new(1);
+        pool.intern("a");
+        assert!(!pool.share_join("a", &[0; SHARED_BYTES_MAX]).is_unique());
+        assert!(pool.share_join("a", &[0; SHARED_BYTES_MAX + 1]).is_unique());
+    }
+
+    #[test]
     fn a_wrong_guess_still_finds_the_name() {
         let mut pool = Pool::new(1);
         let first = pool.intern("a");
