@@ -198,7 +198,7 @@ pub enum Trace {
     Refuted {
         /// The kind of accusation.
         accusation: Accusation,
-        /// The accuser the message names, if it names one this process knows.
+        /// The accuser the message names, if it names one this process knows. After a push/pull or a move, this node itself.
         from: Option<NodeId>,
         /// Incarnation that was accused.
         accused: u32,

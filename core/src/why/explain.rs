@@ -272,6 +272,7 @@ impl Writer<'_> {
                 self.told(source, &format!("{name} {}", phrase::status(status)))
             }
             What::Refuted { accusation, accuser, incarnation } => {
+                let accuser = accuser.filter(|it| *it != self.node.id());
                 self.told(source, &phrase::refutation(accusation, named(accuser), incarnation))
             }
             What::Probe(outcome) => format!("probes {name}{}", probe_words(outcome)),

@@ -141,10 +141,18 @@ impl World<'_> {
                 self.emit(node, &Fact::Asked { op: op.0, command });
             }
         }
+        let source = if let Input::Stream { id, .. } = &input
+            && !self.evidence.is_empty()
+            && let Some(peer) = self.streams.peer(node, *id)
+        {
+            Source::Stream(self.fabric.topology.addr(peer))
+        } else {
+            Source::Own
+        };
         let now = self.local_now(node);
         if let Some(state) = self.nodes[node as usize].as_mut() {
             state.handle(input, &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox });
-            self.after_input(node, Source::Own);
+            self.after_input(node, source);
         }
     }
 }

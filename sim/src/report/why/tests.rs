@@ -1,11 +1,12 @@
 //! Answers on small scenarios.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::Why;
 use crate::results::PoolRun;
 use crate::results::history::{Document, LIMIT};
-use crate::run::{Options, run};
+use crate::run::{Options, Simulation, run};
 use crate::scenario::{LATER_RULES, Spec};
 
 const CLUSTER: &str =
@@ -132,4 +133,53 @@ fn a_recorded_run_has_the_same_hash() {
     let text = format!("title = \"T\"\n{CLUSTER}[[fault]]\nat = \"5s\"\ncrash = [\"host3\"]\n");
     let hash = |history| played(&Spec::of(&text), history).result.trace_hash;
     assert_eq!(hash(None), hash(Some(LIMIT)));
+}
+
+/// Many suspicions, which spread by gossip, on probes and by push/pull.
+fn disturbed(sets: &[String]) -> Spec {
+    let text = "title = 'T'\nnodes = 24\nduration = '60s'\nstart = 'warm'\n\
+                config = { push_pull_interval = '1s' }\nnetwork = { loss = 0.3 }\n\
+                fault = [{ at = '1s', for = '12s', partition = [0.5, 0.5] }, { at = '30s', crash = 'host1' }]\n";
+    Spec::parse(text, Path::new("test.toml"), sets).unwrap()
+}
+
+/// The core counts each accuser once, so a repeated name is a wrong one.
+#[test]
+fn accusers_are_traced_through_push_pull_and_piggybacked_gossip() {
+    for sets in [&[][..], &LATER_RULES.map(|rule| format!("config.{rule}=false"))] {
+        let document = played(&disturbed(sets), Some(LIMIT)).history.unwrap();
+        let why = Why::new(&document);
+        let mut accusers = BTreeMap::new();
+        let (mut confirmed, mut refuted) = (false, false);
+        for (row, pair) in (0..).zip(document.rows.node.iter().zip(&document.rows.subject)) {
+            let (line, node) = (why.sentence(row), document.names[*pair.0 as usize].as_str());
+            let after = |words| line.split_once(words)?.1.split([' ', ',']).next();
+            let is_merged = line.contains("push/pull");
+            if line.contains("shorten") {
+                assert_ne!(document.rows.cause[row as usize], 0, "{line}");
+                accusers.insert(pair, vec![after("suspected by ").unwrap_or(node).to_owned()]);
+            } else if line.contains(", confirmation") {
+                let accuser = after(" that ").filter(|_| !is_merged).unwrap_or(node).to_owned();
+                let counted = accusers.get_mut(&pair).unwrap();
+                assert!(document.names.contains(&accuser) && !counted.contains(&accuser), "{line}");
+                counted.push(accuser);
+                confirmed |= is_merged;
+            } else if is_merged && line.contains("refutes") {
+                assert_eq!(after("suspected by "), None, "{line}");
+                refuted = true;
+            }
+        }
+        assert!(confirmed && refuted, "the scenario must have both by push/pull");
+    }
+}
+
+#[test]
+fn an_agent_is_not_its_own_accuser_after_a_push_pull() {
+    let spec = disturbed(&[]);
+    let mut simulation = Simulation::new(&spec, 1, &Options::unchecked());
+    let world = simulation.root_mut();
+    world.keep_evidence();
+    world.run_until(29_000_000_000);
+    let text: String = (0..24).map(|node| world.explain(node, node).unwrap().text()).collect();
+    assert!(text.contains("by push/pull that it is suspected, and refutes"), "{text}");
 }

@@ -141,6 +141,8 @@ impl Finder<'_> {
 
     fn accuser(&self, record: &Record, parent: Option<u32>, causes: &Causes) -> Option<u32> {
         let inherited = || parent.and_then(|it| causes.accusers.get(&it).copied());
+        // A push/pull names no accuser, so its receiver accuses in its own name.
+        let is_own = matches!(record.source, Source::Timer | Source::Stream { .. });
         match record.what {
             What::Edge {
                 to: Some(MemberState::Suspect | MemberState::Dead),
@@ -155,9 +157,11 @@ impl Finder<'_> {
                 | Cause::Local
                 | Cause::Reap => Some(record.node),
             },
-            What::Confirmed { .. } if record.source == Source::Timer => Some(record.node),
+            What::Confirmed { .. } if is_own => Some(record.node),
             What::Confirmed { .. } => inherited(),
-            What::Refuted { accuser, .. } => accuser.or_else(inherited),
+            What::Refuted { accuser, .. } => {
+                accuser.or_else(inherited).filter(|it| *it != record.node)
+            }
             What::Edge { .. }
             | What::Rescheduled { .. }
             | What::LeaveIntent
@@ -177,8 +181,9 @@ const fn fits(told: &What, known: &What) -> bool {
     let dead = matches!(known, What::Edge { to: Some(MemberState::Dead), .. });
     match told {
         // A push/pull turns "dead" into an accusation, and so does `verify_deaths`.
-        What::Edge { to: Some(MemberState::Suspect), .. } => accuses || dead,
-        What::Confirmed { .. } => accuses,
+        What::Edge { to: Some(MemberState::Suspect), .. } | What::Confirmed { .. } => {
+            accuses || dead
+        }
         What::Refuted { accusation: Accusation::Dead, .. } => dead,
         What::Refuted { .. } => accuses || dead,
         What::Edge { to: Some(MemberState::Dead), .. } => dead,

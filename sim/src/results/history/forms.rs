@@ -275,10 +275,11 @@ impl Writer<'_> {
                     Source::Timer => {
                         (OWN, format!("suspects {subject} by its own probe too, {count}"))
                     }
-                    Source::Datagram { .. }
-                    | Source::Stream { .. }
-                    | Source::Command
-                    | Source::World => {
+                    Source::Stream { .. } => about(
+                        record,
+                        format!("is suspected, and counts that as its own accusation, {count}"),
+                    ),
+                    Source::Datagram { .. } | Source::Command | Source::World => {
                         told(record, format!("{who} suspects {subject} too, {count}"))
                     }
                 }

@@ -76,6 +76,8 @@ pub struct History {
     others: BTreeMap<u32, u32>,
     /// The newest datagram so far.
     serial: u64,
+    /// The newest datagram that cannot carry the change being traced.
+    sealed: u64,
     source: Source,
     /// Number of the current input.
     input: u64,
@@ -106,6 +108,7 @@ impl History {
             names: scenario.nodes.iter().map(|spec| spec.name.clone()).collect(),
             others: BTreeMap::new(),
             serial: 0,
+            sealed: 0,
             source: Source::World,
             input: 0,
             touched: BTreeMap::new(),
@@ -141,6 +144,13 @@ impl History {
             Fact::Event(event) => self.on_event(moment, event),
             Fact::Sent { serial, to, fate, damage, .. } => {
                 self.serial = *serial;
+                // A relay applies a whole datagram before it forwards the ping or ack, which then carries changes that are
+                // traced later. A direct ack is sent before the rest is read.
+                let is_relayed =
+                    matches!(self.source, Source::Datagram { from, .. } if *to != Some(from));
+                if !is_relayed {
+                    self.sealed = *serial;
+                }
                 self.probes.sent(moment, *serial, *to, (*fate, !damage.is_none()));
             }
             Fact::Dropped { serial, why, .. } => self.probes.dropped(*serial, *why),
@@ -178,6 +188,7 @@ impl History {
 
     fn begin(&mut self, source: Source) {
         self.source = source;
+        self.sealed = self.serial;
         self.input += 1;
         self.accepted.clear();
         self.touched.clear();
@@ -222,7 +233,7 @@ impl History {
         }
         self.records.push(Record {
             at: moment.at,
-            after: self.serial,
+            after: self.sealed,
             input: self.input,
             node: moment.node,
             subject,
