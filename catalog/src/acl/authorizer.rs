@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::rule_set::Table;
 use super::{ANONYMOUS, Access, Audit, Level, Resource, Right, Rule, RuleSet};
+pub use uwasa_server_types::DefaultPolicy;
 
 const NOT_FOUND: &str = "ACL not found";
 const DENIED: &str = "Permission denied: ";
@@ -59,18 +60,6 @@ impl Denied {
         body.starts_with(NOT_FOUND.as_bytes())
             || body.strip_prefix(DENIED.as_bytes()).is_some_and(|why| why.starts_with(b"token"))
     }
-}
-
-/// `acl.default_policy`: what holds where no rule applies.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-#[non_exhaustive]
-pub enum DefaultPolicy {
-    /// Everything but `acl` is allowed.
-    #[default]
-    Allow,
-    /// Nothing is allowed.
-    Deny,
 }
 
 /// Who calls.

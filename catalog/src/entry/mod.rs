@@ -5,7 +5,6 @@
 //! kind of entry may be proposed only after every server has announced support for it in its handshake.
 
 mod acl;
-mod autopilot;
 mod catalog;
 mod check_definition;
 mod codec;
@@ -26,7 +25,6 @@ use uuid::Uuid;
 
 pub use acl::AclCommand;
 pub(crate) use acl::{ACL_TAG, AclChange, Guard};
-pub use autopilot::AutopilotConfig;
 pub use catalog::{
     Address, CRITICAL, Check, Deregistration, Node, PASSING, Registration, RowVerb, Service,
     WARNING, Weights, folded,
@@ -43,6 +41,7 @@ pub use meta::check_meta;
 pub use query::{PreparedQuery, QueryOptions};
 pub use servers::{Membership, Peer, ServerChange, ServerId};
 pub use session::{Behavior, Session};
+pub use uwasa_server_types::AutopilotConfig;
 
 #[doc(hidden)]
 pub use crate::compat::Servers;

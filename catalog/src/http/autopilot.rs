@@ -21,7 +21,7 @@ pub(super) fn configuration(ask: &mut Ask<'_>) -> Outcome {
 
 /// A field that is absent gets its default.
 fn read(fields: &mut Fields) -> AutopilotConfig {
-    let default = AutopilotConfig::default();
+    let mut config = AutopilotConfig::default();
     for name in ["RedundancyZoneTag", "DisableUpgradeMigration", "UpgradeVersionTag"] {
         unsupported(
             fields,
@@ -39,15 +39,14 @@ fn read(fields: &mut Fields) -> AutopilotConfig {
             .ok()
             .map(Duration::from_nanos)
     };
-    AutopilotConfig {
-        last_contact_threshold: duration("LastContactThreshold")
-            .unwrap_or(default.last_contact_threshold),
-        server_stabilization_time: duration("ServerStabilizationTime")
-            .unwrap_or(default.server_stabilization_time),
-        cleanup_dead_servers: fields
-            .boolean("CleanupDeadServers")
-            .unwrap_or(default.cleanup_dead_servers),
-        max_trailing_logs: fields.natural("MaxTrailingLogs").unwrap_or(default.max_trailing_logs),
-        min_quorum: fields.natural("MinQuorum").unwrap_or(default.min_quorum),
-    }
+    config.last_contact_threshold =
+        duration("LastContactThreshold").unwrap_or(config.last_contact_threshold);
+    config.server_stabilization_time =
+        duration("ServerStabilizationTime").unwrap_or(config.server_stabilization_time);
+    config.cleanup_dead_servers =
+        fields.boolean("CleanupDeadServers").unwrap_or(config.cleanup_dead_servers);
+    config.max_trailing_logs =
+        fields.natural("MaxTrailingLogs").unwrap_or(config.max_trailing_logs);
+    config.min_quorum = fields.natural("MinQuorum").unwrap_or(config.min_quorum);
+    config
 }

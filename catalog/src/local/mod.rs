@@ -41,18 +41,10 @@ pub use spec::{CheckOptions, CheckSpec, Protocol, ServiceOptions, ServiceSpec};
 pub use state::Source;
 use state::{LocalCheck, MAINTENANCE, nanos, worst};
 use table::CheckTable;
+pub use uwasa_server_types::Item;
 
 #[doc(hidden)]
 pub use crate::compat::{Definition, Run, Wanted, Way};
-
-/// A local service or check, by id.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Item {
-    /// A service.
-    Service(String),
-    /// A check.
-    Check(String),
-}
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct LocalService {

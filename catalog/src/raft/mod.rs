@@ -36,27 +36,11 @@ use log::{Log, conf_state};
 pub(crate) use recovery::apply;
 pub use recovery::{LogCorruption, RecoveredState};
 use ticker::Ticker;
+pub use uwasa_server_types::{Ballot, LogId, Vote};
 pub(crate) use vote::read as vote;
-pub use vote::{Ballot, Vote};
 
 #[doc(hidden)]
 pub use crate::compat::{Damage, Past, Place};
-
-/// Identifies a log entry by index and term.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
-pub struct LogId {
-    /// The log index, starting at 1.
-    pub index: u64,
-    /// The term in which the entry was proposed.
-    pub term: u64,
-}
-
-impl LogId {
-    /// Whether a log that ends here is more up to date than one that ends at `other` (Raft paper, section 5.4.1).
-    pub(crate) fn is_after(self, other: Self) -> bool {
-        (self.term, self.index) > (other.term, other.index)
-    }
-}
 
 /// The payload of a log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -3,30 +3,7 @@
 use ::raft::eraftpb::MessageType;
 use bytes::Bytes;
 
-use super::{LogId, wire};
-
-/// A vote request or response.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct Vote {
-    /// The term of the election. A rejection carries the voter's own term.
-    pub term: u64,
-    /// Whether this is a pre-vote, which changes no term and disturbs no leader.
-    pub trial: bool,
-    /// The request or response.
-    pub says: Ballot,
-}
-
-/// The kind of an election message.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Ballot {
-    /// A vote request, with the candidate's last log entry.
-    Asks(LogId),
-    /// The vote is granted.
-    Grants,
-    /// The vote is rejected.
-    Refuses,
-}
+use super::{Ballot, LogId, Vote, wire};
 
 /// Decodes an election message; `None` for any other message.
 pub(crate) fn read(bytes: &Bytes) -> Option<Vote> {
@@ -43,7 +20,7 @@ pub(crate) fn read(bytes: &Bytes) -> Option<Vote> {
         (false, false) => Ballot::Grants,
         (false, true) => Ballot::Refuses,
     };
-    Some(Vote { term: message.term, trial, says })
+    Some(Vote::new(message.term, trial, says))
 }
 
 #[cfg(test)]
@@ -61,7 +38,7 @@ mod tests {
 
     #[test]
     fn only_vote_messages_are_votes() {
-        let vote = |trial, says| Some(Vote { term: 7, trial, says });
+        let vote = |trial, says| Some(Vote::new(7, trial, says));
         let asks = Ballot::Asks(LogId { index: 40, term: 6 });
         assert_eq!(said(MessageType::MsgRequestVote, false), vote(false, asks));
         assert_eq!(said(MessageType::MsgRequestPreVote, false), vote(true, asks));

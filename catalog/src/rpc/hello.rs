@@ -9,7 +9,7 @@ use crate::entry::ServerId;
 use crate::replica::ClusterId;
 
 /// What this version adds to the protocol: see [`Hello::level`].
-pub const LEVEL: u32 = 7;
+pub const LEVEL: u32 = uwasa_server_types::LEVEL;
 /// The level from which a server knows ACLs.
 pub(crate) const ACL_LEVEL: u32 = 4;
 

@@ -17,6 +17,7 @@ use crate::rpc::Hello;
 use crate::storage::{Compaction, Done, Job};
 use crate::store::restore::Step;
 use crate::store::{Snapshot, Store, Topic, Watched};
+pub use uwasa_server_types::SessionEnd;
 
 /// The settings of a server.
 #[derive(Clone, Debug)]
@@ -163,22 +164,6 @@ pub enum Output {
     /// What [`Server::take_effects`](super::Server::take_effects) gives in place of [`Self::Publish`].
     #[doc(hidden)]
     Update(Arc<View>, Vec<Watched>),
-}
-
-/// Why a session has ended.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum SessionEnd {
-    /// It was destroyed on request.
-    Destroyed,
-    /// It was not renewed for twice its TTL.
-    Expired,
-    /// Its node has left the catalog.
-    NodeGone,
-    /// The check with this id was removed.
-    CheckRemoved(String),
-    /// The check with this id became critical.
-    CheckCritical(String),
 }
 
 /// What a server shows to its readers. It is immutable, so they never wait for Raft.

@@ -58,15 +58,9 @@ fn cause(session: &Session, replica: &Replica) -> SessionEnd {
 
 fn log(session: &Session, end: &SessionEnd, is_info: bool) {
     let (id, node) = (session.id, shown(&session.node, ""));
-    let why = match end {
-        SessionEnd::Destroyed => {
-            tracing::debug!(target: "agent", "session {id} of {node} was destroyed");
-            return;
-        }
-        SessionEnd::Expired => format!("it was not renewed for twice its TTL of {}", session.ttl),
-        SessionEnd::NodeGone => "its node has left the catalog".to_owned(),
-        SessionEnd::CheckRemoved(check) => format!("check {check} was removed"),
-        SessionEnd::CheckCritical(check) => format!("check {check} is critical"),
+    let Some(why) = end.cause(&session.ttl) else {
+        tracing::debug!(target: "agent", "session {id} of {node} was destroyed");
+        return;
     };
     let why = shown(&why, "");
     if is_info {

@@ -20,9 +20,9 @@ mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use uwasa_catalog::entry::AutopilotConfig;
-use uwasa_catalog::mutant::Mutant;
 use uwasa_core::collections::Order as _;
+use uwasa_server_types::AutopilotConfig;
+use uwasa_server_types::Mutant;
 
 use super::document;
 use super::federation::{self, Part};

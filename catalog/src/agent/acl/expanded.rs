@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::DownPolicy;
 use crate::agent::Agent;
 use crate::agent::task::Task;
 use crate::api::{AclRead, Operation, Query, Resolver};
@@ -14,16 +13,10 @@ impl Agent {
         let RpcRequest::Api(request) = &*task.request else { return };
         let Some(id) = request.expanded_token() else { return };
         let settings = &self.acl.gate.settings;
-        let down_policy = match settings.down_policy {
-            DownPolicy::ExtendCache => "extend-cache",
-            DownPolicy::AsyncCache => "async-cache",
-            DownPolicy::Deny => "deny",
-            DownPolicy::Allow => "allow",
-        };
         let resolver = Resolver {
             node: self.hello.name.clone(),
             default_policy: settings.default_policy,
-            down_policy: down_policy.to_owned(),
+            down_policy: settings.down_policy.name().to_owned(),
         };
         let mut request = request.clone();
         if let Operation::Read(read) = &mut request.operation {

@@ -10,21 +10,7 @@ use crate::acl::{Audit, Authorizer, DefaultPolicy, Identity, Secret};
 use crate::api::is_local;
 use crate::http::TokenKind;
 use crate::store::Store;
-
-/// `acl.down_policy`: what holds when a token cannot be looked up.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
-pub enum DownPolicy {
-    /// A cached token keeps its rights; any other is refused.
-    #[default]
-    ExtendCache,
-    /// The same, and a cached token never waits for its refresh.
-    AsyncCache,
-    /// Everything is refused.
-    Deny,
-    /// Everything but `acl` is allowed.
-    Allow,
-}
+pub use uwasa_server_types::DownPolicy;
 
 /// The tokens of an agent.
 pub type AgentTokens = BTreeMap<TokenKind, Secret>;

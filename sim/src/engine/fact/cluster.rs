@@ -1,6 +1,6 @@
 //! The payloads of facts about agents, services, lookups and locks.
 
-pub use uwasa_catalog::server::SessionEnd;
+pub use uwasa_server_types::SessionEnd;
 
 use crate::base::{Nanos, NodeIndex};
 use crate::scenario::{LookupKind, Watched};

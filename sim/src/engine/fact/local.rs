@@ -1,6 +1,6 @@
 //! What goes into the local state of an agent, and what comes of it.
 
-use uwasa_catalog::local::Item;
+use uwasa_server_types::Item;
 
 use super::Health;
 use crate::base::Nanos;

@@ -1,6 +1,6 @@
 //! What happens at servers and between them and their clients.
 
-use uwasa_catalog::raft::Vote;
+use uwasa_server_types::Vote;
 
 use super::cluster::{
     Call, CallResult, DiskDamage, Health, HostState, LockStep, Lookup, Registered, SessionEnd,
@@ -158,7 +158,7 @@ pub enum ServerFact {
     Local { clock: Nanos, step: super::LocalStep },
     /// A service or check of a host changes in the catalog, at the first server that applies it.
     #[doc(hidden)]
-    Stored { host: NodeIndex, item: uwasa_catalog::local::Item, health: Option<Health> },
+    Stored { host: NodeIndex, item: uwasa_server_types::Item, health: Option<Health> },
     /// That server has applied several writes to the node of an instance at once. `Listed` shows only their result.
     #[doc(hidden)]
     Rewritten { service: u32, host: NodeIndex },

@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use uwasa_catalog::agent::join::JoinSchedule;
 use uwasa_core::command::Command;
 use uwasa_core::io::{Cx, OpId};
 use uwasa_core::node::Node;
@@ -12,6 +11,7 @@ use uwasa_core::retry::{Check, JoinRetry};
 use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_core::why::Source;
+use uwasa_server_types::JoinSchedule;
 
 use super::World;
 use super::workload::{Operation, OperationKind};

@@ -1,7 +1,7 @@
 //! `[acl]`: the ACL settings of all agents, in all datacenters.
 
-use uwasa_catalog::acl::DefaultPolicy;
-use uwasa_catalog::agent::DownPolicy;
+use uwasa_server_types::DefaultPolicy;
+use uwasa_server_types::DownPolicy;
 
 use super::Servers;
 use crate::scenario::field::Field;

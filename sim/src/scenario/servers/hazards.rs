@@ -1,7 +1,7 @@
 //! Faults of Raft's surroundings, and what operators do to servers.
 
-use uwasa_catalog::rpc::LEVEL;
 use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_server_types::LEVEL;
 
 use super::read::{SERVERS_MAX, election_timeout};
 use super::{ActionKind, Around, Servers};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use uwasa_catalog::entry::AutopilotConfig;
+use uwasa_server_types::AutopilotConfig;
 
 use super::read::SERVERS_MAX;
 use crate::scenario::field::Field;

@@ -8,7 +8,7 @@ mod incidents;
 use std::collections::BTreeSet;
 
 use toml::{Table, Value};
-use uwasa_catalog::mutant::Mutant;
+use uwasa_server_types::Mutant;
 
 use super::document::{Document, span, table, texts, whole};
 use super::draft::Draft;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use toml::{Table, Value};
-use uwasa_catalog::mutant::Mutant;
+use uwasa_server_types::Mutant;
 
 use super::clients::SERVICE;
 use super::document::{Document, share, span, table, texts, whole};

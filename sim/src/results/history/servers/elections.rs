@@ -1,7 +1,7 @@
 //! Elections: each question for votes with what came of it.
 
-use uwasa_catalog::raft::{self, LogId, Vote};
 use uwasa_core::collections::Order as _;
+use uwasa_server_types::{self as types, LogId, Vote};
 
 use super::{CHANGES_MAX, Server};
 use crate::results::metrics::servers::{Ballot, Election};
@@ -46,14 +46,14 @@ impl Elections {
         if from as usize >= servers.len() || to as usize >= servers.len() {
             return;
         }
-        if let raft::Ballot::Asks(last) = vote.says {
+        if let types::Ballot::Asks(last) = vote.says {
             let ballot = self.at_first(at, message, servers);
             self.ask(at, message, last, ballot);
             return;
         }
         // An answer: the question is that of the other one.
         let Some((election, last)) = &mut self.open[to as usize] else { return };
-        let refuses = vote.says == raft::Ballot::Refuses;
+        let refuses = vote.says == types::Ballot::Refuses;
         if election.trial != vote.trial || (!refuses && election.term != vote.term) {
             return;
         }
