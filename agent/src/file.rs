@@ -7,5 +7,5 @@ mod replace;
 pub use leftovers::remove_leftovers;
 pub use read::{Kind, ReadError, read_bytes, read_text};
 pub use replace::write_atomically;
-pub use uwasa_config::text::decode as decode_text;
+pub use uwasa_core::encoding::decode as decode_text;
 pub use uwasa_platform::fs::sync;

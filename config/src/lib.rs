@@ -7,13 +7,8 @@
 #[cfg(feature = "consul")]
 #[doc(hidden)]
 pub mod consul;
+
 #[doc(hidden)]
-pub mod files;
+pub use uwasa_config_serf::{files, go, nearest, serf};
 #[doc(hidden)]
-pub mod go;
-#[doc(hidden)]
-pub mod nearest;
-#[doc(hidden)]
-pub mod serf;
-#[doc(hidden)]
-pub mod text;
+pub use uwasa_core::encoding as text;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use uwasa_config::files::{Select, Source, Unread, load};
-use uwasa_config::serf::decode;
+use uwasa_config_serf::files::{Select, Source, Unread, load};
+use uwasa_config_serf::serf::decode;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_platform_runtime::files::{Identity, identity};
 

@@ -8,4 +8,4 @@ mod load;
 pub(crate) mod resolve;
 
 pub(crate) use load::{LoadError, Loaded, level, load, log_format};
-pub(crate) use uwasa_config::serf::{Config, changed, positive, summary};
+pub(crate) use uwasa_config_serf::serf::{Config, changed, positive, summary};

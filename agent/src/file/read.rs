@@ -5,7 +5,8 @@ use std::io::{self, Read as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use uwasa_config::{files, text};
+use uwasa_config_serf::files;
+use uwasa_core::encoding;
 use uwasa_platform_runtime::files::{Special, open_nonblocking, special, wait_readable};
 
 /// How long a pipe may take until its end. A program that fetches a secret needs a moment.
@@ -56,7 +57,7 @@ impl Kind {
 /// The operating system's; a device, a pipe that does not end, more than 16 MiB, text in another encoding.
 pub fn read_text(path: &Path) -> Result<String, ReadError> {
     let bytes = read_bytes(path)?;
-    text::decode(bytes).map_err(|error| ReadError::Read(io::Error::other(error)))
+    encoding::decode(bytes).map_err(|error| ReadError::Read(io::Error::other(error)))
 }
 
 /// [`read_text`] without the decoding.

@@ -11,5 +11,5 @@ pub mod json;
 pub mod names;
 pub mod regexp;
 
-pub use uwasa_config::go::{base64, quote};
+pub use uwasa_config_serf::go::{base64, quote};
 pub use uwasa_core::duration;

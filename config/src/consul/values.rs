@@ -5,7 +5,7 @@ use uwasa_catalog::local::{ServiceSpec, check_meta};
 use super::RawConfig;
 use super::declare::key;
 use super::error::ValueError;
-use crate::go::base64;
+use uwasa_config_serf::go::base64;
 
 /// Checks the ranges of numbers and durations, and the mode of the rate limits.
 pub fn numbers(raw: &RawConfig) -> Result<(), ValueError> {

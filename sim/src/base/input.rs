@@ -148,7 +148,7 @@ fn decoded(bytes: Vec<u8>) -> Result<String, InputError> {
         [0xff, 0xfe, ..]
         | [0xfe, 0xff, ..]
         | [1..=255, 0, 1..=255, 0, ..]
-        | [0, 1..=255, 0, 1..=255, ..] => uwasa_config::text::decode(bytes)
+        | [0, 1..=255, 0, 1..=255, ..] => uwasa_core::encoding::decode(bytes)
             .map_err(|_| InputError::Binary(", or it is corrupt UTF-16")),
         all if all.contains(&0) => Err(InputError::Binary("")),
         _ => utf8(bytes),

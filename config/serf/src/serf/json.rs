@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use crate::go;
-use crate::text::position;
+use uwasa_core::encoding::position;
 
 /// Deepest nesting that is read; serde_json's limit. Go's is 10,000.
 const DEPTH_MAX: usize = 127;

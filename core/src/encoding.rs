@@ -46,7 +46,7 @@ fn utf8(bytes: Vec<u8>) -> Result<String, String> {
 
 /// Where the byte `at` lies, for people: lines and characters from 1.
 #[must_use]
-pub(crate) fn position(bytes: &[u8], at: usize) -> String {
+pub fn position(bytes: &[u8], at: usize) -> String {
     let before = bytes.get(..at).unwrap_or(bytes);
     let line = before.iter().filter(|&&byte| byte == b'\n').count() + 1;
     let start = before.iter().rposition(|&byte| byte == b'\n').map_or(0, |end| end + 1);

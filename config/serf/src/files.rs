@@ -9,7 +9,9 @@ use std::path::{Path, PathBuf};
 
 use uwasa_core::collections::Order as _;
 
-use crate::{serf, text};
+use uwasa_core::encoding;
+
+use crate::serf;
 
 /// The size limit of a configuration file.
 pub const BYTES_MAX: u64 = 16 << 20;
@@ -55,7 +57,7 @@ pub enum Unread<E> {
     List(io::Error),
     /// The error of the caller's reader.
     Read(E),
-    /// The message of [`text::decode`].
+    /// The message of [`encoding::decode`].
     Encoding(String),
 }
 
@@ -69,7 +71,7 @@ pub fn load<E>(
         let files = list(named, select).unwrap_or_else(|error| vec![(named.into(), Some(error))]);
         files.into_iter().map(move |(path, unread)| {
             let bytes = unread.map_or_else(|| read(&path).map_err(Unread::Read), Err);
-            let text = bytes.and_then(|bytes| text::decode(bytes).map_err(Unread::Encoding));
+            let text = bytes.and_then(|bytes| encoding::decode(bytes).map_err(Unread::Encoding));
             Source { is_found: path != named, path, text }
         })
     })
