@@ -1,0 +1,28 @@
+//! The assertions of the server's own code hold after every input.
+
+use crate::check::Finding;
+use crate::servers::check::server::{ClusterChecker, Truth};
+use crate::engine::fact::{Moment, ServerFact};
+
+#[derive(Debug)]
+pub(super) struct Checker;
+
+impl ClusterChecker for Checker {
+    fn observe(
+        &mut self,
+        Moment { at, node }: Moment,
+        fact: &ServerFact,
+        truth: &Truth,
+        finding: &mut Finding,
+    ) {
+        match fact {
+            ServerFact::Reached { .. } => finding.exercise(),
+            ServerFact::AssertionFailed(assertion) => {
+                finding.violate(at, || {
+                    format!("an assertion fails on {}: {assertion}", truth.name(node))
+                });
+            }
+            _ => {}
+        }
+    }
+}

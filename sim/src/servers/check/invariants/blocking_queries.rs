@@ -1,0 +1,254 @@
+//! No blocking query sleeps through a change: once the committed data differs from what its client has, it returns.
+
+mod stranded;
+
+use std::collections::BTreeMap;
+
+use uwasa_core::time::SECOND;
+
+use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
+use crate::check::{Finding, Map};
+use crate::engine::fact::{CallResult, Moment, ServerFact, Watch};
+use crate::scenario::{Nanos, NodeIndex, Watched};
+
+/// The time for an answer over fast links that have settled. Two election timeouts are added.
+const PROMPT: Nanos = 4 * SECOND;
+/// Servers answer a query with an index from before a restore at once for 60 s. This leaves the time to reach them.
+const RESTORE_GRACE: Nanos = 45 * SECOND;
+
+/// What a client has from its last answer.
+#[derive(Clone, Copy, Debug)]
+struct Known {
+    content: u64,
+    /// When that query began.
+    began: Nanos,
+}
+
+/// A query that has not returned.
+#[derive(Debug)]
+struct Pending {
+    host: NodeIndex,
+    watch: Watch,
+    known: Known,
+    /// Since when the committed data has differed from what the client has.
+    outdated_since: Option<Nanos>,
+    /// When a restore came, which ends every query.
+    restored_at: Option<Nanos>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Checker {
+    /// The hash of the committed data.
+    contents: Map<Watched, u64>,
+    known: Map<u32, Known>,
+    /// By target and client.
+    pending: BTreeMap<(Watched, u32), Pending>,
+    /// When the current cluster became the only one. Indexes from before mean nothing to it.
+    cluster_since: Option<Nanos>,
+    stranded: stranded::Stranded,
+}
+
+impl Checker {
+    fn begin(&mut self, Moment { at, node }: Moment, watch: Watch) {
+        let Some(&known) = self.known.get(&watch.client).filter(|_| watch.index > 0) else {
+            return;
+        };
+        let content = self.contents.get(&watch.target).copied().unwrap_or(0);
+        let outdated_since = (content != known.content).then_some(at);
+        self.pending.insert(
+            (watch.target, watch.client),
+            Pending { host: node, watch, known, outdated_since, restored_at: None },
+        );
+    }
+
+    fn change(&mut self, at: Nanos, target: Watched, content: u64) {
+        self.contents.insert(target, content);
+        for (_, query) in self.pending.range_mut((target, 0)..=(target, u32::MAX)) {
+            let since = query.outdated_since.unwrap_or(at);
+            query.outdated_since = (content != query.known.content).then_some(since);
+        }
+    }
+
+    /// When a query must have returned; `None` if nothing obliges it to.
+    fn deadline(&self, query: &Pending, truth: &Truth) -> Option<Nanos> {
+        let is_foreign = self.cluster_since.is_some_and(|since| query.known.began <= since);
+        if is_foreign {
+            return None;
+        }
+        let (host, (_, led)) = (truth.host(query.host), truth.stable_leader()?);
+        let changed = query.restored_at.or(query.outdated_since)?;
+        let stable = host.reached_since?.max(host.misled_at).max(led);
+        let mut deadline = changed.max(stable).saturating_add(truth.deadline(2));
+        if let Some(served) = host.served_since {
+            let settled = served.max(stable).saturating_add(truth.deadline(2));
+            deadline = deadline.min(settled.max(changed + PROMPT + 2 * truth.plan.election));
+        }
+        let missed_restore =
+            |restored| query.known.began <= restored && deadline > restored + RESTORE_GRACE;
+        (!truth.replaced_at.is_some_and(missed_restore)).then_some(deadline)
+    }
+}
+
+impl ClusterChecker for Checker {
+    fn obstacle(&self, at: Nanos, node: NodeIndex, truth: &Truth) -> Option<&'static str> {
+        let host = truth.host(node);
+        let frozen = (host.misled_at == at).then_some("gossip has yet to notice a frozen server");
+        host.reached_since.is_none().then_some(NO_QUORUM).or(frozen)
+    }
+
+    fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
+        self.stranded.observe(moment, fact);
+        if truth.replaced_at == Some(moment.at)
+            && matches!(
+                fact,
+                ServerFact::InCluster(_) | ServerFact::Began { .. } | ServerFact::Ended
+            )
+        {
+            self.cluster_since = Some(moment.at);
+        }
+        match fact {
+            ServerFact::Restored { .. } => {
+                self.pending
+                    .values_mut()
+                    .for_each(|it| it.restored_at = it.restored_at.or(Some(moment.at)));
+            }
+            ServerFact::WatchBegan(watch) => self.begin(moment, *watch),
+            ServerFact::Changed { target, version } => {
+                self.change(moment.at, *target, version.content)
+            }
+            ServerFact::WatchEnded { watch, result, version } => {
+                let query = self.pending.remove(&(watch.target, watch.client));
+                if *result == CallResult::Ok && query.is_some_and(|it| it.outdated_since.is_some())
+                {
+                    finding.exercise();
+                }
+                if let Some(version) = version {
+                    self.known.insert(
+                        watch.client,
+                        Known { content: version.content, began: watch.began },
+                    );
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn tick(&mut self, at: Nanos, truth: &Truth, finding: &mut Finding) {
+        self.pending.retain(|_, query| {
+            let is_overdue = self.stranded.is_overdue(at, query.host, query.watch, truth);
+            if is_overdue {
+                let (name, target) = (truth.name(query.host), truth.describe(query.watch.target));
+                finding.violate(at, || {
+                    format!(
+                        "{name} has no leader, but its query on {target} outlasts rpc_hold_timeout"
+                    )
+                });
+            }
+            !is_overdue
+        });
+        let is_late =
+            |query: &&Pending| self.deadline(query, truth).is_some_and(|deadline| deadline < at);
+        let Some(Pending { host, watch, outdated_since, restored_at, .. }) =
+            self.pending.values().find(is_late)
+        else {
+            return;
+        };
+        finding.violate(at, || {
+            format!(
+                "the blocking query of {} on {} with index {} still waits {} after a change",
+                truth.name(*host),
+                truth.describe(watch.target),
+                watch.index,
+                seconds(at - restored_at.or(*outdated_since).unwrap_or(at))
+            )
+        });
+        let key = (watch.target, watch.client);
+        self.pending.remove(&key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::Standing;
+    use crate::servers::check::server::testing::Stand;
+    use crate::engine::fact::Version;
+
+    const fn watch(began: u64, index: u64) -> Watch {
+        Watch {
+            client: 3,
+            target: Watched::Key(0),
+            index,
+            wait: 300 * SECOND,
+            stale: false,
+            began: began * SECOND,
+        }
+    }
+
+    const fn changed(index: u64, content: u64) -> ServerFact {
+        ServerFact::Changed { target: Watched::Key(0), version: Version { index, content } }
+    }
+
+    const fn ended(watch: Watch, index: u64, content: u64) -> ServerFact {
+        ServerFact::WatchEnded {
+            watch,
+            result: CallResult::Ok,
+            version: Some(Version { index, content }),
+        }
+    }
+
+    /// A client has read content 50 at index 5, and waits for more.
+    fn waiting() -> Stand {
+        let mut stand = Stand::new("blocking_queries");
+        stand.serve(0).observe(1, 0, &changed(5, 50)).observe(2, 3, &ended(watch(1, 0), 5, 50));
+        stand.observe(2, 3, &ServerFact::WatchBegan(watch(2, 5)));
+        stand
+    }
+
+    #[test]
+    fn a_query_must_return_after_a_change_and_only_then() {
+        assert_eq!(waiting().tick(200).standing(), Standing::Unknown);
+        let mut woken = waiting();
+        woken.observe(10, 0, &changed(6, 60)).observe(11, 3, &ended(watch(2, 5), 6, 60));
+        assert_eq!(woken.tick(200).standing(), Standing::Pass);
+        let mut asleep = waiting();
+        asleep.observe(10, 0, &changed(6, 60)).observe(15, 0, &changed(7, 70));
+        assert_eq!(asleep.tick(16).first(), "");
+        assert_eq!(
+            asleep.tick(17).first(),
+            "the blocking query of host4 on key a with index 5 still waits 7 s after a change"
+        );
+    }
+
+    #[test]
+    fn the_deadline_runs_only_while_a_quorum_serves_the_client() {
+        let mut stand = waiting();
+        stand.observe(9, 1, &ServerFact::Ended).observe(10, 0, &changed(6, 60));
+        assert_eq!(stand.tick(50).serve(50).tick(60).first(), "");
+        assert_eq!(stand.tick(63).standing(), Standing::Fail);
+    }
+
+    #[test]
+    fn a_restore_must_wake_a_query_but_a_new_cluster_need_not() {
+        let mut restored = waiting();
+        restored.observe(10, 0, &ServerFact::Restored { index: 9 }).observe(10, 0, &changed(3, 30));
+        assert_eq!(restored.tick(30).standing(), Standing::Fail);
+        let mut replaced = waiting();
+        replaced.replace_cluster(10).observe(11, 0, &ServerFact::Leads { term: 2 }).observe(
+            11,
+            0,
+            &changed(1, 0),
+        );
+        assert_eq!(replaced.serve(11).tick(40).first(), "");
+    }
+
+    #[test]
+    fn a_query_must_fail_on_a_server_that_is_cut_off() {
+        let mut stand = waiting();
+        stand.observe(2, 0, &ServerFact::WatchBegan(watch(2, 5)));
+        stand.observe(3, 0, &ServerFact::CutOff(vec![1, 2]));
+        stand.observe(5, 0, &ServerFact::Sees(crate::engine::fact::Sight::default()));
+        assert_eq!(stand.tick(15).first(), "");
+        assert!(stand.tick(16).first().starts_with("host1 has no leader"));
+    }
+}

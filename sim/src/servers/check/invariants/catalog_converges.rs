@@ -1,0 +1,333 @@
+//! The catalog converges to what the agents hold (anti-entropy), and `serfHealth` to what the leader's gossip says. A request
+//! that changes an agent's services waits for the catalog.
+
+mod node;
+
+use std::collections::BTreeMap;
+
+use uwasa_catalog::local::Item;
+use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_core::trace::MemberStatus;
+
+use crate::base::nanos_text;
+use crate::check::Finding;
+use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth};
+use crate::engine::fact::{Health, LocalStep, Moment, ServerFact, maintenance_id};
+use crate::scenario::{Edit, Nanos, NodeIndex};
+use node::Node;
+
+/// The interval of full syncs, which repair what has changed in the catalog.
+const FULL_SYNC: Nanos = 60 * SECOND;
+/// The pause before the leader tries a change again.
+const RETRY: Nanos = 3 * SECOND;
+/// The longest that a request waits for the catalog.
+const WAIT_MAX: Nanos = 3 * SECOND;
+
+/// The `serfHealth` of a node; `None` stands for a node that is not registered.
+#[derive(Debug, Default)]
+struct SerfHealth {
+    stored: Option<Health>,
+    /// What the leader's gossip demands in its place, and since when.
+    wanted: Option<(Option<Health>, Nanos)>,
+    /// What that gossip demanded last.
+    demanded: Option<Option<Health>>,
+    /// The catalog has moved away from that, which only the periodic pass may notice.
+    has_drifted: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Checker {
+    nodes: BTreeMap<NodeIndex, Node>,
+    members: BTreeMap<NodeIndex, SerfHealth>,
+    /// How many edits each agent took in one instant.
+    edits: BTreeMap<(NodeIndex, Nanos), u32>,
+    /// When any `serfHealth` last changed. The leader commits one at a time.
+    reconciled_at: Nanos,
+    /// When the last slow fsync ends.
+    slow_until: Nanos,
+    last_tick: Nanos,
+}
+
+const fn word(health: Option<Health>) -> &'static str {
+    match health {
+        None => "not registered",
+        Some(Health::Passing) => "passing",
+        Some(Health::Warning) => "warning",
+        Some(Health::Critical) => "critical",
+    }
+}
+
+pub(super) fn item_name(item: &Item) -> String {
+    match item {
+        Item::Service(id) => format!("service {id}"),
+        Item::Check(id) => format!("check {id}"),
+    }
+}
+
+pub(super) const fn state_of(item: &Item, health: Option<Health>) -> &'static str {
+    if let (Item::Service(_), Some(_)) = (item, health) { "registered" } else { word(health) }
+}
+
+impl Checker {
+    /// Whatever was sent before this time has been committed: a round of anti-entropy takes a few reads and writes in a row.
+    /// Slow fsyncs delay it, but one after another must not put the deadline off for ever.
+    fn latest(&self, at: Nanos, truth: &Truth) -> Nanos {
+        let round = SECOND + 2 * truth.plan.election;
+        at.saturating_sub(if self.slow_until > at.saturating_sub(round) {
+            8 * round
+        } else {
+            round
+        })
+    }
+
+    fn check_members(&mut self, at: Nanos, truth: &Truth, finding: &mut Finding) {
+        let Some((leader, led)) = truth.leader.and_then(|(it, _)| Some((it, truth.led_since(it)?)))
+        else {
+            return;
+        };
+        let (led, latest) = (led.max(truth.replaced_at.unwrap_or(0)), self.latest(at, truth));
+        for (node, host) in (0..).zip(&truth.hosts) {
+            let it = self.members.entry(node).or_default();
+            let before = it.wanted.take();
+            let wanted = match host.gossip {
+                Some(MemberStatus::Alive) => Some(Health::Passing),
+                // The leader does not register a node only to mark it as failed.
+                Some(MemberStatus::Failed) => it.stored.and(Some(Health::Critical)),
+                Some(MemberStatus::Left) => None,
+                Some(MemberStatus::Leaving) | None => continue,
+            };
+            it.demanded = Some(wanted);
+            if wanted == it.stored {
+                it.has_drifted = false;
+                continue;
+            }
+            let since =
+                before.filter(|(before, _)| *before == wanted).map_or(at, |(_, since)| since);
+            // The leader registers its own node by anti-entropy.
+            let own = self.nodes.get(&node).filter(|_| node == leader);
+            let start =
+                own.map_or(led + RETRY, |it| it.recovered(led, truth.plan.agent.rpc_hold_timeout));
+            let due = start.max(since) + if it.has_drifted { FULL_SYNC } else { 0 };
+            if due.max(self.reconciled_at) >= latest {
+                it.wanted = Some((wanted, since));
+                continue;
+            }
+            finding.violate(at, || {
+                let (name, stored, wanted, since) = (&host.name, word(it.stored), word(wanted), nanos_text(since));
+                format!(
+                    "serfHealth of {name} is {stored} in the catalog, but by the gossip of the leader {} it has been {wanted} since {since}",
+                    truth.name(leader)
+                )
+            });
+        }
+    }
+
+    fn check_nodes(&mut self, at: Nanos, truth: &Truth, finding: &mut Finding) {
+        self.last_tick = at;
+        let latest = self.latest(at, truth);
+        for (&host, node) in &mut self.nodes {
+            let is_member = self.members.get(&host).is_some_and(|it| it.stored.is_some());
+            if node.agrees() {
+                node.drifted.take_if(|_| is_member);
+                continue;
+            }
+            let Some(led) = truth.led_since(host) else {
+                continue;
+            };
+            // The leader adds a new server when gossip tells of it, which may take until the next push/pull.
+            if truth.host(host).is_server && !truth.membership.votes(host) {
+                node.drifted.get_or_insert(at);
+            }
+            // `check_members` demands that the node returns.
+            if !is_member {
+                node.stalled_at = at;
+            }
+            let start = node.recovered(led, truth.plan.agent.rpc_hold_timeout);
+            let Some((item, since)) = node.take_overdue(start, latest) else { continue };
+            finding.violate(at, || {
+                let row = &node.rows[&item];
+                let [held, stored] = [row.held, row.stored].map(|it| state_of(&item, it));
+                let ([since, led], item, name) = ([since, led].map(nanos_text), item_name(&item), truth.name(host));
+                format!(
+                    "{item} on {name} is {held} at its agent, but {stored} in the catalog; they have differed since {since}, and the host has been served since {led}"
+                )
+            });
+        }
+    }
+
+    fn check_answer(
+        &mut self,
+        moment: Moment,
+        edit: Edit,
+        began: Nanos,
+        truth: &Truth,
+        finding: &mut Finding,
+    ) {
+        let (Moment { at, node: host }, plan) = (moment, &truth.plan);
+        let (node, waited) = (self.nodes.entry(host).or_default(), at - began);
+        let name = |service: u32| plan.services[service as usize].name.as_str();
+        let item = match edit {
+            Edit::Register(it) | Edit::Deregister(it) => Item::Service(name(it).to_owned()),
+            Edit::Maintenance(it) => Item::Check(maintenance_id(it.map_or("", name))),
+            Edit::Reload { .. } | Edit::Drift(..) => return,
+        };
+        if waited >= WAIT_MAX {
+            node.stalled_at = at;
+        }
+        let Some(led) = truth.led_since(host).filter(|led| *led <= began) else { return };
+        let must_wait = node.recovered(led, plan.agent.rpc_hold_timeout) + plan.election < began
+            && node.drifted.is_none();
+        // Rows are dated by the instant, so the change of another request of that instant would count as this one's.
+        let is_alone = self.edits.get(&(host, began)).is_none_or(|count| *count == 1);
+        let row = node.rows.get(&item).filter(|it| it.held_at == began && is_alone);
+        let is_missing = row.is_some_and(|it| it.held != it.stored);
+        finding.exercise();
+        if waited > WAIT_MAX + MILLISECOND || (must_wait && is_missing) {
+            finding.violate(at, || {
+                let (name, item, waited) = (truth.name(host), item_name(&item), nanos_text(waited));
+                format!("{name} answered a change of {item} after {waited}, but must wait until the catalog has it or 3 s have passed")
+            });
+        }
+    }
+}
+
+impl ClusterChecker for Checker {
+    fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
+        let Moment { at, node } = moment;
+        match *fact {
+            ServerFact::Local { ref step, .. } => match *step {
+                LocalStep::Holds(ref item, health) => {
+                    self.nodes.entry(node).or_default().hold(at, item, health)
+                }
+                LocalStep::Started(..) => self.nodes.entry(node).or_default().restart(at),
+                LocalStep::Edited(Edit::Drift(..), _) => {
+                    self.nodes.entry(node).or_default().was_edited = true
+                }
+                LocalStep::Edited(..) => *self.edits.entry((node, at)).or_default() += 1,
+                LocalStep::Answered(edit, began) => {
+                    self.check_answer(moment, edit, began, truth, finding)
+                }
+                _ => {}
+            },
+            ServerFact::Stored { host, ref item, health } => {
+                let agrees = self.nodes.entry(host).or_default().store(
+                    at,
+                    item,
+                    health,
+                    truth.led_since(host),
+                );
+                if agrees {
+                    finding.exercise();
+                }
+            }
+            ServerFact::SerfHealth { host, health } => {
+                finding.exercise();
+                let it = self.members.entry(host).or_default();
+                it.has_drifted = it.demanded != Some(health);
+                (it.stored, it.wanted, self.reconciled_at) = (health, None, at);
+                if health.is_none() {
+                    self.nodes.entry(host).or_default().drifted = Some(at);
+                }
+            }
+            ServerFact::SyncsSlowly { takes } => {
+                self.slow_until = self.slow_until.max(at.saturating_add(takes))
+            }
+            _ => {}
+        }
+    }
+
+    /// Agents learn only at their next full sync that the catalog was replaced.
+    fn reset(&mut self) {
+        self.nodes.values_mut().for_each(|node| node.drifted = Some(self.last_tick + SECOND));
+    }
+
+    fn obstacle(&self, _: Nanos, node: NodeIndex, truth: &Truth) -> Option<&'static str> {
+        truth.led_since(node).is_none().then_some(NO_QUORUM)
+    }
+
+    fn tick(&mut self, at: Nanos, truth: &Truth, finding: &mut Finding) {
+        self.check_members(at, truth, finding);
+        self.check_nodes(at, truth, finding);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::Standing;
+    use crate::servers::check::server::testing::Stand;
+
+    const PASSING: Option<Health> = Some(Health::Passing);
+
+    fn held(health: Option<Health>) -> ServerFact {
+        ServerFact::Local { clock: 0, step: LocalStep::Holds(Item::Service("web".into()), health) }
+    }
+
+    fn stored(health: Option<Health>) -> ServerFact {
+        ServerFact::Stored { host: 3, item: Item::Service("web".into()), health }
+    }
+
+    /// host4 has a service, and the catalog says so.
+    fn registered() -> Stand {
+        let mut stand = Stand::new("catalog_converges");
+        stand.truth().hosts[3].gossip = Some(MemberStatus::Alive);
+        stand.serve(0).observe(1, 0, &ServerFact::SerfHealth { host: 3, health: PASSING });
+        stand.observe(1, 3, &held(PASSING)).observe(2, 0, &stored(PASSING)).tick(2);
+        stand
+    }
+
+    #[test]
+    fn a_local_change_must_reach_the_catalog_promptly_if_there_is_a_quorum() {
+        assert_eq!(registered().tick(500).standing(), Standing::Pass);
+        let mut stand = registered();
+        assert_eq!(stand.observe(10, 3, &held(None)).tick(13).first(), "");
+        assert!(
+            stand
+                .tick(14)
+                .first()
+                .starts_with("service web on host4 is not registered at its agent")
+        );
+        assert_eq!(
+            registered()
+                .observe(9, 1, &ServerFact::Ended)
+                .observe(10, 3, &held(None))
+                .tick(500)
+                .first(),
+            ""
+        );
+    }
+
+    #[test]
+    fn a_change_of_the_catalog_must_be_undone_by_the_next_full_sync() {
+        let mut stand = registered();
+        assert_eq!(stand.observe(10, 0, &stored(None)).tick(76).first(), "");
+        assert!(stand.tick(77).first().contains("but not registered in the catalog"));
+    }
+
+    #[test]
+    fn a_request_waits_for_the_catalog_for_three_seconds() {
+        let answer = ServerFact::Local {
+            clock: 0,
+            step: LocalStep::Answered(Edit::Deregister(0), 10 * SECOND),
+        };
+        let is_right = |at| {
+            registered().observe(10, 3, &held(None)).observe(at, 3, &answer).first().is_empty()
+        };
+        assert_eq!([10, 13, 14].map(is_right), [false, true, false]);
+    }
+
+    #[test]
+    fn serf_health_must_follow_the_gossip_of_the_leader() {
+        let failed = || {
+            let mut stand = registered();
+            stand.truth().hosts[3].gossip = Some(MemberStatus::Failed);
+            stand.tick(10);
+            stand
+        };
+        let critical = ServerFact::SerfHealth { host: 3, health: Some(Health::Critical) };
+        assert_eq!(failed().observe(11, 0, &critical).tick(500).first(), "");
+        assert!(
+            failed().tick(14).first().starts_with("serfHealth of host4 is passing in the catalog")
+        );
+    }
+}

@@ -1,0 +1,65 @@
+//! Each view equals the server's state at its index, and one that is in use catches up with the committed state.
+
+use std::collections::BTreeMap;
+
+use crate::check::Finding;
+use crate::servers::check::server::{ClusterChecker, Truth, seconds};
+use crate::engine::fact::{Moment, ServerFact, ViewFact};
+use crate::scenario::{Nanos, NodeIndex};
+
+#[derive(Debug, Default)]
+pub(super) struct Checker {
+    /// Since when each view has been behind at the same index.
+    behind: BTreeMap<(NodeIndex, String, u64), Nanos>,
+}
+
+fn deadline(node: NodeIndex, since: Nanos, truth: &Truth) -> Option<Nanos> {
+    let (host, (_, led)) = (truth.host(node), truth.stable_leader()?);
+    let stable = host.reached_since?.max(host.misled_at).max(led);
+    Some(since.max(stable).saturating_add(truth.deadline(2)))
+}
+
+impl ClusterChecker for Checker {
+    fn observe(
+        &mut self,
+        Moment { at, node }: Moment,
+        fact: &ServerFact,
+        truth: &Truth,
+        finding: &mut Finding,
+    ) {
+        match fact {
+            ServerFact::View(ViewFact::Updated(None)) => finding.exercise(),
+            ServerFact::View(ViewFact::Updated(Some(flaw))) => {
+                finding.violate(at, || format!("on {}, the view of {flaw}", truth.name(node)));
+            }
+            ServerFact::View(ViewFact::Behind(views)) => {
+                let before = std::mem::take(&mut self.behind);
+                for view @ (host, name, index) in views.iter().filter(|_| truth.has_one_history()) {
+                    let since = before.get(view).copied().unwrap_or(at);
+                    if deadline(*host, since, truth).is_some_and(|it| it < at) {
+                        let (host, time) = (truth.name(*host), seconds(at - since));
+                        finding.violate(at, || format!("on {host}, the view of {name} is still at entry {index}, {time} after a change"));
+                    } else {
+                        self.behind.insert(view.clone(), since);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::servers::check::server::testing::Stand;
+
+    #[test]
+    fn a_view_that_is_behind_must_move() {
+        let behind = |index| ServerFact::View(ViewFact::Behind(vec![(3, "Nodes".into(), index)]));
+        let mut stand = Stand::new("views");
+        stand.serve(0).observe(10, 0, &behind(5));
+        assert_eq!(stand.observe(30, 0, &behind(6)).first(), "");
+        assert!(stand.observe(50, 0, &behind(6)).first().contains("still at entry 6, 20 s after"));
+    }
+}

@@ -1,0 +1,101 @@
+//! The ACL settings of simulated agents, and what the token clients of a datacenter share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use uwasa_catalog::acl::{ANONYMOUS_SECRET, Secret};
+use uwasa_catalog::agent::{AclSettings, Agent};
+use uwasa_catalog::http::TokenKind;
+use uwasa_catalog::store::Store;
+
+use crate::engine::world::World;
+use super::host::Host;
+use crate::engine::fact::acl::{ANONYMOUS, AclEvent};
+use crate::scenario::{Nanos, NodeIndex, Servers};
+
+/// The secret with which agents replicate, and serve requests that have no token.
+const MANAGEMENT: &str = "management";
+
+pub(super) fn settings(plan: &Servers) -> AclSettings {
+    let (mut acl, wanted) = (AclSettings::default(), plan.acls());
+    let Some(ttl) = plan.token_ttl() else { return acl };
+    (acl.is_enabled, acl.has_key_list) = (true, wanted.has_key_list);
+    (acl.default_policy, acl.down_policy) = (wanted.default_policy, wanted.down_policy);
+    (acl.ttl, acl.initial_management) = (Duration::from_nanos(ttl), MANAGEMENT.into());
+    acl.tokens.insert(TokenKind::Default, MANAGEMENT.into());
+    if let Some(federation) = &plan.federation {
+        acl.primary.clone_from(&federation.names[wanted.primary]);
+        acl.replicates_tokens = wanted.replicates_tokens;
+        acl.tokens.insert(TokenKind::Replication, MANAGEMENT.into());
+    }
+    acl
+}
+
+#[derive(Clone)]
+pub(super) struct Token {
+    pub(super) number: u32,
+    pub(super) secret: Secret,
+    /// About when it expires.
+    pub(super) expires: Option<Nanos>,
+}
+
+impl Token {
+    pub(super) fn anonymous() -> Self {
+        Self { number: ANONYMOUS, secret: ANONYMOUS_SECRET.into(), expires: None }
+    }
+
+    /// One that nobody has created.
+    pub(super) fn unknown() -> Self {
+        Self { number: u32::MAX, secret: "unknown".into(), expires: None }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Tokens {
+    /// Those whose creation was acknowledged, in that order.
+    pub(super) created: Vec<Token>,
+    /// How many objects clients have tried to create.
+    pub(super) objects: u32,
+    /// How often they have tried to change the anonymous token.
+    pub(super) anonymous_revision: u32,
+    /// When each agent last read a message.
+    pub(super) heard: BTreeMap<NodeIndex, Nanos>,
+    /// The tokens of the writes that have not reached the log, by their flags, which tell when they began.
+    pub(super) writing: BTreeMap<u64, Token>,
+    logged: Vec<(u64, Token)>,
+    /// The object whose deletion began last, and when.
+    pub(super) deleting: Option<(u32, Nanos)>,
+    /// The flags and tokens of those that have reached it after the token was deleted.
+    pub(super) late: BTreeSet<(u64, u32)>,
+}
+
+impl Tokens {
+    /// A committed entry writes a key with these flags.
+    pub(super) fn note_write(&mut self, flags: u64) {
+        self.logged.extend(self.writing.remove_entry(&flags));
+    }
+
+    /// Compares the writes of a batch of entries with the state `before` it.
+    pub(super) fn note_batch(&mut self, agent: &Agent, before: &Store) {
+        for (flags, token) in self.logged.drain(..).filter(|it| it.1.number != ANONYMOUS) {
+            if agent.gate().resolve(before, &token.secret, Duration::default).is_none() {
+                self.late.insert((flags, token.number));
+            }
+        }
+    }
+}
+
+/// What a federation asks of a secondary datacenter.
+impl World<'_> {
+    /// Whether a running server knows the management token without the primary.
+    pub(crate) fn has_copied_tokens(&self) -> bool {
+        let mut servers = self.cluster.iter().flat_map(|it| &it.hosts).filter_map(Host::server);
+        servers.any(|it| {
+            it.gate().resolve(&it.view().store, &MANAGEMENT.into(), Duration::default).is_some()
+        })
+    }
+
+    pub(crate) fn report_lack_of_tokens(&mut self, lacks: bool) {
+        self.with_cluster(|cluster, _| cluster.facts.emit(0, AclEvent::LacksTokens(lacks).into()));
+    }
+}

@@ -1,0 +1,63 @@
+//! Faults with `when`: they wait from their `at` until a server reaches their trigger.
+
+use std::collections::BTreeMap;
+
+use super::orders::Order;
+use super::{Around, Cluster, Event};
+use crate::base::nanos_text;
+use crate::engine::fact::ServerFact;
+use crate::scenario::{AimedFault, NodeIndex, Trigger};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    Waiting,
+    Triggered,
+    Begun,
+    /// Its end came first.
+    Missed,
+}
+
+/// The aimed faults whose `at` has passed, by their position in the scenario.
+pub(super) type Stages = BTreeMap<u32, (AimedFault, Stage)>;
+
+impl Cluster {
+    /// Returns whether a fault that is due must wait for its trigger.
+    pub(crate) fn defers(&mut self, fault: u32) -> bool {
+        let Some(aimed) = self.plan.aimed_fault(fault) else { return false };
+        self.aimed.entry(fault).or_insert((aimed, Stage::Waiting)).1 != Stage::Begun
+    }
+
+    /// Returns whether a fault that is to end has never begun.
+    pub(crate) fn misses(&mut self, fault: u32) -> bool {
+        let waiting = self.aimed.get_mut(&fault).filter(|it| it.1 != Stage::Begun);
+        waiting.map(|it| it.1 = Stage::Missed).is_some()
+    }
+
+    pub(super) fn trigger(&mut self, host: NodeIndex, trigger: Trigger) {
+        self.facts.emit(host, ServerFact::Triggered(trigger));
+        for (aimed, stage) in self.aimed.values_mut() {
+            if aimed.trigger == trigger && *stage == Stage::Waiting {
+                *stage = Stage::Triggered;
+                let at = self.facts.now.saturating_add(aimed.delay);
+                self.queue.push(at, Event::Strike { fault: aimed.fault, host });
+            }
+        }
+    }
+
+    /// Begins a fault that `host` has triggered.
+    pub(super) fn begin_aimed(&mut self, fault: u32, host: NodeIndex) {
+        if let Some((_, stage @ Stage::Triggered)) = self.aimed.get_mut(&fault) {
+            *stage = Stage::Begun;
+            self.prefer_follower(host);
+            self.orders.push(Order::BeginFault(fault));
+        }
+    }
+
+    pub(super) fn note_missed_faults(&self, around: &mut Around<'_>) {
+        for (aimed, _) in self.aimed.values().filter(|it| it.1 != Stage::Begun) {
+            let at = nanos_text(around.scenario.faults[aimed.fault as usize].at);
+            let when = aimed.trigger.name();
+            around.notes.push(format!("the fault at {at} with when = \"{when}\" never began."));
+        }
+    }
+}

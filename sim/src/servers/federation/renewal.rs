@@ -1,0 +1,88 @@
+//! Whether gossip has delivered the new address or id of a server. Nothing here affects the run.
+
+use uwasa_core::pool::NodeId;
+use uwasa_core::time::SECOND;
+use uwasa_core::trace::MemberStatus;
+
+use crate::engine::world::World;
+use super::Federation;
+use crate::engine::fact::{HostState, Knowledge};
+use crate::scenario::{FaultKind, Nanos, NodeIndex};
+
+/// How long gossip may take for it.
+const RENEWAL: Nanos = 90 * SECOND;
+
+/// The hosts that have got a new address or a new server within [`RENEWAL`]. `None` stands for any host.
+fn renewed<'a>(
+    world: &'a World<'_>,
+    is_new_server: impl Fn(u32) -> bool + 'a,
+) -> impl Iterator<Item = Option<NodeIndex>> + 'a {
+    let now = world.now();
+    let recent = (0..)
+        .zip(&world.scenario.faults)
+        .filter(move |(_, it)| it.at <= now && now - it.at < RENEWAL);
+    recent.filter_map(move |(index, fault)| {
+        if let FaultKind::Move { node, .. } = fault.kind {
+            Some(Some(node))
+        } else {
+            is_new_server(index).then_some(None)
+        }
+    })
+}
+
+impl Federation<'_> {
+    /// Whether an agent of a datacenter still has the former record of one of its servers.
+    pub(super) fn is_renewing(&self, datacenter: usize) -> bool {
+        let (world, plan) = (&self.datacenters[datacenter], self.plans[datacenter]);
+        let is_known = |server: NodeIndex| {
+            let record = |observer| {
+                Some(
+                    world
+                        .node(observer)?
+                        .member(NodeId(server), &world.pool)
+                        .map(|it| (it.profile, it.status)),
+                )
+            };
+            record(server).is_none_or(|own| {
+                (0..world.scenario.members_len()).filter_map(record).all(|it| it == own)
+            })
+        };
+        renewed(world, |index| plan.new_server(index).is_some()).any(|host| {
+            (0..plan.hosts()).any(|server| host.is_none_or(|it| it == server) && !is_known(server))
+        })
+    }
+
+    /// Whether each running server of `from` has the WAN address of one in `to`.
+    pub(super) fn knowledge(&self, from: usize, to: usize) -> Knowledge {
+        let up = |datacenter| {
+            let seats = (0..).zip(&self.seats);
+            seats
+                .filter(move |(_, it)| {
+                    it.datacenter == datacenter && it.seen.state == HostState::Up
+                })
+                .map(|(node, _)| node)
+        };
+        let knows = |one, other| {
+            let record = self.wan.node(one).and_then(|it| it.member(NodeId(other), &self.wan.pool));
+            record.is_some_and(|it| {
+                it.status != MemberStatus::Left
+                    && it.profile.socket_addr() == self.wan.fabric.topology.addr(other)
+            })
+        };
+        if up(from).all(|one| up(to).any(|other| knows(one, other))) {
+            return Knowledge::Known;
+        }
+        let has_moved = renewed(&self.wan, |_| false)
+            .flatten()
+            .any(|it| [from, to].contains(&self.seats[it as usize].datacenter));
+        let has_new_server = |it: usize| {
+            renewed(&self.datacenters[it], |index| self.plans[it].new_server(index).is_some())
+                .any(|host| host.is_none())
+        };
+        if has_moved || has_new_server(from) || has_new_server(to) {
+            Knowledge::Spreading
+        } else {
+            Knowledge::Missing
+        }
+    }
+}
