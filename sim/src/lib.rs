@@ -11,18 +11,25 @@ mod base;
 pub mod check;
 #[cfg(not(target_arch = "wasm32"))]
 pub mod cli;
+pub mod command_line;
 mod compat;
 #[doc(hidden)]
 pub mod engine;
 #[doc(hidden)]
 pub mod play;
+mod program;
 pub mod report;
 mod results;
 #[doc(hidden)]
 pub mod run;
 pub mod scenario;
 mod search;
+mod servers;
+mod snapshot;
 mod study;
+#[cfg(test)]
+mod testing;
+mod whole;
 
 #[doc(hidden)]
 pub use crate::compat::{
@@ -30,4 +37,4 @@ pub use crate::compat::{
     metrics, net, oracle, outcome, papers, queue, runner, shrink, streams, swarm, sweep, topology,
     tune, why, world,
 };
-pub use crate::report::snapshot::{SnapshotError, snapshot};
+pub use crate::snapshot::{SnapshotError, snapshot};

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use uwasa_core::collections::Order as _;
 
-use super::{Finding, INVARIANTS};
+use super::Finding;
 use crate::scenario::Nanos;
+use crate::scenario::invariants::INVARIANTS;
 
-pub(super) const UNCHECKED: &str = "`unchecked` in the scenario";
+pub(crate) const UNCHECKED: &str = "`unchecked` in the scenario";
+pub(crate) const WRONG_CLOCK: &str = "a clock fault on a server";
 pub(super) const TOO_LARGE: &str = "more than 1,000 nodes";
 
 /// Virtual time by invariant, summed over gossip pools and runs.
@@ -31,7 +33,7 @@ pub(crate) struct Excuse {
 
 impl Excuses {
     /// Adds a checker at the end of a run of this length.
-    pub(super) fn record(&mut self, name: &'static str, finding: &Finding, length: Nanos) {
+    pub(crate) fn record(&mut self, name: &'static str, finding: &Finding, length: Nanos) {
         *self.applied.entry(name).or_default() += u128::from(length);
         for &(reason, time) in &finding.excused {
             *self.off.entry((name, reason)).or_default() += u128::from(time.min(length));
@@ -39,7 +41,7 @@ impl Excuses {
     }
 
     /// Adds a checker that did not run at all.
-    pub(super) fn record_off(&mut self, name: &'static str, reason: &'static str, length: Nanos) {
+    pub(crate) fn record_off(&mut self, name: &'static str, reason: &'static str, length: Nanos) {
         let mut finding = Finding::default();
         finding.excuse(reason, length);
         self.record(name, &finding, length);

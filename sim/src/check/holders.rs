@@ -28,7 +28,7 @@ impl Cause {
             Self::SemaphoreSessionEnded => {
                 "a session that ended with its node; semaphores have no lock delay"
             }
-            Self::Clock => super::server::WRONG_CLOCK,
+            Self::Clock => super::excuses::WRONG_CLOCK,
             Self::Replaced => "a restore or another cluster",
         }
     }

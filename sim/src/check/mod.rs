@@ -1,4 +1,4 @@
-//! Invariants of the protocol, checked during a run. `invariants.rs` lists them; `oracle` keeps the ground truth for metrics.
+//! Invariants of the protocol, checked during a run. `invariants.rs` has those of gossip; `oracle` keeps the ground truth for metrics.
 //!
 //! A checker observes the kinds of [`Fact`] it names and says at the end whether the invariant held, was broken, or was never
 //! put to the test. It must not trust what it judges: what it needs to know about nodes it keeps from the facts itself, or
@@ -9,9 +9,7 @@
     reason = "a checker gets the kinds of facts it names, and picks what it wants of them"
 )]
 
-mod acl;
-mod api;
-mod excuses;
+pub(crate) mod excuses;
 mod groups;
 pub(crate) mod holders;
 mod invariants;
@@ -19,31 +17,27 @@ pub mod limits;
 mod network;
 pub(crate) mod oracle;
 mod pairs;
-mod parse;
 pub mod phase;
 mod places;
 mod rare;
-mod server;
 mod tampering;
 #[cfg(test)]
 mod testing;
 mod verdict;
 mod views;
-mod wan;
 
 use uwasa_core::trace::Trace;
 
 #[doc(hidden)]
 pub use crate::compat::check::*;
 use crate::engine::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
+use crate::scenario::invariants::{Definition, INVARIANTS, Scope};
 use crate::scenario::{Datacenter, Nanos};
 pub(crate) use excuses::{Excuse, Excuses};
-use invariants::{Definition, INVARIANTS, Scope};
 use phase::Phase;
 pub(crate) use rare::RareStates;
 use tampering::Topic;
 pub use verdict::{Invariant, Standing, Violation};
-pub(crate) use wan::WanCheckers;
 
 /// Nodes above which invariants that keep something per pair of nodes are not checked.
 pub const PAIRS_NODES_MAX: usize = 1_000;
@@ -51,9 +45,9 @@ pub const PAIRS_NODES_MAX: usize = 1_000;
 /// What a checker has found so far.
 #[derive(Clone, Debug, Default)]
 pub struct Finding {
-    exercised: u64,
-    violations: u64,
-    first: Option<Violation>,
+    pub(crate) exercised: u64,
+    pub(crate) violations: u64,
+    pub(crate) first: Option<Violation>,
     /// For how long the checker was off, by reason.
     excused: Vec<(&'static str, Nanos)>,
 }
@@ -73,14 +67,14 @@ impl Finding {
     }
 
     /// The checker was off for this long.
-    fn excuse(&mut self, reason: &'static str, time: Nanos) {
+    pub(crate) fn excuse(&mut self, reason: &'static str, time: Nanos) {
         match self.excused.iter_mut().find(|it| it.0 == reason) {
             Some((_, total)) => *total = total.saturating_add(time),
             None => self.excused.extend((time > 0).then_some((reason, time))),
         }
     }
 
-    fn standing(&self) -> Standing {
+    pub(crate) fn standing(&self) -> Standing {
         match (self.violations, self.exercised) {
             (0, 0) => Standing::Unknown,
             (0, _) => Standing::Pass,
@@ -88,7 +82,7 @@ impl Finding {
         }
     }
 
-    fn verdict(self, name: &'static str) -> Invariant {
+    pub(crate) fn verdict(self, name: &'static str) -> Invariant {
         let standing = self.standing();
         let Self { exercised, violations, first, .. } = self;
         Invariant { name, standing, exercised, violations, first }
@@ -219,9 +213,21 @@ trait GossipChecker: std::fmt::Debug + Send {
     fn finish(&mut self, _at: Nanos, _stage: Stage<'_>, _finding: &mut Finding) {}
 }
 
+/// The checkers of a world's application, which a plugin brings.
+pub(crate) trait ServerCheckers: std::fmt::Debug + Send {
+    /// Observes a fact of gossip.
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>);
+
+    /// Observes a fact of a server, an agent or a client.
+    fn observe_server(&mut self, moment: Moment, fact: &ServerFact);
+
+    /// The findings if the run ends at this time, by the names of their invariants.
+    fn findings(&mut self, at: Nanos) -> Vec<(&'static str, Finding)>;
+}
+
 /// What checkers remember. Nothing depends on the order of entries; the hasher is fixed all the same.
-type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::FixedState>;
-type Set<K> = hashbrown::HashSet<K, foldhash::fast::FixedState>;
+pub(crate) type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::FixedState>;
+pub(crate) type Set<K> = hashbrown::HashSet<K, foldhash::fast::FixedState>;
 
 /// The names of all invariants, in the order of verdicts.
 #[must_use]
@@ -232,13 +238,13 @@ pub fn names() -> Vec<&'static str> {
 /// The names of those that apply to a datacenter. For the WAN pool, those of the whole federation.
 pub(crate) fn names_for(datacenter: &Datacenter) -> Vec<&'static str> {
     let applies = |scope| match scope {
-        Scope::Gossip(_) | Scope::Pairs(_) => true,
-        Scope::Strangers(_) => datacenter.has_strangers(),
-        Scope::Cluster(_) => datacenter.is_wan || datacenter.servers().is_some(),
-        Scope::Api(_) => datacenter.servers().is_some_and(|it| !it.api.is_empty()),
-        Scope::Acl(_) => datacenter.has_token_clients,
-        Scope::Replication(_) => datacenter.is_wan && datacenter.has_token_clients,
-        Scope::Wan(_) => datacenter.is_wan,
+        Scope::Gossip | Scope::Pairs => true,
+        Scope::Strangers => datacenter.has_strangers(),
+        Scope::Cluster => datacenter.is_wan || datacenter.servers().is_some(),
+        Scope::Api => datacenter.servers().is_some_and(|it| !it.api.is_empty()),
+        Scope::Acl => datacenter.has_token_clients,
+        Scope::Replication => datacenter.is_wan && datacenter.has_token_clients,
+        Scope::Wan => datacenter.is_wan,
     };
     INVARIANTS.iter().filter(|it| applies(it.scope)).map(|it| it.name).collect()
 }
@@ -250,20 +256,20 @@ pub(crate) fn statement_of(name: &str) -> &'static str {
 
 /// The checker of one invariant during a run.
 #[derive(Debug)]
-struct Active<C: ?Sized> {
-    name: &'static str,
-    checker: Box<C>,
-    finding: Finding,
+pub(crate) struct Active<C: ?Sized> {
+    pub(crate) name: &'static str,
+    pub(crate) checker: Box<C>,
+    pub(crate) finding: Finding,
 }
 
 /// The checkers that `build` makes for the `wanted` invariants.
-fn activate<C: ?Sized>(
+pub(crate) fn activate<C: ?Sized>(
     wanted: &dyn Fn(&str) -> bool,
-    build: impl Fn(Scope) -> Option<Box<C>>,
+    build: impl Fn(&str, Scope) -> Option<Box<C>>,
 ) -> Vec<Active<C>> {
     let mut all = Vec::new();
     for &Definition { name, scope, .. } in INVARIANTS.iter().filter(|it| wanted(it.name)) {
-        all.extend(build(scope).map(|checker| Active {
+        all.extend(build(name, scope).map(|checker| Active {
             name,
             checker,
             finding: Finding::default(),
@@ -276,7 +282,7 @@ fn activate<C: ?Sized>(
 #[derive(Debug)]
 pub struct Invariants {
     gossip: Vec<Active<dyn GossipChecker>>,
-    servers: Option<server::Checkers>,
+    servers: Option<Box<dyn ServerCheckers>>,
     /// For each kind of fact, the positions of its checkers in `gossip`.
     by_kind: [Vec<usize>; KINDS],
     phase: Phase,
@@ -286,25 +292,31 @@ pub struct Invariants {
 
 impl Invariants {
     /// All that apply and that the scenario does not exclude.
-    pub(crate) fn of(datacenter: &Datacenter) -> Self {
-        Self::only(datacenter, &|name| !datacenter.unchecked.iter().any(|it| it == name))
+    pub(crate) fn of(datacenter: &Datacenter, servers: Option<Box<dyn ServerCheckers>>) -> Self {
+        Self::only(datacenter, servers, &|name| datacenter.checks(name))
     }
 
-    pub(crate) fn only(datacenter: &Datacenter, wanted: &dyn Fn(&str) -> bool) -> Self {
-        let gossip = activate(wanted, |scope| match scope {
-            Scope::Pairs(_) if datacenter.nodes.len() > PAIRS_NODES_MAX => None,
-            Scope::Strangers(build) => datacenter.has_strangers().then(|| build(datacenter)),
-            Scope::Gossip(build) | Scope::Pairs(build) => Some(build(datacenter)),
-            _ => None,
+    pub(crate) fn only(
+        datacenter: &Datacenter,
+        servers: Option<Box<dyn ServerCheckers>>,
+        wanted: &dyn Fn(&str) -> bool,
+    ) -> Self {
+        let gossip = activate(wanted, |name, scope| {
+            let applies = match scope {
+                Scope::Gossip => true,
+                Scope::Pairs => datacenter.nodes.len() <= PAIRS_NODES_MAX,
+                Scope::Strangers => datacenter.has_strangers(),
+                _ => false,
+            };
+            applies.then(|| invariants::checker(name, datacenter))
         });
         let mut by_kind: [Vec<usize>; KINDS] = Default::default();
         for (index, it) in gossip.iter().enumerate() {
             it.checker.kinds().iter().for_each(|kind| by_kind[*kind as usize].push(index));
         }
-        let servers = server::Checkers::new(datacenter, wanted);
         let names = names_for(datacenter);
         let off = INVARIANTS.iter().filter(|it| names.contains(&it.name)).filter_map(|it| {
-            let is_gossip = matches!(it.scope, Scope::Gossip(_) | Scope::Pairs(_));
+            let is_gossip = matches!(it.scope, Scope::Gossip | Scope::Pairs);
             if !wanted(it.name) {
                 return (is_gossip || !datacenter.is_wan).then_some((it.name, excuses::UNCHECKED));
             }
@@ -359,4 +371,9 @@ impl Invariants {
         self.off.iter().for_each(|(name, reason)| excuses.record_off(name, reason, at));
         (verdicts, excuses)
     }
+}
+
+/// A time in whole seconds, for messages.
+pub(crate) fn seconds(time: Nanos) -> String {
+    format!("{} s", time / uwasa_core::time::SECOND)
 }

@@ -41,7 +41,7 @@ impl Stand {
     }
 
     fn of(name: &str, world: World<'static>, scenario: &'static Datacenter) -> Self {
-        let invariants = Some(Invariants::only(scenario, &|it| it == name));
+        let invariants = Some(Invariants::only(scenario, None, &|it| it == name));
         let mut stand = Self { world, scenario, invariants, verdict: None, at: 0 };
         for node in 0..scenario.members_len() {
             stand.observe(node, &Fact::Started { life: 1, restored: None });

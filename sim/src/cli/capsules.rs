@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::shrink;
+use crate::program::Program;
 use crate::results::outcome::Outcome;
 use crate::scenario::config_files::Configured;
 use crate::search::capsule::Capsule;
@@ -14,6 +15,7 @@ use crate::search::swarm::trial::{Failure, Trial, run_text};
 pub(super) fn write(
     configured: &Configured,
     outcome: &Outcome,
+    program: &Program,
     out: &Path,
 ) -> Result<Vec<PathBuf>, String> {
     let (mut files, mut trials) = (Vec::new(), BTreeMap::new());
@@ -22,11 +24,17 @@ pub(super) fn write(
     {
         let (text, seed) = (Document(configured.standalone()).render(), first.seed);
         // The stand-ins for gossip keys change the trace hash, so the capsule gets a run of its own.
-        let trial = trials.entry(seed).or_insert_with(|| run_text(&text, seed, name)).as_ref();
+        let trial = trials
+            .entry(seed)
+            .or_insert_with(|| run_text(&text, program.plugin, seed, name))
+            .as_ref();
         let seen = Failure { invariant: name.into(), at: first.at, text: first.text.clone() };
         let failure = trial.and_then(|it| it.failure(name)).unwrap_or(&seen);
         let file = out.join(format!("{}.capsule.toml", file_name(name, seed)));
-        shrink::write(&file, &Capsule::new(&text, seed, trial.and_then(Trial::hash), failure))?;
+        shrink::write(
+            &file,
+            &Capsule::new(&text, seed, trial.and_then(Trial::hash), failure, program.commit),
+        )?;
         files.push(file);
     }
     Ok(files)

@@ -12,6 +12,7 @@ use super::run::Seeds;
 use super::simulate::Batch;
 use super::{Console, Exit, interrupt};
 use crate::base::counted;
+use crate::program::Program;
 use crate::results::metric_table::{RECOVERY, Unit};
 use crate::results::outcome::figure;
 use crate::run::Run;
@@ -42,10 +43,10 @@ Exit codes:
 pub(super) struct CompareArgs {
     /// Scenario file of side A
     #[arg(value_name = "A")]
-    a: PathBuf,
+    pub(super) a: PathBuf,
     /// Scenario file of side B; defaults to A
     #[arg(value_name = "B")]
-    b: Option<PathBuf>,
+    pub(super) b: Option<PathBuf>,
     /// Seeds instead of those in A: a count (seeds 1 to N) or a range a..b
     #[arg(long, value_name = "N|a..b", value_parser = Seeds::parse)]
     seeds: Option<Seeds>,
@@ -54,21 +55,21 @@ pub(super) struct CompareArgs {
     jobs: Option<u16>,
     /// Change a value on both sides: network.loss=0.25
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    sets: Vec<String>,
+    pub(super) sets: Vec<String>,
     /// Change a value of A only
     #[arg(long = "set-a", value_name = "KEY=VALUE")]
-    sets_a: Vec<String>,
+    pub(super) sets_a: Vec<String>,
     /// Change a value of B only
     #[arg(long = "set-b", value_name = "KEY=VALUE")]
-    sets_b: Vec<String>,
+    pub(super) sets_b: Vec<String>,
     #[command(flatten)]
-    config: ConfigFlags,
+    pub(super) config: ConfigFlags,
     /// An agent's configuration file or directory for A only; can be repeated
     #[arg(long, value_name = "PATH")]
-    config_a: Vec<PathBuf>,
+    pub(super) config_a: Vec<PathBuf>,
     /// An agent's configuration file or directory for B only; can be repeated
     #[arg(long, value_name = "PATH")]
-    config_b: Vec<PathBuf>,
+    pub(super) config_b: Vec<PathBuf>,
     /// Print only the comparison, as JSON
     #[arg(long)]
     json: bool,
@@ -100,9 +101,10 @@ fn load_sides(
     args: &CompareArgs,
     files: [&PathBuf; 2],
     sets: &[Vec<String>; 2],
+    program: &Program,
     console: &mut Console,
 ) -> Option<[Configured; 2]> {
-    let shared = args.config.read(console)?;
+    let shared = args.config.read(program, console)?;
     let [a, b] = [(0, &args.config_a), (1, &args.config_b)].map(|(side, own)| {
         let config = shared.and(own).map_err(|error| console.error(error.to_string())).ok()?;
         announce(config.load(files[side], &sets[side]), console)
@@ -110,7 +112,7 @@ fn load_sides(
     Some([a?, b?])
 }
 
-pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
+pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Console) -> Exit {
     let sets = |own: &[String]| [args.sets.as_slice(), own].concat();
     let sets = [sets(&args.sets_a), sets(&args.sets_b)];
     let files = [&args.a, args.b.as_ref().unwrap_or(&args.a)];
@@ -118,10 +120,10 @@ pub(super) fn compare(args: &CompareArgs, console: &mut Console) -> Exit {
         console.error("both sides are the same: name a second file, or give --set-a or --set-b, or --config-a or --config-b");
         return Exit::Input;
     }
-    let Some([a, b]) = load_sides(args, files, &sets, console) else { return Exit::Input };
+    let Some([a, b]) = load_sides(args, files, &sets, program, console) else { return Exit::Input };
     let (sets, a, b) = ([a.sets, b.sets], a.spec, b.spec);
     let seeds = args.seeds.as_ref().map_or_else(|| a.root().seeds.clone(), |seeds| seeds.0.clone());
-    let (seeds, comparison) = match both_sides(args, [&a, &b], seeds, console) {
+    let (seeds, comparison) = match both_sides(args, [&a, &b], seeds, program, console) {
         Ok(done) => done,
         Err(exit) => return exit,
     };
@@ -165,11 +167,17 @@ fn both_sides(
     args: &CompareArgs,
     scenarios: [&Spec; 2],
     seeds: Vec<u64>,
+    program: &Program,
     console: &mut Console,
 ) -> Result<(Vec<u64>, Comparison), Exit> {
     let stop = interrupt::listen("comparing the seeds that finished on both sides");
-    let batch =
-        Batch { jobs: args.jobs, history: None, quiet: args.json || args.quiet, stop: &stop };
+    let batch = Batch {
+        plugin: program.plugin,
+        jobs: args.jobs,
+        history: None,
+        quiet: args.json || args.quiet,
+        stop: &stop,
+    };
     let mut sides = Vec::new();
     for spec in scenarios {
         sides.push(batch.runs(spec, &seeds, console)?.0);

@@ -6,6 +6,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_pars
 use uwasa_core::collections::Order as _;
 
 use super::Console;
+use crate::program::Program;
 use crate::scenario::ScenarioErrors;
 use crate::scenario::config_files::{Account, ConfigFiles, Configured};
 
@@ -36,8 +37,10 @@ impl ConfigFlags {
     }
 
     /// Reads the files, or reports why not.
-    pub(super) fn read(&self, console: &mut Console) -> Option<ConfigFiles> {
-        ConfigFiles::read(&self.paths, crate::check::names())
+    pub(super) fn read(&self, program: &Program, console: &mut Console) -> Option<ConfigFiles> {
+        program
+            .config_files()
+            .and(&self.paths)
             .map_err(|error| console.error(error.to_string()))
             .ok()
     }

@@ -8,7 +8,7 @@ use uwasa_core::text::shown;
 use super::Exit;
 
 /// Standard output and standard error. A reader that goes away (`sim list | head -1`) ends the output, not the run.
-pub(super) struct Console {
+pub(crate) struct Console {
     out: BufWriter<io::StdoutLock<'static>>,
     state: Output,
 }
@@ -20,22 +20,22 @@ enum Output {
 }
 
 impl Console {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { out: BufWriter::new(io::stdout().lock()), state: Output::Open }
     }
 
     /// One line on standard output, whatever the text holds.
-    pub(super) fn line(&mut self, text: impl AsRef<str>) {
+    pub(crate) fn line(&mut self, text: impl AsRef<str>) {
         self.raw(&shown(text.as_ref().trim_end(), ""));
     }
 
     /// A text of several lines on standard output. What users wrote in it must not break lines of its own.
-    pub(super) fn lines(&mut self, text: &str) {
+    pub(crate) fn lines(&mut self, text: &str) {
         text.lines().for_each(|line| self.line(line));
     }
 
     /// JSON on standard output, as it is.
-    pub(super) fn json(&mut self, document: impl Display) {
+    pub(crate) fn json(&mut self, document: impl Display) {
         self.raw(&document.to_string());
     }
 
@@ -47,7 +47,7 @@ impl Console {
     }
 
     /// Shows what was written so far.
-    pub(super) fn flush(&mut self) {
+    pub(crate) fn flush(&mut self) {
         if let Output::Open = self.state {
             let flushed = self.out.flush();
             self.note(flushed);
@@ -55,14 +55,14 @@ impl Console {
     }
 
     /// One line on standard error, after everything on standard output.
-    pub(super) fn error(&mut self, text: impl AsRef<str>) {
+    pub(crate) fn error(&mut self, text: impl AsRef<str>) {
         self.flush();
         // A closed standard error cannot be reported.
         let _closed = writeln!(io::stderr().lock(), "{}", shown(text.as_ref(), ""));
     }
 
     /// A text of several lines on standard error, as [`Console::lines`].
-    pub(super) fn errors(&mut self, text: &str) {
+    pub(crate) fn errors(&mut self, text: &str) {
         text.lines().for_each(|line| self.error(line));
     }
 
@@ -74,7 +74,7 @@ impl Console {
         }
     }
 
-    pub(super) fn finish(mut self) -> Exit {
+    pub(crate) fn finish(mut self) -> Exit {
         self.flush();
         let state = std::mem::replace(&mut self.state, Output::Closed);
         // What a broken pipe left in the buffer must not be written again on drop.

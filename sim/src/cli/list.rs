@@ -8,7 +8,8 @@ use uwasa_core::collections::Order as _;
 
 use super::{Console, Exit};
 use crate::base::{counted, grouped};
-use crate::scenario::{FOLDER, Spec, format_duration, library, read};
+use crate::program::Program;
+use crate::scenario::{FOLDER, Library, Spec, format_duration};
 
 /// Arguments of `sim list`.
 #[derive(Debug, Args)]
@@ -22,7 +23,7 @@ pub(super) struct ListArgs {
 const AFTER_HELP: &str = "The library's scenarios are built into the program, so sim run 52-nodes works in any directory. A file 52-nodes.toml
 in the current directory or in ./scenarios overrides the built-in one.";
 
-pub(super) fn list(args: &ListArgs, console: &mut Console) -> Exit {
+pub(super) fn list(args: &ListArgs, program: &Program, console: &mut Console) -> Exit {
     let files = match &args.dir {
         Some(dir) => match scenario_files(dir) {
             Ok(files) if files.is_empty() => {
@@ -35,12 +36,12 @@ pub(super) fn list(args: &ListArgs, console: &mut Console) -> Exit {
                 return Exit::Input;
             }
         },
-        None => known(),
+        None => known(program.library),
     };
     let mut rows = vec![["name", "nodes", "duration", "seeds", "title"].map(String::from)];
     let mut broken = Vec::new();
     for file in &files {
-        match read(file).and_then(|text| Spec::parse(&text, file, &[])) {
+        match program.library.read(file).and_then(|text| Spec::parse(&text, file, &[])) {
             Ok(spec) => rows.push([
                 spec.root().name.clone(),
                 grouped(spec.hosts_len() as u64),
@@ -66,11 +67,11 @@ pub(super) fn list(args: &ListArgs, console: &mut Console) -> Exit {
 }
 
 /// What can be run by its name: the files in the directory for scenarios, and what is built in and has no file there.
-fn known() -> Vec<PathBuf> {
+fn known(library: &Library) -> Vec<PathBuf> {
     let mut files = scenario_files(Path::new(FOLDER)).unwrap_or_default();
     let is_there = |name: &str| files.iter().any(|file| file.file_stem() == Some(name.as_ref()));
     let built_in: Vec<PathBuf> =
-        library::names().filter(|name| !is_there(name)).map(PathBuf::from).collect();
+        library.names().filter(|name| !is_there(name)).map(PathBuf::from).collect();
     files.extend(built_in);
     files.order_by_key(|file| file.with_extension("toml").file_name().map(ToOwned::to_owned));
     files

@@ -5,14 +5,15 @@ mod capsules;
 mod ci;
 mod compare;
 mod config_flags;
-mod console;
+pub(crate) mod console;
 mod flight;
 mod interrupt;
 mod list;
 mod merge;
+mod needs;
 mod overlay;
 mod papers;
-mod play;
+pub(crate) mod play;
 mod progress;
 mod replay;
 mod run;
@@ -27,15 +28,16 @@ mod why;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use self::config_flags::ConfigFlags;
 use self::console::Console;
+use crate::program::Program;
 use crate::scenario::config_files::Configured;
 
 /// How a verb ended. Ordered from best to worst; several files give the worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Exit {
+pub(crate) enum Exit {
     /// Done, and every expectation met.
     Met = 0,
     /// An expectation was missed.
@@ -48,7 +50,7 @@ enum Exit {
 
 /// Deterministic cluster simulator: a scenario and a seed always give the same run.
 #[derive(Debug, Parser)]
-#[command(name = "sim", version, after_help = EXIT_CODES, arg_required_else_help = true)]
+#[command(name = "sim", bin_name = "sim", version, after_help = EXIT_CODES, arg_required_else_help = true)]
 struct Cli {
     #[command(subcommand)]
     verb: Verb,
@@ -112,38 +114,52 @@ impl Sets {
     }
 }
 
-/// Runs the command line of this process.
-#[must_use]
-pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
-        Err(error) => {
-            // Help and version are no errors: clap knows the code. A closed pipe changes nothing.
-            let code = u8::try_from(error.exit_code()).unwrap_or(2);
-            let _closed = error.print();
-            return ExitCode::from(code);
+/// The command line of this process.
+pub(crate) struct Invocation {
+    verb: Verb,
+    program: &'static Program,
+}
+
+impl Invocation {
+    /// # Errors
+    /// The exit code, after the help, the version or a usage error has been printed.
+    pub(crate) fn parse(program: &'static Program) -> Result<Self, ExitCode> {
+        let version = format!("{} (commit {})", env!("CARGO_PKG_VERSION"), program.commit);
+        let matches = Cli::command().long_version(&*version.leak()).try_get_matches();
+        match matches.and_then(|it| Cli::from_arg_matches(&it)) {
+            Ok(Cli { verb }) => Ok(Self { verb, program }),
+            Err(error) => {
+                // Help and version are no errors: clap knows the code. A closed pipe changes nothing.
+                let code = u8::try_from(error.exit_code()).unwrap_or(2);
+                let _closed = error.print();
+                Err(ExitCode::from(code))
+            }
         }
-    };
-    let mut console = Console::new();
-    let exit = match cli.verb {
-        Verb::Run(args) => run::run(&args, &mut console),
-        Verb::Play(args) => play::play(&args, &mut console),
-        Verb::Validate(args) => validate::validate(&args, &mut console),
-        Verb::List(args) => list::list(&args, &mut console),
-        Verb::Replay(args) => replay::replay(&args, &mut console),
-        Verb::Why(args) => why::why(&args, &mut console),
-        Verb::Swarm(args) => swarm::swarm(&args, &mut console),
-        Verb::Shrink(args) => shrink::shrink(&args, &mut console),
-        Verb::Overlay(args) => overlay::overlay(&args, &mut console),
-        Verb::Sweep(args) => sweep::sweep(&args, &mut console),
-        Verb::Merge(args) => merge::merge(&args, &mut console),
-        Verb::Compare(args) => compare::compare(&args, &mut console),
-        Verb::Tune(args) => tune::tune(&args, &mut console),
-        Verb::Audit(args) => audit::audit(&args, &mut console),
-        Verb::Papers(args) => papers::papers(&args, &mut console),
-    };
-    let exit = exit.max(console.finish());
-    ExitCode::from(interrupt::code().unwrap_or(exit as u8))
+    }
+
+    /// Runs the command. A program without servers must ask [`Self::needs_servers`] first.
+    pub(crate) fn run(self, play: Option<play::Play>) -> ExitCode {
+        let (program, mut console) = (self.program, Console::new());
+        let exit = match self.verb {
+            Verb::Run(args) => run::run(&args, program, &mut console),
+            Verb::Play(args) => play.expect("the page comes with the servers")(&args, &mut console),
+            Verb::Validate(args) => validate::validate(&args, program, &mut console),
+            Verb::List(args) => list::list(&args, program, &mut console),
+            Verb::Replay(args) => replay::replay(&args, program, &mut console),
+            Verb::Why(args) => why::why(&args, program, &mut console),
+            Verb::Swarm(args) => swarm::swarm(&args, program, &mut console),
+            Verb::Shrink(args) => shrink::shrink(&args, program, &mut console),
+            Verb::Overlay(args) => overlay::overlay(&args, program, &mut console),
+            Verb::Sweep(args) => sweep::sweep(&args, program, &mut console),
+            Verb::Merge(args) => merge::merge(&args, &mut console),
+            Verb::Compare(args) => compare::compare(&args, program, &mut console),
+            Verb::Tune(args) => tune::tune(&args, &mut console),
+            Verb::Audit(args) => audit::audit(&args, &mut console),
+            Verb::Papers(args) => papers::papers(&args, program, &mut console),
+        };
+        let exit = exit.max(console.finish());
+        ExitCode::from(interrupt::code().unwrap_or(exit as u8))
+    }
 }
 
 /// Starts the threads of this process: so many, or one per core.
@@ -153,8 +169,13 @@ fn start_threads(jobs: Option<u16>) -> Result<(), rayon::ThreadPoolBuildError> {
 }
 
 /// Loads every file and reports all problems of all of them; `None` if there are any.
-fn load_all(files: &[PathBuf], sets: &Sets, console: &mut Console) -> Option<Vec<Configured>> {
-    let config = sets.config.read(console)?;
+fn load_all(
+    files: &[PathBuf],
+    sets: &Sets,
+    program: &Program,
+    console: &mut Console,
+) -> Option<Vec<Configured>> {
+    let config = sets.config.read(program, console)?;
     let loaded: Vec<_> = files.iter().map(|file| config.load(file, &sets.sets)).collect();
     for errors in loaded.iter().filter_map(|result| result.as_ref().err()) {
         console.errors(&errors.to_string());
@@ -163,15 +184,18 @@ fn load_all(files: &[PathBuf], sets: &Sets, console: &mut Console) -> Option<Vec
 }
 
 /// Loads one file. Its problems, or what became of the keys of the configuration files, go to standard error.
-fn load_one(file: &Path, sets: &Sets, console: &mut Console) -> Option<Configured> {
-    let loaded = sets.config.read(console)?.load(file, &sets.sets);
+fn load_one(
+    file: &Path,
+    sets: &Sets,
+    program: &Program,
+    console: &mut Console,
+) -> Option<Configured> {
+    let loaded = sets.config.read(program, console)?.load(file, &sets.sets);
     config_flags::announce(loaded, console)
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     #[test]

@@ -8,6 +8,7 @@ use super::run::Seeds;
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, interrupt, load_one};
 use crate::base::folder;
+use crate::program::Program;
 use crate::report::overlay::{self, Measured, OverlayError};
 
 /// Arguments of `sim overlay`.
@@ -15,7 +16,7 @@ use crate::report::overlay::{self, Measured, OverlayError};
 pub(super) struct OverlayArgs {
     /// Scenario file
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    pub(super) file: PathBuf,
     /// Measurements: the output of `agent swarm -report`, from any number of runs
     #[arg(long, value_name = "FILE")]
     measured: PathBuf,
@@ -26,11 +27,13 @@ pub(super) struct OverlayArgs {
     #[arg(long, value_name = "DIR", default_value = "reports/validation")]
     out: PathBuf,
     #[command(flatten)]
-    sets: Sets,
+    pub(super) sets: Sets,
 }
 
-pub(super) fn overlay(args: &OverlayArgs, console: &mut Console) -> Exit {
-    let Some(configured) = load_one(&args.file, &args.sets, console) else { return Exit::Input };
+pub(super) fn overlay(args: &OverlayArgs, program: &Program, console: &mut Console) -> Exit {
+    let Some(configured) = load_one(&args.file, &args.sets, program, console) else {
+        return Exit::Input;
+    };
     let [scenario] = &configured.spec.datacenters[..] else {
         console.error(format!("{}: has several datacenters, and `agent swarm` measures one: use the scenario that it ran", args.file.display()));
         return Exit::Input;
@@ -48,7 +51,8 @@ pub(super) fn overlay(args: &OverlayArgs, console: &mut Console) -> Exit {
         return Exit::Failed;
     }
     let stop = interrupt::listen("plotting the finished seeds");
-    let batch = Batch { jobs: None, history: None, quiet: false, stop: &stop };
+    let batch =
+        Batch { plugin: program.plugin, jobs: None, history: None, quiet: false, stop: &stop };
     let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
     let results: Vec<_> = match batch.runs(&configured.spec, seeds, console) {
         Ok((runs, _)) if runs.is_empty() => return Exit::Met,

@@ -6,6 +6,7 @@ use clap::{Args, ValueEnum};
 
 use super::{Console, Exit, interrupt};
 use crate::base::folder;
+use crate::program::Program;
 use crate::study::papers::{self, Effort, Paper, PapersError};
 
 const EXAMPLES: &str = "\
@@ -65,7 +66,7 @@ impl Name {
     }
 }
 
-pub(super) fn papers(args: &PapersArgs, console: &mut Console) -> Exit {
+pub(super) fn papers(args: &PapersArgs, program: &Program, console: &mut Console) -> Exit {
     let jobs = args
         .jobs
         .map_or_else(|| std::thread::available_parallelism().map_or(1, usize::from), usize::from);
@@ -89,7 +90,15 @@ pub(super) fn papers(args: &PapersArgs, console: &mut Console) -> Exit {
     let mut exit = Exit::Met;
     let all = chosen.len();
     for (finished, paper) in chosen.into_iter().enumerate() {
-        let done = match papers::reproduce_until(paper, effort, jobs, &args.out, &log, &stop) {
+        let done = match papers::reproduce_until(
+            program.library,
+            paper,
+            effort,
+            jobs,
+            &args.out,
+            &log,
+            &stop,
+        ) {
             Ok(Some(done)) => done,
             Ok(None) => {
                 console.error(format!(

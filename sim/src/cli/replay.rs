@@ -8,9 +8,10 @@ use clap::Args;
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, config_flags, flight};
 use crate::base::counted;
+use crate::program::Program;
 use crate::report::terminal;
-use crate::scenario::{Nanos, Spec, format_duration, read};
-use crate::search::capsule::{COMMIT, Capsule};
+use crate::scenario::{Nanos, Spec, format_duration};
+use crate::search::capsule::Capsule;
 use crate::search::swarm::trial::{REPLAY, Trial};
 
 /// What it means that a capsule with servers passes with another trace hash.
@@ -24,7 +25,7 @@ const OTHER_RUN: [&str; 2] = [
 pub(super) struct ReplayArgs {
     /// Scenario file, a capsule that `sim swarm` wrote, or the file of an agent's -flight-recorder
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    pub(super) file: PathBuf,
     /// The seed to run; a capsule has its own
     #[arg(long, value_name = "S")]
     seed: Option<u64>,
@@ -32,10 +33,10 @@ pub(super) struct ReplayArgs {
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]
-    sets: Sets,
+    pub(super) sets: Sets,
 }
 
-pub(super) fn replay(args: &ReplayArgs, console: &mut Console) -> Exit {
+pub(super) fn replay(args: &ReplayArgs, program: &Program, console: &mut Console) -> Exit {
     if flight::is_one(&args.file) {
         if args.seed.is_some() || !args.sets.is_empty() {
             console.error("a flight recording has its own settings: leave out --seed, --set and --config-file");
@@ -48,7 +49,7 @@ pub(super) fn replay(args: &ReplayArgs, console: &mut Console) -> Exit {
         );
     }
     // Read once: a pipe has no second time.
-    let text = match read(&args.file) {
+    let text = match program.library.read(&args.file) {
         Ok(text) => text,
         Err(_) if flight::is_other_binary(&args.file) => {
             console.error(format!(
@@ -72,21 +73,21 @@ pub(super) fn replay(args: &ReplayArgs, console: &mut Console) -> Exit {
     }
     if Capsule::is_one(&text) {
         return match Capsule::parse(&text) {
-            Ok(capsule) => replay_capsule(args, &capsule, console),
+            Ok(capsule) => replay_capsule(args, &capsule, program, console),
             Err(error) => {
                 console.errors(&format!("{}: {error}", args.file.display()));
                 Exit::Input
             }
         };
     }
-    let Some(config) = args.sets.config.read(console) else { return Exit::Input };
+    let Some(config) = args.sets.config.read(program, console) else { return Exit::Input };
     match config_flags::announce(config.parse(&text, &args.file, &args.sets.sets), console) {
-        Some(configured) => replay_seed(args, &configured.spec, console),
+        Some(configured) => replay_seed(args, &configured.spec, program, console),
         None => Exit::Input,
     }
 }
 
-fn replay_seed(args: &ReplayArgs, spec: &Spec, console: &mut Console) -> Exit {
+fn replay_seed(args: &ReplayArgs, spec: &Spec, program: &Program, console: &mut Console) -> Exit {
     let Some(seed) = args.seed else {
         console.error(format!(
             "{}: is a scenario, not a capsule, so it needs a seed: add --seed {}",
@@ -96,7 +97,13 @@ fn replay_seed(args: &ReplayArgs, spec: &Spec, console: &mut Console) -> Exit {
         return Exit::Input;
     };
     // One seed cannot be finished in part: Ctrl-C ends the process.
-    let batch = Batch { jobs: Some(1), history: None, quiet: false, stop: &Arc::default() };
+    let batch = Batch {
+        plugin: program.plugin,
+        jobs: Some(1),
+        history: None,
+        quiet: false,
+        stop: &Arc::default(),
+    };
     match batch.summary(spec, &[seed], console) {
         Ok(summary) => {
             terminal::of_seed(&summary).into_iter().for_each(|line| console.line(line));
@@ -107,7 +114,12 @@ fn replay_seed(args: &ReplayArgs, spec: &Spec, console: &mut Console) -> Exit {
 }
 
 /// Runs a capsule and compares. A broken invariant is what it is for, and yet exits with 1, as every failure does.
-fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -> Exit {
+fn replay_capsule(
+    args: &ReplayArgs,
+    capsule: &Capsule,
+    program: &Program,
+    console: &mut Console,
+) -> Exit {
     if args.seed.is_some_and(|seed| seed != capsule.seed) || !args.sets.is_empty() {
         console.error(format!(
             "{}: a capsule has its own seed and settings: leave out --seed, --set and --config-file, or copy its scenario to a file",
@@ -124,7 +136,7 @@ fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -
         }
     };
     let (scenario, trial) =
-        (spec.root(), Trial::of(&spec, capsule.seed, capsule.invariant == REPLAY));
+        (spec.root(), Trial::of(&spec, program.plugin, capsule.seed, capsule.invariant == REPLAY));
     let row = |label: &str, text: &str| format!("  {label:<16} {text}");
     console.line(format!("{}: {}", args.file.display(), scenario.title));
     let size = format!(
@@ -134,14 +146,13 @@ fn replay_capsule(args: &ReplayArgs, capsule: &Capsule, console: &mut Console) -
         capsule.seed
     );
     console.line(row("scenario", &size));
-    console.line(row("commit", &commits(capsule, COMMIT)));
+    console.line(row("commit", &commits(capsule, program.commit)));
     console.line(row("trace hash", &hashes(capsule.hash, trial.hash())));
     for (label, text) in verdicts(capsule, &trial) {
         console.line(row(label, &text));
     }
     let is_other_run = capsule.hash.is_some() && capsule.hash != trial.hash();
-    let has_servers = spec.pools().any(|it| it.servers().is_some());
-    if is_other_run && has_servers && trial.failure(&capsule.invariant).is_none() {
+    if is_other_run && spec.has_servers() && trial.failure(&capsule.invariant).is_none() {
         console.line(row("note", OTHER_RUN[0]));
         console.line(row("", OTHER_RUN[1]));
     }
@@ -212,7 +223,7 @@ mod tests {
     fn unknown_commits_are_not_reported_as_the_same() {
         let from = |commit: &str| Capsule {
             commit: commit.into(),
-            ..Capsule::new(SCENARIO, 1, None, &failure(""))
+            ..Capsule::new(SCENARIO, 1, None, &failure(""), "unknown")
         };
         assert_eq!(commits(&from("abc"), "abc"), "abc, the same");
         for (there, here) in [("unknown", "unknown"), ("abc", "unknown"), ("abc", "def")] {
@@ -223,10 +234,10 @@ mod tests {
 
     #[test]
     fn a_reworded_violation_of_the_same_run_matches_its_capsule() {
-        let mut trial = run_text(SCENARIO, 1, "calm").expect("a valid scenario");
+        let mut trial = run_text(SCENARIO, None, 1, "calm").expect("a valid scenario");
         trial.failures.push(failure("new wording"));
         let verdict = |hash| {
-            let capsule = Capsule::new(SCENARIO, 1, hash, &failure("old wording"));
+            let capsule = Capsule::new(SCENARIO, 1, hash, &failure("old wording"), "unknown");
             verdicts(&capsule, &trial).remove(0).1
         };
         assert_eq!(verdict(trial.hash()), "calm, as in the capsule");

@@ -12,6 +12,7 @@ use super::ci::{JunitFlag, Snapshot, SnapshotFlags};
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, capsules, config_flags, interrupt, load_all};
 use crate::base::folder;
+use crate::program::Program;
 use crate::report::junit::{Suite, Verdict};
 use crate::report::{snapshot, terminal};
 use crate::results::{PoolSummary, Summary, history};
@@ -51,7 +52,7 @@ Exit codes:
 pub(super) struct RunArgs {
     /// Scenario files, or names that `sim list` shows
     #[arg(required = true, value_name = "FILE")]
-    files: Vec<PathBuf>,
+    pub(super) files: Vec<PathBuf>,
     /// Seeds instead of those in the file: a count (seeds 1 to N) or a range a..b
     #[arg(long, value_name = "N|a..b", value_parser = Seeds::parse)]
     seeds: Option<Seeds>,
@@ -62,7 +63,7 @@ pub(super) struct RunArgs {
     #[arg(long, value_name = "DIR", default_value = "reports")]
     out: PathBuf,
     #[command(flatten)]
-    sets: Sets,
+    pub(super) sets: Sets,
     /// Print only the results, as JSON
     #[arg(long)]
     json: bool,
@@ -101,12 +102,12 @@ struct Collected {
     snapshots: Vec<String>,
 }
 
-pub(super) fn run(args: &RunArgs, console: &mut Console) -> Exit {
+pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> Exit {
     let snapshot = match args.junit.begin(console).and_then(|()| args.snapshot.read(console)) {
         Ok(snapshot) => snapshot,
         Err(exit) => return exit,
     };
-    let Some(scenarios) = load_all(&args.files, &args.sets, console) else {
+    let Some(scenarios) = load_all(&args.files, &args.sets, program, console) else {
         return Exit::Input;
     };
     if let Some(name) = same_name(&scenarios).filter(|_| !args.no_report) {
@@ -130,7 +131,7 @@ pub(super) fn run(args: &RunArgs, console: &mut Console) -> Exit {
         if index > 0 && !args.json && !args.quiet {
             console.line("");
         }
-        exit = exit.max(run_one(configured, args, &stop, &mut all, console));
+        exit = exit.max(run_one(configured, args, &stop, &mut all, program, console));
     }
     let mut document = json!({ "schema": 1, "runs": all.documents });
     if stop.load(Ordering::Relaxed) {
@@ -194,12 +195,13 @@ fn run_one(
     args: &RunArgs,
     stop: &Arc<AtomicBool>,
     all: &mut Collected,
+    program: &Program,
     console: &mut Console,
 ) -> Exit {
     let Configured { spec, sets, account, .. } = configured;
     let scenario = spec.root();
     let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
-    let summary = match simulate(spec, seeds, args, stop, console) {
+    let summary = match simulate(spec, seeds, args, stop, program, console) {
         Ok(summary) if summary.root().results.is_empty() => return Exit::Met,
         Ok(summary) => summary,
         Err(exit) => {
@@ -223,14 +225,16 @@ fn run_one(
         let saved = report::save(&summary, &configuration, &out).map_err(|error| {
             format!("the report could not be written to {}: {error}", out.display())
         });
-        [files, capsules] = [saved, capsules::write(configured, &summary.root().outcome, &out)]
-            .map(|written| {
-                written.unwrap_or_else(|error| {
-                    console.error(format!("{}: {error}", scenario.file.display()));
-                    exit = Exit::Failed;
-                    Vec::new()
-                })
-            });
+        [files, capsules] =
+            [saved, capsules::write(configured, &summary.root().outcome, program, &out)].map(
+                |written| {
+                    written.unwrap_or_else(|error| {
+                        console.error(format!("{}: {error}", scenario.file.display()));
+                        exit = Exit::Failed;
+                        Vec::new()
+                    })
+                },
+            );
     }
     if args.json {
         let run = document(&summary, sets).and_then(|mut run| {
@@ -266,10 +270,17 @@ fn simulate<'s>(
     seeds: &[u64],
     args: &RunArgs,
     stop: &Arc<AtomicBool>,
+    program: &Program,
     console: &mut Console,
 ) -> Result<Summary<'s>, Exit> {
     let history = Some(args.history).filter(|limit| *limit > 0 && !args.no_report);
-    let batch = Batch { jobs: args.jobs, history, quiet: args.quiet || args.json, stop };
+    let batch = Batch {
+        plugin: program.plugin,
+        jobs: args.jobs,
+        history,
+        quiet: args.quiet || args.json,
+        stop,
+    };
     let mut summary = batch.summary(spec, seeds, console)?;
     if args.no_report || summary.root().results.len() < seeds.len() {
         return Ok(summary);
@@ -279,7 +290,7 @@ fn simulate<'s>(
         summary.root_mut().under_serf = runs.into_iter().map(|it| it.into_root().result).collect();
     }
     if history.is_some() {
-        let options = run::Options { history, ..run::Options::default() };
+        let options = run::Options { plugin: program.plugin, history, ..run::Options::default() };
         summary.record_shown_seeds(|seed| run::run(spec, seed, &options));
     }
     Ok(summary)

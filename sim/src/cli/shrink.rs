@@ -8,7 +8,8 @@ use clap::Args;
 
 use super::{Console, Exit, interrupt};
 use crate::base::{counted, folder, grouped};
-use crate::scenario::{Spec, format_duration, read};
+use crate::program::Program;
+use crate::scenario::{Spec, format_duration};
 use crate::search::capsule::{Capsule, size};
 use crate::search::shrink::{Limits, Step, shrink_until as make_smaller};
 
@@ -34,7 +35,7 @@ Exit codes:
 pub(super) struct ShrinkArgs {
     /// Capsule file
     #[arg(value_name = "CAPSULE")]
-    file: PathBuf,
+    pub(super) file: PathBuf,
     /// Output file; by default next to the capsule
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -46,8 +47,8 @@ pub(super) struct ShrinkArgs {
     jobs: Option<u16>,
 }
 
-pub(super) fn shrink(args: &ShrinkArgs, console: &mut Console) -> Exit {
-    let capsule = match read(&args.file).map_err(|errors| errors.to_string()) {
+pub(super) fn shrink(args: &ShrinkArgs, program: &Program, console: &mut Console) -> Exit {
+    let capsule = match program.library.read(&args.file).map_err(|errors| errors.to_string()) {
         Ok(text) if Capsule::is_one(&text) => {
             Capsule::parse(&text).map_err(|error| format!("{}: {error}", args.file.display()))
         }
@@ -74,7 +75,7 @@ pub(super) fn shrink(args: &ShrinkArgs, console: &mut Console) -> Exit {
         return Exit::Failed;
     }
     let stop = interrupt::listen("writing the smallest capsule so far");
-    let smaller = match smaller(&capsule, args.runs, false, &stop, console) {
+    let smaller = match smaller(&capsule, args.runs, false, &stop, program, console) {
         Ok(smaller) => smaller,
         Err(error) => {
             console.error(format!("{}: {error}", args.file.display()));
@@ -103,6 +104,7 @@ pub(super) fn smaller(
     runs: Option<u32>,
     quiet: bool,
     stop: &AtomicBool,
+    program: &Program,
     console: &mut Console,
 ) -> Result<Capsule, String> {
     let limits = runs.map_or_else(Limits::default, |runs| Limits {
@@ -110,7 +112,7 @@ pub(super) fn smaller(
     });
     let mut last = Instant::now();
     let mut latest = None;
-    let result = make_smaller(capsule, limits, stop, &mut |step| {
+    let result = make_smaller(program, capsule, limits, stop, &mut |step| {
         latest = Some(step);
         if !quiet && last.elapsed() >= LINE_PERIOD {
             last = Instant::now();

@@ -10,11 +10,13 @@ use crate::results::Summary;
 use crate::results::outcome::{Note, Timing};
 use crate::run::Run;
 use crate::run::memory::Footprint;
+use crate::run::plugin::Plugin;
 use crate::run::runner::run_seeds;
 use crate::scenario::Spec;
 
 /// How a command runs seeds.
 pub(super) struct Batch<'a> {
+    pub(super) plugin: Option<&'a dyn Plugin>,
     /// The maximum of seeds in parallel; `None`: one per CPU.
     pub(super) jobs: Option<u16>,
     /// The maximum of records in the history of the first seed; `None`: no history.
@@ -40,7 +42,7 @@ impl Batch<'_> {
         let work =
             progress::Work { name: root.name.clone(), noun: "seeds", runs: seeds.len(), total };
         let runs = progress::shown_work(work, self.quiet, self.stop, |progress| {
-            run_seeds(spec, seeds, jobs.count, self.history, progress)
+            run_seeds(spec, self.plugin, seeds, jobs.count, self.history, progress)
         });
         let runs = runs.map_err(|error| {
             console.error(format!("{}: {error}", root.file.display()));

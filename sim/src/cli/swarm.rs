@@ -14,6 +14,7 @@ use super::ci::JunitFlag;
 use super::{Console, Exit, Sets, interrupt, load_one, shrink};
 use crate::base::{counted, folder, grouped, nanos_text};
 use crate::check::Excuse;
+use crate::program::Program;
 use crate::report::invariants::off_lines;
 use crate::report::junit::{Suite, Verdict};
 use crate::run::memory::Footprint;
@@ -60,7 +61,7 @@ Exit codes:
 pub(super) struct SwarmArgs {
     /// Keep the cluster of this scenario, and draw only its faults: a file, or a name that `sim list` shows
     #[arg(value_name = "SCENARIO", conflicts_with_all = ["nodes", "servers", "datacenters"])]
-    scenario: Option<PathBuf>,
+    pub(super) scenario: Option<PathBuf>,
     /// Number of scenarios; 200 unless --for is given
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
@@ -99,7 +100,7 @@ pub(super) struct SwarmArgs {
     #[arg(long)]
     keep_going: bool,
     #[command(flatten)]
-    sets: Sets,
+    pub(super) sets: Sets,
     #[command(flatten)]
     junit: JunitFlag,
 }
@@ -132,7 +133,11 @@ struct JsonFailure {
 }
 
 /// The user's cluster, if the command names one.
-fn target(args: &SwarmArgs, console: &mut Console) -> Result<Option<Target>, Exit> {
+fn target(
+    args: &SwarmArgs,
+    program: &Program,
+    console: &mut Console,
+) -> Result<Option<Target>, Exit> {
     let Some(file) = &args.scenario else {
         if args.sets.is_empty() {
             return Ok(None);
@@ -140,7 +145,7 @@ fn target(args: &SwarmArgs, console: &mut Console) -> Result<Option<Target>, Exi
         console.error("--set, --config-file and --config-dir change a scenario: name one, as in sim swarm three-servers");
         return Err(Exit::Input);
     };
-    let configured = load_one(file, &args.sets, console).ok_or(Exit::Input)?;
+    let configured = load_one(file, &args.sets, program, console).ok_or(Exit::Input)?;
     Target::new(&configured).map(Some).map_err(|errors| {
         console.errors(&errors.to_string());
         console.error("the swarm leaves out the scenario's faults, and hosts with `claims` or `takes`: remove what needs them");
@@ -149,9 +154,13 @@ fn target(args: &SwarmArgs, console: &mut Console) -> Result<Option<Target>, Exi
 }
 
 /// Reads the input, tries the outputs and starts the threads.
-fn prepare(args: &SwarmArgs, console: &mut Console) -> Result<Option<Target>, Exit> {
+fn prepare(
+    args: &SwarmArgs,
+    program: &Program,
+    console: &mut Console,
+) -> Result<Option<Target>, Exit> {
     args.junit.begin(console)?;
-    let target = target(args, console)?;
+    let target = target(args, program, console)?;
     let mut jobs = args.jobs;
     if let Some(target) = &target {
         let fitting = Footprint::of(target.spec()).jobs(usize::MAX, jobs);
@@ -169,11 +178,17 @@ fn prepare(args: &SwarmArgs, console: &mut Console) -> Result<Option<Target>, Ex
     Ok(target)
 }
 
-pub(super) fn swarm(args: &SwarmArgs, console: &mut Console) -> Exit {
-    prepare(args, console).map_or_else(|exit| exit, |target| search(args, target, console))
+pub(super) fn swarm(args: &SwarmArgs, program: &Program, console: &mut Console) -> Exit {
+    prepare(args, program, console)
+        .map_or_else(|exit| exit, |target| search(args, target, program, console))
 }
 
-fn search(args: &SwarmArgs, target: Option<Target>, console: &mut Console) -> Exit {
+fn search(
+    args: &SwarmArgs,
+    target: Option<Target>,
+    program: &Program,
+    console: &mut Console,
+) -> Exit {
     let stop = interrupt::listen("keeping the violations found so far");
     let started = Instant::now();
     let limit = match args.time {
@@ -192,7 +207,8 @@ fn search(args: &SwarmArgs, target: Option<Target>, console: &mut Console) -> Ex
         Some(target) => target.generate(seed),
         None => generator(seed, &campaign.bounds),
     };
-    let done = campaign.run_each(&scenario, &stop, &mut |outcome| told.hear(outcome, limit));
+    let done = campaign
+        .run_each(program.plugin, &scenario, &stop, &mut |outcome| told.hear(outcome, limit));
     let (outcome, excuses) = match done {
         Ok((outcome, excuses)) => (outcome, excuses.shares()),
         Err(errors) => {
@@ -216,7 +232,7 @@ fn search(args: &SwarmArgs, target: Option<Target>, console: &mut Console) -> Ex
     let mut exit = if outcome.broken.is_empty() { Exit::Met } else { Exit::Missed };
     let mut failures = Vec::new();
     for broken in &outcome.broken {
-        match keep(args, broken, &failures, &stop, console) {
+        match keep(args, broken, &failures, &stop, program, console) {
             Ok(failure) => failures.push(failure),
             Err(error) => {
                 console.error(error);
@@ -253,6 +269,7 @@ fn keep(
     broken: &Broken,
     before: &[JsonFailure],
     stop: &AtomicBool,
+    program: &Program,
     console: &mut Console,
 ) -> Result<JsonFailure, String> {
     let Some(failure) = broken.trial.failures.first().cloned() else {
@@ -260,7 +277,7 @@ fn keep(
     };
     let seed = broken.generated.seed;
     let text = broken.generated.document.render();
-    let capsule = Capsule::new(&text, seed, broken.trial.hash(), &failure);
+    let capsule = Capsule::new(&text, seed, broken.trial.hash(), &failure, program.commit);
     let name = file_name(&failure.invariant, seed);
     let file = args.out.join(format!("{name}.capsule.toml"));
     shrink::write(&file, &capsule)?;
@@ -276,7 +293,7 @@ fn keep(
     let mut small = None;
     if !known && !args.no_shrink && !stop.load(Ordering::Relaxed) {
         let path = args.out.join(format!("{name}.small.toml"));
-        let smaller = shrink::smaller(&capsule, None, args.json, stop, console)?;
+        let smaller = shrink::smaller(&capsule, None, args.json, stop, program, console)?;
         shrink::write(&path, &smaller)?;
         small = Some(path);
     }

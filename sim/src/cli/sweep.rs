@@ -7,6 +7,7 @@ use clap::Args;
 use super::run::Seeds;
 use super::{Console, Exit, Sets, interrupt, load_one, progress};
 use crate::base::counted;
+use crate::program::Program;
 use crate::run::memory::Footprint;
 use crate::run::runner::Progress;
 use crate::study::sweep::{Axis, Grid, Order, Plan, Shard, Sweep, SweepError};
@@ -36,10 +37,10 @@ Exit codes:
 pub(super) struct SweepArgs {
     /// Scenario file
     #[arg(value_name = "FILE")]
-    file: PathBuf,
+    pub(super) file: PathBuf,
     /// An axis of the grid: network.loss=0,0.1,0.25. Commas inside quotes and brackets belong to the value
     #[arg(long, value_name = "KEY=VALUE,…")]
-    grid: Vec<Axis>,
+    pub(super) grid: Vec<Axis>,
     /// Seeds instead of those in the file: a count (seeds 1 to N) or a range a..b
     #[arg(long, value_name = "N|a..b", value_parser = Seeds::parse)]
     seeds: Option<Seeds>,
@@ -53,17 +54,17 @@ pub(super) struct SweepArgs {
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
     #[command(flatten)]
-    sets: Sets,
+    pub(super) sets: Sets,
     /// Do not show progress or the table
     #[arg(long)]
     quiet: bool,
 }
 
-pub(super) fn sweep(args: &SweepArgs, console: &mut Console) -> Exit {
+pub(super) fn sweep(args: &SweepArgs, program: &Program, console: &mut Console) -> Exit {
     let sets = if args.sets.config.is_empty() {
         args.sets.sets.clone()
     } else {
-        let Some(configured) = load_one(&args.file, &args.sets, console) else {
+        let Some(configured) = load_one(&args.file, &args.sets, program, console) else {
             return Exit::Input;
         };
         configured.sets
@@ -75,7 +76,7 @@ pub(super) fn sweep(args: &SweepArgs, console: &mut Console) -> Exit {
         seeds: args.seeds.clone().map(|seeds| seeds.0),
         shard: args.shard,
     };
-    let plan = match Plan::new(order) {
+    let plan = match Plan::new(program, order) {
         Ok(plan) => plan,
         Err(problems) => return failed(&SweepError::Input(problems), console),
     };
@@ -91,7 +92,7 @@ pub(super) fn sweep(args: &SweepArgs, console: &mut Console) -> Exit {
 }
 
 fn run(plan: &Plan, args: &SweepArgs, console: &mut Console) -> Result<(), SweepError> {
-    let sweep = Sweep::open(plan, &args.out)?;
+    let sweep = Sweep::open(plan.clone(), &args.out)?;
     let pending = sweep.pending();
     let (bytes, nodes) = plan.largest;
     let jobs = Footprint { bytes, nodes }.jobs(pending.len(), args.jobs);

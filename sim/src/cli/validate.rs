@@ -6,6 +6,7 @@ use clap::Args;
 
 use super::{Console, Exit, Sets, config_flags};
 use crate::base::counted;
+use crate::program::Program;
 use crate::scenario::config_files::Configured;
 use crate::scenario::format_duration;
 
@@ -16,12 +17,12 @@ pub(super) struct ValidateArgs {
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     #[command(flatten)]
-    sets: Sets,
+    pub(super) sets: Sets,
 }
 
-pub(super) fn validate(args: &ValidateArgs, console: &mut Console) -> Exit {
+pub(super) fn validate(args: &ValidateArgs, program: &Program, console: &mut Console) -> Exit {
     let mut exit = Exit::Met;
-    let Some(config) = args.sets.config.read(console) else { return Exit::Input };
+    let Some(config) = args.sets.config.read(program, console) else { return Exit::Input };
     for file in &args.files {
         match config.load(file, &args.sets.sets) {
             Ok(Configured { spec, account, .. }) => {

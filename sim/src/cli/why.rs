@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::{Console, Exit, Sets, load_one};
 use crate::base::input::{self, InputError};
+use crate::program::Program;
 use crate::report::why::chain::{Choice, Run};
 use crate::report::why::leaders::WhyLeader;
 use crate::report::why::{Why, locks, services};
@@ -54,7 +55,7 @@ Exit codes:
 pub(super) struct WhyArgs {
     /// Report directory, or a scenario file to rerun
     #[arg(value_name = "REPORT|FILE")]
-    source: PathBuf,
+    pub(super) source: PathBuf,
     /// The node whose view to explain; with --leader, the server whose leadership to explain
     #[arg(
         value_name = "OBSERVER",
@@ -95,10 +96,10 @@ pub(super) struct WhyArgs {
     #[arg(long, value_name = "N", default_value_t = history::LIMIT)]
     history: usize,
     #[command(flatten)]
-    sets: Sets,
+    pub(super) sets: Sets,
 }
 
-pub(super) fn why(args: &WhyArgs, console: &mut Console) -> Exit {
+pub(super) fn why(args: &WhyArgs, program: &Program, console: &mut Console) -> Exit {
     let report = args.source.is_dir() || args.source.ends_with(FILE);
     let document = if report {
         if args.seed.is_some() || !args.sets.is_empty() {
@@ -109,7 +110,7 @@ pub(super) fn why(args: &WhyArgs, console: &mut Console) -> Exit {
         }
         report_of(args).map_err(|error| console.error(error)).ok().and_then(|it| read(&it, console))
     } else {
-        record(args, console)
+        record(args, program, console)
     };
     let Some((document, servers)) = document else { return Exit::Input };
     let at = args.at.map(|nanos| nanos / 1_000);
@@ -260,13 +261,14 @@ fn read(folder: &Path, console: &mut Console) -> Option<Recorded> {
 }
 
 /// Runs one seed of a scenario and records it.
-fn record(args: &WhyArgs, console: &mut Console) -> Option<Recorded> {
-    let spec = load_one(&args.source, &args.sets, console)?.spec;
+fn record(args: &WhyArgs, program: &Program, console: &mut Console) -> Option<Recorded> {
+    let spec = load_one(&args.source, &args.sets, program, console)?.spec;
     let names = spec.datacenters.iter().filter(|_| spec.wan.is_some()).map(|it| it.name.clone());
     let index =
         datacenter(args, &names.collect::<Vec<_>>()).map_err(|it| console.error(it)).ok()?;
     let seed = args.seed.or_else(|| spec.root().seeds.first().copied()).unwrap_or(1);
-    let options = Options { history: Some(args.history), ..Options::default() };
+    let options =
+        Options { plugin: program.plugin, history: Some(args.history), ..Options::default() };
     let recorded = run(&spec, seed, &options).datacenters.swap_remove(index.unwrap_or(0));
     Some((recorded.history?, recorded.writes.and_then(|it| it.history)))
 }

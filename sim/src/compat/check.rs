@@ -1,11 +1,12 @@
 //! Released items of `check`.
 
-use crate::check::{Finding, Invariant, Invariants, Kind, Stage, names_for};
+use crate::check::{self as current, Finding, Invariant, Kind, Stage, names_for};
 use crate::engine::fact::{Fact, Moment, WorldView};
 use crate::scenario::{Nanos, Scenario};
+use crate::whole::WHOLE;
 
 pub mod replay {
-    use crate::run::{Options, run};
+    use crate::compat::run::{Options, run};
     use crate::scenario::Scenario;
 
     pub fn check(scenario: &Scenario, seed: u64, expected: u64) -> Result<(), (u64, u64)> {
@@ -33,17 +34,27 @@ pub fn names_of(scenario: &Scenario) -> Vec<&'static str> {
     names_for(&scenario.to_datacenter())
 }
 
+#[derive(Debug)]
+pub struct Invariants(pub(super) current::Invariants);
+
 #[doc(hidden)]
 impl Invariants {
     pub fn all(scenario: &Scenario) -> Self {
-        Self::of(&scenario.to_datacenter())
+        let datacenter = scenario.to_datacenter();
+        Self::some(scenario, |name| datacenter.checks(name))
     }
 
     pub fn some(scenario: &Scenario, wanted: impl Fn(&str) -> bool) -> Self {
-        Self::only(&scenario.to_datacenter(), &wanted)
+        let datacenter = scenario.to_datacenter();
+        let servers = WHOLE.plugin.and_then(|it| it.checkers(&datacenter, &wanted));
+        Self(current::Invariants::only(&datacenter, servers, &wanted))
+    }
+
+    pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: WorldView<'_>) {
+        self.0.observe(moment, fact, scene);
     }
 
     pub fn finish(mut self, at: Nanos, scene: WorldView<'_>) -> Vec<Invariant> {
-        self.judge(at, scene)
+        self.0.judge(at, scene)
     }
 }

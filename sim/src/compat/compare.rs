@@ -1,11 +1,10 @@
 //! The released module `compare`, in which the name of a figure implies its unit.
 
+pub use super::methods::sweep::Samples;
 use super::sweep::Figures;
 use crate::results::metric_table::Unit;
 pub use crate::study::compare::*;
 use crate::study::sweep::{Name, Scope, Series, Subject};
-
-pub type Samples = Vec<(String, Vec<Option<f64>>)>;
 
 pub fn compare(a: &[Figures], b: &[Figures]) -> Vec<Metric> {
     compare_samples(&samples(a), &samples(b))

@@ -1,12 +1,11 @@
 //! The released module `fact`.
 
-use crate::check::{Invariant, Invariants};
+use super::check::Invariants;
+use crate::check::Invariant;
 pub use crate::engine::fact::api::ApiCall;
 pub use crate::engine::fact::{
     CommittedEntry as Agreed, KvOperation as Deed, WorldView as Scene, *,
 };
-use crate::engine::observer::Observer;
-use crate::results::failover::Outages;
 use crate::results::history::History;
 use crate::results::tally::Tally;
 use crate::scenario::{Nanos, Scenario};
@@ -60,12 +59,12 @@ impl Listener for Watchers {
     }
 
     fn hear_server(&mut self, moment: Moment, fact: &ServerFact, _: &Scenario) {
-        self.invariants.iter_mut().for_each(|it| it.observe_server(moment, fact));
+        self.invariants.iter_mut().for_each(|it| it.0.observe_server(moment, fact));
         self.history.iter_mut().for_each(|it| it.observe_server(moment, fact));
     }
 
     fn verdicts(&mut self, at: Nanos, scene: Scene<'_>) -> Vec<Invariant> {
-        self.invariants.as_mut().map_or_else(Vec::new, |it| it.judge(at, scene))
+        self.invariants.as_mut().map_or_else(Vec::new, |it| it.0.judge(at, scene))
     }
 }
 
@@ -75,11 +74,11 @@ impl Listener for Invariants {
     }
 
     fn hear_server(&mut self, moment: Moment, fact: &ServerFact, _: &Scenario) {
-        self.observe_server(moment, fact);
+        self.0.observe_server(moment, fact);
     }
 
     fn verdicts(&mut self, at: Nanos, scene: Scene<'_>) -> Vec<Invariant> {
-        self.judge(at, scene)
+        self.0.judge(at, scene)
     }
 }
 
@@ -96,34 +95,5 @@ impl Listener for History {
 impl Listener for Tally {
     fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
         Self::hear(self, moment, fact, scene);
-    }
-}
-
-impl Tally {
-    pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
-        Observer::observe(&mut &mut *self, moment, fact, scene);
-    }
-}
-
-#[doc(hidden)]
-impl Invariants {
-    pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
-        self.observe(moment, fact, scene);
-    }
-}
-
-impl History {
-    pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
-        self.observe(moment, fact, scene);
-    }
-
-    pub fn hear_server(&mut self, moment: Moment, fact: &ServerFact) {
-        self.observe_server(moment, fact);
-    }
-}
-
-impl Outages {
-    pub fn hear(&mut self, moment: Moment, fact: &ServerFact) {
-        self.observe(moment, fact);
     }
 }

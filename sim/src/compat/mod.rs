@@ -3,17 +3,23 @@
 #![allow(clippy::disallowed_methods, reason = "adapters parse a scenario's text again")]
 #![allow(missing_docs, reason = "hidden from the API documentation")]
 
+pub mod capsule;
 pub(crate) mod check;
 pub mod compare;
 pub mod expect;
 pub mod fact;
 pub mod history;
+mod methods;
 pub mod metrics;
 pub mod oracle;
 pub mod outcome;
+pub mod papers;
+pub mod play;
 pub(crate) mod report;
+pub mod run;
 pub mod runner;
 pub(crate) mod scenario;
+pub mod shrink;
 pub mod swarm;
 pub mod sweep;
 pub mod tune;
@@ -23,24 +29,12 @@ pub mod analytic {
     pub use crate::results::analytic::*;
 }
 
-pub mod capsule {
-    pub use crate::search::capsule::*;
-}
-
 pub mod digest {
     pub use crate::engine::digest::*;
 }
 
 pub mod net {
     pub use crate::engine::net::{EngineEvent as Happening, *};
-}
-
-pub mod papers {
-    pub use crate::study::papers::*;
-}
-
-pub mod shrink {
-    pub use crate::search::shrink::*;
 }
 
 pub mod why {

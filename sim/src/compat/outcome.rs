@@ -3,24 +3,9 @@
 use serde::Serialize;
 
 use crate::base::{count, seconds};
-use crate::results::metric_table::Values;
-use crate::results::metrics::{self, SeedResult};
+use crate::results::metrics;
 pub use crate::results::outcome::*;
-use crate::scenario::{Objective, Scenario};
-
-impl Outcome {
-    #[must_use]
-    pub fn judge(scenario: &Scenario, results: &[SeedResult], timing: Timing) -> Self {
-        let pool = scenario.to_datacenter();
-        let values = Vec::from_iter(results.iter().map(|it| Values::of(&pool, &it.clone().into())));
-        // A `SeedResult` has a count only as the text of its verdict.
-        let counts = |index: usize, _: &Objective| {
-            let verdicts = results.iter().filter_map(|it| it.verdicts.get(index));
-            Quantiles::of(verdicts.map(|it| it.measured.parse().ok()))
-        };
-        Self::new(&pool, results, &values, &counts, timing)
-    }
-}
+use crate::scenario::Scenario;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Aftermath {

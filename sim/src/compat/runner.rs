@@ -10,6 +10,7 @@ pub use crate::run::memory::{Jobs, bytes_of, memory_available};
 use crate::run::runner::run_seeds;
 pub use crate::run::runner::{Progress, RunError};
 use crate::scenario::Scenario;
+use crate::whole::WHOLE;
 
 pub type Played = (Recorded, Option<Writes>);
 
@@ -63,7 +64,7 @@ pub fn play(
     limit: Option<usize>,
     progress: &Progress,
 ) -> Result<Vec<Played>, RunError> {
-    let all = run_seeds(&scenario.to_spec(), seeds, jobs, limit, progress)?;
+    let all = run_seeds(&scenario.to_spec(), WHOLE.plugin, seeds, jobs, limit, progress)?;
     Ok(all.into_iter().map(Run::into_root).map(played).collect())
 }
 
@@ -76,7 +77,10 @@ pub fn play_federation(
 ) -> Result<Vec<Federated>, RunError> {
     let spec = scenario.to_spec();
     let seeds = if spec.wan.is_some() { seeds } else { &[] };
-    Ok(run_seeds(&spec, seeds, jobs, limit, progress)?.into_iter().filter_map(federated).collect())
+    Ok(run_seeds(&spec, WHOLE.plugin, seeds, jobs, limit, progress)?
+        .into_iter()
+        .filter_map(federated)
+        .collect())
 }
 
 pub fn jobs_that_fit(

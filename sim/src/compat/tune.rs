@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use super::sweep::Figures;
 use crate::run::runner::Progress;
 pub use crate::study::tune::*;
 
@@ -16,10 +15,4 @@ pub fn write(ask: &Ask, tuned: &Tuned, out: &Path) -> Result<Vec<PathBuf>, Write
 
 pub fn write_all(ask: &Ask, found: &Searched, out: &Path) -> Result<Vec<PathBuf>, WriteError> {
     write_with(ask, &found.tuned, &found.whole_again_s, &[], out)
-}
-
-impl Trial {
-    pub fn add(&mut self, figures: &Figures) {
-        self.add_run(&figures.to_row());
-    }
 }

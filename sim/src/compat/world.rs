@@ -20,6 +20,7 @@ use crate::results::history::{Document, History};
 use crate::results::metrics::{Aftermath, Invariant, Route, SeedResult, Totals, Writes};
 use crate::run::{Options, monitor};
 use crate::scenario::{Datacenter, Nanos, NodeIndex, Scenario, Spec};
+use crate::whole::WHOLE;
 
 type Progress<'a> = &'a mut dyn FnMut(Nanos);
 
@@ -41,7 +42,11 @@ pub struct Federated {
 fn run_spec(spec: &Spec, seed: u64, history: Option<usize>, progress: Progress<'_>) -> Run {
     let progress = RefCell::new(progress);
     let progress = |now| progress.borrow_mut()(now);
-    crate::run::run(spec, seed, &Options { unchecked: false, history, progress: Some(&progress) })
+    crate::run::run(
+        spec,
+        seed,
+        &Options { plugin: WHOLE.plugin, unchecked: false, history, progress: Some(&progress) },
+    )
 }
 
 pub fn run(scenario: &Scenario, seed: u64, progress: Progress<'_>) -> SeedResult {
@@ -132,7 +137,12 @@ impl<'a> World<'a> {
         let Setup { servers, variants, key, .. } = Setup::new(&datacenter, seed, 0);
         let setup = Setup { scenario, servers, variants, key, joins_any_seed: false };
         let oracle = Oracle::new(scenario, 0, &mut setup.sample_rng());
-        let world = monitor::start(&datacenter, setup, &Options::unchecked(), extra);
+        let world = monitor::start(
+            &datacenter,
+            setup,
+            &Options { plugin: WHOLE.plugin, ..Options::unchecked() },
+            extra,
+        );
         let mut this = Self { world, oracle, datacenter, seed, verdicts: Verdicts::default() };
         this.swap_oracle();
         this

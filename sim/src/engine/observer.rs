@@ -84,7 +84,7 @@ impl<'a> Observers<'a> {
         }
     }
 
-    pub(super) fn emit_server(&mut self, moment: Moment, fact: &ServerFact, world: WorldView<'_>) {
+    pub(crate) fn emit_server(&mut self, moment: Moment, fact: &ServerFact, world: WorldView<'_>) {
         self.each(|it| it.observe_server(moment, fact, world));
     }
 

@@ -9,6 +9,7 @@ use crate::engine::fact::{Fact, Moment, WorldView};
 use crate::engine::observer::Observer;
 use crate::report::why::Why;
 use crate::results::history::{self, History};
+use crate::run::plugin::Plugin;
 use crate::run::{Options, Simulation};
 use crate::scenario::{Datacenter, NodeIndex, Spec};
 
@@ -67,11 +68,12 @@ pub(super) struct Inquiry {
 }
 
 impl Inquiry {
-    pub(super) fn new(spec: Spec, question: Question) -> Self {
+    pub(super) fn new(spec: Spec, plugin: &'static dyn Plugin, question: Question) -> Self {
         let history = History::of(question.datacenter(&spec), history::LIMIT);
         let history = SharedHistory(Arc::new(Mutex::new(history.only_about(question.subject))));
         let running = Running::new(spec, |spec| {
-            let (seed, options) = (spec.root().seeds[0], Options::unchecked());
+            let (seed, options) =
+                (spec.root().seeds[0], Options { plugin: Some(plugin), ..Options::unchecked() });
             Some(Simulation::observed_by_pool(spec, seed, &options, &mut |pool| {
                 (pool == question.pool).then(|| Box::new(history.clone()) as _)
             }))

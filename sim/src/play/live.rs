@@ -9,6 +9,7 @@ use super::tape::SharedTape;
 use super::{Running, limits, micros, number};
 use crate::base::nanos_text;
 use crate::results::Run;
+use crate::run::plugin::Plugin;
 use crate::run::{Options, Simulation};
 use crate::scenario::{Nanos, Spec};
 
@@ -30,7 +31,7 @@ pub(super) struct Live {
 }
 
 impl Live {
-    pub(super) fn new(spec: Spec) -> Self {
+    pub(super) fn new(spec: Spec, plugin: &'static dyn Plugin) -> Self {
         let duration = spec.root().duration;
         let tick = TICK_MIN.max(spec.hosts_len() as u64 * TICK_PER_HOST).max(duration / TICKS_MAX);
         let mut samples: Vec<Nanos> =
@@ -43,7 +44,8 @@ impl Live {
         samples.reverse();
         let tapes: Vec<_> = spec.pools().map(SharedTape::new).collect();
         let running = Running::new(spec, |spec| {
-            let (seed, options) = (spec.root().seeds[0], Options::default());
+            let (seed, options) =
+                (spec.root().seeds[0], Options { plugin: Some(plugin), ..Options::default() });
             Some(Simulation::observed_by_pool(spec, seed, &options, &mut |pool| {
                 Some(Box::new(tapes[pool].clone()))
             }))

@@ -9,17 +9,19 @@ mod inquiry;
 mod limits;
 mod live;
 mod plot;
+#[cfg(not(target_arch = "wasm32"))]
+pub(crate) mod server;
 mod tape;
 
 use serde_json::{Value, json};
 
 use self::inquiry::{Inquiry, Question};
-pub(crate) use self::limits::{REQUEST_BYTES_MAX, admit};
+use self::limits::admit;
 use self::live::Live;
 use self::plot::Plot;
 use crate::run::Simulation;
-use crate::scenario::library::LIBRARY;
-use crate::scenario::{Nanos, Spec};
+use crate::run::plugin::Plugin;
+use crate::scenario::{Library, Nanos, Spec};
 
 /// What messages call the page's scenario.
 const FILE: &str = "scenario.toml";
@@ -53,8 +55,9 @@ enum Work {
 }
 
 /// Answers the requests of any number of pages.
-#[derive(Default)]
 pub struct Player {
+    library: &'static Library,
+    plugin: &'static dyn Plugin,
     /// The scenario that pages open with, instead of the built-in one.
     start: Option<String>,
     /// The least recently used is first.
@@ -62,8 +65,12 @@ pub struct Player {
 }
 
 impl Player {
-    pub(crate) const fn new(start: Option<String>) -> Self {
-        Self { start, jobs: Vec::new() }
+    pub(crate) const fn new(
+        library: &'static Library,
+        plugin: &'static dyn Plugin,
+        start: Option<String>,
+    ) -> Self {
+        Self { library, plugin, start, jobs: Vec::new() }
     }
 
     /// A refusal is `{"error": …}`, with one message per line.
@@ -75,10 +82,11 @@ impl Player {
     }
 
     fn dispatch(&mut self, request: &Value) -> Result<Value, String> {
+        let plugin = self.plugin;
         match string(request, "op")? {
             "hello" => {
                 let text = self.start.as_deref().unwrap_or(include_str!("start.toml"));
-                Ok(json!({ "text": text, "library": LIBRARY }))
+                Ok(json!({ "text": text, "library": self.library.scenarios }))
             }
             "open" => {
                 let text = edit::apply(string(request, "text")?, list(request, "edits"))?;
@@ -90,7 +98,9 @@ impl Player {
                         ),
                     })?;
                 let answer = describe::scenario(&spec, &text);
-                self.start_job(request, spec.hosts_len(), || Work::Live(Live::new(spec).into()))?;
+                self.start_job(request, spec.hosts_len(), || {
+                    Work::Live(Live::new(spec, plugin).into())
+                })?;
                 Ok(answer)
             }
             "plot" => {
@@ -104,7 +114,7 @@ impl Player {
                 let spec = admit(string(request, "text")?, FILE.as_ref())?;
                 let (question, nodes) = (Question::read(request, &spec)?, spec.hosts_len());
                 self.start_job(request, nodes, || {
-                    Work::Inquiry(Inquiry::new(spec, question).into())
+                    Work::Inquiry(Inquiry::new(spec, plugin, question).into())
                 })?;
                 Ok(json!({}))
             }

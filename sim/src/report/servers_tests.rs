@@ -9,7 +9,8 @@ use crate::check::Standing;
 use crate::results::history::LIMIT;
 use crate::results::metrics::SeedResult;
 use crate::run::{Options, run};
-use crate::scenario::{Datacenter, Spec, read};
+use crate::scenario::{Datacenter, Spec};
+use crate::servers::ServerPlugin;
 
 fn scenario(text: &str) -> Datacenter {
     let text = format!("title = \"t\"\nnodes = 5\nservers = 3\n{text}");
@@ -17,7 +18,8 @@ fn scenario(text: &str) -> Datacenter {
 }
 
 fn drawn(scenario: &Datacenter, seed: u64) -> (SeedResult, Vec<Figure>) {
-    let options = Options { history: Some(LIMIT), ..Options::default() };
+    let options =
+        Options { plugin: Some(&ServerPlugin), history: Some(LIMIT), ..Options::default() };
     let run = run(&scenario.clone().into(), seed, &options).into_root();
     let (document, servers) = (&run.history.unwrap(), &run.writes.unwrap().history.unwrap());
     (run.result, figures(RecordedSeed { scenario, document, servers }))
@@ -75,7 +77,7 @@ fn a_key_has_no_order_where_the_checker_says_so() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/mutants/servers/reads_without_majority.toml");
     let set = "servers={ count = 3, mutant = \"reads_without_majority\" }";
-    let spec = Spec::parse(&read(&file).unwrap(), &file, &[set.into()]).unwrap();
+    let spec = Spec::parse(&std::fs::read_to_string(&file).unwrap(), &file, &[set.into()]).unwrap();
     let mut broken = 0;
     for seed in 1..=12 {
         let (result, all) = drawn(spec.root(), seed);

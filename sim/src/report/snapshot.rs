@@ -1,57 +1,17 @@
 //! Verdicts and headline figures as a short text to keep under version control.
 
-use std::path::{Path, PathBuf};
-
 use similar::{Algorithm, ChangeTag};
-use thiserror::Error;
 use uwasa_core::text::shown;
 
 use crate::base::{counted, trimmed};
 use crate::results::metric_table::{BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk};
 use crate::results::metrics::impact::Reading;
-use crate::results::outcome::{InvariantOutcome, Outcome, Quantiles, Timing, in_zone};
+use crate::results::outcome::{InvariantOutcome, Outcome, Quantiles, in_zone};
 use crate::results::{PoolSummary, Summary};
-use crate::run::memory::Footprint;
-use crate::run::runner::{Progress, run_seeds};
 use crate::scenario::Measure;
-use crate::scenario::config_files::ConfigFiles;
 
 const SCENARIO: &str = "scenario: ";
 const DATACENTER: &str = "datacenter: ";
-
-/// Why [`snapshot`] could not run a scenario, in the words of `sim run`.
-#[derive(Debug, Error)]
-#[error("{0}")]
-pub struct SnapshotError(String);
-
-/// Runs a scenario over its seeds, and returns the text that `sim run --snapshot` keeps: verdicts and headline figures.
-///
-/// `scenario` is a file, or a name that `sim list` shows. `config` lists the files and directories of `--config-file` and
-/// `--config-dir`, and `sets` the `key=value` changes of `--set`. A run that fails is no error: its text says `verdict: FAIL`.
-///
-/// # Errors
-/// A file cannot be read or is invalid, or the simulation panics.
-pub fn snapshot(
-    scenario: impl AsRef<Path>,
-    config: &[&str],
-    sets: &[&str],
-) -> Result<String, SnapshotError> {
-    run(scenario.as_ref(), config, sets).map_err(|error| SnapshotError(error.to_string()))
-}
-
-fn run(
-    scenario: &Path,
-    config: &[&str],
-    sets: &[&str],
-) -> Result<String, Box<dyn std::error::Error>> {
-    let config: Vec<_> = config.iter().map(PathBuf::from).collect();
-    let sets: Vec<_> = sets.iter().map(ToString::to_string).collect();
-    let spec = ConfigFiles::read(&config, crate::check::names())?.load(scenario, &sets)?.spec;
-    let seeds = &spec.root().seeds;
-    let jobs = Footprint::of(&spec).jobs(seeds.len(), None).count;
-    let runs = run_seeds(&spec, seeds, jobs, None, &Progress::default())?;
-    Ok(text(&Summary::new(&spec, runs, &Timing::default())))
-}
 
 /// The snapshot of one scenario. It has no path, hash or wall time, which would change without a change of behavior.
 pub(crate) fn text(summary: &Summary<'_>) -> String {

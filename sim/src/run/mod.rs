@@ -2,6 +2,7 @@
 
 pub(crate) mod memory;
 pub(crate) mod monitor;
+pub(crate) mod plugin;
 pub(crate) mod runner;
 mod seed;
 

@@ -45,10 +45,17 @@ pub(crate) fn start<'a>(
         expectations: Checks::new(datacenter),
         availability: datacenter.servers().map(|plan| Availability::new(datacenter, plan)),
         traffic: Traffic::of(datacenter),
-        invariants: (!options.unchecked).then(|| Invariants::of(datacenter)),
+        invariants: (!options.unchecked).then(|| {
+            let wanted = |name: &str| datacenter.checks(name);
+            Invariants::of(
+                datacenter,
+                options.plugin.and_then(|it| it.checkers(datacenter, &wanted)),
+            )
+        }),
         history: options.history.map(|limit| History::of(datacenter, limit)),
     };
-    World::new(setup, Observers::new(Box::new(monitor), extra))
+    let application = options.plugin.and_then(|it| it.application(&setup));
+    World::new(setup, application, Observers::new(Box::new(monitor), extra))
 }
 
 /// Ends a world that [`start`] has built, and judges it.

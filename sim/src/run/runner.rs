@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use thiserror::Error;
 
+use super::plugin::Plugin;
 use super::{Options, Run, run};
 use crate::base::parallel;
 use crate::scenario::{Nanos, Spec};
@@ -67,6 +68,7 @@ pub(crate) struct GivenUp;
 /// Runs `seeds` on `jobs` threads, and returns those that finished before a stop. The first seed records up to `history` records.
 pub(crate) fn run_seeds(
     spec: &Spec,
+    plugin: Option<&dyn Plugin>,
     seeds: &[u64],
     jobs: usize,
     history: Option<usize>,
@@ -74,7 +76,7 @@ pub(crate) fn run_seeds(
 ) -> Result<Vec<Run>, RunError> {
     let all = parallel::pool(jobs)?.install(|| {
         parallel::map(seeds, &|index, seed| {
-            progress.run(spec, *seed, history.filter(|_| index == 0))
+            progress.run(spec, plugin, *seed, history.filter(|_| index == 0))
         })
     });
     all.into_iter().filter_map(Result::transpose).collect()
@@ -85,6 +87,7 @@ impl Progress {
     pub(crate) fn run(
         &self,
         spec: &Spec,
+        plugin: Option<&dyn Plugin>,
         seed: u64,
         history: Option<usize>,
     ) -> Result<Option<Run>, RunError> {
@@ -100,7 +103,7 @@ impl Progress {
             self.virtual_nanos
                 .fetch_add(now.saturating_sub(reached.replace(now)), Ordering::Relaxed);
         };
-        let options = Options { history, progress: Some(&advance), ..Options::default() };
+        let options = Options { plugin, history, progress: Some(&advance), ..Options::default() };
         match catch_unwind(AssertUnwindSafe(|| run(spec, seed, &options))) {
             Ok(run) => {
                 self.seeds_done.fetch_add(1, Ordering::Relaxed);

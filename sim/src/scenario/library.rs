@@ -1,14 +1,22 @@
 //! The scenarios that are built into the program, by name.
 
-/// Name and text of each, in order of the names of their files.
-pub(crate) const LIBRARY: &[(&str, &str)] = &include!(concat!(env!("OUT_DIR"), "/library.rs"));
-
-/// The names of all of them.
-pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    LIBRARY.iter().map(|(name, _)| *name)
+/// The files of `scenarios/`. A program hands them in, so that an edit of one does not rebuild this code.
+#[derive(Debug)]
+pub(crate) struct Library {
+    /// Name and text of each scenario, in order of the names of their files.
+    pub(crate) scenarios: &'static [(&'static str, &'static str)],
+    /// The same for `scenarios/papers/`.
+    pub(crate) papers: &'static [(&'static str, &'static str)],
 }
 
-/// The text of one.
-pub(super) fn text(name: &str) -> Option<&'static str> {
-    LIBRARY.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
+impl Library {
+    /// The names of all scenarios.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.scenarios.iter().map(|(name, _)| *name)
+    }
+
+    /// The text of one.
+    pub(super) fn text(&self, name: &str) -> Option<&'static str> {
+        self.scenarios.iter().find(|(known, _)| *known == name).map(|(_, text)| *text)
+    }
 }

@@ -1,6 +1,7 @@
 //! From a TOML file to a validated [`Spec`], or to every problem the file has.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
@@ -8,6 +9,7 @@ use super::document::{self, Item, Value};
 use super::fault::{self, Placed};
 use super::federation::{self, Part};
 use super::field::{Field, Table};
+use super::invariants::INVARIANTS;
 use super::problem::{Problems, ScenarioErrors};
 use super::{expect, hash, lives, network, nodes, servers, settings, start, work};
 use crate::scenario::{Datacenter, Nanos, Scenario, Servers, Source, Spec, Start};
@@ -23,6 +25,20 @@ impl Source<'_> {
 }
 
 impl Spec {
+    /// Validates a scenario after applying the `key=value` changes in `sets`. `file` names it in messages and in the report.
+    ///
+    /// # Errors
+    /// Every problem of the text and the changes, each with place, key, rule and fix.
+    pub fn parse(text: &str, file: &Path, sets: &[String]) -> Result<Self, ScenarioErrors> {
+        Source { text, file, sets }.parse()
+    }
+
+    /// Parses a text that must be valid.
+    #[cfg(test)]
+    pub(crate) fn of(text: &str) -> Self {
+        Self::parse(text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
+    }
+
     /// Parses for a caller that words the problems itself.
     pub(crate) fn read(source: Source<'_>) -> Result<Self, Problems<'_>> {
         let mut problems = Problems::new(source.file, source.sets);
@@ -103,7 +119,7 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         complete,
     };
     let expects = expect::read(&mut table, &around, problems);
-    let unchecked = unchecked(&mut table, source.invariants, problems);
+    let unchecked = unchecked(&mut table, problems);
     table.finish(&TOP_HINTS, problems);
     settings.let_keep_serf_rules(&like_serf);
     let mut scenario = Scenario {
@@ -193,14 +209,10 @@ fn seeds(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Vec<u64>>
 }
 
 /// Invariants that are not checked, by the names of the checkers.
-fn unchecked(
-    table: &mut Table<'_>,
-    invariants: &[&'static str],
-    problems: &mut Problems<'_>,
-) -> Vec<String> {
+fn unchecked(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Vec<String> {
     let Some(field) = table.field("unchecked") else { return Vec::new() };
     let wanted = "a list of invariants such as [\"convergence\"]";
-    let choices: Vec<(&str, &str)> = invariants.iter().map(|name| (*name, *name)).collect();
+    let choices: Vec<(&str, &str)> = INVARIANTS.iter().map(|it| (it.name, it.name)).collect();
     let fields = field.list(wanted, problems).unwrap_or_default();
     fields.iter().filter_map(|one| one.word(&choices, problems)).map(String::from).collect()
 }

@@ -8,8 +8,6 @@ pub(crate) struct Source<'a> {
     pub(crate) text: &'a str,
     pub(crate) file: &'a Path,
     pub(crate) sets: &'a [String],
-    /// The names that `unchecked` may list.
-    pub(crate) invariants: &'a [&'static str],
 }
 
 impl Source<'_> {

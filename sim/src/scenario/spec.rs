@@ -43,6 +43,11 @@ impl Spec {
         self.datacenters.iter().chain(&self.wan)
     }
 
+    /// Whether any datacenter has servers.
+    pub(crate) fn has_servers(&self) -> bool {
+        self.pools().any(|it| it.servers.is_some())
+    }
+
     /// The members of all datacenters.
     pub(crate) fn members_len(&self) -> usize {
         self.datacenters.iter().map(|it| it.members().len()).sum()
@@ -90,6 +95,11 @@ impl Datacenter {
             joins_any_seed: false,
             compare_with_serf: false,
         }
+    }
+
+    /// Whether `unchecked` does not name this invariant.
+    pub(crate) fn checks(&self, invariant: &str) -> bool {
+        !self.unchecked.iter().any(|it| it == invariant)
     }
 
     /// Its servers and their clients; `None`: it runs only gossip.

@@ -16,9 +16,6 @@ const FORMAT: u32 = 1;
 /// First line of every capsule.
 const HEAD: &str = "# A run that broke an invariant. See it again: sim replay FILE. Make it smaller: sim shrink FILE.";
 
-/// The commit that this program was built from: 40 hexadecimal digits, or `unknown`.
-pub const COMMIT: &str = env!("UWASA_COMMIT");
-
 /// A run that broke an invariant.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Capsule {
@@ -87,12 +84,18 @@ struct Head {
 }
 
 impl Capsule {
-    /// The capsule of a run by this program.
+    /// The capsule of a run by the program of this commit.
     #[must_use]
-    pub fn new(scenario: &str, seed: u64, hash: Option<u64>, failure: &Failure) -> Self {
+    pub fn new(
+        scenario: &str,
+        seed: u64,
+        hash: Option<u64>,
+        failure: &Failure,
+        commit: &str,
+    ) -> Self {
         Self {
             version: env!("CARGO_PKG_VERSION").into(),
-            commit: COMMIT.into(),
+            commit: commit.into(),
             seed,
             hash,
             invariant: failure.invariant.clone(),
@@ -214,7 +217,7 @@ mod tests {
     fn capsule(scenario: &str) -> Capsule {
         let failure =
             Failure { invariant: "incarnation".into(), at: 1_500_000_000, text: "\"a\"\nb".into() };
-        Capsule::new(scenario, 7, Some(0xab), &failure)
+        Capsule::new(scenario, 7, Some(0xab), &failure, "unknown")
     }
 
     #[test]

@@ -1,13 +1,13 @@
 //! The `consul` agents of a scenario, one on each member host, and the applications that use them.
 //!
 //! [`Agent`](uwasa_catalog::agent::Agent) makes every decision. This module only moves its messages, disk jobs and time.
-//! It has its own event queue and random streams, so a run without servers is unaffected by it. Faults strike hosts in the
-//! world, and [`Cluster::follow_hosts`] then brings agents, links and applications in line.
+//! Faults strike hosts in the world, and [`Cluster::follow_hosts`] then brings agents, links and applications in line.
 
 mod acl;
 mod actions;
 mod admin;
 mod app;
+mod application;
 mod direct;
 mod disk;
 pub(super) mod gateway;
@@ -19,10 +19,10 @@ mod link;
 mod local;
 mod observe;
 mod operator;
-mod orders;
 mod reach;
 mod rows;
 mod service;
+pub(super) mod site;
 #[cfg(test)]
 mod tests;
 mod triggers;
@@ -34,18 +34,13 @@ mod wire;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use uwasa_core::node::Node;
-use uwasa_core::pool::Pool;
 use uwasa_core::rng::Rng;
-use uwasa_core::time::Instant;
 
 use super::queue::Queue;
 use super::tcp::{Links, TcpEvent};
-use crate::engine::clock::Clock;
-use crate::engine::digest::Digest;
 use crate::engine::fact::{Moment, ServerFact};
-use crate::engine::net::Fabric;
-use crate::scenario::{Nanos, NodeIndex, RoleFault, Scenario, Servers};
+use crate::engine::world::application::{Context, Effect};
+use crate::scenario::{Nanos, NodeIndex, Scenario, Servers};
 
 use actions::Roles;
 use app::{Client, Timer};
@@ -53,7 +48,6 @@ use gateway::Gateway;
 use host::Host;
 use ledger::Ledger;
 use operator::Operator;
-use orders::Order;
 
 /// The first of the world's random streams for each purpose; one per host or client follows.
 const SEED_STREAMS: u64 = 32 << 32;
@@ -127,33 +121,6 @@ enum Event {
     },
 }
 
-/// The part of the world that the cluster sees and changes.
-pub(super) struct Around<'a> {
-    scenario: &'a Scenario,
-    fabric: &'a mut Fabric,
-    clocks: &'a [Clock],
-    hosts: &'a [super::host::Host],
-    nodes: &'a [Option<Node>],
-    pool: &'a Pool,
-    digest: &'a mut Digest,
-    notes: &'a mut Vec<String>,
-}
-
-impl Around<'_> {
-    /// What the clock of a host shows.
-    fn local(&self, node: NodeIndex) -> Instant {
-        let now = self.fabric.now;
-        let clock = self.clocks.get(node as usize);
-        Instant::from_nanos(clock.map_or(now, |clock| clock.local(now)))
-    }
-
-    /// When it shows that.
-    fn when(&self, node: NodeIndex, local: Instant) -> Nanos {
-        let local = local.as_nanos();
-        self.clocks.get(node as usize).map_or(local, |clock| clock.virtual_time(local))
-    }
-}
-
 /// Facts that have not reached the observers yet.
 #[derive(Default)]
 struct Facts {
@@ -192,7 +159,7 @@ pub(crate) struct Cluster {
     /// The hosts of each action that has begun.
     struck: BTreeMap<u32, Vec<NodeIndex>>,
     /// What the world must do for the cluster.
-    orders: Vec<Order>,
+    effects: Vec<Effect>,
     /// A process has started or ended since [`Self::follow_hosts`].
     hosts_changed: bool,
     facts: Facts,
@@ -243,7 +210,7 @@ impl Cluster {
             views: views::Views::default(),
             roles: Roles::new(Rng::from_seed_stream(key, ROLE_STREAM)),
             struck: BTreeMap::new(),
-            orders: Vec::new(),
+            effects: Vec::new(),
             hosts_changed: false,
             facts: Facts::default(),
             #[cfg(test)]
@@ -252,31 +219,22 @@ impl Cluster {
         })
     }
 
-    pub(super) fn role_faults(&self) -> &[RoleFault] {
-        &self.plan.role_faults
-    }
-
-    /// When something is due next.
-    pub(super) fn next(&self) -> Nanos {
-        self.queue.next()
-    }
-
     /// Does what is due next.
-    fn step(&mut self, around: &mut Around<'_>) {
+    fn handle_next(&mut self, context: &mut Context<'_>) {
         let Some(event) = self.queue.pop() else { return };
         match event {
-            Event::Wake(host) => self.wake(host, around),
+            Event::Wake(host) => self.wake(host, context),
             Event::Ready { host, life } => self.ready(host, life),
             Event::Disk { host, life, lane } => self.finish_job(host, life, lane),
-            Event::Boot { host, life } => self.orders.push(Order::Boot { host, life }),
+            Event::Boot { host, life } => self.effects.push(Effect::Boot { host, life }),
             Event::CheckTimeout { host, run } => self.time_out_check(host, run),
             Event::Heartbeat { host, instance, check } => self.heartbeat(host, instance, check),
-            Event::Tcp(event) => self.tcp(around.fabric).handle(event),
+            Event::Tcp(event) => self.tcp(context.fabric).handle(event),
             Event::LateFrame { host, life, frame } => self.deliver_frame(host, life, frame),
             Event::Batch { host, action } => self.run_batch(host, action),
             Event::Strike { fault, host } => self.begin_aimed(fault, host),
             Event::Client(client, timer) => self.ring(client, timer),
-            Event::Action { index, begins } => self.act(index, begins, around),
+            Event::Action { index, begins } => self.act(index, begins, context),
             Event::Operator { index, attempt } => self.attempt(index, attempt),
         }
     }

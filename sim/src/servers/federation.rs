@@ -10,8 +10,9 @@ mod sockets;
 
 use uwasa_core::time::MILLISECOND;
 
-use super::World;
+use super::cluster::site::Site;
 use crate::engine::fact::WanFact;
+use crate::engine::world::World;
 use crate::scenario::{Datacenter, Nanos, Servers};
 use observe::Reported;
 use pool::Seat;
@@ -21,7 +22,7 @@ const TICK: Nanos = MILLISECOND;
 
 pub(crate) struct Federation<'a> {
     plans: Vec<&'a Servers>,
-    pub(crate) datacenters: Vec<World<'a>>,
+    pub(crate) datacenters: Vec<Site<'a>>,
     pub(crate) wan: World<'a>,
     /// The servers, by their index in the WAN pool.
     seats: Vec<Seat>,
@@ -44,7 +45,7 @@ impl<'a> Federation<'a> {
         let mut federation = Self {
             reported: Reported::new(wan.scenario, specs, &plans),
             plans,
-            datacenters,
+            datacenters: datacenters.into_iter().map(|world| Site { world }).collect(),
             wan,
             seats: Vec::new(),
             first_seats: Vec::new(),
@@ -59,7 +60,7 @@ impl<'a> Federation<'a> {
     pub(crate) fn run_until(&mut self, until: Nanos) {
         while self.wan.now() < until {
             let next = (self.wan.now() + 1).next_multiple_of(TICK).min(until);
-            self.datacenters.iter_mut().for_each(|world| world.run_until(next));
+            self.datacenters.iter_mut().for_each(|it| it.world.run_until(next));
             self.wan.run_until(next);
             // Where a run is interrupted for progress must not change it.
             if next.is_multiple_of(TICK) {
@@ -73,7 +74,8 @@ impl<'a> Federation<'a> {
         while self.wan.now() < until {
             let next = (self.wan.now() + 1).next_multiple_of(TICK).min(until);
             // Only `run_until` may reach the tick, or its exchange would be skipped.
-            let mut worlds = self.datacenters.iter_mut().chain(Some(&mut self.wan));
+            let mut worlds =
+                self.datacenters.iter_mut().map(|it| &mut it.world).chain(Some(&mut self.wan));
             if !worlds.all(|world| world.step_within(next - 1, budget)) {
                 return false;
             }

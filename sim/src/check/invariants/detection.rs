@@ -9,7 +9,7 @@ use uwasa_core::math::suspicion_timeout;
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, Trace};
 
-use crate::check::server::seconds;
+use crate::check::seconds;
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage, views};
 use crate::engine::fact::{Fact, Moment};
 use crate::scenario::{Nanos, NodeIndex};

@@ -91,7 +91,7 @@ impl World<'_> {
         }
     }
 
-    pub(super) fn pause(&mut self, node: NodeIndex, until: Nanos) {
+    pub(crate) fn pause(&mut self, node: NodeIndex, until: Nanos) {
         let presence = &mut self.fabric.presence[node as usize];
         if presence.is_up() {
             presence.power = Power::Paused;
@@ -122,7 +122,7 @@ impl World<'_> {
         }
     }
 
-    pub(super) fn block(&mut self, node: NodeIndex, until: Nanos, stuck: bool) {
+    pub(crate) fn block(&mut self, node: NodeIndex, until: Nanos, stuck: bool) {
         let local = self.local_now(node);
         let presence = &mut self.fabric.presence[node as usize];
         if presence.is_up() {

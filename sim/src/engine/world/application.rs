@@ -1,44 +1,139 @@
-//! What the application on a simulated host does with the events of its node.
+//! The interface of what runs on the hosts beside their gossip nodes, such as `consul` agents.
+//!
+//! An application has its own event queue and random streams, so a run without one is unaffected by it.
 
-use uwasa_core::command::Command;
-use uwasa_core::event::Event;
+use std::any::Any;
+use std::fmt::Debug;
 
-use super::World;
-use super::workload::OperationKind;
-use crate::engine::fact::GroundTruth;
-use crate::engine::world::host::ProcessId;
-use crate::scenario::NodeIndex;
+use uwasa_core::event::MemberEvent;
+use uwasa_core::node::Node;
+use uwasa_core::pool::Pool;
+use uwasa_core::time::Instant;
 
-impl World<'_> {
-    /// An event that the application of a node acts on.
-    pub(super) fn on_event(&mut self, node: NodeIndex, event: Event) {
-        match event {
-            Event::Query(query) => self.on_query(node, &query),
-            Event::QueryAck { op, from } => {
-                self.emit_truth(GroundTruth::QueryReply { op: op.0, from: &from, is_ack: true });
-            }
-            Event::QueryResponse { op, from, .. } => {
-                self.emit_truth(GroundTruth::QueryReply { op: op.0, from: &from, is_ack: false });
-            }
-            Event::KeyringChanged { keyring, answers } => {
-                self.fabric.totals.key_changes += 1;
-                self.hosts[node as usize].keyring = keyring;
-                if let Some(query) = answers {
-                    let command = Command::KeyringStored { query, error: None };
-                    self.requests.push((OperationKind::Stored, command));
-                }
-            }
-            Event::ShutDown(reason) => self.shut_down = Some(reason),
-            Event::Members(event) => {
-                if let Some(cluster) = &mut self.cluster {
-                    cluster.on_gossip(
-                        ProcessId { host: node, life: self.fabric.presence(node).life },
-                        &event,
-                        &self.pool,
-                    );
-                }
-            }
-            Event::User(_) => {}
-        }
+use super::host::{Host, ProcessId};
+use crate::engine::clock::Clock;
+use crate::engine::digest::Digest;
+use crate::engine::fact::WorldView;
+use crate::engine::net::Fabric;
+use crate::engine::observer::Observers;
+use crate::scenario::{FaultKind, Nanos, NodeIndex, Scenario, Variant};
+
+/// The application of one world, on all its hosts.
+///
+/// Methods without a [`Context`] only take note. The world then calls [`Self::catch_up`] and applies the effects, until neither
+/// is pending.
+pub(crate) trait Application: Any + Debug + Send {
+    /// When something is due next; [`Nanos::MAX`]: never.
+    fn deadline(&self) -> Nanos;
+
+    /// Does what is due at [`Self::deadline`].
+    fn step(&mut self, context: &mut Context<'_>);
+
+    /// What is to be done before virtual time goes on.
+    fn pending(&mut self) -> Option<Pending>;
+
+    /// Does the work that [`Pending::Work`] stands for.
+    fn catch_up(&mut self, context: &mut Context<'_>);
+
+    /// The run is over.
+    fn finish(&mut self, context: &mut Context<'_>);
+
+    /// Emits the facts of the last call that had a [`Context`].
+    fn report(&mut self, observers: &mut Observers<'_>, world: WorldView<'_>);
+
+    /// A process has started or ended, or a fault has begun or ended.
+    fn on_hosts_changed(&mut self);
+
+    /// The gossip node of a process reports members.
+    fn on_members(&mut self, process: ProcessId, event: &MemberEvent, pool: &Pool);
+
+    /// A gossip join of this host has ended.
+    fn on_join_done(&mut self, host: NodeIndex);
+
+    /// The scenario asks a host to leave. Returns whether the application does that, by [`Effect::LeaveGossip`] and
+    /// [`Effect::Exit`].
+    fn leave(&mut self, host: NodeIndex, exit_after: Nanos) -> bool;
+
+    /// The gossip node of a host has left, as [`Effect::LeaveGossip`] asked.
+    fn on_left(&mut self, host: NodeIndex);
+
+    /// The next process on this host is a new server; `is_wiped`: with an empty data directory.
+    fn renew(&mut self, host: NodeIndex, is_wiped: bool);
+
+    /// The gossip tag `id` of the next process on this host.
+    fn id_tag(&self, host: NodeIndex) -> Option<String>;
+
+    /// Whether a fault that is due must wait for [`Effect::BeginFault`].
+    fn defers_fault(&mut self, fault: u32) -> bool;
+
+    /// Whether a fault that is to end has never begun.
+    fn misses_fault(&mut self, fault: u32) -> bool;
+
+    /// Whether a fault names roles, so that [`Self::resolve_fault`] must choose its hosts.
+    fn has_roles(&self, fault: u32) -> bool;
+
+    /// That fault with the present hosts of its roles. `written` is the scenario without any resolved fault.
+    fn resolve_fault(
+        &mut self,
+        fault: u32,
+        written: &Scenario,
+        variant: Option<&Variant>,
+        context: &mut Context<'_>,
+    ) -> FaultKind;
+}
+
+/// The part of the world that an application sees and changes.
+pub(crate) struct Context<'a> {
+    pub(crate) scenario: &'a Scenario,
+    pub(crate) fabric: &'a mut Fabric,
+    pub(crate) clocks: &'a [Clock],
+    pub(crate) hosts: &'a [Host],
+    pub(crate) nodes: &'a [Option<Node>],
+    pub(crate) pool: &'a Pool,
+    pub(crate) digest: &'a mut Digest,
+    pub(crate) notes: &'a mut Vec<String>,
+}
+
+impl Context<'_> {
+    /// What the clock of a host shows.
+    #[inline]
+    pub(crate) fn local(&self, node: NodeIndex) -> Instant {
+        let now = self.fabric.now;
+        let clock = self.clocks.get(node as usize);
+        Instant::from_nanos(clock.map_or(now, |clock| clock.local(now)))
     }
+
+    /// When it shows that.
+    #[inline]
+    pub(crate) fn when(&self, node: NodeIndex, local: Instant) -> Nanos {
+        let local = local.as_nanos();
+        self.clocks.get(node as usize).map_or(local, |clock| clock.virtual_time(local))
+    }
+}
+
+/// What an application waits for.
+pub(crate) enum Pending {
+    /// A call of [`Application::catch_up`].
+    Work,
+    Effect(Effect),
+}
+
+/// What the world must do for an application.
+pub(crate) enum Effect {
+    /// The application's graceful leave has reached gossip.
+    LeaveGossip(NodeIndex),
+    /// The process has left, and exits after this time.
+    Exit { host: NodeIndex, life: u32, after: Nanos },
+    /// The process exits without leaving.
+    Quit(NodeIndex),
+    /// Some other member forces this one to leave.
+    ForceLeave(NodeIndex),
+    /// The power fails.
+    Crash(NodeIndex),
+    /// The power is back, unless something else has started the host since this life.
+    Boot { host: NodeIndex, life: u32 },
+    /// The process is killed and started again.
+    Restart(NodeIndex),
+    /// The trigger of this fault has come.
+    BeginFault(u32),
 }

@@ -1,4 +1,4 @@
-//! Applies and reverts the faults of hosts and networks. Those of disks and services are in `cluster/actions.rs`.
+//! Applies and reverts the faults of hosts and networks. Those of disks and services are the application's.
 
 use std::borrow::Cow;
 
@@ -20,7 +20,7 @@ impl<'a> World<'a> {
 
     /// Fault number `index` begins.
     pub(crate) fn begin_fault(&mut self, index: u32) {
-        if self.cluster.as_mut().is_some_and(|cluster| cluster.defers(index)) {
+        if self.application.as_mut().is_some_and(|it| it.defers_fault(index)) {
             return;
         }
         self.resolve_fault(index);
@@ -79,7 +79,7 @@ impl<'a> World<'a> {
 
     /// Fault number `index` ends.
     pub(crate) fn end_fault(&mut self, index: u32) {
-        if self.cluster.as_mut().is_some_and(|cluster| cluster.misses(index)) {
+        if self.application.as_mut().is_some_and(|it| it.misses_fault(index)) {
             return;
         }
         self.emit(0, &Fact::FaultEnded(index));
@@ -120,8 +120,8 @@ impl<'a> World<'a> {
 
     fn start_new_servers(&mut self, restart: &FaultKind, is_wiped: bool) {
         let hosts = restart.nature().nodes.unwrap_or_default();
-        if let Some(cluster) = &mut self.cluster {
-            hosts.iter().for_each(|host| cluster.renew(*host, is_wiped));
+        if let Some(application) = &mut self.application {
+            hosts.iter().for_each(|host| application.renew(*host, is_wiped));
         }
         hosts.iter().for_each(|host| self.restart(*host, OnDisk::None));
     }

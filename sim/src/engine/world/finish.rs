@@ -26,7 +26,7 @@ pub(crate) struct FinalState<'a> {
 impl<'a> World<'a> {
     /// Emits the last facts, and completes the counters.
     pub(crate) fn finish(mut self) -> FinalState<'a> {
-        self.end_cluster();
+        self.with_application(|application, context| application.finish(context));
         for node in self.nodes.iter().flatten() {
             add_stats(&mut self.fabric.totals, node);
         }

@@ -86,8 +86,8 @@ pub(crate) fn clocks(scenario: &Scenario) -> Vec<Clock> {
 
 /// One process of a host.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ProcessId {
-    pub(super) host: NodeIndex,
+pub(crate) struct ProcessId {
+    pub(crate) host: NodeIndex,
     /// The process generation: how often the host has started one.
-    pub(super) life: u32,
+    pub(crate) life: u32,
 }

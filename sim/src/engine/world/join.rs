@@ -135,7 +135,7 @@ impl World<'_> {
 
     /// A join by the start plan has ended, or there was no seed for it.
     pub(super) fn on_join_done(&mut self, node: NodeIndex, life: u32, is_answered: bool) {
-        self.cluster.iter_mut().for_each(|cluster| cluster.seeds_tried(node));
+        self.application.iter_mut().for_each(|it| it.on_join_done(node));
         let (now, is_lost) = (self.local_now(node), self.is_lost(node));
         let Some(joiner) = &mut self.hosts[node as usize].joiner else {
             if !is_answered && self.retry_pause() > 0 {
@@ -235,7 +235,7 @@ impl World<'_> {
     fn new_joiner(&self, node: NodeIndex) -> Option<Box<Joiner>> {
         let rules = self.scenario.config.rules_of(&self.scenario.nodes[node as usize].name);
         let interval = Duration::from_nanos(self.retry_pause());
-        let schedule = if self.cluster.is_some() || self.changed_views.is_some() {
+        let schedule = if self.application.is_some() || self.changed_views.is_some() {
             Schedule::Consul(JoinSchedule::new(interval, 0))
         } else {
             Schedule::Serf(JoinRetry::new(interval, 0))

@@ -16,23 +16,21 @@ macro_rules! view {
 }
 
 mod anomaly;
-mod application;
-mod cluster;
+pub(crate) mod application;
 pub mod disk;
+mod effects;
+mod events;
 mod evidence;
 mod fault;
-mod federation;
 mod finish;
-mod host;
+pub(crate) mod host;
 mod input;
 mod join;
 mod lookahead;
 mod output;
 mod process;
 mod query;
-mod queue;
-mod tcp;
-mod workload;
+pub(crate) mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -54,12 +52,11 @@ use crate::engine::net::{EngineEvent, Fabric};
 use crate::engine::observer::Observers;
 use crate::scenario::{Datacenter, Nanos, NodeIndex, Scenario, Servers, Start, Variants};
 
-use cluster::Cluster;
+use application::Application;
 use host::{Alarm, Host, clocks};
 use query::Queries;
 use workload::{Operation, OperationKind};
 
-pub(crate) use federation::Federation;
 pub(crate) use finish::FinalState;
 
 /// Streams of the world generator by purpose; node and link streams lie above.
@@ -97,7 +94,7 @@ impl<'a> Setup<'a> {
     }
 }
 
-/// One gossip pool with its hosts, its network and its servers.
+/// One gossip pool with its hosts, its network and its application.
 #[derive(Debug)]
 pub(crate) struct World<'a> {
     pub(crate) scenario: &'a Scenario,
@@ -132,21 +129,25 @@ pub(crate) struct World<'a> {
     /// Answers that nodes refused to send.
     pub(crate) refused_answers: u32,
     pub(crate) notes: Vec<String>,
-    digest: Digest,
-    /// The `consul` agents beside the nodes, and their applications.
-    cluster: Option<Box<Cluster>>,
+    pub(crate) digest: Digest,
+    /// What runs beside the nodes.
+    pub(crate) application: Option<Box<dyn Application>>,
     /// The scenario with the roles of its faults resolved so far; `None`: no such fault has begun.
     resolved: Option<Box<Scenario>>,
     pub(crate) observers: Observers<'a>,
     /// In a WAN pool: the nodes that have had member events.
-    changed_views: Option<BTreeSet<NodeIndex>>,
+    pub(crate) changed_views: Option<BTreeSet<NodeIndex>>,
     /// What each node keeps for `why`, as an agent does; empty unless it was asked for.
     evidence: Vec<uwasa_core::why::Evidence>,
 }
 
 impl<'a> World<'a> {
     /// The world at time zero. A warm start builds every node here; a cold one plans their boots.
-    pub(crate) fn new(setup: Setup<'a>, observers: Observers<'a>) -> Self {
+    pub(crate) fn new(
+        setup: Setup<'a>,
+        application: Option<Box<dyn Application>>,
+        observers: Observers<'a>,
+    ) -> Self {
         let Setup { scenario, servers, variants, joins_any_seed, key } = setup;
         let mut pool = Pool::new(Rng::from_seed_stream(key, 0).next_u64());
         // Interned in order, so that a node's id is its index.
@@ -156,14 +157,13 @@ impl<'a> World<'a> {
         let count = scenario.nodes.len();
         let mut outbox = Outbox::new();
         outbox.cache_compressed((count * CACHED_BYTES_PER_NODE).max(CACHED_BYTES_MIN));
-        let cluster = servers.map(|plan| Cluster::new(scenario, plan, key));
         let mut world = Self {
             scenario,
             key,
             pool,
             outbox,
             nodes: std::iter::repeat_with(|| None).take(count).collect(),
-            hosts: Host::all(scenario, cluster.as_ref().map_or(&[], |it| it.role_faults())),
+            hosts: Host::all(scenario, servers.as_ref().map_or(&[], |it| &it.role_faults)),
             alarms: vec![Alarm::OFF; count],
             clocks: clocks(scenario),
             fabric: Fabric::new(scenario, key),
@@ -183,14 +183,14 @@ impl<'a> World<'a> {
             refused_answers: 0,
             notes: Vec::new(),
             digest: Digest::new(),
-            cluster,
+            application,
             resolved: None,
             observers,
             changed_views: None,
             evidence: Vec::new(),
         };
         world.plan_scenario();
-        world.settle_cluster(true);
+        world.settle_application(true);
         world
     }
 
@@ -198,7 +198,7 @@ impl<'a> World<'a> {
         self.observers.emit(node, fact, view!(self));
     }
 
-    fn emit_truth(&mut self, fact: GroundTruth<'_>) {
+    pub(crate) fn emit_truth(&mut self, fact: GroundTruth<'_>) {
         self.observers.emit_truth(fact, view!(self));
     }
 
@@ -254,10 +254,10 @@ impl<'a> World<'a> {
 
     /// Processes the next event, if it is due by `limit`; false: none is.
     pub(crate) fn step(&mut self, limit: Nanos) -> bool {
-        let due = self.cluster.as_ref().map_or(Nanos::MAX, |cluster| cluster.next());
+        let due = self.application.as_ref().map_or(Nanos::MAX, |it| it.deadline());
         let Some((at, event)) = self.fabric.queue.pop_until(limit.min(due)) else {
             if due <= limit {
-                self.step_cluster(due);
+                self.step_application(due);
             }
             return due <= limit;
         };
@@ -277,9 +277,9 @@ impl<'a> World<'a> {
             EngineEvent::Ready { node, life } => self.on_ready(node, life),
             EngineEvent::Work(index) => self.on_work(index),
         }
-        if self.cluster.is_some() {
+        if self.application.is_some() {
             use EngineEvent::{Fault, FaultEnd, Phase};
-            self.settle_cluster(matches!(event, Fault(_) | FaultEnd(_) | Phase { .. }));
+            self.settle_application(matches!(event, Fault(_) | FaultEnd(_) | Phase { .. }));
         }
         true
     }

@@ -79,7 +79,7 @@ impl World<'_> {
                 Output::Event(Event::User(event)) => {
                     self.emit_truth(GroundTruth::EventDelivered { node, event: &event });
                 }
-                Output::Event(Event::Members(_)) if self.cluster.is_none() => {
+                Output::Event(Event::Members(_)) if self.application.is_none() => {
                     if let Some(changed) = &mut self.changed_views {
                         changed.insert(node);
                     }

@@ -157,8 +157,8 @@ impl World<'_> {
     }
 
     fn note_process(&mut self) {
-        if let Some(cluster) = &mut self.cluster {
-            cluster.note_process();
+        if let Some(application) = &mut self.application {
+            application.on_hosts_changed();
         }
     }
 
@@ -167,7 +167,7 @@ impl World<'_> {
     fn first_tags(&self, node: NodeIndex) -> Tags {
         let own = &self.scenario.nodes[node as usize].tags;
         let mut tags = own.clone();
-        if let Some(id) = self.cluster.as_ref().and_then(|cluster| cluster.renewal_tag(node)) {
+        if let Some(id) = self.application.as_ref().and_then(|it| it.id_tag(node)) {
             tags.insert("id", &id);
             if wire::tags::encode(&tags, self.scenario.config.serf_protocol_version).is_err() {
                 return own.clone();

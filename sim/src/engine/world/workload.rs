@@ -135,8 +135,8 @@ impl World<'_> {
             }
             OperationKind::AgentLeave => {
                 self.note_refusal(node, result);
-                if let Some(cluster) = &mut self.cluster {
-                    cluster.left_gossip(node);
+                if let Some(application) = &mut self.application {
+                    application.on_left(node);
                 }
             }
             OperationKind::Leave { exit_after } => {
@@ -281,7 +281,7 @@ impl World<'_> {
     }
 
     fn leave(&mut self, node: NodeIndex, exit_after: Nanos) {
-        if !self.cluster.as_mut().is_some_and(|cluster| cluster.leave(node, exit_after)) {
+        if !self.application.as_mut().is_some_and(|it| it.leave(node, exit_after)) {
             self.leave_gossip(node, OperationKind::Leave { exit_after });
         }
     }

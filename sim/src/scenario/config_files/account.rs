@@ -2,21 +2,21 @@
 
 use serde::Serialize;
 
-use super::sources::{Agent, Source};
+use super::Source;
 
 /// Most names in one row of the terminal or the report. JSON has all of them.
 const NAMES_MAX: usize = 40;
 
 /// Reasons for which keys of both agents have no meaning in a simulation.
-pub(super) const HOSTS: &str = "the scenario names and addresses the hosts";
-pub(super) const JOINS: &str = "the scenario says who joins whom";
-pub(super) const FILES: &str = "no file is opened";
-pub(super) const LOGS: &str = "there are no logs or metrics";
-pub(super) const PROGRAMS: &str = "no program is run";
-pub(super) const API: &str = "simulated clients call their agent directly";
-pub(super) const SIGNALS: &str = "the scenario says who leaves";
-pub(super) const WARM: &str = "the scenario starts warm";
-pub(super) const UNUSED: &str = "the agent does not implement this";
+pub(crate) const HOSTS: &str = "the scenario names and addresses the hosts";
+pub(crate) const JOINS: &str = "the scenario says who joins whom";
+pub(crate) const FILES: &str = "no file is opened";
+pub(crate) const LOGS: &str = "there are no logs or metrics";
+pub(crate) const PROGRAMS: &str = "no program is run";
+pub(crate) const API: &str = "simulated clients call their agent directly";
+pub(crate) const SIGNALS: &str = "the scenario says who leaves";
+pub(crate) const WARM: &str = "the scenario starts warm";
+pub(crate) const UNUSED: &str = "the agent does not implement this";
 
 /// The keys that the files set, each either simulated or listed with a reason. It holds no values.
 #[derive(Clone, Debug, Serialize)]
@@ -25,24 +25,24 @@ pub(crate) struct Account {
     agent: &'static str,
     /// In the order in which they are merged.
     files: Vec<String>,
-    pub(super) simulated: Vec<String>,
-    pub(super) not_simulated: Vec<Listed>,
+    pub(crate) simulated: Vec<String>,
+    pub(crate) not_simulated: Vec<Listed>,
     /// The scenario's settings that the agent's replace.
-    pub(super) replaced: Vec<String>,
-    pub(super) notes: Vec<String>,
+    pub(crate) replaced: Vec<String>,
+    pub(crate) notes: Vec<String>,
 }
 
 /// Keys that have no meaning in a simulation, for one reason.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Listed {
-    pub(super) keys: Vec<String>,
+pub(crate) struct Listed {
+    pub(crate) keys: Vec<String>,
     reason: &'static str,
 }
 
 impl Account {
-    pub(super) fn new(agent: Agent, sources: &[&Source]) -> Self {
+    pub(crate) fn new(agent: &'static str, sources: &[&Source]) -> Self {
         Self {
-            agent: agent.name(),
+            agent,
             files: sources.iter().map(|source| source.path.display().to_string()).collect(),
             simulated: Vec::new(),
             not_simulated: Vec::new(),
@@ -52,7 +52,7 @@ impl Account {
     }
 
     /// Records a key: as simulated, or with the reason why it is not.
-    pub(super) fn add(&mut self, key: impl Into<String>, why_not: Option<&'static str>) {
+    pub(crate) fn add(&mut self, key: impl Into<String>, why_not: Option<&'static str>) {
         let Some(reason) = why_not else { return self.simulated.push(key.into()) };
         match self.not_simulated.iter_mut().find(|listed| listed.reason == reason) {
             Some(listed) => listed.keys.push(key.into()),
@@ -60,7 +60,7 @@ impl Account {
         }
     }
 
-    pub(super) fn file_names(&self) -> String {
+    pub(crate) fn file_names(&self) -> String {
         names(&self.files)
     }
 

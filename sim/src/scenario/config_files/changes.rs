@@ -10,19 +10,19 @@ use crate::scenario::format_duration;
 use crate::scenario::problem::Problems;
 
 /// The changes so far. Values are held as JSON, which has a macro to build them.
-pub(super) struct Changes {
+pub(crate) struct Changes {
     /// The scenario as its file has it: what the changes are applied to.
     written: Json,
     /// The scenario with the user's changes: what decides whether a key has a meaning.
     planned: Json,
-    pub(super) sets: Vec<String>,
+    pub(crate) sets: Vec<String>,
     /// The scenario's keys that got another value, or lost theirs.
-    pub(super) replaced: Vec<String>,
+    pub(crate) replaced: Vec<String>,
 }
 
 impl Changes {
     /// No changes yet; `None` if the text is not TOML.
-    pub(super) fn to(text: &str, file: &Path, sets: &[String]) -> Option<Self> {
+    pub(crate) fn to(text: &str, file: &Path, sets: &[String]) -> Option<Self> {
         // They are reported when the scenario is parsed.
         let mut problems = Problems::new(file, sets);
         let mut root = document::read(text, &mut problems)?;
@@ -34,33 +34,33 @@ impl Changes {
     }
 
     /// A top-level value of the scenario's file; `null` if it has none.
-    pub(super) fn written(&self, key: &str) -> &Json {
+    pub(crate) fn written(&self, key: &str) -> &Json {
         &self.written[key]
     }
 
-    pub(super) fn has_servers(&self) -> bool {
+    pub(crate) fn has_servers(&self) -> bool {
         !self.planned["servers"].is_null()
     }
 
     /// The number of servers; `None` if there are none, or it is invalid.
-    pub(super) fn servers(&self) -> Option<u64> {
+    pub(crate) fn servers(&self) -> Option<u64> {
         let servers = &self.planned["servers"];
         servers.get("count").unwrap_or(servers).as_u64()
     }
 
-    pub(super) fn starts_cold(&self) -> bool {
+    pub(crate) fn starts_cold(&self) -> bool {
         let start = &self.planned["start"];
         start.get("kind").unwrap_or(start) == "cold"
     }
 
     /// Replaces a top-level value.
-    pub(super) fn set(&mut self, key: &str, value: &Json) {
+    pub(crate) fn set(&mut self, key: &str, value: &Json) {
         differences(key, &self.written[key], value, &mut self.replaced);
         self.sets.push(format!("{key}={}", to_toml(value)));
     }
 
     /// Sets a key of a table that the file may have in its short form: `servers = 3` for `{ count = 3 }`.
-    pub(super) fn set_in(&mut self, (table, short): (&str, &str), key: &str, value: &Json) {
+    pub(crate) fn set_in(&mut self, (table, short): (&str, &str), key: &str, value: &Json) {
         let old = &mut self.written[table];
         if !old.is_null() && !old.is_object() {
             *old = json!({ short: old });
@@ -72,7 +72,7 @@ impl Changes {
     }
 
     /// Sets a key of one block, such as `[[service]]`.
-    pub(super) fn set_in_block(&mut self, (list, index): (&str, usize), key: &str, value: &Json) {
+    pub(crate) fn set_in_block(&mut self, (list, index): (&str, usize), key: &str, value: &Json) {
         let path = format!("{list}[{index}].{key}");
         differences(&path, &self.written[list][index][key], value, &mut self.replaced);
         self.sets.push(format!("{path}={}", to_toml(value)));
@@ -80,7 +80,7 @@ impl Changes {
 }
 
 /// A duration as scenarios write it.
-pub(super) fn duration(time: Duration) -> Json {
+pub(crate) fn duration(time: Duration) -> Json {
     format_duration(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)).into()
 }
 

@@ -4,32 +4,48 @@
 //! defaults replace the scenario's agent settings too. Nothing that the files name is opened, resolved or run, and no
 //! secret enters a change.
 
-mod account;
-mod changes;
-mod consul;
-mod consul_keys;
-mod error;
-mod gossip;
-mod serf;
-mod services;
-mod sources;
+pub(crate) mod account;
+pub(crate) mod changes;
 mod standalone;
 
+use std::error::Error;
+use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 
 pub(crate) use account::Account;
 use changes::Changes;
-pub(crate) use error::ConfigError;
-use sources::{Agent, Source};
 
-use super::{ScenarioErrors, Spec, read};
+use super::{Library, ScenarioErrors, Spec};
+
+/// Knows the formats of the agents. It comes with the servers, since that of `consul` needs the catalog.
+pub(crate) trait Translator: Debug + Sync {
+    /// Reads the named files, and those in the named directories that either agent would read.
+    fn read(&self, paths: &[PathBuf]) -> Result<Vec<Source>, Box<dyn Error>>;
+
+    /// Adds the changes that stand for the files.
+    fn translate(
+        &self,
+        sources: &[Source],
+        changes: &mut Changes,
+    ) -> Result<Account, Box<dyn Error>>;
+}
+
+/// One file.
+#[derive(Clone, Debug)]
+pub(crate) struct Source {
+    pub(crate) path: PathBuf,
+    /// It was found in a directory, not named itself.
+    pub(crate) is_found: bool,
+    pub(crate) text: String,
+}
 
 /// The configuration files of a command, each read once; there may be none.
 #[derive(Debug)]
 pub(crate) struct ConfigFiles {
-    sources: Vec<Source>,
-    /// For the parser of the scenarios that they are applied to.
-    invariants: Vec<&'static str>,
+    pub(crate) library: &'static Library,
+    /// Required as soon as there is a file.
+    pub(crate) translator: Option<&'static dyn Translator>,
+    pub(crate) sources: Vec<Source>,
 }
 
 /// A scenario with configuration files applied.
@@ -45,26 +61,16 @@ pub(crate) struct Configured {
 }
 
 impl ConfigFiles {
-    /// Reads files and directories, given in the order of the command line.
+    /// These files, followed by more files or directories that override them, in the order of the command line.
     ///
     /// # Errors
     /// One cannot be read, or a directory holds no configuration.
-    pub(crate) fn read(
-        paths: &[PathBuf],
-        invariants: Vec<&'static str>,
-    ) -> Result<Self, ConfigError> {
-        sources::read(paths).map(|sources| Self { sources, invariants })
-    }
-
-    /// These files, followed by more files or directories that override them.
-    ///
-    /// # Errors
-    /// Those of [`Self::read`].
-    pub(crate) fn and(&self, more: &[PathBuf]) -> Result<Self, ConfigError> {
-        Ok(Self {
-            sources: [self.sources.clone(), sources::read(more)?].concat(),
-            invariants: self.invariants.clone(),
-        })
+    pub(crate) fn and(&self, more: &[PathBuf]) -> Result<Self, Box<dyn Error>> {
+        let mut sources = self.sources.clone();
+        if !more.is_empty() {
+            sources.extend(self.translator().read(more)?);
+        }
+        Ok(Self { sources, ..*self })
     }
 
     /// Loads a scenario, applies the files, and then the user's `sets`.
@@ -72,7 +78,7 @@ impl ConfigFiles {
     /// # Errors
     /// The problems of the files, or else those of the changed scenario.
     pub(crate) fn load(&self, file: &Path, sets: &[String]) -> Result<Configured, ScenarioErrors> {
-        self.parse(&read(file)?, file, sets)
+        self.parse(&self.library.read(file)?, file, sets)
     }
 
     /// [`Self::load`] for a scenario that has been read.
@@ -85,7 +91,7 @@ impl ConfigFiles {
         file: &Path,
         sets: &[String],
     ) -> Result<Configured, ScenarioErrors> {
-        let source = super::Source { text, file, sets, invariants: &self.invariants };
+        let source = super::Source { text, file, sets };
         // `parse` reports a scenario that is not TOML.
         let changes = (!self.sources.is_empty()).then(|| Changes::to(text, file, sets)).flatten();
         let Some(mut changes) = changes else {
@@ -93,8 +99,9 @@ impl ConfigFiles {
             return Ok(Configured { spec, sets: sets.to_vec(), account: None, text: text.into() });
         };
         let mut account = self
-            .translate(&mut changes)
-            .map_err(|error| ScenarioErrors { file: file.to_owned(), messages: error.lines() })?;
+            .translator()
+            .translate(&self.sources, &mut changes)
+            .map_err(|error| ScenarioErrors { file: file.to_owned(), messages: lines(&*error) })?;
         account.replaced = changes.replaced;
         let all = [changes.sets.as_slice(), sets].concat();
         let origin = format!("{} with {}", file.display(), account.file_names());
@@ -104,17 +111,13 @@ impl ConfigFiles {
         Ok(Configured { spec, sets: all, account: Some(account), text: text.into() })
     }
 
-    fn translate(&self, changes: &mut Changes) -> Result<Account, ConfigError> {
-        match sources::agent(&self.sources)? {
-            Some((Agent::Serf, sign)) if changes.has_servers() => {
-                Err(ConfigError::SerfWithServers { sign })
-            }
-            Some((Agent::Consul, _)) => consul::translate(&self.sources, changes),
-            None if changes.has_servers() => consul::translate(&self.sources, changes),
-            Some((Agent::Serf, _)) | None => serf::translate(&self.sources, changes),
-        }
+    fn translator(&self) -> &'static dyn Translator {
+        self.translator.expect("configuration files need a translator")
     }
 }
 
-#[cfg(test)]
-mod tests;
+/// The message line by line, without the tabs and blank lines of the agents' lists.
+fn lines(error: &dyn Error) -> Vec<String> {
+    let text = error.to_string();
+    text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect()
+}

@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use thiserror::Error;
 
 use crate::base::parallel;
+use crate::program::Program;
 use crate::scenario::Nanos;
 use crate::search::capsule::{Capsule, size};
 use crate::search::swarm::document::Document;
@@ -83,6 +84,7 @@ struct Best {
 
 /// The search.
 struct Search<'a> {
+    program: &'a Program,
     invariant: &'a str,
     best: Best,
     runs: usize,
@@ -93,23 +95,12 @@ struct Search<'a> {
     progress: &'a mut dyn FnMut(Step),
 }
 
-/// Makes a capsule smaller. `progress` is called after each reduction.
+/// Makes a capsule smaller. `progress` is called after each reduction; when `stop` becomes true, the smallest so far is the answer.
 ///
 /// # Errors
 /// [`ShrinkError`] if there is nothing to start from.
-pub fn shrink(
-    capsule: &Capsule,
-    limits: Limits,
-    progress: &mut dyn FnMut(Step),
-) -> Result<Capsule, ShrinkError> {
-    shrink_until(capsule, limits, &AtomicBool::new(false), progress)
-}
-
-/// The same; when `stop` becomes true, the smallest so far is the answer.
-///
-/// # Errors
-/// As [`shrink`].
 pub fn shrink_until(
+    program: &Program,
     capsule: &Capsule,
     limits: Limits,
     stop: &AtomicBool,
@@ -118,13 +109,15 @@ pub fn shrink_until(
     let document = Document::parse(&capsule.runnable_scenario()).map_err(ShrinkError::Scenario)?;
     let invariant = capsule.invariant.as_str();
     let broken = |text: &str| {
-        run_text(text, capsule.seed, invariant).filter(|trial| trial.failure(invariant).is_some())
+        run_text(text, program.plugin, capsule.seed, invariant)
+            .filter(|trial| trial.failure(invariant).is_some())
     };
     // The document's own text may differ from the capsule's in layout only.
     let holds = || ShrinkError::Holds { seed: capsule.seed, invariant: invariant.into() };
     let trial = broken(&document.render()).ok_or_else(holds)?;
     let best = Best { document, seed: capsule.seed, trial };
-    let mut search = Search { invariant, best, runs: 1, limits, others: 0, stop, progress };
+    let mut search =
+        Search { program, invariant, best, runs: 1, limits, others: 0, stop, progress };
     search.rounds();
     if search.is_large() {
         search.others = OTHER_SEEDS;
@@ -132,7 +125,7 @@ pub fn shrink_until(
     }
     let Best { document, seed, trial } = search.best;
     let failure = trial.failure(invariant).ok_or_else(holds)?;
-    Ok(Capsule::new(&document.render(), seed, trial.hash(), failure))
+    Ok(Capsule::new(&document.render(), seed, trial.hash(), failure, program.commit))
 }
 
 impl Search<'_> {
@@ -185,7 +178,7 @@ impl Search<'_> {
                 return None;
             }
             let tried: Vec<Option<Trial>> = parallel::map(batch, &|_, (one, seed)| {
-                run_text(&candidates[*one].render(), *seed, self.invariant)
+                run_text(&candidates[*one].render(), self.program.plugin, *seed, self.invariant)
             });
             for ((one, seed), trial) in batch.iter().zip(tried) {
                 self.runs += usize::from(trial.is_some());

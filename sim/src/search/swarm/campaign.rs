@@ -5,18 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use super::trial::{Coverage, Trial};
-use super::{Bounds, Generated, Tally, generate};
+use super::{Bounds, Generated, Tally};
 use crate::base::parallel;
 use crate::check::Excuses;
+use crate::run::plugin::Plugin;
 use crate::scenario::{ScenarioErrors, Spec};
 
 /// Seeds between two looks at whether to go on. Fixed, so that it does not depend on the machine where a swarm stops.
 const BATCH: u64 = 32;
 /// Every so many seeds a scenario is run twice.
 const TWICE_EVERY: u64 = 50;
-
-/// What makes the scenario of a seed.
-pub type Generator = fn(u64, &Bounds) -> Generated;
 
 /// When a swarm ends.
 #[derive(Clone, Copy, Debug)]
@@ -59,42 +57,14 @@ pub struct Outcome {
 }
 
 impl Campaign {
-    /// Runs it on the current thread pool; `progress` gets the number of finished scenarios after each batch.
+    /// Runs the scenario of each seed on the current thread pool, until the batch in which `stop` becomes true. `progress` is
+    /// called after each batch. It also tells for how long the checkers were off.
     ///
     /// # Errors
     /// The parser refused a generated scenario: the generator is wrong.
-    pub fn run(&self, progress: &mut dyn FnMut(&Outcome)) -> Result<Outcome, ScenarioErrors> {
-        self.run_until(&AtomicBool::new(false), progress)
-    }
-
-    /// The same, ended after the batch in which `stop` becomes true.
-    ///
-    /// # Errors
-    /// As [`Campaign::run`].
-    pub fn run_until(
-        &self,
-        stop: &AtomicBool,
-        progress: &mut dyn FnMut(&Outcome),
-    ) -> Result<Outcome, ScenarioErrors> {
-        self.run_with(generate, stop, progress)
-    }
-
-    /// The same with the scenarios of this generator, such as [`generate_cluster`](super::generate_cluster).
-    ///
-    /// # Errors
-    /// As [`Campaign::run`].
-    pub fn run_with(
-        &self,
-        generator: Generator,
-        stop: &AtomicBool,
-        progress: &mut dyn FnMut(&Outcome),
-    ) -> Result<Outcome, ScenarioErrors> {
-        Ok(self.run_each(&|seed| generator(seed, &self.bounds), stop, progress)?.0)
-    }
-
-    /// The same with any scenario for each seed. It also tells for how long the checkers were off.
     pub(crate) fn run_each(
         &self,
+        plugin: Option<&dyn Plugin>,
         scenario: &(dyn Fn(u64) -> Generated + Sync),
         stop: &AtomicBool,
         progress: &mut dyn FnMut(&Outcome),
@@ -109,7 +79,7 @@ impl Campaign {
             };
             let Some(last) = next.checked_add(batch).filter(|_| batch > 0) else { break };
             let seeds: Vec<u64> = (next..last).collect();
-            let done: Vec<_> = parallel::map(&seeds, &|_, seed| one(scenario(*seed)));
+            let done: Vec<_> = parallel::map(&seeds, &|_, seed| one(scenario(*seed), plugin));
             for result in done {
                 let (generated, (trial, coverage)) = result?;
                 excuses.add(&coverage.excuses);
@@ -139,9 +109,12 @@ fn is_twice(seed: u64) -> bool {
     seed.is_multiple_of(TWICE_EVERY)
 }
 
-fn one(generated: Generated) -> Result<(Generated, (Trial, Coverage)), ScenarioErrors> {
+fn one(
+    generated: Generated,
+    plugin: Option<&dyn Plugin>,
+) -> Result<(Generated, (Trial, Coverage)), ScenarioErrors> {
     let seed = generated.seed;
     let name = format!("swarm-{seed}.toml");
     let spec = Spec::parse(&generated.document.render(), Path::new(&name), &[])?;
-    Ok((generated, Trial::with_coverage(&spec, seed, is_twice(seed))))
+    Ok((generated, Trial::with_coverage(&spec, plugin, seed, is_twice(seed))))
 }

@@ -217,7 +217,6 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::scenario::config_files::ConfigFiles;
 
     #[test]
     fn every_kind_of_cluster_keeps_its_hosts_and_settings_and_gets_faults() {
@@ -237,7 +236,7 @@ mod tests {
         ] {
             let (text, file) =
                 (format!("title = 't'\nduration = '30s'\n{text}"), Path::new("t.toml"));
-            let files = ConfigFiles::read(&[], Vec::new()).unwrap();
+            let files = crate::testing::PROGRAM.config_files();
             let target = Target::new(&files.parse(&text, file, &[]).unwrap()).unwrap();
             let kept = |spec: &Spec| -> Vec<_> {
                 spec.pools()

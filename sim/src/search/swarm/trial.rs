@@ -11,6 +11,7 @@ use uwasa_core::collections::Order as _;
 use crate::check::{Excuses, RareStates, Standing};
 use crate::results::PoolRun;
 use crate::results::metrics::SeedResult;
+use crate::run::plugin::Plugin;
 use crate::run::{Options, run};
 use crate::scenario::{Nanos, Spec};
 
@@ -48,16 +49,22 @@ pub(super) struct Coverage {
 
 impl Trial {
     /// Runs a seed. With `twice` it runs again without checkers, and another trace hash violates `replay`.
-    pub(crate) fn of(spec: &Spec, seed: u64, twice: bool) -> Self {
-        Self::with_coverage(spec, seed, twice).0
+    pub(crate) fn of(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, twice: bool) -> Self {
+        Self::with_coverage(spec, plugin, seed, twice).0
     }
 
     /// The same, with what it has covered.
-    pub(super) fn with_coverage(spec: &Spec, seed: u64, twice: bool) -> (Self, Coverage) {
+    pub(super) fn with_coverage(
+        spec: &Spec,
+        plugin: Option<&dyn Plugin>,
+        seed: u64,
+        twice: bool,
+    ) -> (Self, Coverage) {
         let reached = Cell::new(0);
         let progress = |now| reached.set(now);
         let once = |unchecked| {
-            let options = Options { unchecked, progress: Some(&progress), ..Options::default() };
+            let options =
+                Options { plugin, unchecked, progress: Some(&progress), ..Options::default() };
             caught(|| run(spec, seed, &options).into_root())
         };
         let PoolRun { result, excuses, rare, .. } = match once(false) {
@@ -97,9 +104,14 @@ impl Trial {
 
 /// Runs a scenario text as often as its invariant asks for; `None`: the parser refuses it.
 #[must_use]
-pub fn run_text(text: &str, seed: u64, invariant: &str) -> Option<Trial> {
+pub fn run_text(
+    text: &str,
+    plugin: Option<&dyn Plugin>,
+    seed: u64,
+    invariant: &str,
+) -> Option<Trial> {
     let spec = Spec::parse(text, Path::new("capsule.toml"), &[]).ok()?;
-    Some(Trial::of(&spec, seed, invariant == REPLAY))
+    Some(Trial::of(&spec, plugin, seed, invariant == REPLAY))
 }
 
 fn failures(result: &SeedResult) -> Vec<Failure> {

@@ -15,8 +15,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use uwasa_core::time::SECOND;
 
-use super::Finding;
 use super::server::{ClusterChecker, Truth};
+use crate::check::Finding;
 use crate::engine::fact::{Moment, ServerFact};
 use crate::scenario::{Nanos, Scenario, Servers};
 use history::History;

@@ -25,3 +25,56 @@ mod rights;
 mod service_answers;
 mod views;
 mod wan_recovers;
+
+use super::api::Aspect;
+use super::server::ClusterChecker;
+use super::wan::WanChecker;
+
+pub(super) fn of_cluster(name: &str) -> Box<dyn ClusterChecker> {
+    match name {
+        "one_leader" => Box::<one_leader::Checker>::default(),
+        "acknowledged" => Box::<acknowledged::Checker>::default(),
+        "linearizable" => Box::<linearizable::Checker>::default(),
+        "one_holder" => Box::<one_holder::Checker>::default(),
+        "indexes" => Box::<indexes::Checker>::default(),
+        "replicas_equal" => Box::<replicas_equal::Checker>::default(),
+        "blocking_queries" => Box::<blocking_queries::Checker>::default(),
+        "catalog_converges" => Box::<catalog_converges::Checker>::default(),
+        "check_status" => Box::<check_status::Checker>::default(),
+        "service_answers" => Box::<service_answers::Checker>::default(),
+        "views" => Box::<views::Checker>::default(),
+        "progress" => Box::<progress::Checker>::default(),
+        "restarts" => Box::<restarts::Checker>::default(),
+        "one_cluster" => Box::<one_cluster::Checker>::default(),
+        "durability" => Box::<durability::Checker>::default(),
+        "assertions" => Box::new(assertions::Checker),
+        "leadership" => Box::<leadership::Checker>::default(),
+        "replication" => Box::<replication::Checker>::default(),
+        "membership" => Box::<membership::Checker>::default(),
+        "revocation" => Box::new(rights::Checker::of_revocation()),
+        "rights" => Box::<rights::Checker>::default(),
+        _ => unreachable!("the invariant {name} has no checker"),
+    }
+}
+
+/// The invariants of the API share one checker.
+pub(super) fn of_api(name: &str) -> Aspect {
+    match name {
+        "api_model" => Aspect::Model,
+        "staleness" => Aspect::Staleness,
+        "sessions" => Aspect::Sessions,
+        "wakeups" => Aspect::Wakeups,
+        _ => unreachable!("the invariant {name} has no checker"),
+    }
+}
+
+pub(super) fn of_wan(name: &str) -> Box<dyn WanChecker> {
+    match name {
+        "right_datacenter" => Box::new(right_datacenter::Checker),
+        "at_most_once" => Box::new(at_most_once::Checker),
+        "fails_fast" => Box::new(fails_fast::Checker),
+        "wan_recovers" => Box::new(wan_recovers::Checker),
+        "acl_replication" => Box::<acl_replication::Checker>::default(),
+        _ => unreachable!("the invariant {name} has no checker"),
+    }
+}

@@ -10,8 +10,12 @@ mod truth;
 use uwasa_core::time::SECOND;
 
 use super::api::ApiCheckers;
-use super::{Active, Finding, Scope, Stage, activate};
+use super::invariants;
+pub(super) use crate::check::excuses::WRONG_CLOCK;
+pub(super) use crate::check::seconds;
+use crate::check::{Active, Finding, ServerCheckers, Stage, activate};
 use crate::engine::fact::{Fact, Moment, ServerFact};
+use crate::scenario::invariants::Scope;
 use crate::scenario::{Datacenter, Nanos, NodeIndex};
 pub(super) use truth::Truth;
 
@@ -21,7 +25,6 @@ const TICK: Nanos = SECOND;
 /// Reasons for which several checkers are off.
 pub(super) const NO_QUORUM: &str = "no stable quorum in reach";
 pub(super) const TWO_CLUSTERS: &str = "two clusters";
-pub(super) const WRONG_CLOCK: &str = "a clock fault on a server";
 
 /// One invariant of a cluster.
 pub(super) trait ClusterChecker: std::fmt::Debug + Send {
@@ -45,7 +48,7 @@ pub(super) trait ClusterChecker: std::fmt::Debug + Send {
 
 /// The cluster checkers of one run.
 #[derive(Debug)]
-pub(super) struct Checkers {
+pub(crate) struct Checkers {
     truth: Truth,
     all: Vec<Active<dyn ClusterChecker>>,
     next_tick: Nanos,
@@ -53,32 +56,16 @@ pub(super) struct Checkers {
 
 impl Checkers {
     /// The checkers whose names pass `wanted`; `None` if the scenario has no servers.
-    pub(super) fn new(datacenter: &Datacenter, wanted: &dyn Fn(&str) -> bool) -> Option<Self> {
+    pub(crate) fn new(datacenter: &Datacenter, wanted: &dyn Fn(&str) -> bool) -> Option<Self> {
         let truth = Truth::new(datacenter, datacenter.servers.clone()?);
         let api = ApiCheckers::new(datacenter, &truth.plan);
-        let all = activate(wanted, |scope| match scope {
-            Scope::Api(aspect) => api.as_ref().map(|it| it.checker(aspect)),
-            Scope::Acl(_) if truth.plan.tokens.is_empty() => None,
-            Scope::Cluster(build) | Scope::Acl(build) => Some(build()),
+        let all = activate(wanted, |name, scope| match scope {
+            Scope::Api => api.as_ref().map(|it| it.checker(invariants::of_api(name))),
+            Scope::Acl if truth.plan.tokens.is_empty() => None,
+            Scope::Cluster | Scope::Acl => Some(invariants::of_cluster(name)),
             _ => None,
         });
         Some(Self { truth, all, next_tick: 0 })
-    }
-
-    /// Facts of gossip come at least once per probe interval, so they also drive the ticks.
-    pub(super) fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>) {
-        if let Fact::FaultBegan(fault) | Fact::FaultEnded(fault) = *fact {
-            let begins = matches!(fact, Fact::FaultBegan(_));
-            self.truth.observe_fault(moment.at, fault, begins, stage.scene.scenario);
-        }
-        self.truth.observe_gossip(moment, fact);
-        if moment.at >= self.next_tick && matches!(fact, Fact::Input(_)) {
-            let elapsed = moment.at - self.next_tick.saturating_sub(TICK);
-            self.next_tick = moment.at.saturating_add(TICK);
-            quorum::assess(&mut self.truth, moment.at, stage);
-            self.tick(moment.at);
-            self.count_obstacles(moment.at, elapsed);
-        }
     }
 
     fn count_obstacles(&mut self, at: Nanos, elapsed: Nanos) {
@@ -95,8 +82,30 @@ impl Checkers {
         }
     }
 
-    /// Observes a fact of a server, an agent or a client.
-    pub(super) fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
+    #[cfg(test)]
+    fn verdicts(&mut self, at: Nanos) -> Vec<crate::check::Invariant> {
+        self.findings(at).into_iter().map(|(name, finding)| finding.verdict(name)).collect()
+    }
+}
+
+impl ServerCheckers for Checkers {
+    /// Facts of gossip come at least once per probe interval, so they also drive the ticks.
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>) {
+        if let Fact::FaultBegan(fault) | Fact::FaultEnded(fault) = *fact {
+            let begins = matches!(fact, Fact::FaultBegan(_));
+            self.truth.observe_fault(moment.at, fault, begins, stage.scene.scenario);
+        }
+        self.truth.observe_gossip(moment, fact);
+        if moment.at >= self.next_tick && matches!(fact, Fact::Input(_)) {
+            let elapsed = moment.at - self.next_tick.saturating_sub(TICK);
+            self.next_tick = moment.at.saturating_add(TICK);
+            quorum::assess(&mut self.truth, moment.at, stage);
+            self.tick(moment.at);
+            self.count_obstacles(moment.at, elapsed);
+        }
+    }
+
+    fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
         let is_replaced = self.truth.observe(moment, fact);
         for Active { checker, finding, .. } in &mut self.all {
             if is_replaced {
@@ -106,8 +115,7 @@ impl Checkers {
         }
     }
 
-    /// The findings at the end of the run.
-    pub(super) fn findings(&mut self, at: Nanos) -> Vec<(&'static str, Finding)> {
+    fn findings(&mut self, at: Nanos) -> Vec<(&'static str, Finding)> {
         let judge = |Active { name, checker, finding }: &mut Active<dyn ClusterChecker>| {
             let mut finding = finding.clone();
             checker.finish(at, &self.truth, &mut finding);
@@ -115,14 +123,4 @@ impl Checkers {
         };
         self.all.iter_mut().map(judge).collect()
     }
-
-    #[cfg(test)]
-    fn verdicts(&mut self, at: Nanos) -> Vec<super::Invariant> {
-        self.findings(at).into_iter().map(|(name, finding)| finding.verdict(name)).collect()
-    }
-}
-
-/// A time in whole seconds, for messages.
-pub(super) fn seconds(time: Nanos) -> String {
-    format!("{} s", time / SECOND)
 }

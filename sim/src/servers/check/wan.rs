@@ -4,9 +4,11 @@
 mod tests;
 mod truth;
 
-use super::excuses::UNCHECKED;
-use super::{Active, Excuses, Finding, INVARIANTS, Invariant, Scope, Violation, activate};
+use super::invariants;
+use crate::check::excuses::UNCHECKED;
+use crate::check::{Active, Excuses, Finding, Invariant, Violation, activate};
 use crate::engine::fact::WanFact;
+use crate::scenario::invariants::{INVARIANTS, Scope};
 use crate::scenario::{Datacenter, Nanos};
 pub(super) use truth::{Excuse, Truth};
 
@@ -27,9 +29,9 @@ impl<'a> WanCheckers<'a> {
     pub(crate) fn new(datacenters: &'a [Datacenter]) -> Self {
         let wanted =
             |name: &str| !datacenters.iter().flat_map(|it| &it.unchecked).any(|it| it == name);
-        let build = |scope| match scope {
-            Scope::Replication(_) if !datacenters.iter().any(|it| it.has_token_clients) => None,
-            Scope::Wan(build) | Scope::Replication(build) => Some(build()),
+        let build = |name: &str, scope| match scope {
+            Scope::Replication if !datacenters.iter().any(|it| it.has_token_clients) => None,
+            Scope::Wan | Scope::Replication => Some(invariants::of_wan(name)),
             _ => None,
         };
         Self { truth: Truth::new(datacenters), all: activate(&wanted, build) }
@@ -46,8 +48,8 @@ impl<'a> WanCheckers<'a> {
     pub(crate) fn excuses(&self, length: Nanos) -> Excuses {
         let mut excuses = Excuses::default();
         let applies = |scope| match scope {
-            Scope::Replication(_) => self.truth.datacenters.iter().any(|it| it.has_token_clients),
-            _ => matches!(scope, Scope::Wan(_)),
+            Scope::Replication => self.truth.datacenters.iter().any(|it| it.has_token_clients),
+            _ => matches!(scope, Scope::Wan),
         };
         for name in INVARIANTS.iter().filter(|it| applies(it.scope)).map(|it| it.name) {
             match self.all.iter().find(|it| it.name == name) {

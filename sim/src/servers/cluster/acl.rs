@@ -8,13 +8,11 @@ use uwasa_catalog::agent::{AclSettings, Agent};
 use uwasa_catalog::http::TokenKind;
 use uwasa_catalog::store::Store;
 
-use crate::engine::world::World;
-use super::host::Host;
-use crate::engine::fact::acl::{ANONYMOUS, AclEvent};
+use crate::engine::fact::acl::ANONYMOUS;
 use crate::scenario::{Nanos, NodeIndex, Servers};
 
 /// The secret with which agents replicate, and serve requests that have no token.
-const MANAGEMENT: &str = "management";
+pub(super) const MANAGEMENT: &str = "management";
 
 pub(super) fn settings(plan: &Servers) -> AclSettings {
     let (mut acl, wanted) = (AclSettings::default(), plan.acls());
@@ -82,20 +80,5 @@ impl Tokens {
                 self.late.insert((flags, token.number));
             }
         }
-    }
-}
-
-/// What a federation asks of a secondary datacenter.
-impl World<'_> {
-    /// Whether a running server knows the management token without the primary.
-    pub(crate) fn has_copied_tokens(&self) -> bool {
-        let mut servers = self.cluster.iter().flat_map(|it| &it.hosts).filter_map(Host::server);
-        servers.any(|it| {
-            it.gate().resolve(&it.view().store, &MANAGEMENT.into(), Duration::default).is_some()
-        })
-    }
-
-    pub(crate) fn report_lack_of_tokens(&mut self, lacks: bool) {
-        self.with_cluster(|cluster, _| cluster.facts.emit(0, AclEvent::LacksTokens(lacks).into()));
     }
 }

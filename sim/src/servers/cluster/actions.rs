@@ -3,10 +3,11 @@
 use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
 
-use super::orders::Order;
-use super::{Around, Cluster, SECOND};
+use super::{Cluster, Context, SECOND};
 use crate::base::nanos_text;
 use crate::engine::fact::{DiskDamage, HostState, ServerFact};
+use crate::engine::world::application::Application as _;
+use crate::engine::world::application::Effect;
 use crate::scenario::{ActionKind, Nanos, NodeIndex, Role, action_label};
 
 /// How long a process stays up after its leave, as for the `leave` work.
@@ -77,19 +78,24 @@ impl Cluster {
     }
 
     /// Reports the hosts for which the roles of a fault or action stand.
-    pub(super) fn emit_resolved(&mut self, label: String, roles: &[Role], around: &mut Around<'_>) {
+    pub(super) fn emit_resolved(
+        &mut self,
+        label: String,
+        roles: &[Role],
+        context: &mut Context<'_>,
+    ) {
         let mut hosts: Vec<_> = roles.iter().flat_map(|role| self.hosts_in(*role)).collect();
         hosts.order();
         hosts.dedup();
         if hosts.is_empty() && roles != [Role::Down] {
             let at = nanos_text(self.facts.now);
-            around.notes.push(format!("at {at} no running server had the role in \"{label}\"."));
+            context.notes.push(format!("at {at} no running server had the role in \"{label}\"."));
         }
         self.facts.emit(0, ServerFact::Resolved { label, hosts });
     }
 
     /// An action of the plan begins or ends.
-    pub(super) fn act(&mut self, index: u32, begins: bool, around: &mut Around<'_>) {
+    pub(super) fn act(&mut self, index: u32, begins: bool, context: &mut Context<'_>) {
         let plan = std::sync::Arc::clone(&self.plan);
         let action = &plan.actions[index as usize];
         if begins {
@@ -98,16 +104,16 @@ impl Cluster {
             let roles: Vec<Role> =
                 roles.into_iter().filter_map(Role::of).map(|(role, _)| role).collect();
             if !roles.is_empty() {
-                self.emit_resolved(action_label(around.scenario, &plan, action), &roles, around);
+                self.emit_resolved(action_label(context.scenario, &plan, action), &roles, context);
                 hosts.extend(roles.iter().flat_map(|role| self.hosts_in(*role)));
                 hosts.order();
                 hosts.dedup();
             }
             hosts.retain(|host| {
                 let Some(why) = self.hindrance(*host, action.kind) else { return true };
-                let label = action_label(around.scenario, &plan, action);
-                let (at, name) = (nanos_text(self.facts.now), around.scenario.node_name(*host));
-                around.notes.push(format!("at {at} \"{label}\" had no effect: {name} {why}."));
+                let label = action_label(context.scenario, &plan, action);
+                let (at, name) = (nanos_text(self.facts.now), context.scenario.node_name(*host));
+                context.notes.push(format!("at {at} \"{label}\" had no effect: {name} {why}."));
                 false
             });
             self.struck.insert(index, hosts);
@@ -118,7 +124,7 @@ impl Cluster {
         for host in self.struck.get(&index).cloned().unwrap_or_default() {
             self.strike(host, index, action.kind, begins);
         }
-        self.follow_reach(around);
+        self.follow_reach(context);
     }
 
     fn strike(&mut self, host: NodeIndex, index: u32, kind: ActionKind, begins: bool) {
@@ -151,7 +157,7 @@ impl Cluster {
             }
             ActionKind::Edit(edit) => self.give(host, super::host::Task::Edit(edit, begins)),
             ActionKind::RemoveServer if it.process.is_none() => {
-                self.orders.push(Order::ForceLeave(host))
+                self.effects.push(Effect::ForceLeave(host))
             }
             ActionKind::RemoveServer => _ = self.leave(host, EXIT_AFTER),
             ActionKind::WallClock { offset } => {
@@ -159,13 +165,13 @@ impl Cluster {
                 it.process.iter_mut().for_each(|process| it.wall_clock.show_to(&mut process.agent));
             }
             ActionKind::Terminate if !begins => {
-                self.orders.extend((it.state != HostState::Off).then_some(Order::Restart(host)));
+                self.effects.extend((it.state != HostState::Off).then_some(Effect::Restart(host)));
             }
             ActionKind::Terminate => {
                 if self.plan.agent.leave_on_terminate.unwrap_or(it.server().is_none()) {
                     self.leave(host, 0);
                 } else if it.state != HostState::Off {
-                    self.orders.push(Order::Quit(host));
+                    self.effects.push(Effect::Quit(host));
                 }
             }
             ActionKind::Backup(_) | ActionKind::Restore(_) => {}

@@ -7,8 +7,8 @@ use uwasa_catalog::storage::{Files as _, MemoryFiles, RECOVER, StorageError, las
 
 use super::Cluster;
 use super::host::{Caller, Task};
-use super::orders::Order;
 use crate::engine::fact::{DiskDamage, ServerFact};
+use crate::engine::world::application::Effect;
 use crate::scenario::{ActionKind, Nanos, NodeIndex, Overrides, Trigger};
 
 const SERVER_DIR: &str = "server";
@@ -46,10 +46,10 @@ impl Cluster {
 
     pub(super) fn clone_disk(&mut self, original: NodeIndex, clone: NodeIndex) {
         let image = image_of(&self.hosts[original as usize].disk.files);
-        self.renew(clone, true);
+        self.make_new_server(clone, true);
         self.hosts[clone as usize].disk.new_files = image;
         self.facts.emit(clone, ServerFact::Configured { is_server: true });
-        self.orders.push(Order::Restart(clone));
+        self.effects.push(Effect::Restart(clone));
     }
 
     pub(super) fn roll_back_disk(&mut self, host: NodeIndex, action: u32, begins: bool) {
@@ -65,7 +65,7 @@ impl Cluster {
     /// The manual's recovery from a lost quorum. It also starts a server that is down.
     pub(super) fn recover(&mut self, host: NodeIndex) {
         self.hosts[host as usize].disk.new_files.push((RECOVER.into(), Vec::new()));
-        self.orders.push(Order::Restart(host));
+        self.effects.push(Effect::Restart(host));
     }
 
     pub(super) fn reconfigure(&mut self, host: NodeIndex, overrides: Overrides) {
@@ -76,7 +76,7 @@ impl Cluster {
             it.members.clear();
             self.facts.emit(host, ServerFact::Configured { is_server });
         }
-        self.orders.extend(it.process.is_some().then_some(Order::Restart(host)));
+        self.effects.extend(it.process.is_some().then_some(Effect::Restart(host)));
     }
 
     pub(super) fn transfer_leader(&mut self, to: NodeIndex) {

@@ -9,9 +9,9 @@ use uwasa_catalog::storage::{Compaction, Files, Job, Lane, MemoryFiles};
 use uwasa_core::rng::Rng;
 
 use super::host::Task;
-use super::orders::Order;
-use super::{Around, Cluster, Event, SECOND};
+use super::{Cluster, Context, Event, SECOND};
 use crate::engine::fact::{DiskDamage, HostState, ServerFact};
+use crate::engine::world::application::Effect;
 use crate::scenario::{Nanos, NodeIndex, Trigger, draw_latency};
 
 /// A sync is reported as slow if it takes this part of the election timeout.
@@ -94,8 +94,8 @@ impl Disk {
 }
 
 impl Cluster {
-    pub(super) fn queue_job(&mut self, host: NodeIndex, job: Job, around: &mut Around<'_>) {
-        around.digest.add_server(self.facts.now, host, u64::MAX, job.records());
+    pub(super) fn queue_job(&mut self, host: NodeIndex, job: Job, context: &mut Context<'_>) {
+        context.digest.add_server(self.facts.now, host, u64::MAX, job.records());
         if job.installs_snapshot() {
             self.trigger(host, Trigger::SnapshotInstall);
         } else if job.takes_snapshot() {
@@ -113,7 +113,7 @@ impl Cluster {
         if let Some(tear) = it.disk.tears.iter().position(fits) {
             it.disk.tears.remove(tear);
             self.facts.emit(host, ServerFact::DiskDamaged(DiskDamage::Torn));
-            self.orders.push(Order::Crash(host));
+            self.effects.push(Effect::Crash(host));
             self.queue.push(self.facts.now + REBOOT, Event::Boot { host, life: it.life });
         }
         let jobs = &mut it.disk.lanes[usize::from(lane)];
@@ -199,7 +199,7 @@ impl Cluster {
         if it.is_server {
             it.disk.damage.push(damage);
             if it.state != HostState::Off && it.process.is_some() {
-                self.orders.push(Order::Restart(host));
+                self.effects.push(Effect::Restart(host));
             }
         }
     }

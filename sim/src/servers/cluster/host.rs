@@ -17,12 +17,12 @@ use super::disk::Disk;
 use super::gateway::{Inbound, Outbound};
 use super::local::LocalState;
 use super::observe::Reported;
-use super::orders::Order;
 use super::service::Instance;
 use super::wall_clock::WallClock;
-use super::{Around, Cluster, Event, MILLISECOND};
+use super::{Cluster, Context, Event, MILLISECOND};
 use crate::base::nanos_text;
 use crate::engine::fact::{Health, HostState};
+use crate::engine::world::application::Effect;
 use crate::scenario::{Nanos, NodeIndex, Overrides, Servers, Trigger};
 
 /// The name of a datacenter that is the only one.
@@ -231,28 +231,28 @@ impl Cluster {
     }
 
     /// Runs all agents that have tasks.
-    pub(super) fn settle(&mut self, around: &mut Around<'_>) {
+    pub(super) fn settle(&mut self, context: &mut Context<'_>) {
         while let Some(host) = self.runnable.pop() {
-            self.work(host, around);
+            self.work(host, context);
         }
     }
 
     /// The state or the clock of a host may have changed: its agent catches up.
-    pub(super) fn resume(&mut self, host: NodeIndex, around: &mut Around<'_>) {
-        self.observe_pace(host, around);
+    pub(super) fn resume(&mut self, host: NodeIndex, context: &mut Context<'_>) {
+        self.observe_pace(host, context);
         let it = &mut self.hosts[host as usize];
         let Some(process) = &mut it.process else { return };
         if it.state == HostState::Up {
             process.tasks.extend(process.unread.drain(..));
             for output in std::mem::take(&mut process.unsent) {
-                self.carry_out(host, output, around);
+                self.carry_out(host, output, context);
             }
         }
         self.runnable.push(host);
     }
 
-    fn work(&mut self, host: NodeIndex, around: &mut Around<'_>) {
-        let is_slow = around.fabric.presence(host).slow;
+    fn work(&mut self, host: NodeIndex, context: &mut Context<'_>) {
+        let is_slow = context.fabric.presence(host).slow;
         loop {
             let it = &mut self.hosts[host as usize];
             let Some(process) = it.process.as_mut().filter(|_| it.state != HostState::Paused)
@@ -264,17 +264,17 @@ impl Cluster {
             }
             if !std::mem::take(&mut process.worked) && is_slow {
                 process.working = true;
-                let cost = around.hosts[host as usize].processor.cost();
+                let cost = context.hosts[host as usize].processor.cost();
                 let event = Event::Ready { host, life: it.life };
-                self.queue.push(around.fabric.now.saturating_add(cost), event);
+                self.queue.push(context.fabric.now.saturating_add(cost), event);
                 break;
             }
             let Some(task) = process.tasks.pop_front() else { break };
-            self.observe_result(host, &task, around);
-            self.run(host, task, around);
-            self.drain(host, around);
+            self.observe_result(host, &task, context);
+            self.run(host, task, context);
+            self.drain(host, context);
         }
-        self.plan_wake(host, around);
+        self.plan_wake(host, context);
     }
 
     pub(super) fn ready(&mut self, host: NodeIndex, life: u32) {
@@ -285,8 +285,8 @@ impl Cluster {
         }
     }
 
-    fn run(&mut self, host: NodeIndex, task: Task, around: &mut Around<'_>) {
-        let now = around.local(host);
+    fn run(&mut self, host: NodeIndex, task: Task, context: &mut Context<'_>) {
+        let now = context.local(host);
         let Some(process) = self.process(host) else { return };
         match task {
             Task::Input(Input::Timeout) => {
@@ -295,8 +295,8 @@ impl Cluster {
                     && !std::mem::replace(&mut process.spins, true)
                 {
                     let (at, name) =
-                        (nanos_text(around.fabric.now), around.scenario.node_name(host));
-                    around.notes.push(format!("at {at} the agent on {name} spun on a timer that had fired, which is a bug."));
+                        (nanos_text(context.fabric.now), context.scenario.node_name(host));
+                    context.notes.push(format!("at {at} the agent on {name} spun on a timer that had fired, which is a bug."));
                 }
             }
             Task::Input(Input::Leave) if process.agent.view().status.leads => {
@@ -311,11 +311,11 @@ impl Cluster {
             }
             Task::Batch { stays_busy } => process.agent.run_server_batch(stays_busy, now),
             Task::SeedsTried => {
-                let members = self.known_members(host, around);
+                let members = self.known_members(host, context);
                 self.give(host, Task::Input(Input::Members(members)));
                 self.give(host, Task::Input(Input::SeedsTried));
             }
-            Task::Read(readable) => self.read(host, readable, around),
+            Task::Read(readable) => self.read(host, readable, context),
             Task::ReadWan(inbound) => self.read_wan(host, inbound, now),
             Task::Submit(caller, request) => {
                 let policy = cached::policy(&request, &self.plan);
@@ -334,7 +334,7 @@ impl Cluster {
                     self.submitted(caller, id);
                 }
             }
-            Task::Edit(edit, begins) => self.edit(host, edit, begins, around),
+            Task::Edit(edit, begins) => self.edit(host, edit, begins, context),
             Task::Finish(job, health) => process.agent.with_local(now, |local| {
                 local.finish(&job, super::service::status(health), String::new(), now);
             }),
@@ -346,22 +346,22 @@ impl Cluster {
     }
 
     /// Reports what an input has changed, and then carries out what the agent asks for.
-    pub(super) fn drain(&mut self, host: NodeIndex, around: &mut Around<'_>) {
-        let holders = self.observe(host, around);
+    pub(super) fn drain(&mut self, host: NodeIndex, context: &mut Context<'_>) {
+        let holders = self.observe(host, context);
         self.observe_views(host);
         while let Some(output) = self.process(host).and_then(|it| it.agent.next_output()) {
             #[cfg(test)]
             let Some(output) = self.intercept(host, output) else { continue };
-            self.carry_out(host, output, around);
+            self.carry_out(host, output, context);
         }
         // After the outputs, because these tell why a session has ended.
         if holders {
             self.observe_holders(host);
         }
-        self.observe_checks(host, around);
+        self.observe_checks(host, context);
     }
 
-    fn carry_out(&mut self, host: NodeIndex, output: Output, around: &mut Around<'_>) {
+    fn carry_out(&mut self, host: NodeIndex, output: Output, context: &mut Context<'_>) {
         let it = &mut self.hosts[host as usize];
         let Some(process) = &mut it.process else { return };
         match output {
@@ -376,12 +376,12 @@ impl Cluster {
                 self.pass_out(host, Outbound::Dial(id, to, greeting));
             }
             Output::JoinWan(to) => self.pass_out(host, Outbound::Join(to)),
-            Output::Dial(id, to) => self.dial(host, id, to, around),
-            Output::Close(id) => self.close(host, id, around),
-            Output::Send(id, message) => self.send(host, id, message, around),
+            Output::Dial(id, to) => self.dial(host, id, to, context),
+            Output::Close(id) => self.close(host, id, context),
+            Output::Send(id, message) => self.send(host, id, message, context),
             Output::Reply(id, number, response) => {
                 self.views.note_reply(&response);
-                self.send(host, id, Message::Reply(number, response.render()), around);
+                self.send(host, id, Message::Reply(number, response.render()), context);
             }
             Output::Done(id, result) => match process.callers.remove(&id) {
                 Some(Caller::Client { client, slot, .. }) => self.respond(client, slot, result),
@@ -389,16 +389,16 @@ impl Cluster {
                     self.continue_attempt(host, index, attempt, result);
                 }
                 Some(Caller::Transfer { to, began }) => self.end_transfer(host, to, began, result),
-                None => self.end_edit(host, id, around),
+                None => self.end_edit(host, id, context),
             },
-            Output::Check(job) => self.run_check(host, job, around),
-            Output::Disk(job) => self.queue_job(host, job, around),
+            Output::Check(job) => self.run_check(host, job, context),
+            Output::Disk(job) => self.queue_job(host, job, context),
             Output::ReadMembers => {
-                let members = self.known_members(host, around);
+                let members = self.known_members(host, context);
                 self.give(host, Task::Input(Input::Members(members)));
             }
             Output::ReadCoordinate => {
-                let node = around.nodes[host as usize].as_ref();
+                let node = context.nodes[host as usize].as_ref();
                 if let Some(own) = node.and_then(|node| node.coordinate(node.id())) {
                     let (error, adjustment, height) = (own.error, own.adjustment, own.height);
                     let own = Coordinate { vec: own.vec.to_vec(), error, adjustment, height };
@@ -410,11 +410,11 @@ impl Cluster {
             }
             Output::LeaveGossip => {
                 self.pass_out(host, Outbound::Leave);
-                self.orders.push(Order::LeaveGossip(host));
+                self.effects.push(Effect::LeaveGossip(host));
             }
             Output::Left => {
                 let (life, after) = (it.life, process.exit_after);
-                self.orders.push(Order::Exit { host, life, after });
+                self.effects.push(Effect::Exit { host, life, after });
             }
             Output::ReadBootstrapReset(id) => {
                 self.give(host, Task::Input(Input::BootstrapReset(id, 0)))
@@ -427,26 +427,26 @@ impl Cluster {
     }
 
     /// Puts a wake into the queue unless an earlier one is there already.
-    fn plan_wake(&mut self, host: NodeIndex, around: &Around<'_>) {
+    fn plan_wake(&mut self, host: NodeIndex, context: &Context<'_>) {
         let has_no_timeout =
             |it: &&mut Process| !matches!(it.tasks.front(), Some(Task::Input(Input::Timeout)));
         let Some(process) = self.process(host).filter(has_no_timeout) else { return };
         let Some(deadline) = process.agent.deadline() else { return };
         // One that has passed is looked at a moment later, so that time goes on.
         let moment = if process.spins { MILLISECOND } else { 1 };
-        let due = around.when(host, deadline).max(around.fabric.now + moment);
+        let due = context.when(host, deadline).max(context.fabric.now + moment);
         if due < process.wake {
             process.wake = due;
             self.queue.push(due, Event::Wake(host));
         }
     }
 
-    pub(super) fn wake(&mut self, host: NodeIndex, around: &Around<'_>) {
-        let Some(process) = self.process(host).filter(|it| it.wake == around.fabric.now) else {
+    pub(super) fn wake(&mut self, host: NodeIndex, context: &Context<'_>) {
+        let Some(process) = self.process(host).filter(|it| it.wake == context.fabric.now) else {
             return;
         };
         process.wake = Nanos::MAX;
-        let is_due = process.agent.deadline().is_some_and(|due| due <= around.local(host));
+        let is_due = process.agent.deadline().is_some_and(|due| due <= context.local(host));
         if is_due && !matches!(process.tasks.front(), Some(Task::Input(Input::Timeout))) {
             // Timers overtake the input that waits for a slow CPU.
             process.tasks.push_front(Task::Input(Input::Timeout));

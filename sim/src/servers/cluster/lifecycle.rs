@@ -14,11 +14,11 @@ use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::rng::Rng;
 
 use super::host::{Process, Task};
-use super::orders::Order;
-use super::{Around, Cluster, SEED_STREAMS};
+use super::{Cluster, Context, SEED_STREAMS};
 use crate::base::nanos_text;
 use crate::engine::fact::{HostState, ServerFact};
 use crate::engine::net::Power;
+use crate::engine::world::application::Effect;
 use crate::engine::world::host::ProcessId;
 use crate::scenario::NodeIndex;
 
@@ -29,25 +29,25 @@ fn node_id(host: NodeIndex, generation: u32) -> String {
 
 impl Cluster {
     /// Brings agents, links, services and applications in line with what has happened to hosts and to the network.
-    pub(super) fn follow_hosts(&mut self, around: &mut Around<'_>) {
+    pub(super) fn follow_hosts(&mut self, context: &mut Context<'_>) {
         self.hosts_changed = false;
-        let hosts = 0..around.scenario.members_len();
+        let hosts = 0..context.scenario.members_len();
         for host in hosts.clone() {
-            let (it, presence) = (&self.hosts[host as usize], around.fabric.presence(host));
+            let (it, presence) = (&self.hosts[host as usize], context.fabric.presence(host));
             if it.process.is_some() && (!presence.is_up() || presence.life != it.life) {
-                self.end_agent(host, presence.power == Power::Off, around);
+                self.end_agent(host, presence.power == Power::Off, context);
             }
             let it = &mut self.hosts[host as usize];
             if presence.power == Power::Off && it.state != HostState::Off {
                 it.disk.lose_power(&mut it.rng);
             }
         }
-        self.tcp(around.fabric).follow_hosts();
+        self.tcp(context.fabric).follow_hosts();
         self.gateway.iter_mut().for_each(|gateway| gateway.hosts_changed = true);
         for host in hosts {
-            let presence = around.fabric.presence(host);
+            let presence = context.fabric.presence(host);
             if presence.is_up() && presence.life != self.hosts[host as usize].life {
-                self.start_agent(host, presence.life, around);
+                self.start_agent(host, presence.life, context);
             }
             let state = match presence.power {
                 Power::Off => HostState::Off,
@@ -57,9 +57,9 @@ impl Cluster {
                 Power::Up | Power::Down => HostState::Up,
             };
             self.set_state(host, state);
-            self.resume(host, around);
+            self.resume(host, context);
         }
-        self.follow_reach(around);
+        self.follow_reach(context);
     }
 
     fn set_state(&mut self, host: NodeIndex, state: HostState) {
@@ -78,8 +78,8 @@ impl Cluster {
         self.follow_clients(host, before);
     }
 
-    fn end_agent(&mut self, host: NodeIndex, is_off: bool, around: &Around<'_>) {
-        self.save_local(host, around);
+    fn end_agent(&mut self, host: NodeIndex, is_off: bool, context: &Context<'_>) {
+        self.save_local(host, context);
         let it = &mut self.hosts[host as usize];
         let Some(process) = it.process.take() else { return };
         it.disk.abandon_jobs(&mut it.rng);
@@ -91,32 +91,32 @@ impl Cluster {
         }
     }
 
-    fn start_agent(&mut self, host: NodeIndex, life: u32, around: &mut Around<'_>) {
+    fn start_agent(&mut self, host: NodeIndex, life: u32, context: &mut Context<'_>) {
         self.prepare_disk(host);
         let mut rng = Rng::from_seed_stream(self.key, SEED_STREAMS + u64::from(host));
         let mut seeds = [[0; 32]; 2];
         (0..life).for_each(|_| seeds.iter_mut().for_each(|seed| rng.fill(seed)));
-        let (settings, now) = (self.settings(host, around), around.local(host));
+        let (settings, now) = (self.settings(host, context), context.local(host));
         let it = &mut self.hosts[host as usize];
         it.life = life;
-        let local = super::service::local_state(host, it, &self.plan, seeds[0], around);
+        let local = super::service::local_state(host, it, &self.plan, seeds[0], context);
         let files = Some(it.disk.files());
         let mut agent = match Agent::open(settings, local, files, seeds[1], now) {
             Ok(agent) => agent,
             Err(error) => {
-                let (at, name) = (nanos_text(around.fabric.now), &it.context.node);
-                around
+                let (at, name) = (nanos_text(context.fabric.now), &it.context.node);
+                context
                     .notes
                     .push(format!("at {at} the server on {name} refused to start: {error}."));
                 self.facts.emit(host, ServerFact::Refused(error.to_string()));
-                return self.orders.push(Order::Quit(host));
+                return self.effects.push(Effect::Quit(host));
             }
         };
         it.wall_clock.show_to(&mut agent);
-        agent.handle(Input::Members(self.known_members(host, around)), now);
+        agent.handle(Input::Members(self.known_members(host, context)), now);
         if self.hosts[host as usize].has_seeds {
             let others = (0..self.plan.count).filter(|other| *other != host);
-            let seeds = others.map(|other| around.fabric.topology.addr(other).ip());
+            let seeds = others.map(|other| context.fabric.topology.addr(other).ip());
             agent.handle(Input::Seeds(seeds.collect()), now);
         }
         if life > 1 && agent.server().is_some() {
@@ -125,12 +125,12 @@ impl Cluster {
         agent.start(now);
         self.hosts[host as usize].process = Some(Process::new(agent));
         self.set_state(host, HostState::Up);
-        self.drain(host, around);
+        self.drain(host, context);
     }
 
-    fn settings(&self, host: NodeIndex, around: &Around<'_>) -> agent::Settings {
+    fn settings(&self, host: NodeIndex, context: &Context<'_>) -> agent::Settings {
         let (it, plan) = (&self.hosts[host as usize], &self.plan);
-        let (id, addr) = (node_id(host, it.generation), around.fabric.topology.advertise(host));
+        let (id, addr) = (node_id(host, it.generation), context.fabric.topology.advertise(host));
         let mut settings = agent::Settings::new(it.context.clone(), id.clone(), addr.ip());
         // A host has one port in the simulated network.
         settings.server_port = addr.port();
@@ -163,17 +163,17 @@ impl Cluster {
     pub(super) fn known_members(
         &mut self,
         host: NodeIndex,
-        around: &Around<'_>,
+        context: &Context<'_>,
     ) -> Vec<Arc<Member>> {
         #[cfg(test)]
         if let Some(script) = &self.script {
             return script.members(host);
         }
-        let Some(node) = &around.nodes[host as usize] else { return Vec::new() };
+        let Some(node) = &context.nodes[host as usize] else { return Vec::new() };
         let it = &self.hosts[host as usize];
         let needs_all = it.is_server || it.agent().is_some_and(Agent::needs_all_members);
-        let (servers, all) = (self.plan.hosts(), 0..around.scenario.members_len());
-        let views = all.filter_map(|subject| node.member(NodeId(subject), around.pool));
+        let (servers, all) = (self.plan.hosts(), 0..context.scenario.members_len());
+        let views = all.filter_map(|subject| node.member(NodeId(subject), context.pool));
         let views = views.filter(|it| {
             needs_all || it.id.0 < servers || it.id.0 == host || it.status != MemberStatus::Alive
         });
@@ -201,7 +201,7 @@ impl Cluster {
     }
 
     /// The gossip node of `host`, in this life, reports members.
-    pub(crate) fn on_gossip(
+    pub(super) fn on_gossip(
         &mut self,
         ProcessId { host, life }: ProcessId,
         event: &MemberEvent,
@@ -224,7 +224,7 @@ impl Cluster {
     }
 
     /// The next agent on this host is a server; `wiped`: with an empty data directory.
-    pub(crate) fn renew(&mut self, host: NodeIndex, wiped: bool) {
+    pub(super) fn make_new_server(&mut self, host: NodeIndex, wiped: bool) {
         let Some(it) = self.hosts.get_mut(host as usize).filter(|_| host < self.plan.hosts())
         else {
             return;
@@ -235,23 +235,5 @@ impl Cluster {
             it.generation += 1;
         }
         it.members.clear();
-    }
-
-    /// A gossip join of this host has ended.
-    pub(crate) fn seeds_tried(&mut self, host: NodeIndex) {
-        if self.hosts.get_mut(host as usize).is_some_and(|it| std::mem::take(&mut it.has_seeds)) {
-            self.give(host, Task::SeedsTried);
-        }
-    }
-
-    /// The value of the gossip tag that tells the others that the agent of this host is a new one.
-    pub(crate) fn renewal_tag(&self, host: NodeIndex) -> Option<String> {
-        let it = self.hosts.get(host as usize).filter(|it| it.is_renewed)?;
-        Some(format!("{}{}", it.generation, if it.is_server { "" } else { "c" }))
-    }
-
-    /// A process has started or ended on some host.
-    pub(crate) fn note_process(&mut self) {
-        self.hosts_changed = true;
     }
 }

@@ -9,7 +9,7 @@ use uwasa_core::rng::Rng;
 
 use super::super::tcp::{DIALLER, Hosts, LISTENER, Readable, Tcp, TcpEvent};
 use super::host::{Host, Task};
-use super::{Around, Cluster, Event, Queue};
+use super::{Cluster, Context, Event, Queue};
 use crate::engine::fact::ServerFact;
 use crate::engine::net::Fabric;
 use crate::engine::world::host::ProcessId;
@@ -53,19 +53,19 @@ impl Cluster {
         host: NodeIndex,
         id: LinkId,
         to: SocketAddr,
-        around: &mut Around<'_>,
+        context: &mut Context<'_>,
     ) {
         let it = &self.hosts[host as usize];
         let Some((life, greeting)) = it.agent().map(|agent| (it.life, agent.hello().clone()))
         else {
             return;
         };
-        let target = around.fabric.topology.resolve(host, to);
+        let target = context.fabric.topology.resolve(host, to);
         if target.is_some_and(|target| self.is_firewalled(host, target.node)) {
             return self.give(host, Task::Input(Input::Closed(id)));
         }
         let greeting = self.announced(host, greeting);
-        let link = self.tcp(around.fabric).dial(ProcessId { host, life }, id, to, greeting);
+        let link = self.tcp(context.fabric).dial(ProcessId { host, life }, id, to, greeting);
         if let Some(process) = self.process(host) {
             process.links.insert(id, (link, DIALLER));
         }
@@ -76,7 +76,7 @@ impl Cluster {
         host: NodeIndex,
         id: LinkId,
         message: Message,
-        around: &mut Around<'_>,
+        context: &mut Context<'_>,
     ) {
         let mut message = super::wire::transcode(message);
         if let Message::Hello(hello) = message {
@@ -85,17 +85,17 @@ impl Cluster {
         let Some(&(link, side)) = self.process(host).and_then(|it| it.links.get(&id)) else {
             return self.send_wan(host, id, message);
         };
-        let Some((to, arrives)) = self.links.peer(link, side, around.fabric) else { return };
-        let now = around.fabric.now;
+        let Some((to, arrives)) = self.links.peer(link, side, context.fabric) else { return };
+        let now = context.fabric.now;
         if let Message::Raft(bytes) = &message {
-            around.digest.add_server(now, host, to.into(), bytes);
+            context.digest.add_server(now, host, to.into(), bytes);
             if let Some(vote) = replica::vote_in(bytes) {
                 self.facts.emit(host, ServerFact::Votes { to, vote, arrives });
                 if !vote.trial {
                     self.trigger(host, Trigger::Election);
                 }
             }
-            if arrives && self.delay_frame((host, to), id, bytes, around) {
+            if arrives && self.delay_frame((host, to), id, bytes, context) {
                 return;
             }
             #[cfg(test)]
@@ -103,27 +103,27 @@ impl Cluster {
                 return script.send_raft(to, link, side, bytes, arrives, now);
             }
         } else {
-            around.digest.add_server(now, host, to.into(), &(message.size() as u64).to_le_bytes());
+            context.digest.add_server(now, host, to.into(), &(message.size() as u64).to_le_bytes());
         }
-        self.tcp(around.fabric).send(link, side, message);
+        self.tcp(context.fabric).send(link, side, message);
     }
 
     /// A process reads from its sockets.
-    pub(super) fn read(&mut self, host: NodeIndex, readable: Readable, around: &mut Around<'_>) {
+    pub(super) fn read(&mut self, host: NodeIndex, readable: Readable, context: &mut Context<'_>) {
         let Some(process) = &mut self.hosts[host as usize].process else { return };
         let input = match readable {
             Readable::Accept(link, peer) if self.links.is_open(link, LISTENER) => {
                 let sent = process.agent.hello().clone();
-                let id = process.agent.accept(&sent, *peer, around.local(host));
+                let id = process.agent.accept(&sent, *peer, context.local(host));
                 process.links.insert(id, (link, LISTENER));
                 let sent = self.announced(host, sent);
-                return self.tcp(around.fabric).accept(link, id, sent);
+                return self.tcp(context.fabric).accept(link, id, sent);
             }
             Readable::Accept(..) => None,
             Readable::Connected(_, input) => Some(input),
             Readable::Receive(link, side, Some(message)) => {
                 if !self.plan.tokens.is_empty() {
-                    self.ledger.tokens.heard.insert(host, around.fabric.now);
+                    self.ledger.tokens.heard.insert(host, context.fabric.now);
                 }
                 self.links.id(link, side).map(|id| Input::Message(id, message))
             }
@@ -133,14 +133,14 @@ impl Cluster {
             }),
         };
         if let Some(input) = input {
-            process.agent.handle(input, around.local(host));
+            process.agent.handle(input, context.local(host));
         }
     }
 
     /// An agent closes a link.
-    pub(super) fn close(&mut self, host: NodeIndex, id: LinkId, around: &mut Around<'_>) {
+    pub(super) fn close(&mut self, host: NodeIndex, id: LinkId, context: &mut Context<'_>) {
         match self.process(host).and_then(|it| it.links.remove(&id)) {
-            Some((link, side)) => self.tcp(around.fabric).release(link, side),
+            Some((link, side)) => self.tcp(context.fabric).release(link, side),
             None => self.close_wan(host, id),
         }
     }

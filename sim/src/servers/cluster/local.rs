@@ -14,7 +14,7 @@ use uwasa_core::time::duration_nanos;
 use super::host::Task;
 use super::rows::Rows;
 use super::service::{address_of, files};
-use super::{Around, Cluster};
+use super::{Cluster, Context};
 use crate::base::nanos_text;
 use crate::engine::fact::{HostState, LocalStep, ServerFact, check_id};
 use crate::scenario::{Check, Drift, Edit, Nanos, NodeIndex};
@@ -74,44 +74,44 @@ fn drift(how: Drift, service: &str, local: &Local, address: &str) -> (String, Va
 }
 
 impl Cluster {
-    pub(super) fn emit_local(&mut self, host: NodeIndex, step: LocalStep, around: &Around<'_>) {
-        self.facts.emit(host, ServerFact::Local { clock: around.local(host).as_nanos(), step });
+    pub(super) fn emit_local(&mut self, host: NodeIndex, step: LocalStep, context: &Context<'_>) {
+        self.facts.emit(host, ServerFact::Local { clock: context.local(host).as_nanos(), step });
     }
 
     /// Reports the result of a check that the agent is about to take.
-    pub(super) fn observe_result(&mut self, host: NodeIndex, task: &Task, around: &Around<'_>) {
+    pub(super) fn observe_result(&mut self, host: NodeIndex, task: &Task, context: &Context<'_>) {
         if let Task::Report(check, health) = task {
-            self.emit_local(host, LocalStep::Result(check.clone(), *health), around);
+            self.emit_local(host, LocalStep::Result(check.clone(), *health), context);
         } else if let Task::Finish(job, health) = task
             && self.hosts[host as usize].agent().is_some_and(|it| it.local().is_awaited(job))
         {
             self.emit_local(
                 host,
                 LocalStep::Result(job.spec.definition.id.clone(), *health),
-                around,
+                context,
             );
         }
     }
 
-    pub(super) fn observe_pace(&mut self, host: NodeIndex, around: &Around<'_>) {
+    pub(super) fn observe_pace(&mut self, host: NodeIndex, context: &Context<'_>) {
         let it = &mut self.hosts[host as usize];
-        let is_late = it.state != HostState::Up || around.fabric.presence(host).slow;
+        let is_late = it.state != HostState::Up || context.fabric.presence(host).slow;
         if it.process.is_some() && std::mem::replace(&mut it.local.is_late, is_late) != is_late {
-            self.emit_local(host, LocalStep::Punctual(!is_late), around);
+            self.emit_local(host, LocalStep::Punctual(!is_late), context);
         }
     }
 
     /// The agent of a host is about to end: its data directory keeps the records of its local state.
-    pub(super) fn save_local(&mut self, host: NodeIndex, around: &Around<'_>) {
+    pub(super) fn save_local(&mut self, host: NodeIndex, context: &Context<'_>) {
         let it = &mut self.hosts[host as usize];
         let Some(local) = it.agent().map(|agent| agent.local()) else { return };
         let services = local.services().map(|service| Item::Service(service.id.clone()));
         let items = services.chain(local.checks().map(|check| Item::Check(check.id.clone())));
-        let wall = it.wall_clock.at(around.fabric.now);
-        let records = local.records(items, around.local(host), wall);
+        let wall = it.wall_clock.at(context.fabric.now);
+        let records = local.records(items, context.local(host), wall);
         it.saved = records.into_iter().filter_map(|(item, record)| Some((item, record?))).collect();
         (it.local.is_late, it.local.waiting) = (false, BTreeMap::new());
-        self.emit_local(host, LocalStep::Stopped(duration_nanos(wall)), around);
+        self.emit_local(host, LocalStep::Stopped(duration_nanos(wall)), context);
     }
 
     /// The path below `/v1/` and the body of an edit; `None` for a reload, and if the host lacks the service.
@@ -120,7 +120,7 @@ impl Cluster {
         host: NodeIndex,
         edit: Edit,
         begins: bool,
-        around: &Around<'_>,
+        context: &Context<'_>,
     ) -> Option<(String, Value)> {
         let service =
             |it: u32| Some(&self.plan.services[it as usize]).filter(|it| it.on.contains(&host));
@@ -128,7 +128,7 @@ impl Cluster {
         let path = match edit {
             Edit::Reload { .. } => return None,
             Edit::Drift(it, how) => {
-                let address = around.fabric.topology.advertise(host).ip().to_string();
+                let address = context.fabric.topology.advertise(host).ip().to_string();
                 let local = self.hosts[host as usize].agent()?.local();
                 return Some(drift(how, &service(it)?.name, local, &address));
             }
@@ -149,11 +149,11 @@ impl Cluster {
         Some((path, Value::Null))
     }
 
-    fn reload(&mut self, host: NodeIndex, without: Option<u32>, around: &Around<'_>) {
-        self.emit_local(host, LocalStep::Edited(Edit::Reload { without }, true), around);
-        let (it, now) = (&mut self.hosts[host as usize], around.local(host));
+    fn reload(&mut self, host: NodeIndex, without: Option<u32>, context: &Context<'_>) {
+        self.emit_local(host, LocalStep::Edited(Edit::Reload { without }, true), context);
+        let (it, now) = (&mut self.hosts[host as usize], context.local(host));
         it.local.without = without;
-        let load = files(host, it, &self.plan, around);
+        let load = files(host, it, &self.plan, context);
         if let Some(process) = &mut it.process {
             process.agent.with_local(now, load);
         }
@@ -165,13 +165,13 @@ impl Cluster {
         host: NodeIndex,
         edit: Edit,
         begins: bool,
-        around: &mut Around<'_>,
+        context: &mut Context<'_>,
     ) {
         if let Edit::Reload { without } = edit {
-            return self.reload(host, without, around);
+            return self.reload(host, without, context);
         }
-        let Some((path, body)) = self.request_of(host, edit, begins, around) else { return };
-        let (it, now, at) = (&mut self.hosts[host as usize], around.local(host), self.facts.now);
+        let Some((path, body)) = self.request_of(host, edit, begins, context) else { return };
+        let (it, now, at) = (&mut self.hosts[host as usize], context.local(host), self.facts.now);
         let Some(process) = &mut it.process else { return };
         let target = &format!("/v1/{path}");
         let request = http::Request { method: "PUT", target, body: body.to_string().into() };
@@ -186,24 +186,24 @@ impl Cluster {
             Parsed::Response(response) => {
                 let (at, name, why) =
                     (nanos_text(at), &it.context.node, String::from_utf8_lossy(&response.body));
-                return around.notes.push(format!(
+                return context.notes.push(format!(
                     "at {at} the agent on {name} refused {target}: {}.",
                     why.trim()
                 ));
             }
             Parsed::Agent { .. } | _ => unreachable!("these endpoints need no I/O"),
         }
-        self.emit_local(host, LocalStep::Edited(edit, begins), around);
-        self.observe_checks(host, around);
+        self.emit_local(host, LocalStep::Edited(edit, begins), context);
+        self.observe_checks(host, context);
         if is_answered {
-            self.emit_local(host, LocalStep::Answered(edit, at), around);
+            self.emit_local(host, LocalStep::Answered(edit, at), context);
         }
     }
 
     /// A request has ended that may have been an edit.
-    pub(super) fn end_edit(&mut self, host: NodeIndex, id: RequestId, around: &Around<'_>) {
+    pub(super) fn end_edit(&mut self, host: NodeIndex, id: RequestId, context: &Context<'_>) {
         if let Some((edit, began)) = self.hosts[host as usize].local.waiting.remove(&id) {
-            self.emit_local(host, LocalStep::Answered(edit, began), around);
+            self.emit_local(host, LocalStep::Answered(edit, began), context);
         }
     }
 }

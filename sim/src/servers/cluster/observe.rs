@@ -6,7 +6,7 @@ use uwasa_catalog::store::Store;
 use uwasa_core::collections::Order as _;
 
 use super::service::health;
-use super::{Around, Cluster, Facts};
+use super::{Cluster, Context, Facts};
 use crate::engine::fact::{Registered, ServerFact, Sight, WriteId};
 use crate::scenario::{NodeIndex, Trigger};
 
@@ -53,11 +53,11 @@ fn is_outdated(recovered: &Store, committed: &Store) -> bool {
 
 impl Cluster {
     /// Reports the news of a server. Returns whether it is the first to apply something.
-    pub(super) fn observe(&mut self, host: NodeIndex, around: &Around<'_>) -> bool {
+    pub(super) fn observe(&mut self, host: NodeIndex, context: &Context<'_>) -> bool {
         let Some(server) = self.hosts[host as usize].agent().and_then(|it| it.server()) else {
             return false;
         };
-        if let Err(assertion) = server.check_invariants(around.local(host)) {
+        if let Err(assertion) = server.check_invariants(context.local(host)) {
             self.facts.emit(host, ServerFact::AssertionFailed(assertion));
         }
         let before = self.facts.list.len();
@@ -65,7 +65,7 @@ impl Cluster {
         for position in before..self.facts.list.len() {
             let fact = &self.facts.list[position].1;
             if let ServerFact::Leads { term } = *fact {
-                self.observe_leases(host, term, around);
+                self.observe_leases(host, term, context);
                 self.trigger(host, Trigger::NewLeader);
             } else if matches!(fact, ServerFact::Membership { .. }) {
                 self.trigger(host, Trigger::MembershipChange);
@@ -75,13 +75,13 @@ impl Cluster {
     }
 
     /// Reports the leaders of earlier terms that would still answer a read by themselves.
-    fn observe_leases(&mut self, leader: NodeIndex, term: u64, around: &Around<'_>) {
+    fn observe_leases(&mut self, leader: NodeIndex, term: u64, context: &Context<'_>) {
         let cluster = self.hosts[leader as usize].agent().and_then(|it| it.hello().cluster);
         for (host, it) in (0..self.plan.hosts()).zip(&self.hosts) {
             if let Some(view) =
                 it.server().filter(|it| it.hello().cluster == cluster).map(|it| it.view())
                 && view.status.term < term
-                && view.lease_expiry.is_some_and(|expiry| around.local(host) < expiry)
+                && view.lease_expiry.is_some_and(|expiry| context.local(host) < expiry)
             {
                 self.facts.emit(host, ServerFact::LeaseOutlivesTerm);
             }

@@ -1,15 +1,15 @@
 //! Ground truth about who can reach whom: the servers that are cut off, and the hosts that reach a quorum.
 
 use super::super::tcp::is_path;
-use super::{Around, Cluster};
+use super::{Cluster, Context};
 use crate::engine::fact::{HostState, ServerFact};
 use crate::scenario::NodeIndex;
 
 impl Cluster {
     /// Reports both, where they have changed.
-    pub(super) fn follow_reach(&mut self, around: &Around<'_>) {
+    pub(super) fn follow_reach(&mut self, context: &Context<'_>) {
         self.ledger.has_new_voters = false;
-        let (fabric, servers) = (&*around.fabric, 0..self.plan.hosts());
+        let (fabric, servers) = (&*context.fabric, 0..self.plan.hosts());
         for from in servers.clone() {
             let is_cut =
                 |to: &NodeIndex| *to != from && fabric.topology.is_stream_blocked(from, *to);

@@ -9,7 +9,7 @@ use uwasa_catalog::local::{
 use uwasa_core::time::duration_nanos;
 
 use super::host::{Host, Task};
-use super::{Around, Cluster, Event, SECOND};
+use super::{Cluster, Context, Event, SECOND};
 use crate::engine::fact::{Health, HostState, LocalStep, ServerFact, check_id};
 use crate::scenario::{Check, Failure, Nanos, NodeIndex, Servers, Start};
 
@@ -103,8 +103,8 @@ fn definition(service: &str, index: usize, check: &Check, is_warm: bool) -> Loca
 }
 
 /// Whether the checks in the files of a host begin as passing.
-fn is_warm(it: &Host, around: &Around<'_>) -> bool {
-    it.life == 1 && matches!(around.scenario.start, Start::Warm)
+fn is_warm(it: &Host, context: &Context<'_>) -> bool {
+    it.life == 1 && matches!(context.scenario.start, Start::Warm)
 }
 
 /// Reads the configuration files of a host. The result loads them into a local state.
@@ -112,9 +112,9 @@ pub(super) fn files(
     host: NodeIndex,
     it: &Host,
     plan: &Servers,
-    around: &Around<'_>,
+    context: &Context<'_>,
 ) -> impl FnOnce(&mut Local) + use<> {
-    let (now, is_warm) = (around.local(host), is_warm(it, around));
+    let (now, is_warm) = (context.local(host), is_warm(it, context));
     let definitions = |service: &str, checks: &[Check]| -> Vec<_> {
         let checks = checks.iter().enumerate();
         checks.map(|(index, check)| definition(service, index, check, is_warm)).collect()
@@ -141,11 +141,11 @@ pub(super) fn local_state(
     it: &mut Host,
     plan: &Servers,
     seed: [u8; 32],
-    around: &Around<'_>,
+    context: &Context<'_>,
 ) -> Local {
-    let (now, wall) = (around.local(host), it.wall_clock.at(around.fabric.now));
+    let (now, wall) = (context.local(host), it.wall_clock.at(context.fabric.now));
     let mut local = Local::new(&it.context.node, seed, OUTPUT_INTERVAL);
-    files(host, it, plan, around)(&mut local);
+    files(host, it, plan, context)(&mut local);
     local.restore(it.saved.clone(), now, wall);
     local.begin();
     local
@@ -194,7 +194,7 @@ impl Cluster {
     }
 
     /// An agent runs a check, which takes no time unless the instance hangs.
-    pub(super) fn run_check(&mut self, host: NodeIndex, job: Job, around: &Around<'_>) {
+    pub(super) fn run_check(&mut self, host: NodeIndex, job: Job, context: &Context<'_>) {
         let it = &mut self.hosts[host as usize];
         let definition = &job.spec.definition;
         let instance = self.ledger.service(&definition.service_id).and_then(|service| {
@@ -207,7 +207,7 @@ impl Cluster {
             let at = self.facts.now.saturating_add(definition.timeout.unsigned_abs());
             let step = LocalStep::Hangs(definition.id.clone());
             process.hung_checks.insert(run, job);
-            self.emit_local(host, step, around);
+            self.emit_local(host, step, context);
             return self.queue.push(at, Event::CheckTimeout { host, run });
         }
         let health = instance.map_or(Health::Passing, |instance| instance.health);
@@ -221,15 +221,15 @@ impl Cluster {
     }
 
     /// Reports the checks whose status has changed in the local state of an agent.
-    pub(super) fn observe_checks(&mut self, host: NodeIndex, around: &Around<'_>) {
+    pub(super) fn observe_checks(&mut self, host: NodeIndex, context: &Context<'_>) {
         let it = &mut self.hosts[host as usize];
-        let initial = if is_warm(it, around) { Health::Passing } else { Health::Critical };
+        let initial = if is_warm(it, context) { Health::Passing } else { Health::Critical };
         let Some(process) = &mut it.process else { return };
         let mut emit = |step| {
-            self.facts.emit(host, ServerFact::Local { clock: around.local(host).as_nanos(), step })
+            self.facts.emit(host, ServerFact::Local { clock: context.local(host).as_nanos(), step })
         };
         if process.revision.is_none() {
-            emit(LocalStep::Started(initial, duration_nanos(it.wall_clock.at(around.fabric.now))));
+            emit(LocalStep::Started(initial, duration_nanos(it.wall_clock.at(context.fabric.now))));
         }
         let local = process.agent.local();
         let revision = Some(local.revision().unsaved);

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::orders::Order;
-use super::{Around, Cluster, Event};
+use super::{Cluster, Context, Event};
 use crate::base::nanos_text;
 use crate::engine::fact::ServerFact;
+use crate::engine::world::application::Effect;
 use crate::scenario::{AimedFault, NodeIndex, Trigger};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -22,13 +22,13 @@ pub(super) type Stages = BTreeMap<u32, (AimedFault, Stage)>;
 
 impl Cluster {
     /// Returns whether a fault that is due must wait for its trigger.
-    pub(crate) fn defers(&mut self, fault: u32) -> bool {
+    pub(super) fn defers(&mut self, fault: u32) -> bool {
         let Some(aimed) = self.plan.aimed_fault(fault) else { return false };
         self.aimed.entry(fault).or_insert((aimed, Stage::Waiting)).1 != Stage::Begun
     }
 
     /// Returns whether a fault that is to end has never begun.
-    pub(crate) fn misses(&mut self, fault: u32) -> bool {
+    pub(super) fn misses(&mut self, fault: u32) -> bool {
         let waiting = self.aimed.get_mut(&fault).filter(|it| it.1 != Stage::Begun);
         waiting.map(|it| it.1 = Stage::Missed).is_some()
     }
@@ -49,15 +49,15 @@ impl Cluster {
         if let Some((_, stage @ Stage::Triggered)) = self.aimed.get_mut(&fault) {
             *stage = Stage::Begun;
             self.prefer_follower(host);
-            self.orders.push(Order::BeginFault(fault));
+            self.effects.push(Effect::BeginFault(fault));
         }
     }
 
-    pub(super) fn note_missed_faults(&self, around: &mut Around<'_>) {
+    pub(super) fn note_missed_faults(&self, context: &mut Context<'_>) {
         for (aimed, _) in self.aimed.values().filter(|it| it.1 != Stage::Begun) {
-            let at = nanos_text(around.scenario.faults[aimed.fault as usize].at);
+            let at = nanos_text(context.scenario.faults[aimed.fault as usize].at);
             let when = aimed.trigger.name();
-            around.notes.push(format!("the fault at {at} with when = \"{when}\" never began."));
+            context.notes.push(format!("the fault at {at} with when = \"{when}\" never began."));
         }
     }
 }

@@ -9,7 +9,7 @@ use uwasa_catalog::entry::ServerId;
 use uwasa_catalog::rpc::{Hello, Message};
 
 use super::host::Task;
-use super::{Around, Cluster, Event};
+use super::{Cluster, Context, Event};
 use crate::engine::fact::ServerFact;
 use crate::scenario::{ActionKind, Nanos, NodeIndex};
 
@@ -78,7 +78,7 @@ impl Cluster {
         (from, to): (NodeIndex, NodeIndex),
         link: LinkId,
         bytes: &Bytes,
-        around: &mut Around<'_>,
+        context: &mut Context<'_>,
     ) -> bool {
         let as_delay =
             |(_, kind)| if let ActionKind::DelayRaft(it) = kind { Some(it) } else { None };
@@ -97,7 +97,7 @@ impl Cluster {
         late.frames.insert(late.sent, (id, bytes.clone()));
         self.queue.push(due, Event::LateFrame { host: to, life, frame: late.sent });
         if delay.reconnect {
-            self.close(from, link, around);
+            self.close(from, link, context);
             self.give(from, Task::Input(Input::Closed(link)));
         }
         delay.reconnect || !delay.duplicate

@@ -12,17 +12,18 @@ use uwasa_config::consul::{RawConfig, file, values};
 use uwasa_config::serf::Gossip;
 use uwasa_core::config::Options;
 
-use super::account::{Account, PROGRAMS, WARM};
-use super::changes::{Changes, duration};
 use super::consul_keys::{Meaning, NO_SERVERS, meanings};
 use super::gossip::{self, Pool};
-use super::sources::{Agent, Source};
+use super::sources::Agent;
 use super::{ConfigError, services};
+use crate::scenario::config_files::Source;
+use crate::scenario::config_files::account::{Account, PROGRAMS, WARM};
+use crate::scenario::config_files::changes::{Changes, duration};
 
 pub(super) fn translate(sources: &[Source], changes: &mut Changes) -> Result<Account, ConfigError> {
     let is_read = |source: &&Source| !source.is_found || file::format_of(&source.path).is_some();
     let sources: Vec<&Source> = sources.iter().filter(is_read).collect();
-    let mut account = Account::new(Agent::Consul, &sources);
+    let mut account = Account::new(Agent::Consul.name(), &sources);
     let (mut raw, documents) = merge(&sources, &mut account)?;
     sort_keys(&mut raw, changes, &mut account);
     values::numbers(&raw)

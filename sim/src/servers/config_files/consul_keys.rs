@@ -3,7 +3,9 @@
 use uwasa_config::consul::declare::Effect;
 use uwasa_config::consul::keys::KEYS;
 
-use super::account::{API, FILES, HOSTS, JOINS, LOGS, PROGRAMS, SIGNALS, UNUSED};
+use crate::scenario::config_files::account::{
+    API, FILES, HOSTS, JOINS, LOGS, PROGRAMS, SIGNALS, UNUSED,
+};
 
 pub(super) const NO_SERVERS: &str = "the scenario has no servers, so only gossip is simulated";
 pub(super) const ROLES: &str = "the scenario says which hosts are servers";

@@ -42,11 +42,3 @@ pub(crate) enum ConfigError {
     )]
     TooFewServers { files: String, expect: u64, servers: u64 },
 }
-
-impl ConfigError {
-    /// The message line by line, without the tabs and blank lines of the agents' lists.
-    pub(super) fn lines(&self) -> Vec<String> {
-        let text = self.to_string();
-        text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect()
-    }
-}

@@ -5,8 +5,8 @@ use uwasa_config::serf::Gossip;
 use uwasa_core::config::Options;
 use uwasa_core::config::settings::Value;
 
-use super::account::Account;
-use super::changes::{Changes, duration};
+use crate::scenario::config_files::account::Account;
+use crate::scenario::config_files::changes::{Changes, duration};
 
 /// Encrypts in place of the agent's secret key. Any key costs the same bytes in a packet.
 const STAND_IN_KEY: &str = "00000000000000000000000000000000";

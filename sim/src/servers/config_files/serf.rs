@@ -8,10 +8,13 @@ use uwasa_config::serf::{self, Config};
 use uwasa_core::keyring::{Key, Keyring};
 
 use super::ConfigError;
-use super::account::{API, Account, FILES, HOSTS, JOINS, LOGS, PROGRAMS, SIGNALS, UNUSED, WARM};
-use super::changes::{Changes, duration};
 use super::gossip::{self, Pool};
-use super::sources::{Agent, Source};
+use super::sources::Agent;
+use crate::scenario::config_files::Source;
+use crate::scenario::config_files::account::{
+    API, Account, FILES, HOSTS, JOINS, LOGS, PROGRAMS, SIGNALS, UNUSED, WARM,
+};
+use crate::scenario::config_files::changes::{Changes, duration};
 
 const NAMED_NODES: &str = "the scenario lists its nodes by name";
 
@@ -44,7 +47,7 @@ const NOT_SIMULATED: [(&str, &[&str]); 8] = [
 pub(super) fn translate(sources: &[Source], changes: &mut Changes) -> Result<Account, ConfigError> {
     let files = decode(sources)?;
     let sources: Vec<&Source> = files.iter().map(|(source, _)| *source).collect();
-    let mut account = Account::new(Agent::Serf, &sources);
+    let mut account = Account::new(Agent::Serf.name(), &sources);
     let merged = files.into_iter().fold(Config::default(), |all, (_, one)| all.merge(one));
     // Only a flag of the agent can switch compression off.
     let flags = Config { enable_compression: true, ..Config::default() };

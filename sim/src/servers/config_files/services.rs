@@ -12,9 +12,9 @@ use uwasa_config::consul::keys::CheckConfig;
 use uwasa_core::collections::CollectTree as _;
 
 use super::ConfigError;
-use super::account::Account;
-use super::changes::{Changes, duration};
 use super::consul_keys::{ANSWERS, RESULTS};
+use crate::scenario::config_files::account::Account;
+use crate::scenario::config_files::changes::{Changes, duration};
 
 /// The keys of services and checks that are simulated, or only tie the two together.
 const SIMULATED: [&str; 11] = [

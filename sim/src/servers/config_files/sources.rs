@@ -12,15 +12,7 @@ use uwasa_config::serf;
 
 use super::ConfigError;
 use crate::base::input;
-
-/// One file.
-#[derive(Clone, Debug)]
-pub(super) struct Source {
-    pub(super) path: PathBuf,
-    /// It was found in a directory, not named itself.
-    pub(super) is_found: bool,
-    pub(super) text: String,
-}
+use crate::scenario::config_files::Source;
 
 /// Reads the named files, and those in the named directories that either agent would read.
 pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Source>, ConfigError> {

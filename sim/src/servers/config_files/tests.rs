@@ -1,5 +1,7 @@
 //! Every declared key is simulated or listed, and the simulated ones arrive as the agent reads them.
 
+use std::path::Path;
+
 use serde_json::{Value as Json, json};
 use uwasa_config::consul::declare::Type;
 use uwasa_config::consul::file;
@@ -9,6 +11,8 @@ use uwasa_core::config::settings::{Kind, SETTINGS};
 use uwasa_core::keyring::Keyring;
 
 use super::*;
+use crate::scenario::config_files::{ConfigFiles, Configured};
+use crate::scenario::{Library, Spec};
 
 const GOSSIP: &str = "title = \"t\"\nnodes = 5\nduration = \"10s\"\nstart = \"cold\"\n";
 const CLUSTER: &str =
@@ -22,7 +26,11 @@ fn apply(scenario: &str, files: &[(&str, &str)], sets: &[&str]) -> Result<Config
         text: text.to_owned(),
     };
     let sets: Vec<String> = sets.iter().map(ToString::to_string).collect();
-    let files = ConfigFiles { sources: files.iter().map(source).collect(), invariants: Vec::new() };
+    let files = ConfigFiles {
+        library: &Library { scenarios: &[], papers: &[] },
+        translator: Some(&AgentFiles),
+        sources: files.iter().map(source).collect(),
+    };
     files.parse(scenario, Path::new("t.toml"), &sets).map_err(|errors| errors.to_string())
 }
 

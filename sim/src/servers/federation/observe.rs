@@ -3,13 +3,13 @@
 use uwasa_core::collections::Order as _;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
-use crate::engine::world::World;
 use super::super::cluster::gateway::Constellation;
 use super::super::tcp::is_path;
 use super::Federation;
 use crate::engine::fact::{HostState, Knowledge, Moment, WanFact, WanPath};
 use crate::engine::net::Fabric;
 use crate::scenario::{Datacenter, FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Servers};
+use crate::servers::cluster::site::Site;
 
 /// The time between two looks at whether datacenters are stable.
 const SAMPLE: Nanos = 20 * MILLISECOND;
@@ -159,14 +159,14 @@ impl Federation<'_> {
             || self
                 .datacenters
                 .iter_mut()
-                .filter_map(World::gateway)
+                .filter_map(Site::gateway)
                 .any(|it| !it.calls.is_empty() || !it.acl_facts.is_empty())
         {
             (0..self.datacenters.len()).for_each(|datacenter| self.observe_stability(datacenter));
             (0..self.datacenters.len()).for_each(|datacenter| self.observe_tokens(datacenter));
         }
         for (datacenter, gateway) in
-            self.datacenters.iter_mut().filter_map(World::gateway).enumerate()
+            self.datacenters.iter_mut().filter_map(Site::gateway).enumerate()
         {
             for (Moment { at, node }, fact) in gateway.acl_facts.drain(..) {
                 self.facts.push((now, WanFact::Acl { datacenter, at, node, fact }));

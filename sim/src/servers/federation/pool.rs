@@ -9,15 +9,16 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
 use uwasa_core::trace::MemberState;
 
-use crate::engine::world::World;
 use super::super::cluster::gateway::ServerHost;
-use crate::engine::world::disk::Disk;
-use crate::engine::world::workload::OperationKind;
 use super::Federation;
 use crate::engine::fact::{End, GroundTruth, HostState};
 use crate::engine::net::Power;
+use crate::engine::world::World;
+use crate::engine::world::disk::Disk;
 use crate::engine::world::host::ProcessId;
+use crate::engine::world::workload::OperationKind;
 use crate::scenario::{Nanos, NodeIndex, OnDisk};
+use crate::servers::cluster::site::Site;
 
 /// The first of the WAN world's random streams for TCP; one per server follows.
 const TCP_STREAMS: u64 = 36 << 32;
@@ -76,13 +77,11 @@ impl Federation<'_> {
     /// Returns whether a datacenter has reported a change of its hosts.
     pub(super) fn follow_servers(&mut self) -> bool {
         let mut has_changed = false;
-        for gateway in self.datacenters.iter_mut().filter_map(World::gateway) {
+        for gateway in self.datacenters.iter_mut().filter_map(Site::gateway) {
             has_changed |= std::mem::take(&mut gateway.hosts_changed);
         }
         for (node, seat) in (0..).zip(&mut self.seats).filter(|_| has_changed) {
-            let Some(now) = self.datacenters[seat.datacenter].server_host(seat.host) else {
-                continue;
-            };
+            let now = self.datacenters[seat.datacenter].server_host(seat.host);
             let (was_running, before) = (seat.life(), std::mem::replace(&mut seat.seen, now));
             if seat.life().is_some() && seat.life() != was_running {
                 seat.started = self.wan.now();
@@ -93,7 +92,7 @@ impl Federation<'_> {
                 // The agent learns of the pool even if nobody else is in it.
                 self.wan.changed_views.get_or_insert_default().insert(node);
             }
-            self.wan.take_state(node, now.state);
+            take_state(&mut self.wan, node, now.state);
         }
         has_changed
     }
@@ -117,7 +116,7 @@ impl Federation<'_> {
                 // A host has one port in the simulated network.
                 Some(WanMember::new(
                     name,
-                    &self.datacenters[other.datacenter].scenario.name,
+                    &self.datacenters[other.datacenter].world.scenario.name,
                     addr,
                     addr.port(),
                     view.status,
@@ -130,29 +129,27 @@ impl Federation<'_> {
     }
 }
 
-impl World<'_> {
-    /// Brings a node of the WAN pool into the state of its server's host.
-    fn take_state(&mut self, node: NodeIndex, state: HostState) {
-        let presence = self.fabric.presence(node);
-        let is_stalled = matches!(state, HostState::Paused | HostState::Blocked);
-        self.emit_truth(GroundTruth::Stalled { node, is_stalled });
-        match state {
-            HostState::Off if presence.power != Power::Off => self.crash(node),
-            HostState::Down if presence.is_up() => {
-                self.depart(node, MemberState::Dead);
-                self.quit(node, End::Quit);
-            }
-            HostState::Down => self.fabric.presence[node as usize].power = Power::Down,
-            HostState::Off => {}
-            HostState::Paused => self.pause(node, 0),
-            HostState::Blocked => {
-                self.block(node, 0, false);
-                self.resume(node);
-            }
-            HostState::Up => {
-                self.resume(node);
-                self.unblock(node);
-            }
+/// Brings a node of the WAN pool into the state of its server's host.
+fn take_state(wan: &mut World<'_>, node: NodeIndex, state: HostState) {
+    let presence = wan.fabric.presence(node);
+    let is_stalled = matches!(state, HostState::Paused | HostState::Blocked);
+    wan.emit_truth(GroundTruth::Stalled { node, is_stalled });
+    match state {
+        HostState::Off if presence.power != Power::Off => wan.crash(node),
+        HostState::Down if presence.is_up() => {
+            wan.depart(node, MemberState::Dead);
+            wan.quit(node, End::Quit);
+        }
+        HostState::Down => wan.fabric.presence[node as usize].power = Power::Down,
+        HostState::Off => {}
+        HostState::Paused => wan.pause(node, 0),
+        HostState::Blocked => {
+            wan.block(node, 0, false);
+            wan.resume(node);
+        }
+        HostState::Up => {
+            wan.resume(node);
+            wan.unblock(node);
         }
     }
 }

@@ -4,9 +4,9 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::MemberStatus;
 
-use crate::engine::world::World;
 use super::Federation;
 use crate::engine::fact::{HostState, Knowledge};
+use crate::engine::world::World;
 use crate::scenario::{FaultKind, Nanos, NodeIndex};
 
 /// How long gossip may take for it.
@@ -33,7 +33,7 @@ fn renewed<'a>(
 impl Federation<'_> {
     /// Whether an agent of a datacenter still has the former record of one of its servers.
     pub(super) fn is_renewing(&self, datacenter: usize) -> bool {
-        let (world, plan) = (&self.datacenters[datacenter], self.plans[datacenter]);
+        let (world, plan) = (&self.datacenters[datacenter].world, self.plans[datacenter]);
         let is_known = |server: NodeIndex| {
             let record = |observer| {
                 Some(
@@ -76,7 +76,7 @@ impl Federation<'_> {
             .flatten()
             .any(|it| [from, to].contains(&self.seats[it as usize].datacenter));
         let has_new_server = |it: usize| {
-            renewed(&self.datacenters[it], |index| self.plans[it].new_server(index).is_some())
+            renewed(&self.datacenters[it].world, |index| self.plans[it].new_server(index).is_some())
                 .any(|host| host.is_none())
         };
         if has_moved || has_new_server(from) || has_new_server(to) {

@@ -8,10 +8,10 @@ use uwasa_core::rng::Rng;
 use super::super::cluster::gateway::{Inbound, Outbound};
 use super::super::queue::Queue;
 use super::super::tcp::{DIALLER, Hosts, LISTENER, Links, Readable, Tcp, TcpEvent};
-use crate::engine::world::workload::OperationKind;
 use super::Federation;
 use super::pool::Seat;
 use crate::engine::world::host::ProcessId;
+use crate::engine::world::workload::OperationKind;
 use crate::scenario::{Nanos, NodeIndex};
 
 pub(super) struct Sockets {

@@ -111,8 +111,8 @@ mod tests {
     use super::super::{End, Link, Links, Readable};
     use super::*;
     use crate::engine::net::Fabric;
-    use crate::servers::queue::Queue;
     use crate::scenario::{NodeIndex, Spec};
+    use crate::servers::queue::Queue;
 
     struct Pair {
         rng: Rng,

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::PapersError;
-use super::lab::{File, Lab, scenario_file, sets};
+use super::lab::{File, Lab, sets};
 use super::rules::verdicts;
 use super::sheet::{Gate, Sheet};
 use super::words::{ratio, secs, size};
@@ -13,7 +13,7 @@ use crate::report::stats::staircase;
 use crate::results::analytic::{DetectionFloor, RandomPhase};
 use crate::results::metrics::SeedResult;
 
-const FILE: File = scenario_file!("detection.toml");
+const FILE: File = File("detection");
 /// How far the measured median may be from the published one.
 const SLACK: f64 = 0.03;
 /// Most seconds between the verdicts of the members, in the median run.

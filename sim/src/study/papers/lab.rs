@@ -10,27 +10,11 @@ use crate::results::metrics::SeedResult;
 use crate::run::memory::{Footprint, memory_available};
 use crate::run::runner::GivenUp;
 use crate::run::{Options, Simulation};
-use crate::scenario::Spec;
+use crate::scenario::{Library, Spec};
 
-/// A scenario of the library. The text is in the program, so that it runs anywhere.
+/// The name of a scenario in `scenarios/papers/`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct File {
-    /// Where a reader finds it.
-    pub(super) path: &'static str,
-    /// What it says.
-    pub(super) text: &'static str,
-}
-
-/// Names a file under `scenarios/papers/`.
-macro_rules! scenario_file {
-    ($name:literal) => {
-        $crate::study::papers::lab::File {
-            path: concat!("scenarios/papers/", $name),
-            text: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/papers/", $name)),
-        }
-    };
-}
-pub(super) use scenario_file;
+pub(super) struct File(pub(super) &'static str);
 
 /// What one seed gave.
 #[derive(Debug)]
@@ -45,6 +29,7 @@ pub(super) struct Run {
 pub(super) struct Lab<'a> {
     /// How much is run.
     pub(super) effort: Effort,
+    library: &'a Library,
     jobs: usize,
     pool: rayon::ThreadPool,
     log: &'a (dyn Fn(&str) + Sync),
@@ -54,6 +39,7 @@ pub(super) struct Lab<'a> {
 impl<'a> Lab<'a> {
     /// A lab that runs up to `jobs` worlds at once, tells `log` what it does, and gives up when `stop` becomes true.
     pub(super) fn new(
+        library: &'a Library,
         effort: Effort,
         jobs: usize,
         log: &'a (dyn Fn(&str) + Sync),
@@ -61,7 +47,7 @@ impl<'a> Lab<'a> {
     ) -> Result<Self, PapersError> {
         let jobs = jobs.max(1);
         let pool = parallel::pool(jobs)?;
-        Ok(Self { effort, jobs, pool, log, stop })
+        Ok(Self { effort, library, jobs, pool, log, stop })
     }
 
     /// One of two numbers: in full, or quick. A tiny experiment has at most two of anything.
@@ -100,7 +86,7 @@ impl<'a> Lab<'a> {
         sets: &[String],
         seeds: u64,
     ) -> Result<Vec<SeedResult>, PapersError> {
-        let scenario = scenario(file, sets)?;
+        let scenario = self.scenario(file, sets)?;
         Ok(self.each(&scenario, seeds, |seed| self.run_seed(&scenario, seed, None)))
     }
 
@@ -111,7 +97,7 @@ impl<'a> Lab<'a> {
         sets: &[String],
         seeds: u64,
     ) -> Result<Vec<Run>, PapersError> {
-        let scenario = scenario(file, sets)?;
+        let scenario = self.scenario(file, sets)?;
         Ok(self.each(&scenario, seeds, |seed| self.counted(&scenario, seed)))
     }
 
@@ -124,10 +110,17 @@ impl<'a> Lab<'a> {
         keep: impl Fn(usize, Run) -> T + Sync,
     ) -> Result<Vec<T>, PapersError> {
         let scenarios: Vec<Spec> =
-            cells.iter().map(|sets| scenario(file, sets)).collect::<Result<_, _>>()?;
+            cells.iter().map(|sets| self.scenario(file, sets)).collect::<Result<_, _>>()?;
         Ok(self.pool.install(|| {
             parallel::map(&scenarios, &|index, scenario| keep(index, self.counted(scenario, seed)))
         }))
+    }
+
+    /// The scenario of a cell.
+    pub(super) fn scenario(&self, File(name): File, sets: &[String]) -> Result<Spec, PapersError> {
+        let found = self.library.papers.iter().find(|(known, _)| *known == name);
+        let (_, text) = found.expect("the library has the scenarios of the papers");
+        Ok(Spec::parse(text, Path::new(&format!("scenarios/papers/{name}.toml")), sets)?)
     }
 
     /// Does something on the lab's threads.
@@ -166,11 +159,6 @@ impl<'a> Lab<'a> {
 
 fn run_batch<T: Send>(seeds: &[u64], one: &(impl Fn(u64) -> T + Sync)) -> Vec<T> {
     parallel::map(seeds, &|_, seed| one(*seed))
-}
-
-/// The scenario of a cell.
-pub(super) fn scenario(file: File, sets: &[String]) -> Result<Spec, PapersError> {
-    Ok(Spec::parse(file.text, Path::new(file.path), sets)?)
 }
 
 /// `--set` values from pairs.

@@ -19,7 +19,7 @@ pub use self::sheet::{Gate, Reproduced};
 use crate::report::ReportError;
 pub use crate::results::tally::{FalseEvent, Histogram, Tally};
 use crate::run::runner::GivenUp;
-use crate::scenario::ScenarioErrors;
+use crate::scenario::{Library, ScenarioErrors};
 
 /// What can be reproduced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -75,30 +75,15 @@ pub enum PapersError {
     Report(#[from] ReportError),
 }
 
-/// Runs the experiments of a paper and writes its report into a folder of its name in `out`.
+/// Runs the experiments of a paper and writes its report into a folder of its name in `out`. `None`: `stop` became true, and
+/// nothing is written.
 ///
-/// `jobs` worlds run at once; the figures do not depend on it. `log`
-/// receives progress messages.
+/// `jobs` worlds run at once; the figures do not depend on it. `log` receives progress messages.
 ///
 /// # Errors
 /// If a scenario is refused, threads are missing or a file cannot be written. A missed gate is no error.
-pub fn reproduce(
-    paper: Paper,
-    effort: Effort,
-    jobs: usize,
-    out: &Path,
-    log: &(dyn Fn(&str) + Sync),
-) -> Result<Reproduced, PapersError> {
-    let never = AtomicBool::new(false);
-    let done = reproduce_until(paper, effort, jobs, out, log, &never)?;
-    Ok(done.expect("nobody has stopped it"))
-}
-
-/// The same, given up when `stop` becomes true; `None`: it was, and nothing is written.
-///
-/// # Errors
-/// As [`reproduce`].
 pub fn reproduce_until(
+    library: &Library,
     paper: Paper,
     effort: Effort,
     jobs: usize,
@@ -106,7 +91,7 @@ pub fn reproduce_until(
     log: &(dyn Fn(&str) + Sync),
     stop: &AtomicBool,
 ) -> Result<Option<Reproduced>, PapersError> {
-    let lab = lab::Lab::new(effort, jobs, log, stop)?;
+    let lab = lab::Lab::new(library, effort, jobs, log, stop)?;
     let work = || match paper {
         Paper::Swim => swim::reproduce(&lab),
         Paper::Lifeguard => lifeguard::reproduce(&lab),

@@ -23,6 +23,7 @@ use crate::run::runner::RunError;
 pub use grid::{Axis, Grid, Point, Shard};
 pub use merge::merge;
 pub(crate) use places::Places;
+pub(crate) use plan::PlanSource;
 pub use plan::{Manifest, Order, Plan};
 pub use row::{Event, Gone, Invariant, Sizes, Verdict};
 pub(crate) use row::{Line, PoolRow, REQUIRED, RunRow};

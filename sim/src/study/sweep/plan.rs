@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::grid::{Grid, Point, Shard};
+use crate::program::Program;
 use crate::run::memory::Footprint;
+use crate::run::plugin::Plugin;
 use crate::run::{Options, run};
-use crate::scenario::{Message, Nanos, ScenarioErrors, Source, Spec, read};
+use crate::scenario::{Message, Nanos, ScenarioErrors, Source, Spec};
 
 /// Most units of one sweep.
 const UNITS_MAX: usize = 1_000_000;
@@ -58,14 +60,21 @@ pub struct Order {
 /// A checked sweep.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    order: Order,
-    text: String,
+    pub(crate) source: PlanSource,
     /// What is written beside the results.
     pub manifest: Manifest,
     /// Bytes and nodes of the largest world.
     pub largest: (u64, usize),
     /// Virtual time of each point.
     pub durations: Vec<Nanos>,
+}
+
+/// What the runs of a plan are made of.
+#[derive(Clone, Debug)]
+pub(crate) struct PlanSource {
+    order: Order,
+    text: String,
+    pub(super) plugin: Option<&'static dyn Plugin>,
 }
 
 /// Says which sweep a folder holds. Two folders hold parts of one sweep exactly if all but `shard` is equal.
@@ -141,15 +150,17 @@ impl Plan {
     ///
     /// # Errors
     /// Every problem of the order and of every point, ready to print.
-    pub fn new(order: Order) -> Result<Self, Vec<String>> {
+    pub fn new(program: &Program, order: Order) -> Result<Self, Vec<String>> {
         let mut problems = Vec::new();
         if let Some(key) = order.grid.key_twice() {
             problems.push(format!("--grid {key}: given twice: give all values to one --grid"));
         }
         let points = order.grid.len();
         let mut units = limited(points, order.seeds.as_ref().map_or(1, Vec::len), &mut problems);
-        let text =
-            read(&order.file).map_err(|errors| [problems.clone(), errors.messages].concat())?;
+        let text = program
+            .library
+            .read(&order.file)
+            .map_err(|errors| [problems.clone(), errors.messages].concat())?;
         let mut checked = Checked::default();
         for index in 0..points {
             if !problems.is_empty() {
@@ -180,7 +191,7 @@ impl Plan {
         let manifest = Manifest {
             schema: SCHEMA,
             version: env!("CARGO_PKG_VERSION").into(),
-            behaviour: behaviour(checked.has_servers),
+            behaviour: behaviour(program.plugin.filter(|_| checked.has_servers)),
             scenario: order.file.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
             scenario_hash: format!("{:016x}", checked.hasher.digest()),
             grid: order.grid.clone(),
@@ -189,9 +200,23 @@ impl Plan {
             units,
         };
         let Checked { largest, durations, .. } = checked;
-        Ok(Self { order, text, manifest, largest, durations })
+        Ok(Self {
+            source: PlanSource { order, text, plugin: program.plugin },
+            manifest,
+            largest,
+            durations,
+        })
     }
 
+    /// Virtual time of a unit.
+    #[must_use]
+    pub fn duration(&self, unit: usize) -> Nanos {
+        let point = unit.checked_div(self.manifest.seeds.len()).unwrap_or(0);
+        self.durations.get(point).copied().unwrap_or(0)
+    }
+}
+
+impl PlanSource {
     /// The scenario of a point.
     ///
     /// # Errors
@@ -201,13 +226,6 @@ impl Plan {
             file: self.order.file.clone(),
             messages: all.into_iter().map(|it| it.text).collect(),
         })
-    }
-
-    /// Virtual time of a unit.
-    #[must_use]
-    pub fn duration(&self, unit: usize) -> Nanos {
-        let point = unit.checked_div(self.manifest.seeds.len()).unwrap_or(0);
-        self.durations.get(point).copied().unwrap_or(0)
     }
 }
 
@@ -231,9 +249,7 @@ fn limited(points: usize, seeds: usize, problems: &mut Vec<String>) -> usize {
 fn parse_point(text: &str, order: &Order, point: &Point) -> Result<Spec, Vec<Message>> {
     let sets: Vec<String> = order.sets.iter().cloned().chain(point.sets()).collect();
     let of_grid = |at, set: &str| (at >= order.sets.len()).then(|| format!("--grid {set}"));
-    let invariants = &crate::check::names();
-    Spec::read(Source { text, file: &order.file, sets: &sets, invariants })
-        .map_err(|it| it.messages(&of_grid))
+    Spec::read(Source { text, file: &order.file, sets: &sets }).map_err(|it| it.messages(&of_grid))
 }
 
 /// What the points have in common, and what is wrong with them.
@@ -306,11 +322,16 @@ impl Checked {
 }
 
 /// The combined trace hash of the canaries. A sweep without servers can be resumed by a program whose servers differ.
-fn behaviour(has_servers: bool) -> String {
+fn behaviour(plugin: Option<&dyn Plugin>) -> String {
     let mut hash = 0;
-    for canary in [CANARY].into_iter().chain(has_servers.then_some(SERVER_CANARY)) {
+    for canary in [CANARY].into_iter().chain(plugin.map(|_| SERVER_CANARY)) {
         match Spec::parse(canary, Path::new("canary.toml"), &[]) {
-            Ok(spec) => hash ^= run(&spec, 1, &Options::default()).root().result.trace_hash,
+            Ok(spec) => {
+                hash ^= run(&spec, 1, &Options { plugin, ..Options::default() })
+                    .root()
+                    .result
+                    .trace_hash
+            }
             Err(errors) => return errors.to_string(),
         }
     }
@@ -343,16 +364,17 @@ fn seeds_in_words(seeds: &[u64]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::PROGRAM;
 
     #[test]
     fn a_sweep_with_servers_has_servers_in_its_canary() {
         let [gossip, servers] = [CANARY, SERVER_CANARY].map(|text| {
             let mut checked = Checked::default();
             checked.take(&Spec::parse(text, Path::new("a.toml"), &[]).expect("a scenario"));
-            behaviour(checked.has_servers)
+            behaviour(PROGRAM.plugin.filter(|_| checked.has_servers))
         });
         assert_ne!(gossip, servers);
-        assert_eq!((gossip, servers), (behaviour(false), behaviour(true)));
+        assert_eq!((gossip, servers), (behaviour(None), behaviour(PROGRAM.plugin)));
     }
 
     #[test]

@@ -37,18 +37,18 @@ struct Sink {
 
 /// A sweep and its folder.
 #[derive(Debug)]
-pub struct Sweep<'a> {
-    plan: &'a Plan,
+pub struct Sweep {
+    plan: Plan,
     store: Store,
     places: Places,
 }
 
-impl<'a> Sweep<'a> {
+impl Sweep {
     /// Opens the folder, or makes it, and finds what is finished.
     ///
     /// # Errors
     /// [`SweepError`] if the folder holds another sweep, or cannot be used.
-    pub fn open(plan: &'a Plan, dir: &Path) -> Result<Self, SweepError> {
+    pub fn open(plan: Plan, dir: &Path) -> Result<Self, SweepError> {
         let (store, places) = Store::resume(dir, plan.manifest.clone())?;
         Ok(Self { plan, store, places })
     }
@@ -64,7 +64,7 @@ impl<'a> Sweep<'a> {
     /// # Errors
     /// [`SweepError`]; whatever is finished stays in the folder, and the next start goes on from there.
     pub fn run(self, jobs: usize, progress: &Progress) -> Result<Done, SweepError> {
-        let (plan, pending, resumed) = (self.plan, self.pending(), self.places.len());
+        let (plan, pending, resumed) = (&self.plan, self.pending(), self.places.len());
         let pool = parallel::pool(jobs)?;
         let (store, places) = (self.store, self.places);
         let sink = Mutex::new(Sink { store, places, failed: None, panics: Vec::new() });
@@ -104,9 +104,11 @@ fn run_unit(plan: &Plan, unit: usize, progress: &Progress) -> Result<Option<Stri
         return Err(SweepError::Input(vec![format!("unit {unit} is not in the sweep")]));
     };
     // Read anew for each unit: a thousand worlds of ten thousand nodes are not kept for later.
-    let spec = plan.spec(&point).map_err(|errors| SweepError::Input(errors.messages))?;
+    let spec = plan.source.spec(&point).map_err(|errors| SweepError::Input(errors.messages))?;
     let failed = |error| SweepError::Runs(vec![(plan.manifest.unit_in_words(unit), error)]);
-    let Some(run) = progress.run(&spec, seed, None).map_err(failed)? else { return Ok(None) };
+    let Some(run) = progress.run(&spec, plan.source.plugin, seed, None).map_err(failed)? else {
+        return Ok(None);
+    };
     let line = Line { unit, point: point.values(), seed, run: RunRow::of(&spec, &run) };
     serde_json::to_string(&line).map(Some).map_err(|error| {
         SweepError::Input(vec![format!("cannot encode unit {unit} as JSON: {error}")])

@@ -241,7 +241,7 @@ impl Search<'_> {
         let run = |(at, seed): &(usize, u64)| {
             let text = scenario(self.ask, &self.tried[*at].setting, "1");
             let spec = Spec::parse(&text, Path::new("tuned.toml"), &[])?;
-            let done = self.progress.run(&spec, *seed, None)?;
+            let done = self.progress.run(&spec, None, *seed, None)?;
             Ok(done.map(|it| (*at, PoolRow::of(spec.root(), it.root()))))
         };
         let done: Vec<Result<_, TuneError>> =

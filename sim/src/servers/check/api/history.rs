@@ -5,10 +5,10 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use crate::base::nanos_text;
-use crate::servers::check::server::Truth;
 use crate::engine::fact::api::{ApiCall, End, Mode};
 use crate::engine::fact::{HostState, Moment, ServerFact};
 use crate::scenario::{ActionKind, Nanos, NodeIndex};
+use crate::servers::check::server::Truth;
 
 /// Periods of time, in order. Each includes both of its ends.
 #[derive(Clone, Default, Debug)]

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 
-use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth};
 use crate::check::{Finding, Map, Set};
 use crate::engine::fact::{Answered, CommittedEntry, KvOperation, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth};
 
 /// How long after its acknowledgement a write must have been applied, if there is a leader.
 const APPLY_TIMEOUT: Nanos = 5 * SECOND;

@@ -1,8 +1,8 @@
 //! The assertions of the server's own code hold after every input.
 
 use crate::check::Finding;
-use crate::servers::check::server::{ClusterChecker, Truth};
 use crate::engine::fact::{Moment, ServerFact};
+use crate::servers::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug)]
 pub(super) struct Checker;

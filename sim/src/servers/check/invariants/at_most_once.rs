@@ -2,8 +2,8 @@
 
 use crate::base::Nanos;
 use crate::check::Finding;
-use crate::servers::check::wan::{Truth, WanChecker};
 use crate::engine::fact::WanFact;
+use crate::servers::check::wan::{Truth, WanChecker};
 
 #[derive(Debug)]
 pub(super) struct Checker;

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{CallResult, Moment, ServerFact, Watch};
 use crate::scenario::{Nanos, NodeIndex, Watched};
+use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 /// The time for an answer over fast links that have settled. Two election timeouts are added.
 const PROMPT: Nanos = 4 * SECOND;
@@ -171,8 +171,8 @@ impl ClusterChecker for Checker {
 mod tests {
     use super::*;
     use crate::check::Standing;
-    use crate::servers::check::server::testing::Stand;
     use crate::engine::fact::Version;
+    use crate::servers::check::server::testing::Stand;
 
     const fn watch(began: u64, index: u64) -> Watch {
         Watch {

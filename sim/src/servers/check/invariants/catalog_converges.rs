@@ -11,9 +11,9 @@ use uwasa_core::trace::MemberStatus;
 
 use crate::base::nanos_text;
 use crate::check::Finding;
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth};
 use crate::engine::fact::{Health, LocalStep, Moment, ServerFact, maintenance_id};
 use crate::scenario::{Edit, Nanos, NodeIndex};
+use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth};
 use node::Node;
 
 /// The interval of full syncs, which repair what has changed in the catalog.

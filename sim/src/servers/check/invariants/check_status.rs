@@ -10,9 +10,9 @@ use uwasa_core::time::MILLISECOND;
 use super::catalog_converges::{item_name, state_of};
 use crate::base::nanos_text;
 use crate::check::Finding;
-use crate::servers::check::server::{ClusterChecker, Truth};
 use crate::engine::fact::{DiskDamage, Health, LocalStep, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::server::{ClusterChecker, Truth};
 use model::Model;
 
 /// How late a timer may fire.

@@ -3,10 +3,10 @@
 
 use uwasa_catalog::raft::{Ballot, Vote};
 
-use crate::servers::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{DiskDamage, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::server::{ClusterChecker, Truth};
 
 /// A server applies an entry later than it is committed, so the quorum may be that of an earlier configuration.
 const CONFIGURATIONS: usize = 3;

@@ -4,8 +4,8 @@ use uwasa_core::time::SECOND;
 
 use crate::base::{Nanos, seconds};
 use crate::check::Finding;
-use crate::servers::check::wan::{Excuse, Truth, WanChecker};
 use crate::engine::fact::{CallResult, WanFact, WanPath};
+use crate::servers::check::wan::{Excuse, Truth, WanChecker};
 
 const FAILS_WITHIN: Nanos = 3 * SECOND;
 

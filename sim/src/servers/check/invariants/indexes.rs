@@ -6,11 +6,11 @@
 //! - A restore, and every write after it, gets an index above all earlier ones and all in the backup.
 //! - A blocking query that is not stale returns no lower index than the one before, except after a restore.
 
-use crate::servers::check::server::applied::Applied;
-use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth, WRONG_CLOCK};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{Answered, KvOperation, Moment, ServerFact, Version, Watch};
 use crate::scenario::{Nanos, NodeIndex, Watched};
+use crate::servers::check::server::applied::Applied;
+use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth, WRONG_CLOCK};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -192,8 +192,8 @@ mod tests {
 
     use super::*;
     use crate::check::Standing;
-    use crate::servers::check::server::testing::{Stand, answer};
     use crate::engine::fact::CallResult;
+    use crate::servers::check::server::testing::{Stand, answer};
 
     fn stand() -> Stand {
         Stand::new("indexes")

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::progress::ELECTIONS;
 use crate::check::Finding;
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 use crate::engine::fact::{HostState, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 /// Elections that the last fault explains: one that is under way, one by a server that returns, one for a slow disk.
 const LEADERS_MAX: u32 = 3;

@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth, WRONG_CLOCK};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{Answered, KvOperation, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex, ReadMode, Verb, Watched};
+use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth, WRONG_CLOCK};
 
 /// What is known of one key.
 #[derive(Debug, Default)]
@@ -140,8 +140,8 @@ impl ClusterChecker for Checker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::servers::check::server::testing::{Stand, answer};
     use crate::engine::fact::{Call, CallKind, CallResult};
+    use crate::servers::check::server::testing::{Stand, answer};
 
     /// From when to when, the index, and what was done. The value is the index.
     fn first(history: &[(Nanos, Nanos, u64, KvOperation)]) -> String {

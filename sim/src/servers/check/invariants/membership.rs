@@ -6,9 +6,9 @@ use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::MemberStatus;
 
 use crate::check::Finding;
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 use crate::engine::fact::{Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 const VOTERS_MIN: u64 = 3;
 /// Enough for several changes, each with a snapshot transfer.

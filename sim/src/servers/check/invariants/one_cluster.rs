@@ -2,9 +2,9 @@
 //! unless the scenario declares the damage.
 
 use crate::check::Finding;
-use crate::servers::check::server::{ClusterChecker, Truth};
 use crate::engine::fact::{Moment, ServerFact};
 use crate::scenario::{Action, ActionKind, Damage, Nanos, NodeIndex, Role};
+use crate::servers::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {

@@ -3,9 +3,9 @@
 use crate::base::nanos_text;
 use crate::check::Finding;
 use crate::check::holders::{Circumstances, Contender, Holders};
-use crate::servers::check::server::{ClusterChecker, Truth};
 use crate::engine::fact::{Moment, ServerFact};
 use crate::scenario::Nanos;
+use crate::servers::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -82,8 +82,8 @@ mod tests {
     use uwasa_core::time::SECOND;
 
     use super::*;
-    use crate::servers::check::server::testing::Stand;
     use crate::engine::fact::{Claim, HostState, SessionEnd};
+    use crate::servers::check::server::testing::Stand;
 
     const GONE: ServerFact = ServerFact::LockSessionGone { client: 0 };
 

@@ -4,10 +4,10 @@
 
 use uwasa_catalog::raft::Ballot;
 
-use crate::servers::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{DiskDamage, Moment, ServerFact};
 use crate::scenario::NodeIndex;
+use crate::servers::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -63,8 +63,8 @@ impl ClusterChecker for Checker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::servers::check::server::testing::Stand;
     use crate::engine::fact::Sight;
+    use crate::servers::check::server::testing::Stand;
 
     const fn leads(term: u64) -> ServerFact {
         ServerFact::Leads { term }

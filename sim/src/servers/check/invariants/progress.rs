@@ -2,10 +2,10 @@
 
 mod full_disk;
 
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{Call, CallResult, Lookup, Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 /// Election timeouts within which a leader is elected, even after several split votes.
 pub(super) const ELECTIONS: u64 = 15;
@@ -96,8 +96,8 @@ mod tests {
 
     use super::*;
     use crate::check::Standing;
-    use crate::servers::check::server::testing::Stand;
     use crate::engine::fact::CallKind;
+    use crate::servers::check::server::testing::Stand;
 
     fn write(stand: &mut Stand, seconds: std::ops::Range<u64>, result: &CallResult) {
         for at in seconds {

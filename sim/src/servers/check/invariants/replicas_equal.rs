@@ -1,10 +1,10 @@
 //! Servers that have applied the log up to the same index have the same state (Raft, "State machine safety"), whether they
 //! got there by replication, by WAL recovery or by a snapshot.
 
-use crate::servers::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map};
 use crate::engine::fact::{Moment, ServerFact};
 use crate::scenario::NodeIndex;
+use crate::servers::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {

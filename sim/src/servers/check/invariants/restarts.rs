@@ -1,9 +1,9 @@
 //! A server whose disk has lost nothing that was synced starts again, however its last write was torn.
 
-use crate::servers::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Set};
 use crate::engine::fact::{DiskDamage, Moment, ServerFact};
 use crate::scenario::NodeIndex;
+use crate::servers::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {

@@ -2,9 +2,9 @@
 //! datacenters that were asked.
 
 use crate::check::Finding;
-use crate::servers::check::wan::{Truth, WanChecker};
 use crate::engine::fact::WanFact;
 use crate::scenario::{Nanos, RemoteVerb};
+use crate::servers::check::wan::{Truth, WanChecker};
 
 #[derive(Debug)]
 pub(super) struct Checker;

@@ -8,12 +8,12 @@ mod tests;
 use uwasa_catalog::agent::DownPolicy;
 
 use crate::base::seconds;
-use crate::servers::check::acl::{Case, History, Laps, Window, is_wall_clock_set};
-use crate::servers::check::server::{ClusterChecker, Truth};
 use crate::check::{Finding, Map};
 use crate::engine::fact::acl::{AclEvent, Judge, Use, Verdict};
 use crate::engine::fact::{Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::acl::{Case, History, Laps, Window, is_wall_clock_set};
+use crate::servers::check::server::{ClusterChecker, Truth};
 use lag::Lag;
 
 #[derive(Debug, Default)]

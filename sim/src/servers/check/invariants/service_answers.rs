@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use crate::base::nanos_text;
 use crate::check::Finding;
-use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth};
 use crate::engine::fact::{CacheUse, CallResult, Health, Lookup, Moment, ServerFact, ViewFact};
 use crate::scenario::{LookupKind, Lookups, Nanos, NodeIndex, ReadMode, Servers};
+use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth};
 use catalog::Versions;
 use freshness::{Freshness, Mode};
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::check::Finding;
-use crate::servers::check::server::{ClusterChecker, Truth, seconds};
 use crate::engine::fact::{Moment, ServerFact, ViewFact};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::server::{ClusterChecker, Truth, seconds};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {

@@ -4,8 +4,8 @@ use uwasa_core::time::SECOND;
 
 use crate::base::Nanos;
 use crate::check::Finding;
-use crate::servers::check::wan::{Truth, WanChecker};
 use crate::engine::fact::{CallResult, WanFact};
+use crate::servers::check::wan::{Truth, WanChecker};
 
 /// A client that gives up sooner may only have met a slow disk.
 const TIMEOUT_MIN: Nanos = 10 * SECOND;

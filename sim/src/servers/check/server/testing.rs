@@ -4,8 +4,9 @@ use uwasa_core::time::SECOND;
 
 use super::Checkers;
 use super::truth::Truth;
-use crate::check::{INVARIANTS, Scope, Standing};
+use crate::check::{ServerCheckers as _, Standing};
 use crate::engine::fact::{Answered, HostState, KvOperation, Moment, ServerFact};
+use crate::scenario::invariants::{INVARIANTS, Scope};
 use crate::scenario::{Nanos, NodeIndex, Spec};
 
 /// Clients 0 to 2 write, read by default and read consistently, all on host4.
@@ -138,7 +139,7 @@ pub(crate) fn answer(began: Nanos, index: u64, value: u64, deed: KvOperation) ->
 #[test]
 fn each_checker_has_its_name_and_says_when_nothing_has_tested_it() {
     let of_clusters =
-        INVARIANTS.iter().filter(|it| matches!(it.scope, Scope::Cluster(_) | Scope::Acl(_)));
+        INVARIANTS.iter().filter(|it| matches!(it.scope, Scope::Cluster | Scope::Acl));
     for name in of_clusters.map(|it| it.name) {
         let verdict = Stand::new(name).serve(0).tick(500).0.verdicts(500 * SECOND).remove(0);
         assert_eq!((verdict.name, verdict.standing), (name, Standing::Unknown));

@@ -17,15 +17,18 @@ use uwasa_core::rng::Rng;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
 use super::super::host::Task;
-use super::super::{Around, Cluster, Order};
+use super::super::{Cluster, Context, Effect};
 use super::script::{Event, Machine, Pending, Script, Ticket};
 use crate::base::{Nanos, NodeIndex};
 use crate::check::Invariants;
 use crate::engine::digest::Digest;
 use crate::engine::fact::{Answered, ServerFact, WorldView};
 use crate::engine::net::{Fabric, Power, Presence};
-use crate::servers::tcp::Readable;
+use crate::engine::world::application::Application as _;
+use crate::run::plugin::Plugin as _;
 use crate::scenario::{Scenario, Spec};
+use crate::servers::ServerPlugin;
+use crate::servers::tcp::Readable;
 
 const HOSTS: usize = 12;
 const CHECKERS: [&str; 5] =
@@ -74,6 +77,7 @@ impl Testbed {
             (Spec::of(&text), Rng::from_seed_stream([0; 32], seed), [0; 32]);
         rng.fill(&mut key);
         let (scenario, plan) = (Scenario::clone(spec.root()), spec.root().servers().unwrap());
+        let wanted = |name: &str| CHECKERS.contains(&name);
         let mut world = Self {
             seed,
             cluster: Cluster::new(&scenario, Arc::new(plan.clone()), key),
@@ -81,7 +85,11 @@ impl Testbed {
             pool: Pool::new(seed),
             digest: Digest::new(),
             nodes: names.iter().map(|_| None).collect(),
-            invariants: Invariants::only(spec.root(), &|name| CHECKERS.contains(&name)),
+            invariants: Invariants::only(
+                spec.root(),
+                ServerPlugin.checkers(spec.root(), &wanted),
+                &wanted,
+            ),
             scenario,
             rate,
             answers: Vec::new(),
@@ -123,13 +131,13 @@ impl Testbed {
     }
 
     /// Acts on the cluster, and runs it until it waits for time to pass.
-    fn act(&mut self, action: impl FnOnce(&mut Cluster, &mut Around<'_>)) {
+    fn act(&mut self, action: impl FnOnce(&mut Cluster, &mut Context<'_>)) {
         let Self { scenario, cluster, fabric, pool, digest, nodes, .. } = self;
         let (clocks, hosts, notes) = (&[], &[], &mut Vec::new());
         cluster.facts.now = fabric.now;
-        let mut around = Around { scenario, fabric, clocks, hosts, nodes, pool, digest, notes };
-        action(cluster, &mut around);
-        cluster.settle(&mut around);
+        let mut context = Context { scenario, fabric, clocks, hosts, nodes, pool, digest, notes };
+        action(cluster, &mut context);
+        cluster.settle(&mut context);
         assert!(notes.is_empty(), "{notes:?}");
         let machines = &cluster.script.as_ref().unwrap().machines;
         for (moment, mut fact) in cluster.facts.list.drain(..) {
@@ -143,13 +151,13 @@ impl Testbed {
                 self.invariants.observe_server(moment, &fact);
             }
         }
-        while let Some(order) = self.cluster.orders.pop() {
-            match order {
-                Order::LeaveGossip(host) => {
+        while let Some(effect) = self.cluster.effects.pop() {
+            match effect {
+                Effect::LeaveGossip(host) => {
                     self.gossip(host as usize, MemberStatus::Left);
                     self.input(host as usize, Input::GossipLeft);
                 }
-                Order::Exit { host, .. } => self.kill(host as usize),
+                Effect::Exit { host, .. } => self.kill(host as usize),
                 _ => unreachable!("the scenario has no faults"),
             }
         }
@@ -157,12 +165,12 @@ impl Testbed {
 
     pub(super) fn pass(&mut self, time: Nanos) {
         let until = self.now() + time;
-        while let due = self.cluster.next().min(self.queue.next())
+        while let due = self.cluster.deadline().min(self.queue.next())
             && due <= until
         {
             self.fabric.now = due;
-            match if due < self.cluster.next() { self.queue.pop() } else { None } {
-                None => self.act(Cluster::step),
+            match if due < self.cluster.deadline() { self.queue.pop() } else { None } {
+                None => self.act(Cluster::handle_next),
                 Some(Event::Raft { to, link, side, bytes }) => {
                     let message = Readable::Receive(link, side, Some(Message::Raft(bytes)));
                     self.act(|cluster, _| cluster.give(to, Task::Read(message)));
@@ -307,10 +315,10 @@ impl Testbed {
         let request = http::Request { method, target, body: body.to_owned().into() };
         let ticket = self.responses.len();
         self.responses.push(None);
-        self.act(|cluster, around| {
+        self.act(|cluster, context| {
             let (it, script) = (&mut cluster.hosts[machine], cluster.script.as_mut().unwrap());
             let (agent, now) =
-                (&mut it.process.as_mut().unwrap().agent, around.local(host(machine)));
+                (&mut it.process.as_mut().unwrap().agent, context.local(host(machine)));
             let pending = &mut script.machines[machine].pending;
             let mut id = || Uuid::from_u64_pair(script.rng.next_u64(), script.rng.next_u64());
             match http::parse(&request, &it.context, None, &mut id) {
@@ -326,7 +334,7 @@ impl Testbed {
                 },
                 _ => panic!("{target} is invalid, or needs a real agent"),
             }
-            cluster.drain(host(machine), around);
+            cluster.drain(host(machine), context);
             cluster.runnable.push(host(machine));
         });
         ticket

@@ -7,12 +7,12 @@ use super::models;
 use super::{CONFIGURATIONS, Configuration, TUNED, blocked, slow};
 use crate::base::{count, grouped};
 use crate::report::plot::{Axis, Line, Plot, Stroke};
-use crate::study::papers::lab::{File, Lab, Run, scenario_file};
+use crate::study::papers::lab::{File, Lab, Run};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent};
 use crate::study::papers::{Effort, PapersError};
 
-const FILE: File = scenario_file!("lifeguard.toml");
+const FILE: File = File("lifeguard");
 
 /// Numbers of concurrent anomalies C with the paper's false positives of SWIM and of Lifeguard (Figure 2), in 480 runs.
 const CONCURRENT: [(u32, u32, u32); 9] = [

@@ -103,13 +103,14 @@ pub(super) fn reproduce(lab: &Lab<'_>) -> Result<Sheet, PapersError> {
 mod tests {
     use super::*;
     use crate::study::papers::Effort;
-    use crate::study::papers::lab::{File, scenario_file};
+    use crate::study::papers::lab::File;
 
     /// Healthy members that the first of 30 declares failed while it is blocked for 20 s.
     fn declared(stuck: bool) -> usize {
-        const FILE: File = scenario_file!("lifeguard.toml");
+        const FILE: File = File("lifeguard");
         let stop = std::sync::atomic::AtomicBool::new(false);
-        let lab = Lab::new(Effort::Tiny, 1, &|_| (), &stop).expect("a thread");
+        let lab = Lab::new(crate::testing::PROGRAM.library, Effort::Tiny, 1, &|_| (), &stop)
+            .expect("a thread");
         let mut sets = CONFIGURATIONS[0].sets();
         sets.extend([blocked(1), slow(1), "fault[1].until=39s".into()]);
         for set in ["nodes=30", "duration=40s", "fault[0].until=39s", "fault[0].cycle.off=90s"] {

@@ -6,12 +6,12 @@ use super::{CONFIGURATIONS, Configuration, MEMBERLIST, TUNED, blocked};
 use crate::base::{quantile, seconds};
 use crate::results::analytic::DetectionFloor;
 use crate::scenario::Nanos;
-use crate::study::papers::lab::{File, Lab, Run, scenario_file};
+use crate::study::papers::lab::{File, Lab, Run};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{percent, secs};
 use crate::study::papers::{Effort, PapersError};
 
-const FILE: File = scenario_file!("lifeguard-threshold.toml");
+const FILE: File = File("lifeguard-threshold");
 /// When the anomaly begins.
 const BEGIN: Nanos = 15_000_000_000;
 /// How far a share of SWIM's latency may be from the chart's.

@@ -9,13 +9,13 @@ use self::cell::{
     without_probes,
 };
 use super::PapersError;
-use super::lab::{File, Lab, scenario_file, sets};
+use super::lab::{File, Lab, sets};
 use super::rules::Model;
 use super::sheet::{Gate, Sheet};
 use super::words::{percent, ratio, secs, size};
 use crate::report::plot::{Area, Axis, Line, Plot, Stroke};
 
-const FILE: File = scenario_file!("serf.toml");
+const FILE: File = File("serf");
 const LOSSES: [(u32, &str); 4] =
     [(0, "0.0"), (100_000, "0.1"), (250_000, "0.25"), (500_000, "0.5")];
 

@@ -10,12 +10,12 @@ use crate::base::{count, quantile, sorted};
 use crate::report::plot::{Axis, Line, Plot, Stroke};
 use crate::report::stats::staircase;
 use crate::study::papers::PapersError;
-use crate::study::papers::lab::{File, Lab, Run, scenario_file, sets};
+use crate::study::papers::lab::{File, Lab, Run, sets};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent, ratio, size};
 
-const FILE: File = scenario_file!("swim-accuracy.toml");
-const LOSS_TEST: File = scenario_file!("swim-loss.toml");
+const FILE: File = File("swim-accuracy");
+const LOSS_TEST: File = File("swim-loss");
 /// Length of a run, in periods.
 const PERIODS: f64 = 120.0;
 

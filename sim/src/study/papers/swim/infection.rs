@@ -7,11 +7,11 @@ use crate::base::{count, quantile, reached, seconds, sorted};
 use crate::report::plot::{Axis, Line, Plot, Stroke};
 use crate::results::metrics::SeedResult;
 use crate::study::papers::PapersError;
-use crate::study::papers::lab::{File, Lab, scenario_file, sets};
+use crate::study::papers::lab::{File, Lab, sets};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent, ratio, size};
 
-const FILE: File = scenario_file!("swim-infection.toml");
+const FILE: File = File("swim-infection");
 const SIZES: [u32; 7] = [8, 16, 28, 55, 128, 512, 1_024];
 
 #[derive(Debug, Serialize)]

@@ -3,12 +3,12 @@
 use serde::Serialize;
 
 use crate::base::count;
-use crate::study::papers::lab::{File, Lab, Run, scenario_file, sets};
+use crate::study::papers::lab::{File, Lab, Run, sets};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent, size};
 use crate::study::papers::{Histogram, PapersError};
 
-const FILE: File = scenario_file!("swim.toml");
+const FILE: File = File("swim");
 const SIZES: [u32; 6] = [8, 16, 28, 40, 55, 100];
 /// Rounds of the whole ring that are watched for completeness.
 const ROUNDS: u32 = 6;

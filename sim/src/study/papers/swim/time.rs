@@ -7,11 +7,11 @@ use crate::base::{count, seconds};
 use crate::report::plot::{Axis, Line, Plot, Stroke};
 use crate::results::metrics::SeedResult;
 use crate::study::papers::PapersError;
-use crate::study::papers::lab::{File, Lab, scenario_file, sets};
+use crate::study::papers::lab::{File, Lab, sets};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, ratio, size};
 
-const FILE: File = scenario_file!("swim-detection.toml");
+const FILE: File = File("swim-detection");
 const SIZES: [u32; 6] = [8, 16, 28, 55, 100, 250];
 
 #[derive(Debug, Serialize)]

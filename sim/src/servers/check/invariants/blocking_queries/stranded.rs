@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 
-use crate::servers::check::server::Truth;
 use crate::engine::fact::{HostState, Moment, ServerFact, Watch};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::server::Truth;
 
 /// The time to give up a forwarded call or the lookup of a token.
 const SLACK: Nanos = 3 * SECOND;

@@ -6,9 +6,9 @@ use uwasa_core::time::SECOND;
 
 use super::voters_min;
 use crate::check::Finding;
-use crate::servers::check::server::Truth;
 use crate::engine::fact::{Moment, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::server::Truth;
 
 /// How long the last messages of a dead server may be under way.
 const LINK_DELAY: Nanos = 5 * SECOND;

@@ -4,9 +4,9 @@ use uwasa_core::time::SECOND;
 
 use super::FAILURES;
 use crate::check::Finding;
-use crate::servers::check::server::Truth;
 use crate::engine::fact::{CallKind, CallResult, HostState, Moment, ServerFact};
 use crate::scenario::Nanos;
+use crate::servers::check::server::Truth;
 
 #[derive(Debug, Default)]
 pub(super) struct FullDisk {

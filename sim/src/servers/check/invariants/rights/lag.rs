@@ -3,10 +3,10 @@
 use uwasa_core::time::SECOND;
 
 use crate::check::Map;
-use crate::servers::check::server::Truth;
 use crate::engine::fact::acl::AclEvent;
 use crate::engine::fact::{HostState, ServerFact};
 use crate::scenario::{Nanos, NodeIndex};
+use crate::servers::check::server::Truth;
 
 /// The time for an agent to look its cached tokens up again.
 const REFRESH: Nanos = 2 * SECOND;

@@ -2,11 +2,11 @@
 
 use uwasa_core::time::SECOND;
 
-use crate::servers::check::server::testing::Stand;
 use crate::engine::fact::ServerFact;
 use crate::engine::fact::acl::{
     AclEvent, Content, Decision, Grants, Judge, Kind, Level, Object, Rule, Use, Verdict,
 };
+use crate::servers::check::server::testing::Stand;
 
 /// Token 1 may read key `a` from 2 s on. It is deleted at 10 s, which the followers apply at 20 s.
 fn stand(name: &str) -> Stand {

@@ -6,9 +6,9 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::SECOND;
 
 use super::freshness::Freshness;
-use crate::servers::check::server::Truth;
 use crate::engine::fact::{CacheUse, CallResult, Lookup, Moment};
 use crate::scenario::{LookupKind, Nanos, NodeIndex};
+use crate::servers::check::server::Truth;
 
 /// From this age on, a view leaves out the nodes that are gone.
 const OUTAGE_AGE: Nanos = 3 * SECOND;

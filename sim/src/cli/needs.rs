@@ -1,0 +1,64 @@
+//! Tells whether a command needs the servers, before it has printed or written anything.
+//!
+//! Invalid input needs none: the command reports it as the whole program would.
+
+use std::path::Path;
+
+use super::sweep::SweepArgs;
+use super::{Invocation, Sets, Verb};
+use crate::scenario::Spec;
+use crate::search::capsule::Capsule;
+
+impl Invocation {
+    /// Whether it would run servers, or read the configuration files of agents.
+    pub(crate) fn needs_servers(&self) -> bool {
+        match &self.verb {
+            Verb::Run(args) => args.files.iter().any(|file| self.is_for_servers(file, &args.sets)),
+            Verb::Validate(args) => !args.sets.config.is_empty(),
+            Verb::Replay(args) => self.is_for_servers(&args.file, &args.sets),
+            Verb::Why(args) => self.is_for_servers(&args.source, &args.sets),
+            Verb::Overlay(args) => self.is_for_servers(&args.file, &args.sets),
+            Verb::Shrink(args) => self.has_servers(&args.file, &[]),
+            // Without a scenario, half of the random ones have servers.
+            Verb::Swarm(args) => {
+                args.scenario.as_ref().is_none_or(|file| self.is_for_servers(file, &args.sets))
+            }
+            Verb::Sweep(args) => !args.sets.config.is_empty() || self.sweeps_servers(args),
+            Verb::Compare(args) => {
+                let side =
+                    |file, own: &[String]| self.has_servers(file, &[&args.sets, own].concat());
+                !(args.config.is_empty() && args.config_a.is_empty() && args.config_b.is_empty())
+                    || side(&args.a, &args.sets_a)
+                    || side(args.b.as_ref().unwrap_or(&args.a), &args.sets_b)
+            }
+            Verb::Play(_) => true,
+            Verb::List(_) | Verb::Merge(_) | Verb::Tune(_) | Verb::Papers(_) | Verb::Audit(_) => {
+                false
+            }
+        }
+    }
+
+    fn is_for_servers(&self, file: &Path, sets: &Sets) -> bool {
+        !sets.config.is_empty() || self.has_servers(file, &sets.sets)
+    }
+
+    /// Only the keys `servers` and `datacenter` add servers, so without such an axis the first point stands for all.
+    fn sweeps_servers(&self, args: &SweepArgs) -> bool {
+        let first =
+            args.grid.iter().filter_map(|it| Some(format!("{}={}", it.key, it.values.first()?)));
+        let sets = Vec::from_iter(args.sets.sets.iter().cloned().chain(first));
+        args.grid.iter().any(|it| it.key.contains("servers") || it.key.contains("datacenter"))
+            || self.has_servers(&args.file, &sets)
+    }
+
+    /// Whether a scenario or a capsule may have servers.
+    fn has_servers(&self, file: &Path, sets: &[String]) -> bool {
+        // A pipe can be read only once, so the program that can run anything gets it.
+        if file.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir()) {
+            return true;
+        }
+        let Ok(text) = self.program.library.read(file) else { return false };
+        let text = Capsule::parse(&text).map_or(text, |it| it.runnable_scenario());
+        Spec::parse(&text, file, sets).is_ok_and(|it| it.has_servers())
+    }
+}

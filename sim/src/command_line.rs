@@ -1,0 +1,35 @@
+//! The `sim` command.
+
+use std::process::ExitCode;
+
+use crate::cli::console::Console;
+use crate::cli::play::PlayArgs;
+use crate::cli::{Exit, Invocation};
+use crate::play::Player;
+use crate::play::server::{Server, load};
+use crate::servers::ServerPlugin;
+use crate::whole::WHOLE;
+
+/// Runs the command line of this process.
+#[must_use]
+pub fn main() -> ExitCode {
+    Invocation::parse(&WHOLE).map_or_else(|code| code, |it| it.run(Some(play)))
+}
+
+fn play(args: &PlayArgs, console: &mut Console) -> Exit {
+    let start = args.scenario.as_deref().map(|file| load(WHOLE.library, file)).transpose();
+    let Ok(start) = start.map_err(|errors| console.errors(&errors)) else { return Exit::Input };
+    let server = match Server::listen(args.port) {
+        Ok(server) => server,
+        Err(error) => {
+            let port = args.port;
+            console.error(format!("cannot listen on 127.0.0.1:{port}: {error}; choose another --port, or 0 for a free one"));
+            return Exit::Failed;
+        }
+    };
+    let port = server.port;
+    console.line(format!("Open http://127.0.0.1:{port}/ in a browser. Ctrl-C stops the server."));
+    console.flush();
+    server.run(&|| Player::new(WHOLE.library, &ServerPlugin, start.clone()));
+    Exit::Failed
+}

@@ -1,0 +1,5 @@
+//! Released methods.
+
+mod engine;
+mod scenario;
+pub(super) mod sweep;

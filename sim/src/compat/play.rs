@@ -1,0 +1,19 @@
+//! The released module `play`.
+
+use crate::play as current;
+use crate::servers::ServerPlugin;
+use crate::whole::WHOLE;
+
+pub struct Player(current::Player);
+
+impl Default for Player {
+    fn default() -> Self {
+        Self(current::Player::new(WHOLE.library, &ServerPlugin, None))
+    }
+}
+
+impl Player {
+    pub fn answer(&mut self, request: &[u8]) -> String {
+        self.0.answer(request)
+    }
+}

@@ -1,0 +1,44 @@
+//! What a simulated host does with the events of its node.
+
+use uwasa_core::command::Command;
+use uwasa_core::event::Event;
+
+use super::World;
+use super::workload::OperationKind;
+use crate::engine::fact::GroundTruth;
+use crate::engine::world::host::ProcessId;
+use crate::scenario::NodeIndex;
+
+impl World<'_> {
+    /// An event that the application of a node acts on.
+    pub(super) fn on_event(&mut self, node: NodeIndex, event: Event) {
+        match event {
+            Event::Query(query) => self.on_query(node, &query),
+            Event::QueryAck { op, from } => {
+                self.emit_truth(GroundTruth::QueryReply { op: op.0, from: &from, is_ack: true });
+            }
+            Event::QueryResponse { op, from, .. } => {
+                self.emit_truth(GroundTruth::QueryReply { op: op.0, from: &from, is_ack: false });
+            }
+            Event::KeyringChanged { keyring, answers } => {
+                self.fabric.totals.key_changes += 1;
+                self.hosts[node as usize].keyring = keyring;
+                if let Some(query) = answers {
+                    let command = Command::KeyringStored { query, error: None };
+                    self.requests.push((OperationKind::Stored, command));
+                }
+            }
+            Event::ShutDown(reason) => self.shut_down = Some(reason),
+            Event::Members(event) => {
+                if let Some(application) = &mut self.application {
+                    application.on_members(
+                        ProcessId { host: node, life: self.fabric.presence(node).life },
+                        &event,
+                        &self.pool,
+                    );
+                }
+            }
+            Event::User(_) => {}
+        }
+    }
+}

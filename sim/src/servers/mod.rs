@@ -1,0 +1,64 @@
+//! The `consul` agents of a simulation, as a plugin of the engine: their hosts, clients and checkers, the federation of
+//! datacenters, and the translation of their configuration files.
+
+mod check;
+mod cluster;
+mod config_files;
+mod federation;
+mod queue;
+mod tcp;
+mod wan;
+
+use crate::check::ServerCheckers;
+use crate::engine::world::application::Application;
+use crate::engine::world::{Setup, World};
+use crate::run::plugin::{Federated, Plugin};
+use crate::scenario::{Datacenter, Spec};
+
+pub(crate) use config_files::AgentFiles;
+
+/// Runs the servers and client agents of a scenario.
+#[derive(Debug)]
+pub(crate) struct ServerPlugin;
+
+impl Plugin for ServerPlugin {
+    fn application(&self, setup: &Setup<'_>) -> Option<Box<dyn Application>> {
+        Some(cluster::Cluster::new(setup.scenario, setup.servers.clone()?, setup.key))
+    }
+
+    fn checkers(
+        &self,
+        datacenter: &Datacenter,
+        wanted: &dyn Fn(&str) -> bool,
+    ) -> Option<Box<dyn ServerCheckers>> {
+        Some(Box::new(check::server::Checkers::new(datacenter, wanted)?))
+    }
+
+    fn federate<'a>(
+        &self,
+        spec: &'a Spec,
+        datacenters: Vec<World<'a>>,
+        wan: World<'a>,
+        is_checked: bool,
+    ) -> Box<dyn Federated<'a> + 'a> {
+        Box::new(wan::Wan::new(spec, datacenters, wan, is_checked))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::{Options, run};
+
+    #[test]
+    fn checkers_do_not_change_the_trace_hash() {
+        for more in ["", "servers = 1\ndatacenter = [{ name = 'a' }, { name = 'b' }]"] {
+            let spec = Spec::of(&format!("title = 't'\nnodes = 5\nduration = '9s'\n{more}"));
+            let [checked, unchecked] = [Options::default(), Options::unchecked()].map(|it| {
+                run(&spec, 3, &Options { plugin: Some(&ServerPlugin), ..it }).into_root().result
+            });
+            assert_eq!(checked.trace_hash, unchecked.trace_hash);
+            assert!(!checked.invariants.is_empty() && unchecked.invariants.is_empty());
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! A run with several datacenters: the federation, with what judges and measures the WAN.
+
+use xxhash_rust::xxh3::Xxh3;
+
+use super::check::wan::WanCheckers;
+use super::federation::Federation;
+use crate::engine::world::World;
+use crate::results::routes::Routes;
+use crate::results::{PoolRun, Run};
+use crate::run::monitor;
+use crate::run::plugin::Federated;
+use crate::scenario::{Nanos, Spec};
+
+/// A federation, and the observers of what happens between its datacenters.
+pub(super) struct Wan<'a> {
+    spec: &'a Spec,
+    federation: Federation<'a>,
+    checkers: Option<WanCheckers<'a>>,
+    routes: Routes,
+}
+
+impl<'a> Wan<'a> {
+    pub(super) fn new(
+        spec: &'a Spec,
+        datacenters: Vec<World<'a>>,
+        wan: World<'a>,
+        is_checked: bool,
+    ) -> Self {
+        let all = &spec.datacenters;
+        Self {
+            spec,
+            federation: Federation::new(all, datacenters, wan),
+            checkers: is_checked.then(|| WanCheckers::new(all)),
+            routes: Routes::new(all),
+        }
+    }
+}
+
+impl<'a> Federated<'a> for Wan<'a> {
+    fn world(&self, pool: usize) -> &World<'a> {
+        self.federation.datacenters.get(pool).map_or(&self.federation.wan, |it| &it.world)
+    }
+
+    fn wan_mut(&mut self) -> &mut World<'a> {
+        &mut self.federation.wan
+    }
+
+    fn run_within(&mut self, until: Nanos, budget: &mut u64) -> bool {
+        self.federation.run_within(until, budget)
+    }
+
+    fn run_until(&mut self, until: Nanos) {
+        self.federation.run_until(until);
+        for (at, fact) in self.federation.facts.drain(..) {
+            self.checkers.iter_mut().for_each(|it| it.observe(at, &fact));
+            self.routes.observe(at, &fact);
+        }
+    }
+
+    /// The result of the WAN pool gets the trace hash, the verdicts and the invariants of the whole run.
+    fn finish(self: Box<Self>, seed: u64) -> Run {
+        let spec = self.spec;
+        let worlds = self.federation.datacenters.into_iter().zip(&spec.datacenters);
+        let mut datacenters: Vec<PoolRun> =
+            worlds.map(|(site, it)| monitor::finish(site.world, it, seed)).collect();
+        let mut wan = monitor::finish(self.federation.wan, spec.root(), seed);
+        if let Some(traffic) = wan.traffic.take() {
+            traffic.charge_to(datacenters.iter_mut().filter_map(|it| it.traffic.as_mut()));
+        }
+        let (mut hash, mut invariants) = (Xxh3::new(), Vec::new());
+        for PoolRun { result, excuses, rare, .. } in &datacenters {
+            rare.iter().for_each(|it| wan.rare.get_or_insert_default().add(it));
+            wan.excuses.add(excuses);
+            hash.update(&result.trace_hash.to_le_bytes());
+            invariants.push(&result.invariants[..]);
+            wan.result.verdicts.extend_from_slice(&result.verdicts);
+            wan.result.totals.engine_events += result.totals.engine_events;
+        }
+        hash.update(&wan.result.trace_hash.to_le_bytes());
+        wan.result.trace_hash = hash.digest();
+        if let Some(checkers) = self.checkers {
+            wan.excuses.add(&checkers.excuses(spec.root().duration));
+            invariants.push(&wan.result.invariants);
+            wan.result.invariants = checkers.verdicts(&invariants);
+        }
+        Run { datacenters, wan: Some(wan), routes: self.routes.finish() }
+    }
+}

@@ -1,0 +1,46 @@
+//! Runs a scenario from a test.
+
+use std::path::{Path, PathBuf};
+
+use thiserror::Error;
+
+use crate::report::snapshot::text;
+use crate::results::Summary;
+use crate::results::outcome::Timing;
+use crate::run::memory::Footprint;
+use crate::run::runner::{Progress, run_seeds};
+use crate::whole::WHOLE;
+
+/// Why [`snapshot`] could not run a scenario, in the words of `sim run`.
+#[derive(Debug, Error)]
+#[error("{0}")]
+pub struct SnapshotError(String);
+
+/// Runs a scenario over its seeds, and returns the text that `sim run --snapshot` keeps: verdicts and headline figures.
+///
+/// `scenario` is a file, or a name that `sim list` shows. `config` lists the files and directories of `--config-file` and
+/// `--config-dir`, and `sets` the `key=value` changes of `--set`. A run that fails is no error: its text says `verdict: FAIL`.
+///
+/// # Errors
+/// A file cannot be read or is invalid, or the simulation panics.
+pub fn snapshot(
+    scenario: impl AsRef<Path>,
+    config: &[&str],
+    sets: &[&str],
+) -> Result<String, SnapshotError> {
+    run(scenario.as_ref(), config, sets).map_err(|error| SnapshotError(error.to_string()))
+}
+
+fn run(
+    scenario: &Path,
+    config: &[&str],
+    sets: &[&str],
+) -> Result<String, Box<dyn std::error::Error>> {
+    let config: Vec<_> = config.iter().map(PathBuf::from).collect();
+    let sets: Vec<_> = sets.iter().map(ToString::to_string).collect();
+    let spec = WHOLE.config_files().and(&config)?.load(scenario, &sets)?.spec;
+    let seeds = &spec.root().seeds;
+    let jobs = Footprint::of(&spec).jobs(seeds.len(), None).count;
+    let runs = run_seeds(&spec, WHOLE.plugin, seeds, jobs, None, &Progress::default())?;
+    Ok(text(&Summary::new(&spec, runs, &Timing::default())))
+}
