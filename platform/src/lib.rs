@@ -6,6 +6,8 @@ pub mod fs;
 #[cfg(any(unix, windows))]
 pub mod interrupt;
 pub mod memory;
+#[cfg(any(unix, windows))]
+pub mod process;
 pub mod quote;
 #[cfg(any(unix, windows))]
 pub mod terminal;

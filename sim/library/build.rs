@@ -1,17 +1,13 @@
 //! Builds the scenarios of the library into the program, so that it has them wherever it is installed.
 
-#[path = "../platform/main_stack.rs"]
-mod main_stack;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
 fn main() {
-    main_stack::reserve();
     // Read when the script runs: clones that share a build directory also share the compiled script.
     let package =
         std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo names the package's directory");
-    let folder = Path::new(&package).join("../scenarios");
+    let folder = Path::new(&package).join("../../scenarios");
     println!("cargo:rerun-if-changed={}", folder.display());
     let library = format!(
         "Library {{ scenarios: {}, papers: {} }}\n",

@@ -2,12 +2,13 @@
 
 use std::process::ExitCode;
 
-use crate::cli::console::Console;
-use crate::cli::play::PlayArgs;
-use crate::cli::{Exit, Invocation};
-use crate::play::Player;
-use crate::play::server::{Server, load};
-use crate::servers::ServerPlugin;
+use uwasa_sim_commands::cli::console::Console;
+use uwasa_sim_commands::cli::play::PlayArgs;
+use uwasa_sim_commands::cli::{Exit, Invocation};
+use uwasa_sim_play::Player;
+use uwasa_sim_play::server::{Server, load};
+use uwasa_sim_servers::ServerPlugin;
+
 use crate::whole::WHOLE;
 
 /// Runs the command line of this process.

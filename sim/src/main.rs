@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    uwasa_sim::command_line::main()
+    uwasa_sim::cli::main()
 }

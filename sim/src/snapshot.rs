@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
+use uwasa_sim_engine::results::Summary;
+use uwasa_sim_engine::results::outcome::Timing;
+use uwasa_sim_engine::run::memory::Footprint;
+use uwasa_sim_engine::run::runner::{Progress, run_seeds};
+use uwasa_sim_report::snapshot::text;
 
-use crate::report::snapshot::text;
-use crate::results::Summary;
-use crate::results::outcome::Timing;
-use crate::run::memory::Footprint;
-use crate::run::runner::{Progress, run_seeds};
 use crate::whole::WHOLE;
 
 /// Why [`snapshot`] could not run a scenario, in the words of `sim run`.

@@ -1,10 +1,8 @@
 //! The whole simulator: the commands with the servers plugged in.
 
-use crate::program::Program;
-use crate::scenario::Library;
-use crate::servers::{AgentFiles, ServerPlugin};
-
-static LIBRARY: Library = include!(concat!(env!("OUT_DIR"), "/library.rs"));
+use uwasa_sim_commands::program::Program;
+use uwasa_sim_library::LIBRARY;
+use uwasa_sim_servers::{AgentFiles, ServerPlugin};
 
 pub(crate) const COMMIT: &str = uwasa_commit::commit!();
 

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use criterion::{Criterion, Throughput};
-use uwasa_sim::engine::net::echo::EchoWorld;
+use uwasa_sim_engine::net::echo::EchoWorld;
 
 use crate::settings::long;
 use crate::world::scenario;

@@ -4,7 +4,7 @@
 use std::io::{self, Write as _};
 use std::process::Command;
 
-use uwasa_sim::run::{Options, Simulation};
+use uwasa_sim_engine::run::{Options, Simulation};
 
 use crate::world::{Load, scenario};
 

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use criterion::{Criterion, Throughput};
-use uwasa_sim::run::{Options, run};
-use uwasa_sim::scenario::Spec;
+use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_scenario::Spec;
 
 /// Sixteen nodes that boot, join, send an event and lose one of them, with one packet in a hundred lost.
 fn scenario() -> Spec {

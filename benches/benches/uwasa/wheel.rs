@@ -2,7 +2,7 @@
 
 use criterion::{Criterion, Throughput};
 use uwasa_core::rng::Rng;
-use uwasa_sim::engine::net::queue::EventQueue;
+use uwasa_sim_engine::net::queue::EventQueue;
 
 /// Events lie this far ahead at most: what a gossip cluster plans is a wake or a packet of the next second.
 const HORIZON: u64 = 1_000_000_000;

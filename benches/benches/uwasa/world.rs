@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use criterion::{Criterion, Throughput};
-use uwasa_sim::run::{Options, Simulation};
-use uwasa_sim::scenario::Spec;
+use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_scenario::Spec;
 
 use crate::resident;
 use crate::settings::long;

@@ -9,10 +9,10 @@ use sha2::{Digest as _, Sha256};
 use smallvec::SmallVec;
 use thiserror::Error;
 use uuid::Uuid;
+pub use uwasa_server_types::DefaultPolicy;
 
 use super::rule_set::Table;
 use super::{ANONYMOUS, Access, Audit, Level, Resource, Right, Rule, RuleSet};
-pub use uwasa_server_types::DefaultPolicy;
 
 const NOT_FOUND: &str = "ACL not found";
 const DENIED: &str = "Permission denied: ";

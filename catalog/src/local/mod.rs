@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
+pub use uwasa_server_types::Item;
 
 use crate::acl::{Authorizer, Secret};
 pub use crate::entry::check_meta;
@@ -41,7 +42,6 @@ pub use spec::{CheckOptions, CheckSpec, Protocol, ServiceOptions, ServiceSpec};
 pub use state::Source;
 use state::{LocalCheck, MAINTENANCE, nanos, worst};
 use table::CheckTable;
-pub use uwasa_server_types::Item;
 
 #[doc(hidden)]
 pub use crate::compat::{Definition, Run, Wanted, Way};

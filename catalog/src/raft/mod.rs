@@ -28,6 +28,7 @@ use ::raft::{Config, RawNode, SnapshotStatus, StateRole};
 use bytes::Bytes;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
+pub use uwasa_server_types::{Ballot, LogId, Vote};
 
 use crate::entry::{Membership, Peer, ServerChange, ServerId};
 use crate::mutant::{Mutant, Planted};
@@ -36,7 +37,6 @@ use log::{Log, conf_state};
 pub(crate) use recovery::apply;
 pub use recovery::{LogCorruption, RecoveredState};
 use ticker::Ticker;
-pub use uwasa_server_types::{Ballot, LogId, Vote};
 pub(crate) use vote::read as vote;
 
 #[doc(hidden)]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use uuid::Uuid;
 use uwasa_core::time::Instant;
+pub use uwasa_server_types::SessionEnd;
 
 use super::Failed;
 use crate::entry::{AclCommand, AutopilotConfig, Change, Details, Membership, Peer, ServerId};
@@ -17,7 +18,6 @@ use crate::rpc::Hello;
 use crate::storage::{Compaction, Done, Job};
 use crate::store::restore::Step;
 use crate::store::{Snapshot, Store, Topic, Watched};
-pub use uwasa_server_types::SessionEnd;
 
 /// The settings of a server.
 #[derive(Clone, Debug)]

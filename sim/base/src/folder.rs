@@ -29,7 +29,7 @@ impl Unwritable {
 }
 
 /// What to do about it.
-pub(crate) fn remedy(error: &io::Error) -> &'static str {
+pub fn remedy(error: &io::Error) -> &'static str {
     const KNOWN: [(&[ErrorKind], &str); 5] = [
         (
             &[ErrorKind::NotADirectory, ErrorKind::AlreadyExists],

@@ -11,7 +11,7 @@ use thiserror::Error;
 /// Most bytes of a scenario, a capsule, or another file that people write: a hundred thousand nodes by name take a tenth.
 pub(crate) const TEXT_MAX: u64 = 64 << 20;
 /// Most bytes of a file that programs write.
-pub(crate) const DATA_MAX: u64 = 1 << 30;
+pub const DATA_MAX: u64 = 1 << 30;
 /// How long a pipe may be without a writer.
 const OPENED_WITHIN: Duration = Duration::from_secs(2);
 /// How long its writer may be silent.
@@ -56,7 +56,7 @@ impl From<InputError> for io::Error {
 }
 
 /// The bytes of a file, at most so many; pipes and devices too.
-pub(crate) fn bytes(path: &Path, most: u64) -> Result<Vec<u8>, InputError> {
+pub fn bytes(path: &Path, most: u64) -> Result<Vec<u8>, InputError> {
     let about = std::fs::metadata(path)?;
     if about.is_dir() {
         return Err(InputError::Folder);
@@ -122,12 +122,12 @@ fn send_pieces(path: &Path, sender: &SyncSender<io::Result<Vec<u8>>>) {
 }
 
 /// The text of a file, at most [`TEXT_MAX`] bytes.
-pub(crate) fn text(path: &Path) -> Result<String, InputError> {
+pub fn text(path: &Path) -> Result<String, InputError> {
     decoded(bytes(path, TEXT_MAX)?)
 }
 
 /// Says that a file has a format that this program does not read.
-pub(crate) fn other_version(found: u32, known: u32) -> String {
+pub fn other_version(found: u32, known: u32) -> String {
     if found > known {
         format!(
             "was written by a later version of sim (format {found}, this one reads {known}): update sim"

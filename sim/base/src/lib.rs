@@ -1,18 +1,23 @@
 //! The ground floor: small helpers that know nothing of simulations.
 
+#![allow(
+    missing_docs,
+    unnameable_types,
+    reason = "an internal crate: `uwasa-sim` offers what users need"
+)]
+
 pub mod folder;
 pub mod input;
 mod nodes;
 mod number;
-pub(crate) mod parallel;
+pub mod parallel;
 mod prefetch;
 mod quantile;
 mod text;
 
 pub use nodes::{NodeIndex, NodeSet};
-pub use number::{Nanos, nanos_text};
-pub(crate) use number::{PPM, count, micros_text, quota, seconds};
-pub(crate) use prefetch::{prefetch, prefetch_span};
-pub(crate) use quantile::{quantile, quantile_among, reached, sorted};
-pub(crate) use text::{counted, grouped, percent, real_time, thousands, trimmed};
-pub(crate) use uwasa_platform::quote::shell_word;
+pub use number::{Nanos, PPM, count, micros_text, nanos_text, quota, seconds, short_seconds};
+pub use prefetch::{prefetch, prefetch_span};
+pub use quantile::{quantile, quantile_among, reached, sorted};
+pub use text::{counted, grouped, percent, real_time, thousands, trimmed};
+pub use uwasa_platform::quote::shell_word;

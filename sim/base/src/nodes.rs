@@ -54,7 +54,7 @@ impl NodeSet {
     }
 
     /// Keeps only the nodes that are in `other` too.
-    pub(crate) fn intersect(&mut self, other: &Self) {
+    pub fn intersect(&mut self, other: &Self) {
         for (own, other) in self.0.iter_mut().zip(&other.0) {
             *own &= other;
         }

@@ -4,27 +4,27 @@
 pub type Nanos = u64;
 
 /// One, in millionths.
-pub(crate) const PPM: u32 = 1_000_000;
+pub const PPM: u32 = 1_000_000;
 
 /// How many of `total` are needed for a share of `ppm` millionths, rounded up.
-pub(crate) fn quota(total: u32, ppm: u32) -> u32 {
+pub fn quota(total: u32, ppm: u32) -> u32 {
     let product = u64::from(total) * u64::from(ppm);
     u32::try_from(product.div_ceil(u64::from(PPM))).unwrap_or(u32::MAX)
 }
 
 // Nanoseconds of 30 days and counts of seeds are far below 2^53, so nothing is lost.
 #[expect(clippy::cast_precision_loss, reason = "below 2^53")]
-pub(crate) fn seconds(nanos: Nanos) -> f64 {
+pub fn seconds(nanos: Nanos) -> f64 {
     nanos as f64 / 1e9
 }
 
 #[expect(clippy::cast_precision_loss, reason = "below 2^53")]
-pub(crate) fn count(items: usize) -> f64 {
+pub fn count(items: usize) -> f64 {
     items as f64
 }
 
 /// Microseconds as `53.912 s`.
-pub(crate) fn micros_text(micros: u64) -> String {
+pub fn micros_text(micros: u64) -> String {
     let millis = micros / 1_000;
     format!("{}.{:03} s", millis / 1_000, millis % 1_000)
 }
@@ -33,4 +33,9 @@ pub(crate) fn micros_text(micros: u64) -> String {
 #[must_use]
 pub fn nanos_text(nanos: Nanos) -> String {
     micros_text(nanos / 1_000)
+}
+
+/// Seconds with at most three decimals and no trailing zeros.
+pub fn short_seconds(nanos: Nanos) -> String {
+    crate::trimmed(seconds(nanos), 3)
 }

@@ -5,18 +5,18 @@ use std::sync::{Mutex, PoisonError};
 use rayon::prelude::*;
 
 /// A pool of `jobs` threads, at least one.
-pub(crate) fn pool(jobs: usize) -> Result<rayon::ThreadPool, rayon::ThreadPoolBuildError> {
+pub fn pool(jobs: usize) -> Result<rayon::ThreadPool, rayon::ThreadPoolBuildError> {
     rayon::ThreadPoolBuilder::new().num_threads(jobs.max(1)).build()
 }
 
 /// Calls `work` with each index below `count`.
-pub(crate) fn for_each(count: usize, work: &(dyn Fn(usize) + Sync)) {
+pub fn for_each(count: usize, work: &(dyn Fn(usize) + Sync)) {
     // One index at a time: the default hands out long stretches, and a slow one would leave the other threads idle.
     (0..count).into_par_iter().with_max_len(1).for_each(work);
 }
 
 /// The results of `work` for each item and its index, in order.
-pub(crate) fn map<I: Sync, T: Send>(items: &[I], work: &(dyn Fn(usize, &I) -> T + Sync)) -> Vec<T> {
+pub fn map<I: Sync, T: Send>(items: &[I], work: &(dyn Fn(usize, &I) -> T + Sync)) -> Vec<T> {
     let slots: Vec<_> = items.iter().map(|_| Mutex::new(None)).collect();
     for_each(items.len(), &|at| {
         let result = work(at, &items[at]);

@@ -8,14 +8,14 @@ const CACHE_LINE: usize = 64;
 
 /// Starts loading all of `value`.
 #[inline]
-pub(crate) fn prefetch<T: ?Sized>(value: &T) {
+pub fn prefetch<T: ?Sized>(value: &T) {
     let start = std::ptr::from_ref(value).addr();
     prefetch_span(start..start + size_of_val(value));
 }
 
 /// Starts loading these addresses.
 #[inline]
-pub(crate) fn prefetch_span(span: Range<usize>) {
+pub fn prefetch_span(span: Range<usize>) {
     // The hint takes any index, so an empty slice and a distance name any address without unsafe code here.
     let origin: &[u8] = &[];
     for line in (span.start / CACHE_LINE * CACHE_LINE..span.end).step_by(CACHE_LINE) {

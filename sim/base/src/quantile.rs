@@ -3,25 +3,25 @@
 use super::Nanos;
 
 /// The values in ascending order.
-pub(crate) fn sorted(values: impl IntoIterator<Item = f64>) -> Vec<f64> {
+pub fn sorted(values: impl IntoIterator<Item = f64>) -> Vec<f64> {
     let mut values: Vec<f64> = values.into_iter().collect();
     values.sort_by(f64::total_cmp);
     values
 }
 
 /// The quantile of `total` samples. Those that `sorted` lacks never ended and rank last; `None`: it is one of them.
-pub(crate) fn quantile_among<T: Copy>(sorted: &[T], total: usize, permille: usize) -> Option<T> {
+pub fn quantile_among<T: Copy>(sorted: &[T], total: usize, permille: usize) -> Option<T> {
     let rank = (total as u64 * permille as u64).div_ceil(1_000).max(1);
     sorted.get(usize::try_from(rank - 1).ok()?).copied()
 }
 
 /// The quantile of ascending values; `None` if there are none.
-pub(crate) fn quantile(sorted: &[f64], permille: usize) -> Option<f64> {
+pub fn quantile(sorted: &[f64], permille: usize) -> Option<f64> {
     quantile_among(sorted, sorted.len(), permille)
 }
 
 /// The delay until `permille` of `audience` was reached; `None`: never. `delays` must be ascending.
-pub(crate) fn reached(delays: &[Nanos], audience: u32, permille: u32) -> Option<Nanos> {
+pub fn reached(delays: &[Nanos], audience: u32, permille: u32) -> Option<Nanos> {
     quantile_among(delays, audience as usize, permille as usize)
 }
 

@@ -1,22 +1,22 @@
 //! Numbers and shell arguments as text.
 
 /// `1 seed`, `10,000 nodes`.
-pub(crate) fn counted(count: usize, noun: &str) -> String {
+pub fn counted(count: usize, noun: &str) -> String {
     format!("{} {noun}{}", grouped(count as u64), if count == 1 { "" } else { "s" })
 }
 
 /// `1,234,567`.
-pub(crate) fn grouped(number: u64) -> String {
+pub fn grouped(number: u64) -> String {
     with_commas(number.to_string())
 }
 
 /// `-1,234.5`.
-pub(crate) fn thousands(value: f64, decimals: usize) -> String {
+pub fn thousands(value: f64, decimals: usize) -> String {
     with_commas(format!("{value:.decimals$}"))
 }
 
 /// `1,200x real time`, `0.43x real time`.
-pub(crate) fn real_time(factor: f64) -> String {
+pub fn real_time(factor: f64) -> String {
     format!("{}x real time", thousands(factor, if factor < 1.0 { 2 } else { 0 }))
 }
 
@@ -27,7 +27,7 @@ fn with_commas(mut number: String) -> String {
 }
 
 /// A number without trailing zeros.
-pub(crate) fn trimmed(value: f64, decimals: usize) -> String {
+pub fn trimmed(value: f64, decimals: usize) -> String {
     let text = format!("{value:.decimals$}");
     if text.contains('.') {
         text.trim_end_matches('0').trim_end_matches('.').to_owned()
@@ -37,7 +37,7 @@ pub(crate) fn trimmed(value: f64, decimals: usize) -> String {
 }
 
 /// Millionths as a percentage.
-pub(crate) fn percent(ppm: u32) -> String {
+pub fn percent(ppm: u32) -> String {
     format!("{} %", f64::from(ppm) / 10_000.0)
 }
 

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use uwasa_sim_base::{count, seconds};
+use uwasa_sim_engine::results::metric_table::{self as table, Values};
+use uwasa_sim_engine::results::metrics::{self, SeedResult};
+use uwasa_sim_scenario::Scenario;
 
-use crate::base::{count, seconds};
-use crate::results::metric_table::{self as table, Values};
-use crate::results::metrics::{self, SeedResult};
-use crate::scenario::Scenario;
 use crate::study::sweep::*;
 use crate::study::tune::Trial;
 

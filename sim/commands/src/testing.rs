@@ -1,3 +1,13 @@
 //! What tests hand to the commands.
 
-pub(crate) use crate::whole::WHOLE as PROGRAM;
+use uwasa_sim_library::LIBRARY;
+use uwasa_sim_servers::{AgentFiles, ServerPlugin};
+
+use crate::program::Program;
+
+pub(crate) static PROGRAM: Program = Program {
+    commit: "unknown",
+    library: &LIBRARY,
+    plugin: Some(&ServerPlugin),
+    translator: Some(&AgentFiles),
+};

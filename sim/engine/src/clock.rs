@@ -2,14 +2,14 @@
 //!
 //! Only the node sees local time. The world schedules and reports in virtual time.
 
-use crate::scenario::Nanos;
+use uwasa_sim_scenario::Nanos;
 
 /// Parts of a rate, per million.
 const PPM: i64 = 1_000_000;
 
 /// A clock that never runs back. Integers only, so that every machine agrees.
 #[derive(Clone, Debug)]
-pub(crate) struct Clock {
+pub struct Clock {
     /// Virtual time of the last change.
     since: Nanos,
     /// Local time then.

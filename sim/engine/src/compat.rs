@@ -1,14 +1,15 @@
 //! Released methods of this crate's types. The rest of the released API is in `uwasa-sim`.
 
-use crate::engine::fact::{Fact, Moment, ServerFact, WorldView};
-use crate::engine::observer::Observer;
+use uwasa_sim_scenario::{Objective, Scenario};
+
+use crate::fact::{Fact, Moment, ServerFact, WorldView};
+use crate::observer::Observer;
 use crate::results::failover::Outages;
 use crate::results::history::{Document, History};
 use crate::results::metric_table::Values;
 use crate::results::metrics::SeedResult;
 use crate::results::outcome::{Outcome, Quantiles, Timing};
 use crate::results::tally::Tally;
-use crate::scenario::{Objective, Scenario};
 
 impl Tally {
     pub fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: WorldView<'_>) {

@@ -11,9 +11,8 @@ use uwasa_core::io::{Output, StreamAction, StreamId};
 use uwasa_core::pool::NodeId;
 use uwasa_core::snapshot::Record;
 use uwasa_core::trace::{Cause, EventPath, MemberState, MemberStatus, ProbeOutcome, Trace};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 use xxhash_rust::xxh3::Xxh3;
-
-use crate::scenario::{Nanos, NodeIndex};
 
 /// The largest fixed part of any effect.
 const FIELDS_BYTES: usize = 128;

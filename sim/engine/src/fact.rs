@@ -3,11 +3,11 @@
 //! Facts are emitted synchronously and change nothing: a run has the same trace hash whether it is observed or
 //! not. Every [`Fact::Input`] is followed by the facts that it caused, up to the next input of any node.
 
-pub(crate) mod acl;
-pub(crate) mod api;
+pub mod acl;
+pub mod api;
 mod cluster;
 mod local;
-pub(crate) mod operation;
+pub mod operation;
 mod server;
 mod truth;
 mod view;
@@ -20,9 +20,8 @@ use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::snapshot::Clocks;
 use uwasa_core::trace::Trace;
 
-use crate::engine::net::hazards::Damage;
-use crate::engine::net::{Fabric, Fate};
-use crate::scenario::{Nanos, NodeIndex, Scenario};
+use crate::net::hazards::Damage;
+use crate::net::{Fabric, Fate};
 #[doc(hidden)]
 pub use acl::AclFact;
 pub use cluster::{
@@ -31,12 +30,19 @@ pub use cluster::{
 };
 #[doc(hidden)]
 pub use local::LocalStep;
-pub(crate) use local::{check_id, maintenance_id};
+pub use local::check_id;
+pub use local::maintenance_id;
 pub use server::{Answered, Claim, CommittedEntry, KvOperation, ServerFact, Sight, TokenUse};
-pub(crate) use truth::GroundTruth;
+pub use truth::GroundTruth;
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 #[doc(hidden)]
 pub use view::{CacheUse, ViewFact};
-pub(crate) use wan::{KeyAccess, Knowledge, RemoteCall, WanFact, WanPath, WriteId};
+pub use wan::KeyAccess;
+pub use wan::Knowledge;
+pub use wan::RemoteCall;
+pub use wan::WanFact;
+pub use wan::WanPath;
+pub use wan::WriteId;
 
 /// Where and when a fact holds.
 #[derive(Clone, Copy, Debug)]

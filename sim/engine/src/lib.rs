@@ -1,9 +1,21 @@
 //! The discrete-event engine: hosts, network and disks in virtual time. It applies faults and emits facts.
+//!
+//! Above it, `check` judges the facts, `results` measures them, and `run` connects both to a world.
 
+#![allow(
+    missing_docs,
+    unnameable_types,
+    reason = "an internal crate: `uwasa-sim` offers what users need"
+)]
+
+pub mod check;
 pub(crate) mod clock;
-pub(crate) mod digest;
-pub(crate) mod fact;
+mod compat;
+pub mod digest;
+pub mod fact;
 pub mod net;
-pub(crate) mod observer;
-pub(crate) mod totals;
-pub(crate) mod world;
+pub mod observer;
+pub mod results;
+pub mod run;
+pub mod totals;
+pub mod world;

@@ -3,11 +3,12 @@
 use std::any::Any;
 use std::fmt::Debug;
 
+use uwasa_sim_base::{Nanos, NodeIndex};
+
 use super::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
-use crate::base::{Nanos, NodeIndex};
 
 /// Receives the facts of one world, in order.
-pub(crate) trait Observer: Debug + Send {
+pub trait Observer: Debug + Send {
     fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>);
 
     fn observe_server(&mut self, _moment: Moment, _fact: &ServerFact, _scene: WorldView<'_>) {}
@@ -17,7 +18,7 @@ pub(crate) trait Observer: Debug + Send {
 }
 
 /// The observer that measures a world. The world owns it, and returns it at the end.
-pub(crate) trait Monitor: Observer + Any {
+pub trait Monitor: Observer + Any {
     /// Whether it needs each [`Fact`], of which there are several per input.
     fn wants_facts(&self) -> bool;
 
@@ -32,10 +33,10 @@ pub(crate) trait Monitor: Observer + Any {
 
 /// A payload that a host hands to the network.
 #[derive(Clone, Copy)]
-pub(crate) struct Sent {
-    pub(crate) host: NodeIndex,
-    pub(crate) protocol: Protocol,
-    pub(crate) bytes: usize,
+pub struct Sent {
+    pub host: NodeIndex,
+    pub protocol: Protocol,
+    pub bytes: usize,
 }
 
 impl Sent {
@@ -45,7 +46,7 @@ impl Sent {
 }
 
 #[derive(Clone, Copy)]
-pub(crate) enum Protocol {
+pub enum Protocol {
     Gossip,
     Raft,
     Rpc,
@@ -53,8 +54,8 @@ pub(crate) enum Protocol {
 
 /// The observers of one world. It caches what they want, so that most inputs need no dynamic call.
 #[derive(Debug)]
-pub(crate) struct Observers<'a> {
-    pub(crate) monitor: Box<dyn Monitor>,
+pub struct Observers<'a> {
+    pub monitor: Box<dyn Monitor>,
     /// Unlike the monitor, it may borrow from the caller.
     extra: Option<Box<dyn Observer + 'a>>,
     pub(super) wants_facts: bool,
@@ -84,7 +85,7 @@ impl<'a> Observers<'a> {
         }
     }
 
-    pub(crate) fn emit_server(&mut self, moment: Moment, fact: &ServerFact, world: WorldView<'_>) {
+    pub fn emit_server(&mut self, moment: Moment, fact: &ServerFact, world: WorldView<'_>) {
         self.each(|it| it.observe_server(moment, fact, world));
     }
 

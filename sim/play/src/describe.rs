@@ -1,9 +1,9 @@
 //! What the page shows of a scenario before it runs.
 
 use serde_json::{Value, json};
+use uwasa_sim_scenario::{Datacenter, Latency, Spec, happenings};
 
 use super::micros;
-use crate::scenario::{Datacenter, Latency, Spec, happenings};
 
 const TIMELINE_MAX: usize = 200;
 

@@ -2,9 +2,9 @@
 
 use serde_json::Value as Json;
 use toml_edit::{Array, ArrayOfTables, DocumentMut, InlineTable, Item, Key, TableLike, Value};
+use uwasa_sim_scenario::parse_duration;
 
 use super::{list, string};
-use crate::scenario::parse_duration;
 
 const PATH_MAX: usize = 8;
 

@@ -3,15 +3,15 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde_json::{Value, json};
+use uwasa_sim_engine::fact::{Fact, Moment, WorldView};
+use uwasa_sim_engine::observer::Observer;
+use uwasa_sim_engine::results::history::{self, History};
+use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_report::why::Why;
+use uwasa_sim_scenario::{Datacenter, NodeIndex, Spec};
 
 use super::{Running, limits, micros, number};
-use crate::engine::fact::{Fact, Moment, WorldView};
-use crate::engine::observer::Observer;
-use crate::report::why::Why;
-use crate::results::history::{self, History};
-use crate::run::plugin::Plugin;
-use crate::run::{Options, Simulation};
-use crate::scenario::{Datacenter, NodeIndex, Spec};
 
 /// Why does `observer` see `subject` as it does at this time?
 pub(super) struct Question {

@@ -3,6 +3,12 @@
 //! The page's only state is the text of a scenario. An action edits it, and the run starts again. The page drives each job
 //! in slices, so nothing computes once it stops asking. `sim/web/types.js` describes the answers. Times are microseconds.
 
+#![allow(
+    missing_docs,
+    unnameable_types,
+    reason = "an internal crate: `uwasa-sim` offers what users need"
+)]
+
 mod describe;
 mod edit;
 mod inquiry;
@@ -10,18 +16,18 @@ mod limits;
 mod live;
 mod plot;
 #[cfg(not(target_arch = "wasm32"))]
-pub(crate) mod server;
+pub mod server;
 mod tape;
 
 use serde_json::{Value, json};
+use uwasa_sim_engine::run::Simulation;
+use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_scenario::{Library, Nanos, Spec};
 
 use self::inquiry::{Inquiry, Question};
 use self::limits::admit;
 use self::live::Live;
 use self::plot::Plot;
-use crate::run::Simulation;
-use crate::run::plugin::Plugin;
-use crate::scenario::{Library, Nanos, Spec};
 
 /// What messages call the page's scenario.
 const FILE: &str = "scenario.toml";
@@ -65,7 +71,7 @@ pub struct Player {
 }
 
 impl Player {
-    pub(crate) const fn new(
+    pub const fn new(
         library: &'static Library,
         plugin: &'static dyn Plugin,
         start: Option<String>,

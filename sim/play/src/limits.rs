@@ -4,9 +4,8 @@ use std::path::Path;
 
 use toml_edit::visit::{self, Visit};
 use toml_edit::{DocumentMut, Item, TableLike};
-
-use crate::base::grouped;
-use crate::scenario::Spec;
+use uwasa_sim_base::grouped;
+use uwasa_sim_scenario::Spec;
 
 pub(super) const NODES_MAX: usize = 2_000;
 pub(crate) const REQUEST_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;

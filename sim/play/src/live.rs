@@ -3,15 +3,15 @@
 use serde_json::{Value, json};
 use uwasa_core::collections::Order as _;
 use uwasa_core::time::MILLISECOND;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::results::Run;
+use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_scenario::{Nanos, Spec};
 
 use super::inquiry::Question;
 use super::tape::SharedTape;
 use super::{Running, limits, micros, number};
-use crate::base::nanos_text;
-use crate::results::Run;
-use crate::run::plugin::Plugin;
-use crate::run::{Options, Simulation};
-use crate::scenario::{Nanos, Spec};
 
 /// A sample walks all hosts, so large and long runs take fewer.
 const TICK_MIN: Nanos = 10 * MILLISECOND;

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use uwasa_core::config::{Config, StateRules};
 use uwasa_core::tags::Tags;
 use uwasa_core::time::MILLISECOND;
+use uwasa_sim_engine::run::monitor::PoolMonitor;
+use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_scenario::{Datacenter, Nanos, Scenario, Start, Work, WorkKind};
 
 use super::{Running, limits, micros};
-use crate::run::monitor::PoolMonitor;
-use crate::run::{Options, Simulation};
-use crate::scenario::{Datacenter, Nanos, Scenario, Start, Work, WorkKind};
 
 /// Large clusters vary less, so they get fewer seeds. The count is odd, for a median.
 const SEEDS_MAX: u64 = 15;

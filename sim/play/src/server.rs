@@ -7,10 +7,10 @@ use std::path::Path;
 use std::sync::mpsc::{self, Receiver, Sender};
 
 use oxhttp::model::{Body, Method, Request, Response};
+use uwasa_sim_scenario::Library;
 
 use super::Player;
 use super::limits::{REQUEST_BYTES_MAX, admit};
-use crate::scenario::Library;
 
 macro_rules! assets {
     ($($name:literal)*) => { &[$(($name, include_str!(concat!("../../web/", $name)))),*] };
@@ -31,20 +31,20 @@ const TEXT: &str = "text/plain";
 type Call = (Vec<u8>, Sender<String>);
 
 /// The text of a scenario that the page can run.
-pub(crate) fn load(library: &Library, file: &Path) -> Result<String, String> {
+pub fn load(library: &Library, file: &Path) -> Result<String, String> {
     let text = library.read(file).map_err(|errors| errors.to_string())?;
     admit(&text, file).map(|_| text)
 }
 
 /// Serves the page's files on threads of its own, and queues the requests for the engine.
-pub(crate) struct Server {
-    pub(crate) port: u16,
+pub struct Server {
+    pub port: u16,
     calls: Receiver<Call>,
 }
 
 impl Server {
     /// Port 0 takes a free one.
-    pub(crate) fn listen(port: u16) -> io::Result<Self> {
+    pub fn listen(port: u16) -> io::Result<Self> {
         let (engine, calls) = mpsc::channel();
         // `oxhttp` does not tell which port it got.
         let address = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?.local_addr()?;
@@ -55,7 +55,7 @@ impl Server {
     }
 
     /// Answers the requests on this thread, for as long as the listener lives. A player that panics is replaced.
-    pub(crate) fn run(self, new_player: &dyn Fn() -> Player) {
+    pub fn run(self, new_player: &dyn Fn() -> Player) {
         let mut player = new_player();
         for (request, reply) in self.calls {
             match catch_unwind(AssertUnwindSafe(|| player.answer(&request))) {

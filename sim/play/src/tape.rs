@@ -6,16 +6,16 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use uwasa_core::event::{Event, UserEvent};
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
 use uwasa_core::why::View;
+use uwasa_sim_engine::fact::{Arrived, Fact, LockStep, Moment, ServerFact, WorldView};
+use uwasa_sim_engine::net::Power;
+use uwasa_sim_engine::observer::Observer;
+use uwasa_sim_engine::results::history::document::view;
+use uwasa_sim_engine::results::history::{self, History};
+use uwasa_sim_engine::world::World;
+use uwasa_sim_scenario::{Datacenter, FaultKind, NodeIndex, Start};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::micros;
-use crate::engine::fact::{Arrived, Fact, LockStep, Moment, ServerFact, WorldView};
-use crate::engine::net::Power;
-use crate::engine::observer::Observer;
-use crate::engine::world::World;
-use crate::results::history::document::view;
-use crate::results::history::{self, History};
-use crate::scenario::{Datacenter, FaultKind, NodeIndex, Start};
 
 /// Time, host, [`Field`] and value.
 type Change = (u64, u16, u8, u32);

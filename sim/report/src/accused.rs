@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
+use uwasa_sim_base::{counted, grouped};
+use uwasa_sim_engine::results::history::document::{Document, view};
+use uwasa_sim_scenario::{Scenario, named};
 
 use super::answers::Answer;
-use crate::base::{counted, grouped};
-use crate::results::history::document::{Document, view};
-use crate::scenario::{Scenario, named};
 
 /// Most regions, nodes and rows of neighbours that are named.
 const NAMED: usize = 3;

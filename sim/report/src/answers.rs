@@ -3,16 +3,18 @@
 use std::collections::BTreeSet;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
+use uwasa_sim_base::{count, counted, grouped, reached, seconds, trimmed};
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::metric_table::{
+    BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, Unit,
+};
+use uwasa_sim_engine::results::metrics::{Departure, QuerySpread, Replies, SeedResult};
+use uwasa_sim_engine::results::outcome::Quantiles;
+use uwasa_sim_scenario::{Datacenter, ExpectKind, FaultKind, Nanos, Start, named};
 
 use super::missing::{self, Returns, unlisted};
 use super::tables::figure;
 use super::{accused, writes};
-use crate::base::{count, counted, grouped, reached, seconds, trimmed};
-use crate::results::PoolSummary;
-use crate::results::metric_table::{BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, Unit};
-use crate::results::metrics::{Departure, QuerySpread, Replies, SeedResult};
-use crate::results::outcome::Quantiles;
-use crate::scenario::{Datacenter, ExpectKind, FaultKind, Nanos, Start, named};
 
 /// Most answers on the first screen.
 const ANSWERS_MAX: usize = 4;

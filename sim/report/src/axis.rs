@@ -1,13 +1,13 @@
 //! Axes: where a value lies, which numbers are written, and how.
 
-use crate::base::{count, thousands};
+use uwasa_sim_base::{count, thousands};
 
 /// Decades up to which a logarithmic axis has room for 2 and 5 between powers of ten.
 const DECADES_WITH_STEPS: f64 = 4.0;
 
 /// A linear axis from zero, or a logarithmic one from `start`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Axis {
+pub struct Axis {
     /// Quantity and unit.
     pub(super) label: String,
     /// Where a logarithmic axis starts; 0: linear.
@@ -24,7 +24,7 @@ pub(crate) struct Axis {
 
 impl Axis {
     /// An axis in percent, with a little air above 100.
-    pub(crate) fn percent(label: &str) -> Self {
+    pub fn percent(label: &str) -> Self {
         Self {
             label: label.to_owned(),
             end: 104.0,
@@ -40,12 +40,12 @@ impl Axis {
     }
 
     /// An axis from 0 to a round number that is at least `end`.
-    pub(crate) fn fitting(label: &str, end: f64) -> Self {
+    pub fn fitting(label: &str, end: f64) -> Self {
         Self::to(label, round_up(end))
     }
 
     /// A logarithmic axis; both ends must be positive. `below`: what is less than `start`, zero too, is drawn there.
-    pub(crate) fn logarithmic(label: &str, start: f64, end: f64, below: bool) -> Self {
+    pub fn logarithmic(label: &str, start: f64, end: f64, below: bool) -> Self {
         Self { label: label.to_owned(), start, end, below, ..Self::default() }
     }
 

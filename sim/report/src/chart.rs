@@ -3,11 +3,11 @@
 mod lanes;
 
 use plotters::backend::DrawingBackend;
+use uwasa_sim_base::count;
 
 use super::ReportError;
 use super::axis::Axis;
 use super::canvas::{Align, Brush, Color, Paint};
-use crate::base::count;
 pub(super) use lanes::{Bar, Fill, Lane, Lanes};
 
 /// Okabe and Ito's colours, which stay apart for colour-blind eyes.
@@ -60,7 +60,7 @@ pub(super) struct Chart {
 
 /// How a curve is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stroke {
+pub enum Stroke {
     Solid,
     Dashed,
     Dotted,

@@ -1,6 +1,9 @@
 //! The figure of how well network coordinates foretell round-trip times.
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_base::{count, counted, seconds, trimmed};
+use uwasa_sim_engine::results::metrics::{CoordinateSample, SeedResult};
+use uwasa_sim_scenario::Datacenter;
 
 use super::axis::Axis;
 use super::chart::{BLUE, Chart, Curve, GREEN, ORANGE, Stroke};
@@ -9,9 +12,6 @@ use super::figures::{Figure, fan_curves, within_band};
 use super::flags;
 use super::stats::{Fan, fan};
 use super::timeline::marked;
-use crate::base::{count, counted, seconds, trimmed};
-use crate::results::metrics::{CoordinateSample, SeedResult};
-use crate::scenario::Datacenter;
 
 /// Least error in percent at which the axis may start: what is below is as good as exact.
 const LEAST: f64 = 0.1;

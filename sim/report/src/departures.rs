@@ -1,15 +1,16 @@
 //! The figure of how crashes and leaves are noticed.
 
+use uwasa_sim_base::{quantile, seconds, sorted, trimmed};
+use uwasa_sim_engine::results::analytic::DetectionFloor;
+use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
+use uwasa_sim_scenario::named;
+
 use super::axis::{Axis, round_up};
 use super::canvas::Color;
 use super::chart::{BLUE, Chart, Curve, GREEN, ORANGE, PURPLE, SKY, SOFT, Stroke, VERMILLION};
 use super::facts::Facts;
 use super::figures::{Figure, POINTS_MAX};
 use super::stats::staircase;
-use crate::base::{quantile, seconds, sorted, trimmed};
-use crate::results::analytic::DetectionFloor;
-use crate::results::metrics::{Departure, SeedResult};
-use crate::scenario::named;
 
 /// Most departures that get a curve of their own.
 const DEPARTURES_MAX: usize = 6;

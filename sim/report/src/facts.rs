@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use uwasa_core::config::TimerPhase;
-
-use crate::base::{counted, trimmed};
-use crate::results::analytic::{DetectionFloor, RandomPhase, SerfCurve};
-use crate::scenario::{Datacenter, Scenario};
+use uwasa_sim_base::{counted, trimmed};
+use uwasa_sim_engine::results::analytic::{DetectionFloor, RandomPhase, SerfCurve};
+use uwasa_sim_scenario::{Datacenter, Scenario};
 
 /// The scenario in the terms of the formulas; times in seconds.
 #[derive(Clone, Debug)]
@@ -175,7 +174,7 @@ mod tests {
             for (sets, place) in
                 [(&[][..], ":4"), (&["expect=[{ converged_by = '1s' }]".into()], " (--set)")]
             {
-                let spec = crate::scenario::Spec::parse(text, Path::new(given), sets).unwrap();
+                let spec = uwasa_sim_scenario::Spec::parse(text, Path::new(given), sets).unwrap();
                 assert_eq!(portable(spec.root()), shown, "{given}");
                 assert_eq!(Vec::from_iter(places(spec.root())), [format!("{shown}{place}")]);
             }

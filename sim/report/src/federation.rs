@@ -3,14 +3,14 @@
 mod outages;
 
 use serde_json::json;
+use uwasa_sim_base::{counted, seconds, trimmed};
+use uwasa_sim_engine::results::outcome::{LONGEST, RouteFigures};
+use uwasa_sim_engine::results::{PoolSummary, Summary};
+use uwasa_sim_scenario::{Fault, FaultKind, Measure, NodeIndex, Scenario, fault_label, short};
 
 use super::facts::portable;
 use super::markup::{Page, escape};
 use super::{ReportError, first, html, invariants};
-use crate::base::{counted, seconds, trimmed};
-use crate::results::outcome::{LONGEST, RouteFigures};
-use crate::results::{PoolSummary, Summary};
-use crate::scenario::{Fault, FaultKind, Measure, NodeIndex, Scenario, fault_label, short};
 
 /// Most faults of the WAN that the page lists.
 const FAULTS_SHOWN: usize = 50;

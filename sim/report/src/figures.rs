@@ -2,6 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use uwasa_sim_base::{counted, quantile, reached, seconds, sorted};
+use uwasa_sim_engine::results::metrics::{EventSpread, SeedResult};
+use uwasa_sim_scenario::{Datacenter, named};
+
 use super::answers::Topic;
 use super::axis::{Axis, round_up};
 use super::canvas::Color;
@@ -9,10 +13,6 @@ use super::chart::{BLUE, Band, Chart, Curve, GREEN, Mark, ORANGE, PURPLE, Stroke
 use super::facts::Facts;
 use super::stats::{Fan, coverage, fans, staircase};
 use super::{coordinates, departures, missing, queries, timeline};
-use crate::base::{counted, quantile, reached, seconds, sorted};
-use crate::results::metrics::{EventSpread, SeedResult};
-use crate::scenario::Datacenter;
-use crate::scenario::named;
 
 /// Points per curve: more cannot be seen on 1,200 pixels.
 pub(super) const POINTS: u32 = 400;

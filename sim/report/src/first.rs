@@ -1,16 +1,16 @@
 //! The first screen: the verdict, the headline figures and the main chart. With servers it has a tab for each of several charts.
 
+use uwasa_sim_base::{counted, seconds, trimmed};
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_scenario::short;
+
 use super::answers::{self, Topic};
 use super::canvas::{self, Size};
 use super::chart::Chart;
 use super::facts::Facts;
 use super::figures::Figure;
 use super::markup::Page;
-use super::{Configuration, ReportError};
-use super::{keys, servers, zones};
-use crate::base::{counted, seconds, trimmed};
-use crate::results::PoolSummary;
-use crate::scenario::short;
+use super::{Configuration, ReportError, keys, servers, zones};
 
 /// The style of several pictures in one place.
 pub(super) const TABS: &str = include_str!("../../assets/tabs.css");

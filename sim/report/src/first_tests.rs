@@ -1,13 +1,14 @@
 //! The first screen on synthetic runs: which answers it gives, which picture it shows.
 
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::history::document::{Document, Rows, view};
+use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
+use uwasa_sim_engine::results::outcome::Timing;
+use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_scenario::{Datacenter, Nanos, Spec};
+
 use super::answers::{self, Answer};
 use super::flags;
-use crate::results::PoolSummary;
-use crate::results::history::document::{Document, Rows, view};
-use crate::results::metrics::{Departure, SeedResult};
-use crate::results::outcome::Timing;
-use crate::run::{Options, run};
-use crate::scenario::{Datacenter, Nanos, Spec};
 
 const SECOND: Nanos = 1_000_000_000;
 

@@ -1,10 +1,10 @@
 //! What a scenario does to its world, as short names on a time axis and as sentences.
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_base::{grouped, seconds, trimmed};
+use uwasa_sim_scenario::{Act, Datacenter, Nanos, acts};
 
 use super::chart::Flag;
-use crate::base::{grouped, seconds, trimmed};
-use crate::scenario::{Act, Datacenter, Nanos, acts};
 
 /// Most acts of one kind that are drawn one by one. More of them that follow each other are one span with their count.
 const SINGLES_MAX: usize = 3;

@@ -6,12 +6,11 @@ use serde::Serialize;
 use uwasa_core::recording::{Recording, Replayed};
 use uwasa_core::time::Instant;
 use uwasa_core::why::{Diagnosis, Explanation};
+use uwasa_sim_base::{counted, folder, micros_text};
+use uwasa_sim_engine::results::history::document::{self, Document};
 
 use super::markup::Page;
 use super::{ReportError, is_ours, see};
-use crate::base::micros_text;
-use crate::base::{counted, folder};
-use crate::results::history::document::{self, Document};
 
 /// Name of the summary in the directory of the report.
 pub(super) const FILE: &str = "replay.json";
@@ -20,26 +19,26 @@ const FORMAT: u32 = 1;
 
 /// The content of [`FILE`].
 #[derive(Debug, Serialize)]
-pub(crate) struct Summary {
+pub struct Summary {
     format: u32,
-    pub(crate) node: String,
+    pub node: String,
     /// Unix time of the first checkpoint, from which all other times count.
     start_unix_ms: u64,
-    pub(crate) start: String,
-    pub(crate) duration: String,
-    pub(crate) has_secrets: bool,
-    pub(crate) inputs: u64,
-    pub(crate) checkpoints: u32,
-    pub(crate) gaps: u32,
+    pub start: String,
+    pub duration: String,
+    pub has_secrets: bool,
+    pub inputs: u64,
+    pub checkpoints: u32,
+    pub gaps: u32,
     /// The file ends inside a frame.
-    pub(crate) is_truncated: bool,
-    pub(crate) divergences: Vec<String>,
+    pub is_truncated: bool,
+    pub divergences: Vec<String>,
     /// The members with a verdict or trouble.
-    pub(crate) members: Vec<Explanation>,
+    pub members: Vec<Explanation>,
 }
 
 impl Summary {
-    pub(crate) fn new(recording: &Recording<'_>, replayed: &Replayed, history: &Document) -> Self {
+    pub fn new(recording: &Recording<'_>, replayed: &Replayed, history: &Document) -> Self {
         let Replayed { node, pool, evidence, start, .. } = replayed;
         let clock = |at: Instant| micros_text(at.nanos_since(*start) / 1_000);
         let explained =
@@ -85,7 +84,7 @@ fn utc(unix_ms: u64) -> String {
 }
 
 /// Writes the report into `out`, and returns the files.
-pub(crate) fn write(
+pub fn write(
     summary: &Summary,
     history: &Document,
     out: &Path,

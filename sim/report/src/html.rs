@@ -1,13 +1,14 @@
 //! `report.html`: one self-contained page. Scripts draw only the recorded run.
 
+use uwasa_sim_base::{counted, trimmed};
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::outcome::{ExpectOutcome, Outcome};
+use uwasa_sim_scenario::{Datacenter, Scenario};
+
 use super::facts::{Facts, places, portable};
 use super::figures::Figure;
 use super::markup::{Page, escape};
 use super::{Configuration, first, invariants, see, tables, zones};
-use crate::base::{counted, trimmed};
-use crate::results::PoolSummary;
-use crate::results::outcome::{ExpectOutcome, Outcome};
-use crate::scenario::{Datacenter, Scenario};
 
 /// The whole page. Each figure comes with its SVG, if it has one; `first` are those on the first screen.
 pub(super) fn page(

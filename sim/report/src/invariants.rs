@@ -2,14 +2,15 @@
 
 use std::fmt::Write as _;
 
+use uwasa_sim_base::seconds;
+use uwasa_sim_engine::check::Excuse;
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::outcome::InvariantOutcome;
+
 use super::markup::{Page, escape};
-use crate::base::seconds;
-use crate::check::Excuse;
-use crate::results::PoolSummary;
-use crate::results::outcome::InvariantOutcome;
 
 /// One line for each reason: `off (an open fault): calm, drained for 25 % of the time; progress for 3 %`.
-pub(crate) fn off_lines(excuses: &[Excuse]) -> Vec<String> {
+pub fn off_lines(excuses: &[Excuse]) -> Vec<String> {
     let line = |(reason, all): (&str, Vec<&Excuse>)| {
         let shares = grouped_by(all, |it| percentage(it.share)).into_iter().enumerate();
         let parts = shares.map(|(index, (share, all))| {
@@ -76,7 +77,7 @@ fn row(invariant: &InvariantOutcome, excuses: &[Excuse], html: &mut String) {
         (0, _) => ("pass", "PASS"),
         _ => ("miss", "FAIL"),
     };
-    let says = crate::check::statement_of(name);
+    let says = uwasa_sim_engine::check::statement_of(name);
     let mut about = format!("{says}<small>{name}</small>");
     for excuse in excuses.iter().filter(|it| it.invariant == *name) {
         let (share, reason) = (percentage(excuse.share), escape(excuse.reason));
@@ -97,9 +98,10 @@ fn row(invariant: &InvariantOutcome, excuses: &[Excuse], html: &mut String) {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::run::{Options, run};
+    use uwasa_sim_scenario::Spec;
+
     use super::*;
-    use crate::run::{Options, run};
-    use crate::scenario::Spec;
 
     fn lines(rest: &str) -> Vec<String> {
         let spec = Spec::of(&format!("title = 't'\n{rest}"));

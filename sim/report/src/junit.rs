@@ -1,19 +1,20 @@
 //! Verdicts as JUnit XML, which CI servers show as test results.
 
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::results::Summary;
+
 use super::markup;
-use crate::base::nanos_text;
-use crate::results::Summary;
 
 /// A scenario, a swarm, or the comparison with a snapshot.
-pub(crate) struct Suite {
-    pub(crate) name: String,
+pub struct Suite {
+    pub name: String,
     /// Wall time.
-    pub(crate) seconds: f64,
-    pub(crate) cases: Vec<(String, Verdict)>,
+    pub seconds: f64,
+    pub cases: Vec<(String, Verdict)>,
 }
 
 /// The first line of a text is its message.
-pub(crate) enum Verdict {
+pub enum Verdict {
     Passed,
     Skipped(&'static str),
     Failed(String),
@@ -22,8 +23,8 @@ pub(crate) enum Verdict {
 }
 
 impl Verdict {
-    pub(crate) const NOT_EXERCISED: Self = Self::Skipped("not exercised");
-    pub(crate) const INTERRUPTED: Self = Self::Error("interrupted");
+    pub const NOT_EXERCISED: Self = Self::Skipped("not exercised");
+    pub const INTERRUPTED: Self = Self::Error("interrupted");
 
     /// Its element and the text in it.
     fn element(&self) -> Option<(&'static str, &str)> {
@@ -37,12 +38,12 @@ impl Verdict {
 }
 
 impl Suite {
-    pub(crate) fn single(name: &str, case: &str, verdict: Verdict) -> Self {
+    pub fn single(name: &str, case: &str, verdict: Verdict) -> Self {
         Self { name: name.into(), seconds: 0.0, cases: vec![(case.into(), verdict)] }
     }
 
     /// A case for each expectation and invariant.
-    pub(crate) fn of_run(summary: &Summary<'_>, sets: &[String]) -> Self {
+    pub fn of_run(summary: &Summary<'_>, sets: &[String]) -> Self {
         let outcome = &summary.root().outcome;
         let mut cases = Vec::new();
         for pool in &summary.datacenters {
@@ -85,7 +86,7 @@ impl Suite {
     }
 }
 
-pub(crate) fn document(suites: &[Suite]) -> String {
+pub fn document(suites: &[Suite]) -> String {
     let mut xml =
         format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {}>\n", totals(suites));
     for suite in suites {

@@ -3,6 +3,10 @@
 use std::collections::BTreeSet;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
+use uwasa_sim_base::{count, counted, grouped};
+use uwasa_sim_engine::results::history::leaders;
+use uwasa_sim_engine::results::metrics::servers::{Act, End, Operation};
+use uwasa_sim_scenario::{FaultKind, ReadMode, Verb, named, short};
 
 use super::axis::Axis;
 use super::canvas::Color;
@@ -11,10 +15,6 @@ use super::figures::Figure;
 use super::order::{self, Conflict};
 use super::servers::{RecordedSeed, omitted, time};
 use super::{flags, timeline};
-use crate::base::{count, counted, grouped};
-use crate::results::history::leaders;
-use crate::results::metrics::servers::{Act, End, Operation};
-use crate::scenario::{FaultKind, ReadMode, Verb, named, short};
 
 /// The name of the first picture; those of further keys have a number behind it.
 pub(super) const STEM: &str = "servers-key";

@@ -2,6 +2,12 @@
 //!
 //! The files contain no wall time, local path or system font, so the same run always gives the same bytes.
 
+#![allow(
+    missing_docs,
+    unnameable_types,
+    reason = "an internal crate: `uwasa-sim` offers what users need"
+)]
+
 mod accused;
 mod answers;
 mod axis;
@@ -16,47 +22,44 @@ mod first;
 #[cfg(test)]
 mod first_tests;
 mod flags;
-pub(crate) mod flight;
+pub mod flight;
 mod html;
-pub(crate) mod invariants;
-pub(crate) mod junit;
+pub mod invariants;
+pub mod junit;
 mod keys;
 mod markup;
 mod missing;
 mod order;
 mod overlaps;
 pub mod overlay;
-pub(crate) mod plot;
+pub mod plot;
 mod queries;
 mod see;
 mod servers;
 #[cfg(test)]
 mod servers_tests;
-pub(crate) mod snapshot;
-pub(crate) mod stats;
+pub mod snapshot;
+pub mod stats;
 mod summary;
 mod tables;
-pub(crate) mod terminal;
+pub mod terminal;
 #[cfg(test)]
 mod tests;
 mod timeline;
-pub(crate) mod why;
+pub mod why;
 mod writes;
 mod zones;
 
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
+use uwasa_sim_base::folder;
+use uwasa_sim_engine::results::history::document::HistoryError;
+use uwasa_sim_engine::results::outcome::WriteFigures;
+use uwasa_sim_engine::results::{PoolSummary, Summary, history};
 
-pub(crate) use self::markup::Page;
-pub use self::summary::SCHEMA;
-pub(crate) use self::summary::over_seeds;
-use crate::base::folder;
-#[doc(hidden)]
-pub use crate::compat::report::{write, write_all, write_with, write_with_servers};
-use crate::results::history::document::HistoryError;
-use crate::results::outcome::WriteFigures;
-use crate::results::{PoolSummary, Summary, history};
+pub use self::markup::Page;
+pub use self::summary::{SCHEMA, over_seeds};
 
 /// Why a report could not be written.
 #[derive(Debug, Error)]
@@ -90,7 +93,7 @@ impl From<folder::Unwritable> for ReportError {
 type Configuration = [(&'static str, String)];
 
 /// Writes the report into `out`, and returns its files. Those of an earlier run are replaced only after all are written.
-pub(crate) fn save(
+pub fn save(
     summary: &Summary<'_>,
     configuration: &Configuration,
     out: &Path,
@@ -112,7 +115,7 @@ pub(crate) fn save(
 }
 
 /// Writes the report of one datacenter.
-pub(crate) fn save_pool(
+pub fn save_pool(
     pool: &PoolSummary<'_>,
     configuration: &Configuration,
     out: &Path,

@@ -23,11 +23,11 @@ pub(super) fn escape(text: &str) -> String {
 }
 
 /// A page under construction.
-pub(crate) struct Page(String);
+pub struct Page(String);
 
 impl Page {
     /// An empty one; `style` is added to that of all pages.
-    pub(crate) fn new(title: &str, style: &str) -> Self {
+    pub fn new(title: &str, style: &str) -> Self {
         let mut page = Self(String::new());
         page.raw("<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\"/>\n");
         page.raw("<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>\n");
@@ -37,31 +37,25 @@ impl Page {
     }
 
     /// The text of the file.
-    pub(crate) fn finish(mut self) -> String {
+    pub fn finish(mut self) -> String {
         self.raw("</main>\n</body>\n</html>\n");
         self.0
     }
 
     /// Markup.
-    pub(crate) fn raw(&mut self, markup: impl Display) {
+    pub fn raw(&mut self, markup: impl Display) {
         // Writing to a String cannot fail.
         let _ = write!(self.0, "{markup}");
     }
 
     /// An element with text in it.
-    pub(crate) fn element(&mut self, open: &str, text: &str) {
+    pub fn element(&mut self, open: &str, text: &str) {
         let name = open.split(' ').next().unwrap_or(open);
         self.raw(format_args!("<{open}>{}</{name}>\n", escape(text)));
     }
 
     /// A part that is folded until somebody opens it. `gist` says in a few words what is in it.
-    pub(crate) fn fold(
-        &mut self,
-        title: &str,
-        gist: &str,
-        open: bool,
-        inside: impl FnOnce(&mut Self),
-    ) {
+    pub fn fold(&mut self, title: &str, gist: &str, open: bool, inside: impl FnOnce(&mut Self)) {
         self.raw(if open { "<details open=\"\">\n<summary>" } else { "<details>\n<summary>" });
         self.element("h2", title);
         self.element("span", gist);
@@ -71,7 +65,7 @@ impl Page {
     }
 
     /// A table; columns whose heading starts with `#` hold numbers.
-    pub(crate) fn table(&mut self, head: &[&str], rows: &[Vec<String>]) {
+    pub fn table(&mut self, head: &[&str], rows: &[Vec<String>]) {
         let number = |index: usize| head.get(index).is_some_and(|name| name.starts_with('#'));
         self.raw("<div class=\"wide\"><table>\n<tr>");
         for (index, name) in head.iter().enumerate() {

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_base::{count, counted, seconds, trimmed};
+use uwasa_sim_engine::results::metrics::{ConvergencePoint, SeedResult};
+use uwasa_sim_scenario::{Datacenter, Effect, Nanos};
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke, VERMILLION};
@@ -10,9 +13,6 @@ use super::facts::Facts;
 use super::figures::{Figure, fan_curves};
 use super::stats::{Fan, fans, grid};
 use super::{flags, timeline};
-use crate::base::{count, counted, seconds, trimmed};
-use crate::results::metrics::{ConvergencePoint, SeedResult};
-use crate::scenario::{Datacenter, Effect, Nanos};
 
 /// Name of its files.
 pub(super) const STEM: &str = "missing";

@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
-
-use crate::results::metrics::servers::{Act, End, Operation};
+use uwasa_sim_engine::results::metrics::servers::{Act, End, Operation};
 
 /// Two operations that contradict each other, by their number in the list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 
 use serde_json::{Value, json};
 use uwasa_core::collections::Order as _;
+use uwasa_sim_engine::check::holders::Cause;
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::metrics::impact::{Impact, Overlap};
+use uwasa_sim_engine::results::outcome::{host_in_zone, length};
+use uwasa_sim_scenario::{Scenario, named};
 
 use super::markup::Page;
 use super::servers::time;
-use crate::check::holders::Cause;
-use crate::results::PoolSummary;
-use crate::results::metrics::impact::{Impact, Overlap};
-use crate::results::outcome::{host_in_zone, length};
-use crate::scenario::{Scenario, named};
 
 /// Most overlaps in the terminal and on the page.
 const SHOWN: usize = 3;

@@ -4,6 +4,9 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use thiserror::Error;
+use uwasa_sim_base::{count, counted, folder, input, quantile, quantile_among, seconds, sorted};
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_scenario::Scenario;
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke, VERMILLION};
@@ -11,11 +14,6 @@ use super::facts::Facts;
 use super::figures::{POINTS, fan_curves};
 use super::stats::{Fan, fans, grid};
 use super::{ReportError, canvas};
-use crate::base::{count, counted, folder, input, quantile, quantile_among, seconds, sorted};
-#[doc(hidden)]
-pub use crate::compat::report::write_overlay as write;
-use crate::results::metrics::SeedResult;
-use crate::scenario::Scenario;
 
 /// Shares of the audience whose times are in the table, in permille.
 const SHARES: [(u32, &str); 4] = [(500, "50 %"), (950, "95 %"), (990, "99 %"), (1_000, "all")];

@@ -1,7 +1,7 @@
 //! Charts for experiments that are more than one run: a plain description, drawn as SVG and as PNG.
 
-pub(crate) use super::axis::Axis;
-pub(crate) use super::chart::Stroke;
+pub use super::axis::Axis;
+pub use super::chart::Stroke;
 use super::chart::{BLUE, Band, Chart, Curve, GREEN, Mark, ORANGE, PURPLE, SKY, VERMILLION};
 use super::{ReportError, canvas};
 
@@ -10,40 +10,40 @@ const COLORS: [canvas::Color; 6] = [BLUE, VERMILLION, GREEN, ORANGE, PURPLE, SKY
 
 /// A curve in the colour with this number.
 #[derive(Clone, Debug)]
-pub(crate) struct Line {
+pub struct Line {
     /// Its name in the legend; empty: it belongs to the curve before it.
-    pub(crate) label: String,
-    pub(crate) points: Vec<(f64, f64)>,
+    pub label: String,
+    pub points: Vec<(f64, f64)>,
     /// Number of the colour.
-    pub(crate) color: usize,
+    pub color: usize,
     /// Solid: measured. Dashed: published. Dotted: a model.
-    pub(crate) stroke: Stroke,
+    pub stroke: Stroke,
 }
 
 /// An area between a lower and an upper curve.
 #[derive(Clone, Debug)]
-pub(crate) struct Area {
+pub struct Area {
     /// Its name in the legend.
-    pub(crate) label: String,
+    pub label: String,
     /// Where it is: (x, low, high).
-    pub(crate) points: Vec<(f64, f64, f64)>,
+    pub points: Vec<(f64, f64, f64)>,
 }
 
 /// A chart.
 #[derive(Clone, Debug)]
-pub(crate) struct Plot {
+pub struct Plot {
     /// Name of the files, without ending.
-    pub(crate) stem: String,
-    pub(crate) title: String,
-    pub(crate) subtitle: String,
-    pub(crate) x: Axis,
-    pub(crate) y: Axis,
+    pub stem: String,
+    pub title: String,
+    pub subtitle: String,
+    pub x: Axis,
+    pub y: Axis,
     /// The first one is drawn on top.
-    pub(crate) lines: Vec<Line>,
+    pub lines: Vec<Line>,
     /// An area around the first curve.
-    pub(crate) band: Option<Area>,
+    pub band: Option<Area>,
     /// Named points.
-    pub(crate) marks: Vec<(String, (f64, f64))>,
+    pub marks: Vec<(String, (f64, f64))>,
 }
 
 impl Plot {
@@ -51,7 +51,7 @@ impl Plot {
     ///
     /// # Errors
     /// If it cannot be drawn.
-    pub(crate) fn files(&self) -> Result<[(String, Vec<u8>); 2], ReportError> {
+    pub fn files(&self) -> Result<[(String, Vec<u8>); 2], ReportError> {
         let chart = self.chart();
         let svg = canvas::svg(&chart, &self.title, canvas::FILE)?;
         Ok([

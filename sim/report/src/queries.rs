@@ -1,14 +1,15 @@
 //! The figure of how queries are acked and answered.
 
+use uwasa_sim_base::{counted, reached, seconds, trimmed};
+use uwasa_sim_engine::results::metrics::{QuerySpread, Replies, SeedResult};
+use uwasa_sim_scenario::named;
+
 use super::axis::{Axis, nice_step, round_up};
 use super::canvas::Color;
 use super::chart::{BLUE, Chart, Curve, Flag, GREEN, ORANGE, PURPLE, SKY, Stroke, VERMILLION};
 use super::facts::Facts;
 use super::figures::{Figure, POINTS, fan_curves, median_of, within_band};
 use super::stats::{coverage, fans, grid};
-use crate::base::{counted, reached, seconds, trimmed};
-use crate::results::metrics::{QuerySpread, Replies, SeedResult};
-use crate::scenario::named;
 
 /// Most queries that get curves of their own.
 const QUERIES_MAX: usize = 6;

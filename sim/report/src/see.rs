@@ -7,9 +7,9 @@ use std::fmt::Write as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use uwasa_sim_engine::results::history::Document;
 
 use super::markup::escape;
-use crate::results::history::Document;
 
 /// Parts of one script, in this order.
 const SCRIPTS: [&str; 6] = [
@@ -56,7 +56,7 @@ pub(super) fn section(recorded: &Recorded<'_>) -> String {
             "<p class=\"none\">The recorded run has {} bytes, too many for this page. It is in {}; use a smaller \
              --history to include it.</p>\n</details>",
             packed.len(),
-            crate::results::history::document::FILE
+            uwasa_sim_engine::results::history::document::FILE
         );
         return html;
     }

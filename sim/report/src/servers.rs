@@ -1,5 +1,10 @@
 //! What the servers of the recorded run did: who led when, and how far their logs reached.
 
+use uwasa_sim_base::{count, seconds, trimmed};
+use uwasa_sim_engine::results::history::{Document, leaders};
+use uwasa_sim_engine::results::metrics::servers::{Role, ServerHistory, State};
+use uwasa_sim_scenario::{Datacenter, named};
+
 use super::axis::{Axis, round_up};
 use super::canvas::Color;
 use super::chart::{
@@ -8,10 +13,6 @@ use super::chart::{
 };
 use super::figures::{Figure, POINTS_MAX};
 use super::{flags, keys, timeline, zones};
-use crate::base::{count, seconds, trimmed};
-use crate::results::history::{Document, leaders};
-use crate::results::metrics::servers::{Role, ServerHistory, State};
-use crate::scenario::{Datacenter, named};
 
 /// The names of the pictures.
 pub(super) const LEADERS: &str = "servers-leaders";

@@ -2,15 +2,16 @@
 
 use std::path::Path;
 
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_engine::results::history::LIMIT;
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_scenario::{Datacenter, Spec};
+use uwasa_sim_servers::ServerPlugin;
+
 use super::canvas::{self, FILE};
 use super::figures::Figure;
 use super::servers::{RecordedSeed, figures};
-use crate::check::Standing;
-use crate::results::history::LIMIT;
-use crate::results::metrics::SeedResult;
-use crate::run::{Options, run};
-use crate::scenario::{Datacenter, Spec};
-use crate::servers::ServerPlugin;
 
 fn scenario(text: &str) -> Datacenter {
     let text = format!("title = \"t\"\nnodes = 5\nservers = 3\n{text}");
@@ -75,7 +76,7 @@ fn the_holders_of_a_lock_are_drawn_first() {
 #[test]
 fn a_key_has_no_order_where_the_checker_says_so() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/mutants/servers/reads_without_majority.toml");
+        .join("../tests/mutants/servers/reads_without_majority.toml");
     let set = "servers={ count = 3, mutant = \"reads_without_majority\" }";
     let spec = Spec::parse(&std::fs::read_to_string(&file).unwrap(), &file, &[set.into()]).unwrap();
     let mut broken = 0;

@@ -2,19 +2,18 @@
 
 use similar::{Algorithm, ChangeTag};
 use uwasa_core::text::shown;
-
-use crate::base::{counted, trimmed};
-use crate::results::metric_table::{BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk};
-use crate::results::metrics::impact::Reading;
-use crate::results::outcome::{InvariantOutcome, Outcome, Quantiles, in_zone};
-use crate::results::{PoolSummary, Summary};
-use crate::scenario::Measure;
+use uwasa_sim_base::{counted, trimmed};
+use uwasa_sim_engine::results::metric_table::{BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk};
+use uwasa_sim_engine::results::metrics::impact::Reading;
+use uwasa_sim_engine::results::outcome::{InvariantOutcome, Outcome, Quantiles};
+use uwasa_sim_engine::results::{PoolSummary, Summary};
+use uwasa_sim_scenario::{Measure, in_zone};
 
 const SCENARIO: &str = "scenario: ";
 const DATACENTER: &str = "datacenter: ";
 
 /// The snapshot of one scenario. It has no path, hash or wall time, which would change without a change of behavior.
-pub(crate) fn text(summary: &Summary<'_>) -> String {
+pub fn text(summary: &Summary<'_>) -> String {
     let outcome = &summary.root().outcome;
     let verdict = if outcome.met { "PASS" } else { "FAIL" };
     let mut lines = vec![
@@ -122,14 +121,14 @@ fn significant(text: &str) -> Vec<String> {
 }
 
 /// Whether a text is a snapshot or empty, and so may be overwritten.
-pub(crate) fn is_one(text: &str) -> bool {
+pub fn is_one(text: &str) -> bool {
     let lines = significant(text);
     lines.is_empty()
         || [SCENARIO, "verdict: "].iter().all(|key| lines.iter().any(|it| it.starts_with(key)))
 }
 
 /// The lines that differ, marked `-` and `+`, below the headings. Empty if none does.
-pub(crate) fn difference(kept: &str, new: &str) -> Vec<String> {
+pub fn difference(kept: &str, new: &str) -> Vec<String> {
     let (kept, new) = (significant(kept), significant(new));
     if kept == new {
         return Vec::new();

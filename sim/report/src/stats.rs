@@ -1,20 +1,20 @@
 //! The arithmetic of charts: percentile bands over seeds, and downsampling of curves.
 
-use crate::base::{Nanos, count, quantile, seconds};
+use uwasa_sim_base::{Nanos, count, quantile, seconds};
 
 /// What a band over seeds shows at one place.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Fan {
+pub struct Fan {
     /// 5th percentile.
-    pub(crate) low: f64,
+    pub low: f64,
     /// Median.
-    pub(crate) mid: f64,
+    pub mid: f64,
     /// 95th percentile.
-    pub(crate) high: f64,
+    pub high: f64,
 }
 
 /// The fan of some numbers, in any order; `None` if there are none.
-pub(crate) fn fan(values: &mut [f64]) -> Option<Fan> {
+pub fn fan(values: &mut [f64]) -> Option<Fan> {
     values.sort_by(f64::total_cmp);
     Some(Fan {
         low: quantile(values, 50)?,
@@ -40,7 +40,7 @@ pub(crate) fn coverage(delays: &[Nanos], audience: u32, t: f64) -> f64 {
 }
 
 /// `steps + 1` evenly spaced numbers from 0 to `end`.
-pub(crate) fn grid(end: f64, steps: u32) -> impl Iterator<Item = f64> {
+pub fn grid(end: f64, steps: u32) -> impl Iterator<Item = f64> {
     (0..=steps).map(move |step| end * f64::from(step) / f64::from(steps))
 }
 
@@ -48,7 +48,7 @@ pub(crate) fn grid(end: f64, steps: u32) -> impl Iterator<Item = f64> {
 ///
 /// `sorted` holds the values that occurred; if there are fewer than `total`, the rest never did and the staircase
 /// ends below 100 %. It starts at (0, 0) and its last step is drawn out to `end`.
-pub(crate) fn staircase(sorted: &[f64], total: usize, end: f64, limit: usize) -> Vec<(f64, f64)> {
+pub fn staircase(sorted: &[f64], total: usize, end: f64, limit: usize) -> Vec<(f64, f64)> {
     let mut corners = vec![(0.0, 0.0)];
     let percent = |part: usize| 100.0 * count(part) / count(total.max(1));
     let stride = sorted.len().div_ceil(limit.max(1)).max(1);
@@ -101,7 +101,7 @@ mod tests {
     fn fans_and_empty_input() {
         assert_eq!(fan(&mut []), None);
         assert_eq!(quantile(&[], 500), None);
-        assert_eq!(crate::base::reached(&[], 0, 500), None);
+        assert_eq!(uwasa_sim_base::reached(&[], 0, 500), None);
         let mut values: Vec<f64> = (1..=100).rev().map(f64::from).collect();
         assert_eq!(fan(&mut values), Some(Fan { low: 5.0, mid: 50.0, high: 95.0 }));
         assert_eq!(condense(&[1.0, 3.0, 5.0], 2), (vec![2.0, 5.0], 2));

@@ -4,22 +4,22 @@ use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_base::{count, reached, seconds};
+use uwasa_sim_engine::results::metric_table::{
+    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, BYTES, CONVERGED_AT, FALSE_FAILURES, LAST_FAULT, Metric,
+    RECOVERY, walk,
+};
+use uwasa_sim_engine::results::metrics::impact::{self, Impact, LostLock};
+use uwasa_sim_engine::results::metrics::{
+    CoordinateSample, Departure, EventSpread, QuerySpread, Replies, SeedResult, Totals,
+};
+use uwasa_sim_engine::results::outcome::RequestFigures;
+use uwasa_sim_engine::results::{PoolSummary, analytic};
+use uwasa_sim_scenario::{Measure, Scenario};
 
 use super::Configuration;
 use super::facts::{Facts, places, portable};
 use super::servers::time;
-use crate::base::{count, reached, seconds};
-use crate::results::metric_table::{
-    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, BYTES, CONVERGED_AT, FALSE_FAILURES, LAST_FAULT, Metric,
-    RECOVERY, walk,
-};
-use crate::results::metrics::impact::{self, Impact, LostLock};
-use crate::results::metrics::{
-    CoordinateSample, Departure, EventSpread, QuerySpread, Replies, SeedResult, Totals,
-};
-use crate::results::outcome::RequestFigures;
-use crate::results::{PoolSummary, analytic};
-use crate::scenario::{Measure, Scenario};
 
 /// Version of the file's layout: raised whenever a reader of an older one would misread it. What only some runs have,
 /// `coordinates` and `queries`, is left out of the others.
@@ -90,7 +90,7 @@ pub(super) fn text(
 }
 
 /// The figures over all seeds. `--json` prints them too.
-pub(crate) fn over_seeds(pool: &PoolSummary<'_>) -> impl Serialize {
+pub fn over_seeds(pool: &PoolSummary<'_>) -> impl Serialize {
     let last_fault = pool.values.first().and_then(|it| it.get(LAST_FAULT));
     object! {
         events: &pool.outcome.events,

@@ -1,16 +1,17 @@
 //! The tables of the page: key numbers over seeds, totals, seed by seed.
 
+use uwasa_sim_base::{count, counted, grouped, reached, seconds, thousands, trimmed};
+use uwasa_sim_engine::results::metric_table::{
+    BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, RECOVERY, RTT_ERROR, walk,
+};
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::results::outcome::{Outcome, WHOLE_AGAIN};
+use uwasa_sim_engine::results::{PoolSummary, analytic};
+use uwasa_sim_scenario::{Scenario, Start};
+
 use super::facts::Facts;
 use super::markup::Page;
 use super::summary;
-use crate::base::{count, counted, grouped, reached, seconds, thousands, trimmed};
-use crate::results::metric_table::{
-    BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, RECOVERY, RTT_ERROR, walk,
-};
-use crate::results::metrics::SeedResult;
-use crate::results::outcome::{Outcome, WHOLE_AGAIN};
-use crate::results::{PoolSummary, analytic};
-use crate::scenario::{Scenario, Start};
 
 /// Most seeds with a row of their own.
 const SEEDS_SHOWN: usize = 50;

@@ -2,15 +2,15 @@
 
 mod clients;
 
-use crate::base::{counted, grouped, nanos_text, percent, real_time};
-use crate::results::metric_table::{BYTE_RATE, LAST_FAULT, Metric, RECOVERY, walk};
-use crate::results::metrics::{FalseFailure, SeedResult};
-use crate::results::outcome::{
+use uwasa_sim_base::{counted, grouped, nanos_text, percent, real_time};
+use uwasa_sim_engine::results::metric_table::{BYTE_RATE, LAST_FAULT, Metric, RECOVERY, walk};
+use uwasa_sim_engine::results::metrics::{FalseFailure, SeedResult};
+use uwasa_sim_engine::results::outcome::{
     CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, InvariantOutcome, Note,
     Outcome, Quantiles, RouteFigures, figure, size_in_words,
 };
-use crate::results::{PoolSummary, Summary};
-use crate::scenario::format_duration;
+use uwasa_sim_engine::results::{PoolSummary, Summary};
+use uwasa_sim_scenario::format_duration;
 
 /// Most missed seeds that are named one by one.
 const SEEDS_SHOWN: usize = 12;
@@ -18,7 +18,7 @@ const SEEDS_SHOWN: usize = 12;
 const ROWS_SHOWN: usize = 12;
 
 /// Summary of a run over seeds.
-pub(crate) fn of_run(summary: &Summary<'_>, sets: &[String]) -> Vec<String> {
+pub fn of_run(summary: &Summary<'_>, sets: &[String]) -> Vec<String> {
     let PoolSummary { results, outcome, .. } = summary.root();
     let mut lines = head(summary);
     if summary.wan.is_some() {
@@ -120,7 +120,7 @@ fn invariants(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
 }
 
 /// Summary of one seed, with more detail.
-pub(crate) fn of_seed(summary: &Summary<'_>) -> Vec<String> {
+pub fn of_seed(summary: &Summary<'_>) -> Vec<String> {
     let PoolSummary { results, outcome, recoveries, .. } = summary.root();
     let (None, [result]) = (&summary.wan, &results[..]) else { return of_run(summary, &[]) };
     let mut lines = head(summary);

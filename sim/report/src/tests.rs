@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use uwasa_core::config::{Config, Options, TimerPhase};
 use uwasa_core::trace::MemberState;
-
-use super::*;
-use crate::outcome::{Aftermath, Outcome, Timing};
-use crate::results::analytic::{DetectionFloor, RandomPhase};
-use crate::results::metrics::{
+use uwasa_sim_engine::results::analytic::{DetectionFloor, RandomPhase};
+use uwasa_sim_engine::results::metrics::{
     ConvergencePoint, CoordinateErrors, CoordinateSample, Departure, EventSpread, FalseFailure,
     QuerySpread, Replies, SeedResult, Totals, Verdict,
 };
-use crate::scenario::{
+use uwasa_sim_scenario::{
     Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network, NodeSpec,
     OnDisk, Scenario, Start, Work, WorkKind,
 };
+
+use super::*;
+use crate::outcome::{Aftermath, Outcome, Timing};
 
 const SECOND: Nanos = 1_000_000_000;
 
@@ -356,8 +356,10 @@ fn summary_of_a_tiny_run() {
         result.verdicts = vec![verdict(held, measured, held.then_some(SECOND / 4))];
         result.notes = vec!["seen".into()];
     }
-    let told =
-        crate::results::metrics::Aftermath { told_by_sick: vec![false], ..Default::default() };
+    let told = uwasa_sim_engine::results::metrics::Aftermath {
+        told_by_sick: vec![false],
+        ..Default::default()
+    };
     let aftermath = Aftermath::of(&scenario, vec![told; 2]);
     let text = summary_of(&scenario, &results, Some(&aftermath));
     assert!(!text.contains("somebody") && !text.contains("wall"));

@@ -1,6 +1,9 @@
 //! The figures that follow the clock of the run: how the cluster forms, who sees whom, and what the network carries.
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_base::{count, counted, quantile, seconds, sorted, thousands, trimmed};
+use uwasa_sim_engine::results::metrics::{ConvergencePoint, SeedResult};
+use uwasa_sim_scenario::{Datacenter, Nanos, Start};
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Band, Chart, Curve, Flag, SOFT, Stroke};
@@ -8,9 +11,6 @@ use super::facts::Facts;
 use super::figures::{Figure, POINTS, POINTS_MAX, fan_curves, median_of, within_band};
 use super::flags;
 use super::stats::{Fan, condense, fan, grid, staircase};
-use crate::base::{count, counted, quantile, seconds, sorted, thousands, trimmed};
-use crate::results::metrics::{ConvergencePoint, SeedResult};
-use crate::scenario::{Datacenter, Nanos, Start};
 
 /// From this ratio of the highest to the usual value on, bytes are drawn on a logarithmic axis.
 const WIDE_RANGE: f64 = 15.0;

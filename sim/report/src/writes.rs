@@ -1,13 +1,14 @@
 //! Leader failover: its headline figures and its chart.
 
+use uwasa_sim_base::{grouped, seconds, sorted, thousands};
+use uwasa_sim_engine::results::outcome::{Quantiles, WriteFigures};
+
 use super::answers::Answer;
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke};
 use super::facts::Facts;
 use super::figures::{Figure, POINTS_MAX};
 use super::stats::staircase;
-use crate::base::{grouped, seconds, sorted, thousands};
-use crate::results::outcome::{Quantiles, WriteFigures};
 
 /// The name of the picture.
 pub(super) const STEM: &str = "writes";

@@ -3,6 +3,13 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::history::locks;
+use uwasa_sim_engine::results::metrics::impact::{LostLock, Outage, Reading};
+use uwasa_sim_engine::results::outcome::{
+    LONGEST, RequestFigures, WriteFigures, ZoneFigures, host_in_zone, length,
+};
+use uwasa_sim_scenario::{Measure, Scale, named, short};
 
 use super::axis::Axis;
 use super::chart::{BLUE, Bar, Chart, Fill, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION};
@@ -10,13 +17,6 @@ use super::figures::Figure;
 use super::markup::{Page, escape};
 use super::servers::{RecordedSeed, omitted, time};
 use super::{flags, timeline};
-use crate::results::PoolSummary;
-use crate::results::history::locks;
-use crate::results::metrics::impact::{LostLock, Outage, Reading};
-use crate::results::outcome::{
-    LONGEST, RequestFigures, WriteFigures, ZoneFigures, host_in_zone, length,
-};
-use crate::scenario::{Measure, Scale, named, short};
 
 /// The name of the chart.
 pub(super) const STEM: &str = "servers-clients";
@@ -57,7 +57,7 @@ pub(super) fn screen(page: &mut Page, pool: &PoolSummary<'_>, writes: &WriteFigu
     page.raw("<thead><tr><th>What clients saw</th>");
     writes.zones.iter().for_each(|zone| page.element("th class=\"n\"", &zone.heading()));
     page.raw("</tr></thead>\n<tbody>\n");
-    for measure in Measure::among(&writes.zones) {
+    for measure in ZoneFigures::headlines(&writes.zones) {
         page.raw("<tr>");
         page.element("th scope=\"row\"", measure.label());
         writes.zones.iter().for_each(|zone| cell(page, zone, measure));

@@ -1,6 +1,6 @@
 //! A released [`Scenario`] has no field for servers or datacenters, so they are parsed from its listing again.
 
-use crate::scenario::{Datacenter, Scenario, Servers, Source, Spec, Variants};
+use crate::{Datacenter, Scenario, Servers, Source, Spec, Variants};
 
 /// The inverse of `Source::listing`.
 struct Listing<'a> {
@@ -56,11 +56,11 @@ impl Scenario {
         Spec::parse(text, &self.file, &sets).ok().filter(|it| it.wan.is_some())
     }
 
-    pub(crate) fn to_datacenter(&self) -> Datacenter {
+    pub fn to_datacenter(&self) -> Datacenter {
         self.to_spec().root().clone()
     }
 
-    pub(crate) fn to_spec(&self) -> Spec {
+    pub fn to_spec(&self) -> Spec {
         let ((servers, fault_variants), federation) = (self.extensions(), self.federation());
         let root = Datacenter {
             has_token_clients: servers.as_ref().is_some_and(|it| !it.tokens.is_empty())

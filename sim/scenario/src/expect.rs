@@ -11,8 +11,8 @@ use super::problem::{Problems, closest};
 use super::select::Names;
 use super::units::{PPM, format_duration};
 use super::{objective, servers};
-use crate::scenario::fault::last_fault;
-use crate::scenario::{Expect, ExpectKind, Fault, FaultKind, Nanos, NodeIndex, Work, WorkKind};
+use crate::fault::last_fault;
+use crate::{Expect, ExpectKind, Fault, FaultKind, Nanos, NodeIndex, Work, WorkKind};
 
 const KINDS: [&str; 16] = [
     "event_coverage",

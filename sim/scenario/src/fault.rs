@@ -15,12 +15,12 @@ use super::problem::{Place, Problems};
 use super::select::Names;
 use super::servers;
 use super::units::{PPM, format_duration};
-use crate::scenario::Nanos;
+use crate::Nanos;
 use keys::{Block, KEYS, Key};
 
 pub use degrade::{Burst, Degradation};
 pub(super) use keys::variant_keys;
-pub(crate) use keys::{Variant, Variants};
+pub use keys::{Variant, Variants};
 pub(super) use kind::last_fault;
 pub use kind::{Cycle, Effect, Fault, FaultKind, Nature, OnDisk};
 pub use network::Transport;

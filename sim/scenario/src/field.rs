@@ -5,7 +5,7 @@ use uwasa_core::collections::Order as _;
 use super::document::{Entry, Item, Value};
 use super::problem::{Place, Problems, closest, one_of};
 use super::units::{parse_duration, parse_share, parse_size};
-use crate::scenario::Nanos;
+use crate::Nanos;
 
 /// A value and the path that leads to it.
 #[derive(Clone, Debug)]

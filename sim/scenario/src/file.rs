@@ -5,20 +5,20 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use uwasa_core::text::shown;
+use uwasa_sim_base::input::{self, InputError};
 
 use super::Library;
 use super::problem::{ScenarioErrors, closest};
-use crate::base::input::{self, InputError};
 
 /// Where scenarios are by custom.
-pub(crate) const FOLDER: &str = "scenarios";
+pub const FOLDER: &str = "scenarios";
 
 impl Library {
     /// Reads the text of a scenario, which is named by its file or by its name alone.
     ///
     /// # Errors
     /// One message with the reason and the remedy.
-    pub(crate) fn read(&self, file: &Path) -> Result<String, ScenarioErrors> {
+    pub fn read(&self, file: &Path) -> Result<String, ScenarioErrors> {
         by_name(file, self).unwrap_or_else(|| input::text(file)).map_err(|error| {
             let remedy = match &error {
                 InputError::System(error) if error.kind() == ErrorKind::NotFound => {

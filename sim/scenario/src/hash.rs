@@ -5,9 +5,7 @@ use std::fmt::{self, Write};
 use uwasa_core::config::{Options, StateRules};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::scenario::{
-    FaultKind, LATER_RULES, RemoteClients, Scenario, Servers, Variant, Variants,
-};
+use crate::{FaultKind, LATER_RULES, RemoteClients, Scenario, Servers, Variant, Variants};
 
 /// Hashes everything that decides how a run goes, in resolved form: defaults filled in, durations in nanoseconds, nodes
 /// by index. Title, comments, spelling, seeds and expectations leave it unchanged.

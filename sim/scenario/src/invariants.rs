@@ -1,16 +1,16 @@
 //! The list of all invariants: what `unchecked` may name, and where each applies. Their checkers lie above this layer.
 
 /// One invariant.
-pub(crate) struct Definition {
+pub struct Definition {
     /// As in reports, and in a scenario's `unchecked`.
-    pub(crate) name: &'static str,
-    pub(crate) statement: &'static str,
-    pub(crate) scope: Scope,
+    pub name: &'static str,
+    pub statement: &'static str,
+    pub scope: Scope,
 }
 
 /// Where an invariant applies.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Scope {
+pub enum Scope {
     /// In every datacenter.
     Gossip,
     /// The same, up to a number of nodes, because its checker keeps state per pair of them.
@@ -30,7 +30,7 @@ pub(crate) enum Scope {
 }
 
 /// In the order of verdicts: gossip, clusters, WAN.
-pub(crate) const INVARIANTS: &[Definition] = &[
+pub const INVARIANTS: &[Definition] = &[
     Definition {
         name: "incarnation",
         statement: "A node's incarnation number for a member never decreases.",

@@ -3,7 +3,14 @@
 //! `Spec::parse` turns a TOML file into one [`Scenario`] for each datacenter. Everything in it is resolved, checked and in base units
 //! (nanoseconds, bytes, node indexes), so the world never has to refuse anything.
 
-pub(crate) mod config_files;
+#![allow(
+    missing_docs,
+    unnameable_types,
+    reason = "an internal crate: `uwasa-sim` offers what users need"
+)]
+
+mod compat;
+pub mod config_files;
 mod document;
 mod expect;
 mod fault;
@@ -11,7 +18,7 @@ mod federation;
 mod field;
 mod file;
 mod hash;
-pub(crate) mod invariants;
+pub mod invariants;
 mod latency;
 mod library;
 mod lives;
@@ -38,43 +45,34 @@ use std::path::PathBuf;
 use uwasa_core::config::Config;
 use uwasa_core::tags::Tags;
 use uwasa_core::trace::{MemberState, MemberStatus};
+pub use uwasa_sim_base::{Nanos, NodeIndex};
 
-pub use crate::base::{Nanos, NodeIndex};
-#[doc(hidden)]
-pub use crate::compat::scenario::*;
-pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
-pub(crate) use fault::{Variant, Variants};
-pub(crate) use file::FOLDER;
-pub use latency::draw_latency;
-pub(crate) use latency::normal_quantile;
-pub(crate) use library::Library;
-pub use objective::{Measure, Objective};
-pub(crate) use objective::{P99, Scale};
-pub use parse::parse_seeds;
-pub(crate) use problem::Message;
-pub use problem::ScenarioErrors;
-pub(crate) use servers::AclPlan;
-pub(crate) use servers::OPERATIONS;
-pub use servers::{
-    Action, ActionKind, AgentSettings, Check, Clients, Failure, Federation, Hang, LookupKind,
-    Lookups, NewServer, ReadMode, RemoteClients, RemoteVerb, Role, RoleFault, ServerMutant,
-    Servers, Service, SessionSettings, TokenClients, Verb, Watched, WritesAgain,
+pub use fault::{
+    Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport, Variant,
+    Variants,
 };
-pub(crate) use servers::{AimedFault, Damage, TrafficBound};
-pub(crate) use servers::{ApiClients, ApiPart};
-pub(crate) use servers::{Connection, Loads, Schedule};
-#[doc(hidden)]
-pub use servers::{Drift, Edit};
-pub use servers::{Overrides, RaftDelay, Trigger};
-pub(crate) use source::Source;
-#[doc(hidden)]
+pub use file::FOLDER;
+pub use latency::{draw_latency, normal_quantile};
+pub use library::Library;
+pub use objective::words::{NO_REGION, in_zone};
+pub use objective::{Measure, Objective, P99, Scale};
+pub use parse::parse_seeds;
+pub use problem::{Message, ScenarioErrors};
+pub(crate) use servers::Loads;
+pub use servers::{
+    AclPlan, Action, ActionKind, AgentSettings, AimedFault, ApiClients, ApiPart, Check, Clients,
+    Connection, Damage, Drift, Edit, Failure, Federation, Hang, LookupKind, Lookups, NewServer,
+    OPERATIONS, Overrides, RaftDelay, ReadMode, RemoteClients, RemoteVerb, Role, RoleFault,
+    Schedule, ServerMutant, Servers, Service, SessionSettings, TokenClients, TrafficBound, Trigger,
+    Verb, Watched, WritesAgain,
+};
+pub use source::Source;
 pub use spec::{Datacenter, Spec};
-pub(crate) use story::{Act, action_label, acts, fault_label, happenings, named, short};
-pub(crate) use units::parse_size;
-pub use units::{format_duration, parse_duration};
+pub use story::{Act, action_label, acts, fault_label, happenings, named, short};
+pub use units::{format_duration, parse_duration, parse_size};
 
 /// The rules that are newer than the format of capsules and the hash of a scenario.
-pub(crate) const LATER_RULES: [&str; 5] =
+pub const LATER_RULES: [&str; 5] =
     ["eager_gossip", "ring_gossip", "verify_deaths", "heal_partitions", "pace_events"];
 
 /// Probe intervals below which a run is too short to say anything about coordinates: the adjustment of a coordinate

@@ -2,16 +2,16 @@
 
 /// The files of `scenarios/`. A program hands them in, so that an edit of one does not rebuild this code.
 #[derive(Debug)]
-pub(crate) struct Library {
+pub struct Library {
     /// Name and text of each scenario, in order of the names of their files.
-    pub(crate) scenarios: &'static [(&'static str, &'static str)],
+    pub scenarios: &'static [(&'static str, &'static str)],
     /// The same for `scenarios/papers/`.
-    pub(crate) papers: &'static [(&'static str, &'static str)],
+    pub papers: &'static [(&'static str, &'static str)],
 }
 
 impl Library {
     /// The names of all scenarios.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
+    pub fn names(&self) -> impl Iterator<Item = &'static str> {
         self.scenarios.iter().map(|(name, _)| *name)
     }
 

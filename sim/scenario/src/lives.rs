@@ -11,7 +11,7 @@ use super::nodes::Taker;
 use super::problem::Problems;
 use super::select::Names;
 use super::units::format_duration;
-use crate::scenario::{
+use crate::{
     Effect, Fault, Nanos, Nature, NodeIndex, NodeSpec, Query, Role, Start, Work, WorkKind,
 };
 

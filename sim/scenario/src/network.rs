@@ -4,7 +4,7 @@ use super::field::{Field, Table};
 use super::latency;
 use super::nodes::region_index;
 use super::problem::Problems;
-use crate::scenario::{Latency, Link, Network};
+use crate::{Latency, Link, Network};
 
 /// Delay of a link unless the file says otherwise: half a millisecond, as in one data centre.
 const LATENCY_DEFAULT: Latency = Latency::Constant(500_000);

@@ -12,7 +12,7 @@ use super::field::{Field, Table};
 use super::problem::{Place, Problems};
 use super::select::Names;
 use super::{peers, servers, tags};
-use crate::scenario::{Claim, Claimed, Nanos, NodeIndex, NodeSpec};
+use crate::{Claim, Claimed, Nanos, NodeIndex, NodeSpec};
 
 /// Most nodes of one scenario.
 const NODES_MAX: u64 = 100_000;

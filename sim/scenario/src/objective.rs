@@ -1,11 +1,13 @@
 //! Service level objectives: `[[expect]]` blocks that bound what the clients in a zone experience.
 
+pub(super) mod words;
+
 use serde::{Deserialize, Serialize};
 
 use super::field::{Field, Table};
 use super::problem::{Problems, closest, one_of};
 use super::units::PPM;
-use crate::scenario::{LookupKind, Nanos, NodeIndex, Servers, Verb, Watched};
+use crate::{LookupKind, Nanos, NodeIndex, Servers, Verb, Watched};
 
 /// The keys of these blocks, in the order of the variants of [`Measure`].
 pub(super) const KEYS: [&str; 21] = [
@@ -33,11 +35,11 @@ pub(super) const KEYS: [&str; 21] = [
 ];
 
 /// The quantile of a latency, in millionths, unless an objective names another.
-pub(crate) const P99: u32 = 990_000;
+pub const P99: u32 = 990_000;
 
 /// What the value of a [`Measure`] is.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Scale {
+pub enum Scale {
     /// How long something lasted.
     Outage,
     /// A quantile of the times of requests.
@@ -123,7 +125,7 @@ impl Measure {
     ];
 
     /// The measures of lookups over DNS or over HTTP: dead, unreachable, withheld, failed.
-    pub(crate) const fn of_lookups(dns: bool) -> [Self; 4] {
+    pub const fn of_lookups(dns: bool) -> [Self; 4] {
         if dns {
             [Self::DnsDead, Self::DnsUnreachable, Self::DnsWithheld, Self::DnsFailed]
         } else {
@@ -143,7 +145,7 @@ impl Measure {
         matches!(self, Self::LocksLost | Self::FewestInstances)
     }
 
-    pub(crate) const fn scale(self) -> Scale {
+    pub const fn scale(self) -> Scale {
         if self.is_count() {
             Scale::Count
         } else if matches!(self, Self::ClientsAffected | Self::RequestsFailed) {
@@ -162,12 +164,12 @@ impl Measure {
         }
     }
 
-    pub(crate) const fn is_time(self) -> bool {
+    pub const fn is_time(self) -> bool {
         matches!(self.scale(), Scale::Outage | Scale::Latency)
     }
 
     /// The latency of lookups over DNS or over HTTP.
-    pub(crate) const fn lookup_latency(dns: bool) -> Self {
+    pub const fn lookup_latency(dns: bool) -> Self {
         if dns { Self::DnsLatency } else { Self::HttpLatency }
     }
 
@@ -233,20 +235,20 @@ pub struct Objective {
     /// The upper bound, in the same unit.
     pub at_most: Option<Nanos>,
     /// Of a latency, in millionths.
-    pub(crate) quantile_ppm: u32,
+    pub quantile_ppm: u32,
 }
 
 /// A group of clients that provides a measure.
-pub(crate) struct Probe<'a> {
-    pub(crate) measure: Measure,
+pub struct Probe<'a> {
+    pub measure: Measure,
     /// Their keys or services.
     subjects: Vec<&'a str>,
-    pub(crate) hosts: &'a [NodeIndex],
+    pub hosts: &'a [NodeIndex],
 }
 
 impl Servers {
     /// What the clients of the scenario measure.
-    pub(crate) fn probes(&self) -> Vec<Probe<'_>> {
+    pub fn probes(&self) -> Vec<Probe<'_>> {
         let mut probes = Vec::new();
         let shares = [Measure::ClientsAffected, Measure::RequestsFailed];
         for (index, group) in self.clients.iter().enumerate() {

@@ -12,7 +12,7 @@ use super::field::{Field, Table};
 use super::invariants::INVARIANTS;
 use super::problem::{Problems, ScenarioErrors};
 use super::{expect, hash, lives, network, nodes, servers, settings, start, work};
-use crate::scenario::{Datacenter, Nanos, Scenario, Servers, Source, Spec, Start};
+use crate::{Datacenter, Nanos, Scenario, Servers, Source, Spec, Start};
 
 /// Most seeds of one run.
 const SEEDS_MAX: u64 = 1_000_000;
@@ -33,14 +33,14 @@ impl Spec {
         Source { text, file, sets }.parse()
     }
 
-    /// Parses a text that must be valid.
-    #[cfg(test)]
-    pub(crate) fn of(text: &str) -> Self {
+    /// For tests: parses a text that must be valid.
+    #[must_use]
+    pub fn of(text: &str) -> Self {
         Self::parse(text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
     }
 
     /// Parses for a caller that words the problems itself.
-    pub(crate) fn read(source: Source<'_>) -> Result<Self, Problems<'_>> {
+    pub fn read(source: Source<'_>) -> Result<Self, Problems<'_>> {
         let mut problems = Problems::new(source.file, source.sets);
         let spec = document::read_with(source.text, source.sets, &mut problems).and_then(|root| {
             if federation::is_federation(&root) {

@@ -4,7 +4,7 @@
 
 use super::field::Table;
 use super::problem::Problems;
-use crate::scenario::{Claim, Claimed, NodeIndex, NodeSpec, Scenario};
+use crate::{Claim, Claimed, NodeIndex, NodeSpec, Scenario};
 
 const PEERS_MAX: u64 = 100;
 /// The owner in the claim of a peer that has no index yet.
@@ -25,14 +25,14 @@ pub(super) fn with(host: NodeSpec, peers: u64) -> Vec<NodeSpec> {
 
 impl Scenario {
     /// The host that a peer joins; `None`: the node is no peer.
-    pub(crate) fn seed_of_peer(&self, node: NodeIndex) -> Option<NodeIndex> {
+    pub fn seed_of_peer(&self, node: NodeIndex) -> Option<NodeIndex> {
         let is_peer =
             |host: NodeIndex| self.nodes[host as usize].claim.is_some_and(|it| it.owner == host);
         is_peer(node).then(|| (0..node).rfind(|host| !is_peer(*host)))?
     }
 
     /// Whether some host is of another cluster.
-    pub(crate) fn has_strangers(&self) -> bool {
+    pub fn has_strangers(&self) -> bool {
         (self.members_len()..)
             .take(self.nodes.len() - self.members().len())
             .any(|it| self.is_stranger(it))

@@ -70,7 +70,7 @@ impl Lines {
 const PROBLEMS_MAX: usize = 1_000;
 
 /// Collects problems while a document is read.
-pub(crate) struct Problems<'a> {
+pub struct Problems<'a> {
     file: &'a Path,
     sets: &'a [String],
     found: Vec<(Place, String)>,
@@ -117,10 +117,7 @@ impl<'a> Problems<'a> {
 
     /// The messages in the order of the file, then those about changes. For a change that the user did not type after
     /// `--set`, `rename` returns the real origin from its index and text.
-    pub(crate) fn messages(
-        mut self,
-        rename: &dyn Fn(usize, &str) -> Option<String>,
-    ) -> Vec<Message> {
+    pub fn messages(mut self, rename: &dyn Fn(usize, &str) -> Option<String>) -> Vec<Message> {
         self.found.order_by_key(|(place, _)| *place);
         if let Some(&(place, _)) = self.found.last().filter(|_| self.omitted > 0) {
             self.found.push((place, format!("only the first {PROBLEMS_MAX} problems are shown")));
@@ -149,10 +146,10 @@ impl<'a> Problems<'a> {
 }
 
 /// One problem, ready to print.
-pub(crate) struct Message {
-    pub(crate) text: String,
+pub struct Message {
+    pub text: String,
     /// Whether the caller supplied its origin.
-    pub(crate) is_renamed: bool,
+    pub is_renamed: bool,
 }
 
 /// The text, or as much of it as one line of a message can take.

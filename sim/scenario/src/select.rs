@@ -7,7 +7,7 @@ use uwasa_core::collections::CollectTree as _;
 use super::document::Value;
 use super::field::Field;
 use super::problem::{Problems, closest};
-use crate::scenario::{Claimed, NodeIndex, NodeSpec, Role};
+use crate::{Claimed, NodeIndex, NodeSpec, Role};
 
 /// Names of all nodes, for looking them up.
 #[derive(Clone)]

@@ -21,38 +21,36 @@ mod views;
 use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::collections::Order as _;
-use uwasa_server_types::AutopilotConfig;
-use uwasa_server_types::Mutant;
+use uwasa_server_types::{AutopilotConfig, Mutant};
 
-use super::document;
 use super::federation::{self, Part};
 use super::problem::Problems;
 use super::select::Names;
-use super::{Source, fault};
-use crate::scenario::{FaultKind, Latency, Nanos, NodeIndex, NodeSpec, Scenario};
+use super::{Source, document, fault};
+use crate::{FaultKind, Latency, Nanos, NodeIndex, NodeSpec, Scenario};
 
-pub(crate) use acl::AclPlan;
+pub use acl::AclPlan;
 pub(super) use actions::FAULTS;
-pub(crate) use actions::OPERATIONS;
+pub use actions::OPERATIONS;
 pub(super) use api::VERB as API;
-pub(crate) use api::{ApiClients, ApiPart};
+pub use api::{ApiClients, ApiPart};
 pub(super) use clients::VERBS;
 pub(super) use expect::EXPECTATIONS;
-pub(crate) use expect::TrafficBound;
+pub use expect::TrafficBound;
 pub use hazards::{Overrides, RaftDelay};
-pub(crate) use load::{Connection, Loads, Schedule};
+pub(crate) use load::Loads;
+pub use load::{Connection, Schedule};
 pub use local::{Drift, Edit};
 pub use plan::{
     Action, ActionKind, AgentSettings, Check, Failure, LookupKind, Lookups, NewServer, Role,
     RoleFault, Service, SessionSettings, Watched,
 };
-pub(crate) use policy::Damage;
+pub use policy::Damage;
 pub(super) use read::{read, server_hosts};
 pub use remote::{Federation, RemoteClients, RemoteVerb};
 pub use tokens::TokenClients;
 pub(super) use tokens::VERB as TOKENS;
-pub(crate) use triggers::AimedFault;
-pub use triggers::Trigger;
+pub use triggers::{AimedFault, Trigger};
 pub(super) use views::ViewPlan;
 
 /// The servers of a scenario, and who asks them for what.
@@ -92,26 +90,26 @@ pub struct Servers {
     /// Groups of clients that look up or watch, in the order of the file.
     pub lookups: Vec<Lookups>,
     /// The rates and sizes of `clients` and `lookups`.
-    pub(crate) loads: Loads,
+    pub loads: Loads,
     /// How many holders each lock admits, by its position in `keys`.
-    pub(crate) holders: BTreeMap<u32, u32>,
+    pub holders: BTreeMap<u32, u32>,
     /// The services that no configuration file defines.
-    pub(crate) unfiled: BTreeSet<String>,
+    pub unfiled: BTreeSet<String>,
     /// The positions in `lookups` of the groups that ask with `?cached`.
-    pub(crate) cached: Vec<usize>,
-    pub(crate) views: ViewPlan,
+    pub cached: Vec<usize>,
+    pub views: ViewPlan,
     /// Bounds on what servers send, in the order of the file.
-    pub(crate) traffic_bounds: Vec<TrafficBound>,
+    pub traffic_bounds: Vec<TrafficBound>,
     /// Groups of clients that use the whole API, in the order of the file.
-    pub(crate) api: Vec<ApiClients>,
+    pub api: Vec<ApiClients>,
     /// Faults of disks and services, including `hangs`, and operations, in order of time.
     pub actions: Vec<Action>,
     /// The faults of the scenario that wait for a trigger.
     pub(crate) aimed_faults: Vec<AimedFault>,
     /// The damage that does not fail a run.
-    pub(crate) allowed: Vec<Damage>,
+    pub allowed: Vec<Damage>,
     /// The `autopilot` block of all servers.
-    pub(crate) autopilot: Option<AutopilotConfig>,
+    pub autopilot: Option<AutopilotConfig>,
     /// The names of backups.
     pub backups: Vec<String>,
     /// The faults of the scenario that name roles.
@@ -251,13 +249,13 @@ impl Servers {
     }
 
     /// What each `reconfigure` changes.
-    pub(crate) fn overrides(&self) -> impl Iterator<Item = Overrides> {
+    pub fn overrides(&self) -> impl Iterator<Item = Overrides> {
         let of =
             |it: &Action| if let ActionKind::Reconfigure(it) = it.kind { Some(it) } else { None };
         self.actions.iter().filter_map(of)
     }
 
-    pub(crate) fn aimed_fault(&self, index: u32) -> Option<AimedFault> {
+    pub fn aimed_fault(&self, index: u32) -> Option<AimedFault> {
         self.aimed_faults.iter().find(|it| it.fault == index).copied()
     }
 
@@ -378,7 +376,7 @@ impl Source<'_> {
 mod tests {
     use std::path::Path;
 
-    use crate::scenario::{Datacenter, Spec};
+    use crate::{Datacenter, Spec};
 
     const TEXT: &str = "title = \"t\"\nnodes = 5\nduration = \"20s\"\nservers = 3\n\
                         [[work]]\nat = \"2s\"\nput = [\"a\", \"b\"]\nclients = 3\n\

@@ -15,7 +15,7 @@ use super::document::Value as Written;
 use super::fault::Placed;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
-use crate::scenario::{Claimed, Fault, FaultKind, NodeSpec};
+use crate::{Claimed, Fault, FaultKind, NodeSpec};
 
 /// Keys that people look for here and that live elsewhere.
 const HINTS: [(&str, &str); 4] = [

@@ -4,10 +4,10 @@ use std::path::Path;
 
 /// A scenario file with its `--set` values.
 #[derive(Clone, Copy)]
-pub(crate) struct Source<'a> {
-    pub(crate) text: &'a str,
-    pub(crate) file: &'a Path,
-    pub(crate) sets: &'a [String],
+pub struct Source<'a> {
+    pub text: &'a str,
+    pub file: &'a Path,
+    pub sets: &'a [String],
 }
 
 impl Source<'_> {

@@ -11,22 +11,22 @@ use super::{Scenario, Servers, Variants};
 #[derive(Clone, Debug)]
 pub struct Spec {
     /// At least one. A file without `[[datacenter]]` blocks has exactly one.
-    pub(crate) datacenters: Vec<Datacenter>,
+    pub datacenters: Vec<Datacenter>,
     /// The gossip pool of all servers, if there are several datacenters. It has no servers of its own.
-    pub(crate) wan: Option<Datacenter>,
+    pub wan: Option<Datacenter>,
 }
 
 /// One gossip pool, with the cluster that runs on it.
 #[derive(Clone, Debug)]
 pub struct Datacenter {
-    pub(crate) scenario: Scenario,
-    pub(crate) servers: Option<Arc<Servers>>,
-    pub(crate) fault_variants: Variants,
-    pub(crate) is_wan: bool,
+    pub scenario: Scenario,
+    pub servers: Option<Arc<Servers>>,
+    pub fault_variants: Variants,
+    pub is_wan: bool,
     /// The planted bug `retired_seed_reused`: agents join their seeds again without asking who is there.
-    pub(crate) joins_any_seed: bool,
+    pub joins_any_seed: bool,
     /// For the WAN pool: in any datacenter.
-    pub(crate) has_token_clients: bool,
+    pub has_token_clients: bool,
     /// Whether the report also shows the run under Serf's rules.
     pub(crate) compare_with_serf: bool,
 }
@@ -39,34 +39,34 @@ impl Spec {
     }
 
     /// The datacenters, then the WAN pool.
-    pub(crate) fn pools(&self) -> impl Iterator<Item = &Datacenter> {
+    pub fn pools(&self) -> impl Iterator<Item = &Datacenter> {
         self.datacenters.iter().chain(&self.wan)
     }
 
     /// Whether any datacenter has servers.
-    pub(crate) fn has_servers(&self) -> bool {
+    pub fn has_servers(&self) -> bool {
         self.pools().any(|it| it.servers.is_some())
     }
 
     /// The members of all datacenters.
-    pub(crate) fn members_len(&self) -> usize {
+    pub fn members_len(&self) -> usize {
         self.datacenters.iter().map(|it| it.members().len()).sum()
     }
 
     /// The size of the simulation. With one datacenter it includes the hosts that claim a name or an address.
-    pub(crate) fn hosts_len(&self) -> usize {
+    pub fn hosts_len(&self) -> usize {
         self.members_len().max(self.root().nodes.len())
     }
 
     /// The number of `[[expect]]` blocks.
-    pub(crate) fn expectations(&self) -> usize {
+    pub fn expectations(&self) -> usize {
         let of_servers =
             |it: &Servers| it.expects.len() + it.objectives.len() + it.traffic_bounds.len();
         self.pools().map(|it| it.expects.len() + it.servers().map_or(0, of_servers)).sum()
     }
 
     /// The same scenario under Serf's rules, if the report is to show that too.
-    pub(crate) fn with_serf_rules(&self) -> Option<Self> {
+    pub fn with_serf_rules(&self) -> Option<Self> {
         let root = self.root();
         (root.compare_with_serf && *root.config.rules() != StateRules::serf()).then(|| {
             let mut copy = root.clone();
@@ -85,7 +85,7 @@ impl From<Datacenter> for Spec {
 
 impl Datacenter {
     /// A LAN pool with nothing beyond what a [`Scenario`] holds.
-    pub(crate) fn plain(scenario: Scenario) -> Self {
+    pub fn plain(scenario: Scenario) -> Self {
         Self {
             scenario,
             servers: None,
@@ -98,7 +98,7 @@ impl Datacenter {
     }
 
     /// Whether `unchecked` does not name this invariant.
-    pub(crate) fn checks(&self, invariant: &str) -> bool {
+    pub fn checks(&self, invariant: &str) -> bool {
         !self.unchecked.iter().any(|it| it == invariant)
     }
 

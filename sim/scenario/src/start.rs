@@ -5,7 +5,7 @@ use super::field::{Field, Table};
 use super::problem::Problems;
 use super::select::Names;
 use super::units::format_duration;
-use crate::scenario::{JoinPlan, Nanos, Start};
+use crate::{JoinPlan, Nanos, Start};
 
 const MILLISECOND: Nanos = 1_000_000;
 /// When a node's discovery answers: long enough that nodes started in one instant all see each other.

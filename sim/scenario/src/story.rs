@@ -8,28 +8,28 @@ use super::{
 };
 
 /// One thing that a scenario does.
-pub(crate) struct Act {
-    pub(crate) at: Nanos,
+pub struct Act {
+    pub at: Nanos,
     /// When it ends, if it lasts.
-    pub(crate) until: Option<Nanos>,
-    pub(crate) label: String,
+    pub until: Option<Nanos>,
+    pub label: String,
     /// The label of its end; empty: the end is not shown.
-    pub(crate) end: &'static str,
+    pub end: &'static str,
     /// What several of them are called.
-    pub(crate) kind: &'static str,
+    pub kind: &'static str,
     /// How many of these it is: nodes that crash in one instant are so many crashes.
-    pub(crate) count: u64,
+    pub count: u64,
     /// How often it comes and goes until its end; `None`: it stays.
-    pub(crate) times: Option<u64>,
+    pub times: Option<u64>,
 }
 
 /// A name from outside, fit to be drawn: at most 32 characters, none of them a control character.
-pub(crate) fn named(name: &str) -> String {
+pub fn named(name: &str) -> String {
     short(name, 32)
 }
 
 /// At most `most` characters of a text from outside, none of them a control character.
-pub(crate) fn short(text: &str, most: usize) -> String {
+pub fn short(text: &str, most: usize) -> String {
     let mut kept: String =
         text.chars().map(|c| if c.is_control() { '\u{FFFD}' } else { c }).take(most).collect();
     if text.chars().nth(most).is_some() {
@@ -39,7 +39,7 @@ pub(crate) fn short(text: &str, most: usize) -> String {
 }
 
 /// Everything that the scenario does, and every end of it, in order of time.
-pub(crate) fn happenings(scenario: &Datacenter) -> Vec<(Nanos, String)> {
+pub fn happenings(scenario: &Datacenter) -> Vec<(Nanos, String)> {
     let mut all = Vec::new();
     for act in acts(scenario) {
         all.push((act.at, act.label));
@@ -52,7 +52,7 @@ pub(crate) fn happenings(scenario: &Datacenter) -> Vec<(Nanos, String)> {
 }
 
 /// Everything that the scenario does: faults, claims, work.
-pub(crate) fn acts(scenario: &Datacenter) -> Vec<Act> {
+pub fn acts(scenario: &Datacenter) -> Vec<Act> {
     let servers = scenario.servers();
     let faults = (0..).zip(&scenario.faults).map(|(index, fault)| {
         let kind = servers.and_then(|it| it.role_fault(index)).unwrap_or(&fault.kind);
@@ -98,11 +98,7 @@ fn labels<'a>(kind: &'a FaultKind, variant: Option<&Variant>) -> Nature<'a> {
 }
 
 /// What a fault is called when it begins. `kind` still holds its roles.
-pub(crate) fn fault_label(
-    scenario: &Scenario,
-    kind: &FaultKind,
-    variant: Option<&Variant>,
-) -> String {
+pub fn fault_label(scenario: &Scenario, kind: &FaultKind, variant: Option<&Variant>) -> String {
     let Nature { nodes, begins, .. } = labels(kind, variant);
     if nodes.is_none() && kind.has_roles() {
         let roles: Vec<_> = kind.roles().into_iter().map(|(_, name)| name).collect();
@@ -112,7 +108,7 @@ pub(crate) fn fault_label(
 }
 
 /// What an action is called when it begins.
-pub(crate) fn action_label(scenario: &Scenario, servers: &Servers, action: &Action) -> String {
+pub fn action_label(scenario: &Scenario, servers: &Servers, action: &Action) -> String {
     action_words(scenario, servers, action).0
 }
 

@@ -7,7 +7,7 @@ use uwasa_core::wire;
 use super::document::Value;
 use super::field::Field;
 use super::problem::Problems;
-use crate::scenario::TagMatch;
+use crate::TagMatch;
 
 /// Tags of a node, which fit into what it announces about itself.
 pub(super) fn read(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Tags> {

@@ -1,7 +1,8 @@
 //! Durations, byte sizes and shares as people write them. Integers all the way, so nothing is rounded by accident.
 
-pub(super) use crate::base::PPM;
-use crate::scenario::Nanos;
+pub(super) use uwasa_sim_base::PPM;
+
+use crate::Nanos;
 
 /// The longest duration a scenario may name: 30 days.
 pub(super) const DURATION_MAX: Nanos = 30 * 24 * 3_600 * 1_000_000_000;
@@ -76,7 +77,7 @@ fn too_long(text: &str) -> String {
 }
 
 /// Reads `64KiB`, `1.5MB`, `100kB/s`. The error is the rule and the fix in words.
-pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
+pub fn parse_size(text: &str) -> Result<u64, String> {
     let plain = text.trim().trim_end_matches("/s");
     let wrong = || format!("\"{text}\" is not a size: write bytes as in \"64KiB\" or \"1500B\"");
     let (number, unit) = split_at(plain, |c| !c.is_ascii_digit() && c != '.');

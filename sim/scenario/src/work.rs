@@ -18,7 +18,7 @@ use super::problem::Problems;
 use super::select::Names;
 use super::servers;
 use super::units::format_duration;
-use crate::scenario::{Nanos, NodeIndex, NodeSpec, Work, WorkKind};
+use crate::{Nanos, NodeIndex, NodeSpec, Work, WorkKind};
 
 const KINDS: [&str; 7] = ["event", "query", "leave", "join", "set_tags", "keys", "force_leave"];
 /// All of them, and what clients of servers do, which is read elsewhere.

@@ -38,9 +38,9 @@ use uwasa_core::rng::Rng;
 
 use super::queue::Queue;
 use super::tcp::{Links, TcpEvent};
-use crate::engine::fact::{Moment, ServerFact};
-use crate::engine::world::application::{Context, Effect};
-use crate::scenario::{Nanos, NodeIndex, Scenario, Servers};
+use uwasa_sim_engine::fact::{Moment, ServerFact};
+use uwasa_sim_engine::world::application::{Context, Effect};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, Servers};
 
 use actions::Roles;
 use app::{Client, Timer};

@@ -9,11 +9,11 @@ mod renewal;
 mod sockets;
 
 use uwasa_core::time::MILLISECOND;
+use uwasa_sim_engine::fact::WanFact;
+use uwasa_sim_engine::world::World;
+use uwasa_sim_scenario::{Datacenter, Nanos, Servers};
 
 use super::cluster::site::Site;
-use crate::engine::fact::WanFact;
-use crate::engine::world::World;
-use crate::scenario::{Datacenter, Nanos, Servers};
 use observe::Reported;
 use pool::Seat;
 use sockets::Sockets;

@@ -1,6 +1,12 @@
 //! The `consul` agents of a simulation, as a plugin of the engine: their hosts, clients and checkers, the federation of
 //! datacenters, and the translation of their configuration files.
 
+#![allow(
+    missing_docs,
+    unnameable_types,
+    reason = "an internal crate: `uwasa-sim` offers what users need"
+)]
+
 mod check;
 mod cluster;
 mod config_files;
@@ -9,17 +15,17 @@ mod queue;
 mod tcp;
 mod wan;
 
-use crate::check::ServerCheckers;
-use crate::engine::world::application::Application;
-use crate::engine::world::{Setup, World};
-use crate::run::plugin::{Federated, Plugin};
-use crate::scenario::{Datacenter, Spec};
+use uwasa_sim_engine::check::ServerCheckers;
+use uwasa_sim_engine::run::plugin::{Federated, Plugin};
+use uwasa_sim_engine::world::application::Application;
+use uwasa_sim_engine::world::{Setup, World};
+use uwasa_sim_scenario::{Datacenter, Spec};
 
-pub(crate) use config_files::AgentFiles;
+pub use config_files::AgentFiles;
 
 /// Runs the servers and client agents of a scenario.
 #[derive(Debug)]
-pub(crate) struct ServerPlugin;
+pub struct ServerPlugin;
 
 impl Plugin for ServerPlugin {
     fn application(&self, setup: &Setup<'_>) -> Option<Box<dyn Application>> {
@@ -47,8 +53,9 @@ impl Plugin for ServerPlugin {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::run::{Options, run};
+
     use super::*;
-    use crate::run::{Options, run};
 
     #[test]
     fn checkers_do_not_change_the_trace_hash() {

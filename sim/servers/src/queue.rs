@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use crate::scenario::Nanos;
+use uwasa_sim_scenario::Nanos;
 
 /// Events in order of time, and then of creation.
 pub(super) struct Queue<E> {

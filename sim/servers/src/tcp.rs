@@ -12,12 +12,12 @@ use uwasa_catalog::agent::{Input, LinkId};
 use uwasa_catalog::rpc::{Hello, Message};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_sim_engine::net::{Fabric, Power};
+use uwasa_sim_engine::observer::{Protocol, Sent};
+use uwasa_sim_engine::world::host::ProcessId;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use self::recovery::Recovery;
-use crate::engine::net::{Fabric, Power};
-use crate::engine::observer::{Protocol, Sent};
-use crate::engine::world::host::ProcessId;
-use crate::scenario::{Nanos, NodeIndex};
 
 /// The socket options of `consul`.
 const DIAL_TIMEOUT: Nanos = 5 * SECOND;

@@ -1,15 +1,15 @@
 //! A run with several datacenters: the federation, with what judges and measures the WAN.
 
+use uwasa_sim_engine::results::routes::Routes;
+use uwasa_sim_engine::results::{PoolRun, Run};
+use uwasa_sim_engine::run::monitor;
+use uwasa_sim_engine::run::plugin::Federated;
+use uwasa_sim_engine::world::World;
+use uwasa_sim_scenario::{Nanos, Spec};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::check::wan::WanCheckers;
 use super::federation::Federation;
-use crate::engine::world::World;
-use crate::results::routes::Routes;
-use crate::results::{PoolRun, Run};
-use crate::run::monitor;
-use crate::run::plugin::Federated;
-use crate::scenario::{Nanos, Spec};
 
 /// A federation, and the observers of what happens between its datacenters.
 pub(super) struct Wan<'a> {

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use crate::search::capsule as current;
-pub use crate::search::capsule::{CapsuleError, size};
-use crate::search::swarm::trial::Failure;
+use uwasa_sim_commands::search::capsule as current;
+pub use uwasa_sim_commands::search::capsule::{CapsuleError, size};
+use uwasa_sim_commands::search::swarm::trial::Failure;
 
 pub const COMMIT: &str = crate::whole::COMMIT;
 

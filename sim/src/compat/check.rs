@@ -1,13 +1,15 @@
 //! Released items of `check`.
 
-use crate::check::{self as current, Finding, Invariant, Kind, Stage, names_for};
-use crate::engine::fact::{Fact, Moment, WorldView};
-use crate::scenario::{Nanos, Scenario};
+use uwasa_sim_engine::check::{self as current, Finding, Invariant, Kind, Stage, names_for};
+use uwasa_sim_engine::fact::{Fact, Moment, WorldView};
+use uwasa_sim_scenario::{Nanos, Scenario};
+
 use crate::whole::WHOLE;
 
 pub mod replay {
+    use uwasa_sim_scenario::Scenario;
+
     use crate::compat::run::{Options, run};
-    use crate::scenario::Scenario;
 
     pub fn check(scenario: &Scenario, seed: u64, expected: u64) -> Result<(), (u64, u64)> {
         let found = run(&scenario.to_spec(), seed, &Options::unchecked()).root().result.trace_hash;
@@ -16,7 +18,7 @@ pub mod replay {
 
     #[test]
     fn another_hash_is_reported() {
-        let spec = crate::scenario::Spec::of("title = 't'\nnodes = 5\nduration = '9s'");
+        let spec = uwasa_sim_scenario::Spec::of("title = 't'\nnodes = 5\nduration = '9s'");
         let hash = run(&spec, 3, &Options::default()).root().result.trace_hash;
         assert_eq!(check(spec.root(), 3, hash), Ok(()));
         assert_eq!(check(spec.root(), 3, hash ^ 1), Err((hash ^ 1, hash)));

@@ -1,10 +1,12 @@
 //! The released module `compare`, in which the name of a figure implies its unit.
 
-pub use super::methods::sweep::Samples;
+pub use uwasa_sim_commands::compat::Samples;
+use uwasa_sim_commands::study::compare::Comparison;
+pub use uwasa_sim_commands::study::compare::{Effect, Metric, PAIRS_WANTED, effect, sign_test};
+use uwasa_sim_commands::study::sweep::{Name, Scope, Series, Subject};
+use uwasa_sim_engine::results::metric_table::Unit;
+
 use super::sweep::Figures;
-use crate::results::metric_table::Unit;
-pub use crate::study::compare::*;
-use crate::study::sweep::{Name, Scope, Series, Subject};
 
 pub fn compare(a: &[Figures], b: &[Figures]) -> Vec<Metric> {
     compare_samples(&samples(a), &samples(b))

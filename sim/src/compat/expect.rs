@@ -1,9 +1,10 @@
 //! The released module `expect`.
 
-pub use crate::base::nanos_text as seconds;
-pub use crate::results::expect::*;
-use crate::results::metrics::{Verdict, Writes};
-use crate::scenario::Scenario;
+pub use uwasa_sim_base::nanos_text as seconds;
+use uwasa_sim_engine::results::expect::judge_servers;
+pub use uwasa_sim_engine::results::expect::{Checks, Evidence};
+use uwasa_sim_engine::results::metrics::{Verdict, Writes};
+use uwasa_sim_scenario::Scenario;
 
 pub type Scene<'a> = Evidence<'a>;
 

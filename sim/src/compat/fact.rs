@@ -1,14 +1,19 @@
 //! The released module `fact`.
 
-use super::check::Invariants;
-use crate::check::Invariant;
-pub use crate::engine::fact::api::ApiCall;
-pub use crate::engine::fact::{
-    CommittedEntry as Agreed, KvOperation as Deed, WorldView as Scene, *,
+use uwasa_sim_engine::check::Invariant;
+pub use uwasa_sim_engine::fact::api::ApiCall;
+pub use uwasa_sim_engine::fact::{
+    AclFact, Answered, Arrived, CacheUse, Call, CallKind, CallResult, Claim,
+    CommittedEntry as Agreed, CommittedEntry, DiskDamage, End, Fact, Health, HostState,
+    KvOperation as Deed, KvOperation, LocalStep, LockLoss, LockStep, Lookup, Moment, Refusal,
+    Registered, ServerFact, SessionEnd, Sight, TokenUse, Version, ViewFact, Watch,
+    WorldView as Scene, WorldView,
 };
-use crate::results::history::History;
-use crate::results::tally::Tally;
-use crate::scenario::{Nanos, Scenario};
+use uwasa_sim_engine::results::history::History;
+use uwasa_sim_engine::results::tally::Tally;
+use uwasa_sim_scenario::{Nanos, Scenario};
+
+use super::check::Invariants;
 
 pub trait Listener: std::fmt::Debug + Send {
     fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>);

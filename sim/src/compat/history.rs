@@ -1,3 +1,3 @@
 //! The released module `history`.
 
-pub use crate::results::history::*;
+pub use uwasa_sim_engine::results::history::{Document, History, LIMIT, document, leaders};

@@ -9,7 +9,6 @@ pub mod compare;
 pub mod expect;
 pub mod fact;
 pub mod history;
-mod methods;
 pub mod metrics;
 pub mod oracle;
 pub mod outcome;
@@ -26,21 +25,31 @@ pub mod tune;
 pub mod world;
 
 pub mod analytic {
-    pub use crate::results::analytic::*;
+    pub use uwasa_sim_engine::results::analytic::{
+        DetectionFloor, RandomPhase, SerfCurve, expected_misses, push_pull_period, transmit_limit,
+    };
 }
 
 pub mod digest {
-    pub use crate::engine::digest::*;
+    pub use uwasa_sim_engine::digest::Digest;
+}
+
+pub mod engine {
+    pub use uwasa_sim_engine::net;
 }
 
 pub mod net {
-    pub use crate::engine::net::{EngineEvent as Happening, *};
+    pub use uwasa_sim_engine::net::{
+        Backlog, EngineEvent as Happening, EngineEvent, Fabric, Fate, LOOPBACK_DELAY, Packet,
+        Packets, Posted, Power, Presence, Sending, Uplinks, Waiting, draw_delay, draw_fate,
+        draw_latency, echo, hazards, queue, streams, topology,
+    };
 }
 
 pub mod why {
-    pub use crate::report::why::*;
+    pub use uwasa_sim_report::why::{Answer, Change, Line, Why, leaders, seconds, word};
 }
 
-pub use crate::base::{folder, input};
-pub use crate::engine::net::{echo, hazards, queue, streams, topology};
-pub use crate::engine::world::disk;
+pub use uwasa_sim_base::{folder, input};
+pub use uwasa_sim_engine::net::{echo, hazards, queue, streams, topology};
+pub use uwasa_sim_engine::world::disk;

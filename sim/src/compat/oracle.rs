@@ -1,4 +1,7 @@
 //! The released module `oracle`.
 
-pub use crate::check::oracle::*;
-pub use crate::results::failover::Outages;
+pub use uwasa_sim_engine::check::oracle::{
+    Asked, ByteSeries, Coordinates, Curve, Events, Gone, Matrix, NodeSet, Oracle, Queries, Reach,
+    Sent, Sighting, Within,
+};
+pub use uwasa_sim_engine::results::failover::Outages;

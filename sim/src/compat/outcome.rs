@@ -1,11 +1,14 @@
 //! The released module `outcome`.
 
 use serde::Serialize;
-
-use crate::base::{count, seconds};
-use crate::results::metrics;
-pub use crate::results::outcome::*;
-use crate::scenario::Scenario;
+use uwasa_sim_base::{count, seconds};
+use uwasa_sim_engine::results::metrics;
+pub use uwasa_sim_engine::results::outcome::{
+    CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, Failure, InvariantOutcome,
+    Miss, Note, Outcome, Quantiles, SizeFigures, Timing, WHOLE_AGAIN, WriteFigures, ZoneFigures,
+    expectation_in_words, figure, misses_allowed, size_in_words, state_word, status_word,
+};
+use uwasa_sim_scenario::Scenario;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Aftermath {

@@ -3,8 +3,11 @@
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
-use crate::study::papers as current;
-pub use crate::study::papers::*;
+use uwasa_sim_commands::study::papers as current;
+pub use uwasa_sim_commands::study::papers::{
+    Effort, FalseEvent, Gate, Histogram, Paper, PapersError, Reproduced, Tally, rules,
+};
+
 use crate::whole::WHOLE;
 
 pub fn reproduce(

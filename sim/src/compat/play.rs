@@ -1,7 +1,8 @@
 //! The released module `play`.
 
-use crate::play as current;
-use crate::servers::ServerPlugin;
+use uwasa_sim_play as current;
+use uwasa_sim_servers::ServerPlugin;
+
 use crate::whole::WHOLE;
 
 pub struct Player(current::Player);

@@ -2,14 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
+use uwasa_sim_engine::results::history::Document;
+use uwasa_sim_engine::results::metric_table::{BY_DEGRADED, BY_HEALTHY, LAST_FAULT, RECOVERY};
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::results::{PoolRun, PoolSummary};
+use uwasa_sim_report::overlay::{Measured, Overlay, OverlayError, draw};
+use uwasa_sim_report::{ReportError, save_pool};
+use uwasa_sim_scenario::Scenario;
+
 use super::outcome::{Aftermath, Outcome, WriteFigures};
-use crate::report::overlay::{Measured, Overlay, OverlayError, draw};
-use crate::report::{ReportError, save_pool};
-use crate::results::history::Document;
-use crate::results::metric_table::{BY_DEGRADED, BY_HEALTHY, LAST_FAULT, RECOVERY};
-use crate::results::metrics::SeedResult;
-use crate::results::{PoolRun, PoolSummary};
-use crate::scenario::Scenario;
 
 pub fn write(
     scenario: &Scenario,

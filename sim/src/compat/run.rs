@@ -1,9 +1,10 @@
 //! The released module `run`, in which every run has the servers.
 
-use crate::engine::totals::Totals;
-use crate::run as current;
-pub use crate::run::{Options, Run};
-use crate::scenario::{Nanos, Spec};
+use uwasa_sim_engine::run as current;
+pub use uwasa_sim_engine::run::{Options, Run};
+use uwasa_sim_engine::totals::Totals;
+use uwasa_sim_scenario::{Nanos, Spec};
+
 use crate::whole::WHOLE;
 
 pub fn run(spec: &Spec, seed: u64, options: &Options<'_>) -> Run {

@@ -1,15 +1,16 @@
 //! The released module `runner`.
 
+use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::history::Document;
+use uwasa_sim_engine::results::metrics::{SeedResult, Writes};
+use uwasa_sim_engine::run::Run;
+use uwasa_sim_engine::run::memory::Footprint;
+pub use uwasa_sim_engine::run::memory::{Jobs, bytes_of, memory_available};
+use uwasa_sim_engine::run::runner::run_seeds;
+pub use uwasa_sim_engine::run::runner::{Progress, RunError};
+use uwasa_sim_scenario::Scenario;
+
 use super::world::{Federated, Recorded};
-use crate::results::PoolRun;
-use crate::results::history::Document;
-use crate::results::metrics::{SeedResult, Writes};
-use crate::run::Run;
-use crate::run::memory::Footprint;
-pub use crate::run::memory::{Jobs, bytes_of, memory_available};
-use crate::run::runner::run_seeds;
-pub use crate::run::runner::{Progress, RunError};
-use crate::scenario::Scenario;
 use crate::whole::WHOLE;
 
 pub type Played = (Recorded, Option<Writes>);

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::scenario::{Scenario, ScenarioErrors, Spec};
+use uwasa_sim_scenario::{Scenario, ScenarioErrors, Spec};
 
 pub const INVARIANTS: [&str; 18] = [
     "incarnation",

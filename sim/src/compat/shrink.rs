@@ -2,9 +2,10 @@
 
 use std::sync::atomic::AtomicBool;
 
+use uwasa_sim_commands::search::shrink as current;
+pub use uwasa_sim_commands::search::shrink::{Limits, ShrinkError, Step};
+
 use super::capsule::Capsule;
-use crate::search::shrink as current;
-pub use crate::search::shrink::{Limits, ShrinkError, Step};
 use crate::whole::WHOLE;
 
 pub fn shrink(

@@ -1,14 +1,17 @@
 //! The released module `swarm`.
 
-pub use crate::search::swarm::*;
+pub use uwasa_sim_commands::search::swarm::{
+    Bounds, Generated, Tally, Verdicts, document, generate, generate_any, generate_cluster,
+    generate_federation,
+};
 
 pub mod campaign {
     use std::sync::atomic::AtomicBool;
 
-    use crate::scenario::ScenarioErrors;
-    use crate::search::swarm::campaign as current;
-    pub use crate::search::swarm::campaign::{Broken, Limit, Outcome};
-    use crate::search::swarm::{Bounds, Generated, generate};
+    pub use uwasa_sim_commands::search::swarm::campaign::{Broken, Limit, Outcome};
+    use uwasa_sim_commands::search::swarm::{Bounds, Generated, campaign as current, generate};
+    use uwasa_sim_scenario::ScenarioErrors;
+
     use crate::whole::WHOLE;
 
     pub type Generator = fn(u64, &Bounds) -> Generated;
@@ -48,9 +51,10 @@ pub mod campaign {
 }
 
 pub mod trial {
-    use crate::scenario::Scenario;
-    use crate::search::swarm::trial as current;
-    pub use crate::search::swarm::trial::*;
+    use uwasa_sim_commands::search::swarm::trial as current;
+    pub use uwasa_sim_commands::search::swarm::trial::{Failure, PANIC, REPLAY, Trial};
+    use uwasa_sim_scenario::Scenario;
+
     use crate::whole::WHOLE;
 
     pub fn run_text(text: &str, seed: u64, invariant: &str) -> Option<Trial> {

@@ -3,16 +3,21 @@
 use std::marker::PhantomData;
 use std::path::Path;
 
-pub use super::methods::sweep::{Aftermath, Figures, Finished, Lines, Row, read};
-use crate::run::runner::Progress;
-use crate::scenario::{Nanos, Scenario, ScenarioErrors};
-use crate::study::sweep as current;
-pub use crate::study::sweep::*;
+pub use uwasa_sim_commands::compat::{Aftermath, Figures, Finished, Lines, Row, read};
+use uwasa_sim_commands::study::sweep as current;
+use uwasa_sim_commands::study::sweep::PlanSource;
+pub use uwasa_sim_commands::study::sweep::{
+    Axis, CSV, Done, Event, Gone, Grid, Invariant, MARKDOWN, Manifest, Order, Point, RESULTS,
+    Shard, Sizes, Store, SweepError, Verdict, merge,
+};
+use uwasa_sim_engine::run::runner::Progress;
+use uwasa_sim_scenario::{Nanos, Scenario, ScenarioErrors};
+
 use crate::whole::WHOLE;
 
 #[derive(Clone, Debug)]
 pub struct Plan {
-    source: PlanSource,
+    pub source: PlanSource,
     pub manifest: Manifest,
     pub largest: (u64, usize),
     pub durations: Vec<Nanos>,

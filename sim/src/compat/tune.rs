@@ -2,8 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::run::runner::Progress;
-pub use crate::study::tune::*;
+use uwasa_sim_commands::study::tune::write_with;
+pub use uwasa_sim_commands::study::tune::{
+    Answer, Ask, Guess, Pauses, Searched, Setting, Standing, Trial, Tried, TuneError, Tuned, WEEK,
+    Want, Wish, WriteError, agent_words, binomial_upper, default_detection, fresh_seeds, latency,
+    loss, pareto, poisson_upper, scenario, search,
+};
+use uwasa_sim_engine::run::runner::Progress;
 
 pub fn tune(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Tuned, TuneError> {
     search(ask, jobs, progress).map(|it| it.tuned)

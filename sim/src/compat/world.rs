@@ -5,21 +5,21 @@ use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
 
 use uwasa_core::node::Node;
+use uwasa_sim_engine::check::oracle::Oracle;
+use uwasa_sim_engine::fact::{Fact, Moment, ServerFact, WorldView};
+use uwasa_sim_engine::observer::Observer;
+use uwasa_sim_engine::results::Run;
+use uwasa_sim_engine::results::history::{Document, History};
+use uwasa_sim_engine::results::metrics::{Aftermath, Invariant, Route, SeedResult, Totals, Writes};
+use uwasa_sim_engine::run::{Options, monitor};
+pub use uwasa_sim_engine::world::disk;
+use uwasa_sim_engine::world::{self, Setup};
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Scenario, Spec};
 
 pub use super::check::replay;
 use super::fact::Listener;
 pub use super::fact::Watchers;
 use super::runner::{federated, played};
-use crate::check::oracle::Oracle;
-use crate::engine::fact::{Fact, Moment, ServerFact, WorldView};
-use crate::engine::observer::Observer;
-pub use crate::engine::world::disk;
-use crate::engine::world::{self, Setup};
-use crate::results::Run;
-use crate::results::history::{Document, History};
-use crate::results::metrics::{Aftermath, Invariant, Route, SeedResult, Totals, Writes};
-use crate::run::{Options, monitor};
-use crate::scenario::{Datacenter, Nanos, NodeIndex, Scenario, Spec};
 use crate::whole::WHOLE;
 
 type Progress<'a> = &'a mut dyn FnMut(Nanos);
@@ -42,7 +42,7 @@ pub struct Federated {
 fn run_spec(spec: &Spec, seed: u64, history: Option<usize>, progress: Progress<'_>) -> Run {
     let progress = RefCell::new(progress);
     let progress = |now| progress.borrow_mut()(now);
-    crate::run::run(
+    uwasa_sim_engine::run::run(
         spec,
         seed,
         &Options { plugin: WHOLE.plugin, unchecked: false, history, progress: Some(&progress) },

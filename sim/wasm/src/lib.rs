@@ -3,10 +3,12 @@
 
 use std::cell::RefCell;
 
-use uwasa_sim::play::Player;
+use uwasa_sim_library::LIBRARY;
+use uwasa_sim_play::Player;
+use uwasa_sim_servers::ServerPlugin;
 
 thread_local! {
-    static PLAYER: RefCell<Player> = RefCell::default();
+    static PLAYER: RefCell<Player> = RefCell::new(Player::new(&LIBRARY, &ServerPlugin, None));
     static BUFFER: RefCell<Vec<u8>> = RefCell::default();
 }
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use uwasa_core::time::duration_nanos;
+pub use uwasa_server_types::DownPolicy;
 
 use crate::acl::{Audit, Authorizer, DefaultPolicy, Identity, Secret};
 use crate::api::is_local;
 use crate::http::TokenKind;
 use crate::store::Store;
-pub use uwasa_server_types::DownPolicy;
 
 /// The tokens of an agent.
 pub type AgentTokens = BTreeMap<TokenKind, Secret>;

@@ -1,9 +1,9 @@
 //! `sim audit`: the gossip rules against Serf's, and the agents' `why` against the true cause.
 
 use clap::{Args, Subcommand};
+use uwasa_sim_base::{count, counted, grouped};
 
 use super::{Console, Exit, interrupt, start_threads};
-use crate::base::{count, counted, grouped};
 use crate::study::audit::{rules, why};
 
 const RULES_HELP: &str = "\

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use uwasa_sim_engine::results::outcome::Outcome;
+use uwasa_sim_scenario::config_files::Configured;
+
 use super::shrink;
 use crate::program::Program;
-use crate::results::outcome::Outcome;
-use crate::scenario::config_files::Configured;
 use crate::search::capsule::Capsule;
 use crate::search::swarm::document::Document;
 use crate::search::swarm::trial::{Failure, Trial, run_text};

@@ -4,11 +4,11 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use uwasa_sim_base::input::{self, InputError};
+use uwasa_sim_report::junit::{self, Suite, Verdict};
+use uwasa_sim_report::snapshot;
 
 use super::{Console, Exit};
-use crate::base::input::{self, InputError};
-use crate::report::junit::{self, Suite, Verdict};
-use crate::report::snapshot;
 
 #[derive(Debug, Args)]
 pub(super) struct JunitFlag {

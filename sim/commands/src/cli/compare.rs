@@ -6,18 +6,18 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_base::counted;
+use uwasa_sim_engine::results::metric_table::{RECOVERY, Unit};
+use uwasa_sim_engine::results::outcome::figure;
+use uwasa_sim_engine::run::Run;
+use uwasa_sim_scenario::Spec;
+use uwasa_sim_scenario::config_files::Configured;
 
 use super::config_flags::{ConfigFlags, announce};
 use super::run::Seeds;
 use super::simulate::Batch;
 use super::{Console, Exit, interrupt};
-use crate::base::counted;
 use crate::program::Program;
-use crate::results::metric_table::{RECOVERY, Unit};
-use crate::results::outcome::figure;
-use crate::run::Run;
-use crate::scenario::Spec;
-use crate::scenario::config_files::Configured;
 use crate::study::compare::{Comparison, PAIRS_WANTED};
 use crate::study::sweep::{Collector, RunRow};
 

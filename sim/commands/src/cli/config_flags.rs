@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use uwasa_core::collections::Order as _;
+use uwasa_sim_scenario::ScenarioErrors;
+use uwasa_sim_scenario::config_files::{Account, ConfigFiles, Configured};
 
 use super::Console;
 use crate::program::Program;
-use crate::scenario::ScenarioErrors;
-use crate::scenario::config_files::{Account, ConfigFiles, Configured};
 
 /// Flag, name of its value, and help.
 const FLAGS: [(&str, &str, &str); 2] = [

@@ -8,7 +8,7 @@ use uwasa_core::text::shown;
 use super::Exit;
 
 /// Standard output and standard error. A reader that goes away (`sim list | head -1`) ends the output, not the run.
-pub(crate) struct Console {
+pub struct Console {
     out: BufWriter<io::StdoutLock<'static>>,
     state: Output,
 }
@@ -25,7 +25,7 @@ impl Console {
     }
 
     /// One line on standard output, whatever the text holds.
-    pub(crate) fn line(&mut self, text: impl AsRef<str>) {
+    pub fn line(&mut self, text: impl AsRef<str>) {
         self.raw(&shown(text.as_ref().trim_end(), ""));
     }
 
@@ -47,7 +47,7 @@ impl Console {
     }
 
     /// Shows what was written so far.
-    pub(crate) fn flush(&mut self) {
+    pub fn flush(&mut self) {
         if let Output::Open = self.state {
             let flushed = self.out.flush();
             self.note(flushed);
@@ -55,14 +55,14 @@ impl Console {
     }
 
     /// One line on standard error, after everything on standard output.
-    pub(crate) fn error(&mut self, text: impl AsRef<str>) {
+    pub fn error(&mut self, text: impl AsRef<str>) {
         self.flush();
         // A closed standard error cannot be reported.
         let _closed = writeln!(io::stderr().lock(), "{}", shown(text.as_ref(), ""));
     }
 
     /// A text of several lines on standard error, as [`Console::lines`].
-    pub(crate) fn errors(&mut self, text: &str) {
+    pub fn errors(&mut self, text: &str) {
         text.lines().for_each(|line| self.error(line));
     }
 

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use uwasa_core::recording::{RING_BYTES_MAX, Recording, is_recording};
 use uwasa_core::text::shown;
+use uwasa_sim_base::{counted, grouped, input};
+use uwasa_sim_engine::results::history::Document;
+use uwasa_sim_report::flight::{self, Summary};
 
 use super::{Console, Exit};
-use crate::base::{counted, grouped, input};
-use crate::report::flight::{self, Summary};
-use crate::results::history::Document;
 use crate::search::swarm::trial::caught;
 
 /// Most members that the terminal lists.

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use uwasa_core::collections::Order as _;
+use uwasa_sim_base::{counted, grouped};
+use uwasa_sim_scenario::{FOLDER, Library, Spec, format_duration};
 
 use super::{Console, Exit};
-use crate::base::{counted, grouped};
 use crate::program::Program;
-use crate::scenario::{FOLDER, Library, Spec, format_duration};
 
 /// Arguments of `sim list`.
 #[derive(Debug, Args)]

@@ -5,7 +5,7 @@ mod capsules;
 mod ci;
 mod compare;
 mod config_flags;
-pub(crate) mod console;
+pub mod console;
 mod flight;
 mod interrupt;
 mod list;
@@ -13,7 +13,7 @@ mod merge;
 mod needs;
 mod overlay;
 mod papers;
-pub(crate) mod play;
+pub mod play;
 mod progress;
 mod replay;
 mod run;
@@ -29,15 +29,15 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use uwasa_sim_scenario::config_files::Configured;
 
 use self::config_flags::ConfigFlags;
 use self::console::Console;
 use crate::program::Program;
-use crate::scenario::config_files::Configured;
 
 /// How a verb ended. Ordered from best to worst; several files give the worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Exit {
+pub enum Exit {
     /// Done, and every expectation met.
     Met = 0,
     /// An expectation was missed.
@@ -115,7 +115,7 @@ impl Sets {
 }
 
 /// The command line of this process.
-pub(crate) struct Invocation {
+pub struct Invocation {
     verb: Verb,
     program: &'static Program,
 }
@@ -123,7 +123,7 @@ pub(crate) struct Invocation {
 impl Invocation {
     /// # Errors
     /// The exit code, after the help, the version or a usage error has been printed.
-    pub(crate) fn parse(program: &'static Program) -> Result<Self, ExitCode> {
+    pub fn parse(program: &'static Program) -> Result<Self, ExitCode> {
         let version = format!("{} (commit {})", env!("CARGO_PKG_VERSION"), program.commit);
         let matches = Cli::command().long_version(&*version.leak()).try_get_matches();
         match matches.and_then(|it| Cli::from_arg_matches(&it)) {
@@ -138,7 +138,7 @@ impl Invocation {
     }
 
     /// Runs the command. A program without servers must ask [`Self::needs_servers`] first.
-    pub(crate) fn run(self, play: Option<play::Play>) -> ExitCode {
+    pub fn run(self, play: Option<play::Play>) -> ExitCode {
         let (program, mut console) = (self.program, Console::new());
         let exit = match self.verb {
             Verb::Run(args) => run::run(&args, program, &mut console),

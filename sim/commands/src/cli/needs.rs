@@ -4,14 +4,15 @@
 
 use std::path::Path;
 
+use uwasa_sim_scenario::Spec;
+
 use super::sweep::SweepArgs;
 use super::{Invocation, Sets, Verb};
-use crate::scenario::Spec;
 use crate::search::capsule::Capsule;
 
 impl Invocation {
     /// Whether it would run servers, or read the configuration files of agents.
-    pub(crate) fn needs_servers(&self) -> bool {
+    pub fn needs_servers(&self) -> bool {
         match &self.verb {
             Verb::Run(args) => args.files.iter().any(|file| self.is_for_servers(file, &args.sets)),
             Verb::Validate(args) => !args.sets.config.is_empty(),

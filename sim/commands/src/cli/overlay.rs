@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use uwasa_sim_base::folder;
+use uwasa_sim_report::overlay::{self, Measured, OverlayError};
 
 use super::run::Seeds;
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, interrupt, load_one};
-use crate::base::folder;
 use crate::program::Program;
-use crate::report::overlay::{self, Measured, OverlayError};
 
 /// Arguments of `sim overlay`.
 #[derive(Debug, Args)]

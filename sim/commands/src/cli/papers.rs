@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use uwasa_sim_base::folder;
 
 use super::{Console, Exit, interrupt};
-use crate::base::folder;
 use crate::program::Program;
 use crate::study::papers::{self, Effort, Paper, PapersError};
 

@@ -22,13 +22,13 @@ Exit codes:
 /// Arguments of `sim play`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub(crate) struct PlayArgs {
+pub struct PlayArgs {
     /// Scenario file or name to open with; the page never changes the file
     #[arg(value_name = "SCENARIO")]
-    pub(crate) scenario: Option<PathBuf>,
+    pub scenario: Option<PathBuf>,
     /// Port on 127.0.0.1; 0 takes a free one
     #[arg(long, default_value_t = 7980)]
-    pub(crate) port: u16,
+    pub port: u16,
 }
 
 /// The implementation of the command.

@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use uwasa_core::text;
-
-use crate::base::{real_time, seconds};
-use crate::run::runner::Progress;
-use crate::scenario::Nanos;
+use uwasa_sim_base::{real_time, seconds};
+use uwasa_sim_engine::run::runner::Progress;
+use uwasa_sim_scenario::Nanos;
 
 const BAR_PERIOD: Duration = Duration::from_millis(100);
 const LINE_PERIOD: Duration = Duration::from_secs(5);

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use uwasa_sim_base::counted;
+use uwasa_sim_report::terminal;
+use uwasa_sim_scenario::{Nanos, Spec, format_duration};
 
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, config_flags, flight};
-use crate::base::counted;
 use crate::program::Program;
-use crate::report::terminal;
-use crate::scenario::{Nanos, Spec, format_duration};
 use crate::search::capsule::Capsule;
 use crate::search::swarm::trial::{REPLAY, Trial};
 

@@ -7,18 +7,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use clap::Args;
 use serde_json::{Value, json, to_value};
 use uwasa_core::collections::Order as _;
+use uwasa_sim_base::folder;
+use uwasa_sim_engine::results::{PoolSummary, Summary, history};
+use uwasa_sim_engine::run;
+use uwasa_sim_report as report;
+use uwasa_sim_report::junit::{Suite, Verdict};
+use uwasa_sim_report::{snapshot, terminal};
+use uwasa_sim_scenario::config_files::{Account, Configured};
+use uwasa_sim_scenario::{Spec, parse_seeds};
 
 use super::ci::{JunitFlag, Snapshot, SnapshotFlags};
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, capsules, config_flags, interrupt, load_all};
-use crate::base::folder;
 use crate::program::Program;
-use crate::report::junit::{Suite, Verdict};
-use crate::report::{snapshot, terminal};
-use crate::results::{PoolSummary, Summary, history};
-use crate::scenario::config_files::{Account, Configured};
-use crate::scenario::{Spec, parse_seeds};
-use crate::{report, run};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -5,11 +5,11 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use uwasa_sim_base::{counted, folder, grouped};
+use uwasa_sim_scenario::{Spec, format_duration};
 
 use super::{Console, Exit, interrupt};
-use crate::base::{counted, folder, grouped};
 use crate::program::Program;
-use crate::scenario::{Spec, format_duration};
 use crate::search::capsule::{Capsule, size};
 use crate::search::shrink::{Limits, Step, shrink_until as make_smaller};
 

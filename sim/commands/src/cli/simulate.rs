@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
+use uwasa_sim_base::counted;
+use uwasa_sim_engine::results::Summary;
+use uwasa_sim_engine::results::outcome::{Note, Timing};
+use uwasa_sim_engine::run::Run;
+use uwasa_sim_engine::run::memory::Footprint;
+use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_engine::run::runner::run_seeds;
+use uwasa_sim_scenario::Spec;
+
 use super::{Console, Exit, progress};
-use crate::base::counted;
-use crate::results::Summary;
-use crate::results::outcome::{Note, Timing};
-use crate::run::Run;
-use crate::run::memory::Footprint;
-use crate::run::plugin::Plugin;
-use crate::run::runner::run_seeds;
-use crate::scenario::Spec;
 
 /// How a command runs seeds.
 pub(super) struct Batch<'a> {

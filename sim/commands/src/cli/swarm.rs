@@ -8,17 +8,17 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
+use uwasa_sim_base::{counted, folder, grouped, nanos_text};
+use uwasa_sim_engine::check::Excuse;
+use uwasa_sim_engine::run::memory::Footprint;
+use uwasa_sim_report::invariants::off_lines;
+use uwasa_sim_report::junit::{Suite, Verdict};
+use uwasa_sim_scenario::{Nanos, parse_duration};
 
 use super::capsules::file_name;
 use super::ci::JunitFlag;
 use super::{Console, Exit, Sets, interrupt, load_one, shrink};
-use crate::base::{counted, folder, grouped, nanos_text};
-use crate::check::Excuse;
 use crate::program::Program;
-use crate::report::invariants::off_lines;
-use crate::report::junit::{Suite, Verdict};
-use crate::run::memory::Footprint;
-use crate::scenario::{Nanos, parse_duration};
 use crate::search::capsule::Capsule;
 use crate::search::swarm::campaign::{Broken, Campaign, Limit, Outcome};
 use crate::search::swarm::target::Target;

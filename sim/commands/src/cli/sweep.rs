@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use uwasa_sim_base::counted;
+use uwasa_sim_engine::run::memory::Footprint;
+use uwasa_sim_engine::run::runner::Progress;
 
 use super::run::Seeds;
 use super::{Console, Exit, Sets, interrupt, load_one, progress};
-use crate::base::counted;
 use crate::program::Program;
-use crate::run::memory::Footprint;
-use crate::run::runner::Progress;
 use crate::study::sweep::{Axis, Grid, Order, Plan, Shard, Sweep, SweepError};
 
 const EXAMPLES: &str = "\

@@ -5,14 +5,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use clap::Args;
+use uwasa_sim_base::{counted, folder, grouped, shell_word};
+use uwasa_sim_engine::results::outcome::figure;
+use uwasa_sim_engine::run::memory::{Footprint, bytes_of};
+use uwasa_sim_engine::run::runner::Progress;
+use uwasa_sim_scenario::Nanos;
 
 use super::run::Seeds;
 use super::{Console, Exit, interrupt, progress};
-use crate::base::{counted, folder, grouped, shell_word};
-use crate::results::outcome::figure;
-use crate::run::memory::{Footprint, bytes_of};
-use crate::run::runner::Progress;
-use crate::scenario::Nanos;
 use crate::study::tune::{
     Ask, Pauses, Searched, Standing, TuneError, Tuned, Want, Wish, agent_words, default_detection,
     latency, loss, search, write_with,

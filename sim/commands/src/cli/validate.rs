@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use uwasa_sim_base::counted;
+use uwasa_sim_scenario::config_files::Configured;
+use uwasa_sim_scenario::format_duration;
 
 use super::{Console, Exit, Sets, config_flags};
-use crate::base::counted;
 use crate::program::Program;
-use crate::scenario::config_files::Configured;
-use crate::scenario::format_duration;
 
 /// Arguments of `sim validate`.
 #[derive(Debug, Args)]

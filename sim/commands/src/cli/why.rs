@@ -6,20 +6,19 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use serde_json::Value;
+use uwasa_sim_base::input::{self, InputError};
+use uwasa_sim_engine::results::history;
+use uwasa_sim_engine::results::history::document::{Document, FILE};
+use uwasa_sim_engine::results::history::locks::tenures;
+use uwasa_sim_engine::results::metrics::servers::ServerHistory;
+use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_report::why::chain::{Choice, Run};
+use uwasa_sim_report::why::leaders::WhyLeader;
+use uwasa_sim_report::why::{Why, locks, services};
+use uwasa_sim_scenario::{in_zone, parse_duration};
 
 use super::{Console, Exit, Sets, load_one};
-use crate::base::input::{self, InputError};
 use crate::program::Program;
-use crate::report::why::chain::{Choice, Run};
-use crate::report::why::leaders::WhyLeader;
-use crate::report::why::{Why, locks, services};
-use crate::results::history;
-use crate::results::history::document::{Document, FILE};
-use crate::results::history::locks::tenures;
-use crate::results::metrics::servers::ServerHistory;
-use crate::results::outcome::in_zone;
-use crate::run::{Options, run};
-use crate::scenario::parse_duration;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -117,8 +116,8 @@ pub(super) fn why(args: &WhyArgs, program: &Program, console: &mut Console) -> E
     if let Some(at) = at.filter(|at| *at > document.duration) {
         console.error(format!(
             "--at {} is after the end of the run at {}",
-            crate::report::why::seconds(at),
-            crate::report::why::seconds(document.duration)
+            uwasa_sim_report::why::seconds(at),
+            uwasa_sim_report::why::seconds(document.duration)
         ));
         return Exit::Input;
     }

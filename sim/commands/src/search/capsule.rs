@@ -5,9 +5,9 @@ use std::path::Path;
 use serde::Deserialize;
 use thiserror::Error;
 use toml::{Table, Value};
+use uwasa_sim_base::input::other_version;
+use uwasa_sim_scenario::{LATER_RULES, Nanos, format_duration};
 
-use crate::base::input::other_version;
-use crate::scenario::{LATER_RULES, Nanos, format_duration};
 use crate::search::swarm::document::Document;
 use crate::search::swarm::trial::Failure;
 
@@ -204,7 +204,7 @@ fn with_later_rules(scenario: &str, is_today: bool) -> String {
 /// How large a scenario text is: hosts, `[[fault]]` blocks, and virtual time; `None`: the parser refuses it.
 #[must_use]
 pub fn size(text: &str) -> Option<(usize, usize, Nanos)> {
-    let spec = crate::scenario::Spec::parse(text, Path::new("capsule.toml"), &[]).ok()?;
+    let spec = uwasa_sim_scenario::Spec::parse(text, Path::new("capsule.toml"), &[]).ok()?;
     let document = Document::parse(text).ok()?;
     let faults = document.parts().iter().map(|part| part.blocks("fault").count()).sum();
     Some((spec.hosts_len(), faults, spec.root().duration))
@@ -233,7 +233,7 @@ mod tests {
     fn a_capsule_runs_with_the_rules_of_the_build_that_wrote_it() {
         let is_legacy = |capsule: &Capsule| {
             let text = capsule.runnable_scenario();
-            let scenario = crate::scenario::parse(&text, Path::new("capsule.toml"), &[]);
+            let scenario = uwasa_sim_scenario::parse(&text, Path::new("capsule.toml"), &[]);
             scenario.expect("a scenario").config.rules().legacy_rules
         };
         for config in

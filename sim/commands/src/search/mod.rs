@@ -1,5 +1,5 @@
 //! The search for bugs: random scenarios, shrinking, and capsules that reproduce a failure.
 
-pub(crate) mod capsule;
-pub(crate) mod shrink;
-pub(crate) mod swarm;
+pub mod capsule;
+pub mod shrink;
+pub mod swarm;

@@ -8,10 +8,10 @@ use std::cmp::Ordering;
 
 use serde::Serialize;
 use uwasa_core::rng::Rng;
+use uwasa_sim_base::count;
+use uwasa_sim_engine::results::metric_table::Unit;
+use uwasa_sim_engine::results::outcome::Quantiles;
 
-use crate::base::count;
-use crate::results::metric_table::Unit;
-use crate::results::outcome::Quantiles;
 use crate::study::sweep::{Name, Series};
 
 /// Resamples of the bootstrap.
@@ -64,11 +64,11 @@ pub struct Effect {
 
 /// The result of a comparison.
 #[derive(Serialize)]
-pub(crate) struct Comparison {
-    pub(crate) metrics: Vec<Metric>,
+pub struct Comparison {
+    pub metrics: Vec<Metric>,
     /// The names of the figures that only one side has.
-    pub(crate) only_a: Vec<String>,
-    pub(crate) only_b: Vec<String>,
+    pub only_a: Vec<String>,
+    pub only_b: Vec<String>,
     /// The name of each of `metrics`.
     #[serde(skip)]
     pub(crate) names: Vec<Name>,
@@ -76,7 +76,7 @@ pub(crate) struct Comparison {
 
 impl Comparison {
     /// `a` and `b` have the series of each run, for the same seeds in the same order.
-    pub(crate) fn of(a: &[Vec<Series>], b: &[Vec<Series>]) -> Self {
+    pub fn of(a: &[Vec<Series>], b: &[Vec<Series>]) -> Self {
         let (mut metrics, mut names, mut only_a) = (Vec::new(), Vec::new(), Vec::new());
         let mut b = per_seed(b);
         for Series { name, unit, samples } in per_seed(a) {

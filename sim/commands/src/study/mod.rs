@@ -1,7 +1,7 @@
 //! Studies over many runs: sweeps, comparisons, tuning, published experiments and audits.
 
 pub(crate) mod audit;
-pub(crate) mod compare;
-pub(crate) mod papers;
-pub(crate) mod sweep;
-pub(crate) mod tune;
+pub mod compare;
+pub mod papers;
+pub mod sweep;
+pub mod tune;

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use uwasa_core::collections::Order as _;
+use uwasa_sim_scenario::Nanos;
+use uwasa_sim_scenario::invariants::INVARIANTS;
 
 use super::Finding;
-use crate::scenario::Nanos;
-use crate::scenario::invariants::INVARIANTS;
 
-pub(crate) const UNCHECKED: &str = "`unchecked` in the scenario";
-pub(crate) const WRONG_CLOCK: &str = "a clock fault on a server";
+pub const UNCHECKED: &str = "`unchecked` in the scenario";
+pub const WRONG_CLOCK: &str = "a clock fault on a server";
 pub(super) const TOO_LARGE: &str = "more than 1,000 nodes";
 
 /// Virtual time by invariant, summed over gossip pools and runs.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Excuses {
+pub struct Excuses {
     /// For how long each invariant applied.
     applied: BTreeMap<&'static str, u128>,
     /// By invariant and reason.
@@ -24,16 +24,16 @@ pub(crate) struct Excuses {
 
 /// One reason for which one checker was off.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
-pub(crate) struct Excuse {
-    pub(crate) invariant: &'static str,
-    pub(crate) reason: &'static str,
+pub struct Excuse {
+    pub invariant: &'static str,
+    pub reason: &'static str,
     /// Of the time in which the invariant applied; above 0 and at most 1.
-    pub(crate) share: f64,
+    pub share: f64,
 }
 
 impl Excuses {
     /// Adds a checker at the end of a run of this length.
-    pub(crate) fn record(&mut self, name: &'static str, finding: &Finding, length: Nanos) {
+    pub fn record(&mut self, name: &'static str, finding: &Finding, length: Nanos) {
         *self.applied.entry(name).or_default() += u128::from(length);
         for &(reason, time) in &finding.excused {
             *self.off.entry((name, reason)).or_default() += u128::from(time.min(length));
@@ -41,19 +41,19 @@ impl Excuses {
     }
 
     /// Adds a checker that did not run at all.
-    pub(crate) fn record_off(&mut self, name: &'static str, reason: &'static str, length: Nanos) {
+    pub fn record_off(&mut self, name: &'static str, reason: &'static str, length: Nanos) {
         let mut finding = Finding::default();
         finding.excuse(reason, length);
         self.record(name, &finding, length);
     }
 
-    pub(crate) fn add(&mut self, other: &Self) {
+    pub fn add(&mut self, other: &Self) {
         other.applied.iter().for_each(|(key, time)| *self.applied.entry(key).or_default() += time);
         other.off.iter().for_each(|(key, time)| *self.off.entry(*key).or_default() += time);
     }
 
     /// In the order of verdicts.
-    pub(crate) fn shares(&self) -> Vec<Excuse> {
+    pub fn shares(&self) -> Vec<Excuse> {
         let mut all = Vec::new();
         for (&(invariant, reason), time) in self.off.iter().filter(|(_, time)| **time > 0) {
             // Rounded up, so that no excuse reads as 0.

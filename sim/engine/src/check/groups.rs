@@ -6,10 +6,10 @@ use uwasa_core::config::StateRules;
 use uwasa_core::pool::{NodeId, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::MemberStatus;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::phase::{Phase, Process};
-use crate::engine::fact::{Moment, WorldView};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::{Moment, WorldView};
 
 /// So long after its start, plus one attempt to connect, a node may know a name from its snapshot without having a record of it.
 const RESTORING: Nanos = 15 * SECOND;
@@ -134,9 +134,10 @@ fn unite(roots: &mut [u32], one: u32, other: u32) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_scenario::Spec;
+
     use crate::check::Standing;
     use crate::run::{Options, run};
-    use crate::scenario::Spec;
 
     const RESTART_WHILE_SPLIT: &str = "
 title = 't'

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Servers, Verb};
 
-use crate::engine::fact::{HostState, Moment, ServerFact, SessionEnd};
-use crate::scenario::{Nanos, NodeIndex, Servers, Verb};
+use crate::fact::{HostState, Moment, ServerFact, SessionEnd};
 
 /// Why the manual does not promise that a holder has stopped before the next one begins.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Cause {
+pub enum Cause {
     Paused,
     ShortLockDelay,
     SemaphoreSessionEnded,
@@ -19,7 +19,7 @@ pub(crate) enum Cause {
 }
 
 impl Cause {
-    pub(crate) const fn words(self) -> &'static str {
+    pub const fn words(self) -> &'static str {
         match self {
             Self::Paused => "a paused holder",
             Self::ShortLockDelay => {
@@ -35,7 +35,7 @@ impl Cause {
 }
 
 /// What the facts about locks do not tell.
-pub(crate) trait Circumstances {
+pub trait Circumstances {
     /// Whether another state store than the present one may have answered a request that began then.
     fn is_replaced(&self, began: Nanos) -> bool;
     /// Whether the clock of a server has been wrong since then. Applications always have the true time.
@@ -44,22 +44,22 @@ pub(crate) trait Circumstances {
 
 /// A client, and its latest session.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Contender {
-    pub(crate) host: NodeIndex,
+pub struct Contender {
+    pub host: NodeIndex,
     ttl: Nanos,
     lock_delay: Nanos,
     asked: Nanos,
     /// When it began to work.
-    pub(crate) since: Nanos,
+    pub since: Nanos,
     /// A TTL after its last renewal.
-    pub(crate) until: Nanos,
+    pub until: Nanos,
     /// When the session left the state store.
-    pub(crate) gone: Option<Nanos>,
+    pub gone: Option<Nanos>,
     has_expired: bool,
 }
 
 #[derive(Debug)]
-pub(crate) struct Holders {
+pub struct Holders {
     limits: BTreeMap<u32, u32>,
     clients: Vec<Contender>,
     /// By lock and client.
@@ -69,7 +69,7 @@ pub(crate) struct Holders {
 }
 
 impl Holders {
-    pub(crate) fn new(plan: &Servers) -> Self {
+    pub fn new(plan: &Servers) -> Self {
         let clients = plan.clients.iter().flat_map(|group| {
             let ttl = if let Verb::Lock { ttl, .. } = group.verb { ttl } else { 0 };
             let lock_delay = group.session.lock_delay;
@@ -85,11 +85,7 @@ impl Holders {
     }
 
     /// Returns the lock under which a client has begun or stopped to work.
-    pub(crate) fn observe(
-        &mut self,
-        Moment { at, node }: Moment,
-        fact: &ServerFact,
-    ) -> Option<u32> {
+    pub fn observe(&mut self, Moment { at, node }: Moment, fact: &ServerFact) -> Option<u32> {
         match *fact {
             ServerFact::Host(HostState::Paused) => _ = self.paused_until.insert(node, Nanos::MAX),
             ServerFact::Host(_) => {
@@ -119,20 +115,20 @@ impl Holders {
         None
     }
 
-    pub(crate) fn limit(&self, lock: u32) -> usize {
+    pub fn limit(&self, lock: u32) -> usize {
         self.limits[&lock] as usize
     }
 
-    pub(crate) fn workers(&self, lock: u32) -> impl Iterator<Item = &Contender> {
+    pub fn workers(&self, lock: u32) -> impl Iterator<Item = &Contender> {
         self.working.range((lock, 0)..=(lock, u32::MAX)).map(|(_, it)| &self.clients[*it as usize])
     }
 
-    pub(crate) fn is_paused(&self, worker: &Contender, at: Nanos) -> bool {
+    pub fn is_paused(&self, worker: &Contender, at: Nanos) -> bool {
         self.paused_until.get(&worker.host).is_some_and(|end| at <= *end)
     }
 
     /// Why another client may take the place of this worker now.
-    pub(crate) fn cause(
+    pub fn cause(
         &self,
         lock: u32,
         worker: &Contender,
@@ -157,7 +153,7 @@ impl Holders {
     }
 
     /// Whether more clients work under a lock than the manual allows.
-    pub(crate) fn is_broken(&self, lock: u32, at: Nanos, around: &dyn Circumstances) -> bool {
+    pub fn is_broken(&self, lock: u32, at: Nanos, around: &dyn Circumstances) -> bool {
         self.workers(lock).filter(|it| self.cause(lock, it, at, around).is_none()).count()
             > self.limit(lock)
     }

@@ -20,8 +20,9 @@ mod resurrection;
 mod self_view;
 mod tombstone;
 
+use uwasa_sim_scenario::Scenario;
+
 use super::GossipChecker;
-use crate::scenario::Scenario;
 
 pub(super) fn checker(name: &str, scenario: &Scenario) -> Box<dyn GossipChecker> {
     match name {

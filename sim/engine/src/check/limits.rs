@@ -14,9 +14,9 @@
 //! Under loss, gossip is not relied on at all: `network.rs` gives the number of periods that push/pull needs alone.
 
 use uwasa_core::math::{push_pull_interval, retransmit_limit, suspicion_timeout};
+use uwasa_sim_scenario::{Nanos, Scenario};
 
 use super::network::Quality;
-use crate::scenario::{Nanos, Scenario};
 
 /// Rounds after which some node has probed a given member, whatever the size of the cluster.
 const ROUNDS_MAX: u64 = 30;
@@ -129,8 +129,9 @@ impl Limits {
 mod tests {
     use std::path::Path;
 
+    use uwasa_sim_scenario::parse;
+
     use super::*;
-    use crate::scenario::parse;
 
     fn limits(config: &str, nodes: usize) -> Option<Limits> {
         let text =

@@ -9,13 +9,13 @@
     reason = "a checker gets the kinds of facts it names, and picks what it wants of them"
 )]
 
-pub(crate) mod excuses;
+pub mod excuses;
 mod groups;
-pub(crate) mod holders;
+pub mod holders;
 mod invariants;
 pub mod limits;
 mod network;
-pub(crate) mod oracle;
+pub mod oracle;
 mod pairs;
 pub mod phase;
 mod places;
@@ -27,15 +27,13 @@ mod verdict;
 mod views;
 
 use uwasa_core::trace::Trace;
+use uwasa_sim_scenario::invariants::{Definition, INVARIANTS, Scope};
+use uwasa_sim_scenario::{Datacenter, Nanos};
 
-#[doc(hidden)]
-pub use crate::compat::check::*;
-use crate::engine::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
-use crate::scenario::invariants::{Definition, INVARIANTS, Scope};
-use crate::scenario::{Datacenter, Nanos};
-pub(crate) use excuses::{Excuse, Excuses};
+use crate::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
+pub use excuses::{Excuse, Excuses};
 use phase::Phase;
-pub(crate) use rare::RareStates;
+pub use rare::RareStates;
 use tampering::Topic;
 pub use verdict::{Invariant, Standing, Violation};
 
@@ -45,9 +43,9 @@ pub const PAIRS_NODES_MAX: usize = 1_000;
 /// What a checker has found so far.
 #[derive(Clone, Debug, Default)]
 pub struct Finding {
-    pub(crate) exercised: u64,
-    pub(crate) violations: u64,
-    pub(crate) first: Option<Violation>,
+    pub exercised: u64,
+    pub violations: u64,
+    pub first: Option<Violation>,
     /// For how long the checker was off, by reason.
     excused: Vec<(&'static str, Nanos)>,
 }
@@ -67,7 +65,7 @@ impl Finding {
     }
 
     /// The checker was off for this long.
-    pub(crate) fn excuse(&mut self, reason: &'static str, time: Nanos) {
+    pub fn excuse(&mut self, reason: &'static str, time: Nanos) {
         match self.excused.iter_mut().find(|it| it.0 == reason) {
             Some((_, total)) => *total = total.saturating_add(time),
             None => self.excused.extend((time > 0).then_some((reason, time))),
@@ -82,7 +80,7 @@ impl Finding {
         }
     }
 
-    pub(crate) fn verdict(self, name: &'static str) -> Invariant {
+    pub fn verdict(self, name: &'static str) -> Invariant {
         let standing = self.standing();
         let Self { exercised, violations, first, .. } = self;
         Invariant { name, standing, exercised, violations, first }
@@ -214,7 +212,7 @@ trait GossipChecker: std::fmt::Debug + Send {
 }
 
 /// The checkers of a world's application, which a plugin brings.
-pub(crate) trait ServerCheckers: std::fmt::Debug + Send {
+pub trait ServerCheckers: std::fmt::Debug + Send {
     /// Observes a fact of gossip.
     fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>);
 
@@ -226,8 +224,8 @@ pub(crate) trait ServerCheckers: std::fmt::Debug + Send {
 }
 
 /// What checkers remember. Nothing depends on the order of entries; the hasher is fixed all the same.
-pub(crate) type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::FixedState>;
-pub(crate) type Set<K> = hashbrown::HashSet<K, foldhash::fast::FixedState>;
+pub type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::FixedState>;
+pub type Set<K> = hashbrown::HashSet<K, foldhash::fast::FixedState>;
 
 /// The names of all invariants, in the order of verdicts.
 #[must_use]
@@ -236,7 +234,7 @@ pub fn names() -> Vec<&'static str> {
 }
 
 /// The names of those that apply to a datacenter. For the WAN pool, those of the whole federation.
-pub(crate) fn names_for(datacenter: &Datacenter) -> Vec<&'static str> {
+pub fn names_for(datacenter: &Datacenter) -> Vec<&'static str> {
     let applies = |scope| match scope {
         Scope::Gossip | Scope::Pairs => true,
         Scope::Strangers => datacenter.has_strangers(),
@@ -250,20 +248,20 @@ pub(crate) fn names_for(datacenter: &Datacenter) -> Vec<&'static str> {
 }
 
 /// What an invariant states, in one sentence; empty for an unknown name.
-pub(crate) fn statement_of(name: &str) -> &'static str {
+pub fn statement_of(name: &str) -> &'static str {
     INVARIANTS.iter().find(|it| it.name == name).map_or("", |it| it.statement)
 }
 
 /// The checker of one invariant during a run.
 #[derive(Debug)]
-pub(crate) struct Active<C: ?Sized> {
-    pub(crate) name: &'static str,
-    pub(crate) checker: Box<C>,
-    pub(crate) finding: Finding,
+pub struct Active<C: ?Sized> {
+    pub name: &'static str,
+    pub checker: Box<C>,
+    pub finding: Finding,
 }
 
 /// The checkers that `build` makes for the `wanted` invariants.
-pub(crate) fn activate<C: ?Sized>(
+pub fn activate<C: ?Sized>(
     wanted: &dyn Fn(&str) -> bool,
     build: impl Fn(&str, Scope) -> Option<Box<C>>,
 ) -> Vec<Active<C>> {
@@ -296,7 +294,7 @@ impl Invariants {
         Self::only(datacenter, servers, &|name| datacenter.checks(name))
     }
 
-    pub(crate) fn only(
+    pub fn only(
         datacenter: &Datacenter,
         servers: Option<Box<dyn ServerCheckers>>,
         wanted: &dyn Fn(&str) -> bool,
@@ -326,7 +324,7 @@ impl Invariants {
         Self { off: off.collect(), gossip, servers, by_kind, phase: Phase::new(datacenter) }
     }
 
-    pub(crate) fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
+    pub fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         let kind = Kind::of(fact);
         self.phase.observe(kind, moment, fact, world);
         let stage = Stage { scene: world, phase: &self.phase };
@@ -339,7 +337,7 @@ impl Invariants {
         }
     }
 
-    pub(crate) fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
+    pub fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
         if let Some(servers) = &mut self.servers {
             servers.observe_server(moment, fact);
         }
@@ -350,7 +348,7 @@ impl Invariants {
     }
 
     /// The verdicts if the run ends at this time.
-    pub(crate) fn judge(&mut self, at: Nanos, world: WorldView<'_>) -> Vec<Invariant> {
+    pub fn judge(&mut self, at: Nanos, world: WorldView<'_>) -> Vec<Invariant> {
         self.account(at, world).0
     }
 
@@ -374,6 +372,6 @@ impl Invariants {
 }
 
 /// A time in whole seconds, for messages.
-pub(crate) fn seconds(time: Nanos) -> String {
+pub fn seconds(time: Nanos) -> String {
     format!("{} s", time / uwasa_core::time::SECOND)
 }

@@ -1,9 +1,9 @@
 //! How reliable a scenario's network is between faults, and how many attempts the protocol may need on it.
 
 use uwasa_core::time::duration_nanos;
+use uwasa_sim_scenario::{Latency, Link, Nanos, Scenario};
 
-use crate::engine::net::{CONNECT_RTO, DATA_RTO};
-use crate::scenario::{Latency, Link, Nanos, Scenario};
+use crate::net::{CONNECT_RTO, DATA_RTO};
 
 /// The accepted chance that a correct protocol misses one deadline. A run with 1,000 deadlines stays below 10^-6.
 const RISK: f64 = 1e-9;

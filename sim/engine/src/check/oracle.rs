@@ -24,10 +24,10 @@ pub use series::{ByteSeries, Curve};
 use uwasa_core::node::Node;
 use uwasa_core::rng::Rng;
 use uwasa_core::trace::{Cause, MemberState, Trace};
+use uwasa_sim_scenario::{ExpectKind, Fault, Nanos, NodeIndex, Scenario};
 
-use crate::engine::fact::WorldView;
-use crate::engine::net::Fabric;
-use crate::scenario::{ExpectKind, Fault, Nanos, NodeIndex, Scenario};
+use crate::fact::WorldView;
+use crate::net::Fabric;
 use degraded::Degraded;
 use measurements::{Aftermath, Departure, FalseFailure};
 use recovery::Recovery;

@@ -1,8 +1,7 @@
 //! What a checker keeps about each observer's record of each subject.
 
 use uwasa_core::pool::NodeId;
-
-use crate::base::NodeIndex;
+use uwasa_sim_base::NodeIndex;
 
 /// An observer and a subject.
 type Pair = (NodeIndex, NodeId);

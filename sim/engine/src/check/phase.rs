@@ -11,15 +11,15 @@ use std::net::SocketAddr;
 use uwasa_core::command::{Command, KeyOp, OpError, Reply};
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, Trace};
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, Start};
 
 use super::groups::Groups;
 use super::limits::Limits;
 use super::network::Quality;
 use super::tampering::Tampering;
 use super::{Finding, Kind, Map, PAIRS_NODES_MAX, Set};
-use crate::engine::clock::Clock;
-use crate::engine::fact::{Arrived, End, Fact, GroundTruth, Moment, WorldView};
-use crate::scenario::{FaultKind, Nanos, NodeIndex, Scenario, Start};
+use crate::clock::Clock;
+use crate::fact::{Arrived, End, Fact, GroundTruth, Moment, WorldView};
 
 /// When after a disturbance it is noted who knows whom: after what happened in the same instant is over.
 const SETTLE: Nanos = 1_000_000_000;

@@ -1,9 +1,9 @@
 //! The rare states of servers that a run has reached. A swarm that never reaches one says nothing about it.
 
 use uwasa_core::time::MILLISECOND;
+use uwasa_sim_scenario::{Nanos, Trigger};
 
-use crate::engine::fact::{DiskDamage, Moment, ServerFact};
-use crate::scenario::{Nanos, Trigger};
+use crate::fact::{DiskDamage, Moment, ServerFact};
 
 /// A fault counts as striking a trigger if it follows within this time.
 const WINDOW: Nanos = 20 * MILLISECOND;
@@ -43,7 +43,7 @@ enum State {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RareStates {
+pub struct RareStates {
     reached: [bool; NAMES.len()],
     triggered: [Option<Nanos>; Trigger::ALL.len()],
     /// The servers that act as leader, as bits.
@@ -55,11 +55,11 @@ pub(crate) struct RareStates {
 
 impl RareStates {
     /// Every state, and whether the run has reached it.
-    pub(crate) fn all(&self) -> impl Iterator<Item = (&'static str, bool)> {
+    pub fn all(&self) -> impl Iterator<Item = (&'static str, bool)> {
         NAMES.into_iter().zip(self.reached)
     }
 
-    pub(crate) fn add(&mut self, other: &Self) {
+    pub fn add(&mut self, other: &Self) {
         self.reached.iter_mut().zip(other.reached).for_each(|(own, other)| *own |= other);
     }
 

@@ -10,10 +10,10 @@ use uwasa_core::time::SECOND;
 use uwasa_core::wire::packet::{PacketRules, Unpacked};
 use uwasa_core::wire::seal::Sealer;
 use uwasa_core::wire::{serf, swim};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::{Finding, Map, Set, Stage};
-use crate::engine::fact::{Arrived, Fact, Moment, WorldView};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::{Arrived, Fact, Moment, WorldView};
 
 /// What a message is about.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]

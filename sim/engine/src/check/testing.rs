@@ -6,12 +6,12 @@ use uwasa_core::pool::{NodeId, ProfileId};
 use uwasa_core::trace::{
     Accusation, Cause, EventPath, IntentKind, MemberState, MemberStatus, ProbeOutcome, Trace,
 };
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Spec};
 
 use super::{Invariant, Invariants, Standing};
-use crate::engine::fact::{End, Fact, Moment, WorldView};
-use crate::engine::world::{Setup, World};
+use crate::fact::{End, Fact, Moment, WorldView};
 use crate::run::{Options, monitor};
-use crate::scenario::{Datacenter, Nanos, NodeIndex, Spec};
+use crate::world::{Setup, World};
 
 /// One checker, and a small warm world whose time does not advance.
 pub(super) struct Stand {
@@ -47,7 +47,7 @@ impl Stand {
             stand.observe(node, &Fact::Started { life: 1, restored: None });
         }
         stand.wait(10_000_000_000);
-        stand.observe(0, &Fact::Input(crate::engine::fact::Arrived::Timeout));
+        stand.observe(0, &Fact::Input(crate::fact::Arrived::Timeout));
         stand
     }
 

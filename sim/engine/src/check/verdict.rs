@@ -1,8 +1,7 @@
 //! What became of an invariant in one run.
 
 use serde::Serialize;
-
-use crate::scenario::Nanos;
+use uwasa_sim_scenario::Nanos;
 
 /// Whether an invariant held in one run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]

@@ -3,9 +3,9 @@
 use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, MemberStatus};
+use uwasa_sim_scenario::NodeIndex;
 
 use super::{Stage, Topic};
-use crate::scenario::NodeIndex;
 
 /// A record that is not as the truth is: whose, about whom, and what is wrong with it.
 #[derive(Debug)]

@@ -4,21 +4,21 @@ use std::fmt;
 use std::sync::Arc;
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_base::Nanos;
 
 use super::ServerFact;
-use crate::base::Nanos;
 
 /// The number of the anonymous token.
-pub(crate) const ANONYMOUS: u32 = 0;
+pub const ANONYMOUS: u32 = 0;
 /// How long a token lives that expires: the shortest time that the API takes.
-pub(crate) const LIFETIME: Nanos = 60 * SECOND;
+pub const LIFETIME: Nanos = 60 * SECOND;
 
 /// The payload of [`ServerFact::Acl`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct AclFact(pub(crate) Arc<AclEvent>);
+pub struct AclFact(pub Arc<AclEvent>);
 
 #[derive(PartialEq, Eq, Debug)]
-pub(crate) enum AclEvent {
+pub enum AclEvent {
     /// A write begins. The revisions of an object count from 1.
     Writes {
         object: Object,
@@ -53,12 +53,12 @@ impl From<AclEvent> for ServerFact {
 }
 
 impl ServerFact {
-    pub(crate) fn acl_event(&self) -> Option<&AclEvent> {
+    pub fn acl_event(&self) -> Option<&AclEvent> {
         if let Self::Acl(fact) = self { Some(&fact.0) } else { None }
     }
 
     /// Whether it tells which ACL objects a datacenter has.
-    pub(crate) const fn concerns_acls(&self) -> bool {
+    pub const fn concerns_acls(&self) -> bool {
         matches!(
             self,
             Self::Acl(_)
@@ -72,7 +72,7 @@ impl ServerFact {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
+pub enum Kind {
     Policy,
     Role,
     Token,
@@ -84,38 +84,38 @@ pub(crate) enum Kind {
 
 /// What never changes of an object.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Object {
+pub struct Object {
     /// Unique in a federation.
-    pub(crate) number: u32,
-    pub(crate) kind: Kind,
+    pub number: u32,
+    pub kind: Kind,
     /// The only datacenter that has it; `None`: it is replicated from the primary.
-    pub(crate) local_to: Option<usize>,
-    pub(crate) expires: bool,
+    pub local_to: Option<usize>,
+    pub expires: bool,
 }
 
 impl Object {
-    pub(crate) const ANONYMOUS: Self =
+    pub const ANONYMOUS: Self =
         Self { number: ANONYMOUS, kind: Kind::Token, local_to: None, expires: false };
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Content {
+pub enum Content {
     Absent,
     Present(Grants),
 }
 
 /// The rules of a policy, or the links of a role or token.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub(crate) struct Grants {
+pub struct Grants {
     /// With the only datacenter in which each applies. Identities and built-in policies stand here as their documented rules.
-    pub(crate) rules: Vec<(Rule, Option<usize>)>,
+    pub rules: Vec<(Rule, Option<usize>)>,
     /// The numbers of policies and roles.
-    pub(crate) links: Vec<u32>,
+    pub links: Vec<u32>,
 }
 
 /// In the order in which rules for the same name win.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Level {
+pub enum Level {
     Read,
     List,
     Write,
@@ -123,17 +123,17 @@ pub(crate) enum Level {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Rule {
-    pub(crate) resource: &'static str,
+pub struct Rule {
+    pub resource: &'static str,
     /// Empty for a resource without names.
-    pub(crate) name: String,
-    pub(crate) is_prefix: bool,
-    pub(crate) level: Level,
+    pub name: String,
+    pub is_prefix: bool,
+    pub level: Level,
 }
 
 impl Rule {
     /// A pattern that ends with `*` is a prefix.
-    pub(crate) fn new(resource: &'static str, pattern: &str, level: Level) -> Self {
+    pub fn new(resource: &'static str, pattern: &str, level: Level) -> Self {
         Self {
             resource,
             name: pattern.trim_end_matches('*').into(),
@@ -158,7 +158,7 @@ impl fmt::Display for Rule {
 
 /// What a request is judged by.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Judge {
+pub enum Judge {
     /// The state at its place in the log, or that of a consistent read.
     Quorum,
     /// The state of a leader under its lease.
@@ -171,23 +171,23 @@ pub(crate) enum Judge {
 
 /// A request with a token has its verdict.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Use {
-    pub(crate) token: u32,
-    pub(crate) began: Nanos,
+pub struct Use {
+    pub token: u32,
+    pub began: Nanos,
     /// Its method and target.
-    pub(crate) request: String,
-    pub(crate) judge: Judge,
+    pub request: String,
+    pub judge: Judge,
     /// The datacenter that has judged it.
-    pub(crate) datacenter: usize,
+    pub datacenter: usize,
     /// The objects without which its verdict means nothing.
-    pub(crate) aims_at: Option<[u32; 2]>,
+    pub aims_at: Option<[u32; 2]>,
     /// When the write of the value that it has read began; else 0.
-    pub(crate) written: Nanos,
-    pub(crate) verdict: Verdict,
+    pub written: Nanos,
+    pub verdict: Verdict,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Verdict {
+pub enum Verdict {
     /// "ACL not found".
     NotFound,
     /// The down policy has refused it.
@@ -197,15 +197,15 @@ pub(crate) enum Verdict {
 
 /// A request was allowed or not, or a row was shown or not.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Decision {
-    pub(crate) what: String,
+pub struct Decision {
+    pub what: String,
     /// The rights that the manual asks for, each `RESOURCE:ACCESS:NAME`. A space means "and", a `|` means "or".
-    pub(crate) needs: String,
-    pub(crate) is_granted: bool,
+    pub needs: String,
+    pub is_granted: bool,
 }
 
 impl Verdict {
-    pub(crate) fn grants_anything(&self) -> bool {
+    pub fn grants_anything(&self) -> bool {
         matches!(self, Self::Decided(all) if all.iter().any(|it| it.is_granted))
     }
 }

@@ -3,17 +3,16 @@
 use std::fmt;
 
 use bytes::Bytes;
-
-use crate::base::Nanos;
+use uwasa_sim_base::Nanos;
 
 /// The keys, in byte order. Some are prefixes of others.
-pub(crate) const KEYS: [&str; 5] = ["a", "a/1", "a/2/x", "ab", "b"];
+pub const KEYS: [&str; 5] = ["a", "a/1", "a/2/x", "ab", "b"];
 /// An index that no cluster reaches.
-pub(crate) const FUTURE_INDEX: u64 = 1 << 60;
+pub const FUTURE_INDEX: u64 = 1 << 60;
 
 /// The identity of a row. Sessions and queries are numbered by the request that creates them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(crate) enum Id {
+pub enum Id {
     /// By position in [`KEYS`].
     Key(u8),
     Node(u8),
@@ -27,50 +26,50 @@ pub(crate) enum Id {
 
 /// A KV value: the number of its write, and its size. The default is the empty value.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug)]
-pub(crate) struct Value(pub(crate) u32, pub(crate) u32);
+pub struct Value(pub u32, pub u32);
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug)]
-pub(crate) struct Entry {
-    pub(crate) value: Value,
-    pub(crate) flags: u64,
-    pub(crate) session: Option<u32>,
-    pub(crate) lock_index: u64,
+pub struct Entry {
+    pub value: Value,
+    pub flags: u64,
+    pub session: Option<u32>,
+    pub lock_index: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(crate) enum Status {
+pub enum Status {
     Passing,
     Warning,
     Critical,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Session {
-    pub(crate) node: u8,
+pub struct Session {
+    pub node: u8,
     /// A bit for each check. `None`: the default, `serfHealth`, which no external node has.
-    pub(crate) checks: Option<u8>,
+    pub checks: Option<u8>,
     /// 0: none.
-    pub(crate) ttl: Nanos,
-    pub(crate) lock_delay: Nanos,
-    pub(crate) deletes: bool,
+    pub ttl: Nanos,
+    pub lock_delay: Nanos,
+    pub deletes: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Query {
+pub struct Query {
     /// The length of its name, of which each shorter name is a prefix.
-    pub(crate) name: u8,
-    pub(crate) is_template: bool,
-    pub(crate) session: Option<u32>,
-    pub(crate) service: u8,
-    pub(crate) only_passing: bool,
-    pub(crate) ignores_node_check: bool,
+    pub name: u8,
+    pub is_template: bool,
+    pub session: Option<u32>,
+    pub service: u8,
+    pub only_passing: bool,
+    pub ignores_node_check: bool,
     /// Whether an instance must have tag 0, or must not.
-    pub(crate) tag: Option<bool>,
+    pub tag: Option<bool>,
 }
 
 /// The content of a row. `tags` has a bit for each tag.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum Data {
+pub enum Data {
     Key(Entry),
     Node { address: u8, zone: u8 },
     Service { name: u8, tags: u8, port: u8 },
@@ -81,7 +80,7 @@ pub(crate) enum Data {
 
 /// What is known of a `CreateIndex` or `ModifyIndex`. A response has only exact ones.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum Index {
+pub enum Index {
     Is(u64),
     Above(u64),
     /// A `ModifyIndex` that equals the `CreateIndex`.
@@ -89,16 +88,16 @@ pub(crate) enum Index {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Row {
-    pub(crate) id: Id,
-    pub(crate) data: Data,
-    pub(crate) created: Index,
-    pub(crate) modified: Index,
+pub struct Row {
+    pub id: Id,
+    pub data: Data,
+    pub created: Index,
+    pub modified: Index,
 }
 
 impl Row {
     /// The `ModifyIndex`, or a number below it.
-    pub(crate) const fn least_index(&self) -> u64 {
+    pub const fn least_index(&self) -> u64 {
         match (self.modified, self.created) {
             (Index::Is(it) | Index::Above(it), _) | (_, Index::Is(it) | Index::Above(it)) => it,
             (Index::AsCreated, Index::AsCreated) => 0,
@@ -119,7 +118,7 @@ impl fmt::Debug for Row {
 
 /// An operation of a transaction, or a KV write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Step {
+pub enum Step {
     Set(Id, Data),
     Cas(Id, Data, u64),
     Get(Id),
@@ -137,7 +136,7 @@ pub(crate) enum Step {
 
 /// A parameter that selects among the instances of a service.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Select {
+pub enum Select {
     /// Those with all these tags.
     Tags(u8),
     Zone(u8),
@@ -145,7 +144,7 @@ pub(crate) enum Select {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Read {
+pub enum Read {
     Key(u8),
     Raw(u8),
     Tree(&'static str),
@@ -176,7 +175,7 @@ pub(crate) enum Read {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Request {
+pub enum Request {
     Read(Read),
     Kv(Step),
     Txn(Vec<Step>),
@@ -199,13 +198,13 @@ pub(crate) enum Request {
 }
 
 impl Request {
-    pub(crate) const fn writes(&self) -> bool {
+    pub const fn writes(&self) -> bool {
         !matches!(self, Self::Read(_) | Self::Renew(_) | Self::Limit(_))
     }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Reply {
+pub enum Reply {
     /// A write was applied, or its condition was not met.
     Done(bool),
     /// The state does not allow the write.
@@ -223,13 +222,13 @@ pub(crate) enum Reply {
 }
 
 impl Reply {
-    pub(crate) fn rows(&self) -> &[Row] {
+    pub fn rows(&self) -> &[Row] {
         if let Self::Rows(rows) = self { rows } else { &[] }
     }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum End {
+pub enum End {
     Replied(Reply),
     /// An error after which, says the manual, the request has had no effect.
     Failed,
@@ -237,7 +236,7 @@ pub(crate) enum End {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Mode {
+pub enum Mode {
     Default,
     Consistent,
     /// With its `max_stale`.
@@ -246,18 +245,18 @@ pub(crate) enum Mode {
 
 /// The parameters of a blocking query, and the previous answer, from which it has its index.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Blocking {
-    pub(crate) index: u64,
-    pub(crate) wait: Nanos,
-    pub(crate) known: Reply,
-    pub(crate) known_began: Nanos,
+pub struct Blocking {
+    pub index: u64,
+    pub wait: Nanos,
+    pub known: Reply,
+    pub known_began: Nanos,
 }
 
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(crate) struct HttpRequest {
-    pub(crate) method: &'static str,
-    pub(crate) target: String,
-    pub(crate) body: Bytes,
+pub struct HttpRequest {
+    pub method: &'static str,
+    pub target: String,
+    pub body: Bytes,
 }
 
 /// A finished request of an `api` client.
@@ -265,31 +264,31 @@ pub(crate) struct HttpRequest {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApiCall {
     /// The position of its block in `Servers::api`.
-    pub(crate) group: usize,
-    pub(crate) began: Nanos,
-    pub(crate) request: Request,
-    pub(crate) mode: Mode,
-    pub(crate) blocking: Option<Blocking>,
+    pub group: usize,
+    pub began: Nanos,
+    pub request: Request,
+    pub mode: Mode,
+    pub blocking: Option<Blocking>,
     /// For messages, so without a large body.
-    pub(crate) http: HttpRequest,
-    pub(crate) end: End,
+    pub http: HttpRequest,
+    pub end: End,
     /// `X-Consul-Index` and `X-Consul-LastContact` of a read.
-    pub(crate) index: u64,
-    pub(crate) last_contact: Nanos,
+    pub index: u64,
+    pub last_contact: Nanos,
 }
 
 impl ApiCall {
     /// A request in the default mode that has no response yet.
-    pub(crate) fn new(group: usize, began: Nanos, request: Request) -> Self {
+    pub fn new(group: usize, began: Nanos, request: Request) -> Self {
         let (mode, http, end) = (Mode::Default, HttpRequest::default(), End::Unknown);
         Self { group, began, request, mode, blocking: None, http, end, index: 0, last_contact: 0 }
     }
 
-    pub(crate) const fn reply(&self) -> Option<&Reply> {
+    pub const fn reply(&self) -> Option<&Reply> {
         if let End::Replied(reply) = &self.end { Some(reply) } else { None }
     }
 
-    pub(crate) const fn is_stale(&self) -> bool {
+    pub const fn is_stale(&self) -> bool {
         matches!(self.mode, Mode::Stale(_))
     }
 }

@@ -1,9 +1,8 @@
 //! The payloads of facts about agents, services, lookups and locks.
 
 pub use uwasa_server_types::SessionEnd;
-
-use crate::base::{Nanos, NodeIndex};
-use crate::scenario::{LookupKind, Watched};
+use uwasa_sim_base::{Nanos, NodeIndex};
+use uwasa_sim_scenario::{LookupKind, Watched};
 
 /// The state of a host and of its agent. Applications and services on a host pause with it, and run unless it is off.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -77,6 +76,19 @@ pub struct Call {
     pub result: CallResult,
 }
 
+impl Call {
+    #[doc(hidden)]
+    pub const fn new(
+        client: u32,
+        key: u32,
+        kind: CallKind,
+        began: Nanos,
+        result: CallResult,
+    ) -> Self {
+        Self { client, key, kind, began, result }
+    }
+}
+
 /// A finished DNS or HTTP lookup of a service.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
@@ -97,6 +109,21 @@ pub struct Lookup {
     pub cached: bool,
 }
 
+impl Lookup {
+    #[doc(hidden)]
+    pub const fn new(
+        client: u32,
+        service: u32,
+        kind: LookupKind,
+        began: Nanos,
+        result: CallResult,
+        instances: Vec<NodeIndex>,
+        cached: bool,
+    ) -> Self {
+        Self { client, service, kind, began, result, instances, cached }
+    }
+}
+
 /// A blocking query of a `watch` or `watch_service` client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
@@ -115,6 +142,20 @@ pub struct Watch {
     pub began: Nanos,
 }
 
+impl Watch {
+    #[doc(hidden)]
+    pub const fn new(
+        client: u32,
+        target: Watched,
+        index: u64,
+        wait: Nanos,
+        stale: bool,
+        began: Nanos,
+    ) -> Self {
+        Self { client, target, index, wait, stale, began }
+    }
+}
+
 /// A version of a key, of the keys with a prefix, or of the instances of a service with their health.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
@@ -123,6 +164,13 @@ pub struct Version {
     pub index: u64,
     /// A hash of the content, comparable between `Changed` and `WatchEnded`; 0: absent or empty.
     pub content: u64,
+}
+
+impl Version {
+    #[doc(hidden)]
+    pub const fn new(index: u64, content: u64) -> Self {
+        Self { index, content }
+    }
 }
 
 /// A step in the life of a lock, as its client sees it.
@@ -181,4 +229,11 @@ pub struct Registered {
     pub services: Vec<String>,
     /// The ids of the checks, with their status.
     pub checks: Vec<(String, Health)>,
+}
+
+impl Registered {
+    #[doc(hidden)]
+    pub const fn new(services: Vec<String>, checks: Vec<(String, Health)>) -> Self {
+        Self { services, checks }
+    }
 }

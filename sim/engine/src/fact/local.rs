@@ -1,10 +1,10 @@
 //! What goes into the local state of an agent, and what comes of it.
 
 use uwasa_server_types::Item;
+use uwasa_sim_base::Nanos;
+use uwasa_sim_scenario::Edit;
 
 use super::Health;
-use crate::base::Nanos;
-use crate::scenario::Edit;
 
 /// A step of an agent's services and checks. Checks are named by their ids.
 #[doc(hidden)]
@@ -29,7 +29,7 @@ pub enum LocalStep {
 }
 
 /// The id of check number `index` of a service, or of the node if `service` is empty.
-pub(crate) fn check_id(service: &str, index: usize) -> String {
+pub fn check_id(service: &str, index: usize) -> String {
     let number = index + 1;
     if service.is_empty() {
         format!("node:{number}")
@@ -39,7 +39,7 @@ pub(crate) fn check_id(service: &str, index: usize) -> String {
 }
 
 /// The same for the maintenance check.
-pub(crate) fn maintenance_id(service: &str) -> String {
+pub fn maintenance_id(service: &str) -> String {
     if service.is_empty() {
         "_node_maintenance".into()
     } else {

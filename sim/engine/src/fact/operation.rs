@@ -55,6 +55,27 @@ pub struct Operation {
     pub after: u64,
 }
 
+impl Operation {
+    #[doc(hidden)]
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "other crates cannot name the fields of a non-exhaustive struct"
+    )]
+    pub const fn new(
+        client: u32,
+        key: u32,
+        began: u64,
+        ended: u64,
+        act: Act,
+        end: End,
+        value: u64,
+        place: u64,
+        after: u64,
+    ) -> Self {
+        Self { client, key, began, ended, act, end, value, place, after }
+    }
+}
+
 /// An operation as it lies in the file.
 type Row = (u32, u32, u64, u64, Act, End, u64, u64, u64);
 

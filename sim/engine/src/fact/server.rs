@@ -1,14 +1,14 @@
 //! What happens at servers and between them and their clients.
 
 use uwasa_server_types::Vote;
+use uwasa_sim_base::{Nanos, NodeIndex};
+use uwasa_sim_scenario::Watched;
 
 use super::cluster::{
     Call, CallResult, DiskDamage, Health, HostState, LockStep, Lookup, Registered, SessionEnd,
     Version, Watch,
 };
-use crate::base::{Nanos, NodeIndex};
-use crate::engine::fact::operation::Operation;
-use crate::scenario::Watched;
+use crate::fact::operation::Operation;
 
 /// Something that happened at a server, at an agent, or to a client. The node of its moment is the host where it
 /// happened, unless the variant says otherwise. Keys, services and clients are positions in the lists of `Servers`.
@@ -248,7 +248,7 @@ pub enum ServerFact {
     /// This server's lease is valid, although another has just begun to serve a later term.
     LeaseOutlivesTerm,
     /// Something begins here at which faults can aim.
-    Triggered(crate::scenario::Trigger),
+    Triggered(uwasa_sim_scenario::Trigger),
     /// A backup was taken on this server.
     BackedUp {
         /// Its position in `Servers::backups`.
@@ -343,6 +343,13 @@ pub struct Sight {
     pub leader: Option<NodeIndex>,
     /// It wants to lead, or was elected and does not answer yet.
     pub stands: bool,
+}
+
+impl Sight {
+    #[doc(hidden)]
+    pub const fn new(term: u64, leader: Option<NodeIndex>, stands: bool) -> Self {
+        Self { term, leader, stands }
+    }
 }
 
 /// An entry of the log.

@@ -2,15 +2,15 @@
 
 use uwasa_core::event::UserEvent;
 use uwasa_core::trace::{MemberState, Trace};
+use uwasa_sim_base::{NodeIndex, NodeSet};
 
-use crate::base::{NodeIndex, NodeSet};
-use crate::engine::clock::Clock;
+use crate::clock::Clock;
 
 /// A change of the set of live nodes, of a node's view, or of the workload.
 ///
 /// Events and queries are each numbered from 0, in the order in which they are issued.
 #[derive(Debug)]
-pub(crate) enum GroundTruth<'a> {
+pub enum GroundTruth<'a> {
     /// All members run and know each other.
     StartedWarm,
     /// A process starts with an empty view.

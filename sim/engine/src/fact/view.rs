@@ -1,6 +1,6 @@
 //! Facts about the views of client agents.
 
-use crate::base::{Nanos, NodeIndex};
+use uwasa_sim_base::{Nanos, NodeIndex};
 
 /// What the checkers of views observe.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -18,7 +18,7 @@ pub enum ViewFact {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CacheUse {
     /// `Age`, which is rounded down to seconds; `None` for a miss.
-    pub(crate) age: Option<Nanos>,
+    pub age: Option<Nanos>,
     /// It comes from rows, and is no stored answer.
-    pub(crate) is_streamed: bool,
+    pub is_streamed: bool,
 }

@@ -1,54 +1,55 @@
 //! What happens between datacenters. Datacenters are positions in the scenario's list.
 
+use uwasa_sim_base::{Nanos, NodeIndex};
+
 use super::{CallResult, KvOperation, ServerFact};
-use crate::base::{Nanos, NodeIndex};
 
 /// The value of a write in a federation. It is unique, and names the datacenter that the write is meant for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct WriteId(pub(crate) u64);
+pub struct WriteId(pub u64);
 
 impl WriteId {
     /// In decimal, so that messages show its parts: 70102 is write 7 of datacenter 1 to datacenter 2.
-    pub(crate) const fn new(number: u64, from: usize, to: usize) -> Self {
+    pub const fn new(number: u64, from: usize, to: usize) -> Self {
         Self(number * 10_000 + (from as u64 + 1) * 100 + to as u64 + 1)
     }
 
-    pub(crate) const fn datacenter(self) -> usize {
+    pub const fn datacenter(self) -> usize {
         ((self.0 % 100) as usize).wrapping_sub(1)
     }
 }
 
 /// A finished request of a client in `Servers::remote`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct RemoteCall {
+pub struct RemoteCall {
     /// The client's position among those of its datacenter.
-    pub(crate) client: u32,
+    pub client: u32,
     /// The position of its group in `Servers::remote`.
-    pub(crate) group: usize,
-    pub(crate) began: Nanos,
-    pub(crate) ended: Nanos,
+    pub group: usize,
+    pub began: Nanos,
+    pub ended: Nanos,
     /// SERVFAIL is an error; NXDOMAIN is not.
-    pub(crate) result: CallResult,
+    pub result: CallResult,
     /// The datacenters whose values or instances are in the answer.
-    pub(crate) origins: Vec<usize>,
+    pub origins: Vec<usize>,
     /// What was written or read.
-    pub(crate) key: Option<KeyAccess>,
+    pub key: Option<KeyAccess>,
 }
 
 /// A successful write or read of a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct KeyAccess {
+pub struct KeyAccess {
     /// The key's position in the `names` of the group.
-    pub(crate) name: usize,
+    pub name: usize,
     /// The modify index that a read returned.
-    pub(crate) index: u64,
-    pub(crate) value: u64,
-    pub(crate) deed: KvOperation,
+    pub index: u64,
+    pub value: u64,
+    pub deed: KvOperation,
 }
 
 /// The state of the network between the running servers of two datacenters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum WanPath {
+pub enum WanPath {
     /// No server reaches any of the other side.
     Cut,
     /// Some do not, or packets are lost or very late.
@@ -59,7 +60,7 @@ pub(crate) enum WanPath {
 
 /// Whether WAN gossip has given each server of one datacenter the address of a server in another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Knowledge {
+pub enum Knowledge {
     Known,
     /// Not yet, and a server or an address is new.
     Spreading,
@@ -68,7 +69,7 @@ pub(crate) enum Knowledge {
 
 /// Something that concerns more than one datacenter.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum WanFact {
+pub enum WanFact {
     /// A server has applied a client's write, at this index of this Raft cluster.
     Applied {
         datacenter: usize,

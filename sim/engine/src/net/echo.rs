@@ -2,10 +2,11 @@
 
 use std::net::SocketAddr;
 
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
+
 use super::event::EngineEvent;
 use super::fabric::Fabric;
 use super::presence::Presence;
-use crate::scenario::{Nanos, NodeIndex, Scenario};
 
 /// How often each node sends.
 const PERIOD: Nanos = 100_000_000;

@@ -1,7 +1,8 @@
 //! What the engine's queue holds.
 
+use uwasa_sim_scenario::NodeIndex;
+
 use super::step::Step;
-use crate::scenario::NodeIndex;
 
 /// One engine event. It carries indexes only; what they stand for lives in slabs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

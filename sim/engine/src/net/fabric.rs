@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
+
 use super::event::EngineEvent;
 use super::hazards::{Damage, Old, Senders};
 use super::link::{Fate, Uplinks, draw_delay, draw_fate};
@@ -9,8 +11,7 @@ use super::packets::{Packets, Posted};
 use super::presence::Presence;
 use super::queue::EventQueue;
 use super::topology::{Hazards, Topology};
-use crate::engine::totals::Totals;
-use crate::scenario::{Nanos, NodeIndex, Scenario};
+use crate::totals::Totals;
 
 /// Delay of a packet that never leaves its host.
 pub const LOOPBACK_DELAY: Nanos = 20_000;

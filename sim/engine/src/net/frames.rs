@@ -1,21 +1,21 @@
 //! The delay of one message on a connection between `consul` agents: it arrives late when segments are lost.
 
 use uwasa_core::rng::Rng;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::fabric::{Fabric, LOOPBACK_DELAY};
 use super::link::draw_delay;
 use super::retransmit::{DATA_RTO, segment_delay};
-use crate::scenario::{Nanos, NodeIndex};
 
 /// One transmission of a TCP segment.
-pub(crate) struct Flight {
-    pub(crate) delay: Nanos,
-    pub(crate) is_lost: bool,
+pub struct Flight {
+    pub delay: Nanos,
+    pub is_lost: bool,
 }
 
 impl Fabric {
     /// Draws what happens to a segment that is sent now.
-    pub(crate) fn draw_flight(&mut self, from: NodeIndex, to: NodeIndex, rng: &mut Rng) -> Flight {
+    pub fn draw_flight(&mut self, from: NodeIndex, to: NodeIndex, rng: &mut Rng) -> Flight {
         if from == to {
             return Flight { delay: LOOPBACK_DELAY, is_lost: false };
         }

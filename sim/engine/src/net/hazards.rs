@@ -5,9 +5,9 @@
 use std::mem;
 
 use uwasa_core::rng::Rng;
+use uwasa_sim_scenario::{Burst, Nanos, NodeIndex};
 
 use super::topology::Hazards;
-use crate::scenario::{Burst, Nanos, NodeIndex};
 
 /// Numbers of the first stream of each purpose; one per sender follows. Node and link streams lie below.
 const BURST_STREAMS: u64 = 16 << 32;

@@ -1,10 +1,9 @@
 //! The way of one datagram: what is drawn for it, and the line of its sender.
 
 use uwasa_core::rng::Rng;
-
-use crate::base::prefetch;
-pub use crate::scenario::draw_latency;
-use crate::scenario::{Link, Nanos, NodeIndex};
+use uwasa_sim_base::prefetch;
+pub use uwasa_sim_scenario::draw_latency;
+use uwasa_sim_scenario::{Link, Nanos, NodeIndex};
 
 /// Number of the first link stream; one per sender follows. Node streams lie below.
 const LINK_STREAMS: u64 = 2 << 32;
@@ -77,7 +76,7 @@ impl Uplinks {
     }
 
     /// How long a packet of `from` would wait for its line.
-    pub(crate) fn backlog(&self, from: NodeIndex, now: Nanos) -> Nanos {
+    pub fn backlog(&self, from: NodeIndex, now: Nanos) -> Nanos {
         self.busy_until[from as usize].saturating_sub(now)
     }
 
@@ -99,7 +98,7 @@ impl Uplinks {
     }
 
     /// The same for a message on a TCP connection. A large one gets the bandwidth that small packets leave, as under fair queueing.
-    pub(crate) fn depart_message(&mut self, from: NodeIndex, now: Nanos, bytes: usize) -> Nanos {
+    pub fn depart_message(&mut self, from: NodeIndex, now: Nanos, bytes: usize) -> Nanos {
         if self.bandwidth == 0 || bytes <= BULK_BYTES {
             return self.depart(from, now, bytes);
         }
@@ -128,9 +127,10 @@ impl Uplinks {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_scenario::Latency;
+
     use super::*;
-    use crate::engine::net::{Packets, Posted};
-    use crate::scenario::Latency;
+    use crate::net::{Packets, Posted};
 
     fn link(latency: Latency) -> Link {
         Link {

@@ -1,6 +1,6 @@
 //! Datagrams in flight, in slots that are used again.
 
-use crate::scenario::{Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 /// One datagram in flight.
 #[derive(Debug)]

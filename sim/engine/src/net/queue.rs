@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use crate::scenario::Nanos;
+use uwasa_sim_scenario::Nanos;
 
 /// Width of one slot: 2^18 ns, about a quarter of a millisecond.
 const SLOT_BITS: u32 = 18;

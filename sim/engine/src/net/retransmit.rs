@@ -1,9 +1,9 @@
 //! When TCP sends a lost segment again.
 
 use uwasa_core::rng::Rng;
+use uwasa_sim_scenario::{Link, Nanos};
 
 use super::link::draw_delay;
-use crate::scenario::{Link, Nanos};
 
 /// First wait for an answer to a connection request.
 pub(crate) const CONNECT_RTO: Nanos = 1_000_000_000;

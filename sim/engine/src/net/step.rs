@@ -3,8 +3,7 @@
 use std::net::SocketAddr;
 
 use uwasa_core::io::{StreamFailure, StreamId};
-
-use crate::scenario::NodeIndex;
+use uwasa_sim_scenario::NodeIndex;
 
 /// Something that happens to a connection at a moment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -13,7 +13,7 @@ use super::event::EngineEvent;
 use super::fabric::{Fabric, LOOPBACK_DELAY};
 use super::presence::Power;
 use super::retransmit::{CONNECT_RTO, CONNECT_TRIES, DATA_RTO, DATA_TRIES, backoff, segment_delay};
-use crate::scenario::{Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 pub use super::step::{Delivered, Delivery, Side, Step};
 

@@ -8,8 +8,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use uwasa_core::collections::Order as _;
 
-use crate::base::prefetch;
-use crate::scenario::{Degradation, Link, NodeIndex, Scenario, Transport};
+use uwasa_sim_base::prefetch;
+use uwasa_sim_scenario::{Degradation, Link, NodeIndex, Scenario, Transport};
 
 use degraded::Degraded;
 use masks::{Cut, Masks};

@@ -11,16 +11,17 @@ mod watches;
 
 use std::collections::BTreeMap;
 
+use uwasa_sim_scenario::{Connection, Measure, Nanos, NodeIndex, Scenario, Servers};
+
 use self::instances::Instances;
 use self::locks::Locks;
 use self::lookups::Lookups;
 use self::outages::{Collector, Request, Symptom, Track};
 use self::watches::Watches;
 use super::failover::Outages;
-use crate::engine::fact::{Call, CallKind, CallResult, HostState, Moment, ServerFact};
+use crate::fact::{Call, CallKind, CallResult, HostState, Moment, ServerFact};
 use crate::results::metrics::Writes;
 use crate::results::metrics::impact::{Impact, Zone};
-use crate::scenario::{Connection, Measure, Nanos, NodeIndex, Scenario, Servers};
 
 /// A request that succeeds at once but takes this long is an outage too.
 const SLOW: Nanos = 1_000_000_000;

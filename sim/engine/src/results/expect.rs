@@ -11,13 +11,13 @@ use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::trace::MemberState;
 
-use crate::base::{PPM, nanos_text, quota};
 use crate::check::oracle::{Asked, Gone, NodeSet, Oracle, Reach, Sent};
 use crate::results::metrics::Verdict;
 use crate::results::outcome::state_word;
-use crate::scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
+use uwasa_sim_base::{PPM, nanos_text, quota};
+use uwasa_sim_scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
 
-pub(crate) use writes::judge_servers;
+pub use writes::judge_servers;
 
 /// What judging needs to look at.
 #[derive(Clone, Copy, Debug)]

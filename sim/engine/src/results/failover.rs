@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::engine::fact::{KvOperation, Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
+
+use crate::fact::{KvOperation, Moment, ServerFact};
 use crate::results::metrics::Writes;
-use crate::scenario::{Nanos, NodeIndex};
 
 /// Counts, and looks how long nobody could write.
 ///
@@ -80,7 +81,7 @@ impl Outages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::fact::Answered;
+    use crate::fact::Answered;
 
     fn go(story: &[(Nanos, NodeIndex, ServerFact)]) -> Writes {
         let mut outages = Outages::default();

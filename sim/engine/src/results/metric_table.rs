@@ -9,16 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_base::{count, seconds};
+use uwasa_sim_scenario::{Datacenter, Measure, Scale};
 
 use super::PoolRun;
-use crate::base::{count, seconds};
-use crate::engine::observer::Protocol;
-use crate::scenario::{Datacenter, Measure, Scale};
+use crate::observer::Protocol;
 
 /// Declares a constant for each entry, and the list of all.
 macro_rules! metrics {
     ($($name:ident = $metric:expr;)*) => {
-        $(pub(crate) const $name: &Metric = &$metric;)*
+        $(pub const $name: &Metric = &$metric;)*
         const ALL: &[&Metric] = &[$($name),*];
     };
 }
@@ -82,18 +82,18 @@ fn bytes_per_node_second(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
 }
 
 /// The metrics of one output: those of its `layout`, then all that are not [placed](Metric::placed).
-pub(crate) fn walk(layout: &[&'static Metric]) -> Vec<&'static Metric> {
+pub fn walk(layout: &[&'static Metric]) -> Vec<&'static Metric> {
     layout.iter().chain(ALL.iter().filter(|it| !it.is_placed)).copied().collect()
 }
 
 /// `None`: it never happened.
 type Read = fn(&Datacenter, &PoolRun) -> Option<f64>;
 
-pub(crate) struct Metric {
+pub struct Metric {
     /// Its name in `table.csv` and `sim compare`. JSON adds `_s` to that of a time.
-    pub(crate) key: &'static str,
-    pub(crate) label: &'static str,
-    pub(crate) unit: Unit,
+    pub key: &'static str,
+    pub label: &'static str,
+    pub unit: Unit,
     read: Read,
     only_with: Option<&'static Self>,
     is_placed: bool,
@@ -120,13 +120,13 @@ impl Metric {
         Self { only_with: Some(other), ..self }
     }
 
-    pub(crate) fn json_key(&self) -> String {
+    pub fn json_key(&self) -> String {
         format!("{}{}", self.key, if self.unit.symbol() == "s" { "_s" } else { "" })
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Unit {
+pub enum Unit {
     /// A whole number.
     Count,
     /// The mean of a count.
@@ -145,7 +145,7 @@ pub(crate) enum Unit {
 }
 
 impl Unit {
-    pub(crate) const fn of(measure: Measure) -> Self {
+    pub const fn of(measure: Measure) -> Self {
         match measure.scale() {
             Scale::Outage => Self::Duration,
             Scale::Latency => Self::Latency,
@@ -155,7 +155,7 @@ impl Unit {
     }
 
     /// What follows a number.
-    pub(crate) const fn suffix(self) -> &'static str {
+    pub const fn suffix(self) -> &'static str {
         match self {
             Self::Count | Self::Mean | Self::Share => "",
             Self::Percent => " %",
@@ -165,11 +165,11 @@ impl Unit {
         }
     }
 
-    pub(crate) fn symbol(self) -> &'static str {
+    pub fn symbol(self) -> &'static str {
         self.suffix().trim_start()
     }
 
-    pub(crate) const fn decimals(self) -> usize {
+    pub const fn decimals(self) -> usize {
         match self {
             Self::Count | Self::BytesPerSecond => 0,
             Self::Percent => 1,
@@ -180,32 +180,32 @@ impl Unit {
 }
 
 /// The values of some metrics in one run. In JSON they are an object with the keys in this order.
-pub(crate) struct Values(pub(crate) Vec<(&'static Metric, Option<f64>)>);
+pub struct Values(pub Vec<(&'static Metric, Option<f64>)>);
 
 impl Values {
     /// Reads every metric.
-    pub(crate) fn of(pool: &Datacenter, run: &PoolRun) -> Self {
+    pub fn of(pool: &Datacenter, run: &PoolRun) -> Self {
         let all = ALL.iter().map(|it| (*it, (it.read)(pool, run)));
         Self(all.filter(|(it, value)| value.is_some() || !it.is_optional).collect())
     }
 
     /// Those of `metrics`, in their order.
-    pub(crate) fn select(&self, metrics: &[&'static Metric]) -> Self {
+    pub fn select(&self, metrics: &[&'static Metric]) -> Self {
         Self(metrics.iter().filter_map(|it| Some((*it, self.find(it)?))).collect())
     }
 
     /// `None`: the metric was not stored, or does not apply. `Some(None)`: it never happened.
-    pub(crate) fn sample(&self, metric: &Metric) -> Option<Option<f64>> {
+    pub fn sample(&self, metric: &Metric) -> Option<Option<f64>> {
         self.find(metric).filter(|_| metric.only_with.is_none_or(|it| self.get(it).is_some()))
     }
 
-    pub(crate) fn get(&self, metric: &Metric) -> Option<f64> {
+    pub fn get(&self, metric: &Metric) -> Option<f64> {
         self.find(metric).flatten()
     }
 
     /// The value of a [`Unit::Count`].
     #[expect(clippy::cast_possible_truncation, reason = "a whole number below 2^53")]
-    pub(crate) fn count(&self, metric: &Metric) -> usize {
+    pub fn count(&self, metric: &Metric) -> usize {
         self.get(metric).unwrap_or(0.0) as usize
     }
 

@@ -7,14 +7,14 @@ pub mod servers;
 mod writes;
 
 use serde::Serialize;
+use uwasa_sim_scenario::Nanos;
 
 pub use crate::check::oracle::measurements::{
     Aftermath, ClusterSize, ConvergencePoint, CoordinateErrors, CoordinateSample, Departure,
     EventSpread, FalseFailure, QuerySpread, Replies,
 };
 pub use crate::check::{Invariant, Standing, Violation};
-pub use crate::engine::totals::Totals;
-use crate::scenario::Nanos;
+pub use crate::totals::Totals;
 pub(crate) use requests::Requests;
 pub use route::Route;
 pub use writes::Writes;
@@ -74,7 +74,7 @@ fn in_seconds<S: serde::Serializer>(
     value: &Option<Nanos>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    value.map(crate::base::seconds).serialize(serializer)
+    value.map(uwasa_sim_base::seconds).serialize(serializer)
 }
 
 fn hex64<S: serde::Serializer>(value: &u64, serializer: S) -> Result<S::Ok, S::Error> {

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use crate::base::nanos_text;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_scenario::NodeIndex;
+
 use crate::check::oracle::Oracle;
-use crate::engine::fact::WorldView;
-use crate::scenario::NodeIndex;
+use crate::fact::WorldView;
 
 /// Notes about one wrong address before the rest is summed up.
 const ACCIDENTS_LISTED: usize = 4;

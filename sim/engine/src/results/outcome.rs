@@ -15,16 +15,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
+use uwasa_sim_base::{PPM, count, quantile_among, seconds, shell_word, sorted};
+use uwasa_sim_scenario::{Datacenter, Expect, ExpectKind, Nanos, Scenario};
 
-use crate::base::{PPM, count, quantile_among, seconds, shell_word, sorted};
 use crate::results::metric_table::{BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, Values};
 use crate::results::metrics::SeedResult;
-use crate::scenario::{Datacenter, Expect, ExpectKind, Nanos, Scenario};
-pub use impact::ZoneFigures;
-pub(crate) use impact::{LONGEST, host_in_zone, in_zone, length};
+pub use impact::{LONGEST, ZoneFigures, host_in_zone, length};
 pub use invariants::{Failure, InvariantOutcome};
-pub(crate) use requests::{RequestFigures, latency};
-pub(crate) use routes::RouteFigures;
+pub use requests::RequestFigures;
+pub(crate) use requests::latency;
+pub use routes::RouteFigures;
 pub use size::{SizeFigures, size_in_words};
 pub use words::{WHOLE_AGAIN, expectation_in_words, state_word, status_word};
 use writes::Counts;
@@ -505,7 +505,7 @@ mod tests {
     }
 
     fn judged(results: &[SeedResult]) -> Outcome {
-        let spec = crate::scenario::Spec::parse(TEXT, Path::new("my file.toml"), &[]).unwrap();
+        let spec = uwasa_sim_scenario::Spec::parse(TEXT, Path::new("my file.toml"), &[]).unwrap();
         let runs = results.iter().cloned().map(Into::into).collect();
         crate::results::PoolSummary::new(spec.root(), runs, &Timing::default()).outcome
     }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::fact::{CallResult, RemoteCall, WanFact, WanPath};
+use uwasa_sim_scenario::{Datacenter, Nanos, Servers};
+
+use crate::fact::{CallResult, RemoteCall, WanFact, WanPath};
 use crate::results::metrics::Route;
-use crate::scenario::{Datacenter, Nanos, Servers};
 
 #[derive(Debug)]
-pub(crate) struct Routes {
+pub struct Routes {
     /// By datacenter and group: the datacenters that it asks, and its figures.
     groups: Vec<Vec<(Vec<usize>, Route)>>,
     /// When each path that is not cut last ceased to be.
@@ -17,7 +18,7 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
-    pub(crate) fn new(datacenters: &[Datacenter]) -> Self {
+    pub fn new(datacenters: &[Datacenter]) -> Self {
         let groups = |plan: &Servers| {
             plan.remote.iter().map(|it| (it.datacenters.clone(), Route::default())).collect()
         };
@@ -28,7 +29,7 @@ impl Routes {
         }
     }
 
-    pub(crate) fn observe(&mut self, at: Nanos, fact: &WanFact) {
+    pub fn observe(&mut self, at: Nanos, fact: &WanFact) {
         match *fact {
             WanFact::Path { from, to, path: WanPath::Cut } => drop(self.healed.remove(&(from, to))),
             WanFact::Path { from, to, .. } => drop(self.healed.entry((from, to)).or_insert(at)),
@@ -67,7 +68,7 @@ impl Routes {
     }
 
     /// By datacenter and group.
-    pub(crate) fn finish(self) -> Vec<Vec<Route>> {
+    pub fn finish(self) -> Vec<Vec<Route>> {
         self.groups
             .into_iter()
             .map(|groups| groups.into_iter().map(|(_, route)| route).collect())

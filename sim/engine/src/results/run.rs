@@ -6,32 +6,32 @@ use super::traffic::Traffic;
 use crate::check::oracle::Scalars;
 use crate::check::{Excuses, RareStates};
 
-/// The result of one seed, in the shape of its [`Spec`](crate::scenario::Spec).
+/// The result of one seed, in the shape of its [`Spec`](uwasa_sim_scenario::Spec).
 #[derive(Clone, Debug)]
 pub struct Run {
-    pub(crate) datacenters: Vec<PoolRun>,
+    pub datacenters: Vec<PoolRun>,
     /// The WAN pool, with the trace hash, the verdicts and the invariants of the whole run.
-    pub(crate) wan: Option<PoolRun>,
+    pub wan: Option<PoolRun>,
     /// For each datacenter, what the groups in its `Servers::remote` saw; empty without a WAN pool.
-    pub(crate) routes: Vec<Vec<Route>>,
+    pub routes: Vec<Vec<Route>>,
 }
 
 /// What one seed measured in one datacenter, or in the WAN pool.
 #[derive(Clone, Debug)]
-pub(crate) struct PoolRun {
-    pub(crate) result: SeedResult,
+pub struct PoolRun {
+    pub result: SeedResult,
     /// Those of a WAN pool include its datacenters.
-    pub(crate) excuses: Excuses,
+    pub excuses: Excuses,
     /// `None` without servers. Those of a WAN pool are those of its datacenters.
-    pub(crate) rare: Option<RareStates>,
+    pub rare: Option<RareStates>,
     pub(crate) scalars: Scalars,
-    pub(crate) recovery: Aftermath,
+    pub recovery: Aftermath,
     /// `None` without servers.
-    pub(crate) writes: Option<Writes>,
+    pub writes: Option<Writes>,
     /// `None` without servers.
-    pub(crate) traffic: Option<Traffic>,
+    pub traffic: Option<Traffic>,
     /// `None` unless it was recorded.
-    pub(crate) history: Option<Document>,
+    pub history: Option<Document>,
 }
 
 impl From<SeedResult> for PoolRun {
@@ -46,11 +46,11 @@ impl From<SeedResult> for PoolRun {
 
 impl Run {
     /// The pool that has the trace hash, the verdicts and the invariants of the whole run.
-    pub(crate) fn root(&self) -> &PoolRun {
+    pub fn root(&self) -> &PoolRun {
         self.wan.as_ref().unwrap_or(&self.datacenters[0])
     }
 
-    pub(crate) fn into_root(mut self) -> PoolRun {
+    pub fn into_root(mut self) -> PoolRun {
         self.wan.unwrap_or_else(|| self.datacenters.swap_remove(0))
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_sim_scenario::{Datacenter, Objective, Spec};
+
 use super::history::Document;
 use super::metric_table::{BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values};
 use super::metrics::impact::LostLock;
@@ -9,38 +11,37 @@ use super::metrics::{Aftermath, SeedResult};
 use super::outcome::{Outcome, Quantiles, RouteFigures, SizeFigures, Timing, WriteFigures};
 use super::{PoolRun, Run};
 use crate::check::{Excuse, Excuses};
-use crate::scenario::{Datacenter, Objective, Spec};
 
 /// All finished seeds, in the shape of their [`Spec`].
-pub(crate) struct Summary<'a> {
-    pub(crate) spec: &'a Spec,
-    pub(crate) datacenters: Vec<PoolSummary<'a>>,
-    pub(crate) wan: Option<PoolSummary<'a>>,
-    pub(crate) routes: Vec<RouteFigures>,
+pub struct Summary<'a> {
+    pub spec: &'a Spec,
+    pub datacenters: Vec<PoolSummary<'a>>,
+    pub wan: Option<PoolSummary<'a>>,
+    pub routes: Vec<RouteFigures>,
 }
 
 /// All finished seeds of one datacenter, or of the WAN pool.
-pub(crate) struct PoolSummary<'a> {
-    pub(crate) scenario: &'a Datacenter,
-    pub(crate) results: Vec<SeedResult>,
+pub struct PoolSummary<'a> {
+    pub scenario: &'a Datacenter,
+    pub results: Vec<SeedResult>,
     /// The same seeds under Serf's rules, if the scenario asks for the comparison.
-    pub(crate) under_serf: Vec<SeedResult>,
-    pub(crate) outcome: Outcome,
+    pub under_serf: Vec<SeedResult>,
+    pub outcome: Outcome,
     /// Which checkers were off, over all seeds.
-    pub(crate) excuses: Vec<Excuse>,
+    pub excuses: Vec<Excuse>,
     /// The metrics of each seed.
-    pub(crate) values: Vec<Values>,
-    pub(crate) recoveries: Vec<Aftermath>,
+    pub values: Vec<Values>,
+    pub recoveries: Vec<Aftermath>,
     /// `None`: it was not sampled.
-    pub(crate) cluster_size: Option<Vec<SizeFigures>>,
+    pub cluster_size: Option<Vec<SizeFigures>>,
     /// `None` without servers.
-    pub(crate) writes: Option<WriteFigures>,
+    pub writes: Option<WriteFigures>,
     /// The history of one seed.
-    pub(crate) history: Option<Document>,
+    pub history: Option<Document>,
 }
 
 impl<'a> Summary<'a> {
-    pub(crate) fn new(spec: &'a Spec, runs: Vec<Run>, timing: &Timing) -> Self {
+    pub fn new(spec: &'a Spec, runs: Vec<Run>, timing: &Timing) -> Self {
         let (mut by_pool, mut routes) = (vec![Vec::new(); spec.pools().count()], Vec::new());
         for run in runs {
             let pools = run.datacenters.into_iter().chain(run.wan);
@@ -57,23 +58,23 @@ impl<'a> Summary<'a> {
     }
 
     /// The pool that has the verdict and the invariants of the whole scenario.
-    pub(crate) fn root(&self) -> &PoolSummary<'a> {
+    pub fn root(&self) -> &PoolSummary<'a> {
         self.wan.as_ref().unwrap_or(&self.datacenters[0])
     }
 
-    pub(crate) fn root_mut(&mut self) -> &mut PoolSummary<'a> {
+    pub fn root_mut(&mut self) -> &mut PoolSummary<'a> {
         self.wan.as_mut().unwrap_or(&mut self.datacenters[0])
     }
 
     /// Whether every expectation and invariant held in every seed, even where a share of the seeds would do.
-    pub(crate) fn has_no_miss(&self) -> bool {
+    pub fn has_no_miss(&self) -> bool {
         let PoolSummary { results, outcome, .. } = self.root();
         let held = results.iter().flat_map(|it| &it.verdicts).all(|verdict| verdict.held);
         held && outcome.invariants.iter().all(|invariant| invariant.fail == 0)
     }
 
     /// Gives each datacenter the history of the seed that its verdict is about. `record` runs a seed with a history.
-    pub(crate) fn record_shown_seeds(&mut self, record: impl Fn(u64) -> Run) {
+    pub fn record_shown_seeds(&mut self, record: impl Fn(u64) -> Run) {
         let mut runs = BTreeMap::new();
         for (index, it) in self.datacenters.iter_mut().enumerate() {
             let shown = it.shown().map(|it| it.seed);
@@ -89,13 +90,13 @@ impl<'a> Summary<'a> {
 }
 
 /// The seed that a report shows in detail, and why it was chosen.
-pub(crate) struct Shown {
-    pub(crate) seed: u64,
-    pub(crate) why: &'static str,
+pub struct Shown {
+    pub seed: u64,
+    pub why: &'static str,
 }
 
 impl<'a> PoolSummary<'a> {
-    pub(crate) fn new(scenario: &'a Datacenter, mut runs: Vec<PoolRun>, timing: &Timing) -> Self {
+    pub fn new(scenario: &'a Datacenter, mut runs: Vec<PoolRun>, timing: &Timing) -> Self {
         let values: Vec<_> = runs.iter().map(|run| Values::of(scenario, run)).collect();
         let mut excuses = Excuses::default();
         runs.iter().for_each(|run| excuses.add(&run.excuses));
@@ -125,12 +126,12 @@ impl<'a> PoolSummary<'a> {
     }
 
     /// A metric over all seeds; `None`: it does not apply.
-    pub(crate) fn quantiles(&self, metric: &Metric) -> Option<Quantiles> {
+    pub fn quantiles(&self, metric: &Metric) -> Option<Quantiles> {
         Some(Quantiles::over(&self.values, metric)).filter(|it| it.seeds > 0)
     }
 
     /// The seed that the verdict is about, which names invariants before expectations. `None`: there are no results.
-    pub(crate) fn shown(&self) -> Option<Shown> {
+    pub fn shown(&self) -> Option<Shown> {
         let Self { outcome, results, writes, .. } = self;
         let shown = |why| move |seed| Shown { seed, why };
         let violating = outcome.invariants.iter().find_map(|it| Some(it.first.as_ref()?.seed));
@@ -145,7 +146,7 @@ impl<'a> PoolSummary<'a> {
     }
 
     /// The first seed that missed the first unmet expectation.
-    pub(crate) fn first_miss(&self) -> Option<u64> {
+    pub fn first_miss(&self) -> Option<u64> {
         self.outcome
             .expects
             .iter()
@@ -153,13 +154,13 @@ impl<'a> PoolSummary<'a> {
             .find_map(|it| Some(it.misses.first()?.seed))
     }
 
-    pub(crate) fn locks_lost(&self, seed: u64) -> &[LostLock] {
+    pub fn locks_lost(&self, seed: u64) -> &[LostLock] {
         let mut all = self.results.iter().zip(self.writes.iter().flat_map(|it| &it.seeds));
         all.find(|(it, _)| it.seed == seed).map_or(&[], |(_, it)| &it.impact.locks_lost)
     }
 
     /// The false positives of the worst seed, and details: `against 5 nodes, …`. `None`: no seed has any.
-    pub(crate) fn false_positives(&self) -> Option<(u64, String)> {
+    pub fn false_positives(&self) -> Option<(u64, String)> {
         let seeds = self.outcome.seeds.iter().zip(&self.values);
         let affected = seeds.filter(|(_, it)| it.count(FALSE_FAILURES) > 0);
         let (seed, worst) =

@@ -2,11 +2,11 @@
 
 use uwasa_core::event::MemberEventKind;
 use uwasa_core::trace::{ProbeOutcome, Trace};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
-use crate::engine::fact::{Arrived, Fact, Moment, WorldView};
-use crate::engine::net::Power;
-use crate::engine::observer::Observer;
-use crate::scenario::{Nanos, NodeIndex, Scenario};
+use crate::fact::{Arrived, Fact, Moment, WorldView};
+use crate::net::Power;
+use crate::observer::Observer;
 
 /// Datagrams per member and period beyond which only "many" is kept.
 const MANY: usize = 63;
@@ -200,9 +200,10 @@ fn runs(world: WorldView<'_>, node: NodeIndex) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_scenario::Spec;
+
     use super::*;
     use crate::run::{Options, Simulation};
-    use crate::scenario::Spec;
 
     fn tally(text: &str) -> Tally {
         let spec = Spec::of(text);

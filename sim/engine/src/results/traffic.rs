@@ -1,13 +1,13 @@
 //! The bytes that a datacenter with servers sends, by protocol and by server.
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_scenario::{Datacenter, Nanos, TrafficBound};
 
 use super::metrics::Verdict;
-use crate::engine::observer::{Protocol, Sent};
-use crate::scenario::{Datacenter, Nanos, TrafficBound};
+use crate::observer::{Protocol, Sent};
 
 #[derive(Clone, Debug)]
-pub(crate) struct Traffic {
+pub struct Traffic {
     by_protocol: [u64; 3],
     /// What its servers send to other datacenters; `None`: there are none.
     pub(super) wan: Option<u64>,
@@ -32,7 +32,7 @@ impl Traffic {
     }
 
     /// Charges the traffic of the WAN pool to the datacenters, whose servers are its nodes in this order.
-    pub(crate) fn charge_to<'a>(self, datacenters: impl Iterator<Item = &'a mut Self>) {
+    pub fn charge_to<'a>(self, datacenters: impl Iterator<Item = &'a mut Self>) {
         let mut nodes = self.servers.into_iter();
         for datacenter in datacenters {
             for (series, wan) in datacenter.servers.iter_mut().zip(&mut nodes) {

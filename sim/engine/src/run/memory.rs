@@ -1,6 +1,6 @@
 //! The memory that a simulation needs, and how many fit into this machine at once.
 
-use crate::scenario::{FaultKind, Scenario, Spec, Start};
+use uwasa_sim_scenario::{FaultKind, Scenario, Spec, Start};
 
 /// What one observer keeps about one subject in a partition: row, suspicion, timers and queued broadcast; see reports/speed.md.
 const BYTES_PER_PAIR: u64 = 200;
@@ -24,14 +24,14 @@ pub struct Jobs {
 
 /// The size of one simulation. Sizes are ordered by memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Footprint {
-    pub(crate) bytes: u64,
-    pub(crate) nodes: usize,
+pub struct Footprint {
+    pub bytes: u64,
+    pub nodes: usize,
 }
 
 impl Footprint {
     /// An estimate for all its pools together.
-    pub(crate) fn of(spec: &Spec) -> Self {
+    pub fn of(spec: &Spec) -> Self {
         let each = spec.pools().map(|it| {
             bytes_of(it.nodes.len(), shares_tables(it), peers_met(it).min(it.nodes.len()))
         });
@@ -39,7 +39,7 @@ impl Footprint {
     }
 
     /// Limits `wanted` jobs, by default one per CPU, to the memory that this process can get.
-    pub(crate) fn jobs(self, seeds: usize, wanted: Option<u16>) -> Jobs {
+    pub fn jobs(self, seeds: usize, wanted: Option<u16>) -> Jobs {
         let cpus = || std::thread::available_parallelism().map_or(1, usize::from);
         let memory = uwasa_platform::memory::available();
         let jobs = self.jobs_within(
@@ -52,7 +52,7 @@ impl Footprint {
     }
 
     /// Limits `wanted` jobs to half of the `available` bytes.
-    pub(crate) fn jobs_within(self, seeds: usize, wanted: usize, available: Option<u64>) -> Jobs {
+    pub fn jobs_within(self, seeds: usize, wanted: usize, available: Option<u64>) -> Jobs {
         let Self { nodes, bytes: world } = self;
         let wanted = wanted.min(seeds).max(1);
         let Some(available) = available else { return Jobs { count: wanted, limited: None } };

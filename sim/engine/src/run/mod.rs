@@ -1,9 +1,9 @@
 //! Connects the engine to its listeners, and runs seeds in parallel.
 
-pub(crate) mod memory;
-pub(crate) mod monitor;
-pub(crate) mod plugin;
-pub(crate) mod runner;
+pub mod memory;
+pub mod monitor;
+pub mod plugin;
+pub mod runner;
 mod seed;
 
 pub use seed::{Options, Simulation, run};

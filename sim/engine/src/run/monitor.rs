@@ -2,24 +2,25 @@
 
 use std::any::Any;
 
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Start};
+
 use super::Options;
 use crate::check::oracle::Oracle;
 use crate::check::{Invariants, RareStates};
-use crate::engine::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
-use crate::engine::observer::{Monitor, Observer, Observers, Sent};
-use crate::engine::world::{FinalState, Setup, World};
+use crate::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
+use crate::observer::{Monitor, Observer, Observers, Sent};
 use crate::results::availability::Availability;
 use crate::results::expect::{Checks, Evidence, judge_servers};
 use crate::results::history::History;
 use crate::results::metrics::SeedResult;
 use crate::results::traffic::Traffic;
 use crate::results::{PoolRun, notes};
-use crate::scenario::{Datacenter, Nanos, NodeIndex, Start};
+use crate::world::{FinalState, Setup, World};
 
 /// Everything that measures, judges or records one world.
 #[derive(Debug)]
-pub(crate) struct PoolMonitor {
-    pub(crate) oracle: Oracle,
+pub struct PoolMonitor {
+    pub oracle: Oracle,
     expectations: Checks,
     availability: Option<Availability>,
     traffic: Option<Traffic>,
@@ -29,7 +30,7 @@ pub(crate) struct PoolMonitor {
 }
 
 /// Builds the world of `datacenter` with a [`PoolMonitor`].
-pub(crate) fn start<'a>(
+pub fn start<'a>(
     datacenter: &Datacenter,
     setup: Setup<'a>,
     options: &Options<'_>,
@@ -59,7 +60,7 @@ pub(crate) fn start<'a>(
 }
 
 /// Ends a world that [`start`] has built, and judges it.
-pub(crate) fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
+pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
     let FinalState { monitor, scenario, nodes, pool, fabric, mut notes, trace_hash } =
         world.finish();
     let PoolMonitor {

@@ -3,14 +3,15 @@
 use std::fmt::Debug;
 use std::panic::RefUnwindSafe;
 
+use uwasa_sim_scenario::{Datacenter, Nanos, Spec};
+
 use super::Run;
 use crate::check::ServerCheckers;
-use crate::engine::world::application::Application;
-use crate::engine::world::{Setup, World};
-use crate::scenario::{Datacenter, Nanos, Spec};
+use crate::world::application::Application;
+use crate::world::{Setup, World};
 
 /// Builds the parts of a run that go beyond one gossip pool.
-pub(crate) trait Plugin: Debug + RefUnwindSafe + Sync {
+pub trait Plugin: Debug + RefUnwindSafe + Sync {
     /// What runs beside the gossip nodes of a world; `None`: nothing does.
     fn application(&self, setup: &Setup<'_>) -> Option<Box<dyn Application>>;
 
@@ -32,7 +33,7 @@ pub(crate) trait Plugin: Debug + RefUnwindSafe + Sync {
 }
 
 /// The worlds of a run with several datacenters.
-pub(crate) trait Federated<'a> {
+pub trait Federated<'a> {
     /// The world at this position in [`Spec::pools`].
     fn world(&self, pool: usize) -> &World<'a>;
 

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use thiserror::Error;
+use uwasa_sim_base::parallel;
+use uwasa_sim_scenario::{Nanos, Spec};
 
 use super::plugin::Plugin;
 use super::{Options, Run, run};
-use crate::base::parallel;
-use crate::scenario::{Nanos, Spec};
 
 /// The progress of running seeds, and the flag that cancels them.
 #[derive(Debug, Default)]
@@ -63,10 +63,10 @@ pub enum RunError {
 }
 
 /// The payload that unwinds a cancelled run.
-pub(crate) struct GivenUp;
+pub struct GivenUp;
 
 /// Runs `seeds` on `jobs` threads, and returns those that finished before a stop. The first seed records up to `history` records.
-pub(crate) fn run_seeds(
+pub fn run_seeds(
     spec: &Spec,
     plugin: Option<&dyn Plugin>,
     seeds: &[u64],
@@ -84,7 +84,7 @@ pub(crate) fn run_seeds(
 
 impl Progress {
     /// Runs one seed, counts it, and catches its panic. `None`: it was cancelled.
-    pub(crate) fn run(
+    pub fn run(
         &self,
         spec: &Spec,
         plugin: Option<&dyn Plugin>,

@@ -1,12 +1,13 @@
 //! One seed from start to end, with one datacenter or several.
 
+use uwasa_sim_scenario::{Nanos, Spec};
+
 use super::monitor;
 use super::plugin::{Federated, Plugin};
-use crate::engine::observer::Observer;
-use crate::engine::totals::Totals;
-use crate::engine::world::{Setup, World};
+use crate::observer::Observer;
 use crate::results::Run;
-use crate::scenario::{Nanos, Spec};
+use crate::totals::Totals;
+use crate::world::{Setup, World};
 
 /// How often a run reports its progress.
 const PROGRESS_STEPS: u64 = 200;
@@ -15,13 +16,13 @@ const PROGRESS_STEPS: u64 = 200;
 #[derive(Clone, Copy, Default)]
 pub struct Options<'a> {
     /// Required for a scenario with servers.
-    pub(crate) plugin: Option<&'a dyn Plugin>,
+    pub plugin: Option<&'a dyn Plugin>,
     /// Runs no invariant checker.
-    pub(crate) unchecked: bool,
+    pub unchecked: bool,
     /// The maximum of records in each datacenter's history; `None`: no history.
-    pub(crate) history: Option<usize>,
+    pub history: Option<usize>,
     /// Called with the virtual time as the run advances.
-    pub(crate) progress: Option<&'a dyn Fn(Nanos)>,
+    pub progress: Option<&'a dyn Fn(Nanos)>,
 }
 
 impl Options<'_> {
@@ -59,7 +60,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// `extra` also gets the facts of [`Spec::root`].
-    pub(crate) fn observed(
+    pub fn observed(
         spec: &'a Spec,
         seed: u64,
         options: &Options<'a>,
@@ -70,7 +71,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// `extra_of` gives a further observer for each position in [`Spec::pools`].
-    pub(crate) fn observed_by_pool(
+    pub fn observed_by_pool(
         spec: &'a Spec,
         seed: u64,
         options: &Options<'a>,
@@ -109,14 +110,14 @@ impl<'a> Simulation<'a> {
     }
 
     /// The world of [`Spec::root`].
-    pub(crate) fn root(&self) -> &World<'a> {
+    pub fn root(&self) -> &World<'a> {
         match &self.worlds {
             Worlds::Single(world) => world,
             Worlds::Federated(wan) => wan.world(self.spec.datacenters.len()),
         }
     }
 
-    pub(crate) fn root_mut(&mut self) -> &mut World<'a> {
+    pub fn root_mut(&mut self) -> &mut World<'a> {
         match &mut self.worlds {
             Worlds::Single(world) => world,
             Worlds::Federated(wan) => wan.wan_mut(),
@@ -124,7 +125,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// The worlds, in the order of [`Spec::pools`].
-    pub(crate) fn worlds(&self) -> impl Iterator<Item = &World<'a>> {
+    pub fn worlds(&self) -> impl Iterator<Item = &World<'a>> {
         (0..self.spec.pools().count()).map(|pool| match &self.worlds {
             Worlds::Single(world) => world,
             Worlds::Federated(wan) => wan.world(pool),
@@ -152,7 +153,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// Like [`Self::run_until`], but takes each step from `budget`. Returns false if that ran out first.
-    pub(crate) fn run_within(&mut self, until: Nanos, budget: &mut u64) -> bool {
+    pub fn run_within(&mut self, until: Nanos, budget: &mut u64) -> bool {
         let has_arrived = match &mut self.worlds {
             Worlds::Single(world) => world.step_within(until, budget),
             Worlds::Federated(wan) => wan.run_within(until, budget),
@@ -164,7 +165,7 @@ impl<'a> Simulation<'a> {
     }
 
     /// Runs to the end of the scenario, and judges.
-    pub(crate) fn finish(mut self) -> Run {
+    pub fn finish(mut self) -> Run {
         let Self { spec, seed, progress, .. } = self;
         let duration = spec.root().duration;
         let step = (duration / PROGRESS_STEPS).max(1);

@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 
 use uwasa_core::io::{Input, StreamAction, StreamId};
 use uwasa_core::node::Node;
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex};
 
 use super::World;
-use crate::engine::fact::Fact;
-use crate::engine::net::{EngineEvent, Power, Presence, Sending, Waiting};
-use crate::engine::observer::Sent;
-use crate::scenario::{FaultKind, Nanos, NodeIndex};
+use crate::fact::Fact;
+use crate::net::{EngineEvent, Power, Presence, Sending, Waiting};
+use crate::observer::Sent;
 
 /// Something that a blocked process believes to have sent.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl Held {
 
 /// The processor of a slow host: it does one thing after the other, and each takes its time.
 #[derive(Debug, Default)]
-pub(crate) struct Processor {
+pub struct Processor {
     /// What one input costs under each fault in force.
     costs: Vec<(u32, Nanos)>,
     /// It works on an input; the end of that is in the queue.
@@ -51,7 +51,7 @@ pub(crate) struct Processor {
 
 impl Processor {
     /// What one input costs now; 0: nothing.
-    pub(crate) fn cost(&self) -> Nanos {
+    pub fn cost(&self) -> Nanos {
         self.costs.iter().map(|(_, cost)| *cost).max().unwrap_or(0)
     }
 
@@ -91,7 +91,7 @@ impl World<'_> {
         }
     }
 
-    pub(crate) fn pause(&mut self, node: NodeIndex, until: Nanos) {
+    pub fn pause(&mut self, node: NodeIndex, until: Nanos) {
         let presence = &mut self.fabric.presence[node as usize];
         if presence.is_up() {
             presence.power = Power::Paused;
@@ -101,7 +101,7 @@ impl World<'_> {
     }
 
     /// The process goes on: first the timer it missed, then its backlog in order of arrival.
-    pub(crate) fn resume(&mut self, node: NodeIndex) {
+    pub fn resume(&mut self, node: NodeIndex) {
         let now = self.fabric.now;
         let paused = self.fabric.presence(node).power == Power::Paused;
         if !paused || now < self.hosts[node as usize].paused_until {
@@ -122,7 +122,7 @@ impl World<'_> {
         }
     }
 
-    pub(crate) fn block(&mut self, node: NodeIndex, until: Nanos, stuck: bool) {
+    pub fn block(&mut self, node: NodeIndex, until: Nanos, stuck: bool) {
         let local = self.local_now(node);
         let presence = &mut self.fabric.presence[node as usize];
         if presence.is_up() {
@@ -137,7 +137,7 @@ impl World<'_> {
     }
 
     /// The sockets work again: what waited to leave does, then what waited to be read is, each in its order.
-    pub(crate) fn unblock(&mut self, node: NodeIndex) {
+    pub fn unblock(&mut self, node: NodeIndex) {
         let presence = &mut self.fabric.presence[node as usize];
         if presence.blocked && self.fabric.now >= self.hosts[node as usize].blocked_until {
             presence.blocked = false;

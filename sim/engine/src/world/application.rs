@@ -9,20 +9,20 @@ use uwasa_core::event::MemberEvent;
 use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
 use uwasa_core::time::Instant;
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, Variant};
 
 use super::host::{Host, ProcessId};
-use crate::engine::clock::Clock;
-use crate::engine::digest::Digest;
-use crate::engine::fact::WorldView;
-use crate::engine::net::Fabric;
-use crate::engine::observer::Observers;
-use crate::scenario::{FaultKind, Nanos, NodeIndex, Scenario, Variant};
+use crate::clock::Clock;
+use crate::digest::Digest;
+use crate::fact::WorldView;
+use crate::net::Fabric;
+use crate::observer::Observers;
 
 /// The application of one world, on all its hosts.
 ///
 /// Methods without a [`Context`] only take note. The world then calls [`Self::catch_up`] and applies the effects, until neither
 /// is pending.
-pub(crate) trait Application: Any + Debug + Send {
+pub trait Application: Any + Debug + Send {
     /// When something is due next; [`Nanos::MAX`]: never.
     fn deadline(&self) -> Nanos;
 
@@ -83,21 +83,21 @@ pub(crate) trait Application: Any + Debug + Send {
 }
 
 /// The part of the world that an application sees and changes.
-pub(crate) struct Context<'a> {
-    pub(crate) scenario: &'a Scenario,
-    pub(crate) fabric: &'a mut Fabric,
+pub struct Context<'a> {
+    pub scenario: &'a Scenario,
+    pub fabric: &'a mut Fabric,
     pub(crate) clocks: &'a [Clock],
-    pub(crate) hosts: &'a [Host],
-    pub(crate) nodes: &'a [Option<Node>],
-    pub(crate) pool: &'a Pool,
-    pub(crate) digest: &'a mut Digest,
-    pub(crate) notes: &'a mut Vec<String>,
+    pub hosts: &'a [Host],
+    pub nodes: &'a [Option<Node>],
+    pub pool: &'a Pool,
+    pub digest: &'a mut Digest,
+    pub notes: &'a mut Vec<String>,
 }
 
 impl Context<'_> {
     /// What the clock of a host shows.
     #[inline]
-    pub(crate) fn local(&self, node: NodeIndex) -> Instant {
+    pub fn local(&self, node: NodeIndex) -> Instant {
         let now = self.fabric.now;
         let clock = self.clocks.get(node as usize);
         Instant::from_nanos(clock.map_or(now, |clock| clock.local(now)))
@@ -105,21 +105,21 @@ impl Context<'_> {
 
     /// When it shows that.
     #[inline]
-    pub(crate) fn when(&self, node: NodeIndex, local: Instant) -> Nanos {
+    pub fn when(&self, node: NodeIndex, local: Instant) -> Nanos {
         let local = local.as_nanos();
         self.clocks.get(node as usize).map_or(local, |clock| clock.virtual_time(local))
     }
 }
 
 /// What an application waits for.
-pub(crate) enum Pending {
+pub enum Pending {
     /// A call of [`Application::catch_up`].
     Work,
     Effect(Effect),
 }
 
 /// What the world must do for an application.
-pub(crate) enum Effect {
+pub enum Effect {
     /// The application's graceful leave has reached gossip.
     LeaveGossip(NodeIndex),
     /// The process has left, and exits after this time.

@@ -2,13 +2,13 @@
 
 use uwasa_core::command::Command;
 use uwasa_core::trace::MemberState;
+use uwasa_sim_scenario::{Nanos, OnDisk};
 
 use super::World;
 use super::application::{Application, Context, Effect, Pending};
 use super::workload::OperationKind;
-use crate::engine::fact::{End, GroundTruth};
-use crate::engine::net::{EngineEvent, Power};
-use crate::scenario::{Nanos, OnDisk};
+use crate::fact::{End, GroundTruth};
+use crate::net::{EngineEvent, Power};
 
 impl World<'_> {
     /// The application does what is due at `at`.
@@ -19,7 +19,7 @@ impl World<'_> {
     }
 
     /// The application catches up with the world. `has_changed`: a fault has begun or ended.
-    pub(crate) fn settle_application(&mut self, has_changed: bool) {
+    pub fn settle_application(&mut self, has_changed: bool) {
         if has_changed && let Some(application) = &mut self.application {
             application.on_hosts_changed();
         }
@@ -34,7 +34,7 @@ impl World<'_> {
     }
 
     /// Lets the application act, and emits the resulting facts. `None`: there is no application.
-    pub(crate) fn with_application<T>(
+    pub fn with_application<T>(
         &mut self,
         act: impl FnOnce(&mut dyn Application, &mut Context<'_>) -> T,
     ) -> Option<T> {

@@ -2,12 +2,12 @@
 
 use uwasa_core::command::Command;
 use uwasa_core::event::Event;
+use uwasa_sim_scenario::NodeIndex;
 
 use super::World;
 use super::workload::OperationKind;
-use crate::engine::fact::GroundTruth;
-use crate::engine::world::host::ProcessId;
-use crate::scenario::NodeIndex;
+use crate::fact::GroundTruth;
+use crate::world::host::ProcessId;
 
 impl World<'_> {
     /// An event that the application of a node acts on.

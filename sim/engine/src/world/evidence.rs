@@ -1,13 +1,13 @@
 //! Lets simulated nodes keep the evidence that an agent keeps, so that `why` can be asked where the true cause is known.
 
 use uwasa_core::why::{Evidence, Explanation, Source};
+use uwasa_sim_scenario::NodeIndex;
 
 use super::World;
-use crate::scenario::NodeIndex;
 
 impl World<'_> {
     /// To be called before the first step. The evidence of a host is not reset if it restarts.
-    pub(crate) fn keep_evidence(&mut self) {
+    pub fn keep_evidence(&mut self) {
         self.outbox.listen();
         self.evidence.resize_with(self.nodes.len(), Evidence::new);
     }
@@ -20,10 +20,10 @@ impl World<'_> {
     }
 
     /// What `why` says at `observer` about `subject`; `None` if the observer does not run.
-    pub(crate) fn explain(&self, observer: NodeIndex, subject: NodeIndex) -> Option<Explanation> {
+    pub fn explain(&self, observer: NodeIndex, subject: NodeIndex) -> Option<Explanation> {
         let (node, name) = (self.node(observer)?, self.scenario.protocol_name(subject));
-        self.evidence
-            .get(observer as usize)?
-            .explain(node, &self.pool, name, &|at| crate::base::seconds(at.as_nanos()).to_string())
+        self.evidence.get(observer as usize)?.explain(node, &self.pool, name, &|at| {
+            uwasa_sim_base::seconds(at.as_nanos()).to_string()
+        })
     }
 }

@@ -3,15 +3,15 @@
 use std::borrow::Cow;
 
 use uwasa_core::trace::MemberState;
+use uwasa_sim_scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk, Variant};
 
 use super::World;
-use crate::engine::fact::{End, Fact, GroundTruth};
-use crate::engine::net::Power;
-use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk, Variant};
+use crate::fact::{End, Fact, GroundTruth};
+use crate::net::Power;
 
 impl<'a> World<'a> {
     /// Fault number `index`, with its roles resolved if it has begun.
-    pub(crate) fn fault(&self, index: u32) -> Cow<'a, Fault> {
+    pub fn fault(&self, index: u32) -> Cow<'a, Fault> {
         match &self.resolved {
             Some(resolved) => Cow::Owned(resolved.faults[index as usize].clone()),
             None => Cow::Borrowed(&self.scenario.faults[index as usize]),
@@ -127,7 +127,7 @@ impl<'a> World<'a> {
     }
 
     /// The machine is switched off. What has left it already still arrives; what waits for its line does not.
-    pub(crate) fn crash(&mut self, node: NodeIndex) {
+    pub fn crash(&mut self, node: NodeIndex) {
         if self.fabric.presence(node).is_up() {
             self.depart(node, MemberState::Dead);
             self.streams.crash(node);
@@ -158,7 +158,7 @@ impl<'a> World<'a> {
     }
 
     /// The process is killed, if there is one.
-    pub(crate) fn kill(&mut self, node: NodeIndex) {
+    pub fn kill(&mut self, node: NodeIndex) {
         if self.fabric.presence(node).is_up() {
             self.streams.stop(node, &mut self.fabric);
             self.live.set(node, false);
@@ -172,7 +172,7 @@ impl<'a> World<'a> {
     }
 
     /// The process starts again; if it still runs, it is killed first.
-    pub(crate) fn restart(&mut self, node: NodeIndex, snapshot: OnDisk) {
+    pub fn restart(&mut self, node: NodeIndex, snapshot: OnDisk) {
         self.kill(node);
         let mut rng = self.disk_rng(node, self.fabric.presence(node).life);
         if let Some(disk) = &mut self.hosts[node as usize].disk {

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 
 use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
+use uwasa_sim_scenario::Scenario;
 
 use super::World;
 use super::process::add_stats;
-use crate::engine::net::Fabric;
-use crate::engine::observer::Monitor;
-use crate::scenario::Scenario;
+use crate::net::Fabric;
+use crate::observer::Monitor;
 
 /// What remains of a world.
 pub(crate) struct FinalState<'a> {

@@ -2,17 +2,17 @@
 
 use uwasa_core::keyring::Keyring;
 use uwasa_core::tags::Tags;
+use uwasa_sim_scenario::{Fault, FaultKind, Nanos, NodeIndex, NodeSpec, RoleFault, Scenario};
 
 use super::anomaly::{Held, Processor};
 use super::disk::Disk;
 use super::join::Joiner;
-use crate::engine::clock::Clock;
-use crate::engine::net::Backlog;
-use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, NodeSpec, RoleFault, Scenario};
+use crate::clock::Clock;
+use crate::net::Backlog;
 
 /// What the world keeps about a host besides its node.
 #[derive(Debug, Default)]
-pub(crate) struct Host {
+pub struct Host {
     /// When the latest pause of this life ends.
     pub(crate) paused_until: Nanos,
     /// The process was to exit while it was paused.
@@ -22,13 +22,13 @@ pub(crate) struct Host {
     /// Loops of the process are stuck in a send.
     pub(crate) stuck: bool,
     /// How fast it works.
-    pub(crate) processor: Processor,
+    pub processor: Processor,
     /// Input that waits for a paused, blocked or slow process.
     pub(crate) backlog: Backlog,
     /// What a blocked process believes to have sent.
     pub(crate) held: Vec<Held>,
     /// Its snapshot; `None`: no fault of the scenario ever reads it.
-    pub(crate) disk: Option<Disk>,
+    pub disk: Option<Disk>,
     /// The tags that were last set on its node.
     pub(crate) tags: Tags,
     /// The keyring that its node last reported, as a keyring file would hold it.
@@ -86,8 +86,8 @@ pub(crate) fn clocks(scenario: &Scenario) -> Vec<Clock> {
 
 /// One process of a host.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ProcessId {
-    pub(crate) host: NodeIndex,
+pub struct ProcessId {
+    pub host: NodeIndex,
     /// The process generation: how often the host has started one.
-    pub(crate) life: u32,
+    pub life: u32,
 }

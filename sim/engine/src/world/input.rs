@@ -3,12 +3,12 @@
 use uwasa_core::command::Command;
 use uwasa_core::io::{Cx, Input, OpId, StreamInput};
 use uwasa_core::why::Source;
+use uwasa_sim_base::{Nanos, NodeIndex};
 
 use super::World;
-use crate::base::{Nanos, NodeIndex};
-use crate::engine::fact::{Arrived, Fact, Refusal};
-use crate::engine::net::streams::{Delivered, Delivery, Step};
-use crate::engine::net::{EngineEvent, Power, Waiting};
+use crate::fact::{Arrived, Fact, Refusal};
+use crate::net::streams::{Delivered, Delivery, Step};
+use crate::net::{EngineEvent, Power, Waiting};
 
 impl World<'_> {
     pub(super) fn on_wake(&mut self, node: NodeIndex) {

@@ -12,12 +12,12 @@ use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_core::why::Source;
 use uwasa_server_types::JoinSchedule;
+use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, Start};
 
 use super::World;
 use super::workload::{Operation, OperationKind};
-use crate::engine::fact::{Arrived, Fact};
-use crate::engine::net::{EngineEvent, Power};
-use crate::scenario::{JoinPlan, Nanos, NodeIndex, Start};
+use crate::fact::{Arrived, Fact};
+use crate::net::{EngineEvent, Power};
 
 /// A node that restarts in a world without a start plan joins this many nodes of those that are up.
 const REJOIN_LIMIT: u32 = 3;

@@ -1,9 +1,10 @@
 //! Loads what the next events will touch while the current one runs. In a large world every event is for another node, and
 //! waiting for memory would otherwise take most of the time.
 
+use uwasa_sim_base::{NodeIndex, prefetch, prefetch_span};
+
 use super::World;
-use crate::base::{NodeIndex, prefetch, prefetch_span};
-use crate::engine::net::EngineEvent;
+use crate::net::EngineEvent;
 
 /// Smaller worlds fit the cache.
 const NODES_MIN: usize = 500;

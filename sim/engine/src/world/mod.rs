@@ -6,7 +6,7 @@
 /// Borrows only the fields that observers see, so that the others stay mutable.
 macro_rules! view {
     ($world:expr) => {
-        $crate::engine::fact::WorldView {
+        $crate::fact::WorldView {
             scenario: $world.resolved.as_deref().unwrap_or($world.scenario),
             nodes: &$world.nodes,
             pool: &$world.pool,
@@ -16,21 +16,21 @@ macro_rules! view {
 }
 
 mod anomaly;
-pub(crate) mod application;
+pub mod application;
 pub mod disk;
 mod effects;
 mod events;
 mod evidence;
 mod fault;
 mod finish;
-pub(crate) mod host;
+pub mod host;
 mod input;
 mod join;
 mod lookahead;
 mod output;
 mod process;
 mod query;
-pub(crate) mod workload;
+pub mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,14 +43,14 @@ use uwasa_core::pool::Pool;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
 
-use crate::base::NodeSet;
-use crate::engine::clock::Clock;
-use crate::engine::digest::Digest;
-use crate::engine::fact::{Fact, GroundTruth};
-use crate::engine::net::streams::Streams;
-use crate::engine::net::{EngineEvent, Fabric};
-use crate::engine::observer::Observers;
-use crate::scenario::{Datacenter, Nanos, NodeIndex, Scenario, Servers, Start, Variants};
+use crate::clock::Clock;
+use crate::digest::Digest;
+use crate::fact::{Fact, GroundTruth};
+use crate::net::streams::Streams;
+use crate::net::{EngineEvent, Fabric};
+use crate::observer::Observers;
+use uwasa_sim_base::NodeSet;
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Scenario, Servers, Start, Variants};
 
 use application::Application;
 use host::{Alarm, Host, clocks};
@@ -68,18 +68,18 @@ const CACHED_BYTES_PER_NODE: usize = 2_048;
 const CACHED_BYTES_MIN: usize = 4 * 1_024 * 1_024;
 
 /// What one world simulates.
-pub(crate) struct Setup<'a> {
-    pub(crate) scenario: &'a Scenario,
-    pub(crate) servers: Option<Arc<Servers>>,
-    pub(crate) variants: Variants,
-    pub(crate) joins_any_seed: bool,
+pub struct Setup<'a> {
+    pub scenario: &'a Scenario,
+    pub servers: Option<Arc<Servers>>,
+    pub variants: Variants,
+    pub joins_any_seed: bool,
     /// The key of all its random streams.
-    pub(crate) key: [u8; 32],
+    pub key: [u8; 32],
 }
 
 impl<'a> Setup<'a> {
     /// `salt` tells the datacenters of one run apart.
-    pub(crate) fn new(datacenter: &'a Datacenter, seed: u64, salt: u8) -> Self {
+    pub fn new(datacenter: &'a Datacenter, seed: u64, salt: u8) -> Self {
         let mut key = *b"........ uwasa simulated world 1";
         key[..8].copy_from_slice(&seed.to_le_bytes());
         key[8] ^= salt;
@@ -89,24 +89,24 @@ impl<'a> Setup<'a> {
     }
 
     /// A stream for the samples of observers, which the world does not use.
-    pub(crate) fn sample_rng(&self) -> Rng {
+    pub fn sample_rng(&self) -> Rng {
         Rng::from_seed_stream(self.key, SAMPLE_STREAM)
     }
 }
 
 /// One gossip pool with its hosts, its network and its application.
 #[derive(Debug)]
-pub(crate) struct World<'a> {
-    pub(crate) scenario: &'a Scenario,
-    pub(crate) key: [u8; 32],
-    pub(crate) pool: Pool,
+pub struct World<'a> {
+    pub scenario: &'a Scenario,
+    pub key: [u8; 32],
+    pub pool: Pool,
     pub(crate) outbox: Outbox,
-    pub(crate) nodes: Vec<Option<Node>>,
-    pub(crate) hosts: Vec<Host>,
+    pub nodes: Vec<Option<Node>>,
+    pub hosts: Vec<Host>,
     pub(crate) alarms: Vec<Alarm>,
     /// The clock of each host; empty if all of them show virtual time for the whole run.
     pub(crate) clocks: Vec<Clock>,
-    pub(crate) fabric: Fabric,
+    pub fabric: Fabric,
     pub(crate) streams: Streams,
     /// The nodes that run and have not begun to leave.
     live: NodeSet,
@@ -129,14 +129,14 @@ pub(crate) struct World<'a> {
     /// Answers that nodes refused to send.
     pub(crate) refused_answers: u32,
     pub(crate) notes: Vec<String>,
-    pub(crate) digest: Digest,
+    pub digest: Digest,
     /// What runs beside the nodes.
-    pub(crate) application: Option<Box<dyn Application>>,
+    pub application: Option<Box<dyn Application>>,
     /// The scenario with the roles of its faults resolved so far; `None`: no such fault has begun.
     resolved: Option<Box<Scenario>>,
-    pub(crate) observers: Observers<'a>,
+    pub observers: Observers<'a>,
     /// In a WAN pool: the nodes that have had member events.
-    pub(crate) changed_views: Option<BTreeSet<NodeIndex>>,
+    pub changed_views: Option<BTreeSet<NodeIndex>>,
     /// What each node keeps for `why`, as an agent does; empty unless it was asked for.
     evidence: Vec<uwasa_core::why::Evidence>,
 }
@@ -198,7 +198,7 @@ impl<'a> World<'a> {
         self.observers.emit(node, fact, view!(self));
     }
 
-    pub(crate) fn emit_truth(&mut self, fact: GroundTruth<'_>) {
+    pub fn emit_truth(&mut self, fact: GroundTruth<'_>) {
         self.observers.emit_truth(fact, view!(self));
     }
 
@@ -229,23 +229,23 @@ impl<'a> World<'a> {
     }
 
     /// Virtual time.
-    pub(crate) const fn now(&self) -> Nanos {
+    pub const fn now(&self) -> Nanos {
         self.fabric.now
     }
 
     /// A node, if its process runs.
-    pub(crate) fn node(&self, node: NodeIndex) -> Option<&Node> {
+    pub fn node(&self, node: NodeIndex) -> Option<&Node> {
         self.nodes.get(node as usize)?.as_ref()
     }
 
     /// Processes every event up to and including `until`.
-    pub(crate) fn run_until(&mut self, until: Nanos) {
+    pub fn run_until(&mut self, until: Nanos) {
         while self.step(until) {}
         self.fabric.now = self.fabric.now.max(until);
     }
 
     /// Processes the events that are due by `limit`, and takes each from `budget`. Returns false if that ran out first.
-    pub(crate) fn step_within(&mut self, limit: Nanos, budget: &mut u64) -> bool {
+    pub fn step_within(&mut self, limit: Nanos, budget: &mut u64) -> bool {
         while *budget > 0 && self.step(limit) {
             *budget -= 1;
         }
@@ -253,7 +253,7 @@ impl<'a> World<'a> {
     }
 
     /// Processes the next event, if it is due by `limit`; false: none is.
-    pub(crate) fn step(&mut self, limit: Nanos) -> bool {
+    pub fn step(&mut self, limit: Nanos) -> bool {
         let due = self.application.as_ref().map_or(Nanos::MAX, |it| it.deadline());
         let Some((at, event)) = self.fabric.queue.pop_until(limit.min(due)) else {
             if due <= limit {
@@ -300,7 +300,7 @@ impl<'a> World<'a> {
         Instant::from_nanos(clock.map_or(now, |clock| clock.local(now)))
     }
 
-    pub(crate) fn node_count(&self) -> u32 {
+    pub fn node_count(&self) -> u32 {
         u32::try_from(self.nodes.len()).expect("fewer than 2^32 nodes")
     }
 }

@@ -6,13 +6,13 @@ use uwasa_core::node::Node;
 use uwasa_core::trace::Trace;
 use uwasa_core::why::Source;
 use uwasa_core::wire::stream::abridged_len;
+use uwasa_sim_base::{Nanos, NodeIndex};
 
 use super::World;
 use super::anomaly::Held;
-use crate::base::{Nanos, NodeIndex};
-use crate::engine::fact::{Fact, GroundTruth};
-use crate::engine::net::{EngineEvent, Sending};
-use crate::engine::observer::Sent;
+use crate::fact::{Fact, GroundTruth};
+use crate::net::{EngineEvent, Sending};
+use crate::observer::Sent;
 
 impl World<'_> {
     pub(crate) fn after_input(&mut self, node: NodeIndex, source: Source) {

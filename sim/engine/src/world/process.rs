@@ -13,15 +13,15 @@ use uwasa_core::time::Instant;
 use uwasa_core::trace::MemberState;
 use uwasa_core::why::Source;
 use uwasa_core::wire;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_scenario::NodeIndex;
 
 use super::World;
 use super::host::Alarm;
-use crate::base::nanos_text;
-use crate::engine::fact::{End, Fact, GroundTruth, Refusal};
-use crate::engine::net::streams::Delivered;
-use crate::engine::net::{Power, Presence, Waiting};
-use crate::engine::totals::Totals;
-use crate::scenario::NodeIndex;
+use crate::fact::{End, Fact, GroundTruth, Refusal};
+use crate::net::streams::Delivered;
+use crate::net::{Power, Presence, Waiting};
+use crate::totals::Totals;
 
 /// Larger warm worlds abridge their push/pulls. That changes only the trace hash, which smaller ones keep for their capsules.
 const FULL_STATES_MAX: u32 = 1_000;
@@ -111,7 +111,7 @@ impl World<'_> {
     }
 
     /// A process ends in good order; its host stays on.
-    pub(crate) fn quit(&mut self, node: NodeIndex, how: End) {
+    pub fn quit(&mut self, node: NodeIndex, how: End) {
         let now = self.local_now(node);
         if let Some(state) = self.nodes[node as usize].as_mut() {
             state.stop(&mut Cx { now, pool: &mut self.pool, out: &mut self.outbox });

@@ -6,13 +6,12 @@ use bytes::Bytes;
 use uwasa_core::command::{Command, QueryParams, TagFilter};
 use uwasa_core::event::QueryEvent;
 use uwasa_core::trace::{EventPath, Trace};
+use uwasa_sim_base::{NodeSet, nanos_text};
+use uwasa_sim_scenario::{Answer, NodeIndex, Query, WorkKind};
 
 use super::World;
 use super::workload::OperationKind;
-use crate::base::NodeSet;
-use crate::base::nanos_text;
-use crate::engine::fact::GroundTruth;
-use crate::scenario::{Answer, NodeIndex, Query, WorkKind};
+use crate::fact::GroundTruth;
 
 /// Maps queries to their positions in the workload, which says how to answer them.
 #[derive(Debug, Default)]

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use uwasa_core::command::{Command, KeyOp, OpError, Reply};
 use uwasa_core::trace::MemberState;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_scenario::{Claim, Claimed, KeyVerb, Nanos, NodeIndex, WorkKind};
 
 use super::World;
-use crate::base::nanos_text;
-use crate::engine::fact::{End, Fact, GroundTruth};
-use crate::engine::net::{EngineEvent, Power, Waiting};
-use crate::scenario::{Claim, Claimed, KeyVerb, Nanos, NodeIndex, WorkKind};
+use crate::fact::{End, Fact, GroundTruth};
+use crate::net::{EngineEvent, Power, Waiting};
 
 /// Notes about refused answers to queries before they are only counted.
 const REFUSALS_NOTED: u32 = 4;
@@ -25,7 +25,7 @@ pub(crate) struct Operation {
 
 /// What a command is for.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum OperationKind {
+pub enum OperationKind {
     /// A join by the start plan.
     Join,
     /// A join the workload asked for.
@@ -68,7 +68,7 @@ impl World<'_> {
     }
 
     /// Asks a node for something, at once or when it goes on.
-    pub(crate) fn issue(&mut self, node: NodeIndex, kind: OperationKind, command: Command) {
+    pub fn issue(&mut self, node: NodeIndex, kind: OperationKind, command: Command) {
         let presence = self.fabric.presence(node);
         if !presence.is_up() {
             return;
@@ -286,7 +286,7 @@ impl World<'_> {
         }
     }
 
-    pub(crate) fn leave_gossip(&mut self, node: NodeIndex, kind: OperationKind) {
+    pub fn leave_gossip(&mut self, node: NodeIndex, kind: OperationKind) {
         if self.fabric.presence(node).is_up() {
             self.depart(node, MemberState::Left);
             self.emit(node, &Fact::LeaveAsked);
@@ -295,7 +295,7 @@ impl World<'_> {
     }
 
     /// Records that a node goes away.
-    pub(crate) fn depart(&mut self, node: NodeIndex, state: MemberState) {
+    pub fn depart(&mut self, node: NodeIndex, state: MemberState) {
         self.live.set(node, false);
         self.emit_truth(GroundTruth::Departed { node, state });
         self.emit_truth(GroundTruth::Settled);

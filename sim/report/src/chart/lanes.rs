@@ -1,14 +1,14 @@
 //! Rows of bars over time in place of curves: what each server was, what each client did.
 
 use plotters::backend::DrawingBackend;
+use uwasa_sim_base::count;
 
 use super::{
     AXIS, Chart, EDGE, FLAG_ROW, GRID, INK, LABEL_LINE_ALONE, LEGEND_ROW, Layout, PAPER, TEXT,
     VERMILLION, draw_flags,
 };
-use crate::base::count;
-use crate::report::ReportError;
-use crate::report::canvas::{Align, Brush, Color, Size};
+use crate::ReportError;
+use crate::canvas::{Align, Brush, Color, Size};
 
 /// Widest part of the picture for names of rows.
 const NAMES: f64 = 0.24;
@@ -25,7 +25,7 @@ const GAP: f64 = 30.0;
 
 /// How a bar is filled.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(in crate::report) struct Fill(pub(in crate::report) Color, pub(in crate::report) f64);
+pub(crate) struct Fill(pub(crate) Color, pub(crate) f64);
 
 impl Fill {
     /// Text on it that can be read.
@@ -36,39 +36,39 @@ impl Fill {
 
 /// Something that lasted.
 #[derive(Clone, Debug)]
-pub(in crate::report) struct Bar {
-    pub(in crate::report) from: f64,
-    pub(in crate::report) until: f64,
-    pub(in crate::report) fill: Fill,
+pub(crate) struct Bar {
+    pub(crate) from: f64,
+    pub(crate) until: f64,
+    pub(crate) fill: Fill,
     /// What may stand in it, the longest first.
-    pub(in crate::report) texts: Vec<String>,
+    pub(crate) texts: Vec<String>,
     /// Whether the shortest may stand behind it if it does not fit.
-    pub(in crate::report) spills: bool,
+    pub(crate) spills: bool,
 }
 
 /// A row.
 #[derive(Clone, Debug)]
-pub(in crate::report) struct Lane {
-    pub(in crate::report) label: String,
-    pub(in crate::report) bars: Vec<Bar>,
+pub(crate) struct Lane {
+    pub(crate) label: String,
+    pub(crate) bars: Vec<Bar>,
 }
 
 /// Rows, and what belongs to all of them.
 #[derive(Clone, Debug, Default)]
-pub(in crate::report) struct Lanes {
-    pub(in crate::report) rows: Vec<Lane>,
+pub(crate) struct Lanes {
+    pub(crate) rows: Vec<Lane>,
     /// Times that stand out in all rows.
-    pub(in crate::report) shades: Vec<(f64, f64)>,
+    pub(crate) shades: Vec<(f64, f64)>,
     /// Names of places on the horizontal axis, if it does not show numbers.
-    pub(in crate::report) ticks: Vec<(f64, String)>,
+    pub(crate) ticks: Vec<(f64, String)>,
     /// Where a narrow picture ends, if it has no room for all.
-    pub(in crate::report) narrow_end: Option<f64>,
-    pub(in crate::report) legend: Vec<(Fill, &'static str)>,
+    pub(crate) narrow_end: Option<f64>,
+    pub(crate) legend: Vec<(Fill, &'static str)>,
 }
 
 impl Chart {
     /// The size for a picture that may be as large as `size`: few rows need less.
-    pub(in crate::report) fn size(&self, size: Size) -> Size {
+    pub(crate) fn size(&self, size: Size) -> Size {
         let rows = self.lanes.rows.len();
         if rows == 0 {
             return size;

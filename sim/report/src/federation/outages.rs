@@ -1,14 +1,14 @@
 //! The chart of a federation: when the clients within and between its datacenters had an outage.
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_base::{Nanos, seconds};
+use uwasa_sim_engine::results::Summary;
+use uwasa_sim_engine::results::outcome::length;
 
-use crate::base::{Nanos, seconds};
-use crate::report::axis::Axis;
-use crate::report::chart::{Bar, Chart, Fill, Lane, Lanes, VERMILLION};
-use crate::report::figures::Figure;
-use crate::report::flags;
-use crate::results::Summary;
-use crate::results::outcome::length;
+use crate::axis::Axis;
+use crate::chart::{Bar, Chart, Fill, Lane, Lanes, VERMILLION};
+use crate::figures::Figure;
+use crate::flags;
 
 const OUTAGE: Fill = Fill(VERMILLION, 1.0);
 const LANES_MAX: usize = 12;
@@ -58,7 +58,7 @@ pub(super) fn figure(summary: &Summary<'_>) -> Option<Figure> {
 fn rows(summary: &Summary<'_>, index: usize) -> Vec<Row> {
     let mut rows = Vec::new();
     for pool in &summary.datacenters {
-        let Some(writes) = crate::report::zones::measured(pool) else { continue };
+        let Some(writes) = crate::zones::measured(pool) else { continue };
         let mut periods: Vec<(Nanos, Nanos)> = Vec::new();
         for it in writes.seeds[index].impact.outages.iter().filter(|it| !it.is_negligible()) {
             let (from, until) = (it.from * 1_000, it.until * 1_000);

@@ -1,10 +1,11 @@
 //! What the clients of servers experienced, for the terminal.
 
+use uwasa_sim_base::thousands;
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::outcome::{LONGEST, RequestFigures, ZoneFigures, host_in_zone};
+use uwasa_sim_scenario::Measure;
+
 use super::{ROWS_SHOWN, median, row, times};
-use crate::base::thousands;
-use crate::results::PoolSummary;
-use crate::results::outcome::{LONGEST, RequestFigures, ZoneFigures, host_in_zone};
-use crate::scenario::Measure;
 
 /// Most zones side by side.
 const COLUMNS: usize = 3;
@@ -12,7 +13,7 @@ const COLUMNS: usize = 3;
 /// The table of zones, and the locks that were lost in the seed that the report shows.
 pub(super) fn by_zone(pool: &PoolSummary<'_>) -> Vec<String> {
     let mut lines = Vec::new();
-    let Some(writes) = crate::report::zones::measured(pool) else { return lines };
+    let Some(writes) = crate::zones::measured(pool) else { return lines };
     for zones in writes.zones.chunks(COLUMNS) {
         lines.extend(table(zones));
     }
@@ -23,7 +24,7 @@ pub(super) fn by_zone(pool: &PoolSummary<'_>) -> Vec<String> {
     lines.extend(requests(&writes.requests, pool.results.len()));
     let shown = pool.shown().map_or(0, |it| it.seed);
     let lost = pool.locks_lost(shown);
-    let (overlaps, more) = crate::report::overlaps::worst(pool);
+    let (overlaps, more) = crate::overlaps::worst(pool);
     if !lost.is_empty() || !overlaps.is_empty() {
         lines.push(String::new());
     }
@@ -58,7 +59,7 @@ fn table(zones: &[ZoneFigures]) -> Vec<String> {
     };
     let mut lines =
         vec![line("what clients saw", zones.iter().map(ZoneFigures::heading).collect())];
-    for measure in Measure::among(zones) {
+    for measure in ZoneFigures::headlines(zones) {
         lines.push(line(measure.label(), zones.iter().map(|zone| cell(zone, measure)).collect()));
     }
     lines

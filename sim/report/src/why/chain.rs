@@ -4,11 +4,11 @@ use std::ops::RangeInclusive;
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
+use uwasa_sim_engine::results::history::document::{Document, view};
+use uwasa_sim_engine::results::history::leaders::{self, Lead};
+use uwasa_sim_engine::results::metrics::servers::{Change, Event, ServerHistory, Status};
 
 use super::{Line, Why, seconds};
-use crate::results::history::document::{Document, view};
-use crate::results::history::leaders::{self, Lead};
-use crate::results::metrics::servers::{Change, Event, ServerHistory, Status};
 
 /// How long before its effect an action of the scenario is shown as a possible cause, in microseconds.
 const LOOK_BACK: u64 = 30_000_000;
@@ -19,18 +19,18 @@ const LISTED_MAX: usize = 30;
 
 /// A recorded run with servers.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Run<'a> {
-    pub(crate) document: &'a Document,
-    pub(crate) servers: &'a ServerHistory,
+pub struct Run<'a> {
+    pub document: &'a Document,
+    pub servers: &'a ServerHistory,
 }
 
 /// Which loss or outage to explain.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Choice {
+pub struct Choice {
     /// Only those in the zone at this position.
-    pub(crate) zone: Option<u16>,
+    pub zone: Option<u16>,
     /// The one at this time, or else the last before it.
-    pub(crate) at: Option<u64>,
+    pub at: Option<u64>,
 }
 
 impl<'a> Run<'a> {

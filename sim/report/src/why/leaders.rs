@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
+use uwasa_sim_engine::results::history::document::Document;
+use uwasa_sim_engine::results::history::leaders::{self, Lead};
+use uwasa_sim_engine::results::metrics::servers::{
+    Ballot, Change, Election, Event, Role, ServerHistory, State,
+};
 
 use super::chain::{self, Run};
 use super::{Line, seconds};
-use crate::results::history::document::Document;
-use crate::results::history::leaders::{self, Lead};
-use crate::results::metrics::servers::{
-    Ballot, Change, Election, Event, Role, ServerHistory, State,
-};
 
 /// Most elections and slow disks that are listed.
 const TOLD_MAX: usize = 24;

@@ -1,13 +1,15 @@
 //! Why a lock was lost, and why the next holder got it no sooner.
 
+use uwasa_sim_engine::results::history::locks::{Tenure, tenures};
+use uwasa_sim_engine::results::metrics::impact::{LostLock, SessionCause};
+use uwasa_sim_engine::results::outcome::length;
+use uwasa_sim_scenario::in_zone;
+
 use super::Line;
 use super::chain::{Choice, Run};
-use crate::results::history::locks::{Tenure, tenures};
-use crate::results::metrics::impact::{LostLock, SessionCause};
-use crate::results::outcome::{in_zone, length};
 
 /// The holders of the lock on `key`, and the causes of one loss: by default the last.
-pub(crate) fn text(run: Run<'_>, key: u32, choice: Choice) -> String {
+pub fn text(run: Run<'_>, key: u32, choice: Choice) -> String {
     let (name, impact) = (&run.servers.keys[key as usize], &run.servers.impact);
     let losses = || impact.locks_lost.iter().filter(|it| it.key == *name);
     let all = tenures(run.servers, key, run.document.duration);

@@ -1,10 +1,10 @@
 //! Why an observer thinks of a subject what it thinks: the chain of causes behind one row of a history, as text. The submodules
 //! explain lost leaders, lost locks and wrong answers about services.
 
-pub(crate) mod chain;
+pub mod chain;
 pub mod leaders;
-pub(crate) mod locks;
-pub(crate) mod services;
+pub mod locks;
+pub mod services;
 #[cfg(test)]
 mod tests;
 
@@ -13,8 +13,7 @@ use std::collections::BTreeSet;
 use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 use uwasa_core::why;
-
-use crate::results::history::document::{Document, view};
+use uwasa_sim_engine::results::history::document::{Document, view};
 
 /// One line of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -197,7 +196,7 @@ pub fn word(number: u8) -> &'static str {
 /// `53.912 s`.
 #[must_use]
 pub fn seconds(micros: u64) -> String {
-    crate::base::micros_text(micros)
+    uwasa_sim_base::micros_text(micros)
 }
 
 fn milliseconds(micros: u64) -> String {

@@ -2,14 +2,16 @@
 
 use std::ops::RangeInclusive;
 
+use uwasa_sim_engine::results::metrics::impact::Outage;
+use uwasa_sim_engine::results::metrics::servers::{Change, Event, Status};
+use uwasa_sim_engine::results::outcome::length;
+use uwasa_sim_scenario::in_zone;
+
 use super::Line;
 use super::chain::{Choice, Run, first};
-use crate::results::metrics::impact::Outage;
-use crate::results::metrics::servers::{Change, Event, Status};
-use crate::results::outcome::{in_zone, length};
 
 /// The wrong answers about `service`, and the causes of one period of them: by default the longest.
-pub(crate) fn text(run: Run<'_>, service: u32, choice: Choice) -> String {
+pub fn text(run: Run<'_>, service: u32, choice: Choice) -> String {
     let (name, impact) = (&run.servers.services[service as usize], &run.servers.impact);
     let is_asked =
         |it: &&Outage| it.service == *name && choice.zone.is_none_or(|zone| zone == it.zone);
@@ -122,6 +124,7 @@ fn instance_lines(
                     Status::Passing => "is healthy",
                     Status::Warning => "is degraded",
                     Status::Critical => "is down",
+                    other => other.word(),
                 };
                 format!("{name} on {host_name} {is}")
             }

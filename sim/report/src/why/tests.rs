@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::history::{Document, LIMIT};
+use uwasa_sim_engine::run::{Options, Simulation, run};
+use uwasa_sim_scenario::{LATER_RULES, Spec};
+
 use super::Why;
-use crate::results::PoolRun;
-use crate::results::history::{Document, LIMIT};
-use crate::run::{Options, Simulation, run};
-use crate::scenario::{LATER_RULES, Spec};
 
 const CLUSTER: &str =
     "nodes = { count = 8, name = \"host{n}\" }\nduration = \"60s\"\nstart = \"warm\"\n";

@@ -8,28 +8,28 @@ use super::Source;
 const NAMES_MAX: usize = 40;
 
 /// Reasons for which keys of both agents have no meaning in a simulation.
-pub(crate) const HOSTS: &str = "the scenario names and addresses the hosts";
-pub(crate) const JOINS: &str = "the scenario says who joins whom";
-pub(crate) const FILES: &str = "no file is opened";
-pub(crate) const LOGS: &str = "there are no logs or metrics";
-pub(crate) const PROGRAMS: &str = "no program is run";
-pub(crate) const API: &str = "simulated clients call their agent directly";
-pub(crate) const SIGNALS: &str = "the scenario says who leaves";
-pub(crate) const WARM: &str = "the scenario starts warm";
-pub(crate) const UNUSED: &str = "the agent does not implement this";
+pub const HOSTS: &str = "the scenario names and addresses the hosts";
+pub const JOINS: &str = "the scenario says who joins whom";
+pub const FILES: &str = "no file is opened";
+pub const LOGS: &str = "there are no logs or metrics";
+pub const PROGRAMS: &str = "no program is run";
+pub const API: &str = "simulated clients call their agent directly";
+pub const SIGNALS: &str = "the scenario says who leaves";
+pub const WARM: &str = "the scenario starts warm";
+pub const UNUSED: &str = "the agent does not implement this";
 
 /// The keys that the files set, each either simulated or listed with a reason. It holds no values.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Account {
+pub struct Account {
     /// `serf` or `consul`.
     agent: &'static str,
     /// In the order in which they are merged.
     files: Vec<String>,
-    pub(crate) simulated: Vec<String>,
+    pub simulated: Vec<String>,
     pub(crate) not_simulated: Vec<Listed>,
     /// The scenario's settings that the agent's replace.
     pub(crate) replaced: Vec<String>,
-    pub(crate) notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// Keys that have no meaning in a simulation, for one reason.
@@ -40,7 +40,7 @@ pub(crate) struct Listed {
 }
 
 impl Account {
-    pub(crate) fn new(agent: &'static str, sources: &[&Source]) -> Self {
+    pub fn new(agent: &'static str, sources: &[&Source]) -> Self {
         Self {
             agent,
             files: sources.iter().map(|source| source.path.display().to_string()).collect(),
@@ -52,7 +52,7 @@ impl Account {
     }
 
     /// Records a key: as simulated, or with the reason why it is not.
-    pub(crate) fn add(&mut self, key: impl Into<String>, why_not: Option<&'static str>) {
+    pub fn add(&mut self, key: impl Into<String>, why_not: Option<&'static str>) {
         let Some(reason) = why_not else { return self.simulated.push(key.into()) };
         match self.not_simulated.iter_mut().find(|listed| listed.reason == reason) {
             Some(listed) => listed.keys.push(key.into()),
@@ -60,12 +60,12 @@ impl Account {
         }
     }
 
-    pub(crate) fn file_names(&self) -> String {
+    pub fn file_names(&self) -> String {
         names(&self.files)
     }
 
     /// Labels and texts for the terminal and the report. The first row names the files.
-    pub(crate) fn rows(&self) -> Vec<(&'static str, String)> {
+    pub fn rows(&self) -> Vec<(&'static str, String)> {
         let mut rows = vec![("configuration", format!("{} ({})", self.file_names(), self.agent))];
         rows.push((
             "simulated",

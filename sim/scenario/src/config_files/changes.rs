@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
-use crate::scenario::document::{self, Item, Value};
-use crate::scenario::format_duration;
-use crate::scenario::problem::Problems;
+use crate::document::{self, Item, Value};
+use crate::format_duration;
+use crate::problem::Problems;
 
 /// The changes so far. Values are held as JSON, which has a macro to build them.
-pub(crate) struct Changes {
+pub struct Changes {
     /// The scenario as its file has it: what the changes are applied to.
     written: Json,
     /// The scenario with the user's changes: what decides whether a key has a meaning.
@@ -34,33 +34,33 @@ impl Changes {
     }
 
     /// A top-level value of the scenario's file; `null` if it has none.
-    pub(crate) fn written(&self, key: &str) -> &Json {
+    pub fn written(&self, key: &str) -> &Json {
         &self.written[key]
     }
 
-    pub(crate) fn has_servers(&self) -> bool {
+    pub fn has_servers(&self) -> bool {
         !self.planned["servers"].is_null()
     }
 
     /// The number of servers; `None` if there are none, or it is invalid.
-    pub(crate) fn servers(&self) -> Option<u64> {
+    pub fn servers(&self) -> Option<u64> {
         let servers = &self.planned["servers"];
         servers.get("count").unwrap_or(servers).as_u64()
     }
 
-    pub(crate) fn starts_cold(&self) -> bool {
+    pub fn starts_cold(&self) -> bool {
         let start = &self.planned["start"];
         start.get("kind").unwrap_or(start) == "cold"
     }
 
     /// Replaces a top-level value.
-    pub(crate) fn set(&mut self, key: &str, value: &Json) {
+    pub fn set(&mut self, key: &str, value: &Json) {
         differences(key, &self.written[key], value, &mut self.replaced);
         self.sets.push(format!("{key}={}", to_toml(value)));
     }
 
     /// Sets a key of a table that the file may have in its short form: `servers = 3` for `{ count = 3 }`.
-    pub(crate) fn set_in(&mut self, (table, short): (&str, &str), key: &str, value: &Json) {
+    pub fn set_in(&mut self, (table, short): (&str, &str), key: &str, value: &Json) {
         let old = &mut self.written[table];
         if !old.is_null() && !old.is_object() {
             *old = json!({ short: old });
@@ -72,7 +72,7 @@ impl Changes {
     }
 
     /// Sets a key of one block, such as `[[service]]`.
-    pub(crate) fn set_in_block(&mut self, (list, index): (&str, usize), key: &str, value: &Json) {
+    pub fn set_in_block(&mut self, (list, index): (&str, usize), key: &str, value: &Json) {
         let path = format!("{list}[{index}].{key}");
         differences(&path, &self.written[list][index][key], value, &mut self.replaced);
         self.sets.push(format!("{path}={}", to_toml(value)));
@@ -80,7 +80,7 @@ impl Changes {
 }
 
 /// A duration as scenarios write it.
-pub(crate) fn duration(time: Duration) -> Json {
+pub fn duration(time: Duration) -> Json {
     format_duration(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)).into()
 }
 

@@ -4,21 +4,21 @@
 //! defaults replace the scenario's agent settings too. Nothing that the files name is opened, resolved or run, and no
 //! secret enters a change.
 
-pub(crate) mod account;
-pub(crate) mod changes;
+pub mod account;
+pub mod changes;
 mod standalone;
 
 use std::error::Error;
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 
-pub(crate) use account::Account;
+pub use account::Account;
 use changes::Changes;
 
 use super::{Library, ScenarioErrors, Spec};
 
 /// Knows the formats of the agents. It comes with the servers, since that of `consul` needs the catalog.
-pub(crate) trait Translator: Debug + Sync {
+pub trait Translator: Debug + Sync {
     /// Reads the named files, and those in the named directories that either agent would read.
     fn read(&self, paths: &[PathBuf]) -> Result<Vec<Source>, Box<dyn Error>>;
 
@@ -32,30 +32,30 @@ pub(crate) trait Translator: Debug + Sync {
 
 /// One file.
 #[derive(Clone, Debug)]
-pub(crate) struct Source {
-    pub(crate) path: PathBuf,
+pub struct Source {
+    pub path: PathBuf,
     /// It was found in a directory, not named itself.
-    pub(crate) is_found: bool,
-    pub(crate) text: String,
+    pub is_found: bool,
+    pub text: String,
 }
 
 /// The configuration files of a command, each read once; there may be none.
 #[derive(Debug)]
-pub(crate) struct ConfigFiles {
-    pub(crate) library: &'static Library,
+pub struct ConfigFiles {
+    pub library: &'static Library,
     /// Required as soon as there is a file.
-    pub(crate) translator: Option<&'static dyn Translator>,
-    pub(crate) sources: Vec<Source>,
+    pub translator: Option<&'static dyn Translator>,
+    pub sources: Vec<Source>,
 }
 
 /// A scenario with configuration files applied.
 #[derive(Debug)]
-pub(crate) struct Configured {
-    pub(crate) spec: Spec,
+pub struct Configured {
+    pub spec: Spec,
     /// The changes that stand for the files, then those of the user.
-    pub(crate) sets: Vec<String>,
+    pub sets: Vec<String>,
     /// What became of each key; `None` without files.
-    pub(crate) account: Option<Account>,
+    pub account: Option<Account>,
     /// The scenario file, without `sets`.
     text: String,
 }
@@ -65,7 +65,7 @@ impl ConfigFiles {
     ///
     /// # Errors
     /// One cannot be read, or a directory holds no configuration.
-    pub(crate) fn and(&self, more: &[PathBuf]) -> Result<Self, Box<dyn Error>> {
+    pub fn and(&self, more: &[PathBuf]) -> Result<Self, Box<dyn Error>> {
         let mut sources = self.sources.clone();
         if !more.is_empty() {
             sources.extend(self.translator().read(more)?);
@@ -77,7 +77,7 @@ impl ConfigFiles {
     ///
     /// # Errors
     /// The problems of the files, or else those of the changed scenario.
-    pub(crate) fn load(&self, file: &Path, sets: &[String]) -> Result<Configured, ScenarioErrors> {
+    pub fn load(&self, file: &Path, sets: &[String]) -> Result<Configured, ScenarioErrors> {
         self.parse(&self.library.read(file)?, file, sets)
     }
 
@@ -85,7 +85,7 @@ impl ConfigFiles {
     ///
     /// # Errors
     /// Those of [`Self::load`].
-    pub(crate) fn parse(
+    pub fn parse(
         &self,
         text: &str,
         file: &Path,

@@ -3,10 +3,10 @@
 use toml::{Table, Value as Toml};
 
 use super::Configured;
-use crate::scenario::document::{self, Entry, Item, Value};
-use crate::scenario::field::Field;
-use crate::scenario::problem::Problems;
-use crate::scenario::settings;
+use crate::document::{self, Entry, Item, Value};
+use crate::field::Field;
+use crate::problem::Problems;
+use crate::settings;
 
 /// Where a scenario has gossip keys: the table or block, and the key in it.
 const SECRETS: [[&str; 2]; 3] = [["config", "encrypt"], ["work", "key"], ["rekey", "keys"]];
@@ -15,7 +15,7 @@ const DROPPED: [[&str; 2]; 3] = [["", "seeds"], ["", "expect"], ["datacenter", "
 
 impl Configured {
     /// The scenario with all changes applied, stand-ins for its gossip keys, and no comments, seeds or expectations.
-    pub(crate) fn standalone(&self) -> Table {
+    pub fn standalone(&self) -> Table {
         // The scenario has been parsed, so there are none.
         let mut problems = Problems::new(&self.spec.root().file, &self.sets);
         let root = document::read_with(&self.text, &self.sets, &mut problems);

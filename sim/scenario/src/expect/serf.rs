@@ -3,12 +3,10 @@
 use uwasa_core::trace::MemberStatus;
 
 use super::{Around, check_room, instant, sent_event};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::{Problems, closest};
-use crate::scenario::units::{PPM, format_duration};
-use crate::scenario::{
-    ExpectKind, Nanos, Query, WorkKind, coordinate_run_min, settings, tags as tag_table,
-};
+use crate::field::{Field, Table};
+use crate::problem::{Problems, closest};
+use crate::units::{PPM, format_duration};
+use crate::{ExpectKind, Nanos, Query, WorkKind, coordinate_run_min, settings, tags as tag_table};
 
 const STATUSES: [(&str, Option<MemberStatus>); 5] = [
     ("alive", Some(MemberStatus::Alive)),
@@ -69,7 +67,7 @@ pub(super) fn query(
             );
         }
         if let Some((field, _)) = &responses
-            && query.answer == crate::scenario::Answer::Silence
+            && query.answer == crate::Answer::Silence
         {
             field.refuse(
                 format!(

@@ -4,7 +4,7 @@ use super::super::field::{Field, Table};
 use super::super::latency;
 use super::super::problem::Problems;
 use super::super::select::Names;
-use crate::scenario::{FaultKind, Latency, Link, Nanos, NodeIndex};
+use crate::{FaultKind, Latency, Link, Nanos, NodeIndex};
 
 /// Largest payload of a UDP datagram over IPv4, in bytes.
 const DATAGRAM_MAX: u64 = 65_507;

@@ -6,16 +6,16 @@
 use std::collections::BTreeMap;
 
 use super::{FaultKind, Nature, degrade, network, process};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::select::Names;
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::select::Names;
 
 /// A fault that the engine applies in its own way.
 ///
 /// [`FaultKind`] is released and cannot grow, so each further fault is a variant of the nearest kind. Validation, roles,
 /// cycles and checkers go by that kind.
 #[derive(Clone, Debug)]
-pub(crate) enum Variant {
+pub enum Variant {
     /// A restart after which a spare host runs a server.
     AddServer,
     /// A restart of a server with an empty data directory.
@@ -23,11 +23,11 @@ pub(crate) enum Variant {
 }
 
 /// By position in `Scenario::faults`.
-pub(crate) type Variants = BTreeMap<u32, Variant>;
+pub type Variants = BTreeMap<u32, Variant>;
 
 impl Variant {
     /// Replaces the labels of its kind.
-    pub(in crate::scenario) fn label(&self, nature: &mut Nature<'_>) {
+    pub(crate) fn label(&self, nature: &mut Nature<'_>) {
         match self {
             Self::AddServer => nature.begins = "{} added as server".into(),
             Self::ReplaceServer => nature.begins = "{} replaced".into(),
@@ -90,6 +90,6 @@ impl Key {
 }
 
 /// The keys of the faults that have a [`Variant`].
-pub(in crate::scenario) fn variant_keys() -> impl Iterator<Item = &'static str> {
+pub(crate) fn variant_keys() -> impl Iterator<Item = &'static str> {
     KEYS.iter().filter(|it| it.variant.is_some()).map(|it| it.name)
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use uwasa_core::keyring::Keyring;
 
 use super::{Degradation, Key, Transport};
-use crate::scenario::{Nanos, NodeIndex, Scenario};
+use crate::{Nanos, NodeIndex, Scenario};
 
 /// One fault.
 #[derive(Clone, Debug)]
@@ -301,7 +301,7 @@ impl Scenario {
 }
 
 /// The same of these faults in a run this long.
-pub(in crate::scenario) fn last_fault<'a>(
+pub(crate) fn last_fault<'a>(
     faults: impl Iterator<Item = &'a Fault>,
     duration: Nanos,
 ) -> Option<Nanos> {

@@ -8,7 +8,7 @@ use super::super::problem::Problems;
 use super::super::select::Names;
 use super::super::units::{PPM, parse_share};
 use super::Block;
-use crate::scenario::{FaultKind, NodeIndex};
+use crate::{FaultKind, NodeIndex};
 
 /// Which packets a cut stops.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

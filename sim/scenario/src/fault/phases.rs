@@ -11,7 +11,7 @@ use super::super::field::Field;
 use super::super::latency;
 use super::super::problem::Problems;
 use super::{Cycle, Fault, FaultKind};
-use crate::scenario::{Latency, Nanos, NodeIndex, Role, draw_latency};
+use crate::{Latency, Nanos, NodeIndex, Role, draw_latency};
 
 /// Most phases of one block, so that a slip of units does not fill the memory.
 const PHASES_MAX: usize = 100_000;
@@ -21,7 +21,7 @@ const NAMED_MAX: usize = 10_000_000;
 const KEY: [u8; 32] = [0; 32];
 
 /// How a fault comes and goes. The lengths are drawn as latencies are, each above 0.
-pub(in crate::scenario) struct Rhythm {
+pub(crate) struct Rhythm {
     on: Latency,
     off: Latency,
     targets: Targets,
@@ -40,7 +40,7 @@ enum Targets {
 }
 
 /// The nodes that a fault names, which decide the keys that its `cycle` takes.
-pub(in crate::scenario) enum Named {
+pub(crate) enum Named {
     Hosts(Vec<NodeIndex>),
     /// The sides of a partition, one after the other.
     Sides(Vec<NodeIndex>),
@@ -85,14 +85,14 @@ impl Named {
 }
 
 /// An active phase.
-pub(in crate::scenario) struct Phase {
-    pub(in crate::scenario) at: Nanos,
-    pub(in crate::scenario) until: Nanos,
-    pub(in crate::scenario) nodes: Vec<NodeIndex>,
+pub(crate) struct Phase {
+    pub(crate) at: Nanos,
+    pub(crate) until: Nanos,
+    pub(crate) nodes: Vec<NodeIndex>,
 }
 
 /// Reads `{ on = "512ms", off = { low = "1s", high = "9s" }, each = true }`.
-pub(in crate::scenario) fn read(
+pub(crate) fn read(
     field: &Field<'_>,
     named: Option<&Named>,
     problems: &mut Problems<'_>,
@@ -179,7 +179,7 @@ impl Rhythm {
     }
 
     /// The active phases within `time`. Each will also hold a copy of `unchanged` other nodes, which count towards the limit.
-    pub(in crate::scenario) fn phases(
+    pub(crate) fn phases(
         &self,
         named: &Named,
         unchanged: usize,
@@ -258,7 +258,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::scenario::{Scenario, parse};
+    use crate::{Scenario, parse};
 
     const S: Nanos = 1_000_000_000;
 

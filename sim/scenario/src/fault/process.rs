@@ -7,7 +7,7 @@ use super::super::problem::Problems;
 use super::super::settings::keyring;
 use super::super::units::{format_duration, parse_share};
 use super::Block;
-use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk, Role};
+use crate::{Fault, FaultKind, Nanos, NodeIndex, OnDisk, Role};
 
 /// The largest drift, in millionths: a clock that runs twice as fast, or half as fast.
 const DRIFT_MAX: (u32, u32) = (500_000, 1_000_000);

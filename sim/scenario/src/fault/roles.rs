@@ -3,7 +3,7 @@
 use super::super::field::Field;
 use super::super::problem::Problems;
 use super::{Degradation, Fault, FaultKind, Placed};
-use crate::scenario::{NodeIndex, Role};
+use crate::{NodeIndex, Role};
 
 impl FaultKind {
     /// All its lists of nodes.
@@ -25,19 +25,19 @@ impl FaultKind {
     }
 
     /// The roles that it names, each once.
-    pub(crate) fn roles(&self) -> Vec<(Role, &'static str)> {
+    pub fn roles(&self) -> Vec<(Role, &'static str)> {
         let mut kind = self.clone();
         let lists = kind.lists();
         let is_named = |role: Role| lists.iter().any(|list| list.contains(&role.placeholder()));
         Role::ALL.into_iter().filter(|(role, _)| is_named(*role)).collect()
     }
 
-    pub(in crate::scenario) fn has_roles(&self) -> bool {
+    pub(crate) fn has_roles(&self) -> bool {
         !self.roles().is_empty()
     }
 
     /// The fault with each role replaced by its hosts. In a partition, a role takes its hosts from the other sides.
-    pub(crate) fn resolved(&self, hosts: &dyn Fn(Role) -> Vec<NodeIndex>) -> Self {
+    pub fn resolved(&self, hosts: &dyn Fn(Role) -> Vec<NodeIndex>) -> Self {
         let mut kind = self.clone();
         let is_partition = matches!(kind, Self::Partition { .. });
         let mut taken: Vec<(NodeIndex, usize)> = Vec::new();
@@ -74,7 +74,7 @@ pub(super) fn check(fault: &Fault, block: &Field<'_>, problems: &mut Problems<'_
 }
 
 /// The faults with only the hosts that they name directly.
-pub(in crate::scenario) fn without_roles(mut faults: Vec<Placed<Fault>>) -> Vec<Placed<Fault>> {
+pub(crate) fn without_roles(mut faults: Vec<Placed<Fault>>) -> Vec<Placed<Fault>> {
     for list in faults.iter_mut().flat_map(|fault| fault.value.kind.lists()) {
         list.retain(|node| Role::of(*node).is_none());
     }

@@ -4,7 +4,7 @@ use super::super::document::{Entry, Item, Value};
 use super::super::field::Field;
 use super::super::problem::{Place, Problems};
 use super::merge::{items, overlay};
-use crate::scenario::{Datacenter, Servers};
+use crate::{Datacenter, Servers};
 
 /// One-way delays unless the file says otherwise: between two datacenters, and within one.
 const LATENCY: &str = "20ms";

@@ -1,11 +1,10 @@
 //! `[acl]`: the ACL settings of all agents, in all datacenters.
 
-use uwasa_server_types::DefaultPolicy;
-use uwasa_server_types::DownPolicy;
+use uwasa_server_types::{DefaultPolicy, DownPolicy};
 
 use super::Servers;
-use crate::scenario::field::Field;
-use crate::scenario::problem::Problems;
+use crate::field::Field;
+use crate::problem::Problems;
 
 const DEFAULT_POLICIES: [(&str, DefaultPolicy); 2] =
     [("deny", DefaultPolicy::Deny), ("allow", DefaultPolicy::Allow)];
@@ -17,13 +16,13 @@ const DOWN_POLICIES: [(&str, DownPolicy); 4] = [
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct AclPlan {
-    pub(crate) default_policy: DefaultPolicy,
-    pub(crate) down_policy: DownPolicy,
-    pub(crate) has_key_list: bool,
+pub struct AclPlan {
+    pub default_policy: DefaultPolicy,
+    pub down_policy: DownPolicy,
+    pub has_key_list: bool,
     /// The position of the primary datacenter.
-    pub(crate) primary: usize,
-    pub(crate) replicates_tokens: bool,
+    pub primary: usize,
+    pub replicates_tokens: bool,
 }
 
 impl Default for AclPlan {
@@ -39,22 +38,22 @@ impl Default for AclPlan {
 }
 
 impl Servers {
-    pub(crate) const fn has_acls(&self) -> bool {
+    pub const fn has_acls(&self) -> bool {
         self.acl.is_some() || !self.tokens.is_empty()
     }
 
     /// The settings that hold if ACLs are on.
-    pub(crate) fn acls(&self) -> AclPlan {
+    pub fn acls(&self) -> AclPlan {
         self.acl.unwrap_or_default()
     }
 
     /// The position of this datacenter.
-    pub(crate) fn position(&self) -> usize {
+    pub fn position(&self) -> usize {
         self.federation.as_ref().map_or(0, |it| it.index)
     }
 
     /// Whether another datacenter owns the ACL objects.
-    pub(crate) fn is_secondary(&self) -> bool {
+    pub fn is_secondary(&self) -> bool {
         self.acl.is_some_and(|it| it.primary != self.position())
     }
 }

@@ -4,14 +4,14 @@ use uwasa_core::collections::Order as _;
 
 use super::repeat::Repeat;
 use super::{Action, ActionKind, Around, Failure, Hang, NewServer, Role, RoleFault, Servers};
-use crate::scenario::fault::{Placed, read_at, read_end};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::select::Names;
-use crate::scenario::{Fault, Nanos, NodeIndex, format_duration};
+use crate::fault::{Placed, read_at, read_end};
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::select::Names;
+use crate::{Fault, Nanos, NodeIndex, format_duration};
 
 /// The `[[fault]]` keys that become actions.
-pub(in crate::scenario) const FAULTS: [&str; 17] = [
+pub(crate) const FAULTS: [&str; 17] = [
     "hang_disk",
     "fill_disk",
     "zero_disk",
@@ -33,7 +33,7 @@ pub(in crate::scenario) const FAULTS: [&str; 17] = [
 /// The `[[fault]]` keys that become restarts.
 pub(super) const RESTARTS: [&str; 2] = ["add_server", "replace_server"];
 /// The `[[work]]` keys that become actions.
-pub(crate) const OPERATIONS: [&str; 9] = [
+pub const OPERATIONS: [&str; 9] = [
     "remove_server",
     "terminate",
     "backup",

@@ -6,10 +6,10 @@ use uwasa_core::collections::Order as _;
 
 use super::clients::time;
 use super::{AgentSettings, Around, Check, Servers, Service, ViewPlan};
-use crate::scenario::Nanos;
-use crate::scenario::document::{Entry, Item, Value};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::{Problems, closest};
+use crate::Nanos;
+use crate::document::{Entry, Item, Value};
+use crate::field::{Field, Table};
+use crate::problem::{Problems, closest};
 
 const SECOND: Nanos = 1_000_000_000;
 /// Most instances of all services together.

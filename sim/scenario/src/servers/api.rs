@@ -4,13 +4,13 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
 use super::{Around, Servers, clients};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::units::format_duration;
-use crate::scenario::{Nanos, NodeIndex};
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::units::format_duration;
+use crate::{Nanos, NodeIndex};
 
 /// A block with this key is read here.
-pub(in crate::scenario) const VERB: &str = "api";
+pub(crate) const VERB: &str = "api";
 const EVERY: Nanos = 200 * MILLISECOND;
 const TIMEOUT: Nanos = 2 * SECOND;
 const TTL: Nanos = 2 * SECOND;
@@ -22,7 +22,7 @@ const VALUE_SIZE_MAX: u32 = 512 * 1_024;
 
 /// A group of operations.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum ApiPart {
+pub enum ApiPart {
     Kv,
     Txn,
     Sessions,
@@ -34,7 +34,7 @@ pub(crate) enum ApiPart {
 }
 
 impl ApiPart {
-    pub(crate) const ALL: [(&str, Self); 8] = [
+    pub const ALL: [(&str, Self); 8] = [
         ("kv", Self::Kv),
         ("txn", Self::Txn),
         ("sessions", Self::Sessions),
@@ -46,33 +46,33 @@ impl ApiPart {
     ];
 
     /// Whether it changes the state, so that it makes sense alone.
-    pub(crate) const fn writes(self) -> bool {
+    pub const fn writes(self) -> bool {
         !matches!(self, Self::Limits | Self::Stale | Self::Blocking)
     }
 }
 
 /// Clients that share one namespace.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct ApiClients {
+pub struct ApiClients {
     /// The host of each.
-    pub(crate) on: Vec<NodeIndex>,
-    pub(crate) at: Nanos,
-    pub(crate) until: Nanos,
-    pub(crate) every: Nanos,
-    pub(crate) timeout: Nanos,
-    pub(crate) name: String,
-    pub(crate) parts: Vec<ApiPart>,
-    pub(crate) value_size: u32,
-    pub(crate) ttl: Nanos,
-    pub(crate) lock_delay: Nanos,
-    pub(crate) wait: Nanos,
+    pub on: Vec<NodeIndex>,
+    pub at: Nanos,
+    pub until: Nanos,
+    pub every: Nanos,
+    pub timeout: Nanos,
+    pub name: String,
+    pub parts: Vec<ApiPart>,
+    pub value_size: u32,
+    pub ttl: Nanos,
+    pub lock_delay: Nanos,
+    pub wait: Nanos,
 }
 
 impl ApiClients {
     /// A value begins with the number of its write, in so many digits.
-    pub(crate) const VALUE_SIZE_MIN: u32 = 10;
+    pub const VALUE_SIZE_MIN: u32 = 10;
 
-    pub(crate) fn uses(&self, part: ApiPart) -> bool {
+    pub fn uses(&self, part: ApiPart) -> bool {
         self.parts.contains(&part)
     }
 }

@@ -5,20 +5,19 @@ use std::collections::BTreeSet;
 use uwasa_core::collections::CollectTree as _;
 
 use super::agent::service_named;
-use super::load;
 use super::{
     Around, Clients, LookupKind, Lookups, ReadMode, Servers, Service, SessionSettings, Verb,
-    Watched,
+    Watched, load,
 };
-use crate::scenario::document::Value;
-use crate::scenario::fault::{read_at, read_end};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::units::format_duration;
-use crate::scenario::{Nanos, NodeIndex};
+use crate::document::Value;
+use crate::fault::{read_at, read_end};
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::units::format_duration;
+use crate::{Nanos, NodeIndex};
 
 /// What clients do: a `[[work]]` block with one of these is theirs.
-pub(in crate::scenario) const VERBS: [&str; 9] =
+pub(crate) const VERBS: [&str; 9] =
     ["put", "swap", "read", "lock", "dns", "health", "watch", "watch_prefix", "watch_service"];
 
 const MILLISECOND: Nanos = 1_000_000;

@@ -3,25 +3,25 @@
 use uwasa_core::time::SECOND;
 
 use super::{Around, Servers, WritesAgain};
-use crate::scenario::Nanos;
-use crate::scenario::field::{Field, Table};
-use crate::scenario::objective::{self, Scope};
-use crate::scenario::problem::Problems;
-use crate::scenario::units::{PPM, format_duration};
+use crate::Nanos;
+use crate::field::{Field, Table};
+use crate::objective::{self, Scope};
+use crate::problem::Problems;
+use crate::units::{PPM, format_duration};
 
 /// What is expected of servers.
-pub(in crate::scenario) const EXPECTATIONS: [&str; 2] = [WRITES, TRAFFIC];
+pub(crate) const EXPECTATIONS: [&str; 2] = [WRITES, TRAFFIC];
 const WRITES: &str = "writes_again";
 const TRAFFIC: &str = "server_traffic";
 
 /// No server sends more than `at_most` bytes in any whole second from `after` on.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct TrafficBound {
-    pub(crate) line: usize,
-    pub(crate) reason: String,
-    pub(crate) seeds_ppm: u32,
-    pub(crate) at_most: u64,
-    pub(crate) after: Nanos,
+pub struct TrafficBound {
+    pub line: usize,
+    pub reason: String,
+    pub seeds_ppm: u32,
+    pub at_most: u64,
+    pub after: Nanos,
 }
 
 /// Reads one block. `complete`: all clients could be read, so a missing one is really missing.

@@ -5,9 +5,9 @@ use uwasa_server_types::LEVEL;
 
 use super::read::{SERVERS_MAX, election_timeout};
 use super::{ActionKind, Around, Servers};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::{Nanos, NodeIndex};
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::{Nanos, NodeIndex};
 
 /// The lowest protocol level with typed requests.
 const LEVEL_MIN: u64 = 2;
@@ -17,27 +17,27 @@ const ACL_LEVEL: u32 = 4;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RaftDelay {
     /// The share of messages that is late, in millionths.
-    pub(crate) share: u32,
-    pub(crate) longest: Nanos,
+    pub share: u32,
+    pub longest: Nanos,
     /// A late message also arrives in time.
-    pub(crate) duplicate: bool,
+    pub duplicate: bool,
     /// The sender's connection breaks behind a late message.
-    pub(crate) reconnect: bool,
+    pub reconnect: bool,
 }
 
 /// The settings that `reconfigure` changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Overrides {
-    pub(crate) server: Option<bool>,
-    pub(crate) election: Option<Nanos>,
-    pub(crate) bootstrap_expect: Option<u32>,
+    pub server: Option<bool>,
+    pub election: Option<Nanos>,
+    pub bootstrap_expect: Option<u32>,
     /// The protocol level that the agent announces.
-    pub(crate) level: Option<u32>,
+    pub level: Option<u32>,
 }
 
 impl Overrides {
     /// These, and the `earlier` ones that they leave alone.
-    pub(crate) fn or(self, earlier: Self) -> Self {
+    pub fn or(self, earlier: Self) -> Self {
         Self {
             server: self.server.or(earlier.server),
             election: self.election.or(earlier.election),

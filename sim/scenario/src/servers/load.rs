@@ -6,10 +6,10 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::SECOND;
 
 use super::Servers;
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::units::format_duration;
-use crate::scenario::{Nanos, NodeIndex};
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::units::format_duration;
+use crate::{Nanos, NodeIndex};
 
 /// From the number that identifies a write to the API's limit.
 const VALUE_BYTES: std::ops::RangeInclusive<u64> = 8..=512 << 10;
@@ -21,17 +21,17 @@ const IN_FLIGHT_MAX: u64 = 10_000;
 
 /// The load of one group of clients. The default is a closed loop with small values.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Load {
+pub struct Load {
     /// The bytes of a value after the number that identifies it.
-    pub(crate) padding: usize,
+    pub padding: usize,
     /// How many keys each name stands for.
-    pub(crate) keys: Option<u64>,
-    pub(crate) open_loop: Option<OpenLoop>,
+    pub keys: Option<u64>,
+    pub open_loop: Option<OpenLoop>,
 }
 
 /// Clients that send at a fixed rate. The group's `on` has an entry for each of their connections.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct OpenLoop {
+pub struct OpenLoop {
     /// Requests per second, of all clients together.
     rate: u64,
     clients: usize,
@@ -39,37 +39,37 @@ pub(crate) struct OpenLoop {
 
 /// The loads that differ from the default, by the position of their group.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Loads {
+pub struct Loads {
     pub(super) clients: BTreeMap<usize, Load>,
     pub(super) lookups: BTreeMap<usize, Load>,
     /// How many of `Servers::keys` come from `keys`.
-    pub(crate) numbered_keys: usize,
+    pub numbered_keys: usize,
     /// The padding of all keys, once each is written.
-    pub(crate) state_bytes: u64,
+    pub state_bytes: u64,
 }
 
 impl Loads {
-    pub(crate) fn of_clients(&self, group: usize) -> Load {
+    pub fn of_clients(&self, group: usize) -> Load {
         self.clients.get(&group).copied().unwrap_or_default()
     }
 
-    pub(crate) fn of_lookups(&self, group: usize) -> Load {
+    pub fn of_lookups(&self, group: usize) -> Load {
         self.lookups.get(&group).copied().unwrap_or_default()
     }
 }
 
 /// What carries one request at a time. Facts and checkers call it a client.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Connection {
+pub struct Connection {
     /// The number of the first connection of the same client.
-    pub(crate) client: u32,
+    pub client: u32,
     /// `None`: a closed loop.
-    pub(crate) schedule: Option<Schedule>,
+    pub schedule: Option<Schedule>,
 }
 
 /// When a connection of an open loop sends.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Schedule {
+pub struct Schedule {
     first: Nanos,
     /// Longer than the timeout, so the connection is free at each turn.
     period: Nanos,
@@ -77,7 +77,7 @@ pub(crate) struct Schedule {
 
 impl Schedule {
     /// The first turn at or after `now`.
-    pub(crate) const fn next(self, now: Nanos) -> Nanos {
+    pub const fn next(self, now: Nanos) -> Nanos {
         self.first + now.saturating_sub(self.first).next_multiple_of(self.period)
     }
 }
@@ -91,7 +91,7 @@ impl Load {
 
 impl Servers {
     /// The connections of `clients`, then those of `lookups`.
-    pub(crate) fn connections(&self) -> Vec<Connection> {
+    pub fn connections(&self) -> Vec<Connection> {
         let clients = (0..)
             .zip(&self.clients)
             .map(|(group, it)| (&it.on, it.at, self.loads.of_clients(group)));

@@ -3,9 +3,9 @@
 use super::actions::{hosts, instances};
 use super::agent::service_named;
 use super::{ActionKind, Around, Servers};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::{NodeIndex, named};
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::{NodeIndex, named};
 
 /// The keys of the blocks that are read here.
 pub(super) const KEYS: [&str; 5] =
@@ -49,7 +49,7 @@ pub enum Drift {
 
 impl Edit {
     /// What it is called on these hosts, and what its end and several of its kind are called.
-    pub(in crate::scenario) fn words(
+    pub(crate) fn words(
         self,
         who: &str,
         servers: &Servers,

@@ -1,7 +1,7 @@
 //! The parts of a cluster beyond keys and their clients: agent settings, services, lookups, faults and operations.
 
 use super::Edit;
-use crate::scenario::{FaultKind, Nanos, NodeIndex, ReadMode};
+use crate::{FaultKind, Nanos, NodeIndex, ReadMode};
 
 /// The `[agent]` table: settings that all agents share.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -140,7 +140,7 @@ impl Role {
     ];
 
     /// The index that stands for this role in a list of hosts. No host has it.
-    pub(crate) const fn placeholder(self) -> NodeIndex {
+    pub const fn placeholder(self) -> NodeIndex {
         NodeIndex::MAX - 1 - self as NodeIndex
     }
 

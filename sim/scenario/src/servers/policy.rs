@@ -5,12 +5,12 @@ use std::time::Duration;
 use uwasa_server_types::AutopilotConfig;
 
 use super::read::SERVERS_MAX;
-use crate::scenario::field::Field;
-use crate::scenario::problem::Problems;
+use crate::field::Field;
+use crate::problem::Problems;
 
 /// Damage that a scenario declares, because its operator causes it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Damage {
+pub enum Damage {
     /// A new cluster lacks writes that the last one has committed.
     DataLoss,
     /// Servers of two clusters run at once.

@@ -6,14 +6,13 @@ use super::{
     AgentSettings, Around, Federation, ServerMutant, Servers, actions, agent, api, clients, remote,
     tokens,
 };
-use crate::scenario::document::Value;
-use crate::scenario::fault::Placed;
-use crate::scenario::field::{Field, Table};
-use crate::scenario::latency;
-use crate::scenario::problem::Problems;
-use crate::scenario::select::Names;
-use crate::scenario::units::format_duration;
-use crate::scenario::{Fault, Latency, Nanos, NodeSpec, expect, fault, work};
+use crate::document::Value;
+use crate::fault::Placed;
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::select::Names;
+use crate::units::format_duration;
+use crate::{Fault, Latency, Nanos, NodeSpec, expect, fault, latency, work};
 
 const MILLISECOND: Nanos = 1_000_000;
 const SECOND: Nanos = 1_000 * MILLISECOND;
@@ -26,7 +25,7 @@ const SYNC: Latency = Latency::Uniform { low: MILLISECOND / 5, high: 5 * MILLISE
 const SNAPSHOT_EVERY: u64 = 1_000;
 
 /// How many hosts can run a server. Mistakes in `servers` are reported by [`read`].
-pub(in crate::scenario) fn server_hosts(root: &mut Table<'_>) -> usize {
+pub(crate) fn server_hosts(root: &mut Table<'_>) -> usize {
     let number = |value: &Value| {
         if let Value::Integer(number) = value { usize::try_from(*number).unwrap_or(0) } else { 0 }
     };
@@ -40,7 +39,7 @@ pub(in crate::scenario) fn server_hosts(root: &mut Table<'_>) -> usize {
 }
 
 /// Reads the servers; `None`: there are none, or they could not be read. `faults` still hold their roles.
-pub(in crate::scenario) fn read(
+pub(crate) fn read(
     root: &mut Table<'_>,
     duration: Option<Nanos>,
     names: &Names,

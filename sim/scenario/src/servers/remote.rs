@@ -4,9 +4,9 @@ use uwasa_core::time::{MILLISECOND, SECOND};
 
 use super::clients::{self, VERBS};
 use super::{Around, ReadMode, Servers};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::{Nanos, NodeIndex};
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::{Nanos, NodeIndex};
 
 /// A block with one of these is read here.
 pub(super) const KEYS: [&str; 2] = ["datacenter", "failover"];
@@ -23,7 +23,7 @@ pub struct Federation {
     /// The names of all datacenters, in the order of the file.
     pub names: Vec<String>,
     /// Its keys that [`RemoteClients`] use.
-    pub(in crate::scenario) remote_keys: Vec<String>,
+    pub(crate) remote_keys: Vec<String>,
 }
 
 /// Clients that send requests to other datacenters, through the agent of their host.
@@ -62,6 +62,21 @@ pub enum RemoteVerb {
     Dns,
     /// Look up a prepared query in DNS, which fails over when their own datacenter has no instance.
     Failover,
+}
+
+impl RemoteVerb {
+    /// As in reports.
+    #[doc(hidden)]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Put => "put",
+            Self::Read(ReadMode::Default) => "read",
+            Self::Read(ReadMode::Consistent) => "consistent read",
+            Self::Read(ReadMode::Stale) => "stale read",
+            Self::Dns => "DNS",
+            Self::Failover => "DNS failover",
+        }
+    }
 }
 
 /// Reads one block into `servers`.

@@ -1,11 +1,11 @@
 //! Blocks that stand for several actions: `cycle` on a lasting fault, and the waves of `terminate`.
 
 use super::{Action, ActionKind};
-use crate::scenario::Nanos;
-use crate::scenario::fault::phases::{self, Named, Phase};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::units::format_duration;
+use crate::Nanos;
+use crate::fault::phases::{self, Named, Phase};
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::units::format_duration;
 
 /// Keeps the random streams of these blocks apart from those of host and network faults, which are numbered from 0 too.
 const FIRST_BLOCK: u64 = 1 << 31;

@@ -3,12 +3,12 @@
 use uwasa_core::time::{MILLISECOND, SECOND};
 
 use super::{Around, Servers, clients};
-use crate::scenario::field::Field;
-use crate::scenario::problem::Problems;
-use crate::scenario::{Nanos, NodeIndex};
+use crate::field::Field;
+use crate::problem::Problems;
+use crate::{Nanos, NodeIndex};
 
 /// A block with this key is read here.
-pub(in crate::scenario) const VERB: &str = "tokens";
+pub(crate) const VERB: &str = "tokens";
 const EVERY: Nanos = 100 * MILLISECOND;
 const TIMEOUT: Nanos = 2 * SECOND;
 const TTL: Nanos = 30 * SECOND;

@@ -1,9 +1,9 @@
 //! `when`: faults that wait for something to happen at a server.
 
-use crate::scenario::fault::Placed;
-use crate::scenario::field::Field;
-use crate::scenario::problem::Problems;
-use crate::scenario::{Fault, Nanos};
+use crate::fault::Placed;
+use crate::field::Field;
+use crate::problem::Problems;
+use crate::{Fault, Nanos};
 
 /// Something that begins at a server, and during which a fault does the most harm.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,7 +29,7 @@ pub enum Trigger {
 
 impl Trigger {
     /// All of them, with their names in scenarios.
-    pub(crate) const ALL: [(&str, Self); 8] = [
+    pub const ALL: [(&str, Self); 8] = [
         ("election", Self::Election),
         ("new_leader", Self::NewLeader),
         ("transfer", Self::Transfer),
@@ -40,18 +40,18 @@ impl Trigger {
         ("restore", Self::Restore),
     ];
 
-    pub(crate) const fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         Self::ALL[self as usize].0
     }
 }
 
 /// A fault that begins `delay` after the first trigger since its `at`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct AimedFault {
+pub struct AimedFault {
     /// Its position in `Scenario::faults`.
-    pub(crate) fault: u32,
-    pub(crate) trigger: Trigger,
-    pub(crate) delay: Nanos,
+    pub fault: u32,
+    pub trigger: Trigger,
+    pub delay: Nanos,
 }
 
 /// Reads `when` and `delay` of a block from which some of the `faults` come.

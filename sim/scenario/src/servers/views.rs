@@ -1,23 +1,23 @@
 //! The keys about the views of client agents.
 
-use crate::scenario::Nanos;
-use crate::scenario::field::Table;
-use crate::scenario::problem::Problems;
+use crate::Nanos;
+use crate::field::Table;
+use crate::problem::Problems;
 
 /// The default is that of `consul`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct ViewPlan {
+pub struct ViewPlan {
     /// `use_streaming_backend = false`.
-    pub(crate) clients_poll: bool,
+    pub clients_poll: bool,
     /// `rpc.enable_streaming = false`.
-    pub(crate) servers_refuse: bool,
+    pub servers_refuse: bool,
     /// `dns_config.use_cache`, and `dns_config.cache_max_age`, where zero is no limit.
-    pub(crate) caches_dns: bool,
-    pub(crate) dns_max_age: Nanos,
+    pub caches_dns: bool,
+    pub dns_max_age: Nanos,
     /// The positions in `lookups` of the groups with `share_answers`.
-    pub(crate) sharing: Vec<usize>,
+    pub sharing: Vec<usize>,
     /// The positions in `tokens` of the groups with `views`.
-    pub(crate) token_groups: Vec<usize>,
+    pub token_groups: Vec<usize>,
 }
 
 pub(super) fn switch(

@@ -1,9 +1,9 @@
 //! What operators do to a running cluster: tags, keys, and members that are forced out.
 
 use super::{Around, from, relay_factor, switch};
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::{KeyVerb, WorkKind, settings, tags};
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::{KeyVerb, WorkKind, settings, tags};
 
 const VERBS: [(&str, KeyVerb); 4] = [
     ("install", KeyVerb::Install),

@@ -7,11 +7,10 @@ use uwasa_core::msg::serf::{Filter, QueryMessage, QueryResponse};
 use uwasa_core::wire::serf::{encode_filter, query_len, query_response_len};
 
 use super::{Around, LTIME_MAX, from, relay_factor, repeat, switch};
-use crate::scenario::document::Value;
-use crate::scenario::field::{Field, Table};
-use crate::scenario::problem::Problems;
-use crate::scenario::tags;
-use crate::scenario::{Answer, Query};
+use crate::document::Value;
+use crate::field::{Field, Table};
+use crate::problem::Problems;
+use crate::{Answer, Query, tags};
 
 /// Names that start so are answered by the protocol itself.
 const INTERNAL: &str = "_serf_";

@@ -1,9 +1,9 @@
 //! `every` and `count`: the same event or query many times, or one leave after the other.
 
-use crate::scenario::field::Field;
-use crate::scenario::problem::Problems;
-use crate::scenario::units::format_duration;
-use crate::scenario::{Nanos, Query, Work, WorkKind};
+use crate::field::Field;
+use crate::problem::Problems;
+use crate::units::format_duration;
+use crate::{Nanos, Query, Work, WorkKind};
 
 /// Most repetitions of one piece of work: each is measured on its own.
 const TIMES_MAX: u64 = 100_000;

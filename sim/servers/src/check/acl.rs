@@ -5,10 +5,10 @@ mod rules;
 
 use uwasa_catalog::acl::DefaultPolicy;
 use uwasa_catalog::agent::DownPolicy;
+use uwasa_sim_base::{Nanos, seconds};
+use uwasa_sim_engine::fact::acl::{ANONYMOUS, Content, Decision, Kind, Object, Use, Verdict};
+use uwasa_sim_scenario::{AclPlan, ActionKind, NodeIndex, Role, Servers};
 
-use crate::base::{Nanos, seconds};
-use crate::engine::fact::acl::{ANONYMOUS, Content, Decision, Kind, Object, Use, Verdict};
-use crate::scenario::{AclPlan, ActionKind, NodeIndex, Role, Servers};
 use history::Version;
 pub(super) use history::{History, Window};
 use rules::Rights;

@@ -14,11 +14,11 @@ mod timeline;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, Scenario, Servers};
 
 use super::server::{ClusterChecker, Truth};
-use crate::check::Finding;
-use crate::engine::fact::{Moment, ServerFact};
-use crate::scenario::{Nanos, Scenario, Servers};
 use history::History;
 use judge::Judge;
 

@@ -8,15 +8,15 @@ pub(super) mod testing;
 mod truth;
 
 use uwasa_core::time::SECOND;
+pub(super) use uwasa_sim_engine::check::excuses::WRONG_CLOCK;
+pub(super) use uwasa_sim_engine::check::seconds;
+use uwasa_sim_engine::check::{Active, Finding, ServerCheckers, Stage, activate};
+use uwasa_sim_engine::fact::{Fact, Moment, ServerFact};
+use uwasa_sim_scenario::invariants::Scope;
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
 
 use super::api::ApiCheckers;
 use super::invariants;
-pub(super) use crate::check::excuses::WRONG_CLOCK;
-pub(super) use crate::check::seconds;
-use crate::check::{Active, Finding, ServerCheckers, Stage, activate};
-use crate::engine::fact::{Fact, Moment, ServerFact};
-use crate::scenario::invariants::Scope;
-use crate::scenario::{Datacenter, Nanos, NodeIndex};
 pub(super) use truth::Truth;
 
 /// The time between two looks at the network and at the deadlines of liveness properties.
@@ -83,7 +83,7 @@ impl Checkers {
     }
 
     #[cfg(test)]
-    fn verdicts(&mut self, at: Nanos) -> Vec<crate::check::Invariant> {
+    fn verdicts(&mut self, at: Nanos) -> Vec<uwasa_sim_engine::check::Invariant> {
         self.findings(at).into_iter().map(|(name, finding)| finding.verdict(name)).collect()
     }
 }

@@ -4,12 +4,13 @@
 mod tests;
 mod truth;
 
+use uwasa_sim_engine::check::excuses::UNCHECKED;
+use uwasa_sim_engine::check::{Active, Excuses, Finding, Invariant, Violation, activate};
+use uwasa_sim_engine::fact::WanFact;
+use uwasa_sim_scenario::invariants::{INVARIANTS, Scope};
+use uwasa_sim_scenario::{Datacenter, Nanos};
+
 use super::invariants;
-use crate::check::excuses::UNCHECKED;
-use crate::check::{Active, Excuses, Finding, Invariant, Violation, activate};
-use crate::engine::fact::WanFact;
-use crate::scenario::invariants::{INVARIANTS, Scope};
-use crate::scenario::{Datacenter, Nanos};
 pub(super) use truth::{Excuse, Truth};
 
 /// One invariant between datacenters.

@@ -7,9 +7,8 @@ use uwasa_catalog::acl::{ANONYMOUS_SECRET, Secret};
 use uwasa_catalog::agent::{AclSettings, Agent};
 use uwasa_catalog::http::TokenKind;
 use uwasa_catalog::store::Store;
-
-use crate::engine::fact::acl::ANONYMOUS;
-use crate::scenario::{Nanos, NodeIndex, Servers};
+use uwasa_sim_engine::fact::acl::ANONYMOUS;
+use uwasa_sim_scenario::{Nanos, NodeIndex, Servers};
 
 /// The secret with which agents replicate, and serve requests that have no token.
 pub(super) const MANAGEMENT: &str = "management";

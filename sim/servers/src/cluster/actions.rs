@@ -2,13 +2,12 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::fact::{DiskDamage, HostState, ServerFact};
+use uwasa_sim_engine::world::application::{Application as _, Effect};
+use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex, Role, action_label};
 
 use super::{Cluster, Context, SECOND};
-use crate::base::nanos_text;
-use crate::engine::fact::{DiskDamage, HostState, ServerFact};
-use crate::engine::world::application::Application as _;
-use crate::engine::world::application::Effect;
-use crate::scenario::{ActionKind, Nanos, NodeIndex, Role, action_label};
 
 /// How long a process stays up after its leave, as for the `leave` work.
 const EXIT_AFTER: Nanos = SECOND;
@@ -62,6 +61,7 @@ impl Cluster {
                     (0..).zip(&self.hosts).filter(|(_, it)| it.life > 0 && it.process.is_none());
                 down.map(|(host, _)| host).collect()
             }
+            other => unreachable!("{other:?} is not simulated"),
         };
         hosts.order();
         hosts
@@ -175,6 +175,7 @@ impl Cluster {
                 }
             }
             ActionKind::Backup(_) | ActionKind::Restore(_) => {}
+            other => unreachable!("{other:?} is not simulated"),
         }
     }
 }

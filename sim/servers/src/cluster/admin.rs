@@ -4,12 +4,12 @@ use uwasa_catalog::agent::{ClusterError, Response};
 use uwasa_catalog::api::{Operation, Operator, Request};
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
 use uwasa_catalog::storage::{Files as _, MemoryFiles, RECOVER, StorageError, last_entry};
+use uwasa_sim_engine::fact::{DiskDamage, ServerFact};
+use uwasa_sim_engine::world::application::Effect;
+use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex, Overrides, Trigger};
 
 use super::Cluster;
 use super::host::{Caller, Task};
-use crate::engine::fact::{DiskDamage, ServerFact};
-use crate::engine::world::application::Effect;
-use crate::scenario::{ActionKind, Nanos, NodeIndex, Overrides, Trigger};
 
 const SERVER_DIR: &str = "server";
 

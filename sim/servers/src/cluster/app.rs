@@ -18,13 +18,13 @@ use uwasa_catalog::api::{Body, RequestContext};
 use uwasa_catalog::http::{self, Parsed};
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
 use uwasa_core::rng::Rng;
+use uwasa_sim_engine::fact::{CacheUse, CallResult, HostState, RemoteCall, ServerFact};
+use uwasa_sim_engine::net::LOOPBACK_DELAY;
+use uwasa_sim_scenario::{Nanos, NodeIndex, ReadMode, Servers, Verb};
 
 use super::host::{Caller, Task};
 use super::ledger::Ledger;
 use super::{CLIENT_STREAMS, Cluster, Event, Facts};
-use crate::engine::fact::{CacheUse, CallResult, HostState, RemoteCall, ServerFact};
-use crate::engine::net::LOOPBACK_DELAY;
-use crate::scenario::{Nanos, NodeIndex, ReadMode, Servers, Verb};
 
 /// A client has at most one request in each slot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use uwasa_catalog::agent::Input;
 use uwasa_core::event::MemberEvent;
 use uwasa_core::pool::Pool;
+use uwasa_sim_engine::fact::WorldView;
+use uwasa_sim_engine::observer::Observers;
+use uwasa_sim_engine::world::application::{Application, Context, Pending};
+use uwasa_sim_engine::world::host::ProcessId;
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Role, Scenario, Variant, fault_label};
 
 use super::Cluster;
 use super::host::Task;
-use crate::engine::fact::WorldView;
-use crate::engine::observer::Observers;
-use crate::engine::world::application::{Application, Context, Pending};
-use crate::engine::world::host::ProcessId;
-use crate::scenario::{FaultKind, Nanos, NodeIndex, Role, Scenario, Variant, fault_label};
 
 impl Cluster {
     /// Acts, and then runs the agents that got tasks.

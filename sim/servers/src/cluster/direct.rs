@@ -7,10 +7,10 @@ use uwasa_catalog::api::{Format, Operation};
 use uwasa_catalog::dns::{Outcome, QueryContext, Source, answer_as};
 use uwasa_catalog::rpc::{DnsQuestion, RpcRequest, RpcResponse};
 use uwasa_core::time::Instant;
+use uwasa_sim_scenario::NodeIndex;
 
 use super::Cluster;
 use super::host::Process;
-use crate::scenario::NodeIndex;
 
 impl Cluster {
     /// A DNS answer through the server's answer cache, which `consul` keeps for UDP.

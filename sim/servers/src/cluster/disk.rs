@@ -7,12 +7,12 @@ use uwasa_catalog::agent::Input;
 use uwasa_catalog::raft::LogId;
 use uwasa_catalog::storage::{Compaction, Files, Job, Lane, MemoryFiles};
 use uwasa_core::rng::Rng;
+use uwasa_sim_engine::fact::{DiskDamage, HostState, ServerFact};
+use uwasa_sim_engine::world::application::Effect;
+use uwasa_sim_scenario::{Nanos, NodeIndex, Trigger, draw_latency};
 
 use super::host::Task;
 use super::{Cluster, Context, Event, SECOND};
-use crate::engine::fact::{DiskDamage, HostState, ServerFact};
-use crate::engine::world::application::Effect;
-use crate::scenario::{Nanos, NodeIndex, Trigger, draw_latency};
 
 /// A sync is reported as slow if it takes this part of the election timeout.
 const SLOW: u64 = 4;
@@ -217,6 +217,7 @@ impl Cluster {
                     it.saved.clear();
                     true
                 }
+                other => unreachable!("{other:?} is not simulated"),
             };
             if is_done {
                 it.disk.has_lost = true;

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use uwasa_catalog::agent::{Input, LinkId};
 use uwasa_catalog::rpc::{Hello, Message};
 use uwasa_core::time::Instant;
+use uwasa_sim_engine::fact::{HostState, Moment, RemoteCall, ServerFact, WriteId};
+use uwasa_sim_engine::world::host::ProcessId;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::Cluster;
-use crate::engine::fact::{HostState, Moment, RemoteCall, ServerFact, WriteId};
-use crate::engine::world::host::ProcessId;
-use crate::scenario::{Nanos, NodeIndex};
 
 /// What a server does on the WAN.
 pub(crate) enum Outbound {

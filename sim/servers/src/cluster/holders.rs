@@ -6,11 +6,11 @@ use bytes::Bytes;
 use uuid::Uuid;
 use uwasa_catalog::store::Store;
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_engine::fact::{ServerFact, SessionEnd};
+use uwasa_sim_scenario::{NodeIndex, Servers};
 
 use super::Facts;
 use super::ledger::stored_key;
-use crate::engine::fact::{ServerFact, SessionEnd};
-use crate::scenario::{NodeIndex, Servers};
 
 /// The entry `PREFIX/.lock`.
 #[derive(Default)]

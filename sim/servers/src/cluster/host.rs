@@ -10,6 +10,10 @@ use uwasa_catalog::entry::Coordinate;
 use uwasa_catalog::local::{Item, Job, OUTPUT_MAX, Record};
 use uwasa_catalog::rpc::{Message, RpcRequest};
 use uwasa_core::rng::Rng;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::fact::{Health, HostState};
+use uwasa_sim_engine::world::application::Effect;
+use uwasa_sim_scenario::{Nanos, NodeIndex, Overrides, Servers, Trigger};
 
 use super::super::tcp::Readable;
 use super::app::{Slot, cached};
@@ -20,10 +24,6 @@ use super::observe::Reported;
 use super::service::Instance;
 use super::wall_clock::WallClock;
 use super::{Cluster, Context, Event, MILLISECOND};
-use crate::base::nanos_text;
-use crate::engine::fact::{Health, HostState};
-use crate::engine::world::application::Effect;
-use crate::scenario::{Nanos, NodeIndex, Overrides, Servers, Trigger};
 
 /// The name of a datacenter that is the only one.
 const DATACENTER: &str = "dc1";
@@ -55,7 +55,7 @@ pub(super) enum Task {
     /// Gossip has tried the join list.
     SeedsTried,
     /// A request about its services; `false` ends a maintenance.
-    Edit(crate::scenario::Edit, bool),
+    Edit(uwasa_sim_scenario::Edit, bool),
     /// The result of a check's run.
     Finish(Box<Job>, Health),
     /// An update of a TTL check.
@@ -138,7 +138,7 @@ pub(super) struct Host {
     pub(super) overrides: Overrides,
     /// The actions in force that hinder its Raft messages.
     pub(super) impairments: Vec<u32>,
-    pub(super) disk: Disk,
+    pub disk: Disk,
     /// The local state that the last process has saved.
     pub(super) saved: Vec<(Item, Record)>,
     pub(super) local: LocalState,

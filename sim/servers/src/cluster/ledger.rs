@@ -8,14 +8,14 @@ use uwasa_catalog::http::target::clean;
 use uwasa_catalog::replica::{ClusterId, Replica};
 use uwasa_catalog::store::Store;
 use uwasa_core::collections::{CollectTree as _, Order as _};
+use uwasa_sim_engine::fact::{CommittedEntry, Health, ServerFact, Version, WriteId};
+use uwasa_sim_scenario::{LookupKind, NodeIndex, Scenario, Servers, Watched};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
 
 use super::Facts;
 use super::holders::Holders;
 use super::rows::Rows;
 use super::service::{health, worst};
-use crate::engine::fact::{CommittedEntry, Health, ServerFact, Version, WriteId};
-use crate::scenario::{LookupKind, NodeIndex, Scenario, Servers, Watched};
 
 pub(super) const SERF_HEALTH: &str = "serfHealth";
 /// The indexes of this many services are followed although no client watches them.
@@ -361,13 +361,13 @@ impl Ledger {
                 Watched::Key(key) => {
                     let key = self.keys[key as usize].as_bytes();
                     let content = key_content(store.keys().get(key).map(|row| &row.value[..]));
-                    Version { index: store.keys().index_of(key).max(1), content }
+                    Version::new(store.keys().index_of(key).max(1), content)
                 }
                 Watched::Prefix(key) => {
                     let prefix = self.keys[key as usize].as_bytes();
                     let content =
                         prefix_content(store.keys().all(prefix).map(|(_, row)| row.modify_index));
-                    Version { index: store.keys().index_of_all(prefix).max(1), content }
+                    Version::new(store.keys().index_of_all(prefix).max(1), content)
                 }
                 Watched::Service(service) => {
                     let it = &plan.services[service as usize];
@@ -380,8 +380,9 @@ impl Ledger {
                         let place = all.binary_search_by_key(&service, |it| it.0).ok()?;
                         Some((*host, all[place].1?))
                     });
-                    Version { index, content: service_content(instances.collect()) }
+                    Version::new(index, service_content(instances.collect()))
                 }
+                other => unreachable!("{other:?} is not simulated"),
             };
             // A server that has loaded a snapshot knows only an upper bound for the index of a service or an absent key.
             let is_exact = matches!(target, Watched::Key(_)) && version.content != 0;

@@ -12,15 +12,15 @@ use uwasa_catalog::server;
 use uwasa_core::event::{MemberEvent, MemberEventKind};
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::rng::Rng;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::fact::{HostState, ServerFact};
+use uwasa_sim_engine::net::Power;
+use uwasa_sim_engine::world::application::Effect;
+use uwasa_sim_engine::world::host::ProcessId;
+use uwasa_sim_scenario::NodeIndex;
 
 use super::host::{Process, Task};
 use super::{Cluster, Context, SEED_STREAMS};
-use crate::base::nanos_text;
-use crate::engine::fact::{HostState, ServerFact};
-use crate::engine::net::Power;
-use crate::engine::world::application::Effect;
-use crate::engine::world::host::ProcessId;
-use crate::scenario::NodeIndex;
 
 fn node_id(host: NodeIndex, generation: u32) -> String {
     let bits = (u128::from(host) + 1) << 96 | u128::from(generation);
@@ -120,7 +120,7 @@ impl Cluster {
             agent.handle(Input::Seeds(seeds.collect()), now);
         }
         if life > 1 && agent.server().is_some() {
-            self.trigger(host, crate::scenario::Trigger::Restart);
+            self.trigger(host, uwasa_sim_scenario::Trigger::Restart);
         }
         agent.start(now);
         self.hosts[host as usize].process = Some(Process::new(agent));

@@ -6,14 +6,14 @@ use uwasa_catalog::agent::{Input, LinkId};
 use uwasa_catalog::replica;
 use uwasa_catalog::rpc::Message;
 use uwasa_core::rng::Rng;
+use uwasa_sim_engine::fact::ServerFact;
+use uwasa_sim_engine::net::Fabric;
+use uwasa_sim_engine::world::host::ProcessId;
+use uwasa_sim_scenario::{Nanos, NodeIndex, Trigger};
 
 use super::super::tcp::{DIALLER, Hosts, LISTENER, Readable, Tcp, TcpEvent};
 use super::host::{Host, Task};
 use super::{Cluster, Context, Event, Queue};
-use crate::engine::fact::ServerFact;
-use crate::engine::net::Fabric;
-use crate::engine::world::host::ProcessId;
-use crate::scenario::{Nanos, NodeIndex, Trigger};
 
 pub(super) struct Lan<'a> {
     hosts: &'a mut [Host],

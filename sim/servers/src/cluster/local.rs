@@ -10,14 +10,14 @@ use uwasa_catalog::http::{self, Parsed, target::encode};
 use uwasa_catalog::local::{Item, Local};
 use uwasa_catalog::rpc::RpcRequest;
 use uwasa_core::time::duration_nanos;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::fact::{HostState, LocalStep, ServerFact, check_id};
+use uwasa_sim_scenario::{Check, Drift, Edit, Nanos, NodeIndex};
 
 use super::host::Task;
 use super::rows::Rows;
 use super::service::{address_of, files};
 use super::{Cluster, Context};
-use crate::base::nanos_text;
-use crate::engine::fact::{HostState, LocalStep, ServerFact, check_id};
-use crate::scenario::{Check, Drift, Edit, Nanos, NodeIndex};
 
 /// The id of the service and of the check that only the catalog has.
 const STRAY: &str = "stray:catalog";

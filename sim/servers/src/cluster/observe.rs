@@ -4,11 +4,11 @@ use uwasa_catalog::raft::LogId;
 use uwasa_catalog::replica::{ClusterId, Replica};
 use uwasa_catalog::store::Store;
 use uwasa_core::collections::Order as _;
+use uwasa_sim_engine::fact::{Registered, ServerFact, Sight, WriteId};
+use uwasa_sim_scenario::{NodeIndex, Trigger};
 
 use super::service::health;
 use super::{Cluster, Context, Facts};
-use crate::engine::fact::{Registered, ServerFact, Sight, WriteId};
-use crate::scenario::{NodeIndex, Trigger};
 
 /// How many of the entries that a server applies when it starts are reported.
 const RECOVERED_CHECKED: u64 = 256;
@@ -149,7 +149,7 @@ impl Cluster {
             facts.emit(host, ServerFact::Written { index: written.index, term: written.term });
         }
         let leader = replica.leader().and_then(|id| self.ledger.host_of(id));
-        let sight = Sight { term, leader, stands: replica.is_candidate() };
+        let sight = Sight::new(term, leader, replica.is_candidate());
         if std::mem::replace(&mut reported.sight, sight) != sight {
             facts.emit(host, ServerFact::Sees(sight));
         }
@@ -194,10 +194,10 @@ fn registered<'a>(
 ) -> Registered {
     let services = services.map(|service| service.id.clone()).filter(|id| id != "consul");
     let checks = checks.filter(|check| check.id != super::ledger::SERF_HEALTH);
-    let mut all = Registered {
-        services: services.collect(),
-        checks: checks.map(|check| (check.id.clone(), health(&check.status))).collect(),
-    };
+    let mut all = Registered::new(
+        services.collect(),
+        checks.map(|check| (check.id.clone(), health(&check.status))).collect(),
+    );
     all.services.order();
     all.checks.order();
     all

@@ -8,11 +8,11 @@ use uwasa_catalog::agent::{self, ClusterError, Response};
 use uwasa_catalog::rpc::{BackupCall, RpcRequest};
 use uwasa_catalog::store::Snapshot;
 use uwasa_catalog::store::restore::{Backup, read_backup};
+use uwasa_sim_engine::fact::ServerFact;
+use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex, Trigger};
 
 use super::host::{Caller, Task};
 use super::{Cluster, Event, SECOND};
-use crate::engine::fact::ServerFact;
-use crate::scenario::{ActionKind, Nanos, NodeIndex, Trigger};
 
 const RETRY_INTERVAL: Nanos = SECOND;
 /// How long an attempt may take beyond `rpc_hold_timeout`.

@@ -1,9 +1,10 @@
 //! Ground truth about who can reach whom: the servers that are cut off, and the hosts that reach a quorum.
 
+use uwasa_sim_engine::fact::{HostState, ServerFact};
+use uwasa_sim_scenario::NodeIndex;
+
 use super::super::tcp::is_path;
 use super::{Cluster, Context};
-use crate::engine::fact::{HostState, ServerFact};
-use crate::scenario::NodeIndex;
 
 impl Cluster {
     /// Reports both, where they have changed.

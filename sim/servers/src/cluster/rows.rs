@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use uwasa_catalog::entry::{Check, Service};
 use uwasa_catalog::local::Item;
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_engine::fact::Health;
 
 use super::ledger::SERF_HEALTH;
 use super::service::health;
-use crate::engine::fact::Health;
 
 /// What was last seen of a node, without the rows that the servers own.
 #[derive(Default)]

@@ -7,11 +7,11 @@ use uwasa_catalog::local::{
     CheckKind, Job, Local, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinition,
 };
 use uwasa_core::time::duration_nanos;
+use uwasa_sim_engine::fact::{Health, HostState, LocalStep, ServerFact, check_id};
+use uwasa_sim_scenario::{Check, Failure, Nanos, NodeIndex, Servers, Start};
 
 use super::host::{Host, Task};
 use super::{Cluster, Context, Event, SECOND};
-use crate::engine::fact::{Health, HostState, LocalStep, ServerFact, check_id};
-use crate::scenario::{Check, Failure, Nanos, NodeIndex, Servers, Start};
 
 /// `check_update_interval`. Simulated checks have no output, so it never applies.
 const OUTPUT_INTERVAL: Nanos = 300 * SECOND;
@@ -62,6 +62,7 @@ pub(super) const fn status(health: Health) -> &'static str {
         Health::Passing => PASSING,
         Health::Warning => WARNING,
         Health::Critical => CRITICAL,
+        _ => unreachable!(),
     }
 }
 
@@ -166,6 +167,7 @@ impl Cluster {
             let failing = instance.failures.iter().map(|(_, how)| match how {
                 Failure::Warn => Health::Warning,
                 Failure::Exit | Failure::Hang => Health::Critical,
+                other => unreachable!("{other:?} is not simulated"),
             });
             let health =
                 if runs { failing.max().unwrap_or(Health::Passing) } else { Health::Critical };

@@ -5,16 +5,18 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use uwasa_catalog::agent::{Input, WanMember};
+use uwasa_sim_engine::fact::acl::AclEvent;
+use uwasa_sim_engine::fact::{
+    Answered, GroundTruth, HostState, KeyAccess, KvOperation, ServerFact,
+};
+use uwasa_sim_engine::world::World;
+use uwasa_sim_engine::world::host::ProcessId;
+use uwasa_sim_scenario::{Nanos, NodeIndex, OnDisk};
 
 use super::Cluster;
 use super::acl::MANAGEMENT;
 use super::gateway::{Constellation, Gateway, Inbound, ServerHost};
 use super::host::{Host, Task};
-use crate::engine::fact::acl::AclEvent;
-use crate::engine::fact::{Answered, GroundTruth, HostState, KeyAccess, KvOperation, ServerFact};
-use crate::engine::world::World;
-use crate::engine::world::host::ProcessId;
-use crate::scenario::{Nanos, NodeIndex, OnDisk};
 
 const HAS_CLUSTER: &str = "each datacenter of a federation has servers";
 

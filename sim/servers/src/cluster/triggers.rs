@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::fact::ServerFact;
+use uwasa_sim_engine::world::application::Effect;
+use uwasa_sim_scenario::{AimedFault, NodeIndex, Trigger};
+
 use super::{Cluster, Context, Event};
-use crate::base::nanos_text;
-use crate::engine::fact::ServerFact;
-use crate::engine::world::application::Effect;
-use crate::scenario::{AimedFault, NodeIndex, Trigger};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {

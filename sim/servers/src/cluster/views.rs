@@ -10,10 +10,10 @@ use uwasa_catalog::acl::Resource::{Key, Node, Service};
 use uwasa_catalog::agent::{Response, SharedSnapshot, ViewState};
 use uwasa_catalog::store::{NodeRow, Store, Topic};
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_engine::fact::{ServerFact, ViewFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::{Cluster, SECOND};
-use crate::engine::fact::{ServerFact, ViewFact};
-use crate::scenario::{Nanos, NodeIndex};
 
 /// How many of the states behind deltas are kept.
 const STATES_MAX: usize = 256;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use uwasa_catalog::agent::Agent;
 use uwasa_core::time::Instant;
+use uwasa_sim_scenario::{ActionKind, Nanos, Servers};
 
 use super::SECOND;
-use crate::scenario::{ActionKind, Nanos, Servers};
 
 /// The Unix time at the start of a run whose clocks are set, so that they have room to go back.
 const EPOCH: Nanos = 1_700_000_000 * SECOND;

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use uwasa_catalog::agent::{Input, LinkId};
 use uwasa_catalog::entry::ServerId;
 use uwasa_catalog::rpc::{Hello, Message};
+use uwasa_sim_engine::fact::ServerFact;
+use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex};
 
 use super::host::Task;
 use super::{Cluster, Context, Event};
-use crate::engine::fact::ServerFact;
-use crate::scenario::{ActionKind, Nanos, NodeIndex};
 
 /// Delays spread over this many powers of two, so that short and long ones are equally likely.
 const DELAY_OCTAVES: u64 = 8;

@@ -11,14 +11,14 @@ use uwasa_config::consul::keys::{
 use uwasa_config::consul::{RawConfig, file, values};
 use uwasa_config::serf::Gossip;
 use uwasa_core::config::Options;
+use uwasa_sim_scenario::config_files::Source;
+use uwasa_sim_scenario::config_files::account::{Account, PROGRAMS, WARM};
+use uwasa_sim_scenario::config_files::changes::{Changes, duration};
 
 use super::consul_keys::{Meaning, NO_SERVERS, meanings};
 use super::gossip::{self, Pool};
 use super::sources::Agent;
 use super::{ConfigError, services};
-use crate::scenario::config_files::Source;
-use crate::scenario::config_files::account::{Account, PROGRAMS, WARM};
-use crate::scenario::config_files::changes::{Changes, duration};
 
 pub(super) fn translate(sources: &[Source], changes: &mut Changes) -> Result<Account, ConfigError> {
     let is_read = |source: &&Source| !source.is_found || file::format_of(&source.path).is_some();

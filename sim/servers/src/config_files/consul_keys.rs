@@ -2,8 +2,7 @@
 
 use uwasa_config::consul::declare::Effect;
 use uwasa_config::consul::keys::KEYS;
-
-use crate::scenario::config_files::account::{
+use uwasa_sim_scenario::config_files::account::{
     API, FILES, HOSTS, JOINS, LOGS, PROGRAMS, SIGNALS, UNUSED,
 };
 

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use thiserror::Error;
 use uwasa_config::consul::definitions::InvalidDefinition;
 use uwasa_config::consul::error::{ParseError, ValueError};
+use uwasa_sim_base::input::InputError;
 
 use super::sources::Sign;
-use crate::base::input::InputError;
 
 /// Strings are the agents' own messages. None quotes a value that may be a secret.
 #[derive(Debug, Error)]

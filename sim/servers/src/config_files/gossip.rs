@@ -4,9 +4,8 @@ use serde_json::{Value as Json, json};
 use uwasa_config::serf::Gossip;
 use uwasa_core::config::Options;
 use uwasa_core::config::settings::Value;
-
-use crate::scenario::config_files::account::Account;
-use crate::scenario::config_files::changes::{Changes, duration};
+use uwasa_sim_scenario::config_files::account::Account;
+use uwasa_sim_scenario::config_files::changes::{Changes, duration};
 
 /// Encrypts in place of the agent's secret key. Any key costs the same bytes in a packet.
 const STAND_IN_KEY: &str = "00000000000000000000000000000000";

@@ -13,14 +13,14 @@ mod tests;
 use std::error::Error;
 use std::path::PathBuf;
 
-use crate::scenario::config_files::changes::Changes;
-use crate::scenario::config_files::{Account, Source, Translator};
 use error::ConfigError;
 use sources::Agent;
+use uwasa_sim_scenario::config_files::changes::Changes;
+use uwasa_sim_scenario::config_files::{Account, Source, Translator};
 
 /// Reads the files as the agents do.
 #[derive(Debug)]
-pub(crate) struct AgentFiles;
+pub struct AgentFiles;
 
 impl Translator for AgentFiles {
     fn read(&self, paths: &[PathBuf]) -> Result<Vec<Source>, Box<dyn Error>> {

@@ -6,15 +6,15 @@ use serde_json::{Map, Value as Json};
 use uwasa_config::go::base64;
 use uwasa_config::serf::{self, Config};
 use uwasa_core::keyring::{Key, Keyring};
+use uwasa_sim_scenario::config_files::Source;
+use uwasa_sim_scenario::config_files::account::{
+    API, Account, FILES, HOSTS, JOINS, LOGS, PROGRAMS, SIGNALS, UNUSED, WARM,
+};
+use uwasa_sim_scenario::config_files::changes::{Changes, duration};
 
 use super::ConfigError;
 use super::gossip::{self, Pool};
 use super::sources::Agent;
-use crate::scenario::config_files::Source;
-use crate::scenario::config_files::account::{
-    API, Account, FILES, HOSTS, JOINS, LOGS, PROGRAMS, SIGNALS, UNUSED, WARM,
-};
-use crate::scenario::config_files::changes::{Changes, duration};
 
 const NAMED_NODES: &str = "the scenario lists its nodes by name";
 

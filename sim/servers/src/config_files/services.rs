@@ -10,11 +10,11 @@ use uwasa_config::consul::RawConfig;
 use uwasa_config::consul::definitions::{Definitions, check_timeout};
 use uwasa_config::consul::keys::CheckConfig;
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_scenario::config_files::account::Account;
+use uwasa_sim_scenario::config_files::changes::{Changes, duration};
 
 use super::ConfigError;
 use super::consul_keys::{ANSWERS, RESULTS};
-use crate::scenario::config_files::account::Account;
-use crate::scenario::config_files::changes::{Changes, duration};
 
 /// The keys of services and checks that are simulated, or only tie the two together.
 const SIMULATED: [&str; 11] = [

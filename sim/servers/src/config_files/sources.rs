@@ -9,10 +9,10 @@ use uwasa_config::consul::file::format_of;
 use uwasa_config::consul::{DEFINITION_KEYS, keys::KEYS};
 use uwasa_config::files::{self, Select, Unread};
 use uwasa_config::serf;
+use uwasa_sim_base::input;
+use uwasa_sim_scenario::config_files::Source;
 
 use super::ConfigError;
-use crate::base::input;
-use crate::scenario::config_files::Source;
 
 /// Reads the named files, and those in the named directories that either agent would read.
 pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Source>, ConfigError> {

@@ -9,10 +9,10 @@ use uwasa_config::consul::keys::{GossipConfig, KEYS};
 use uwasa_core::config::Options;
 use uwasa_core::config::settings::{Kind, SETTINGS};
 use uwasa_core::keyring::Keyring;
+use uwasa_sim_scenario::config_files::{ConfigFiles, Configured};
+use uwasa_sim_scenario::{Library, Spec};
 
 use super::*;
-use crate::scenario::config_files::{ConfigFiles, Configured};
-use crate::scenario::{Library, Spec};
 
 const GOSSIP: &str = "title = \"t\"\nnodes = 5\nduration = \"10s\"\nstart = \"cold\"\n";
 const CLUSTER: &str =

@@ -2,14 +2,16 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_sim_engine::fact::{HostState, Knowledge, Moment, WanFact, WanPath};
+use uwasa_sim_engine::net::Fabric;
+use uwasa_sim_scenario::{
+    Datacenter, FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Servers,
+};
 
 use super::super::cluster::gateway::Constellation;
 use super::super::tcp::is_path;
 use super::Federation;
-use crate::engine::fact::{HostState, Knowledge, Moment, WanFact, WanPath};
-use crate::engine::net::Fabric;
-use crate::scenario::{Datacenter, FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Servers};
-use crate::servers::cluster::site::Site;
+use crate::cluster::site::Site;
 
 /// The time between two looks at whether datacenters are stable.
 const SAMPLE: Nanos = 20 * MILLISECOND;

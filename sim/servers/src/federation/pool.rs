@@ -8,17 +8,17 @@ use uwasa_core::command::Command;
 use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
 use uwasa_core::trace::MemberState;
+use uwasa_sim_engine::fact::{End, GroundTruth, HostState};
+use uwasa_sim_engine::net::Power;
+use uwasa_sim_engine::world::World;
+use uwasa_sim_engine::world::disk::Disk;
+use uwasa_sim_engine::world::host::ProcessId;
+use uwasa_sim_engine::world::workload::OperationKind;
+use uwasa_sim_scenario::{Nanos, NodeIndex, OnDisk};
 
 use super::super::cluster::gateway::ServerHost;
 use super::Federation;
-use crate::engine::fact::{End, GroundTruth, HostState};
-use crate::engine::net::Power;
-use crate::engine::world::World;
-use crate::engine::world::disk::Disk;
-use crate::engine::world::host::ProcessId;
-use crate::engine::world::workload::OperationKind;
-use crate::scenario::{Nanos, NodeIndex, OnDisk};
-use crate::servers::cluster::site::Site;
+use crate::cluster::site::Site;
 
 /// The first of the WAN world's random streams for TCP; one per server follows.
 const TCP_STREAMS: u64 = 36 << 32;
@@ -151,5 +151,6 @@ fn take_state(wan: &mut World<'_>, node: NodeIndex, state: HostState) {
             wan.resume(node);
             wan.unblock(node);
         }
+        other => unreachable!("{other:?} is not simulated"),
     }
 }

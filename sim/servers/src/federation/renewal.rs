@@ -3,11 +3,11 @@
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::MemberStatus;
+use uwasa_sim_engine::fact::{HostState, Knowledge};
+use uwasa_sim_engine::world::World;
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex};
 
 use super::Federation;
-use crate::engine::fact::{HostState, Knowledge};
-use crate::engine::world::World;
-use crate::scenario::{FaultKind, Nanos, NodeIndex};
 
 /// How long gossip may take for it.
 const RENEWAL: Nanos = 90 * SECOND;

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use uwasa_catalog::agent::{Input, LinkId};
 use uwasa_core::rng::Rng;
+use uwasa_sim_engine::world::host::ProcessId;
+use uwasa_sim_engine::world::workload::OperationKind;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::super::cluster::gateway::{Inbound, Outbound};
 use super::super::queue::Queue;
 use super::super::tcp::{DIALLER, Hosts, LISTENER, Links, Readable, Tcp, TcpEvent};
 use super::Federation;
 use super::pool::Seat;
-use crate::engine::world::host::ProcessId;
-use crate::engine::world::workload::OperationKind;
-use crate::scenario::{Nanos, NodeIndex};
 
 pub(super) struct Sockets {
     links: Links,

@@ -2,8 +2,9 @@
 //!
 //! What is sent behind a lost segment arrives with its retransmission, because TCP coalesces small writes.
 
+use uwasa_sim_scenario::Nanos;
+
 use super::{DATA_RTO, FIRST_RTO, Hosts, Segment, Tcp, TcpEvent, USER_TIMEOUT};
-use crate::scenario::Nanos;
 
 /// How many segments the congestion window admits behind a lost one. With 2, delays at 20 % loss match those of CUBIC.
 const WINDOW: usize = 2;
@@ -107,12 +108,12 @@ mod tests {
     use uwasa_catalog::rpc::Message;
     use uwasa_core::rng::Rng;
     use uwasa_core::time::{MILLISECOND, SECOND};
+    use uwasa_sim_engine::net::Fabric;
+    use uwasa_sim_scenario::{NodeIndex, Spec};
 
     use super::super::{End, Link, Links, Readable};
     use super::*;
-    use crate::engine::net::Fabric;
-    use crate::scenario::{NodeIndex, Spec};
-    use crate::servers::queue::Queue;
+    use crate::queue::Queue;
 
     struct Pair {
         rng: Rng,

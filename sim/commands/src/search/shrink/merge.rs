@@ -1,10 +1,10 @@
 //! Fewer faults by one that does the work of two: for what dropping alone cannot make small, as each of them is needed.
 
 use toml::{Table, Value};
+use uwasa_sim_scenario::Nanos;
 
 use super::Search;
 use super::time::{block_end, later, time};
-use crate::scenario::Nanos;
 use crate::search::swarm::document::{Document, span};
 
 const SECOND: Nanos = 1_000_000_000;

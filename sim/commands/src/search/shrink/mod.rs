@@ -15,10 +15,10 @@ mod time;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use thiserror::Error;
+use uwasa_sim_base::parallel;
+use uwasa_sim_scenario::Nanos;
 
-use crate::base::parallel;
 use crate::program::Program;
-use crate::scenario::Nanos;
 use crate::search::capsule::{Capsule, size};
 use crate::search::swarm::document::Document;
 use crate::search::swarm::trial::{Trial, run_text};

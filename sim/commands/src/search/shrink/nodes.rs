@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use toml::{Table, Value};
 
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_scenario::{Scenario, Spec};
 
 use super::Search;
-use crate::scenario::{Scenario, Spec};
 use crate::search::swarm::document::{Document, texts};
 
 /// Keys whose texts are no names of nodes, whatever they say.

@@ -3,10 +3,9 @@
 use toml::{Table, Value};
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_scenario::{Nanos, parse_duration};
 
 use super::Search;
-use crate::scenario::Nanos;
-use crate::scenario::parse_duration;
 use crate::search::swarm::document::{Document, span};
 
 const SECOND: Nanos = 1_000_000_000;

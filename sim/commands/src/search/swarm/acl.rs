@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use toml::{Table, Value};
+use uwasa_sim_scenario::Nanos;
 
 use super::document::{Document, span, table, texts, whole};
 use super::draft::{Draft, name};
 use super::draw::{Dice, Draws, SECOND};
-use crate::scenario::Nanos;
 
 const CLUSTER: u64 = 5_006;
 /// Tokens can expire only in a longer run.

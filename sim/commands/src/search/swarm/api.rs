@@ -1,9 +1,10 @@
 //! Clients that use the whole API, in random scenarios about servers.
 
+use uwasa_sim_scenario::{ApiPart, Nanos};
+
 use super::document::{span, table, texts, whole};
 use super::draft::{Draft, name};
 use super::draw::{Draws, MILLISECOND, SECOND};
-use crate::scenario::{ApiPart, Nanos};
 
 const STREAM: u64 = 4_700;
 

@@ -4,12 +4,13 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use uwasa_sim_base::parallel;
+use uwasa_sim_engine::check::Excuses;
+use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_scenario::{ScenarioErrors, Spec};
+
 use super::trial::{Coverage, Trial};
 use super::{Bounds, Generated, Tally};
-use crate::base::parallel;
-use crate::check::Excuses;
-use crate::run::plugin::Plugin;
-use crate::scenario::{ScenarioErrors, Spec};
 
 /// Seeds between two looks at whether to go on. Fixed, so that it does not depend on the machine where a swarm stops.
 const BATCH: u64 = 32;
@@ -62,7 +63,7 @@ impl Campaign {
     ///
     /// # Errors
     /// The parser refused a generated scenario: the generator is wrong.
-    pub(crate) fn run_each(
+    pub fn run_each(
         &self,
         plugin: Option<&dyn Plugin>,
         scenario: &(dyn Fn(u64) -> Generated + Sync),

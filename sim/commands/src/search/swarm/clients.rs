@@ -1,11 +1,11 @@
 //! The services of a random scenario with servers, and what its clients ask.
 
 use toml::{Table, Value};
+use uwasa_sim_scenario::Nanos;
 
 use super::document::{span, table, texts, whole};
 use super::draft::{Draft, name};
 use super::draw::{Dice, Draws, MILLISECOND, SECOND};
-use crate::scenario::Nanos;
 
 const SERVICES: u64 = 4_100;
 const SEMAPHORES: u64 = 4_700;

@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 
 use toml::{Table, Value};
 use uwasa_server_types::Mutant;
+use uwasa_sim_scenario::Nanos;
 
 use super::document::{Document, span, table, texts, whole};
 use super::draft::Draft;
 use super::draw::{Dice, Draws, MILLISECOND, SECOND};
 use super::shape::{self, Shape};
 use super::{Bounds, Generated, clients, description, in_time};
-use crate::scenario::Nanos;
 
 const SIZE: u64 = 5_001;
 const SETTINGS: u64 = 5_002;

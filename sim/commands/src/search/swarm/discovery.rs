@@ -1,11 +1,11 @@
 //! Service discovery in random clusters: services that change at run time, and lookups beside a follower that lags.
 
 use toml::{Table, Value};
+use uwasa_sim_scenario::Nanos;
 
 use super::document::{span, table, texts, whole};
 use super::draft::{Draft, name};
 use super::draw::{Dice, Draws, MILLISECOND, SECOND};
-use crate::scenario::Nanos;
 
 const EDITS: u64 = 4_701;
 const LAG: u64 = 4_702;

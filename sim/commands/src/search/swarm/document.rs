@@ -1,10 +1,8 @@
 //! A scenario as a tree of TOML that can be built, changed and written out as a person would write it.
 
 use toml::{Table, Value};
-
 use uwasa_core::collections::Order as _;
-
-use crate::scenario::{Nanos, format_duration};
+use uwasa_sim_scenario::{Nanos, format_duration};
 
 /// Keys whose values are blocks of their own, in the order in which they are written.
 const BLOCKS: [&str; 6] = ["link", "node", "service", "fault", "work", "expect"];

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use toml::{Table, Value};
+use uwasa_sim_scenario::Nanos;
 
 use super::document::{span, table, texts};
 use super::draw::{Dice, SECOND};
 use super::shape::Shape;
-use crate::scenario::Nanos;
 
 /// A node is left alone for so long before it goes and after it comes.
 const MARGIN: Nanos = SECOND;

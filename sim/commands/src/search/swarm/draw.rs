@@ -2,8 +2,7 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
-
-use crate::scenario::Nanos;
+use uwasa_sim_scenario::Nanos;
 
 pub(super) const SECOND: Nanos = 1_000_000_000;
 pub(super) const MILLISECOND: Nanos = 1_000_000;

@@ -1,12 +1,12 @@
 //! What breaks in a random scenario. Each kind has its own stream, is there or not, and comes one to four times.
 
 use toml::Value;
+use uwasa_sim_scenario::Nanos;
 
 use super::document::{share, span, table, texts};
 use super::draft::{Draft, name, nodes};
 use super::draw::{Dice, Draws, MILLISECOND, SECOND};
 use super::shape::Shape;
-use crate::scenario::Nanos;
 
 /// Stream that says which kinds exist.
 const SUBSET: u64 = 100;

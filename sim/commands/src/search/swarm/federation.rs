@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use toml::{Table, Value};
 use uwasa_server_types::Mutant;
+use uwasa_sim_scenario::{Nanos, Spec, parse_duration};
 
 use super::clients::SERVICE;
 use super::document::{Document, share, span, table, texts, whole};
 use super::draft::name;
 use super::draw::{Dice, Draws, MILLISECOND, SECOND};
 use super::{Bounds, Generated, acl, cluster, in_time};
-use crate::scenario::{Nanos, Spec, parse_duration};
 
 const DATACENTERS: u64 = 6_001;
 const NETWORK: u64 = 6_002;

@@ -1,11 +1,12 @@
 //! Who goes when all else is over, in some random scenarios.
 
+use uwasa_sim_scenario::Nanos;
+
 use super::document::span;
 use super::draft::{Draft, nodes};
 use super::draw::{Draws, SECOND};
 use super::faults::may_stay_away;
 use super::shape::Shape;
-use crate::scenario::Nanos;
 
 const STREAM: u64 = 3_001;
 

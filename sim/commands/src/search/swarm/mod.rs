@@ -22,7 +22,7 @@ mod servers;
 mod shape;
 mod tally;
 pub(crate) mod target;
-pub(crate) mod trial;
+pub mod trial;
 mod views;
 mod work;
 
@@ -37,9 +37,9 @@ pub use federation::generate_federation;
 pub use tally::{Tally, Verdicts};
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_engine::check::limits::Limits;
+use uwasa_sim_scenario::{Nanos, Spec, format_duration};
 
-use crate::check::limits::Limits;
-use crate::scenario::{Nanos, Spec, format_duration};
 use document::Document;
 use draft::Draft;
 use draw::{Draws, SECOND};

@@ -1,13 +1,13 @@
 //! Faults that come back with new targets, waves of restarts, and wall clocks that are set.
 
 use toml::Value;
+use uwasa_sim_scenario::{Nanos, format_duration};
 
 use super::clients::SERVICE;
 use super::document::{share, span, table, texts, whole};
 use super::draft::{Draft, name, nodes};
 use super::draw::{Dice, Draws, MILLISECOND, SECOND};
 use super::shape::Shape;
-use crate::scenario::{Nanos, format_duration};
 
 /// Stream of the first kind that needs servers.
 const FIRST_KIND: u64 = 7_700;

@@ -1,10 +1,11 @@
 //! A seed is retired when all else is over, and its address goes to another cluster.
 
+use uwasa_sim_scenario::Nanos;
+
 use super::document::{span, table, texts, whole};
 use super::draft::{Draft, name};
 use super::draw::{Draws, SECOND};
 use super::shape::Shape;
-use crate::scenario::Nanos;
 
 const STREAM: u64 = 3_101;
 

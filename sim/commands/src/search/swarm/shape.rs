@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use toml::{Table, Value};
+use uwasa_sim_scenario::Nanos;
 
 use super::Bounds;
 use super::document::{share, span, table, texts, whole};
 use super::draft::name;
 use super::draw::{Dice, Draws, MILLISECOND, SECOND};
-use crate::scenario::Nanos;
 
 const SIZE: u64 = 1;
 const CONFIG: u64 = 2;

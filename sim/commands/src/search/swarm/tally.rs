@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_engine::results::metrics::{Invariant, SeedResult, Totals};
 
 use super::Generated;
 use super::trial::{REPLAY, Trial};
-use crate::check::Standing;
-use crate::results::metrics::{Invariant, SeedResult, Totals};
 
 /// Verdicts on one invariant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]

@@ -3,6 +3,10 @@
 use std::collections::BTreeSet;
 
 use toml::{Table, Value};
+use uwasa_sim_scenario::config_files::Configured;
+use uwasa_sim_scenario::{
+    Datacenter, JoinPlan, Nanos, NodeIndex, OPERATIONS, ScenarioErrors, Spec, Start,
+};
 
 use super::clients::{self, SERVICE};
 use super::cluster::{self, Size};
@@ -11,10 +15,6 @@ use super::draft::{Draft, name};
 use super::draw::{Dice, Draws, SECOND};
 use super::shape::Shape;
 use super::{Due, Generated, damage, faults, federation, in_time, last};
-use crate::scenario::config_files::Configured;
-use crate::scenario::{
-    Datacenter, JoinPlan, Nanos, NodeIndex, OPERATIONS, ScenarioErrors, Spec, Start,
-};
 
 const ATTEMPTS: u64 = 7_801;
 const DATACENTER: u64 = 7_802;

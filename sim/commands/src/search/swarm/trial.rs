@@ -7,13 +7,12 @@ use std::sync::Once;
 
 use serde::Serialize;
 use uwasa_core::collections::Order as _;
-
-use crate::check::{Excuses, RareStates, Standing};
-use crate::results::PoolRun;
-use crate::results::metrics::SeedResult;
-use crate::run::plugin::Plugin;
-use crate::run::{Options, run};
-use crate::scenario::{Nanos, Spec};
+use uwasa_sim_engine::check::{Excuses, RareStates, Standing};
+use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_scenario::{Nanos, Spec};
 
 /// Invariant that a world never panics.
 pub const PANIC: &str = "panic";
@@ -49,7 +48,7 @@ pub(super) struct Coverage {
 
 impl Trial {
     /// Runs a seed. With `twice` it runs again without checkers, and another trace hash violates `replay`.
-    pub(crate) fn of(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, twice: bool) -> Self {
+    pub fn of(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, twice: bool) -> Self {
         Self::with_coverage(spec, plugin, seed, twice).0
     }
 

@@ -1,12 +1,12 @@
 //! Views in random clusters: several readers on one client agent, the agent cache, and an outage of all servers.
 
 use toml::{Table, Value};
+use uwasa_sim_scenario::Nanos;
 
 use super::cluster::Size;
 use super::document::{span, table, texts, whole};
 use super::draft::{Draft, name};
 use super::draw::{Dice, Draws, SECOND};
-use crate::scenario::Nanos;
 
 const SETTINGS: u64 = 4_801;
 const READERS: u64 = 4_802;

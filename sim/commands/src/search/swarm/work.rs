@@ -1,12 +1,12 @@
 //! What users and operators do in a random scenario.
 
 use toml::{Table, Value};
+use uwasa_sim_scenario::Nanos;
 
 use super::document::{span, table, texts};
 use super::draft::{Draft, name};
 use super::draw::{Dice, Draws, SECOND};
 use super::shape::Shape;
-use crate::scenario::Nanos;
 
 /// Stream of the first kind.
 const FIRST_KIND: u64 = 1_001;

@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use uwasa_core::rng::Rng;
-
-use crate::scenario::{ScenarioErrors, Spec};
+use uwasa_sim_scenario::{ScenarioErrors, Spec};
 
 /// A scenario in the making. Times are in milliseconds.
 pub(super) struct Draft {

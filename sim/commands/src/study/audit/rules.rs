@@ -3,14 +3,14 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::Serialize;
+use uwasa_sim_base::{Nanos, count, parallel, seconds};
+use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_scenario::{FaultKind, Scenario, ScenarioErrors, Spec};
 
 use super::draft::{Draft, parsed};
 use super::situations::{SITUATIONS, Situation};
-use crate::base::{Nanos, count, parallel, seconds};
-use crate::results::PoolRun;
-use crate::results::metrics::SeedResult;
-use crate::run::{Options, Simulation};
-use crate::scenario::{FaultKind, Scenario, ScenarioErrors, Spec};
 use crate::study::compare::effect;
 
 /// What is compared; less is better. Each has the least difference of the means that matters.

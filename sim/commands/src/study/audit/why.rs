@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::Serialize;
 use uwasa_core::why::{Diagnosis, Explanation};
+use uwasa_sim_base::parallel;
+use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_scenario::ScenarioErrors;
 
 use super::draft::{Draft, parsed};
-use crate::base::parallel;
-use crate::run::{Options, Simulation};
-use crate::scenario::ScenarioErrors;
 
 /// When the fault begins, in milliseconds.
 const START: u64 = 20_000;

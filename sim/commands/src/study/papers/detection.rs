@@ -1,17 +1,17 @@
 //! memberlist's detection time: one killed member, four sizes, against the floor that its rules allow.
 
 use serde::Serialize;
+use uwasa_sim_base::{count, parallel, quantile, reached, seconds, sorted};
+use uwasa_sim_engine::results::analytic::{DetectionFloor, RandomPhase};
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_report::plot::{Axis, Line, Plot, Stroke};
+use uwasa_sim_report::stats::staircase;
 
 use super::PapersError;
 use super::lab::{File, Lab, sets};
 use super::rules::verdicts;
 use super::sheet::{Gate, Sheet};
 use super::words::{ratio, secs, size};
-use crate::base::{count, parallel, quantile, reached, seconds, sorted};
-use crate::report::plot::{Axis, Line, Plot, Stroke};
-use crate::report::stats::staircase;
-use crate::results::analytic::{DetectionFloor, RandomPhase};
-use crate::results::metrics::SeedResult;
 
 const FILE: File = File("detection");
 /// How far the measured median may be from the published one.

@@ -4,13 +4,14 @@ use std::panic::resume_unwind;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use uwasa_sim_base::parallel;
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::run::memory::{Footprint, memory_available};
+use uwasa_sim_engine::run::runner::GivenUp;
+use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_scenario::{Library, Spec};
+
 use super::{Effort, PapersError, Tally};
-use crate::base::parallel;
-use crate::results::metrics::SeedResult;
-use crate::run::memory::{Footprint, memory_available};
-use crate::run::runner::GivenUp;
-use crate::run::{Options, Simulation};
-use crate::scenario::{Library, Spec};
 
 /// The name of a scenario in `scenarios/papers/`.
 #[derive(Clone, Copy, Debug)]

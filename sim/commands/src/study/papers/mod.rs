@@ -14,12 +14,12 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
 use thiserror::Error;
+pub use uwasa_sim_engine::results::tally::{FalseEvent, Histogram, Tally};
+use uwasa_sim_engine::run::runner::GivenUp;
+use uwasa_sim_report::ReportError;
+use uwasa_sim_scenario::{Library, ScenarioErrors};
 
 pub use self::sheet::{Gate, Reproduced};
-use crate::report::ReportError;
-pub use crate::results::tally::{FalseEvent, Histogram, Tally};
-use crate::run::runner::GivenUp;
-use crate::scenario::{Library, ScenarioErrors};
 
 /// What can be reproduced.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

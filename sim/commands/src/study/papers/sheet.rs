@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use serde_json::{Map, Value};
+use uwasa_sim_base::folder;
+use uwasa_sim_report::ReportError;
+use uwasa_sim_report::plot::Plot;
 
 use super::Effort;
-use crate::base::folder;
-use crate::report::ReportError;
-use crate::report::plot::Plot;
 
 /// A figure that must lie within bounds.
 #[derive(Clone, Debug, Serialize)]

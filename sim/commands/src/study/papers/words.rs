@@ -17,7 +17,7 @@ pub(super) fn figure(value: f64, decimals: usize) -> String {
 
 /// A count with commas.
 pub(super) fn size(count: u32) -> String {
-    crate::base::grouped(count.into())
+    uwasa_sim_base::grouped(count.into())
 }
 
 /// A share in percent.

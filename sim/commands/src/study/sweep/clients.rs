@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-
-use crate::base::seconds;
-use crate::results::Run;
-use crate::results::metrics::Writes;
-use crate::results::outcome::RouteFigures;
-use crate::scenario::Spec;
+use uwasa_sim_base::seconds;
+use uwasa_sim_engine::results::Run;
+use uwasa_sim_engine::results::metrics::Writes;
+use uwasa_sim_engine::results::outcome::RouteFigures;
+use uwasa_sim_scenario::Spec;
 
 /// The figures of a run with servers. Rows of older sweeps lack them.
 #[derive(Serialize, Deserialize)]

@@ -17,18 +17,18 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 use uwasa_core::text::shown;
 
-use crate::base::folder;
-use crate::run::runner::RunError;
+use uwasa_sim_base::folder;
+use uwasa_sim_engine::run::runner::RunError;
 
 pub use grid::{Axis, Grid, Point, Shard};
 pub use merge::merge;
 pub(crate) use places::Places;
-pub(crate) use plan::PlanSource;
-pub use plan::{Manifest, Order, Plan};
+pub use plan::{Manifest, Order, Plan, PlanSource};
 pub use row::{Event, Gone, Invariant, Sizes, Verdict};
 pub(crate) use row::{Line, PoolRow, REQUIRED, RunRow};
 pub use run::{Done, Sweep};
-pub(crate) use series::{Collector, Name, Scope, Series, Subject};
+pub(crate) use series::Collector;
+pub use series::{Name, Scope, Series, Subject};
 pub(crate) use store::find;
 pub use store::{CSV, MARKDOWN, RESULTS, Store};
 

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use uwasa_sim_engine::run::memory::Footprint;
+use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_scenario::{Message, Nanos, ScenarioErrors, Source, Spec};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::grid::{Grid, Point, Shard};
 use crate::program::Program;
-use crate::run::memory::Footprint;
-use crate::run::plugin::Plugin;
-use crate::run::{Options, run};
-use crate::scenario::{Message, Nanos, ScenarioErrors, Source, Spec};
 
 /// Most units of one sweep.
 const UNITS_MAX: usize = 1_000_000;
@@ -60,7 +60,7 @@ pub struct Order {
 /// A checked sweep.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    pub(crate) source: PlanSource,
+    pub source: PlanSource,
     /// What is written beside the results.
     pub manifest: Manifest,
     /// Bytes and nodes of the largest world.
@@ -71,7 +71,7 @@ pub struct Plan {
 
 /// What the runs of a plan are made of.
 #[derive(Clone, Debug)]
-pub(crate) struct PlanSource {
+pub struct PlanSource {
     order: Order,
     text: String,
     pub(super) plugin: Option<&'static dyn Plugin>,
@@ -221,7 +221,7 @@ impl PlanSource {
     ///
     /// # Errors
     /// None for a point of this plan, which was checked.
-    pub(crate) fn spec(&self, point: &Point) -> Result<Spec, ScenarioErrors> {
+    pub fn spec(&self, point: &Point) -> Result<Spec, ScenarioErrors> {
         parse_point(&self.text, &self.order, point).map_err(|all| ScenarioErrors {
             file: self.order.file.clone(),
             messages: all.into_iter().map(|it| it.text).collect(),

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use super::clients::{ClientRow, RouteRow};
-use crate::base::{count, reached, seconds};
-use crate::check::Standing;
-use crate::results::metric_table::{
+use uwasa_sim_base::{count, reached, seconds};
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_engine::results::metric_table::{
     BY_DEGRADED, BY_HEALTHY, BYTE_RATE, CONVERGED_AT, DATAGRAMS, FALSE_FAILED, FALSE_FAILURES,
     LAST_FAULT, Metric, PROBES_FAILED, RECOVERY, REFUTATIONS, SUSPICIONS, Values, walk,
 };
-use crate::results::metrics::{self, ClusterSize, Departure, EventSpread};
-use crate::results::{PoolRun, Run};
-use crate::scenario::{Datacenter, Spec};
+use uwasa_sim_engine::results::metrics::{self, ClusterSize, Departure, EventSpread};
+use uwasa_sim_engine::results::{PoolRun, Run};
+use uwasa_sim_scenario::{Datacenter, Spec};
+
+use super::clients::{ClientRow, RouteRow};
 
 /// The metrics that every release has stored.
 pub(crate) const REQUIRED: [&Metric; 8] = [
@@ -201,7 +201,7 @@ pub struct Gone {
     pub t100: Option<f64>,
 }
 
-fn invariant(invariant: &crate::check::Invariant) -> Invariant {
+fn invariant(invariant: &uwasa_sim_engine::check::Invariant) -> Invariant {
     let standing = match invariant.standing {
         Standing::Pass => "pass",
         Standing::Fail => "fail",

@@ -4,13 +4,14 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use uwasa_sim_base::parallel;
+use uwasa_sim_engine::run::runner::{Progress, RunError};
+
 use super::SweepError;
 use super::places::Places;
 use super::plan::Plan;
 use super::row::{Line, RunRow};
 use super::store::Store;
-use crate::base::parallel;
-use crate::run::runner::{Progress, RunError};
 
 /// The result of a sweep.
 #[derive(Clone, Debug)]

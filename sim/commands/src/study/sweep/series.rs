@@ -2,14 +2,15 @@
 
 use std::fmt;
 
-use super::clients::RouteRow;
-use super::row::{Event, PoolRow, RunRow};
-use crate::base::count;
-use crate::results::metric_table::{
+use uwasa_sim_base::count;
+use uwasa_sim_engine::results::metric_table::{
     BY_DEGRADED, BY_HEALTHY, BYTE_RATE, CONVERGED_AT, FALSE_FAILED, FALSE_FAILURES, Metric,
     RECOVERY, Unit, walk,
 };
-use crate::scenario::Measure;
+use uwasa_sim_scenario::Measure;
+
+use super::clients::RouteRow;
+use super::row::{Event, PoolRow, RunRow};
 
 pub(super) const HELD: &str = "held";
 pub(super) const BROKEN: &str = "invariants_broken";
@@ -19,7 +20,7 @@ pub(super) const UNRESOLVED: &str = "unresolved";
 
 /// The part of a run that a figure belongs to.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) enum Scope {
+pub enum Scope {
     /// The whole run, or its only datacenter.
     #[default]
     Run,
@@ -29,7 +30,7 @@ pub(crate) enum Scope {
 
 /// What a figure is about.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) enum Subject {
+pub enum Subject {
     Pool,
     Event(String),
     Crash,
@@ -40,10 +41,10 @@ pub(crate) enum Subject {
 
 /// The name of a figure: `crash.t100`, `datacenter.eu.zone.a.dns_dead`.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Name {
-    pub(crate) scope: Scope,
-    pub(crate) subject: Subject,
-    pub(crate) key: String,
+pub struct Name {
+    pub scope: Scope,
+    pub subject: Subject,
+    pub key: String,
 }
 
 impl fmt::Display for Name {
@@ -66,10 +67,10 @@ impl fmt::Display for Name {
 }
 
 /// The samples of one figure; `None`: it never happened.
-pub(crate) struct Series {
-    pub(crate) name: Name,
-    pub(crate) unit: Unit,
-    pub(crate) samples: Vec<Option<f64>>,
+pub struct Series {
+    pub name: Name,
+    pub unit: Unit,
+    pub samples: Vec<Option<f64>>,
 }
 
 /// Collects series in the order in which their names first occur.

@@ -11,14 +11,13 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use uwasa_platform::fs as disk;
+use uwasa_sim_base::{folder, input};
 
 use super::SweepError;
 use super::places::{Place, Places};
 use super::plan::{Manifest, SCHEMA};
 use super::row::Line;
 use super::table::Tables;
-use crate::base::folder;
-use crate::base::input;
 
 const MANIFEST: &str = "sweep.json";
 const JOURNAL: &str = "rows.jsonl";

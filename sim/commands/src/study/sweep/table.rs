@@ -1,13 +1,14 @@
 //! The tables of a sweep: `table.csv` with the quantiles of every figure, and `table.md` with the main ones.
 
+use uwasa_sim_engine::results::metric_table::{
+    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk,
+};
+use uwasa_sim_engine::results::outcome::{LONGEST, Quantiles, WHOLE_AGAIN, figure};
+use uwasa_sim_scenario::Measure;
+
 use super::plan::Manifest;
 use super::row::Line;
 use super::series::{BROKEN, Collector, FAILOVER, HELD, Name, Scope, Series, Subject, UNRESOLVED};
-use crate::results::metric_table::{
-    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk,
-};
-use crate::results::outcome::{LONGEST, Quantiles, WHOLE_AGAIN, figure};
-use crate::scenario::Measure;
 
 const ROUTES_LEGEND: &str = "A route is `from.to.request`. Each cell is the median (maximum) over the seeds; times are in \
     seconds. `recovery`: from the end of a cut to the next answer; 0 if no request failed, `never` if no cut ended with one.";

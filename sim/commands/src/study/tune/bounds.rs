@@ -1,6 +1,6 @@
 //! What counts can prove: exact confidence limits for rates and shares.
 
-use crate::base::count;
+use uwasa_sim_base::count;
 
 /// One minus the confidence of every limit here, one-sided.
 const DOUBT: f64 = 0.05;

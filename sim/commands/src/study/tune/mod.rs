@@ -20,19 +20,18 @@ use serde::Serialize;
 use thiserror::Error;
 use uwasa_core::collections::Order as _;
 
-use crate::base::{parallel, trimmed};
-use crate::results::metric_table::RECOVERY;
-use crate::results::outcome::Quantiles;
-use crate::run::runner::{Progress, RunError};
-use crate::scenario::{Nanos, ScenarioErrors, Spec};
 use crate::study::sweep::PoolRow;
+use uwasa_sim_base::{parallel, trimmed};
+use uwasa_sim_engine::results::metric_table::RECOVERY;
+use uwasa_sim_engine::results::outcome::Quantiles;
+use uwasa_sim_engine::run::runner::{Progress, RunError};
+use uwasa_sim_scenario::{Nanos, ScenarioErrors, Spec};
 
-pub use crate::base::folder::Unwritable as WriteError;
 pub use bounds::{binomial_upper, poisson_upper};
-pub(crate) use output::write_with;
-pub use output::{agent_words, fresh_seeds};
+pub use output::{agent_words, fresh_seeds, write_with};
 pub use space::{Guess, Setting};
 pub use trial::{Answer, Standing, Trial, WEEK, scenario};
+pub use uwasa_sim_base::folder::Unwritable as WriteError;
 pub use wish::{Pauses, Want, Wish, latency, loss};
 
 /// What is asked for.

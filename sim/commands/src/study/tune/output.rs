@@ -2,12 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use uwasa_sim_base::folder::{self, Unwritable as WriteError};
+use uwasa_sim_engine::results::outcome::Quantiles;
+
 use super::page::page;
 use super::pareto::picture;
 use super::trial::{Answer, WEEK, scenario};
 use super::{Ask, Tried, Tuned, poisson_upper};
-use crate::base::folder::{self, Unwritable as WriteError};
-use crate::results::outcome::Quantiles;
 use serde::Serialize;
 
 /// Seeds of the scenario that confirms.
@@ -78,7 +79,7 @@ struct Document<'a> {
 }
 
 /// Writes `tuned.toml`, `agent.json`, `tune.json`, `pareto.svg` and `report.html` to `out`. `remarks` follow the verdict.
-pub(crate) fn write_with(
+pub fn write_with(
     ask: &Ask,
     tuned: &Tuned,
     whole_again_s: &[Quantiles],

@@ -1,12 +1,13 @@
 //! `report.html` of a search. Its first screen: whether the targets can be met, and with which configuration.
 
+use uwasa_sim_base::{counted, thousands};
+use uwasa_sim_engine::results::outcome::{Quantiles, figure};
+use uwasa_sim_report::Page;
+
 use super::pareto::picture;
 use super::{Ask, Setting, Standing, Tried, Tuned, fresh_seeds, scenario};
-use crate::base::{counted, thousands};
-use crate::report::Page;
-use crate::results::outcome::{Quantiles, figure};
 
-const STYLE: &str = include_str!("../../../assets/tune.css");
+const STYLE: &str = include_str!("../../../../assets/tune.css");
 
 /// The whole page. `whole_again_s` is of the best settings.
 pub(super) fn page(

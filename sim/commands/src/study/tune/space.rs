@@ -3,12 +3,12 @@
 use serde::Serialize;
 use serde_json::{Map, Value};
 use uwasa_core::collections::Order as _;
-
-use super::{Ask, Want};
-use crate::base::{count, seconds};
-use crate::results::analytic::{
+use uwasa_sim_base::{count, seconds};
+use uwasa_sim_engine::results::analytic::{
     DetectionFloor, RandomPhase, expected_misses, push_pull_period, transmit_limit,
 };
+
+use super::{Ask, Want};
 
 /// The settings that decide how fast and how costly failures are found. Times in milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -323,9 +323,9 @@ mod tests {
     use std::path::Path;
 
     use uwasa_core::config::Options;
+    use uwasa_sim_scenario::parse;
 
     use super::*;
-    use crate::scenario::parse;
 
     /// The constants here are the profiles that the agent knows.
     #[test]

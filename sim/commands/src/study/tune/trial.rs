@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_base::{count, quantile_among, seconds, sorted};
+use uwasa_sim_engine::results::metric_table::{BYTE_RATE, FALSE_FAILED};
+use uwasa_sim_engine::results::outcome::Quantiles;
+use uwasa_sim_scenario::{Nanos, format_duration, normal_quantile};
 
 use super::bounds::{binomial_upper, poisson_upper};
 use super::space::Setting;
 use super::wish::{CRASHES_PER_MILLE, span_of};
 use super::{Ask, Want};
-use crate::base::{count, quantile_among, seconds, sorted};
-use crate::results::metric_table::{BYTE_RATE, FALSE_FAILED};
-use crate::results::outcome::Quantiles;
-use crate::scenario::{Nanos, format_duration, normal_quantile};
 use crate::study::sweep::PoolRow;
 
 /// Crashes of one run.
@@ -369,8 +369,9 @@ fn expectations(ask: &Ask, victims: &[u32], duration_s: f64) -> String {
 mod tests {
     use std::path::Path;
 
+    use uwasa_sim_scenario::parse;
+
     use super::*;
-    use crate::scenario::parse;
 
     fn ask(wants: &[&str]) -> Ask {
         Ask {

@@ -11,11 +11,11 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::{ProbeOutcome, Trace};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use crate::check::tampering::Tamper;
 use crate::check::{Finding, GossipChecker, Kind, Stage};
-use crate::engine::fact::{Arrived, Fact, Moment};
-use crate::scenario::{Nanos, NodeIndex, Scenario};
+use crate::fact::{Arrived, Fact, Moment};
 
 /// How long after a restart an ack for the former process may still arrive.
 const STRAY: Nanos = 5 * SECOND;

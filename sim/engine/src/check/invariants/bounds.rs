@@ -7,12 +7,12 @@
 
 use uwasa_core::stats::DropReason;
 use uwasa_core::trace::Trace;
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use crate::check::phase::REKEYED;
 use crate::check::tampering::Tamper;
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
-use crate::engine::fact::{Arrived, Fact, Moment};
-use crate::scenario::{Nanos, NodeIndex, Scenario};
+use crate::fact::{Arrived, Fact, Moment};
 
 /// The checksum header in front of a packet.
 const CHECKSUM_BYTES: usize = 5;
@@ -185,8 +185,8 @@ impl GossipChecker for Checker {
 mod tests {
     use super::*;
     use crate::check::testing::Stand;
-    use crate::engine::net::Fate;
-    use crate::engine::net::hazards::Damage;
+    use crate::net::Fate;
+    use crate::net::hazards::Damage;
 
     fn sent(bytes: &[u8]) -> Fact<'_> {
         Fact::Sent { serial: 1, to: Some(1), bytes, fate: Fate::Lost, damage: Damage::default() }

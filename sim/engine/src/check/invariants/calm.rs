@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, ProbeOutcome, Trace};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use crate::check::network::Quality;
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::engine::net::Fate;
-use crate::scenario::{Nanos, NodeIndex, Scenario};
+use crate::fact::{Fact, Moment};
+use crate::net::Fate;
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {

@@ -7,12 +7,12 @@
 
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{Accusation, Cause, MemberState, ProbeOutcome, Trace};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::pairs::PairMap;
 use crate::check::tampering::Tamper;
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::{Fact, Moment};
 
 /// What gave reason for what, over all nodes.
 #[derive(Debug, Default)]

@@ -8,10 +8,10 @@ use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
+use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, Scenario, Start, WorkKind};
 
 use crate::check::{Finding, GossipChecker, Kind, Set, Stage};
-use crate::engine::fact::{Arrived, Fact, Moment};
-use crate::scenario::{JoinPlan, Nanos, NodeIndex, Scenario, Start, WorkKind};
+use crate::fact::{Arrived, Fact, Moment};
 
 #[derive(Debug)]
 pub(super) struct Checker {
@@ -195,11 +195,12 @@ impl GossipChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_scenario::Spec;
+
     use crate::check::Standing;
     use crate::run::{Options, run};
-    use crate::scenario::Spec;
 
-    const RETIRED_SEED: &str = include_str!("../../../tests/mutants/retired_seed_reused.toml");
+    const RETIRED_SEED: &str = include_str!("../../../../tests/mutants/retired_seed_reused.toml");
 
     fn standing(text: &str) -> Standing {
         let all = run(&Spec::of(text), 1, &Options::default()).into_root().result.invariants;

@@ -16,11 +16,11 @@
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::limits::Limits;
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage, views};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::{Fact, Moment};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -187,7 +187,7 @@ impl GossipChecker for Checker {
 #[cfg(test)]
 mod tests {
     use crate::check::testing::Stand;
-    use crate::engine::fact::{Arrived, End, Fact};
+    use crate::fact::{Arrived, End, Fact};
 
     #[test]
     fn a_view_that_stays_wrong_is_found() {

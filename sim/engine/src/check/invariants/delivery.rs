@@ -12,11 +12,11 @@ use bytes::Bytes;
 use uwasa_core::command::Command;
 use uwasa_core::event::{Event, UserEvent};
 use uwasa_core::trace::{EventPath, Trace};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::tampering::{Tamper, Topic};
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::{Fact, Moment};
 
 type Content = (u64, Box<str>, Bytes);
 
@@ -110,7 +110,7 @@ mod tests {
 
     use super::*;
     use crate::check::testing::{Stand, event_accepted};
-    use crate::engine::fact::End;
+    use crate::fact::End;
 
     fn sent(stand: &mut Stand) -> Event {
         let (name, payload) = (Box::from("deploy"), Bytes::from_static(b"7"));

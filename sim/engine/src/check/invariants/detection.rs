@@ -8,11 +8,10 @@
 use uwasa_core::math::suspicion_timeout;
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, Trace};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::check::seconds;
-use crate::check::{Finding, GossipChecker, Kind, Map, Stage, views};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::check::{Finding, GossipChecker, Kind, Map, Stage, seconds, views};
+use crate::fact::{Fact, Moment};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -108,7 +107,7 @@ impl GossipChecker for Checker {
 #[cfg(test)]
 mod tests {
     use crate::check::testing::Stand;
-    use crate::engine::fact::{End, Fact};
+    use crate::fact::{End, Fact};
 
     #[test]
     fn a_crash_that_nobody_notices_is_found() {

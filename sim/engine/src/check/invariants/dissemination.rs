@@ -8,10 +8,10 @@
 use uwasa_core::command::{Command, Reply};
 use uwasa_core::event::Event;
 use uwasa_core::time::SECOND;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage, views};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::{Fact, Moment};
 
 /// The Lamport time and the name of an event.
 type Id = (u64, Box<str>);
@@ -176,10 +176,11 @@ fn is_coalescing(stage: Stage<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::check::testing::Stand;
-    use crate::engine::fact::Fact;
-    use bytes::Bytes;
     use uwasa_core::command::{Command, Reply};
+
+    use crate::check::testing::Stand;
+    use crate::fact::Fact;
+    use bytes::Bytes;
 
     #[test]
     fn an_event_that_stays_with_its_sender_is_found() {

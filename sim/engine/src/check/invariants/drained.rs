@@ -5,10 +5,10 @@
 //! to.
 
 use uwasa_core::command::Command;
+use uwasa_sim_scenario::Nanos;
 
 use crate::check::{Finding, GossipChecker, Kind, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::Nanos;
+use crate::fact::{Fact, Moment};
 
 /// How many queued messages must drain within one bound.
 const BATCH: usize = 128;

@@ -6,11 +6,11 @@
 //! excuses: corrupted messages go through the same rules.
 
 use uwasa_core::trace::{Cause, MemberState, MemberStatus, Trace};
+use uwasa_sim_scenario::NodeIndex;
 
 use crate::check::pairs::PairMap;
 use crate::check::{Finding, GossipChecker, Kind, Set, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::NodeIndex;
+use crate::fact::{Fact, Moment};
 
 /// What the observers' traces said last; pairs of a warm start are added with their first change.
 #[derive(Debug, Default)]

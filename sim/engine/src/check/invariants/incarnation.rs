@@ -7,13 +7,13 @@
 
 use uwasa_core::pool::{NodeId, ProfileId};
 use uwasa_core::trace::{MemberState, Trace};
+use uwasa_sim_scenario::Nanos;
 
 use crate::check::pairs::PairMap;
 use crate::check::places::{Place, Places};
 use crate::check::tampering::Tamper;
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::Nanos;
+use crate::fact::{Fact, Moment};
 
 #[derive(Clone, Copy, Debug)]
 struct Held {

@@ -6,10 +6,10 @@
 //! accepted later than that, as what waits to be written is lost when the process is killed.
 
 use uwasa_core::trace::{EventPath, Trace};
+use uwasa_sim_scenario::Scenario;
 
 use crate::check::{Finding, GossipChecker, Kind, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::Scenario;
+use crate::fact::{Fact, Moment};
 
 /// Which clock.
 #[derive(Clone, Copy, Debug)]

@@ -8,7 +8,7 @@ use uwasa_core::trace::{IntentKind, MemberStatus, Trace};
 
 use crate::check::pairs::PairMap;
 use crate::check::{Finding, GossipChecker, Kind, Stage};
-use crate::engine::fact::{Fact, Moment};
+use crate::fact::{Fact, Moment};
 
 /// The newest intent of each pair, if it announces a leave.
 #[derive(Debug, Default)]

@@ -6,11 +6,11 @@
 
 use uwasa_core::pool::{NodeId, Profile};
 use uwasa_core::trace::Trace;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::tampering::Tamper;
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::{Fact, Moment};
 
 /// One profile, by the life that issued it.
 #[derive(Debug)]

@@ -13,11 +13,11 @@ use uwasa_core::io::QueryId;
 use uwasa_core::math::query_timeout;
 use uwasa_core::trace::{EventPath, Trace};
 use uwasa_core::wire::tags;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::tampering::{Tamper, Topic};
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::{Fact, Moment};
 
 /// One query of an application.
 #[derive(Debug)]
@@ -176,9 +176,10 @@ impl GossipChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_core::io::OpId;
+
     use super::*;
     use crate::check::testing::Stand;
-    use uwasa_core::io::OpId;
 
     fn asked(filter: &str) -> Stand {
         let mut stand = Stand::new("query", 3);

@@ -10,7 +10,7 @@ use uwasa_core::trace::{MemberState, Trace};
 use crate::check::pairs::PairMap;
 use crate::check::places::{Place, Places};
 use crate::check::{Finding, GossipChecker, Kind, Stage};
-use crate::engine::fact::{Fact, Moment};
+use crate::fact::{Fact, Moment};
 
 #[derive(Clone, Copy, Debug)]
 struct Death {

@@ -5,10 +5,10 @@
 //! exceed.
 
 use uwasa_core::trace::{MemberState, Trace};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::{Fact, Moment};
 
 /// Accusations that are not answered yet: who was accused, when and at which incarnation.
 #[derive(Debug, Default)]

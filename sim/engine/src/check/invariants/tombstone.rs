@@ -7,12 +7,12 @@
 
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
+use uwasa_sim_scenario::{Nanos, Scenario};
 
 use crate::check::pairs::PairMap;
 use crate::check::tampering::{Tamper, Topic};
 use crate::check::{Finding, GossipChecker, Kind, Stage};
-use crate::engine::fact::{Fact, Moment};
-use crate::scenario::{Nanos, Scenario};
+use crate::fact::{Fact, Moment};
 
 /// Since when members are gone, by observer.
 #[derive(Debug)]

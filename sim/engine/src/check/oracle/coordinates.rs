@@ -8,12 +8,12 @@ use uwasa_core::coordinate::Coordinate;
 use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
+use uwasa_sim_base::{PPM, quota};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, coordinate_run_min};
 
 use super::matrix::NodeSet;
 use super::measurements::{CoordinateErrors, CoordinateSample};
-use crate::base::{PPM, quota};
-use crate::engine::net::topology::Topology;
-use crate::scenario::{Nanos, NodeIndex, Scenario, coordinate_run_min};
+use crate::net::topology::Topology;
 
 /// Parts that the run is divided into; a sample is taken at each of their ends, and at the very start.
 const STEPS: u64 = 60;
@@ -205,11 +205,12 @@ fn quantile(values: &mut [f64], ppm: u32) -> Option<f64> {
 mod tests {
     use std::any::Any;
 
+    use uwasa_sim_scenario::Spec;
+
     use super::*;
     use crate::results::metrics::SeedResult;
     use crate::run::monitor::PoolMonitor;
     use crate::run::{Options, Simulation};
-    use crate::scenario::Spec;
 
     fn scenario(rest: &str) -> Spec {
         Spec::of(&format!("title = \"T\"\n{rest}"))

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_sim_scenario::{Fault, FaultKind, Nanos, NodeIndex, Scenario};
+
 use super::recovery::longest_suspicion;
-use crate::scenario::{Fault, FaultKind, Nanos, NodeIndex, Scenario};
 
 /// Who is degraded when: from the beginning of the fault until the last suspicion from its time has run out.
 #[derive(Debug)]
@@ -67,8 +68,9 @@ fn isolated(fault: &FaultKind, members: usize) -> impl Iterator<Item = &NodeInde
 mod tests {
     use std::path::Path;
 
+    use uwasa_sim_scenario::parse;
+
     use super::*;
-    use crate::scenario::parse;
 
     const SECOND: Nanos = 1_000_000_000;
 

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::event::UserEvent;
 use uwasa_core::trace::EventPath;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::matrix::NodeSet;
 use super::measurements::EventSpread;
 use super::reach::Reach;
-use crate::scenario::{Nanos, NodeIndex};
 
 /// One sent user event.
 #[derive(Debug)]

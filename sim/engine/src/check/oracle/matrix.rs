@@ -1,8 +1,9 @@
 //! Who sees whom as a member, with the counts that make convergence readable at once.
 
+pub use uwasa_sim_base::NodeSet;
+use uwasa_sim_scenario::NodeIndex;
+
 use super::sight::Sight;
-pub use crate::base::NodeSet;
-use crate::scenario::NodeIndex;
 
 /// Observer by subject: "holds it for alive or suspect". The diagonal is never set.
 #[derive(Debug)]

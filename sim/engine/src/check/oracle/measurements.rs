@@ -1,8 +1,7 @@
 //! What the oracle has measured at the end of a run. Plain data.
 
 use serde::Serialize;
-
-use crate::scenario::Nanos;
+use uwasa_sim_scenario::Nanos;
 
 /// The recovery after the last fault, and the cluster size over time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

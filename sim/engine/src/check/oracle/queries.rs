@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::trace::{EventPath, Trace};
+use uwasa_sim_scenario::{Answer, Nanos, NodeIndex, Scenario, WorkKind};
 
 use super::matrix::NodeSet;
 use super::measurements::{QuerySpread, Replies};
 use super::reach::Reach;
-use crate::scenario::{Answer, Nanos, NodeIndex, Scenario, WorkKind};
 
 /// A query of the workload.
 #[derive(Debug)]
@@ -225,7 +225,7 @@ mod tests {
         assert_eq!((asked.duplicates, asked.late, asked.strangers), (1, 1, 1));
         let text = "title = \"T\"\nnodes = 3\nduration = \"9s\"\n[[work]]\nat = \"1s\"\n\
                     query = \"uptime\"\nack = true\nanswer = false\n";
-        let scenario = crate::scenario::parse(text, std::path::Path::new("x.toml"), &[]);
+        let scenario = uwasa_sim_scenario::parse(text, std::path::Path::new("x.toml"), &[]);
         queries.asked[0].work = 0;
         let spread = &queries.spreads(&scenario.expect("a scenario"))[0];
         assert_eq!((spread.ended_after, spread.responses.is_none()), (Some(100), true));

@@ -1,7 +1,8 @@
 //! Which nodes a message should reach, which it has reached, and when.
 
+use uwasa_sim_scenario::{Nanos, NodeIndex};
+
 use super::matrix::NodeSet;
-use crate::scenario::{Nanos, NodeIndex};
 
 /// How far one piece of news has come.
 ///

@@ -1,8 +1,7 @@
 //! How long the cluster takes until it is converged again after the last fault.
 
 use uwasa_core::math::suspicion_timeout;
-
-use crate::scenario::{Nanos, Scenario};
+use uwasa_sim_scenario::{Nanos, Scenario};
 
 /// Looks for the first moment after the last fault from which on every living member sees exactly the living members as
 /// alive. A suspect still counts as alive, as Serf shows it; a moment that a suspicion from the time of the fault may still
@@ -63,10 +62,11 @@ pub(super) fn longest_suspicion(scenario: &Scenario) -> Nanos {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_scenario::Spec;
+
     use super::*;
     use crate::results::PoolRun;
     use crate::run::{Options, run};
-    use crate::scenario::Spec;
 
     const SECOND: Nanos = 1_000_000_000;
     const FAULT: Nanos = 100;

@@ -1,7 +1,8 @@
 //! Time series: the convergence curve and bytes per node.
 
+use uwasa_sim_scenario::Nanos;
+
 use super::measurements::ConvergencePoint;
-use crate::scenario::Nanos;
 
 /// Steps that the whole run is divided into where nothing special happens.
 const COARSE_STEPS: u64 = 200;

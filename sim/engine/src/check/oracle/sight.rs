@@ -1,7 +1,8 @@
 //! The view of one observer: a short list of exceptions while it is nearly full or nearly empty, bits otherwise.
 
+use uwasa_sim_scenario::NodeIndex;
+
 use super::matrix::NodeSet;
-use crate::scenario::NodeIndex;
 
 /// Exceptions beyond which bits take their place.
 const LISTED_MAX: usize = 32;

@@ -1,8 +1,9 @@
 //! How many members there are over time, and how many the living ones see.
 
+use uwasa_sim_scenario::Nanos;
+
 use super::Matrix;
 use super::measurements::ClusterSize;
-use crate::scenario::Nanos;
 
 /// Steps that a run is divided into.
 const STEPS: u64 = 30;

@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
 use uwasa_core::config::Options;
+use uwasa_sim_scenario::{Latency, Link, Network, NodeSpec, Scenario, Start};
 
 use super::*;
-use crate::engine::net::Presence;
-use crate::scenario::{Latency, Link, Network, NodeSpec, Scenario, Start};
+use crate::net::Presence;
 
 const MS: Nanos = 1_000_000;
 

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use crate::base::NodeSet;
-use crate::scenario::{Burst, Degradation, Link, NodeIndex};
+use uwasa_sim_base::NodeSet;
+use uwasa_sim_scenario::{Burst, Degradation, Link, NodeIndex};
 
 /// What a degradation does to packets beyond the properties of a link. Shares are millionths; 0: never.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -92,8 +92,9 @@ impl Degraded {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_scenario::Latency;
+
     use super::*;
-    use crate::scenario::Latency;
 
     fn link() -> Link {
         Link {

@@ -3,7 +3,7 @@
 //! Each set of nodes that a cut speaks of owns one bit. A node carries the bits of the sets it is in, and for datagrams
 //! and for streams those of the sets that it cannot send to.
 
-use crate::scenario::{NodeIndex, Transport};
+use uwasa_sim_scenario::{NodeIndex, Transport};
 
 /// One active cut.
 #[derive(Debug)]

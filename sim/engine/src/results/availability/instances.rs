@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_sim_scenario::{Nanos, NodeIndex, Servers};
+
 use super::outages::Collector;
-use crate::engine::fact::{Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex, Servers};
+use crate::fact::{Moment, ServerFact};
 
 #[derive(Debug)]
 struct View {

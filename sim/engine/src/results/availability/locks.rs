@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::fact::{LockLoss, LockStep, Moment, ServerFact, SessionEnd};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Servers};
+
+use crate::fact::{LockLoss, LockStep, Moment, ServerFact, SessionEnd};
 use crate::results::metrics::impact::{HolderStop, LostLock, SessionCause};
-use crate::scenario::{Nanos, NodeIndex, Servers};
 
 /// A client that works under a lock.
 #[derive(Debug)]

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_scenario::{LookupKind, Measure, Nanos, NodeIndex, Servers};
 
 use super::outages::{Collector, Request, Symptom, Track};
 use super::{Reaches, failure};
-use crate::engine::fact::{CallResult, Health, HostState, Lookup, Moment, ServerFact};
-use crate::scenario::{LookupKind, Measure, Nanos, NodeIndex, Servers};
+use crate::fact::{CallResult, Health, HostState, Lookup, Moment, ServerFact};
 
 #[derive(Clone, Copy, Debug)]
 struct Instance {

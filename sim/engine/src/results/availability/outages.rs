@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_scenario::{Measure, Nanos, NodeIndex};
 
 use crate::results::metrics::impact::{Outage, Zone};
-use crate::scenario::{Measure, Nanos, NodeIndex};
 
 /// What is wrong with a result.
 #[derive(Clone, Copy, Default)]

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, Servers};
 
 use crate::check::holders::{Circumstances, Holders};
-use crate::engine::fact::{Moment, ServerFact};
+use crate::fact::{Moment, ServerFact};
 use crate::results::metrics::impact::Overlap;
-use crate::scenario::{FaultKind, Nanos, NodeIndex, Scenario, Servers};
 
 /// The faults that explain an overlap. Runs without checkers have them too.
 #[derive(Debug, Default)]

@@ -1,12 +1,13 @@
 //! The oracle on handwritten fact streams. Times are in seconds.
 
+use uwasa_sim_scenario::{LookupKind, Measure, Nanos, NodeIndex, Spec};
+
 use super::Availability;
-use crate::engine::fact::{
+use crate::fact::{
     Call, CallKind, CallResult, Health, HostState, LockLoss, LockStep, Lookup, Moment, ServerFact,
     SessionEnd,
 };
 use crate::results::metrics::impact::{HolderStop, Impact, SessionCause};
-use crate::scenario::{LookupKind, Measure, Nanos, NodeIndex, Spec};
 
 const SECOND: Nanos = 1_000_000_000;
 /// Hosts 1 and 2 are in zone a, 3 and 4 in zone b. The service runs on 2 and 4. The first fault is at 20 s.

@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_scenario::{Measure, Nanos, NodeIndex, Servers, Watched};
 
 use super::outages::{Collector, Request, Symptom, Track};
 use super::{SLOW, failure};
-use crate::engine::fact::{CallResult, Moment, ServerFact, Version, Watch};
-use crate::scenario::{Measure, Nanos, NodeIndex, Servers, Watched};
+use crate::fact::{CallResult, Moment, ServerFact, Version, Watch};
 
 /// The time for a cut link to break and for a dial to time out.
 const REROUTE: Nanos = 10 * SECOND;

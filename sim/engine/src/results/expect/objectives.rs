@@ -1,8 +1,9 @@
 //! Judging the bounds on what clients experience.
 
+use uwasa_sim_scenario::{Measure, Objective, Scale};
+
 use crate::results::metrics::Verdict;
 use crate::results::metrics::impact::Impact;
-use crate::scenario::{Measure, Objective, Scale};
 
 /// An outage that has not ended misses every upper bound, because its length is unknown.
 pub(super) fn judge(objective: &Objective, impact: &Impact) -> Verdict {

@@ -6,13 +6,13 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::tags::Tags;
 use uwasa_core::trace::MemberStatus;
 use uwasa_core::wire;
+use uwasa_sim_base::percent;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::{Evidence, nanos_text, needed};
-use crate::base::percent;
 use crate::check::oracle::{Asked, Reach};
 use crate::results::metrics::Verdict;
 use crate::results::outcome::status_word;
-use crate::scenario::{Nanos, NodeIndex};
 
 pub(super) fn judge_query(
     asked: &Asked,

@@ -1,11 +1,12 @@
 //! Judging what is expected of servers.
 
+use uwasa_sim_scenario::{Nanos, Servers, WritesAgain};
+
 use super::{nanos_text, objectives};
 use crate::results::metrics::{Verdict, Writes};
-use crate::scenario::{Nanos, Servers, WritesAgain};
 
 /// A verdict for each expectation about servers: `writes_again` first, then the objectives, each in the order of the file.
-pub(crate) fn judge_servers(servers: &Servers, writes: &Writes) -> Vec<Verdict> {
+pub fn judge_servers(servers: &Servers, writes: &Writes) -> Vec<Verdict> {
     let bounds = servers.objectives.iter().map(|it| objectives::judge(it, &writes.impact));
     servers.expects.iter().map(|expect| judge(expect, writes)).chain(bounds).collect()
 }

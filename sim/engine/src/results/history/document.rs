@@ -10,8 +10,8 @@ use flate2::read::GzDecoder;
 use flate2::{Compression, GzBuilder};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+use uwasa_sim_base::input::other_version;
 
-use crate::base::input::other_version;
 use crate::results::metrics::servers::ServerHistory;
 
 /// Name of the file in a report folder.

@@ -5,15 +5,15 @@ use std::fmt::Write as _;
 
 use uwasa_core::trace::{Cause, EventPath, MemberState, MemberStatus};
 use uwasa_core::why::{View, phrase};
+use uwasa_sim_scenario::{Datacenter, Nanos, happenings};
 
 use super::causes::{self, Causes};
 use super::document::{Document, view};
 use super::probes::{Leg, Round, Step, Truth, milliseconds};
 use super::record::{NOBODY, Record, Source, What};
 use super::{Cut, History, Topic, messages};
-use crate::engine::fact::End;
-use crate::engine::net::Power;
-use crate::scenario::{Datacenter, Nanos, happenings};
+use crate::fact::End;
+use crate::net::Power;
 
 const GOSSIP: usize = 0;
 const PUSH_PULL: usize = 1;
@@ -79,12 +79,7 @@ struct Writer<'a> {
 
 impl History {
     /// The whole history as a document.
-    pub(crate) fn to_document(
-        &self,
-        scenario: &Datacenter,
-        seed: u64,
-        trace_hash: u64,
-    ) -> Document {
+    pub fn to_document(&self, scenario: &Datacenter, seed: u64, trace_hash: u64) -> Document {
         let mut writer = Writer {
             history: self,
             causes: causes::find(&self.records),

@@ -6,14 +6,14 @@ use crate::results::metrics::servers::{Change, ServerHistory};
 
 /// A period in which a client considered itself the holder, in microseconds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Tenure {
-    pub(crate) host: u32,
-    pub(crate) from: u64,
-    pub(crate) until: u64,
+pub struct Tenure {
+    pub host: u32,
+    pub from: u64,
+    pub until: u64,
 }
 
 /// The tenures of `key` in a run of this length, in order of their start.
-pub(crate) fn tenures(servers: &ServerHistory, key: u32, duration: u64) -> Vec<Tenure> {
+pub fn tenures(servers: &ServerHistory, key: u32, duration: u64) -> Vec<Tenure> {
     let mut all = Vec::new();
     let mut open = BTreeMap::new();
     for event in &servers.events {

@@ -8,7 +8,7 @@ mod causes;
 pub mod document;
 mod forms;
 pub mod leaders;
-pub(crate) mod locks;
+pub mod locks;
 mod messages;
 mod probes;
 mod record;
@@ -22,14 +22,14 @@ use uwasa_core::event::Event;
 use uwasa_core::paged::PagedMap;
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{Cause, EventPath, IntentKind, MemberState, ProbeOutcome, Trace};
+use uwasa_sim_scenario::{Datacenter, Nanos, Start};
 
 pub use self::document::Document;
 use self::probes::Probes;
 use self::record::{NOBODY, Record, Source, What};
 use self::spans::Spans;
-use crate::engine::fact::{Arrived, Fact, Moment, ServerFact, WorldView};
+use crate::fact::{Arrived, Fact, Moment, ServerFact, WorldView};
 use crate::results::metrics::servers::ServerHistory;
-use crate::scenario::{Datacenter, Nanos, Start};
 
 /// The default limit of records. A history that reaches it takes a few megabytes.
 pub const LIMIT: usize = 300_000;
@@ -61,7 +61,7 @@ pub(crate) struct Topic {
 /// Records one run.
 #[derive(Debug)]
 pub struct History {
-    pub(crate) limit: usize,
+    pub limit: usize,
     warm: bool,
     members: u32,
     records: Vec<Record>,
@@ -94,7 +94,7 @@ pub struct History {
 
 impl History {
     /// `limit`: the maximum of records, raised to 1,000 for those of gossip.
-    pub(crate) fn of(scenario: &Datacenter, limit: usize) -> Self {
+    pub fn of(scenario: &Datacenter, limit: usize) -> Self {
         Self {
             limit,
             warm: matches!(scenario.start, Start::Warm),
@@ -119,12 +119,12 @@ impl History {
         }
     }
 
-    pub(crate) fn only_about(self, subject: u32) -> Self {
+    pub fn only_about(self, subject: u32) -> Self {
         Self { only: Some(subject), ..self }
     }
 
     /// When the limit first left out a record.
-    pub(crate) fn full_since(&self) -> Option<Nanos> {
+    pub fn full_since(&self) -> Option<Nanos> {
         self.cut.since
     }
 
@@ -132,7 +132,7 @@ impl History {
         self.limit.max(1_000)
     }
 
-    pub(crate) fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
+    pub fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         self.spans.look(
             moment.at,
             matches!(fact, Fact::FaultBegan(_) | Fact::FaultEnded(_)),
@@ -175,7 +175,7 @@ impl History {
         }
     }
 
-    pub(crate) fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
+    pub fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
         if let Some(servers) = &mut self.servers {
             servers.observe(moment, fact);
         }

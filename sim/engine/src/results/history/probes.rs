@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_sim_scenario::{Nanos, NodeIndex};
+
 use super::record::{NOBODY, Source};
 use super::spans::Spans;
-use crate::engine::fact::{End, Moment, Refusal, WorldView};
-use crate::engine::net::{Fate, Power};
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::{End, Moment, Refusal, WorldView};
+use crate::net::{Fate, Power};
 
 /// Which datagram of a round; relays by their number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -1,9 +1,9 @@
 //! One record of a history.
 
 use uwasa_core::trace::{Accusation, Cause, EventPath, MemberState, MemberStatus};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::engine::fact::End;
-use crate::scenario::{Nanos, NodeIndex};
+use crate::fact::End;
 
 /// In place of a node: none.
 pub(crate) const NOBODY: u32 = u32::MAX;

@@ -16,7 +16,7 @@ const CHAIN_MARGIN: u64 = 10_000_000;
 
 impl Document {
     /// The history of a replay. Its times count from the first checkpoint.
-    pub(crate) fn of_replay(name: &str, replayed: &Replayed) -> Self {
+    pub fn of_replay(name: &str, replayed: &Replayed) -> Self {
         let Replayed { node, pool, evidence, start, end, .. } = replayed;
         let micros = |at: Instant| at.nanos_since(*start) / 1_000;
         let observations = evidence.observations(node, pool, &|at| seconds(at.nanos_since(*start)));

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::elections::{Elections, VoteMessage};
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
-use crate::engine::fact::{Claim, HostState, Moment, ServerFact, Sight};
+use uwasa_sim_scenario::{Datacenter, LookupKind, Nanos, Scenario, Servers, Watched};
+
+use crate::fact::{Claim, HostState, Moment, ServerFact, Sight};
 use crate::results::metrics::servers::{Act, Cut, End, Operation, Role, ServerHistory, State};
-use crate::scenario::{Datacenter, LookupKind, Nanos, Scenario, Servers, Watched};
 
 /// Most operations for each record that the history of gossip may have.
 const OPERATIONS_PER_RECORD: usize = 6;

@@ -1,7 +1,8 @@
 //! What is true of each host over time: when its process ran, when it was paused, how healthy it thought it was.
 
-use crate::engine::fact::{End, Moment, WorldView};
-use crate::scenario::{Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
+
+use crate::fact::{End, Moment, WorldView};
 
 /// How often hosts are looked at for troubles that no fault announces the moment of.
 const LOOK_EVERY: Nanos = 100_000_000;

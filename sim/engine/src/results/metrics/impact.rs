@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use uwasa_sim_base::PPM;
+use uwasa_sim_scenario::{Measure, NodeIndex, Objective, P99, Scale};
 
 use super::Requests;
-use crate::base::PPM;
-use crate::scenario::{Measure, NodeIndex, Objective, P99, Scale};
 
 /// An outage of fewer microseconds is shown as none, and its client does not count as affected.
 const NEGLIGIBLE: u64 = 100_000;
@@ -24,7 +24,7 @@ pub struct Impact {
     pub locks_lost: Vec<LostLock>,
     /// In order of their start.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) overlaps: Vec<Overlap>,
+    pub overlaps: Vec<Overlap>,
 }
 
 /// A region, as its clients saw the run.
@@ -106,15 +106,15 @@ pub struct LostLock {
 
 /// A period in which the same clients worked under a lock that admits fewer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Overlap {
-    pub(crate) key: String,
-    pub(crate) limit: usize,
+pub struct Overlap {
+    pub key: String,
+    pub limit: usize,
     /// In the order in which they acquired it.
-    pub(crate) hosts: Vec<NodeIndex>,
-    pub(crate) from: u64,
-    pub(crate) until: u64,
+    pub hosts: Vec<NodeIndex>,
+    pub from: u64,
+    pub until: u64,
     /// `None`: the manual rules it out.
-    pub(crate) cause: Option<crate::check::holders::Cause>,
+    pub cause: Option<crate::check::holders::Cause>,
 }
 
 /// Why a holder stopped working.
@@ -164,7 +164,7 @@ pub struct Reading {
     /// Of a share, the size of the whole.
     pub(crate) out_of: u64,
     /// Nothing happened that clients would call an outage.
-    pub(crate) is_negligible: bool,
+    pub is_negligible: bool,
 }
 
 impl Impact {
@@ -243,7 +243,7 @@ impl Impact {
 }
 
 impl Outage {
-    pub(crate) const fn is_negligible(&self) -> bool {
+    pub const fn is_negligible(&self) -> bool {
         self.longest < NEGLIGIBLE && !self.unresolved
     }
 }
@@ -257,13 +257,13 @@ impl Reading {
     }
 
     /// Orders readings from the best to the worst.
-    pub(crate) fn severity(self, measure: Measure) -> (bool, u64, bool) {
+    pub fn severity(self, measure: Measure) -> (bool, u64, bool) {
         let value = if measure == Measure::FewestInstances { !self.value } else { self.value };
         (!self.is_negligible, value, self.unresolved)
     }
 
     /// In seconds, as a count, or from 0 to 1.
-    pub(crate) fn number(self, measure: Measure) -> f64 {
+    pub fn number(self, measure: Measure) -> f64 {
         self.value as f64 / if measure.is_count() { 1.0 } else { 1e6 }
     }
 }

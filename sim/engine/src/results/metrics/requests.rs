@@ -1,8 +1,7 @@
 //! How many requests of one kind failed, and how long they took.
 
 use serde::{Deserialize, Serialize};
-
-use crate::base::PPM;
+use uwasa_sim_base::PPM;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Requests {

@@ -1,6 +1,6 @@
 //! The metrics of requests to other datacenters.
 
-use crate::scenario::Nanos;
+use uwasa_sim_scenario::Nanos;
 
 /// What one group of `Servers::remote` experienced in one run.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

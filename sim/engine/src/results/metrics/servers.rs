@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::impact::Impact;
-pub use crate::engine::fact::operation::{Act, End, Operation};
+pub use crate::fact::operation::{Act, End, Operation};
 
 /// The recorded story of servers and their clients. Servers are the first hosts of the run, each under its number there.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -98,7 +98,7 @@ pub enum Status {
 }
 
 impl Status {
-    pub(crate) const fn word(self) -> &'static str {
+    pub const fn word(self) -> &'static str {
         match self {
             Self::Passing => "passing",
             Self::Warning => "warning",
@@ -212,18 +212,18 @@ impl ServerHistory {
     }
 
     /// The hosts of the voters at a moment. Before the first membership, and in older histories, those are all servers.
-    pub(crate) fn voters_at(&self, at: u64) -> Vec<u32> {
+    pub fn voters_at(&self, at: u64) -> Vec<u32> {
         let latest = self.voters().take_while(|(since, _)| *since <= at).last();
         latest.map_or_else(|| (0..self.count).collect(), |(_, voters)| voters.to_vec())
     }
 
     /// Whether a client in `zone` looks up `service`; `None`: in any zone.
-    pub(crate) fn was_looked_up(&self, service: u32, zone: Option<u16>) -> bool {
+    pub fn was_looked_up(&self, service: u32, zone: Option<u16>) -> bool {
         self.looked_up.iter().any(|it| it.0 == service && zone.is_none_or(|zone| zone == it.1))
     }
 
     /// The hosts that ran a server at some time.
-    pub(crate) fn started(&self) -> Vec<u32> {
+    pub fn started(&self) -> Vec<u32> {
         let ran =
             |host: &u32| self.roles.iter().any(|it| it.server == *host && it.state != State::Down);
         (0..self.count).filter(ran).collect()

@@ -1,8 +1,9 @@
 //! The client metrics of a run with servers.
 
+use uwasa_sim_scenario::Nanos;
+
 use super::impact::Impact;
 use super::servers::ServerHistory;
-use crate::scenario::Nanos;
 
 /// What one run with servers measured beside its [`SeedResult`](super::SeedResult).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

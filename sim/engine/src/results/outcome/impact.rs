@@ -3,13 +3,12 @@
 use serde::Serialize;
 use serde::ser::SerializeMap as _;
 use uwasa_core::collections::Order as _;
+use uwasa_sim_base::{PPM, trimmed};
+use uwasa_sim_scenario::{Measure, NO_REGION, NodeIndex, Scale, Scenario, named, short};
 
-use super::words::short_seconds;
 use super::{Quantiles, latency};
-use crate::base::{PPM, percent, trimmed};
 use crate::results::metrics::Writes;
 use crate::results::metrics::impact::{HolderStop, LostLock, Reading, SessionCause};
-use crate::scenario::{Measure, NodeIndex, Objective, Scale, Scenario, named, short};
 
 /// What the clients in one zone experienced, over seeds.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -41,7 +40,7 @@ impl ZoneFigures {
     }
 
     /// The median and the worst reading; `None`: the zone has no client for this measure.
-    pub(crate) fn median_and_worst(&self, measure: Measure) -> Option<[Reading; 2]> {
+    pub fn median_and_worst(&self, measure: Measure) -> Option<[Reading; 2]> {
         let (_, all) = self.readings.iter().find(|(known, _)| *known == measure)?;
         let mut all = all.clone();
         all.order_by_key(|it| it.severity(measure));
@@ -49,7 +48,7 @@ impl ZoneFigures {
     }
 
     /// `zone a`, or `worst client` in a scenario without regions.
-    pub(crate) fn heading(&self) -> String {
+    pub fn heading(&self) -> String {
         if self.name == NO_REGION {
             "worst client".into()
         } else {
@@ -58,16 +57,8 @@ impl ZoneFigures {
     }
 }
 
-/// The name of the only region of a scenario that defines none.
-const NO_REGION: &str = "default";
-
-/// ` in zone a`, or nothing in a scenario without regions.
-pub(crate) fn in_zone(name: &str) -> String {
-    if name == NO_REGION { String::new() } else { format!(" in zone {}", named(name)) }
-}
-
 /// `host7 (zone a)`, or `host7` in a scenario without regions.
-pub(crate) fn host_in_zone(scenario: &Scenario, host: NodeIndex) -> String {
+pub fn host_in_zone(scenario: &Scenario, host: NodeIndex) -> String {
     let (name, regions) = (named(scenario.node_name(host)), &scenario.network.regions);
     match scenario.nodes.get(host as usize).filter(|_| regions.len() > 1) {
         Some(node) => format!("{name} (zone {})", named(&regions[usize::from(node.region)])),
@@ -95,53 +86,13 @@ impl Serialize for ZoneFigures {
 }
 
 /// How to read the times in a table of zones.
-pub(crate) const LONGEST: &str = "Each time is the longest uninterrupted period for one client";
+pub const LONGEST: &str = "Each time is the longest uninterrupted period for one client";
 
-impl Measure {
-    /// Its key in JSON, where times end in `_s`.
-    pub(crate) fn json_key(self) -> String {
-        format!("{}{}", self.key(), if self.is_time() { "_s" } else { "" })
-    }
-
-    /// The label of its figure.
-    pub(crate) const fn label(self) -> &'static str {
-        match self {
-            Self::WritesUnavailable => "writes were unavailable",
-            Self::LocksLost => "locks lost by their holder",
-            Self::LockHandover => "until a lost lock was acquired again",
-            Self::DnsDead => "DNS gave a dead instance",
-            Self::DnsUnreachable => "DNS gave an unreachable instance",
-            Self::DnsWithheld => "DNS withheld a healthy instance",
-            Self::DnsFailed => "DNS lookups failed",
-            Self::HttpDead => "HTTP gave a dead instance",
-            Self::HttpUnreachable => "HTTP gave an unreachable instance",
-            Self::HttpWithheld => "HTTP withheld a healthy instance",
-            Self::HttpFailed => "HTTP lookups failed",
-            Self::ReadsUnavailable => "reads were unavailable",
-            Self::WatchesUnavailable => "watches failed or lagged",
-            Self::FewestInstances => "fewest instances that a watcher saw",
-            Self::ClientsAffected => "clients affected",
-            Self::RequestsFailed => "requests that failed",
-            Self::WriteLatency => "writes",
-            Self::ReadLatency => "reads",
-            Self::WatchLatency => "watch updates",
-            Self::DnsLatency => "DNS lookups",
-            Self::HttpLatency => "HTTP lookups",
-        }
-    }
-
-    /// The rows of a table of zones. Latencies and failures have the table of requests.
-    pub(crate) fn headlines() -> impl Iterator<Item = Self> {
-        Self::ALL
-            .iter()
-            .copied()
-            .filter(|it| it.scale() != Scale::Latency && *it != Self::RequestsFailed)
-    }
-
+impl ZoneFigures {
     /// The headlines that at least one of the zones has.
-    pub(crate) fn among(zones: &[ZoneFigures]) -> Vec<Self> {
-        let has = |it: &Self| zones.iter().any(|zone| zone.median_and_worst(*it).is_some());
-        Self::headlines().filter(has).collect()
+    pub fn headlines(zones: &[Self]) -> Vec<Measure> {
+        let has = |it: &Measure| zones.iter().any(|zone| zone.median_and_worst(*it).is_some());
+        Measure::headlines().filter(has).collect()
     }
 }
 
@@ -161,13 +112,13 @@ impl Reading {
     }
 
     /// The same for a table, which shows no time where there was no outage.
-    pub(crate) fn cell(self, measure: Measure) -> String {
+    pub fn cell(self, measure: Measure) -> String {
         if self.is_negligible { "none".into() } else { self.words(measure) }
     }
 }
 
 /// A length of time in microseconds, with at least two significant digits from 10 ms on.
-pub(crate) fn length(micros: u64) -> String {
+pub fn length(micros: u64) -> String {
     let decimals = match micros {
         0 => 0,
         1..100_000 => 3,
@@ -177,72 +128,9 @@ pub(crate) fn length(micros: u64) -> String {
     format!("{:.decimals$} s", micros as f64 / 1e6)
 }
 
-impl Objective {
-    /// `writes in zone b are unavailable for at most 5 s`.
-    pub(super) fn words(&self) -> String {
-        let bound = |value: u64| {
-            if self.measure.is_count() {
-                value.to_string()
-            } else if self.measure.scale() == Scale::Share {
-                format!("{} %", value as f64 / 1e4)
-            } else {
-                format!("{} s", short_seconds(value))
-            }
-        };
-        let bounds = match (self.at_least.map(bound), self.at_most.map(bound)) {
-            (Some(low), Some(high)) if low == high => format!("exactly {low}"),
-            (Some(low), Some(high)) => format!("{low} to {high}"),
-            (Some(low), None) => format!("at least {low}"),
-            (None, high) => format!("at most {}", high.unwrap_or_default()),
-        };
-        let zone = self.zone.as_deref().map(in_zone).unwrap_or_default();
-        let subject = |kind: &str| {
-            self.subject
-                .as_ref()
-                .map_or(format!("any {kind}"), |it| format!("{kind} \"{}\"", named(it)))
-        };
-        let via = if Measure::of_lookups(true).contains(&self.measure) { "DNS" } else { "HTTP" };
-        let answers =
-            |does: &str| format!("{via}{zone} {does} of {} for {bounds}", subject("service"));
-        match self.measure {
-            Measure::WritesUnavailable => {
-                format!("the longest wait of a client{zone} for a write is {bounds}")
-            }
-            Measure::LocksLost => {
-                format!("losses of {} by holders{zone}: {bounds}", subject("lock"))
-            }
-            Measure::LockHandover => {
-                format!("{} that is lost{zone} is acquired again after {bounds}", subject("lock"))
-            }
-            Measure::DnsDead | Measure::HttpDead => answers("gives a dead instance"),
-            Measure::DnsUnreachable | Measure::HttpUnreachable => {
-                answers("gives an unreachable instance")
-            }
-            Measure::DnsWithheld | Measure::HttpWithheld => answers("withholds a healthy instance"),
-            Measure::DnsFailed | Measure::HttpFailed => answers("fails lookups"),
-            Measure::ReadsUnavailable => format!("reads{zone} are unavailable for {bounds}"),
-            Measure::WatchesUnavailable => format!("watches{zone} fail or lag for {bounds}"),
-            Measure::FewestInstances => format!(
-                "fewest instances of {} that a watcher{zone} sees: {bounds}",
-                subject("service")
-            ),
-            Measure::ClientsAffected => format!("{bounds} of the clients{zone} are affected"),
-            Measure::RequestsFailed => format!("{bounds} of the requests{zone} fail"),
-            Measure::WriteLatency
-            | Measure::ReadLatency
-            | Measure::WatchLatency
-            | Measure::DnsLatency
-            | Measure::HttpLatency => {
-                let (quantile, kind) = (percent(self.quantile_ppm), self.measure.label());
-                format!("the {quantile} quantile of the latency of {kind}{zone} is {bounds}")
-            }
-        }
-    }
-}
-
 impl HolderStop {
     /// Why the holder stopped, with the holder as "it".
-    pub(crate) fn words(&self) -> String {
+    pub fn words(&self) -> String {
         match self {
             Self::HostOff => "its host went down".into(),
             Self::NoAgent => "its agent exited".into(),
@@ -258,7 +146,7 @@ impl HolderStop {
 
 impl SessionCause {
     /// Why the session ended.
-    pub(crate) fn words(&self) -> String {
+    pub fn words(&self) -> String {
         match self {
             Self::Destroyed => "its client destroyed it".into(),
             Self::Expired => "its TTL expired".into(),
@@ -271,7 +159,7 @@ impl SessionCause {
 
 impl LostLock {
     /// Why it was lost: what happened to the holder and to its session, in order of time.
-    pub(crate) fn why(&self) -> String {
+    pub fn why(&self) -> String {
         let stopped = self.stopped.as_ref().map(|(at, stop)| (*at, stop.words()));
         let ended = self.session_ended.as_ref();
         let ended =
@@ -293,7 +181,7 @@ impl LostLock {
     }
 
     /// Who lost it when, and who got it next. `host` describes a host.
-    pub(crate) fn movement(&self, host: impl Fn(u32) -> String) -> String {
+    pub fn movement(&self, host: impl Fn(u32) -> String) -> String {
         let next = self.next.map_or("nobody acquired it again".to_owned(), |(_, next)| {
             format!("{} acquired it {} later", host(next), length(self.handover))
         });

@@ -1,10 +1,10 @@
 //! The verdict on each invariant over all seeds.
 
 use serde::Serialize;
+use uwasa_sim_scenario::{Datacenter, Nanos, Scenario};
 
 use crate::check::{self, Standing};
 use crate::results::metrics::SeedResult;
-use crate::scenario::{Datacenter, Nanos, Scenario};
 
 /// One invariant over all seeds.
 #[derive(Clone, Debug, Serialize)]
@@ -86,10 +86,11 @@ fn judge_one(name: &'static str, scenario: &Scenario, results: &[SeedResult]) ->
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_scenario::Spec;
+
     use super::*;
     use crate::check::Violation;
     use crate::run::{Options, run};
-    use crate::scenario::Spec;
 
     #[test]
     fn the_first_seed_that_breaks_an_invariant_is_named() {

@@ -1,15 +1,15 @@
 //! The failures and the latency of each kind of request.
 
 use serde::Serialize;
+use uwasa_sim_base::{PPM, grouped};
+use uwasa_sim_scenario::{Measure, P99};
 
-use crate::base::{PPM, grouped};
 use crate::results::metrics::{Requests, Writes};
-use crate::scenario::{Measure, P99};
 
 /// One kind of request, over all zones.
 #[derive(Clone, PartialEq, Debug, Serialize)]
-pub(crate) struct RequestFigures {
-    pub(crate) measure: Measure,
+pub struct RequestFigures {
+    pub measure: Measure,
     count: u64,
     failed: u64,
     p50_s: Option<f64>,
@@ -20,10 +20,10 @@ pub(crate) struct RequestFigures {
 
 impl RequestFigures {
     /// The labels of [`Self::cells`].
-    pub(crate) const LABELS: [&str; 6] = ["count", "failed", "p50", "p90", "p99", "slowest"];
+    pub const LABELS: [&str; 6] = ["count", "failed", "p50", "p90", "p99", "slowest"];
 
     /// The kinds that occur in these runs, with the requests of all runs together.
-    pub(crate) fn all(seeds: &[Writes]) -> Vec<Self> {
+    pub fn all(seeds: &[Writes]) -> Vec<Self> {
         let of = |&measure: &Measure| {
             let zones = seeds.iter().flat_map(|seed| &seed.impact.zones);
             let all = Requests::merged(zones.filter_map(|zone| zone.requests.get(&measure)));
@@ -35,7 +35,7 @@ impl RequestFigures {
         Measure::ALL.iter().filter_map(of).collect()
     }
 
-    pub(crate) fn cells(&self) -> [String; 6] {
+    pub fn cells(&self) -> [String; 6] {
         let [p50, p90, p99, max] = [self.p50_s, self.p90_s, self.p99_s, self.max_s]
             .map(|it| it.map_or("–".into(), latency));
         [grouped(self.count), grouped(self.failed), p50, p90, p99, max]

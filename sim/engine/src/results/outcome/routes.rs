@@ -1,15 +1,15 @@
 //! The requests to other datacenters, over all seeds.
 
 use serde::Serialize;
+use uwasa_sim_base::seconds;
+use uwasa_sim_scenario::{Datacenter, Nanos, RemoteClients, named};
 
 use super::{Quantiles, figure};
-use crate::base::seconds;
 use crate::results::metrics::Route;
-use crate::scenario::{Datacenter, Nanos, ReadMode, RemoteClients, RemoteVerb, named};
 
 /// One group of clients that ask other datacenters. Each figure is over the seeds that have it.
 #[derive(Clone, PartialEq, Debug, Serialize)]
-pub(crate) struct RouteFigures {
+pub struct RouteFigures {
     /// The datacenter of the clients.
     from: String,
     /// The datacenters that they ask.
@@ -25,12 +25,12 @@ pub(crate) struct RouteFigures {
     recovery_s: Quantiles,
     /// The outages of each seed.
     #[serde(skip)]
-    pub(crate) periods: Vec<Vec<(Nanos, Nanos)>>,
+    pub periods: Vec<Vec<(Nanos, Nanos)>>,
 }
 
 impl RouteFigures {
     /// The labels of [`Self::cells`].
-    pub(crate) const LABELS: [&str; 5] = [
+    pub const LABELS: [&str; 5] = [
         "failed requests",
         "slowest answer",
         "slowest failure",
@@ -64,24 +64,17 @@ impl RouteFigures {
         all
     }
 
-    pub(crate) const fn verb(group: &RemoteClients) -> &'static str {
-        match group.verb {
-            RemoteVerb::Put => "put",
-            RemoteVerb::Read(ReadMode::Default) => "read",
-            RemoteVerb::Read(ReadMode::Consistent) => "consistent read",
-            RemoteVerb::Read(ReadMode::Stale) => "stale read",
-            RemoteVerb::Dns => "DNS",
-            RemoteVerb::Failover => "DNS failover",
-        }
+    pub const fn verb(group: &RemoteClients) -> &'static str {
+        group.verb.label()
     }
 
     /// `dc1 → dc2: put "a"`.
-    pub(crate) fn heading(&self) -> String {
+    pub fn heading(&self) -> String {
         format!("{} → {}: {}", self.from, self.to.join(", "), self.request)
     }
 
     /// The share of failed requests, and the worst times of all seeds.
-    pub(crate) fn cells(&self) -> [String; 5] {
+    pub fn cells(&self) -> [String; 5] {
         let worst =
             |it: &Quantiles| if it.seeds == 0 { "–".to_owned() } else { figure(it.max, 2, " s") };
         let share = 100.0 * self.failed as f64 / self.requests.max(1) as f64;

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 use uwasa_core::collections::Order as _;
+use uwasa_sim_base::seconds;
 
-use crate::base::seconds;
 use crate::results::metrics::{Aftermath, ClusterSize};
 
 /// How many members there are at one moment, and how many the living ones see, themselves included.
@@ -23,7 +23,7 @@ pub struct SizeFigures {
 
 impl SizeFigures {
     /// Takes the samples of all seeds together; they are of the same moments.
-    pub(crate) fn all(seeds: &[Aftermath]) -> Vec<Self> {
+    pub fn all(seeds: &[Aftermath]) -> Vec<Self> {
         let Some(first) = seeds.first() else { return Vec::new() };
         let at = |(index, sample): (usize, &ClusterSize)| {
             let column = |pick: fn(&ClusterSize) -> u64| {

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_sim_base::{reached, seconds};
+use uwasa_sim_scenario::Nanos;
+
 use super::{DepartureFigures, EventFigures, Quantiles};
-use crate::base::{reached, seconds};
 use crate::results::metrics::{Departure, EventSpread, SeedResult};
-use crate::scenario::Nanos;
 
 /// What tells two items of a run apart: the second leave of a node is not its first, nor its crash.
 type Key<'a> = (&'a str, &'a str);
@@ -85,9 +86,10 @@ pub(super) fn departures(results: &[SeedResult]) -> Vec<DepartureFigures> {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_scenario::Spec;
+
     use super::*;
     use crate::run::{Options, run};
-    use crate::scenario::Spec;
 
     /// The second departure of one seed was taken for the second of the other, whoever it was.
     #[test]

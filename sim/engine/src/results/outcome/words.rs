@@ -1,9 +1,8 @@
 //! Expectations in words.
 
 use uwasa_core::trace::{MemberState, MemberStatus};
-
-use crate::base::{PPM, percent, seconds, trimmed};
-use crate::scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
+use uwasa_sim_base::{PPM, percent, short_seconds};
+use uwasa_sim_scenario::{ExpectKind, NodeIndex, Scenario};
 
 /// What it means that a cluster is whole again. `oracle::Whole` looks for the moment.
 pub const WHOLE_AGAIN: &str = "Converged: every live member sees exactly the live members as alive, and that view is stable. The time counts from the \
@@ -166,9 +165,4 @@ pub const fn status_word(status: Option<MemberStatus>) -> &'static str {
         Some(status) => status.as_str(),
         None => "gone",
     }
-}
-
-/// Seconds with at most three decimals and no trailing zeros.
-pub(super) fn short_seconds(nanos: Nanos) -> String {
-    trimmed(seconds(nanos), 3)
 }

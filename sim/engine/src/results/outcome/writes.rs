@@ -1,16 +1,15 @@
 //! Writes and leader failovers over all seeds, and the expectations about them.
 
 use serde::Serialize;
+use uwasa_sim_base::{seconds, short_seconds, trimmed};
+use uwasa_sim_scenario::{Datacenter, Measure, Objective, Scale, Scenario, WritesAgain};
 
-use super::words::short_seconds;
 use super::{
     ExpectOutcome, Quantiles, RequestFigures, ZoneFigures, latency, tally, times, times_in_words,
 };
-use crate::base::{seconds, trimmed};
 use crate::results::metrics::impact::Impact;
 use crate::results::metrics::servers::ServerHistory;
 use crate::results::metrics::{SeedResult, Verdict, Writes};
-use crate::scenario::{Datacenter, Measure, Objective, Scale, Scenario, WritesAgain};
 
 /// The metrics of servers and their clients, over seeds.
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -28,7 +27,7 @@ pub struct WriteFigures {
     /// What the clients in each zone experienced.
     pub zones: Vec<ZoneFigures>,
     /// Each kind of request, over all zones and seeds together.
-    pub(crate) requests: Vec<RequestFigures>,
+    pub requests: Vec<RequestFigures>,
     /// What each seed measured, in the order of the results.
     #[serde(skip)]
     pub seeds: Vec<Writes>,

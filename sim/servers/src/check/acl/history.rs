@@ -3,28 +3,28 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::{Nanos, seconds};
-use crate::engine::fact::ServerFact;
-use crate::engine::fact::acl::{ANONYMOUS, AclEvent, Content, Grants, LIFETIME, Object};
-use crate::scenario::{ActionKind, Servers};
+use uwasa_sim_base::{Nanos, seconds};
+use uwasa_sim_engine::fact::ServerFact;
+use uwasa_sim_engine::fact::acl::{ANONYMOUS, AclEvent, Content, Grants, LIFETIME, Object};
+use uwasa_sim_scenario::{ActionKind, Servers};
 
 /// A backup is a default read, so it may be as old as the lease of a leader with a slow clock: so many election timeouts.
 const BACKUP_AGE: u64 = 4;
 
 /// What is known of the state and the clock that a request has met.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::servers::check) struct Window {
+pub(in crate::check) struct Window {
     /// The state had all changes that were acknowledged before this time.
-    pub(in crate::servers::check) floor: Nanos,
+    pub(in crate::check) floor: Nanos,
     /// The same for the creation of the request's token.
-    pub(in crate::servers::check) created: Nanos,
+    pub(in crate::check) created: Nanos,
     /// The clock showed a time between these; `None`: any.
-    pub(in crate::servers::check) clock: Option<(Nanos, Nanos)>,
+    pub(in crate::check) clock: Option<(Nanos, Nanos)>,
 }
 
 impl Window {
     /// The whole past.
-    pub(in crate::servers::check) const ALL: Self = Self { floor: 0, created: 0, clock: None };
+    pub(in crate::check) const ALL: Self = Self { floor: 0, created: 0, clock: None };
 }
 
 #[derive(Clone, Debug)]
@@ -109,7 +109,7 @@ impl Past {
 }
 
 #[derive(Debug)]
-pub(in crate::servers::check) struct History {
+pub(in crate::check) struct History {
     pasts: BTreeMap<u32, Past>,
     /// When each backup of each datacenter was complete.
     backups: BTreeMap<(usize, u32), Nanos>,
@@ -127,7 +127,7 @@ impl Default for History {
 
 impl History {
     /// Notes a fact of the datacenter with this plan. `replaces`: it has replaced the state store.
-    pub(in crate::servers::check) fn observe(
+    pub(in crate::check) fn observe(
         &mut self,
         at: Nanos,
         fact: &ServerFact,
@@ -178,7 +178,7 @@ impl History {
         }
     }
 
-    pub(in crate::servers::check) fn object(&self, number: u32) -> Option<&Object> {
+    pub(in crate::check) fn object(&self, number: u32) -> Option<&Object> {
         self.pasts.get(&number).map(|it| &it.object)
     }
 
@@ -200,7 +200,7 @@ impl History {
         versions.filter(move |it| it.until >= window.floor)
     }
 
-    pub(in crate::servers::check) fn may_have_expired(&self, number: u32, window: Window) -> bool {
+    pub(in crate::check) fn may_have_expired(&self, number: u32, window: Window) -> bool {
         let expiry = self.pasts.get(&number).and_then(Past::expiry);
         expiry.is_some_and(|expiry| window.clock.is_none_or(|clock| expiry.0 <= clock.1))
     }
@@ -226,7 +226,7 @@ impl History {
     }
 
     /// An object with the times at which its versions were acknowledged or restored.
-    pub(in crate::servers::check) fn describe(&self, number: u32) -> String {
+    pub(in crate::check) fn describe(&self, number: u32) -> String {
         let version = |it: &Version| {
             let what = it.grants().map_or("gone".into(), |_| format!("revision {}", it.revision));
             match it.acknowledged {

@@ -1,9 +1,8 @@
 //! What pooled rules allow, by the list under "Rules" in `docs/consul/acl.md`. It shares no code with the product.
 
 use uwasa_catalog::acl::DefaultPolicy;
-
-use crate::engine::fact::acl::{Decision, Level, Rule};
-use crate::scenario::AclPlan;
+use uwasa_sim_engine::fact::acl::{Decision, Level, Rule};
+use uwasa_sim_scenario::AclPlan;
 
 pub(super) struct Rights<'a> {
     pub(super) rules: Vec<&'a Rule>,

@@ -4,11 +4,12 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use crate::base::nanos_text;
-use crate::engine::fact::api::{ApiCall, End, Mode};
-use crate::engine::fact::{HostState, Moment, ServerFact};
-use crate::scenario::{ActionKind, Nanos, NodeIndex};
-use crate::servers::check::server::Truth;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::fact::api::{ApiCall, End, Mode};
+use uwasa_sim_engine::fact::{HostState, Moment, ServerFact};
+use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex};
+
+use crate::check::server::Truth;
 
 /// Periods of time, in order. Each includes both of its ends.
 #[derive(Clone, Default, Debug)]

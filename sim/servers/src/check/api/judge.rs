@@ -4,11 +4,12 @@
 //! So the first attempt closes it as soon as a later request has succeeded. Only a violation reopens such writes, and it
 //! is reported only if it remains with all of them open.
 
+use uwasa_sim_scenario::Nanos;
+
 use super::history::{Call, History};
 use super::rules::{Rules, Ruling, listed};
 use super::search::{DeadEnd, GIVEN_UP, Input, search};
 use super::{Aspect, Findings, Settings};
-use crate::scenario::Nanos;
 
 /// How many of the latest open writes are tried alone.
 const TRIED_ALONE: usize = 8;

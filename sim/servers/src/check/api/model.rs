@@ -5,11 +5,11 @@
 
 mod reads;
 
-use crate::engine::fact::api::{
+use uwasa_sim_engine::fact::api::{
     Data, Entry, FUTURE_INDEX, Id, Index, KEYS, Query, Read, Reply, Request, Row, Session, Status,
     Step, Value,
 };
-use crate::scenario::Nanos;
+use uwasa_sim_scenario::Nanos;
 
 /// In a set of changes, each key has a bit, and the catalog has this one.
 pub(super) const CATALOG: u8 = 1 << KEYS.len();

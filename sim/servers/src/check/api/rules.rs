@@ -1,14 +1,14 @@
 //! The guarantees that are judged against the timeline: of stale reads, blocking queries, indexes and late sessions.
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::fact::api::{Blocking, Data, Id, KEYS, Mode, Read, Reply, Request, Row};
+use uwasa_sim_scenario::Nanos;
 
 use super::history::{Call, History};
 use super::model::{self, CATALOG};
 use super::timeline::Timeline;
 use super::{Aspect, Settings};
-use crate::base::nanos_text;
-use crate::engine::fact::api::{Blocking, Data, Id, KEYS, Mode, Read, Reply, Request, Row};
-use crate::scenario::Nanos;
 
 /// How long after a fault TCP can deliver what was sent during it.
 const RETRANSMISSION: Nanos = 4 * SECOND;

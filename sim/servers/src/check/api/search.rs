@@ -8,13 +8,13 @@ use std::rc::Rc;
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::check::Map;
+use uwasa_sim_engine::fact::api::{Data, Id, Reply, Request, Row};
+use uwasa_sim_scenario::Nanos;
 
 use super::history::{Call, History, Spans};
 use super::model::{self, Context, Delay, Delays, Outcome};
 use super::timeline::{Period, Timeline};
-use crate::check::Map;
-use crate::engine::fact::api::{Data, Id, Reply, Request, Row};
-use crate::scenario::Nanos;
 
 /// The search gives up beyond so many candidates in one period, or so many states in all.
 const CANDIDATES_MAX: usize = 4_000;

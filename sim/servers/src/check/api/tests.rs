@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use uwasa_core::time::SECOND;
-
-use crate::check::Standing::{self, Fail, Pass};
-use crate::engine::fact::ServerFact;
-use crate::engine::fact::api::{
+use uwasa_sim_engine::check::Standing::{self, Fail, Pass};
+use uwasa_sim_engine::fact::ServerFact;
+use uwasa_sim_engine::fact::api::{
     ApiCall, Blocking, Data, End, Entry, Id, Index, Mode, Read, Reply, Request, Row, Session, Step,
     Value,
 };
-use crate::servers::check::server::testing::Stand;
+
+use crate::check::server::testing::Stand;
 
 const KEY: Id = Id::Key(0);
 const DONE: Reply = Reply::Done(true);

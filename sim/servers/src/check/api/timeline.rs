@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::engine::fact::api::Row;
-use crate::scenario::Nanos;
+use uwasa_sim_engine::fact::api::Row;
+use uwasa_sim_scenario::Nanos;
 
 #[derive(Default)]
 pub(super) struct Period {

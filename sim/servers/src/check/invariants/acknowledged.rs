@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::check::{Finding, Map, Set};
+use uwasa_sim_engine::fact::{Answered, CommittedEntry, KvOperation, Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::check::{Finding, Map, Set};
-use crate::engine::fact::{Answered, CommittedEntry, KvOperation, Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth};
+use crate::check::server::{ClusterChecker, TWO_CLUSTERS, Truth};
 
 /// How long after its acknowledgement a write must have been applied, if there is a leader.
 const APPLY_TIMEOUT: Nanos = 5 * SECOND;
@@ -140,9 +140,10 @@ impl ClusterChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::check::Standing;
+
     use super::*;
-    use crate::check::Standing;
-    use crate::servers::check::server::testing::{Stand, answer};
+    use crate::check::server::testing::{Stand, answer};
 
     fn stand() -> Stand {
         Stand::new("acknowledged")

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::acl::{AclEvent, Object, Use};
+use uwasa_sim_engine::fact::{ServerFact, WanFact};
+use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, NodeIndex, Servers};
 
-use crate::check::Finding;
-use crate::engine::fact::acl::{AclEvent, Object, Use};
-use crate::engine::fact::{ServerFact, WanFact};
-use crate::scenario::{Datacenter, FaultKind, Nanos, NodeIndex, Servers};
-use crate::servers::check::acl::{Case, History, Laps, Window, is_wall_clock_set};
-use crate::servers::check::wan::{Truth, WanChecker};
+use crate::check::acl::{Case, History, Laps, Window, is_wall_clock_set};
+use crate::check::wan::{Truth, WanChecker};
 
 /// A change must be in force in the other datacenters after this time and so many round trips.
 const LAG: Nanos = 4 * SECOND;

@@ -1,8 +1,9 @@
 //! The assertions of the server's own code hold after every input.
 
-use crate::check::Finding;
-use crate::engine::fact::{Moment, ServerFact};
-use crate::servers::check::server::{ClusterChecker, Truth};
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{Moment, ServerFact};
+
+use crate::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug)]
 pub(super) struct Checker;

@@ -1,9 +1,10 @@
 //! `at_most_once`: a write is applied once, even if its response was lost.
 
-use crate::base::Nanos;
-use crate::check::Finding;
-use crate::engine::fact::WanFact;
-use crate::servers::check::wan::{Truth, WanChecker};
+use uwasa_sim_base::Nanos;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::WanFact;
+
+use crate::check::wan::{Truth, WanChecker};
 
 #[derive(Debug)]
 pub(super) struct Checker;

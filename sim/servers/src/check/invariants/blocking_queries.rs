@@ -5,11 +5,11 @@ mod stranded;
 use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::check::{Finding, Map};
+use uwasa_sim_engine::fact::{CallResult, Moment, ServerFact, Watch};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Watched};
 
-use crate::check::{Finding, Map};
-use crate::engine::fact::{CallResult, Moment, ServerFact, Watch};
-use crate::scenario::{Nanos, NodeIndex, Watched};
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
+use crate::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 /// The time for an answer over fast links that have settled. Two election timeouts are added.
 const PROMPT: Nanos = 4 * SECOND;
@@ -169,31 +169,25 @@ impl ClusterChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::check::Standing;
+    use uwasa_sim_engine::fact::Version;
+
     use super::*;
-    use crate::check::Standing;
-    use crate::engine::fact::Version;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     const fn watch(began: u64, index: u64) -> Watch {
-        Watch {
-            client: 3,
-            target: Watched::Key(0),
-            index,
-            wait: 300 * SECOND,
-            stale: false,
-            began: began * SECOND,
-        }
+        Watch::new(3, Watched::Key(0), index, 300 * SECOND, false, began * SECOND)
     }
 
     const fn changed(index: u64, content: u64) -> ServerFact {
-        ServerFact::Changed { target: Watched::Key(0), version: Version { index, content } }
+        ServerFact::Changed { target: Watched::Key(0), version: Version::new(index, content) }
     }
 
     const fn ended(watch: Watch, index: u64, content: u64) -> ServerFact {
         ServerFact::WatchEnded {
             watch,
             result: CallResult::Ok,
-            version: Some(Version { index, content }),
+            version: Some(Version::new(index, content)),
         }
     }
 
@@ -247,7 +241,7 @@ mod tests {
         let mut stand = waiting();
         stand.observe(2, 0, &ServerFact::WatchBegan(watch(2, 5)));
         stand.observe(3, 0, &ServerFact::CutOff(vec![1, 2]));
-        stand.observe(5, 0, &ServerFact::Sees(crate::engine::fact::Sight::default()));
+        stand.observe(5, 0, &ServerFact::Sees(uwasa_sim_engine::fact::Sight::default()));
         assert_eq!(stand.tick(15).first(), "");
         assert!(stand.tick(16).first().starts_with("host1 has no leader"));
     }

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use uwasa_catalog::local::Item;
 use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_core::trace::MemberStatus;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{Health, LocalStep, Moment, ServerFact, maintenance_id};
+use uwasa_sim_scenario::{Edit, Nanos, NodeIndex};
 
-use crate::base::nanos_text;
-use crate::check::Finding;
-use crate::engine::fact::{Health, LocalStep, Moment, ServerFact, maintenance_id};
-use crate::scenario::{Edit, Nanos, NodeIndex};
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth};
+use crate::check::server::{ClusterChecker, NO_QUORUM, Truth};
 use node::Node;
 
 /// The interval of full syncs, which repair what has changed in the catalog.
@@ -54,6 +54,7 @@ const fn word(health: Option<Health>) -> &'static str {
         Some(Health::Passing) => "passing",
         Some(Health::Warning) => "warning",
         Some(Health::Critical) => "critical",
+        Some(_) => unreachable!(),
     }
 }
 
@@ -253,9 +254,10 @@ impl ClusterChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::check::Standing;
+
     use super::*;
-    use crate::check::Standing;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     const PASSING: Option<Health> = Some(Health::Passing);
 

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 
 use uwasa_catalog::local::Item;
 use uwasa_core::time::MILLISECOND;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{DiskDamage, Health, LocalStep, Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::catalog_converges::{item_name, state_of};
-use crate::base::nanos_text;
-use crate::check::Finding;
-use crate::engine::fact::{DiskDamage, Health, LocalStep, Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::{ClusterChecker, Truth};
+use crate::check::server::{ClusterChecker, Truth};
 use model::Model;
 
 /// How late a timer may fire.
@@ -158,7 +158,7 @@ mod tests {
     use uwasa_core::time::SECOND;
 
     use super::*;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     const ID: &str = "service:web:1";
 

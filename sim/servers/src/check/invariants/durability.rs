@@ -2,11 +2,11 @@
 //! missing fsync without waiting for the power cut that would show it.
 
 use uwasa_catalog::raft::{Ballot, Vote};
+use uwasa_sim_engine::check::{Finding, Map};
+use uwasa_sim_engine::fact::{DiskDamage, Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::check::{Finding, Map};
-use crate::engine::fact::{DiskDamage, Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::{ClusterChecker, Truth};
+use crate::check::server::{ClusterChecker, Truth};
 
 /// A server applies an entry later than it is committed, so the quorum may be that of an earlier configuration.
 const CONFIGURATIONS: usize = 3;
@@ -123,7 +123,7 @@ impl ClusterChecker for Checker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     #[test]
     fn a_commit_needs_the_disks_of_a_quorum() {

@@ -1,11 +1,11 @@
 //! `fails_fast`: a request to a datacenter that is cut off ends within 3 s of its last message.
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_base::{Nanos, seconds};
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{CallResult, WanFact, WanPath};
 
-use crate::base::{Nanos, seconds};
-use crate::check::Finding;
-use crate::engine::fact::{CallResult, WanFact, WanPath};
-use crate::servers::check::wan::{Excuse, Truth, WanChecker};
+use crate::check::wan::{Excuse, Truth, WanChecker};
 
 const FAILS_WITHIN: Nanos = 3 * SECOND;
 

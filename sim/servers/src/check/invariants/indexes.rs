@@ -6,11 +6,12 @@
 //! - A restore, and every write after it, gets an index above all earlier ones and all in the backup.
 //! - A blocking query that is not stale returns no lower index than the one before, except after a restore.
 
-use crate::check::{Finding, Map};
-use crate::engine::fact::{Answered, KvOperation, Moment, ServerFact, Version, Watch};
-use crate::scenario::{Nanos, NodeIndex, Watched};
-use crate::servers::check::server::applied::Applied;
-use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth, WRONG_CLOCK};
+use uwasa_sim_engine::check::{Finding, Map};
+use uwasa_sim_engine::fact::{Answered, KvOperation, Moment, ServerFact, Version, Watch};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Watched};
+
+use crate::check::server::applied::Applied;
+use crate::check::server::{ClusterChecker, TWO_CLUSTERS, Truth, WRONG_CLOCK};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -189,11 +190,11 @@ impl ClusterChecker for Checker {
 #[cfg(test)]
 mod tests {
     use uwasa_core::time::SECOND;
+    use uwasa_sim_engine::check::Standing;
+    use uwasa_sim_engine::fact::CallResult;
 
     use super::*;
-    use crate::check::Standing;
-    use crate::engine::fact::CallResult;
-    use crate::servers::check::server::testing::{Stand, answer};
+    use crate::check::server::testing::{Stand, answer};
 
     fn stand() -> Stand {
         Stand::new("indexes")
@@ -244,7 +245,7 @@ mod tests {
     fn only_a_restore_may_lower_the_index_of_a_key() {
         let changed = |index| ServerFact::Changed {
             target: Watched::Key(0),
-            version: Version { index, content: index },
+            version: Version::new(index, index),
         };
         let mut stand = stand();
         stand.observe(1, 0, &changed(9)).observe(2, 0, &ServerFact::Restored { index: 10 });
@@ -258,18 +259,11 @@ mod tests {
     #[test]
     fn only_a_stale_blocking_query_may_return_a_lower_index() {
         let falls = |stale| {
-            let watch = Watch {
-                client: 3,
-                target: Watched::Service(0),
-                index: 1,
-                wait: SECOND,
-                stale,
-                began: 0,
-            };
+            let watch = Watch::new(3, Watched::Service(0), 1, SECOND, stale, 0);
             let ended = |index| ServerFact::WatchEnded {
                 watch,
                 result: CallResult::Ok,
-                version: Some(Version { index, content: 1 }),
+                version: Some(Version::new(index, 1)),
             };
             stand().observe(1, 3, &ended(9)).observe(2, 3, &ended(8)).first()
         };

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{HostState, Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
+
 use super::progress::ELECTIONS;
-use crate::check::Finding;
-use crate::engine::fact::{HostState, Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
+use crate::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 /// Elections that the last fault explains: one that is under way, one by a server that returns, one for a slow disk.
 const LEADERS_MAX: u32 = 3;
@@ -106,7 +107,7 @@ impl ClusterChecker for Checker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     #[test]
     fn a_stable_quorum_needs_one_leader_that_stays() {
@@ -121,7 +122,7 @@ mod tests {
 
     #[test]
     fn a_transfer_succeeds_only_if_its_target_leads() {
-        let sight = crate::engine::fact::Sight { term: 2, leader: Some(1), stands: false };
+        let sight = uwasa_sim_engine::fact::Sight { term: 2, leader: Some(1), stands: false };
         let mut stand = Stand::new("leadership");
         stand.observe(2, 0, &ServerFact::Sees(sight));
         let done = |to| ServerFact::Transferred { to, began: 1 };

@@ -7,10 +7,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::{Finding, Map};
-use crate::engine::fact::{Answered, KvOperation, Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex, ReadMode, Verb, Watched};
-use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth, WRONG_CLOCK};
+use uwasa_sim_engine::check::{Finding, Map};
+use uwasa_sim_engine::fact::{Answered, KvOperation, Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex, ReadMode, Verb, Watched};
+
+use crate::check::server::{ClusterChecker, TWO_CLUSTERS, Truth, WRONG_CLOCK};
 
 /// What is known of one key.
 #[derive(Debug, Default)]
@@ -139,9 +140,10 @@ impl ClusterChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::fact::{Call, CallKind, CallResult};
+
     use super::*;
-    use crate::engine::fact::{Call, CallKind, CallResult};
-    use crate::servers::check::server::testing::{Stand, answer};
+    use crate::check::server::testing::{Stand, answer};
 
     /// From when to when, the index, and what was done. The value is the index.
     fn first(history: &[(Nanos, Nanos, u64, KvOperation)]) -> String {
@@ -215,8 +217,7 @@ mod tests {
         let outdated_read = |client| {
             let mut stand = Stand::new("linearizable");
             stand.skew(1, "host1");
-            let call =
-                Call { client, key: 0, kind: CallKind::Read, began: 0, result: CallResult::Ok };
+            let call = Call::new(client, 0, CallKind::Read, 0, CallResult::Ok);
             stand.observe(2, 3, &answer(1, 9, 9, KvOperation::Put)).observe(
                 4,
                 3,

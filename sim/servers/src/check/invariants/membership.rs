@@ -4,11 +4,11 @@ mod replacement;
 
 use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::MemberStatus;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::check::Finding;
-use crate::engine::fact::{Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
+use crate::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 const VOTERS_MIN: u64 = 3;
 /// Enough for several changes, each with a snapshot transfer.
@@ -117,7 +117,7 @@ impl ClusterChecker for Checker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     #[test]
     fn a_failed_voter_stays_at_the_minimum_and_a_live_server_gets_a_vote() {

@@ -1,10 +1,11 @@
 //! One cluster runs at a time, and a new one has every entry that the last one committed. This holds whoever is to blame,
 //! unless the scenario declares the damage.
 
-use crate::check::Finding;
-use crate::engine::fact::{Moment, ServerFact};
-use crate::scenario::{Action, ActionKind, Damage, Nanos, NodeIndex, Role};
-use crate::servers::check::server::{ClusterChecker, Truth};
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{Moment, ServerFact};
+use uwasa_sim_scenario::{Action, ActionKind, Damage, Nanos, NodeIndex, Role};
+
+use crate::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {

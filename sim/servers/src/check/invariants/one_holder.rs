@@ -1,11 +1,12 @@
 //! No more clients work under a lock than it admits, and none works on for longer than a TTL after its last renewal.
 
-use crate::base::nanos_text;
-use crate::check::Finding;
-use crate::check::holders::{Circumstances, Contender, Holders};
-use crate::engine::fact::{Moment, ServerFact};
-use crate::scenario::Nanos;
-use crate::servers::check::server::{ClusterChecker, Truth};
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::check::holders::{Circumstances, Contender, Holders};
+use uwasa_sim_engine::fact::{Moment, ServerFact};
+use uwasa_sim_scenario::Nanos;
+
+use crate::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -80,10 +81,10 @@ impl ClusterChecker for Checker {
 #[cfg(test)]
 mod tests {
     use uwasa_core::time::SECOND;
+    use uwasa_sim_engine::fact::{Claim, HostState, SessionEnd};
 
     use super::*;
-    use crate::engine::fact::{Claim, HostState, SessionEnd};
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     const GONE: ServerFact = ServerFact::LockSessionGone { client: 0 };
 

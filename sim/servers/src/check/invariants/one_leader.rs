@@ -3,11 +3,11 @@
 //! The first rests on each server voting once per term, so a server must remember the term of its last vote.
 
 use uwasa_catalog::raft::Ballot;
+use uwasa_sim_engine::check::{Finding, Map};
+use uwasa_sim_engine::fact::{DiskDamage, Moment, ServerFact};
+use uwasa_sim_scenario::NodeIndex;
 
-use crate::check::{Finding, Map};
-use crate::engine::fact::{DiskDamage, Moment, ServerFact};
-use crate::scenario::NodeIndex;
-use crate::servers::check::server::{ClusterChecker, Truth};
+use crate::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -62,9 +62,10 @@ impl ClusterChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::fact::Sight;
+
     use super::*;
-    use crate::engine::fact::Sight;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     const fn leads(term: u64) -> ServerFact {
         ServerFact::Leads { term }

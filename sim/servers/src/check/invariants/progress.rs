@@ -2,10 +2,11 @@
 
 mod full_disk;
 
-use crate::check::{Finding, Map};
-use crate::engine::fact::{Call, CallResult, Lookup, Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
+use uwasa_sim_engine::check::{Finding, Map};
+use uwasa_sim_engine::fact::{Call, CallResult, Lookup, Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
+
+use crate::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 /// Election timeouts within which a leader is elected, even after several split votes.
 pub(super) const ELECTIONS: u64 = 15;
@@ -93,16 +94,16 @@ impl ClusterChecker for Checker {
 #[cfg(test)]
 mod tests {
     use uwasa_core::time::SECOND;
+    use uwasa_sim_engine::check::Standing;
+    use uwasa_sim_engine::fact::CallKind;
 
     use super::*;
-    use crate::check::Standing;
-    use crate::engine::fact::CallKind;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     fn write(stand: &mut Stand, seconds: std::ops::Range<u64>, result: &CallResult) {
         for at in seconds {
             let (began, result) = (at * SECOND, result.clone());
-            let call = Call { client: 0, key: 0, kind: CallKind::Write, began, result };
+            let call = Call::new(0, 0, CallKind::Write, began, result);
             stand.observe(at + 1, 3, &ServerFact::Call(call));
         }
     }

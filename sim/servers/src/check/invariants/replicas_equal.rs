@@ -1,10 +1,11 @@
 //! Servers that have applied the log up to the same index have the same state (Raft, "State machine safety"), whether they
 //! got there by replication, by WAL recovery or by a snapshot.
 
-use crate::check::{Finding, Map};
-use crate::engine::fact::{Moment, ServerFact};
-use crate::scenario::NodeIndex;
-use crate::servers::check::server::{ClusterChecker, Truth};
+use uwasa_sim_engine::check::{Finding, Map};
+use uwasa_sim_engine::fact::{Moment, ServerFact};
+use uwasa_sim_scenario::NodeIndex;
+
+use crate::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -40,9 +41,10 @@ impl ClusterChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::check::Standing;
+
     use super::*;
-    use crate::check::Standing;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     const fn state(index: u64, hash: u64) -> ServerFact {
         ServerFact::StateHash { index, hash }

@@ -1,9 +1,10 @@
 //! A voter that reaches the leader catches up with it, by entries or by a snapshot, whatever it has missed or lost.
 
-use crate::check::{Finding, Map};
-use crate::engine::fact::{Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
+use uwasa_sim_engine::check::{Finding, Map};
+use uwasa_sim_engine::fact::{Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
+
+use crate::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 /// Enough for a stalled snapshot transfer to time out, and for the next one.
 const ELECTIONS: u64 = 5;

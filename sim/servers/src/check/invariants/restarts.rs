@@ -1,9 +1,10 @@
 //! A server whose disk has lost nothing that was synced starts again, however its last write was torn.
 
-use crate::check::{Finding, Set};
-use crate::engine::fact::{DiskDamage, Moment, ServerFact};
-use crate::scenario::NodeIndex;
-use crate::servers::check::server::{ClusterChecker, Truth};
+use uwasa_sim_engine::check::{Finding, Set};
+use uwasa_sim_engine::fact::{DiskDamage, Moment, ServerFact};
+use uwasa_sim_scenario::NodeIndex;
+
+use crate::check::server::{ClusterChecker, Truth};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -69,9 +70,10 @@ impl ClusterChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::check::Standing;
+
     use super::*;
-    use crate::check::Standing;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     const BEGAN: ServerFact = ServerFact::Began { index: 1, whole: false };
 

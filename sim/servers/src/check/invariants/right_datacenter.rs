@@ -1,10 +1,11 @@
 //! `right_datacenter`: a write is applied only in the datacenter that it names, and an answer holds only data of the
 //! datacenters that were asked.
 
-use crate::check::Finding;
-use crate::engine::fact::WanFact;
-use crate::scenario::{Nanos, RemoteVerb};
-use crate::servers::check::wan::{Truth, WanChecker};
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::WanFact;
+use uwasa_sim_scenario::{Nanos, RemoteVerb};
+
+use crate::check::wan::{Truth, WanChecker};
 
 #[derive(Debug)]
 pub(super) struct Checker;

@@ -6,14 +6,14 @@ mod lag;
 mod tests;
 
 use uwasa_catalog::agent::DownPolicy;
+use uwasa_sim_base::seconds;
+use uwasa_sim_engine::check::{Finding, Map};
+use uwasa_sim_engine::fact::acl::{AclEvent, Judge, Use, Verdict};
+use uwasa_sim_engine::fact::{Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::base::seconds;
-use crate::check::{Finding, Map};
-use crate::engine::fact::acl::{AclEvent, Judge, Use, Verdict};
-use crate::engine::fact::{Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::acl::{Case, History, Laps, Window, is_wall_clock_set};
-use crate::servers::check::server::{ClusterChecker, Truth};
+use crate::check::acl::{Case, History, Laps, Window, is_wall_clock_set};
+use crate::check::server::{ClusterChecker, Truth};
 use lag::Lag;
 
 #[derive(Debug, Default)]

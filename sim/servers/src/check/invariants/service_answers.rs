@@ -6,11 +6,12 @@ mod freshness;
 
 use std::collections::BTreeMap;
 
-use crate::base::nanos_text;
-use crate::check::Finding;
-use crate::engine::fact::{CacheUse, CallResult, Health, Lookup, Moment, ServerFact, ViewFact};
-use crate::scenario::{LookupKind, Lookups, Nanos, NodeIndex, ReadMode, Servers};
-use crate::servers::check::server::{ClusterChecker, TWO_CLUSTERS, Truth};
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{CacheUse, CallResult, Health, Lookup, Moment, ServerFact, ViewFact};
+use uwasa_sim_scenario::{LookupKind, Lookups, Nanos, NodeIndex, ReadMode, Servers};
+
+use crate::check::server::{ClusterChecker, TWO_CLUSTERS, Truth};
 use catalog::Versions;
 use freshness::{Freshness, Mode};
 
@@ -184,7 +185,7 @@ mod tests {
     use uwasa_core::time::SECOND;
 
     use super::*;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     /// The violation for a DNS answer at second `at`. Only the leader has applied that host5 warns since second 3.
     fn verdict(dns: &str, at: u64, instances: &[NodeIndex]) -> String {
@@ -200,15 +201,7 @@ mod tests {
             stand.observe(index, 0, &ServerFact::Listed { service: 0, host, health: Some(health) });
         }
         let (kind, result, instances) = (LookupKind::Dns, CallResult::Ok, instances.to_vec());
-        let lookup = Lookup {
-            client: 0,
-            service: 0,
-            kind,
-            began: at * SECOND,
-            result,
-            instances,
-            cached: false,
-        };
+        let lookup = Lookup::new(0, 0, kind, at * SECOND, result, instances, false);
         stand.observe(at, 3, &ServerFact::Lookup(lookup)).first()
     }
 

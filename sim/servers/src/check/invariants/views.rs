@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::Finding;
-use crate::engine::fact::{Moment, ServerFact, ViewFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::{ClusterChecker, Truth, seconds};
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{Moment, ServerFact, ViewFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
+
+use crate::check::server::{ClusterChecker, Truth, seconds};
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -52,7 +53,7 @@ impl ClusterChecker for Checker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::servers::check::server::testing::Stand;
+    use crate::check::server::testing::Stand;
 
     #[test]
     fn a_view_that_is_behind_must_move() {

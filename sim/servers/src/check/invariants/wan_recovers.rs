@@ -1,11 +1,11 @@
 //! `wan_recovers`: from 10 s after a cut has healed, requests between stable datacenters are answered.
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_base::Nanos;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{CallResult, WanFact};
 
-use crate::base::Nanos;
-use crate::check::Finding;
-use crate::engine::fact::{CallResult, WanFact};
-use crate::servers::check::wan::{Truth, WanChecker};
+use crate::check::wan::{Truth, WanChecker};
 
 /// A client that gives up sooner may only have met a slow disk.
 const TIMEOUT_MIN: Nanos = 10 * SECOND;

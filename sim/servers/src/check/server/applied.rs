@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use uwasa_core::time::MILLISECOND;
+use uwasa_sim_engine::fact::HostState;
+use uwasa_sim_scenario::{Latency, Nanos, NodeIndex};
 
 use super::Truth;
-use crate::engine::fact::HostState;
-use crate::scenario::{Latency, Nanos, NodeIndex};
 
 /// A server stores its commit index within 50 ms, plus the WAL writes that are under way.
 const LINGER: Nanos = 100 * MILLISECOND;

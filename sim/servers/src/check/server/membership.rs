@@ -1,6 +1,6 @@
 //! The voters of the current cluster over time, to tell whether some servers are a quorum.
 
-use crate::scenario::NodeIndex;
+use uwasa_sim_scenario::NodeIndex;
 
 /// One Raft configuration.
 #[derive(Debug)]

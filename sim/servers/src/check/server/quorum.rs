@@ -6,11 +6,11 @@
 
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::MemberStatus;
+use uwasa_sim_engine::check::Stage;
+use uwasa_sim_engine::fact::HostState;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::truth::{Truth, typical};
-use crate::check::Stage;
-use crate::engine::fact::HostState;
-use crate::scenario::{Nanos, NodeIndex};
 
 /// A compare-and-set takes twelve messages and two fsyncs in a row. Each may take this part of the shortest timeout.
 const STEPS: u64 = 20;

@@ -1,13 +1,13 @@
 //! Feeds handwritten facts to one checker.
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::check::{ServerCheckers as _, Standing};
+use uwasa_sim_engine::fact::{Answered, HostState, KvOperation, Moment, ServerFact};
+use uwasa_sim_scenario::invariants::{INVARIANTS, Scope};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Spec};
 
 use super::Checkers;
 use super::truth::Truth;
-use crate::check::{ServerCheckers as _, Standing};
-use crate::engine::fact::{Answered, HostState, KvOperation, Moment, ServerFact};
-use crate::scenario::invariants::{INVARIANTS, Scope};
-use crate::scenario::{Nanos, NodeIndex, Spec};
 
 /// Clients 0 to 2 write, read by default and read consistently, all on host4.
 const SCENARIO: &str = r#"
@@ -73,7 +73,7 @@ impl Stand {
             self.observe(
                 at,
                 node,
-                &ServerFact::DiskDamaged(crate::engine::fact::DiskDamage::Wiped),
+                &ServerFact::DiskDamaged(uwasa_sim_engine::fact::DiskDamage::Wiped),
             );
         }
         for node in 0..3 {

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use uwasa_core::command::Command;
 use uwasa_core::event::{Event, MemberEventKind};
 use uwasa_core::trace::MemberStatus;
-
-use super::membership::Membership;
-use crate::engine::fact::acl::AclEvent;
-use crate::engine::fact::{DiskDamage, Fact, HostState, Moment, ServerFact};
-use crate::scenario::{
+use uwasa_sim_engine::fact::acl::AclEvent;
+use uwasa_sim_engine::fact::{DiskDamage, Fact, HostState, Moment, ServerFact};
+use uwasa_sim_scenario::{
     FaultKind, Latency, Nanos, NodeIndex, ReadMode, Scenario, Servers, Trigger, Verb, Watched,
 };
+
+use super::membership::Membership;
 
 const REROUTE: Nanos = 10 * uwasa_core::time::SECOND;
 
@@ -188,6 +188,7 @@ impl Truth {
             Watched::Key(key) => format!("key {}", self.plan.keys[key as usize]),
             Watched::Prefix(key) => format!("prefix {}", self.plan.keys[key as usize]),
             Watched::Service(it) => format!("service {}", self.plan.services[it as usize].name),
+            other => unreachable!("{other:?} is not simulated"),
         }
     }
 

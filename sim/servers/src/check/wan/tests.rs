@@ -1,10 +1,10 @@
 //! The liveness checkers on handwritten facts.
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::fact::{CallResult, Knowledge, RemoteCall, WanFact, WanPath};
+use uwasa_sim_scenario::Spec;
 
 use super::WanCheckers;
-use crate::engine::fact::{CallResult, Knowledge, RemoteCall, WanFact, WanPath};
-use crate::scenario::Spec;
 
 const TEXT: &str = "title = 't'\nduration = '99s'\nnodes = 1\nservers = 1\n\
         datacenter = [{ name = 'a', work = [{ at = '0s', put = 'k', datacenter = 'b' }] }, { name = 'b' }]";

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
-
-use crate::base::seconds;
-use crate::engine::fact::acl::AclEvent;
-use crate::engine::fact::{CallResult, Knowledge, RemoteCall, WanFact, WanPath, WriteId};
-use crate::scenario::{Datacenter, Nanos, RemoteClients, RemoteVerb};
+use uwasa_sim_base::seconds;
+use uwasa_sim_engine::fact::acl::AclEvent;
+use uwasa_sim_engine::fact::{CallResult, Knowledge, RemoteCall, WanFact, WanPath, WriteId};
+use uwasa_sim_scenario::{Datacenter, Nanos, RemoteClients, RemoteVerb};
 
 const RECOVERS_WITHIN: Nanos = 10 * SECOND;
 /// How long a datacenter must have been stable: by then its agents have left their failed servers.

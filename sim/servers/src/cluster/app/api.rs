@@ -20,12 +20,12 @@ use uwasa_catalog::api;
 use uwasa_catalog::http::{self, Parsed};
 use uwasa_catalog::rpc::RpcRequest;
 use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_sim_engine::fact::api::{ApiCall, Blocking, End, HttpRequest, Mode, Read, Request};
+use uwasa_sim_engine::fact::{CallResult, ServerFact};
+use uwasa_sim_engine::net::LOOPBACK_DELAY;
+use uwasa_sim_scenario::{ApiPart, Nanos, NodeIndex, Servers};
 
 use super::{Io, Outcome, Program, Slot, Timer};
-use crate::engine::fact::api::{ApiCall, Blocking, End, HttpRequest, Mode, Read, Request};
-use crate::engine::fact::{CallResult, ServerFact};
-use crate::engine::net::LOOPBACK_DELAY;
-use crate::scenario::{ApiPart, Nanos, NodeIndex, Servers};
 use draw::Draw;
 use namespace::Namespace;
 

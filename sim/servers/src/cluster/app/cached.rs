@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use uwasa_catalog::agent::{CachePolicy, Response};
 use uwasa_catalog::rpc::RpcRequest;
+use uwasa_sim_engine::fact::CacheUse;
+use uwasa_sim_scenario::{Nanos, Servers};
 
 use super::super::SECOND;
-use crate::engine::fact::CacheUse;
-use crate::scenario::{Nanos, Servers};
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the enum is non-exhaustive")]
 pub(in super::super) fn policy(request: &RpcRequest, plan: &Servers) -> Option<CachePolicy> {

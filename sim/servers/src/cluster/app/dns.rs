@@ -8,9 +8,9 @@ use uwasa_catalog::api::RequestContext;
 use uwasa_catalog::dns::Settings;
 use uwasa_catalog::rpc::{DnsQuestion, RpcRequest, Staleness};
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_scenario::{Nanos, Servers};
 
 use super::super::SECOND;
-use crate::scenario::{Nanos, Servers};
 
 const DOMAIN: &str = "consul";
 const TYPE_A: u16 = 1;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use uwasa_catalog::rpc::RpcRequest;
+use uwasa_sim_engine::fact::operation::{Act, End, Operation};
+use uwasa_sim_engine::fact::{Answered, Call, CallKind, CallResult, KvOperation, ServerFact};
+use uwasa_sim_scenario::{Nanos, ReadMode, Verb};
 
 use super::super::value::{decode, encode};
 use super::{Answer, Io, Outcome, Program, Slot, Timer, mode_parameter};
-use crate::engine::fact::operation::{Act, End, Operation};
-use crate::engine::fact::{Answered, Call, CallKind, CallResult, KvOperation, ServerFact};
-use crate::scenario::{Nanos, ReadMode, Verb};
 
 /// The request that is in flight.
 #[derive(Clone, Copy)]
@@ -93,7 +93,7 @@ impl KeyUser {
             Verb::Put | Verb::Lock { .. } => (CallKind::Write, Act::Put, KvOperation::Put),
         };
         let is_ok = result == CallResult::Ok;
-        io.emit(ServerFact::Call(Call { client, key, kind, began, result }));
+        io.emit(ServerFact::Call(Call::new(client, key, kind, began, result)));
         let end = if let Some((index, value)) = found {
             io.emit(ServerFact::Answered(Answered { began, key, index, value, deed }));
             End::Done
@@ -105,17 +105,9 @@ impl KeyUser {
         };
         let (place, value) = found.unwrap_or((0, wanted));
         let (from, ended) = (began / 1_000, io.now / 1_000);
-        io.emit(ServerFact::Over(Operation {
-            client,
-            key,
-            began: from,
-            ended,
-            act,
-            end,
-            value,
-            place,
-            after,
-        }));
+        io.emit(ServerFact::Over(Operation::new(
+            client, key, from, ended, act, end, value, place, after,
+        )));
     }
 }
 
@@ -169,13 +161,7 @@ impl Program for KeyUser {
         };
         if self.stage.take().is_some() {
             let (client, key, began) = (io.client, self.key, self.began);
-            io.emit(ServerFact::Call(Call {
-                client,
-                key,
-                kind,
-                began,
-                result: CallResult::Interrupted,
-            }));
+            io.emit(ServerFact::Call(Call::new(client, key, kind, began, CallResult::Interrupted)));
         }
     }
 }

@@ -8,11 +8,11 @@ use uwasa_catalog::lock::{
     Session, Settings,
 };
 use uwasa_core::time::Instant;
+use uwasa_sim_engine::fact::{CallResult, Claim, LockLoss, LockStep, ServerFact};
+use uwasa_sim_scenario::Nanos;
 
 use super::super::{SECOND, holders};
 use super::{Io, Outcome, Program, Slot, Timer};
-use crate::engine::fact::{CallResult, Claim, LockLoss, LockStep, ServerFact};
-use crate::scenario::Nanos;
 
 /// The API's limit.
 const TTL_MAX: Nanos = 86_400 * SECOND;

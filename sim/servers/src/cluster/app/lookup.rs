@@ -7,12 +7,12 @@ use serde::Deserialize;
 use uwasa_catalog::agent::{ClusterError, Response};
 use uwasa_catalog::http::target::encode;
 use uwasa_core::collections::Order as _;
+use uwasa_sim_engine::fact::{CallResult, Health, Lookup, ServerFact, Version, ViewFact, Watch};
+use uwasa_sim_scenario::{LookupKind, Lookups, Nanos, NodeIndex, ReadMode, Watched};
 
 use super::super::ledger::{key_content, prefix_content, service_content};
 use super::super::service::{host_at, worst};
 use super::{Answer, Io, Outcome, Program, Slot, Timer, dns, mode_parameter};
-use crate::engine::fact::{CallResult, Health, Lookup, ServerFact, Version, ViewFact, Watch};
-use crate::scenario::{LookupKind, Lookups, Nanos, NodeIndex, ReadMode, Watched};
 
 /// The program of client number `turn` of a group, which is at position `group` in the plan's `lookups`.
 pub(super) fn program(group: usize, it: &Lookups, turn: usize) -> Box<dyn Program> {
@@ -24,6 +24,7 @@ pub(super) fn program(group: usize, it: &Lookups, turn: usize) -> Box<dyn Progra
         LookupKind::Dns | LookupKind::Health => {
             Box::new(Resolver { group, asked: None, cache: BTreeMap::new() })
         }
+        other => unreachable!("{other:?} is not simulated"),
     }
 }
 
@@ -85,15 +86,9 @@ impl Resolver {
             found.map_or_else(|error| (error, Vec::new()), |it| (CallResult::Ok, it));
         instances.order();
         let (client, group) = (io.client, &io.plan.lookups[self.group]);
-        io.emit(ServerFact::Lookup(Lookup {
-            client,
-            service,
-            kind: group.kind,
-            began,
-            result,
-            instances,
-            cached,
-        }));
+        io.emit(ServerFact::Lookup(Lookup::new(
+            client, service, group.kind, began, result, instances, cached,
+        )));
         io.pause(group.every);
     }
 
@@ -187,13 +182,14 @@ impl Program for Watcher {
             return;
         }
         let stale = group.mode == ReadMode::Stale;
-        let watch = Watch { client: io.client, target, index, wait, stale, began: io.now };
+        let watch = Watch::new(io.client, target, index, wait, stale, io.now);
         self.watch = Some(watch);
         io.emit(ServerFact::WatchBegan(watch));
         let path = match target {
             Watched::Key(key) => format!("{}?raw&", io.kv(key)),
             Watched::Prefix(key) => format!("{}?recurse&", io.kv(key)),
             Watched::Service(service) => format!("{}?", health_path(service, io)),
+            other => unreachable!("{other:?} is not simulated"),
         };
         let target = format!("{path}index={index}&wait={wait}ns{}", mode_parameter(group.mode));
         // A server adds up to a sixteenth to the wait.
@@ -225,11 +221,12 @@ impl Program for Watcher {
                     let content = service_content(all);
                     io.ledger
                         .decoded
-                        .insert(service, (Version { index: answer.index, content }, passing));
+                        .insert(service, (Version::new(answer.index, content), passing));
                     content
                 }
+                other => unreachable!("{other:?} is not simulated"),
             };
-            Ok(Version { index: answer.index, content })
+            Ok(Version::new(answer.index, content))
         });
         self.finish(watch, version, io);
     }

@@ -1,7 +1,8 @@
 //! Clients with a `rate`. Each of their connections runs the usual program, but sends by a schedule and not after a pause.
 
+use uwasa_sim_scenario::{Connection, Schedule};
+
 use super::{Effect, Io, Outcome, Program, Slot, Timer};
-use crate::scenario::{Connection, Schedule};
 
 /// Puts a program on the schedule of its connection, if that has one.
 pub(super) fn paced(program: Box<dyn Program>, connection: Option<Connection>) -> Box<dyn Program> {

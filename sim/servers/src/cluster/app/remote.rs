@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use serde_json::{Value, json};
 use uwasa_catalog::http::target::encode;
+use uwasa_sim_engine::fact::{CallResult, KeyAccess, KvOperation, RemoteCall, WriteId};
+use uwasa_sim_scenario::{Nanos, ReadMode, RemoteClients, RemoteVerb};
 
 use super::super::ledger::stored_key;
 use super::super::service::datacenter_at;
 use super::{Answer, Effect, Io, Outcome, Program, Slot, Timer, dns, keys, mode_parameter};
-use crate::engine::fact::{CallResult, KeyAccess, KvOperation, RemoteCall, WriteId};
-use crate::scenario::{Nanos, ReadMode, RemoteClients, RemoteVerb};
 
 /// The request in flight.
 struct Asked {
@@ -74,6 +74,7 @@ fn read(
             let (addresses, _) = found.ok_or_else(|| CallResult::Error("SERVFAIL".into()))?;
             Ok((addresses.into_iter().map(datacenter_at).collect(), None))
         }
+        other => unreachable!("{other:?} is not simulated"),
     }
 }
 
@@ -112,6 +113,7 @@ impl Program for RemoteClient {
                     group.timeout,
                 );
             }
+            (other, _) => unreachable!("{other:?} is not simulated"),
         };
         self.asked = Some(asked);
         io.send(Slot::Main, request, group.timeout);

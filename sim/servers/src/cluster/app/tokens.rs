@@ -11,13 +11,13 @@ use serde_json::Value;
 use uwasa_catalog::agent::{ClusterError, Response};
 use uwasa_catalog::http;
 use uwasa_catalog::rpc::{Credential, ResolveCall, RpcRequest};
+use uwasa_sim_engine::fact::acl::{ANONYMOUS, AclEvent, Judge, Kind, Use, Verdict};
+use uwasa_sim_engine::fact::{ServerFact, TokenUse};
+use uwasa_sim_scenario::{Nanos, TokenClients};
 
 use super::super::SECOND;
 use super::super::acl::Token;
 use super::{Io, Outcome, Program, Slot, Timer};
-use crate::engine::fact::acl::{ANONYMOUS, AclEvent, Judge, Kind, Use, Verdict};
-use crate::engine::fact::{ServerFact, TokenUse};
-use crate::scenario::{Nanos, TokenClients};
 use endpoints::{Class, Endpoint, OF_PRIMARY, OF_SERVERS, OF_VIEWS, PLAIN, WAKE, WATCH};
 use owner::{Change, Owner};
 use probe::{Handlers, Probe};

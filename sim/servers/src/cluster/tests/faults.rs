@@ -2,10 +2,10 @@
 
 use rayon::prelude::*;
 use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_sim_engine::fact::KvOperation;
 
 use super::testbed::Testbed;
 use super::{is_heavy, runs};
-use crate::engine::fact::KvOperation;
 
 /// The number of runs with membership changes under `UWASA_HEAVY=1`.
 const CHANGES: u64 = 100_000;

@@ -11,9 +11,9 @@ use uwasa_catalog::http::{self, Response};
 use uwasa_catalog::server::{self, SessionEnd};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_sim_base::{Nanos, NodeIndex};
 
 use super::super::{Cluster, Queue, disk};
-use crate::base::{Nanos, NodeIndex};
 
 /// Identifies an HTTP request and its response.
 pub(super) type Ticket = usize;

@@ -15,20 +15,20 @@ use uwasa_catalog::store::Snapshot;
 use uwasa_core::pool::Pool;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_sim_base::{Nanos, NodeIndex};
+use uwasa_sim_engine::check::Invariants;
+use uwasa_sim_engine::digest::Digest;
+use uwasa_sim_engine::fact::{Answered, ServerFact, WorldView};
+use uwasa_sim_engine::net::{Fabric, Power, Presence};
+use uwasa_sim_engine::run::plugin::Plugin as _;
+use uwasa_sim_engine::world::application::Application as _;
+use uwasa_sim_scenario::{Scenario, Spec};
 
 use super::super::host::Task;
 use super::super::{Cluster, Context, Effect};
 use super::script::{Event, Machine, Pending, Script, Ticket};
-use crate::base::{Nanos, NodeIndex};
-use crate::check::Invariants;
-use crate::engine::digest::Digest;
-use crate::engine::fact::{Answered, ServerFact, WorldView};
-use crate::engine::net::{Fabric, Power, Presence};
-use crate::engine::world::application::Application as _;
-use crate::run::plugin::Plugin as _;
-use crate::scenario::{Scenario, Spec};
-use crate::servers::ServerPlugin;
-use crate::servers::tcp::Readable;
+use crate::ServerPlugin;
+use crate::tcp::Readable;
 
 const HOSTS: usize = 12;
 const CHECKERS: [&str; 5] =

@@ -1,11 +1,11 @@
 //! Incidents that lead to states which independent faults reach too seldom, or leave before a deadline has passed.
 
 use toml::Value;
+use uwasa_sim_scenario::Nanos;
 
 use super::hazards::{all_servers, burst};
 use super::incidents::{AFTERMATH, Incident, SERVERS, cast};
 use super::{FREQUENT_SNAPSHOTS, Size, sides};
-use crate::scenario::Nanos;
 use crate::search::swarm::acl::RACES;
 use crate::search::swarm::document::{span, whole};
 use crate::search::swarm::draft::{Draft, name};

@@ -1,9 +1,9 @@
 //! Faults and operations that need servers. Each kind has its own stream, and is there or not.
 
 use toml::Value;
+use uwasa_sim_scenario::Nanos;
 
 use super::{Size, sides};
-use crate::scenario::Nanos;
 use crate::search::swarm::clients::SERVICE;
 use crate::search::swarm::document::{span, table, texts, whole};
 use crate::search::swarm::draft::{Draft, name};

@@ -1,10 +1,10 @@
 //! Late Raft messages, slow disks, unequal servers, operators' commands, and faults that wait for their moment.
 
 use toml::Value;
+use uwasa_sim_scenario::{Nanos, Trigger};
 
 use super::faults::{Kind, damage, role, window};
 use super::{Size, sides};
-use crate::scenario::{Nanos, Trigger};
 use crate::search::swarm::document::{share, span, table, texts, whole};
 use crate::search::swarm::draft::{Draft, name};
 use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
@@ -167,6 +167,7 @@ fn aimed(dice: &mut Dice, size: Size, draft: &mut Draft) -> bool {
             draft.work(at, [("backup", "hourly".into())]);
             draft.work(cause, [("restore", "hourly".into())]);
         }
+        other => unreachable!("nothing causes {other:?}"),
     }
     burst("put", 400 * MILLISECOND, (at, at + 5 * SECOND), size, draft);
     burst("read", 200 * MILLISECOND, (at, at + 5 * SECOND), size, draft);

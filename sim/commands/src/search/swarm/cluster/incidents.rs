@@ -2,10 +2,10 @@
 //! would lose data, and the scenario would have to allow that.
 
 use toml::Value;
+use uwasa_sim_scenario::Nanos;
 
 use super::hazards::{all_servers, burst};
 use super::{Size, sides};
-use crate::scenario::Nanos;
 use crate::search::swarm::document::{span, texts};
 use crate::search::swarm::draft::{Draft, name};
 use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};

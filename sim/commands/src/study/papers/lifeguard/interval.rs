@@ -1,12 +1,10 @@
 //! The interval experiment: false failure events, by configuration, number of anomalies, their length and their distance.
 
 use serde::Serialize;
+use uwasa_sim_base::{count, grouped};
+use uwasa_sim_report::plot::{Axis, Line, Plot, Stroke};
 
-use super::load;
-use super::models;
-use super::{CONFIGURATIONS, Configuration, TUNED, blocked, slow};
-use crate::base::{count, grouped};
-use crate::report::plot::{Axis, Line, Plot, Stroke};
+use super::{CONFIGURATIONS, Configuration, TUNED, blocked, load, models, slow};
 use crate::study::papers::lab::{File, Lab, Run};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent};

@@ -1,7 +1,8 @@
 //! What the parts of Lifeguard cost in messages and bytes.
 
+use uwasa_sim_base::count;
+
 use super::interval::{Outcome, share};
-use crate::base::count;
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent};
 

@@ -1,8 +1,9 @@
 //! What the model of a blocked member decides: the same cells with one setting changed at a time.
 
+use uwasa_sim_base::count;
+
 use super::CONFIGURATIONS;
 use super::interval::{Cell, Counts, run, share, whole_grid};
-use crate::base::count;
 use crate::study::papers::lab::Lab;
 use crate::study::papers::sheet::Sheet;
 use crate::study::papers::words::{figure, percent};

@@ -1,11 +1,11 @@
 //! The threshold experiment: how soon members that stop answering are found out.
 
 use serde::Serialize;
+use uwasa_sim_base::{quantile, seconds};
+use uwasa_sim_engine::results::analytic::DetectionFloor;
+use uwasa_sim_scenario::Nanos;
 
 use super::{CONFIGURATIONS, Configuration, MEMBERLIST, TUNED, blocked};
-use crate::base::{quantile, seconds};
-use crate::results::analytic::DetectionFloor;
-use crate::scenario::Nanos;
 use crate::study::papers::lab::{File, Lab, Run};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{percent, secs};

@@ -1,12 +1,12 @@
 //! One size at one loss: the simulator, the rules alone, the law and Serf's page, in the same terms.
 
 use serde::Serialize;
+use uwasa_sim_base::{count, parallel, quantile, reached, seconds, sorted};
+use uwasa_sim_engine::results::analytic::{RandomPhase, SerfCurve};
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_report::stats::{Fan, fan, grid};
+use uwasa_sim_scenario::Nanos;
 
-use crate::base::{count, parallel, quantile, reached, seconds, sorted};
-use crate::report::stats::{Fan, fan, grid};
-use crate::results::analytic::{RandomPhase, SerfCurve};
-use crate::results::metrics::SeedResult;
-use crate::scenario::Nanos;
 use crate::study::papers::rules::{Model, spread};
 
 /// Shares whose times are compared, in permille.

@@ -3,6 +3,7 @@
 mod cell;
 
 use serde::Serialize;
+use uwasa_sim_report::plot::{Area, Axis, Line, Plot, Stroke};
 
 use self::cell::{
     SHARES, Times, fans, law, law_with_relays, page_points, page_times, played, simulated,
@@ -13,7 +14,6 @@ use super::lab::{File, Lab, sets};
 use super::rules::Model;
 use super::sheet::{Gate, Sheet};
 use super::words::{percent, ratio, secs, size};
-use crate::report::plot::{Area, Axis, Line, Plot, Stroke};
 
 const FILE: File = File("serf");
 const LOSSES: [(u32, &str); 4] =

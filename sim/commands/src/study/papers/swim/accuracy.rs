@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_base::{count, quantile, sorted};
+use uwasa_sim_report::plot::{Axis, Line, Plot, Stroke};
+use uwasa_sim_report::stats::staircase;
 
 use super::load::mean;
-use crate::base::{count, quantile, sorted};
-use crate::report::plot::{Axis, Line, Plot, Stroke};
-use crate::report::stats::staircase;
 use crate::study::papers::PapersError;
 use crate::study::papers::lab::{File, Lab, Run, sets};
 use crate::study::papers::sheet::{Gate, Sheet};

@@ -1,11 +1,11 @@
 //! How fast an update spreads that rides on pings and acks alone.
 
 use serde::Serialize;
+use uwasa_sim_base::{count, quantile, reached, seconds, sorted};
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_report::plot::{Axis, Line, Plot, Stroke};
 
 use super::PERIOD;
-use crate::base::{count, quantile, reached, seconds, sorted};
-use crate::report::plot::{Axis, Line, Plot, Stroke};
-use crate::results::metrics::SeedResult;
 use crate::study::papers::PapersError;
 use crate::study::papers::lab::{File, Lab, sets};
 use crate::study::papers::sheet::{Gate, Sheet};

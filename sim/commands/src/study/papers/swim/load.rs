@@ -1,8 +1,8 @@
 //! Load per member, choice of targets, and the bound on the time between two probes of one member.
 
 use serde::Serialize;
+use uwasa_sim_base::count;
 
-use crate::base::count;
 use crate::study::papers::lab::{File, Lab, Run, sets};
 use crate::study::papers::sheet::{Gate, Sheet};
 use crate::study::papers::words::{figure, percent, size};

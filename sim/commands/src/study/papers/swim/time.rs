@@ -1,11 +1,11 @@
 //! Periods until a crash is found out, at several sizes.
 
 use serde::Serialize;
+use uwasa_sim_base::{count, seconds};
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_report::plot::{Axis, Line, Plot, Stroke};
 
 use super::{PERIOD, mean_periods};
-use crate::base::{count, seconds};
-use crate::report::plot::{Axis, Line, Plot, Stroke};
-use crate::results::metrics::SeedResult;
 use crate::study::papers::PapersError;
 use crate::study::papers::lab::{File, Lab, sets};
 use crate::study::papers::sheet::{Gate, Sheet};

@@ -1,6 +1,6 @@
 //! The changes of hosts, services, locks and membership that `sim why` builds its chains of causes from.
 
-use crate::engine::fact::{DiskDamage, Health, HostState, LockStep, Moment, ServerFact};
+use crate::fact::{DiskDamage, Health, HostState, LockStep, Moment, ServerFact};
 use crate::results::metrics::servers::{Change, Event, Status};
 
 /// The event for a fact; `None`: the history keeps it in another form, or not at all. `names`: those of the hosts.

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_sim_engine::fact::api::{Data, Id, KEYS, Query, Read, Reply, Select, Status};
+
 use super::Model;
-use crate::engine::fact::api::{Data, Id, KEYS, Query, Read, Reply, Select, Status};
 
 const NOT_FOUND: Reply = Reply::Status(404);
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::fact::{HostState, Moment, ServerFact, Watch};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::engine::fact::{HostState, Moment, ServerFact, Watch};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::Truth;
+use crate::check::server::Truth;
 
 /// The time to give up a forwarded call or the lookup of a token.
 const SLACK: Nanos = 3 * SECOND;

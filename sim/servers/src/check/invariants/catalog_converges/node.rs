@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use uwasa_catalog::local::Item;
 use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_sim_engine::fact::Health;
+use uwasa_sim_scenario::Nanos;
 
 use super::FULL_SYNC;
-use crate::engine::fact::Health;
-use crate::scenario::Nanos;
 
 /// With `rpc_hold_timeout`, the time to get over a fault: a broken link, a dial, and the pause before a retry.
 const RECOVERY: Nanos = 20 * SECOND;

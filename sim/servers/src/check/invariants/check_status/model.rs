@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use uwasa_catalog::local::{Item, Source};
 use uwasa_core::time::{MILLISECOND, SECOND};
-
-use crate::engine::fact::{Health, check_id, maintenance_id};
-use crate::scenario::{Check, Edit, Nanos, NodeIndex, Servers, Service};
+use uwasa_sim_engine::fact::{Health, check_id, maintenance_id};
+use uwasa_sim_scenario::{Check, Edit, Nanos, NodeIndex, Servers, Service};
 
 const DEREGISTER_MIN: Nanos = 60 * SECOND;
 
@@ -62,6 +61,7 @@ impl State {
                 Health::Warning
             }
             Health::Passing | Health::Critical => self.status,
+            other => unreachable!("{other:?} is not simulated"),
         };
         self.set(status, now);
         self.schedule(now);
@@ -249,12 +249,9 @@ impl Model {
         self.load_files(host, plan, now);
         for (index, spec) in plan.agent.checks.iter().enumerate() {
             // The simulator runs every check of a node at an interval.
-            let spec = Check {
-                ttl: None,
-                deregister_after: None,
-                interval: spec.interval.max(SECOND),
-                ..*spec
-            };
+            let mut spec = *spec;
+            (spec.ttl, spec.deregister_after) = (None, None);
+            spec.interval = spec.interval.max(SECOND);
             self.define("", index, spec, Source::File, now);
         }
         for (id, status, due) in unexpired {

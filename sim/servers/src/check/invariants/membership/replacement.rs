@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::voters_min;
-use crate::check::Finding;
-use crate::engine::fact::{Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::Truth;
+use crate::check::server::Truth;
 
 /// How long the last messages of a dead server may be under way.
 const LINK_DELAY: Nanos = 5 * SECOND;

@@ -1,12 +1,12 @@
 //! The only server answers reads while its disk is full, although it is no stable quorum then.
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{CallKind, CallResult, HostState, Moment, ServerFact};
+use uwasa_sim_scenario::Nanos;
 
 use super::FAILURES;
-use crate::check::Finding;
-use crate::engine::fact::{CallKind, CallResult, HostState, Moment, ServerFact};
-use crate::scenario::Nanos;
-use crate::servers::check::server::Truth;
+use crate::check::server::Truth;
 
 #[derive(Debug, Default)]
 pub(super) struct FullDisk {

@@ -1,12 +1,12 @@
 //! How far the servers and the caches of client agents may be behind the acknowledged changes of ACL objects.
 
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::check::Map;
+use uwasa_sim_engine::fact::acl::AclEvent;
+use uwasa_sim_engine::fact::{HostState, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::check::Map;
-use crate::engine::fact::acl::AclEvent;
-use crate::engine::fact::{HostState, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::Truth;
+use crate::check::server::Truth;
 
 /// The time for an agent to look its cached tokens up again.
 const REFRESH: Nanos = 2 * SECOND;

@@ -1,12 +1,12 @@
 //! The bounds of `rights` and `revocation`, on handwritten facts.
 
 use uwasa_core::time::SECOND;
-
-use crate::engine::fact::ServerFact;
-use crate::engine::fact::acl::{
+use uwasa_sim_engine::fact::ServerFact;
+use uwasa_sim_engine::fact::acl::{
     AclEvent, Content, Decision, Grants, Judge, Kind, Level, Object, Rule, Use, Verdict,
 };
-use crate::servers::check::server::testing::Stand;
+
+use crate::check::server::testing::Stand;
 
 /// Token 1 may read key `a` from 2 s on. It is deleted at 10 s, which the followers apply at 20 s.
 fn stand(name: &str) -> Stand {

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::SECOND;
+use uwasa_sim_engine::fact::{CacheUse, CallResult, Lookup, Moment};
+use uwasa_sim_scenario::{LookupKind, Nanos, NodeIndex};
 
 use super::freshness::Freshness;
-use crate::engine::fact::{CacheUse, CallResult, Lookup, Moment};
-use crate::scenario::{LookupKind, Nanos, NodeIndex};
-use crate::servers::check::server::Truth;
+use crate::check::server::Truth;
 
 /// From this age on, a view leaves out the nodes that are gone.
 const OUTAGE_AGE: Nanos = 3 * SECOND;

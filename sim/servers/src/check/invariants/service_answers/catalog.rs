@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::collections::CollectTree as _;
-
-use crate::engine::fact::Health;
-use crate::scenario::{Nanos, NodeIndex};
+use uwasa_sim_engine::fact::Health;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 /// A change of an instance, within a batch of entries that a server has applied at once.
 #[derive(Debug)]

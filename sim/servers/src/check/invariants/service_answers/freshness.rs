@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::MemberStatus;
+use uwasa_sim_engine::fact::{LocalStep, Moment, ServerFact};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::engine::fact::{LocalStep, Moment, ServerFact};
-use crate::scenario::{Nanos, NodeIndex};
-use crate::servers::check::server::{Truth, WRONG_CLOCK};
+use crate::check::server::{Truth, WRONG_CLOCK};
 
 /// How long TCP may hold a heartbeat back, and how long a dial may hang.
 const LINK_DELAY: Nanos = 5 * SECOND;

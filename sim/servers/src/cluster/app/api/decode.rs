@@ -8,14 +8,14 @@ use serde_json::Value as Json;
 use uwasa_catalog::http::Response;
 use uwasa_core::collections::Order as _;
 use uwasa_core::time::MILLISECOND;
-
-use super::encode::{CHECK_URL, bytes_of, status_name};
-use super::namespace::Namespace;
-use crate::engine::fact::api::{
+use uwasa_sim_engine::fact::api::{
     ApiCall, Data, End, Entry, Id, Index, KEYS, Mode, Query, Read, Reply, Request, Row, Session,
     Status, Value,
 };
-use crate::scenario::ApiClients;
+use uwasa_sim_scenario::ApiClients;
+
+use super::encode::{CHECK_URL, bytes_of, status_name};
+use super::namespace::Namespace;
 
 /// How the errors begin after which a request has had no effect.
 const NO_EFFECT: [&str; 5] = [

@@ -2,12 +2,12 @@
 
 use uwasa_core::rng::Rng;
 use uwasa_core::time::MILLISECOND;
-
-use super::namespace::Namespace;
-use crate::engine::fact::api::{
+use uwasa_sim_engine::fact::api::{
     Data, Entry, FUTURE_INDEX, Id, Mode, Query, Read, Request, Select, Session, Status, Step, Value,
 };
-use crate::scenario::{ApiClients, ApiPart};
+use uwasa_sim_scenario::{ApiClients, ApiPart};
+
+use super::namespace::Namespace;
 
 /// Each session whose TTL may have passed doubles the states that the checker tracks.
 const SESSIONS_MAX: usize = 3;

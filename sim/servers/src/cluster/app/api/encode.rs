@@ -3,12 +3,12 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value as Json, json};
-
-use super::namespace::Namespace;
-use crate::engine::fact::api::{
+use uwasa_sim_engine::fact::api::{
     ApiCall, Data, Entry, HttpRequest, Id, KEYS, Mode, Query, Read, Request, Select, Session,
     Status, Step, Value,
 };
+
+use super::namespace::Namespace;
 
 /// Check 1 has a definition with this URL, which the store keeps apart from the row. Nothing requests it.
 pub(super) const CHECK_URL: &str = "http://192.0.2.1/";

@@ -2,8 +2,7 @@
 
 use uwasa_catalog::api::RequestContext;
 use uwasa_core::rng::Rng;
-
-use crate::engine::fact::api::HttpRequest;
+use uwasa_sim_engine::fact::api::HttpRequest;
 
 const OPERATIONS_MAX: usize = 128;
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::fact::api::{ApiCall, Data, Id, KEYS, Read, Reply, Request, Step};
+use uwasa_sim_engine::fact::api::{ApiCall, Data, Id, KEYS, Read, Reply, Request, Step};
 
 #[derive(Default)]
 pub(super) struct Namespace {

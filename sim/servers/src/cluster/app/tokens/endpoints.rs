@@ -3,7 +3,7 @@
 //! `{p}` is the prefix of the group's keys, and `{id}` the session or query that a request aims at. No request removes a row
 //! that another one looks for: such writes have a condition that fails.
 
-use crate::engine::fact::acl::Kind;
+use uwasa_sim_engine::fact::acl::Kind;
 
 /// The variables of keys, nodes and services. A request has one value of each; its rows have all values of those that it lacks.
 pub(super) const VARIABLES: [(&str, &[&str]); 3] =

@@ -1,9 +1,9 @@
 //! Random policies and links: as the API takes them, and as the manual says they count.
 
 use serde_json::{Value, json};
+use uwasa_sim_engine::fact::acl::{Grants, Level, Rule};
 
 use super::super::Io;
-use crate::engine::fact::acl::{Grants, Level, Rule};
 
 /// The names in the rules of each resource. The first covers all.
 const PATTERNS: [(&str, &[&str]); 10] = [

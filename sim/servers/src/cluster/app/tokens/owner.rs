@@ -2,13 +2,13 @@
 
 use serde_json::Value;
 use uwasa_catalog::http::Response;
+use uwasa_sim_engine::fact::acl::{ANONYMOUS, AclEvent, Content, Grants, Kind, LIFETIME, Object};
+use uwasa_sim_scenario::TokenClients;
 
 use super::super::super::acl::Token;
 use super::super::Io;
 use super::endpoints::{NODE, ROWS};
 use super::{grants, probe};
-use crate::engine::fact::acl::{ANONYMOUS, AclEvent, Content, Grants, Kind, LIFETIME, Object};
-use crate::scenario::TokenClients;
 
 /// How many objects of each kind a client wants, in the order in which it creates them.
 const WANTED: [(Kind, usize); 8] = [

@@ -9,11 +9,11 @@ use uwasa_catalog::http::{self, Parsed};
 use uwasa_catalog::local::{Caller, Local};
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
 use uwasa_core::time::Instant;
+use uwasa_sim_engine::fact::CallResult;
+use uwasa_sim_engine::fact::acl::{Decision, Verdict};
 
 use super::super::{Io, dns};
 use super::endpoints::{Endpoint, LOCAL_SERVICE, NODE, OF_AGENTS, VARIABLES};
-use crate::engine::fact::CallResult;
-use crate::engine::fact::acl::{Decision, Verdict};
 
 /// How many of its endpoints are tried with the rights that an agent has found for a token.
 const LOCAL_REQUESTS: usize = 4;

@@ -1,0 +1,20 @@
+//! The commands of `sim`. A program hands them its servers, or none.
+
+#![allow(
+    missing_docs,
+    unnameable_types,
+    reason = "an internal crate: `uwasa-sim` offers what users need"
+)]
+#![cfg_attr(
+    target_arch = "wasm32",
+    allow(dead_code, unused_imports, reason = "only the command line uses them")
+)]
+
+#[cfg(not(target_arch = "wasm32"))]
+pub mod cli;
+pub mod compat;
+pub mod program;
+pub mod search;
+pub mod study;
+#[cfg(test)]
+mod testing;

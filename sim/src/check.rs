@@ -1,0 +1,8 @@
+//! Invariants of the protocol, checked during a run. The table of checkers is docs/sim/checkers.md.
+
+pub use uwasa_sim_engine::check::{
+    Finding, Invariant, Kind, PAIRS_NODES_MAX, Stage, Standing, Violation, limits, names, phase,
+};
+
+#[doc(hidden)]
+pub use crate::compat::check::*;

@@ -1,5 +1,0 @@
-//! Released methods.
-
-mod engine;
-mod scenario;
-pub(super) mod sweep;
