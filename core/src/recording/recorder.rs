@@ -67,11 +67,13 @@ pub struct Recorder {
     writes: Vec<Write>,
     failure: Option<TooLarge>,
     batch: Batch,
+    encode: fn(&Node, &Pool, Option<&Redactor>) -> Vec<u8>,
 }
 
 impl Recorder {
     /// A recorder for an empty file. `seed` must be secret and random: it hides keys and payloads.
     #[must_use]
+    #[inline]
     pub fn new(options: &RecorderOptions, seed: [u8; 32]) -> Self {
         let redactor = Redactor::new(seed);
         let id = redactor.secret(&[0; 8]).iter().fold(0, |id, byte| id << 8 | u64::from(*byte));
@@ -90,6 +92,11 @@ impl Recorder {
             writes: vec![header],
             failure: None,
             batch: Batch::default(),
+            // Inlined, the large encoder is compiled only into what records.
+            encode: |node, pool, redactor| {
+                let body = rmp_serde::to_vec_named(&node.checkpoint(pool, redactor));
+                body.expect("plain data is written into memory")
+            },
         }
     }
 
@@ -303,8 +310,8 @@ impl Recorder {
             return;
         }
         self.end_frame();
-        let body = rmp_serde::to_vec_named(&node.checkpoint(pool, self.redactor.as_ref()));
-        self.write(true, &body.expect("plain data is written into memory"));
+        let body = (self.encode)(node, pool, self.redactor.as_ref());
+        self.write(true, &body);
         self.since_checkpoint = Some(0);
     }
 

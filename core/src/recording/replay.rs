@@ -20,6 +20,8 @@ use crate::wire::stream::{NO_KEY, StreamError, StreamMessage, UNREADABLE};
 /// Stands in for the address of a peer that the driver did not know.
 const NOWHERE: SocketAddr = SocketAddr::new(core::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
+type Decode = fn(&[u8]) -> Result<Checkpoint, unpack::Error>;
+
 /// A flight recording.
 #[derive(Debug)]
 pub struct Recording<'a> {
@@ -107,7 +109,13 @@ impl<'a> Recording<'a> {
     ///
     /// # Panics
     /// A checkpoint is trusted. One that was forged, with valid checksums, can make the core panic.
+    #[inline]
     pub fn replay(&self) -> Result<Replayed, RecordingError> {
+        // The decoder is a third of this crate's code. Inlined, it is compiled only into what replays.
+        self.replay_with(|bytes| unpack::from_slice(bytes))
+    }
+
+    fn replay_with(&self, decode: Decode) -> Result<Replayed, RecordingError> {
         let mut replayed: Option<Replayed> = None;
         let mut next = None;
         let is_continued = |one: &Frame<'_>, other: &Frame<'_>| {
@@ -115,7 +123,7 @@ impl<'a> Recording<'a> {
         };
         for frames in self.frames.chunk_by(is_continued).filter(|it| it[0].is_checkpoint()) {
             let entries = entries(&frames[1..])?;
-            let (node, pool) = restore(&frames[0], &entries)?;
+            let (node, pool) = restore(&frames[0], &entries, decode)?;
             let mut run = match replayed {
                 Some(before) => Replayed { node, pool, ..before },
                 None => Replayed::new(node, pool),
@@ -149,9 +157,12 @@ fn entries(frames: &[Frame<'_>]) -> Result<Vec<Entry>, RecordingError> {
     Ok(entries)
 }
 
-fn restore(frame: &Frame<'_>, entries: &[Entry]) -> Result<(Node, Pool), RecordingError> {
-    let checkpoint: Checkpoint =
-        unpack::from_slice(&frame.body()?).map_err(|error| frame.corrupt(error))?;
+fn restore(
+    frame: &Frame<'_>,
+    entries: &[Entry],
+    decode: Decode,
+) -> Result<(Node, Pool), RecordingError> {
+    let checkpoint = decode(&frame.body()?).map_err(|error| frame.corrupt(error))?;
     let refusal = |entry: &Entry| {
         let Recorded::Refused(name, port, meta) = &entry.input else { return None };
         Some((name.to_string(), *port, meta.to_vec()))
