@@ -81,6 +81,21 @@ fn refused(dir: &Path, args: &[&str]) -> String {
 }
 
 #[test]
+fn a_new_release_number_does_not_refuse_a_stored_sweep() {
+    let dir = folder("release");
+    sweep(&dir, "one", &["--shard", "1/2"]);
+    sweep(&dir, "two", &["--shard", "2/2"]);
+    let file = dir.join("one/sweep.json");
+    let manifest = fs::read_to_string(&file).expect("a manifest");
+    let older = manifest.replace(env!("CARGO_PKG_VERSION"), "0.1.0");
+    assert_ne!(older, manifest);
+    fs::write(&file, older).expect("a manifest");
+    assert!(sweep(&dir, "one", &["--shard", "1/2"]).contains("from an earlier run"));
+    let merged = sim(&dir, &["merge", "one", "two", "--out", "whole"]);
+    assert_eq!(merged.status.code(), Some(0), "{}", text(&merged.stderr));
+}
+
+#[test]
 fn a_sweep_writes_one_row_per_unit_and_a_table_per_point() {
     let dir = folder("rows");
     let out = sweep(&dir, "whole", &["--seeds", "3"]);

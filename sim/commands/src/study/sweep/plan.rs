@@ -77,7 +77,7 @@ pub struct PlanSource {
     pub(super) plugin: Option<&'static dyn Plugin>,
 }
 
-/// Says which sweep a folder holds. Two folders hold parts of one sweep exactly if all but `shard` is equal.
+/// Says which sweep a folder holds. Two folders hold parts of one sweep exactly if all but `shard` and `version` is equal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// Version of the files.
@@ -123,7 +123,8 @@ impl Manifest {
         }
     }
 
-    /// In what `other` is another sweep, one sentence each; the shard is not looked at.
+    /// In what `other` is another sweep, one sentence each. The shard does not count, nor does the version: `behaviour`
+    /// tells whether two programs run alike.
     #[must_use]
     pub fn differences(&self, other: &Self) -> Vec<String> {
         let mut found = Vec::new();
@@ -133,7 +134,6 @@ impl Manifest {
             }
         };
         compare("file format", self.schema.to_string(), other.schema.to_string());
-        compare("version of sim", self.version.clone(), other.version.clone());
         compare("behaviour of sim (trace hash)", self.behaviour.clone(), other.behaviour.clone());
         compare("scenario", self.scenario.clone(), other.scenario.clone());
         compare("grid", grid_in_words(&self.grid), grid_in_words(&other.grid));
