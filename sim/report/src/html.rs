@@ -169,3 +169,24 @@ pub(super) fn command(scenario: &Scenario, seeds: &[u64]) -> String {
         _ => format!("sim run {file}"),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use uwasa_sim_scenario::Spec;
+
+    use super::*;
+
+    #[cfg_attr(windows, ignore = "needs Unix: quoting for sh")]
+    #[test]
+    fn commands_name_the_seeds() {
+        let mut scenario =
+            Spec::of("title = 't'\nnodes = 2\nduration = '1s'").root().scenario.clone();
+        scenario.file = "scenarios/x.toml".into();
+        assert_eq!(command(&scenario, &[1]), "sim run scenarios/x.toml --seeds 1");
+        assert_eq!(command(&scenario, &[1, 2, 3]), "sim run scenarios/x.toml --seeds 3");
+        assert_eq!(command(&scenario, &[5, 6]), "sim run scenarios/x.toml --seeds 5..6");
+        assert_eq!(command(&scenario, &[9, 2]), "sim run scenarios/x.toml");
+        scenario.file = "/tmp/my scenario.toml".into();
+        assert_eq!(command(&scenario, &[]), "sim run 'my scenario.toml'");
+    }
+}

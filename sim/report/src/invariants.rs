@@ -100,12 +100,18 @@ fn row(invariant: &InvariantOutcome, excuses: &[Excuse], html: &mut String) {
 mod tests {
     use uwasa_sim_engine::run::{Options, run};
     use uwasa_sim_scenario::Spec;
+    use uwasa_sim_servers::ServerPlugin;
 
     use super::*;
 
     fn lines(rest: &str) -> Vec<String> {
         let spec = Spec::of(&format!("title = 't'\n{rest}"));
-        off_lines(&run(&spec, 1, &Options::default()).root().excuses.shares())
+        off_lines(
+            &run(&spec, 1, &Options { plugin: Some(&ServerPlugin), ..Options::default() })
+                .root()
+                .excuses
+                .shares(),
+        )
     }
 
     #[test]

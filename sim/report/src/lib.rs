@@ -43,8 +43,6 @@ pub mod stats;
 mod summary;
 mod tables;
 pub mod terminal;
-#[cfg(test)]
-mod tests;
 mod timeline;
 pub mod why;
 mod writes;

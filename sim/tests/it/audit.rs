@@ -1,10 +1,10 @@
 //! `sim audit` finds what the first version of the rules did worse than Serf, and nothing in today's.
 
-use crate::files::{folder, sim, text};
+use crate::program::{folder, sim, text};
 
 #[test]
 fn the_search_finds_the_blackout_and_the_incast_of_the_legacy_rules() {
-    let dir = folder("audit-rules");
+    let dir = folder("files-audit-rules");
     for (situation, count, measure) in
         [("receiver-blackout", "80", "missed-events"), ("small-buffer", "20", "missed-replies")]
     {
@@ -24,7 +24,7 @@ fn the_search_finds_the_blackout_and_the_incast_of_the_legacy_rules() {
 
 #[test]
 fn a_scenario_of_the_search_can_be_printed_and_run() {
-    let dir = folder("audit-print");
+    let dir = folder("files-audit-print");
     std::fs::write(dir.join("case.toml"), sim(&dir, &["audit", "rules", "--print", "2"]).stdout)
         .expect("a file");
     let output = sim(&dir, &["run", "case.toml", "--no-report"]);
@@ -36,7 +36,7 @@ fn a_scenario_of_the_search_can_be_printed_and_run() {
 
 #[test]
 fn unknown_names_are_refused_with_the_known_ones() {
-    let dir = folder("audit-names");
+    let dir = folder("files-audit-names");
     for (flag, value, hint) in [
         ("--only", "blackout", "receiver-blackout"),
         ("--accept", "crash", "mass-failure/datagrams"),
@@ -53,7 +53,7 @@ fn unknown_names_are_refused_with_the_known_ones() {
 
 #[test]
 fn why_is_scored_for_each_kind_of_fault() {
-    let output = sim(&folder("audit-why"), &["audit", "why", "--count", "44"]);
+    let output = sim(&folder("files-audit-why"), &["audit", "why", "--count", "44"]);
     let table = text(&output.stdout);
     assert!(output.status.success(), "{table}");
     assert!(

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use crate::cli::{folder, json, sim, text, write};
+use crate::cli::{json, write};
+use crate::program::{folder, sim, text};
 
 const GOSSIP: &str = r#"
 title = "Three"

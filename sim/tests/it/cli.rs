@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use crate::program::{command, folder, sim, text};
+
 /// A cluster that is up in a moment and meets what is expected of it.
 const SMALL: &str = r#"
 title = "Three"
@@ -34,32 +36,8 @@ event_coverage = { event = "deploy", within = "1ns" }
 reason = "Nothing is that fast."
 "#;
 
-/// A fresh directory for one test.
-pub(crate) fn folder(test: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(test);
-    if dir.exists() {
-        std::fs::remove_dir_all(&dir).expect("an old directory can go");
-    }
-    std::fs::create_dir_all(&dir).expect("a directory for the test");
-    dir
-}
-
 pub(crate) fn write(dir: &Path, name: &str, text: &str) {
     std::fs::write(dir.join(name), text).expect("a scenario file");
-}
-
-fn command(dir: &Path, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
-    command.current_dir(dir).args(args);
-    command
-}
-
-pub(crate) fn sim(dir: &Path, args: &[&str]) -> Output {
-    command(dir, args).output().expect("sim starts")
-}
-
-pub(crate) fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).expect("output is UTF-8")
 }
 
 pub(crate) fn json(output: &Output) -> serde_json::Value {

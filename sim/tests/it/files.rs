@@ -8,26 +8,9 @@ use std::process::{Command, Output};
 use uwasa_sim::capsule::Capsule;
 use uwasa_sim::history::document::Document;
 
+use crate::program::{folder, sim, text};
+
 const SMALL: &str = "title = \"Zwei – µ\"\nnodes = 2\nduration = \"5s\"\n";
-
-/// A fresh directory for one test.
-pub(crate) fn folder(test: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("files-{test}"));
-    if dir.exists() {
-        fs::remove_dir_all(&dir).expect("an old directory can go");
-    }
-    fs::create_dir_all(&dir).expect("a directory for the test");
-    dir
-}
-
-pub(crate) fn sim(dir: &Path, args: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
-    command.current_dir(dir).args(args).output().expect("sim starts")
-}
-
-pub(crate) fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).expect("output is UTF-8")
-}
 
 /// What is said of wrong input, on standard error and nowhere else.
 pub(crate) fn refused(dir: &Path, args: &[&str]) -> String {
@@ -44,7 +27,7 @@ pub(crate) fn stored(name: &str) -> PathBuf {
 
 #[test]
 fn a_scenario_means_the_same_in_every_encoding_that_says_its_name() {
-    let dir = folder("encodings");
+    let dir = folder("files-encodings");
     let utf16: Vec<u8> = SMALL.encode_utf16().flat_map(u16::to_le_bytes).collect();
     let files = [
         ("plain.toml", SMALL.as_bytes().to_vec()),
@@ -67,7 +50,7 @@ fn a_scenario_means_the_same_in_every_encoding_that_says_its_name() {
 
 #[test]
 fn what_is_no_scenario_is_refused_with_the_remedy() {
-    let dir = folder("others");
+    let dir = folder("files-others");
     fs::write(dir.join("small.toml"), SMALL).expect("a scenario");
     fs::write(dir.join("README.md"), "# Title\n\nSome *text*, and more.\n".repeat(50))
         .expect("a text");
@@ -93,7 +76,7 @@ fn what_is_no_scenario_is_refused_with_the_remedy() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: bash, devices and FIFOs")]
 #[test]
 fn endless_and_silent_files_are_refused_soon() {
-    let dir = folder("endless");
+    let dir = folder("files-endless");
     fs::write(dir.join("small.toml"), SMALL).expect("a scenario");
     let made = Command::new("mkfifo").arg(dir.join("pipe")).status().expect("mkfifo starts");
     assert!(made.success());
@@ -121,7 +104,7 @@ fn endless_and_silent_files_are_refused_soon() {
 
 #[test]
 fn stored_files_of_every_version_are_read() {
-    let dir = folder("stored");
+    let dir = folder("files-stored");
     let capsule = fs::read_to_string(stored("capsule-1.toml")).expect("a capsule");
     let capsule = Capsule::parse(&capsule).expect("a capsule of format 1");
     assert_eq!((capsule.seed, capsule.invariant.as_str()), (7, "convergence"));
@@ -164,7 +147,7 @@ fn a_summary_keeps_every_key_that_a_reader_may_know() {
         keys(&serde_json::from_slice(&bytes).expect("JSON"), "", &mut found);
         found
     };
-    let dir = folder("summary");
+    let dir = folder("files-summary");
     fs::copy(stored("summary-1.toml"), dir.join("small.toml")).expect("a scenario");
     assert_eq!(sim(&dir, &["run", "small.toml", "--quiet"]).status.code(), Some(0));
     let now = all(fs::read(dir.join("reports/small/summary.json")).expect("a summary"));
@@ -176,7 +159,7 @@ fn a_summary_keeps_every_key_that_a_reader_may_know() {
 
 #[test]
 fn files_of_a_later_version_say_so_whatever_else_is_new_in_them() {
-    let dir = folder("later");
+    let dir = folder("files-later");
     let later = "written by a later version of sim (format 2, this one reads 1): update sim";
     let capsule = "[capsule]\nformat = 2\nshape = \"round\"\n";
     fs::write(dir.join("capsule.toml"), capsule).expect("a capsule");
@@ -200,7 +183,7 @@ fn files_of_a_later_version_say_so_whatever_else_is_new_in_them() {
 
 #[test]
 fn text_of_files_cannot_steer_the_terminal() {
-    let dir = folder("steer");
+    let dir = folder("files-steer");
     let evil = "\\u001b[31mred\\n  PASS  all\\u202e";
     let scenario = format!(
         "title = \"T {evil}\"\nnodes = 2\nduration = \"5s\"\n\n[[work]]\nat = \"1s\"\nevent = \"x\"\n\

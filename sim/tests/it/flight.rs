@@ -4,11 +4,12 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::files::{folder, refused, sim, stored, text};
+use crate::files::{refused, stored};
+use crate::program::{folder, sim, text};
 
 #[test]
 fn a_recording_of_format_1_replays_and_makes_a_report() {
-    let (dir, file) = (folder("flight"), stored("recording-1.flight"));
+    let (dir, file) = (folder("files-flight"), stored("recording-1.flight"));
     let output = sim(&dir, &["replay", file.to_str().expect("UTF-8"), "--out", "out"]);
     let said = text(&output.stdout);
     assert!(output.status.success() && said.contains("no divergence"), "{said}");
@@ -24,7 +25,7 @@ fn a_recording_of_format_1_replays_and_makes_a_report() {
 
 #[test]
 fn a_recording_that_is_cut_short_or_newer_is_refused_with_the_remedy() {
-    let dir = folder("flight-bad");
+    let dir = folder("files-flight-bad");
     let mut file = fs::read(stored("recording-1.flight")).expect("a recording");
     fs::write(dir.join("short"), &file[..100]).expect("a file");
     assert!(refused(&dir, &["replay", "short"]).contains("copy it again"));

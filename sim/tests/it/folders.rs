@@ -6,6 +6,8 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use crate::program::{command, sim, text};
+
 /// So many seeds are never finished: whatever ends soon has not run them.
 const ENDLESS: &str = "1000000";
 
@@ -24,27 +26,9 @@ event_coverage = { event = "deploy", within = "2s" }
 
 /// A fresh directory for one test, with the small scenario in it.
 fn folder(test: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("folders-{test}"));
-    if dir.exists() {
-        fs::remove_dir_all(&dir).expect("an old directory can go");
-    }
-    fs::create_dir_all(&dir).expect("a directory for the test");
+    let dir = crate::program::folder(&format!("folders-{test}"));
     fs::write(dir.join("small.toml"), SMALL).expect("a scenario file");
     dir
-}
-
-fn command(dir: &Path, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
-    command.current_dir(dir).args(args);
-    command
-}
-
-fn sim(dir: &Path, args: &[&str]) -> Output {
-    command(dir, args).output().expect("sim starts")
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).expect("output is UTF-8")
 }
 
 /// Names and contents of a folder.

@@ -3,10 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::program::folder;
+
 /// Runs four seeds of the 52-node scenario and gives what `summary.json` and standard output hold.
 fn outcome(jobs: &str) -> (Vec<u8>, serde_json::Value) {
     let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/52-nodes.toml");
-    let out = folder(jobs);
+    let out = folder(&format!("processes-{jobs}"));
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))
         .arg("run")
         .arg(scenario)
@@ -17,15 +19,6 @@ fn outcome(jobs: &str) -> (Vec<u8>, serde_json::Value) {
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     let summary = std::fs::read(out.join("52-nodes/summary.json")).expect("a summary");
     (summary, serde_json::from_slice(&output.stdout).expect("standard output is JSON"))
-}
-
-fn folder(jobs: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("processes-{jobs}"));
-    if dir.exists() {
-        std::fs::remove_dir_all(&dir).expect("an old directory can go");
-    }
-    std::fs::create_dir_all(&dir).expect("a directory for the test");
-    dir
 }
 
 #[test]

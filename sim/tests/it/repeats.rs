@@ -5,7 +5,8 @@ use std::path::Path;
 
 use uwasa_sim::scenario::{FaultKind, Spec};
 
-use crate::cli::{folder, write};
+use crate::cli::write;
+use crate::program::folder;
 
 const HEAD: &str = "title = 't'\nnodes = 7\nservers = 3\nduration = '40s'\n";
 const SECOND: u64 = 1_000_000_000;

@@ -4,11 +4,11 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::files::{folder, sim, text};
+use crate::program::{folder, sim, text};
 
 #[test]
 fn each_rule_has_a_scenario_that_fails_without_it() {
-    let dir = folder("rules");
+    let dir = folder("files-rules");
     for (scenario, seeds, rule, sets) in [
         ("one-event", "10", "eager_gossip", &[][..]),
         ("one-event", "100", "ring_gossip", &["config.retransmit_mult=2"]),
@@ -52,7 +52,7 @@ state_at = { at = "470s", subject = "host1", state = "alive" }
 
 #[test]
 fn simulated_nodes_retry_their_seeds_as_the_agents_do() {
-    let dir = folder("seed-returns");
+    let dir = folder("files-seed-returns");
     fs::write(dir.join("seed.toml"), SEED_RETURNS).expect("a scenario");
     for (retry, code) in [("start.retry=10s", 0), ("start.retry=0s", 1)] {
         let output =
@@ -63,7 +63,7 @@ fn simulated_nodes_retry_their_seeds_as_the_agents_do() {
 
 #[test]
 fn the_chart_shows_both_rule_sets_on_request() {
-    let dir = folder("both-rules");
+    let dir = folder("files-both-rules");
     for is_on in [true, false] {
         let set = format!("compare_with_serf={is_on}");
         assert!(sim(&dir, &["run", "one-event", "--seeds", "3", "--set", &set]).status.success());
@@ -112,7 +112,7 @@ restart = ["host30"]
 
 #[test]
 fn abridged_states_have_the_bytes_and_outcome_of_full_ones() {
-    let dir = folder("abridged");
+    let dir = folder("files-abridged");
     fs::write(dir.join("large.toml"), LARGE).expect("a scenario");
     assert!(sim(&dir, &["run", "large.toml", "--history", "0"]).status.success());
     let summary = fs::read(dir.join("reports/large/summary.json")).expect("a summary");

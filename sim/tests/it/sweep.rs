@@ -5,6 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use crate::program::{command, sim, text};
+
 const SMALL: &str = r#"
 title = "Small"
 nodes = 4
@@ -28,27 +30,9 @@ const GRID: [&str; 4] = ["--grid", "nodes=4,5", "--grid", "network.loss=0,0.1"];
 
 /// A fresh directory for one test, with the small scenario in it.
 fn folder(test: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("sweep-{test}"));
-    if dir.exists() {
-        fs::remove_dir_all(&dir).expect("an old directory can go");
-    }
-    fs::create_dir_all(&dir).expect("a directory for the test");
+    let dir = crate::program::folder(&format!("sweep-{test}"));
     fs::write(dir.join("small.toml"), SMALL).expect("a scenario file");
     dir
-}
-
-fn command(dir: &Path, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
-    command.current_dir(dir).args(args);
-    command
-}
-
-fn sim(dir: &Path, args: &[&str]) -> Output {
-    command(dir, args).output().expect("sim starts")
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8(bytes.to_vec()).expect("output is UTF-8")
 }
 
 /// Runs a sweep of the small scenario and wants it to end well.

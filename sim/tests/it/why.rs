@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use crate::program::sim;
+
 const CRASH: &str = r#"
 title = "Five and a crash"
 nodes = { count = 5, name = "host{n}" }
@@ -16,21 +18,9 @@ crash = ["host3"]
 "#;
 
 fn folder(test: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(test);
-    if dir.exists() {
-        std::fs::remove_dir_all(&dir).expect("an old directory can go");
-    }
-    std::fs::create_dir_all(&dir).expect("a directory for the test");
+    let dir = crate::program::folder(test);
     std::fs::write(dir.join("crash.toml"), CRASH).expect("a scenario file");
     dir
-}
-
-fn sim(dir: &Path, args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_sim"))
-        .current_dir(dir)
-        .args(args)
-        .output()
-        .expect("sim starts")
 }
 
 fn said(output: &Output) -> (i32, String, String) {

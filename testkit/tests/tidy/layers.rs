@@ -6,11 +6,10 @@ use crate::assert_none;
 use crate::paths::{child, first, is_within, is_word};
 use crate::sources::{Source, module_name, production};
 
-const SIM: &str = "base scenario engine check results run report search study play cli compat";
-const SIM_MODULES_MAX: usize = 12;
+const ENGINE: &str = "clock,digest,fact,net,observer,totals,world check results run compat";
 
 /// The children of a module, lowest first. Each may import those before it; commas join the modules of one layer.
-const ORDERS: [(&str, &str); 5] = [
+const ORDERS: [(&str, &str); 6] = [
     (
         "uwasa_core",
         "time,timers,rng,math,ids,idmap,config,keyring,tags,text,command,event,trace,stats,coordinate,\
@@ -27,9 +26,10 @@ const ORDERS: [(&str, &str); 5] = [
         "clock rng stream console connections fetched process watch config tls http_client logging \
          storage gossip egress rpc driver dns agent backup http exec daemon cli",
     ),
-    ("uwasa_sim", SIM),
+    ("uwasa_sim_engine", ENGINE),
+    ("uwasa_sim_commands", "program search study cli compat"),
     (
-        "uwasa_sim::engine::net",
+        "uwasa_sim_engine::net",
         "queue topology hazards packets presence link retransmit step backlog event fabric \
          streams frames echo",
     ),
@@ -38,12 +38,11 @@ const ORDERS: [(&str, &str); 5] = [
 /// Files, threads, the terminal and plots.
 const IO_PATHS: &str = "std::fs std::io std::env std::process std::thread std::sync::mpsc rayon \
     uwasa_platform clap indicatif plotters plotters_backend png ab_glyph \
-    uwasa_sim::base::folder uwasa_sim::base::input uwasa_sim::base::parallel";
+    uwasa_sim_base::folder uwasa_sim_base::input uwasa_sim_base::parallel";
 const IO_MACROS: [&str; 4] = ["print!", "println!", "eprint!", "eprintln!"];
 
 #[test]
 fn modules_import_only_lower_layers() {
-    assert!(SIM.split([' ', ',']).count() <= SIM_MODULES_MAX);
     let mut violations = Vec::new();
     for (parent, order) in ORDERS {
         if !production().any(|source| module_name(&source.path) == parent) {
@@ -101,7 +100,19 @@ fn cyclic_imports<'s>(sources: impl IntoIterator<Item = &'s Source>) -> Vec<Stri
 
 #[test]
 fn the_engine_of_the_simulator_does_no_io() {
-    let engine = production().filter(|source| source.path.starts_with("sim/src/engine/"));
+    let is_in =
+        |directories: &[&str], path: &str| directories.iter().any(|it| path.starts_with(it));
+    let engine = production().filter(|source| {
+        is_in(&["sim/engine/", "sim/servers/"], &source.path)
+            && !is_in(
+                &[
+                    "sim/engine/src/results/",
+                    "sim/engine/src/run/",
+                    "sim/servers/src/config_files/",
+                ],
+                &source.path,
+            )
+    });
     assert_none("the engine needs no file, thread, terminal or plot", engine.flat_map(io_uses));
 }
 
@@ -121,7 +132,8 @@ fn io_uses(source: &Source) -> Vec<String> {
 
 #[test]
 fn upward_imports_are_found_in_every_spelling() {
-    let count = |path, code| upward_imports(&Source::new(path, code), "uwasa_sim", SIM).len();
+    let order = "base engine run cli compat";
+    let count = |path, code| upward_imports(&Source::new(path, code), "uwasa_sim", order).len();
     for (code, expected) in [
         ("use crate::run::Run;", 1),
         ("use crate::{\n    base::{Nanos, number::seconds},\n    run,\n};", 1),

@@ -233,7 +233,8 @@ mod tests {
     fn a_capsule_runs_with_the_rules_of_the_build_that_wrote_it() {
         let is_legacy = |capsule: &Capsule| {
             let text = capsule.runnable_scenario();
-            let scenario = uwasa_sim_scenario::parse(&text, Path::new("capsule.toml"), &[]);
+            let scenario = uwasa_sim_scenario::Spec::parse(&text, Path::new("capsule.toml"), &[])
+                .map(|it| it.root().scenario.clone());
             scenario.expect("a scenario").config.rules().legacy_rules
         };
         for config in

@@ -129,14 +129,18 @@ impl Limits {
 mod tests {
     use std::path::Path;
 
-    use uwasa_sim_scenario::parse;
+    use uwasa_sim_scenario::Spec;
 
     use super::*;
 
     fn limits(config: &str, nodes: usize) -> Option<Limits> {
         let text =
             format!("title = \"t\"\nnodes = {nodes}\nduration = \"9s\"\nconfig = {config}\n");
-        Limits::of(&parse(&text, Path::new("t.toml"), &[]).expect("a valid scenario"))
+        Limits::of(
+            &Spec::parse(&text, Path::new("t.toml"), &[])
+                .map(|it| it.root().scenario.clone())
+                .expect("a valid scenario"),
+        )
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub struct Account {
     /// In the order in which they are merged.
     files: Vec<String>,
     pub simulated: Vec<String>,
-    pub(crate) not_simulated: Vec<Listed>,
+    pub not_simulated: Vec<Listed>,
     /// The scenario's settings that the agent's replace.
     pub(crate) replaced: Vec<String>,
     pub notes: Vec<String>,
@@ -34,8 +34,8 @@ pub struct Account {
 
 /// Keys that have no meaning in a simulation, for one reason.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Listed {
-    pub(crate) keys: Vec<String>,
+pub struct Listed {
+    pub keys: Vec<String>,
     reason: &'static str,
 }
 

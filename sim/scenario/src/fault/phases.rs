@@ -258,7 +258,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::{Scenario, parse};
+    use crate::{Scenario, Spec};
 
     const S: Nanos = 1_000_000_000;
 
@@ -268,7 +268,9 @@ mod tests {
             "title = \"t\"\nnodes = 3\nduration = \"120s\"\n[[fault]]\nat = \"10s\"\nuntil = \"100s\"\n{fault}\n\
              cycle = {{ {cycle} }}\n"
         );
-        parse(&text, Path::new("t.toml"), &[]).map_err(|errors| errors.to_string())
+        Spec::parse(&text, Path::new("t.toml"), &[])
+            .map(|it| it.root().scenario.clone())
+            .map_err(|errors| errors.to_string())
     }
 
     /// When each active phase begins and ends, at one host if it has its own.

@@ -323,7 +323,7 @@ mod tests {
     use std::path::Path;
 
     use uwasa_core::config::Options;
-    use uwasa_sim_scenario::parse;
+    use uwasa_sim_scenario::Spec;
 
     use super::*;
 
@@ -364,7 +364,9 @@ mod tests {
         let given: Vec<String> = given.map(|(key, value)| format!("{key} = {value}")).collect();
         let config = |config: &str| {
             let text = format!("title = \"t\"\nnodes = 3\nduration = \"9s\"\n{config}\n");
-            let scenario = parse(&text, Path::new("t.toml"), &[]).unwrap();
+            let scenario = Spec::parse(&text, Path::new("t.toml"), &[])
+                .map(|it| it.root().scenario.clone())
+                .unwrap();
             Options::clone(&scenario.config)
         };
         let given = format!("config = {{ preset = \"lan\", {} }}", given.join(", "));

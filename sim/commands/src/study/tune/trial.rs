@@ -369,7 +369,7 @@ fn expectations(ask: &Ask, victims: &[u32], duration_s: f64) -> String {
 mod tests {
     use std::path::Path;
 
-    use uwasa_sim_scenario::parse;
+    use uwasa_sim_scenario::Spec;
 
     use super::*;
 
@@ -390,8 +390,9 @@ mod tests {
         let asked =
             ask(&["detect=5s", "false-failures=1/node-week", "bytes=20kB/s", "t95=1s", "t100=3s"]);
         let text = scenario(&asked, &Setting::LOCAL, "1..30");
-        let scenario =
-            parse(&text, Path::new("tuned.toml"), &[]).unwrap_or_else(|it| panic!("{it}\n{text}"));
+        let scenario = Spec::parse(&text, Path::new("tuned.toml"), &[])
+            .map(|it| it.root().scenario.clone())
+            .unwrap_or_else(|it| panic!("{it}\n{text}"));
         assert_eq!(scenario.seeds.len(), 30);
         assert_eq!(scenario.expects.len(), 5 + 1 + 2);
         assert_eq!(scenario.faults.len(), 5 + 5, "five crashes, five that pause");

@@ -68,7 +68,7 @@ fn isolated(fault: &FaultKind, members: usize) -> impl Iterator<Item = &NodeInde
 mod tests {
     use std::path::Path;
 
-    use uwasa_sim_scenario::parse;
+    use uwasa_sim_scenario::Spec;
 
     use super::*;
 
@@ -81,8 +81,11 @@ mod tests {
                     [[fault]]\nat = \"20s\"\nfor = \"5s\"\npause = [\"host2\"]\n\
                     [[fault]]\nat = \"200s\"\ncut = { from = [\"host3\"] }\n\
                     [[fault]]\nat = \"200s\"\ncut = { from = [\"host4\"], to = [\"host5\"] }\n";
-        let degraded =
-            Degraded::new(&parse(text, Path::new("t.toml"), &[]).expect("a valid scenario"));
+        let degraded = Degraded::new(
+            &Spec::parse(text, Path::new("t.toml"), &[])
+                .map(|it| it.root().scenario.clone())
+                .expect("a valid scenario"),
+        );
         // Four probe intervals, six times as long without a witness.
         let end = 25 * SECOND + 24 * SECOND;
         for (node, at, wanted) in [
@@ -106,8 +109,11 @@ mod tests {
             let text = format!(
                 "title = \"t\"\nnodes = 5\nduration = \"99s\"\n[[fault]]\nat = \"10s\"\nfor = \"5s\"\n{fault}\n"
             );
-            let degraded =
-                Degraded::new(&parse(&text, Path::new("t.toml"), &[]).expect("a valid scenario"));
+            let degraded = Degraded::new(
+                &Spec::parse(&text, Path::new("t.toml"), &[])
+                    .map(|it| it.root().scenario.clone())
+                    .expect("a valid scenario"),
+            );
             (0..5).filter(|node| degraded.at(*node, 16 * SECOND)).collect()
         };
         assert_eq!(degraded("partition = \"host2\""), [1]);

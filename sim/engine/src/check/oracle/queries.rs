@@ -225,7 +225,8 @@ mod tests {
         assert_eq!((asked.duplicates, asked.late, asked.strangers), (1, 1, 1));
         let text = "title = \"T\"\nnodes = 3\nduration = \"9s\"\n[[work]]\nat = \"1s\"\n\
                     query = \"uptime\"\nack = true\nanswer = false\n";
-        let scenario = uwasa_sim_scenario::parse(text, std::path::Path::new("x.toml"), &[]);
+        let scenario = uwasa_sim_scenario::Spec::parse(text, std::path::Path::new("x.toml"), &[])
+            .map(|it| it.root().scenario.clone());
         queries.asked[0].work = 0;
         let spread = &queries.spreads(&scenario.expect("a scenario"))[0];
         assert_eq!((spread.ended_after, spread.responses.is_none()), (Some(100), true));

@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn a_transfer_succeeds_only_if_its_target_leads() {
-        let sight = uwasa_sim_engine::fact::Sight { term: 2, leader: Some(1), stands: false };
+        let sight = uwasa_sim_engine::fact::Sight::new(2, Some(1), false);
         let mut stand = Stand::new("leadership");
         stand.observe(2, 0, &ServerFact::Sees(sight));
         let done = |to| ServerFact::Transferred { to, began: 1 };

@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn a_server_that_forgets_its_vote_is_found() {
-        let sees = |term| ServerFact::Sees(Sight { term, ..Sight::default() });
+        let sees = |term| ServerFact::Sees(Sight::new(term, None, false));
         let mut checker = Checker::default();
         checker.votes.insert(2, 5);
         let (mut stand, mut finding) = (Stand::new("one_leader"), Finding::default());

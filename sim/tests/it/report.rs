@@ -1,23 +1,23 @@
 //! The report as a whole, on synthetic results.
 
 use std::fs;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use uwasa_core::config::{Config, Options, TimerPhase};
 use uwasa_core::trace::MemberState;
-use uwasa_sim_engine::results::analytic::{DetectionFloor, RandomPhase};
-use uwasa_sim_engine::results::metrics::{
+use uwasa_sim::analytic::{DetectionFloor, RandomPhase};
+use uwasa_sim::metrics::{
     ConvergencePoint, CoordinateErrors, CoordinateSample, Departure, EventSpread, FalseFailure,
     QuerySpread, Replies, SeedResult, Totals, Verdict,
 };
-use uwasa_sim_scenario::{
+use uwasa_sim::outcome::{Aftermath, Outcome, Timing};
+use uwasa_sim::report::{write, write_all};
+use uwasa_sim::scenario::{
     Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network, NodeSpec,
     OnDisk, Scenario, Start, Work, WorkKind,
 };
-
-use super::*;
-use crate::outcome::{Aftermath, Outcome, Timing};
 
 const SECOND: Nanos = 1_000_000_000;
 
@@ -356,10 +356,7 @@ fn summary_of_a_tiny_run() {
         result.verdicts = vec![verdict(held, measured, held.then_some(SECOND / 4))];
         result.notes = vec!["seen".into()];
     }
-    let told = uwasa_sim_engine::results::metrics::Aftermath {
-        told_by_sick: vec![false],
-        ..Default::default()
-    };
+    let told = uwasa_sim::metrics::Aftermath { told_by_sick: vec![false], ..Default::default() };
     let aftermath = Aftermath::of(&scenario, vec![told; 2]);
     let text = summary_of(&scenario, &results, Some(&aftermath));
     assert!(!text.contains("somebody") && !text.contains("wall"));
@@ -480,18 +477,6 @@ fn many_departures_are_pooled() {
     let page = render(&scenario, &results);
     assert!(page.contains("all 11 crashes"), "pooled by kind");
     assert!(page.contains("1 graceful leave"));
-}
-
-#[cfg_attr(windows, ignore = "needs Unix: quoting for sh")]
-#[test]
-fn commands_name_the_seeds() {
-    let mut scenario = scenario("x", 2, 0);
-    assert_eq!(html::command(&scenario, &[1]), "sim run scenarios/x.toml --seeds 1");
-    assert_eq!(html::command(&scenario, &[1, 2, 3]), "sim run scenarios/x.toml --seeds 3");
-    assert_eq!(html::command(&scenario, &[5, 6]), "sim run scenarios/x.toml --seeds 5..6");
-    assert_eq!(html::command(&scenario, &[9, 2]), "sim run scenarios/x.toml");
-    scenario.file = "/tmp/my scenario.toml".into();
-    assert_eq!(html::command(&scenario, &[]), "sim run 'my scenario.toml'");
 }
 
 #[test]
