@@ -34,6 +34,8 @@ pub mod log;
 pub mod manual;
 pub mod mdns;
 pub mod metrics;
+#[doc(hidden)]
+pub mod release;
 pub mod rpc;
 #[doc(hidden)]
 pub mod sockets;

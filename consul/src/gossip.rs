@@ -24,8 +24,6 @@ use uwasa_core::wire;
 use crate::config::Config;
 use crate::storage::takeover::shared_files;
 
-/// Uwasa's own version. [`VERSION`] is that of the API.
-pub(crate) const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The stem of the file names of the WAN pool.
 const WAN_FILE: &str = "remote";
 

@@ -133,10 +133,10 @@ fn the_own_name_shows_what_serf_does_not_have() {
     assert!(help.contains("\nAdditional options:\n\n  -"), "{help}");
 
     let version = own(&["version"]);
-    assert_eq!(
-        text(&version.stdout),
-        concat!(env!("CARGO_PKG_VERSION"), "\nAgent Protocol: 5 (Understands back to: 2)\n")
-    );
+    let (version, number) = (text(&version.stdout), env!("CARGO_PKG_VERSION"));
+    let start =
+        format!("{number}\nAgent Protocol: 5 (Understands back to: 2)\nUwasa v{number} (commit ");
+    assert!(version.starts_with(&start) && version.lines().count() == 3, "{version}");
 }
 
 #[test]

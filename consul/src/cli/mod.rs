@@ -34,6 +34,7 @@ mod why;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use uwasa_agent::release;
 use uwasa_platform_runtime::service;
 
 use call::Call;
@@ -79,7 +80,11 @@ fn version() {
         "Protocol 2 spoken by default, understands 2 to 3 (agent will automatically use protocol >2 when speaking to compatible agents)",
     );
     // Scripts count its lines, so this one takes the place of Consul's blank line.
-    say(&format!("Uwasa v{}, with the API of the Consul version above", gossip::OWN_VERSION));
+    say(&format!(
+        "Uwasa v{}, with the API of the Consul version above (commit {})",
+        release::NUMBER,
+        release::commit()
+    ));
 }
 
 /// `consul version`. Consul's Go test helper reads the JSON form.
@@ -89,7 +94,8 @@ fn version_command(call: &Call) -> call::CommandResult {
         "json" => {
             let protocol = serde_json::json!({"Default": 2, "Min": 2, "Max": 3});
             let all = serde_json::json!({
-                "Version": gossip::VERSION, "Revision": "", "Prerelease": "", "RPC": protocol, "Uwasa": gossip::OWN_VERSION,
+                "Version": gossip::VERSION, "Revision": "", "Prerelease": "", "RPC": protocol,
+                "Uwasa": release::NUMBER, "UwasaCommit": release::commit(),
             });
             say(&format!("{all:#}"));
         }

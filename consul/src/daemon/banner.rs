@@ -1,8 +1,10 @@
 //! The banner that an agent prints at startup.
 
+use uwasa_agent::release;
+
 use crate::agent::Agent;
 use crate::console;
-use crate::gossip::{OWN_VERSION, VERSION};
+use crate::gossip::VERSION;
 
 pub(super) fn show(agent: &Agent) {
     let (config, ports) = (&agent.config, agent.config.ports);
@@ -49,5 +51,6 @@ pub(super) fn show(agent: &Agent) {
     }
     console::say("\n==> Log data will now stream in as it occurs:\n");
     console::say("==> Consul agent running!");
-    tracing::info!(target: "agent", "Uwasa {OWN_VERSION} serves the API of Consul {VERSION}");
+    let (number, commit) = (release::NUMBER, release::commit());
+    tracing::info!(target: "agent", "Uwasa {number} serves the API of Consul {VERSION} (commit {commit})");
 }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
 use uwasa_agent::agent::AgentError;
 use uwasa_agent::event::{Member, MemberStatus};
+use uwasa_agent::release;
 use uwasa_catalog::acl::{Authorizer, Resource, Secret};
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
@@ -23,7 +24,7 @@ use crate::agent::wan::{self, WanError, coordinate};
 use crate::agent::{Agent, ReloadError, events, keyring};
 use crate::backup;
 use crate::gossip::GossipPool;
-use crate::gossip::{OWN_VERSION, VERSION};
+use crate::gossip::VERSION;
 
 fn value(pretty: bool, value: &Value) -> Reply {
     Response::json(value, pretty).into()
@@ -121,7 +122,10 @@ pub(super) async fn run(
 }
 
 fn version() -> Value {
-    json!({"SHA": "", "BuildDate": "", "HumanVersion": VERSION, "FIPS": "", "Uwasa": OWN_VERSION})
+    json!({
+        "SHA": "", "BuildDate": "", "HumanVersion": VERSION, "FIPS": "",
+        "Uwasa": release::NUMBER, "UwasaCommit": release::commit(),
+    })
 }
 
 async fn save(agent: &Agent, datacenter: &str, stale: bool, token: &Secret) -> Reply {

@@ -44,7 +44,10 @@ fn the_agent_describes_its_host_its_version_and_its_dns_addresses() {
         "{host}"
     );
     assert_eq!(host.get("Errors"), Some(&Value::Null));
-    assert_eq!(agent.get("/v1/agent/version")["HumanVersion"], "1.22.0");
+    let version = agent.get("/v1/agent/version");
+    assert_eq!(version["HumanVersion"], "1.22.0");
+    assert_eq!(version["Uwasa"], env!("CARGO_PKG_VERSION"));
+    assert!(version["UwasaCommit"].is_string(), "{version}");
     assert_eq!(
         agent.get("/v1/agent/self")["DebugConfig"]["DNSAddrs"][1],
         format!("udp://{}:8600", agent.ip)

@@ -6,11 +6,13 @@ mod meanwhile;
 mod scene;
 
 use std::collections::BTreeSet;
+use std::process::Command;
 use std::thread::scope;
 
 use serde_json::Value;
 use uwasa_catalog::agent::VERSION;
 
+use crate::support::agent::program;
 use scene::Scene;
 
 /// Steps whose output differs from the recording, and why.
@@ -55,9 +57,12 @@ fn judge(case: &Value) -> Vec<String> {
 
 #[test]
 fn commands_print_what_is_recorded() {
+    let version = Command::new(program()).args(["version", "-format=json"]).output();
+    let version: Value = serde_json::from_slice(&version.expect("it runs").stdout).expect("JSON");
     let own = format!(
-        r"agents)\nUwasa v{}, with the API of the Consul version above\n",
-        env!("CARGO_PKG_VERSION")
+        r"agents)\nUwasa v{}, with the API of the Consul version above (commit {})\n",
+        env!("CARGO_PKG_VERSION"),
+        version["UwasaCommit"].as_str().expect("a commit")
     );
     let text = include_str!("../../../data/commands.json")
         .replace("1.8.7", VERSION)
