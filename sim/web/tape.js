@@ -2,7 +2,7 @@
 
 /** @import {Change, News} from "./types.js" */
 
-// As `Field` in sim/src/play/tape.rs.
+// As `Field` in sim/play/src/tape.rs.
 const FIELDS = /** @type {const} */ (["power", "side", "suspected", "failed", "teller", "event", "role", "quorum", "lock", "cuts", "view"]);
 const EVENT = FIELDS.indexOf("event");
 const VIEW_OF_ALL = FIELDS.length;

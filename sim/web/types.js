@@ -1,4 +1,4 @@
-// The answers of the engine (sim/src/play/). Times are microseconds.
+// The answers of the engine (sim/play/src/). Times are microseconds.
 
 /**
  * @typedef {object} Scenario

@@ -56,10 +56,12 @@ impl Scenario {
         Spec::parse(text, &self.file, &sets).ok().filter(|it| it.wan.is_some())
     }
 
+    #[doc(hidden)]
     pub fn to_datacenter(&self) -> Datacenter {
         self.to_spec().root().clone()
     }
 
+    #[doc(hidden)]
     pub fn to_spec(&self) -> Spec {
         let ((servers, fault_variants), federation) = (self.extensions(), self.federation());
         let root = Datacenter {

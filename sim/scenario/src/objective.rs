@@ -125,6 +125,7 @@ impl Measure {
     ];
 
     /// The measures of lookups over DNS or over HTTP: dead, unreachable, withheld, failed.
+    #[doc(hidden)]
     pub const fn of_lookups(dns: bool) -> [Self; 4] {
         if dns {
             [Self::DnsDead, Self::DnsUnreachable, Self::DnsWithheld, Self::DnsFailed]
@@ -145,6 +146,7 @@ impl Measure {
         matches!(self, Self::LocksLost | Self::FewestInstances)
     }
 
+    #[doc(hidden)]
     pub const fn scale(self) -> Scale {
         if self.is_count() {
             Scale::Count
@@ -164,11 +166,13 @@ impl Measure {
         }
     }
 
+    #[doc(hidden)]
     pub const fn is_time(self) -> bool {
         matches!(self.scale(), Scale::Outage | Scale::Latency)
     }
 
     /// The latency of lookups over DNS or over HTTP.
+    #[doc(hidden)]
     pub const fn lookup_latency(dns: bool) -> Self {
         if dns { Self::DnsLatency } else { Self::HttpLatency }
     }
@@ -235,6 +239,7 @@ pub struct Objective {
     /// The upper bound, in the same unit.
     pub at_most: Option<Nanos>,
     /// Of a latency, in millionths.
+    #[doc(hidden)]
     pub quantile_ppm: u32,
 }
 
@@ -248,6 +253,7 @@ pub struct Probe<'a> {
 
 impl Servers {
     /// What the clients of the scenario measure.
+    #[doc(hidden)]
     pub fn probes(&self) -> Vec<Probe<'_>> {
         let mut probes = Vec::new();
         let shares = [Measure::ClientsAffected, Measure::RequestsFailed];

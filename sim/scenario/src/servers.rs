@@ -90,25 +90,34 @@ pub struct Servers {
     /// Groups of clients that look up or watch, in the order of the file.
     pub lookups: Vec<Lookups>,
     /// The rates and sizes of `clients` and `lookups`.
+    #[doc(hidden)]
     pub loads: Loads,
     /// How many holders each lock admits, by its position in `keys`.
+    #[doc(hidden)]
     pub holders: BTreeMap<u32, u32>,
     /// The services that no configuration file defines.
+    #[doc(hidden)]
     pub unfiled: BTreeSet<String>,
     /// The positions in `lookups` of the groups that ask with `?cached`.
+    #[doc(hidden)]
     pub cached: Vec<usize>,
+    #[doc(hidden)]
     pub views: ViewPlan,
     /// Bounds on what servers send, in the order of the file.
+    #[doc(hidden)]
     pub traffic_bounds: Vec<TrafficBound>,
     /// Groups of clients that use the whole API, in the order of the file.
+    #[doc(hidden)]
     pub api: Vec<ApiClients>,
     /// Faults of disks and services, including `hangs`, and operations, in order of time.
     pub actions: Vec<Action>,
     /// The faults of the scenario that wait for a trigger.
     pub(crate) aimed_faults: Vec<AimedFault>,
     /// The damage that does not fail a run.
+    #[doc(hidden)]
     pub allowed: Vec<Damage>,
     /// The `autopilot` block of all servers.
+    #[doc(hidden)]
     pub autopilot: Option<AutopilotConfig>,
     /// The names of backups.
     pub backups: Vec<String>,
@@ -249,12 +258,14 @@ impl Servers {
     }
 
     /// What each `reconfigure` changes.
+    #[doc(hidden)]
     pub fn overrides(&self) -> impl Iterator<Item = Overrides> {
         let of =
             |it: &Action| if let ActionKind::Reconfigure(it) = it.kind { Some(it) } else { None };
         self.actions.iter().filter_map(of)
     }
 
+    #[doc(hidden)]
     pub fn aimed_fault(&self, index: u32) -> Option<AimedFault> {
         self.aimed_faults.iter().find(|it| it.fault == index).copied()
     }

@@ -43,8 +43,11 @@ pub const PAIRS_NODES_MAX: usize = 1_000;
 /// What a checker has found so far.
 #[derive(Clone, Debug, Default)]
 pub struct Finding {
+    #[doc(hidden)]
     pub exercised: u64,
+    #[doc(hidden)]
     pub violations: u64,
+    #[doc(hidden)]
     pub first: Option<Violation>,
     /// For how long the checker was off, by reason.
     excused: Vec<(&'static str, Nanos)>,
@@ -65,6 +68,7 @@ impl Finding {
     }
 
     /// The checker was off for this long.
+    #[doc(hidden)]
     pub fn excuse(&mut self, reason: &'static str, time: Nanos) {
         match self.excused.iter_mut().find(|it| it.0 == reason) {
             Some((_, total)) => *total = total.saturating_add(time),
@@ -80,6 +84,7 @@ impl Finding {
         }
     }
 
+    #[doc(hidden)]
     pub fn verdict(self, name: &'static str) -> Invariant {
         let standing = self.standing();
         let Self { exercised, violations, first, .. } = self;
@@ -294,6 +299,7 @@ impl Invariants {
         Self::only(datacenter, servers, &|name| datacenter.checks(name))
     }
 
+    #[doc(hidden)]
     pub fn only(
         datacenter: &Datacenter,
         servers: Option<Box<dyn ServerCheckers>>,
@@ -324,6 +330,7 @@ impl Invariants {
         Self { off: off.collect(), gossip, servers, by_kind, phase: Phase::new(datacenter) }
     }
 
+    #[doc(hidden)]
     pub fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         let kind = Kind::of(fact);
         self.phase.observe(kind, moment, fact, world);
@@ -337,6 +344,7 @@ impl Invariants {
         }
     }
 
+    #[doc(hidden)]
     pub fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
         if let Some(servers) = &mut self.servers {
             servers.observe_server(moment, fact);
@@ -348,6 +356,7 @@ impl Invariants {
     }
 
     /// The verdicts if the run ends at this time.
+    #[doc(hidden)]
     pub fn judge(&mut self, at: Nanos, world: WorldView<'_>) -> Vec<Invariant> {
         self.account(at, world).0
     }

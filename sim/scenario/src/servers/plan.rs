@@ -140,6 +140,7 @@ impl Role {
     ];
 
     /// The index that stands for this role in a list of hosts. No host has it.
+    #[doc(hidden)]
     pub const fn placeholder(self) -> NodeIndex {
         NodeIndex::MAX - 1 - self as NodeIndex
     }

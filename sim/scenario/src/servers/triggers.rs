@@ -29,6 +29,7 @@ pub enum Trigger {
 
 impl Trigger {
     /// All of them, with their names in scenarios.
+    #[doc(hidden)]
     pub const ALL: [(&str, Self); 8] = [
         ("election", Self::Election),
         ("new_leader", Self::NewLeader),
@@ -40,6 +41,7 @@ impl Trigger {
         ("restore", Self::Restore),
     ];
 
+    #[doc(hidden)]
     pub const fn name(self) -> &'static str {
         Self::ALL[self as usize].0
     }

@@ -231,7 +231,7 @@ fn everybody(sheet: &mut Sheet, measured: &[Measured]) {
         "First to last is the time between the first and the last survivor's verdict. The dead message races with the \
          survivors' own timers. Those started when the suspicion reached them, so this time is at most that of spreading \
          the suspicion. \"Rules alone\" is a minimal model with gossip, probes, timers and a single accuser (`verdicts` \
-         in `sim/src/study/papers/rules.rs`). It takes a little longer, because in the simulator several members can accuse at \
+         in `sim/commands/src/study/papers/rules.rs`). It takes a little longer, because in the simulator several members can accuse at \
          once.",
     );
     sheet.say(
