@@ -22,11 +22,13 @@ impl NodeSet {
 
     /// Whether `node` is in it.
     #[must_use]
+    #[inline]
     pub fn contains(&self, node: NodeIndex) -> bool {
         self.0[node as usize / 64] >> (node % 64) & 1 == 1
     }
 
     /// Adds or removes `node`; whether that changed anything.
+    #[inline]
     pub fn set(&mut self, node: NodeIndex, member: bool) -> bool {
         let changed = self.contains(node) != member;
         if changed {
@@ -37,18 +39,21 @@ impl NodeSet {
 
     /// How many nodes are in it.
     #[must_use]
+    #[inline]
     pub fn len(&self) -> u32 {
         self.0.iter().map(|word| word.count_ones()).sum()
     }
 
     /// Whether it is empty.
     #[must_use]
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.0.iter().all(|word| *word == 0)
     }
 
     /// How many nodes are in both.
     #[must_use]
+    #[inline]
     pub fn common(&self, other: &Self) -> u32 {
         self.0.iter().zip(&other.0).map(|(a, b)| (a & b).count_ones()).sum()
     }

@@ -3,23 +3,24 @@
 //! Both come from plotters' backends. Coordinates there are whole numbers, so everything is drawn three times as large:
 //! the SVG says so in its view box, the bitmap is averaged down, which also smooths its edges. Text in the bitmap is
 //! placed here with an embedded font, because the machine that runs a simulation may have none.
+//!
+//! This is the only part of a report that needs optimizing, so it is a crate of its own with no generic interface.
 
 use std::io::Write as _;
 
 use ab_glyph::{Font as _, FontRef, PxScale, ScaleFont as _, point};
 use plotters::backend::{BitMapBackend, DrawingBackend, SVGBackend};
 /// Colour of something drawn.
-pub(super) use plotters::style::RGBColor as Color;
+pub use plotters::style::RGBColor as Color;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 use plotters::style::{Color as _, FontDesc, FontFamily, FontStyle, ShapeStyle, TextStyle};
 use plotters_backend::{
     BackendColor, BackendCoord, BackendStyle, BackendTextStyle, DrawingErrorKind,
 };
-
-use super::ReportError;
+use thiserror::Error;
 
 /// Width and height of every picture that is a file.
-pub(super) const FILE: Size = (1_200, 700);
+pub const FILE: Size = (1_200, 700);
 /// How much larger the backends draw.
 const SCALE: u32 = 3;
 const FONT: &[u8] = include_bytes!("../../assets/DejaVuSans-Latin.ttf");
@@ -31,11 +32,16 @@ const EM: f64 = 1.24;
 const BASELINE: f64 = 0.76;
 
 /// Width and height in pixels.
-pub(super) type Size = (u32, u32);
+pub type Size = (u32, u32);
+
+/// Why a picture could not be drawn.
+#[derive(Debug, Error)]
+#[error("{0}")]
+pub struct DrawError(String);
 
 /// Where text stands relative to its x.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Align {
+pub enum Align {
     /// Begins there.
     Left,
     /// Is centred there.
@@ -45,25 +51,23 @@ pub(super) enum Align {
 }
 
 /// Something that can be drawn on: `paint` of a chart runs once per kind of picture.
-pub(super) trait Paint {
+pub trait Paint {
     /// Draws on `brush`.
-    fn paint<B: DrawingBackend>(&self, brush: &mut Brush<'_, B>) -> Result<(), ReportError>;
+    fn paint(&self, brush: &mut Brush<'_>) -> Result<(), DrawError>;
 }
 
 /// The embedded font.
 #[derive(Clone)]
-pub(super) struct Face(FontRef<'static>);
+pub struct Face(FontRef<'static>);
 
 impl Face {
     /// Loads it.
-    pub(super) fn load() -> Result<Self, ReportError> {
-        FontRef::try_from_slice(FONT)
-            .map(Self)
-            .map_err(|error| ReportError::Draw(error.to_string()))
+    pub fn load() -> Result<Self, DrawError> {
+        FontRef::try_from_slice(FONT).map(Self).map_err(|error| DrawError(error.to_string()))
     }
 
     /// Width of a line of text of `size` pixels per em.
-    pub(super) fn width(&self, text: &str, size: f64) -> f64 {
+    pub fn width(&self, text: &str, size: f64) -> f64 {
         let font = self.0.as_scaled(self.scale(size));
         let mut width = 0.0;
         let mut previous = None;
@@ -77,7 +81,7 @@ impl Face {
     }
 
     /// Fits `text` into `room` pixels by cutting its end off.
-    pub(super) fn fit(&self, text: &str, size: f64, room: f64) -> String {
+    pub fn fit(&self, text: &str, size: f64, room: f64) -> String {
         if self.width(text, size) <= room {
             return text.to_owned();
         }
@@ -98,24 +102,24 @@ impl Face {
 }
 
 /// Draws in pixels of the finished picture, whatever the backend.
-pub(super) struct Brush<'a, B: DrawingBackend> {
-    backend: &'a mut B,
+pub struct Brush<'a> {
+    backend: &'a mut dyn Surface,
     /// For measuring text.
-    pub(super) face: &'a Face,
+    pub face: &'a Face,
     /// Width of the finished picture.
-    pub(super) width: f64,
+    pub width: f64,
     /// Its height.
-    pub(super) height: f64,
+    pub height: f64,
 }
 
-impl<B: DrawingBackend> Brush<'_, B> {
+impl Brush<'_> {
     /// An unbroken line through `points`.
-    pub(super) fn line(
+    pub fn line(
         &mut self,
         points: &[(f64, f64)],
         color: Color,
         width: f64,
-    ) -> Result<(), ReportError> {
+    ) -> Result<(), DrawError> {
         let style =
             ShapeStyle { color: color.to_rgba(), filled: false, stroke_width: thick(width) };
         let mut path: Vec<BackendCoord> = points.iter().map(|&at| coord(at)).collect();
@@ -123,52 +127,47 @@ impl<B: DrawingBackend> Brush<'_, B> {
         if path.len() < 2 {
             return Ok(());
         }
-        done::<B, _>(self.backend.draw_path(path, &style))
+        self.backend.path(path, &style)
     }
 
     /// A filled area.
-    pub(super) fn area(
+    pub fn area(
         &mut self,
         corners: &[(f64, f64)],
         color: Color,
         opacity: f64,
-    ) -> Result<(), ReportError> {
+    ) -> Result<(), DrawError> {
         let style = ShapeStyle { color: color.mix(opacity), filled: true, stroke_width: 0 };
-        done::<B, _>(self.backend.fill_polygon(corners.iter().map(|&at| coord(at)), &style))
+        self.backend.polygon(corners.iter().map(|&at| coord(at)).collect(), &style)
     }
 
     /// A filled rectangle.
-    pub(super) fn rectangle(
+    pub fn rectangle(
         &mut self,
         from: (f64, f64),
         to: (f64, f64),
         color: Color,
         opacity: f64,
-    ) -> Result<(), ReportError> {
+    ) -> Result<(), DrawError> {
         let style = ShapeStyle { color: color.mix(opacity), filled: true, stroke_width: 0 };
-        done::<B, _>(self.backend.draw_rect(coord(from), coord(to), &style, true))
+        self.backend.rectangle(coord(from), coord(to), &style)
     }
 
     /// A filled circle.
-    pub(super) fn dot(
-        &mut self,
-        center: (f64, f64),
-        radius: f64,
-        color: Color,
-    ) -> Result<(), ReportError> {
+    pub fn dot(&mut self, center: (f64, f64), radius: f64, color: Color) -> Result<(), DrawError> {
         let style = ShapeStyle { color: color.to_rgba(), filled: true, stroke_width: 0 };
-        done::<B, _>(self.backend.draw_circle(coord(center), thick(radius), &style, true))
+        self.backend.circle(coord(center), thick(radius), &style)
     }
 
     /// One line of text; `at.1` is its baseline.
-    pub(super) fn text(
+    pub fn text(
         &mut self,
         text: &str,
         at: (f64, f64),
         align: Align,
         size: f64,
         color: Color,
-    ) -> Result<(), ReportError> {
+    ) -> Result<(), DrawError> {
         let scaled = size * f64::from(SCALE) * EM;
         let font = FontDesc::new(FontFamily::Name(FAMILY), scaled, FontStyle::Normal);
         let horizontal = match align {
@@ -182,12 +181,73 @@ impl<B: DrawingBackend> Brush<'_, B> {
             pos: Pos::new(horizontal, VPos::Top),
         };
         let top = (at.0, at.1 - BASELINE * size);
-        done::<B, _>(self.backend.draw_text(text, &style, coord(top)))
+        self.backend.text(text, &style, coord(top))
     }
 }
 
-/// Draws as SVG text. `label` describes the picture to those who cannot see it.
-pub(super) fn svg(picture: &impl Paint, label: &str, pixels: Size) -> Result<String, ReportError> {
+/// What a brush needs of a backend, whose own methods are generic.
+trait Surface {
+    fn path(&mut self, points: Vec<BackendCoord>, style: &ShapeStyle) -> Result<(), DrawError>;
+    fn polygon(&mut self, corners: Vec<BackendCoord>, style: &ShapeStyle) -> Result<(), DrawError>;
+    fn rectangle(
+        &mut self,
+        from: BackendCoord,
+        to: BackendCoord,
+        style: &ShapeStyle,
+    ) -> Result<(), DrawError>;
+    fn circle(
+        &mut self,
+        center: BackendCoord,
+        radius: u32,
+        style: &ShapeStyle,
+    ) -> Result<(), DrawError>;
+    fn text(
+        &mut self,
+        text: &str,
+        style: &TextStyle<'_>,
+        at: BackendCoord,
+    ) -> Result<(), DrawError>;
+}
+
+impl<B: DrawingBackend> Surface for B {
+    fn path(&mut self, points: Vec<BackendCoord>, style: &ShapeStyle) -> Result<(), DrawError> {
+        done::<B, _>(self.draw_path(points, style))
+    }
+
+    fn polygon(&mut self, corners: Vec<BackendCoord>, style: &ShapeStyle) -> Result<(), DrawError> {
+        done::<B, _>(self.fill_polygon(corners, style))
+    }
+
+    fn rectangle(
+        &mut self,
+        from: BackendCoord,
+        to: BackendCoord,
+        style: &ShapeStyle,
+    ) -> Result<(), DrawError> {
+        done::<B, _>(self.draw_rect(from, to, style, true))
+    }
+
+    fn circle(
+        &mut self,
+        center: BackendCoord,
+        radius: u32,
+        style: &ShapeStyle,
+    ) -> Result<(), DrawError> {
+        done::<B, _>(self.draw_circle(center, radius, style, true))
+    }
+
+    fn text(
+        &mut self,
+        text: &str,
+        style: &TextStyle<'_>,
+        at: BackendCoord,
+    ) -> Result<(), DrawError> {
+        done::<B, _>(self.draw_text(text, style, at))
+    }
+}
+
+/// Draws as SVG text. The label describes the picture to those who cannot see it.
+pub fn svg(picture: &dyn Paint, escaped_label: &str, pixels: Size) -> Result<String, DrawError> {
     let size = (pixels.0 * SCALE, pixels.1 * SCALE);
     let mut text = String::new();
     {
@@ -201,15 +261,13 @@ pub(super) fn svg(picture: &impl Paint, label: &str, pixels: Size) -> Result<Str
     let shown = format!(
         "width=\"{}\" height=\"{}\" role=\"img\" aria-label=\"{}\" stroke-linecap=\"round\" \
          stroke-linejoin=\"round\"",
-        pixels.0,
-        pixels.1,
-        super::markup::escape(label)
+        pixels.0, pixels.1, escaped_label
     );
     Ok(text.replacen(&head, &shown, 1).replace(" \"/>", "\"/>"))
 }
 
 /// Draws as the bytes of a PNG file.
-pub(super) fn png(picture: &impl Paint) -> Result<Vec<u8>, ReportError> {
+pub fn png(picture: &dyn Paint) -> Result<Vec<u8>, DrawError> {
     let size = (FILE.0 * SCALE, FILE.1 * SCALE);
     let mut large = vec![255; bytes(size)];
     {
@@ -248,8 +306,8 @@ fn shrink(large: &[u8]) -> Vec<u8> {
     small
 }
 
-fn encode(pixels: &[u8]) -> Result<Vec<u8>, ReportError> {
-    let failed = |error: png::EncodingError| ReportError::Draw(error.to_string());
+fn encode(pixels: &[u8]) -> Result<Vec<u8>, DrawError> {
+    let failed = |error: png::EncodingError| DrawError(error.to_string());
     let mut file = Vec::new();
     let mut encoder = png::Encoder::new(&mut file, FILE.0, FILE.1);
     encoder.set_color(png::ColorType::Rgb);
@@ -258,7 +316,7 @@ fn encode(pixels: &[u8]) -> Result<Vec<u8>, ReportError> {
     let mut writer = encoder.write_header().map_err(failed)?;
     writer.write_image_data(pixels).map_err(failed)?;
     writer.finish().map_err(failed)?;
-    file.flush().map_err(|error| ReportError::Draw(error.to_string()))?;
+    file.flush().map_err(|error| DrawError(error.to_string()))?;
     Ok(file)
 }
 
@@ -391,8 +449,8 @@ impl<'a> DrawingBackend for Bitmap<'a> {
 
 fn done<B: DrawingBackend, T>(
     result: Result<T, DrawingErrorKind<B::ErrorType>>,
-) -> Result<T, ReportError> {
-    result.map_err(|error| ReportError::Draw(error.to_string()))
+) -> Result<T, DrawError> {
+    result.map_err(|error| DrawError(error.to_string()))
 }
 
 fn coord((x, y): (f64, f64)) -> BackendCoord {

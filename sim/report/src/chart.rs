@@ -2,12 +2,10 @@
 
 mod lanes;
 
-use plotters::backend::DrawingBackend;
 use uwasa_sim_base::count;
 
-use super::ReportError;
 use super::axis::Axis;
-use super::canvas::{Align, Brush, Color, Paint};
+use super::canvas::{Align, Brush, Color, DrawError, Paint};
 pub(super) use lanes::{Bar, Fill, Lane, Lanes};
 
 /// Okabe and Ito's colours, which stay apart for colour-blind eyes.
@@ -166,7 +164,7 @@ impl Layout {
 }
 
 impl Paint for Chart {
-    fn paint<B: DrawingBackend>(&self, brush: &mut Brush<'_, B>) -> Result<(), ReportError> {
+    fn paint(&self, brush: &mut Brush<'_>) -> Result<(), DrawError> {
         let (width, height) = (brush.width, brush.height);
         brush.rectangle((0.0, 0.0), (width, height), PAPER, 1.0)?;
         let mut label = LABEL_LINE_ALONE;
@@ -205,13 +203,13 @@ impl Paint for Chart {
 }
 
 impl Chart {
-    fn grid<B: DrawingBackend>(
+    fn grid(
         &self,
-        brush: &mut Brush<'_, B>,
+        brush: &mut Brush<'_>,
         layout: &Layout,
         x_ticks: &[f64],
         y_ticks: &[f64],
-    ) -> Result<(), ReportError> {
+    ) -> Result<(), DrawError> {
         for &y in y_ticks {
             let (_, at) = layout.place((0.0, y));
             brush.line(&[(layout.left, at), (layout.right, at)], GRID, 1.0)?;
@@ -233,11 +231,7 @@ impl Chart {
         brush.text(&label, (middle, layout.bottom + 60.0), Align::Middle, TEXT, INK)
     }
 
-    fn data<B: DrawingBackend>(
-        &self,
-        brush: &mut Brush<'_, B>,
-        layout: &Layout,
-    ) -> Result<(), ReportError> {
+    fn data(&self, brush: &mut Brush<'_>, layout: &Layout) -> Result<(), DrawError> {
         for band in &self.bands {
             let low: Vec<(f64, f64)> = band.points.iter().map(|&(x, low, _)| (x, low)).collect();
             let high: Vec<(f64, f64)> = band.points.iter().map(|&(x, _, high)| (x, high)).collect();
@@ -255,11 +249,7 @@ impl Chart {
     }
 
     /// Draws the marks and says where their names stand.
-    fn draw_marks<B: DrawingBackend>(
-        &self,
-        brush: &mut Brush<'_, B>,
-        layout: &Layout,
-    ) -> Result<Vec<Rect>, ReportError> {
+    fn draw_marks(&self, brush: &mut Brush<'_>, layout: &Layout) -> Result<Vec<Rect>, DrawError> {
         let mut names = Vec::new();
         let ink = if self.marks.is_empty() { Vec::new() } else { self.ink(layout) };
         for mark in self.marks.iter().filter(|mark| mark.at.0 <= layout.x.end) {
@@ -296,7 +286,7 @@ impl Chart {
 
     /// Places the names of flags in rows above the chart, so that neither names nor the lines down to the chart meet
     /// another name; those that find no room lose theirs.
-    fn flag_rows<B: DrawingBackend>(&self, brush: &Brush<'_, B>, left: f64) -> (Vec<Placed>, f64) {
+    fn flag_rows(&self, brush: &Brush<'_>, left: f64) -> (Vec<Placed>, f64) {
         let right = brush.width - EDGE - 10.0;
         let mut ends = [f64::NEG_INFINITY; FLAG_ROWS];
         let mut rows = 0;
@@ -333,12 +323,12 @@ impl Chart {
         if below { LEGEND_ROW * count(rows) } else { 0.0 }
     }
 
-    fn legend<B: DrawingBackend>(
+    fn legend(
         &self,
-        brush: &mut Brush<'_, B>,
+        brush: &mut Brush<'_>,
         layout: &Layout,
         names: &[Rect],
-    ) -> Result<(), ReportError> {
+    ) -> Result<(), DrawError> {
         let labels = self.labels();
         if labels.is_empty() {
             return Ok(());
@@ -430,11 +420,7 @@ impl Chart {
     }
 }
 
-fn draw_flags<B: DrawingBackend>(
-    brush: &mut Brush<'_, B>,
-    layout: &Layout,
-    flags: &[Placed],
-) -> Result<(), ReportError> {
+fn draw_flags(brush: &mut Brush<'_>, layout: &Layout, flags: &[Placed]) -> Result<(), DrawError> {
     for Placed { x, until, name } in flags {
         let (at, _) = layout.place((*x, 0.0));
         if let Some(until) = until {
@@ -451,11 +437,7 @@ fn draw_flags<B: DrawingBackend>(
     Ok(())
 }
 
-fn draw_curve<B: DrawingBackend>(
-    brush: &mut Brush<'_, B>,
-    path: &[(f64, f64)],
-    curve: &Curve,
-) -> Result<(), ReportError> {
+fn draw_curve(brush: &mut Brush<'_>, path: &[(f64, f64)], curve: &Curve) -> Result<(), DrawError> {
     match curve.stroke {
         Stroke::Solid => brush.line(path, curve.color, curve.width),
         Stroke::Dashed => {

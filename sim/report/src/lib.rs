@@ -81,6 +81,12 @@ pub enum ReportError {
     History(#[from] HistoryError),
 }
 
+impl From<canvas::DrawError> for ReportError {
+    fn from(error: canvas::DrawError) -> Self {
+        Self::Draw(error.to_string())
+    }
+}
+
 impl From<folder::Unwritable> for ReportError {
     fn from(folder::Unwritable { path, source }: folder::Unwritable) -> Self {
         Self::Write { path, source }

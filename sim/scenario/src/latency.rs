@@ -40,6 +40,7 @@ impl Link {
 }
 
 /// Draws from a latency distribution, with integers only.
+#[inline]
 pub fn draw_latency(latency: &Latency, rng: &mut Rng) -> Nanos {
     match latency {
         Latency::Constant(nanos) => *nanos,

@@ -121,6 +121,7 @@ pub struct Scenario {
 impl Scenario {
     /// The name of a node; empty for an index outside the scenario.
     #[must_use]
+    #[inline]
     pub fn node_name(&self, node: NodeIndex) -> &str {
         let index = usize::try_from(node).unwrap_or(usize::MAX);
         self.nodes.get(index).map_or("", |spec| spec.name.as_str())
@@ -129,6 +130,7 @@ impl Scenario {
     /// How many nodes have a name of their own. They come first, so that the index of each is its id in the protocol too;
     /// everything measured about membership is about them.
     #[must_use]
+    #[inline]
     pub fn members_len(&self) -> u32 {
         let count = self.nodes.partition_point(|spec| spec.claim.is_none());
         u32::try_from(count).unwrap_or(u32::MAX)
@@ -136,12 +138,14 @@ impl Scenario {
 
     /// The nodes that have a name of their own.
     #[must_use]
+    #[inline]
     pub fn members(&self) -> &[NodeSpec] {
         &self.nodes[..self.nodes.partition_point(|spec| spec.claim.is_none())]
     }
 
     /// The name that a node carries in the protocol.
     #[must_use]
+    #[inline]
     pub fn protocol_name(&self, node: NodeIndex) -> &str {
         match self.nodes.get(node as usize).and_then(|spec| spec.claim) {
             Some(Claim { what: Claimed::Name, owner, .. }) => self.node_name(owner),
@@ -151,6 +155,7 @@ impl Scenario {
 
     /// Whether the node is of another cluster, and takes over an address of this one.
     #[must_use]
+    #[inline]
     pub fn is_stranger(&self, node: NodeIndex) -> bool {
         let claim = self.nodes.get(node as usize).and_then(|spec| spec.claim);
         claim.is_some_and(|claim| claim.what == Claimed::Address)

@@ -34,6 +34,7 @@ pub struct Datacenter {
 impl Spec {
     /// The pool that stands for the file and has its name, seeds and hash: the WAN pool, or else the only datacenter.
     #[must_use]
+    #[inline]
     pub fn root(&self) -> &Datacenter {
         self.wan.as_ref().unwrap_or(&self.datacenters[0])
     }
@@ -104,6 +105,7 @@ impl Datacenter {
 
     /// Its servers and their clients; `None`: it runs only gossip.
     #[must_use]
+    #[inline]
     pub fn servers(&self) -> Option<&Servers> {
         self.servers.as_deref()
     }
@@ -112,6 +114,7 @@ impl Datacenter {
 impl Deref for Datacenter {
     type Target = Scenario;
 
+    #[inline]
     fn deref(&self) -> &Scenario {
         &self.scenario
     }

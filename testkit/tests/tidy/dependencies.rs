@@ -7,7 +7,7 @@ use crate::sources::read;
 
 /// All that the packages of this workspace may name on the way from `sim-gossip`. Before adding one, measure it as
 /// docs/internals/build-time.md says.
-const FIRST_COMMAND: &str = "uwasa-commit uwasa-core uwasa-platform uwasa-server-types uwasa-sim-base uwasa-sim-commands \
+const FIRST_COMMAND: &str = "uwasa-commit uwasa-core uwasa-platform uwasa-server-types uwasa-sim-base uwasa-sim-canvas uwasa-sim-commands \
     uwasa-sim-engine uwasa-sim-library uwasa-sim-report uwasa-sim-scenario \
     ab_glyph aes-gcm base64 bytes clap crc32fast ctrlc flate2 foldhash hashbrown indicatif ipnet libm lz4_flex plotters \
     plotters-backend png prefetch-index rand_chacha rayon regex rmp rmp-serde rustix serde serde_json sha2 signal-hook similar \

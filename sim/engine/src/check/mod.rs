@@ -205,7 +205,7 @@ impl Stage<'_> {
 }
 
 /// One invariant of gossip.
-trait GossipChecker: std::fmt::Debug + Send {
+trait GossipChecker: Send {
     /// The kinds of facts that it observes.
     fn kinds(&self) -> &'static [Kind];
 
@@ -282,7 +282,6 @@ pub fn activate<C: ?Sized>(
 }
 
 /// The checkers of one datacenter.
-#[derive(Debug)]
 pub struct Invariants {
     gossip: Vec<Active<dyn GossipChecker>>,
     servers: Option<Box<dyn ServerCheckers>>,
@@ -291,6 +290,12 @@ pub struct Invariants {
     phase: Phase,
     /// The invariants that apply and have no checker, with the reason.
     off: Vec<(&'static str, &'static str)>,
+}
+
+impl std::fmt::Debug for Invariants {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.gossip.iter().map(|it| (it.name, &it.finding))).finish()
+    }
 }
 
 impl Invariants {

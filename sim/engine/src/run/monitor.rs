@@ -1,6 +1,7 @@
 //! Connects one world to the oracle, the expectations, the checkers and the history, and collects their results.
 
 use std::any::Any;
+use std::fmt;
 
 use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Start};
 
@@ -18,7 +19,6 @@ use crate::results::{PoolRun, notes};
 use crate::world::{FinalState, Setup, World};
 
 /// Everything that measures, judges or records one world.
-#[derive(Debug)]
 pub struct PoolMonitor {
     pub oracle: Oracle,
     expectations: Checks,
@@ -27,6 +27,13 @@ pub struct PoolMonitor {
     invariants: Option<Invariants>,
     history: Option<History>,
     rare: Option<RareStates>,
+}
+
+/// Derived, it would compile `Debug` for all that measures and judges.
+impl fmt::Debug for PoolMonitor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PoolMonitor").finish_non_exhaustive()
+    }
 }
 
 /// Builds the world of `datacenter` with a [`PoolMonitor`].

@@ -1,14 +1,12 @@
 //! Rows of bars over time in place of curves: what each server was, what each client did.
 
-use plotters::backend::DrawingBackend;
 use uwasa_sim_base::count;
 
 use super::{
     AXIS, Chart, EDGE, FLAG_ROW, GRID, INK, LABEL_LINE_ALONE, LEGEND_ROW, Layout, PAPER, TEXT,
     VERMILLION, draw_flags,
 };
-use crate::ReportError;
-use crate::canvas::{Align, Brush, Color, Size};
+use crate::canvas::{Align, Brush, Color, DrawError, Size};
 
 /// Widest part of the picture for names of rows.
 const NAMES: f64 = 0.24;
@@ -81,11 +79,7 @@ impl Chart {
     }
 
     /// Draws the rows below the heading, which ends at `label`.
-    pub(super) fn paint_lanes<B: DrawingBackend>(
-        &self,
-        brush: &mut Brush<'_, B>,
-        label: f64,
-    ) -> Result<(), ReportError> {
+    pub(super) fn paint_lanes(&self, brush: &mut Brush<'_>, label: f64) -> Result<(), DrawError> {
         let (width, height) = (brush.width, brush.height);
         let mut x = self.x.clone();
         if let Some(end) = self.lanes.narrow_end.filter(|_| width < super::NARROW) {
@@ -134,11 +128,7 @@ impl Chart {
     }
 
     /// The horizontal axis, and a line up from each of its places.
-    fn time<B: DrawingBackend>(
-        &self,
-        brush: &mut Brush<'_, B>,
-        layout: &Layout,
-    ) -> Result<(), ReportError> {
+    fn time(&self, brush: &mut Brush<'_>, layout: &Layout) -> Result<(), DrawError> {
         let numbers = self.x.ticks(if brush.width < super::NARROW { 5 } else { 11 });
         let mut ticks = self.lanes.ticks.clone();
         if ticks.is_empty() {
@@ -164,7 +154,7 @@ impl Chart {
     }
 
     /// Where each entry of the legend stands: its left edge, and its line.
-    fn legend_places<B: DrawingBackend>(&self, brush: &Brush<'_, B>) -> Vec<(f64, usize)> {
+    fn legend_places(&self, brush: &Brush<'_>) -> Vec<(f64, usize)> {
         let (mut x, mut line) = (EDGE, 0);
         let mut places = Vec::new();
         for (_, words) in &self.lanes.legend {
@@ -180,12 +170,12 @@ impl Chart {
 }
 
 /// Draws a bar; what stands behind it must end before `next`, where another one begins.
-fn draw_bar<B: DrawingBackend>(
-    brush: &mut Brush<'_, B>,
+fn draw_bar(
+    brush: &mut Brush<'_>,
     layout: &Layout,
     (middle, height): (f64, f64),
     (bar, next): (&Bar, f64),
-) -> Result<(), ReportError> {
+) -> Result<(), DrawError> {
     let place = |x: f64| layout.place((x, 0.0)).0;
     let (from, until) = (place(bar.from), place(bar.until).max(place(bar.from) + BAR_MIN));
     let half = height.min(ROW * BAR) / 2.0;

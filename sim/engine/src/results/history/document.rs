@@ -200,6 +200,7 @@ impl Document {
     /// # Errors
     ///
     /// [`HistoryError`] if it is none, of another version, or contradicts itself.
+    #[inline]
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, HistoryError> {
         Ok(Self::read_with_servers(bytes)?.0)
     }
@@ -209,6 +210,8 @@ impl Document {
     /// # Errors
     ///
     /// As [`Document::from_bytes`].
+    // Inlined, the large decoder is compiled into `sim why`, and not optimized with the engine.
+    #[inline]
     pub fn read_with_servers(bytes: &[u8]) -> Result<(Self, Option<ServerHistory>), HistoryError> {
         let mut json = Vec::new();
         GzDecoder::new(bytes).take(BYTES_MAX).read_to_end(&mut json)?;
