@@ -1,18 +1,20 @@
 //! A headless Chromium with one page, driven through the DevTools protocol on a pipe.
 
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{self, BufRead as _, BufReader, PipeReader, PipeWriter, Write as _};
 use std::net::Ipv4Addr;
-#[cfg(unix)]
-use std::os::unix::process::CommandExt as _;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::Command;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::process::{Launch, Output, Process};
+use crate::program::{Program, REQUIRE_BROWSER};
+
 /// Dropping it kills the browser.
 pub struct Browser {
-    process: Child,
-    messages: BufReader<ChildStdout>,
+    _process: Process,
+    commands: PipeWriter,
+    messages: BufReader<PipeReader>,
     session: Option<Value>,
     last_id: u64,
     on_event: fn(&Value),
@@ -25,40 +27,39 @@ impl Browser {
     /// Without Chromium it skips the test and returns `None`, or fails under `UWASA_REQUIRE_BROWSER=1`.
     pub fn start(host: Option<Ipv4Addr>, flags: &[&str], on_event: fn(&Value)) -> Option<Self> {
         if !cfg!(unix) {
-            crate::skip("UWASA_REQUIRE_BROWSER", "the pipe to the browser needs Unix");
+            crate::skip(REQUIRE_BROWSER, "the pipe to the browser needs Unix");
             return None;
         }
-        let path = std::env::var_os("PATH").unwrap_or_default();
-        let names = ["chromium", "chromium-browser", "google-chrome"];
-        let mut candidates =
-            std::env::split_paths(&path).flat_map(|dir| names.map(|it| dir.join(it)));
-        let Some(program) = candidates.find(|path| path.is_file()) else {
-            crate::skip("UWASA_REQUIRE_BROWSER", "no chromium is on PATH");
-            return None;
-        };
+        let chromium = Program::Chromium.or_skip()?;
         let profile = tempfile::tempdir().expect("a profile directory");
         let exception = host.map(|host| format!(", EXCLUDE {host}")).unwrap_or_default();
         // Chromium reads commands from descriptor 3 and answers on 4.
         let mut command = Command::new("sh");
-        #[cfg(unix)]
-        command.process_group(0);
-        let mut process = command
+        command
             .args(["-c", r#"exec "$@" 3<&0 4>&1 </dev/null >/dev/null 2>&1"#, "sh"])
-            .arg(program)
+            .arg(chromium.path())
             .args(["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"])
             .args(["--no-first-run", "--disable-background-networking", "--no-proxy-server"])
             .args(["--disable-component-update", "--remote-debugging-pipe"])
             .arg(format!("--host-resolver-rules=MAP * ~NOTFOUND{exception}"))
             .arg(format!("--user-data-dir={}", profile.path().display()))
             .args(flags)
-            .arg("about:blank")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("chromium starts");
-        let messages = BufReader::new(process.stdout.take().expect("a pipe"));
-        let mut browser =
-            Self { process, messages, session: None, last_id: 0, on_event, _profile: profile };
+            .arg("about:blank");
+        let (stdin, commands) = io::pipe().expect("a pipe");
+        let (messages, stdout) = io::pipe().expect("a pipe");
+        let launch =
+            Launch::new(&mut command).stdin(stdin).output(Output::Redirected(stdout.into()));
+        #[cfg(unix)]
+        let launch = launch.in_own_group();
+        let mut browser = Self {
+            _process: launch.start(),
+            commands,
+            messages: BufReader::new(messages),
+            session: None,
+            last_id: 0,
+            on_event,
+            _profile: profile,
+        };
         let target = browser.call("Target.createTarget", &json!({"url": "about:blank"}));
         let attach = json!({"targetId": target["targetId"], "flatten": true});
         browser.session = Some(browser.call("Target.attachToTarget", &attach)["sessionId"].take());
@@ -80,8 +81,7 @@ impl Browser {
         if let Some(session) = &self.session {
             command["sessionId"] = session.clone();
         }
-        let commands = self.process.stdin.as_mut().expect("a pipe");
-        commands.write_all(format!("{command}\0").as_bytes()).expect("the browser listens");
+        self.commands.write_all(format!("{command}\0").as_bytes()).expect("the browser listens");
         loop {
             let mut bytes = Vec::new();
             self.messages.read_until(0, &mut bytes).expect("the browser answers");
@@ -107,13 +107,5 @@ impl Browser {
     pub fn eval(&mut self, expression: &str) -> Value {
         let params = json!({"expression": expression, "awaitPromise": true, "returnByValue": true});
         self.call("Runtime.evaluate", &params)["result"]["value"].take()
-    }
-}
-
-impl Drop for Browser {
-    fn drop(&mut self) {
-        let kill_group = format!("kill -KILL -{}", self.process.id());
-        let _ = Command::new("sh").args(["-c", &kill_group]).status();
-        let _ = self.process.wait();
     }
 }

@@ -1,12 +1,17 @@
 //! Private network and mount namespaces, and hosts on bridges inside them.
 
+use std::os::fd::AsRawFd as _;
 use std::panic::resume_unwind;
 use std::path::Path;
 use std::process::Command;
 use std::{env, io, thread};
 
+use nix::libc;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
+use nix::sys::socket::{self, AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType};
+
+use crate::program::{Installed, Program, REQUIRE_PEER, path_with};
 
 const NONE: Option<&str> = None;
 
@@ -20,22 +25,61 @@ pub fn isolate<T: Send>(body: impl FnOnce() -> T + Send) -> io::Result<T> {
         mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)?;
         // `ip netns` keeps its names there.
         mount(Some("tmpfs"), "/run", Some("tmpfs"), MsFlags::empty(), NONE)?;
-        shell("ip link set lo up");
+        start_loopback()?;
         Ok(body())
     };
-    thread::scope(|scope| scope.spawn(run).join()).unwrap_or_else(|panic| resume_unwind(panic))
+    // Skips are reported under the name of the thread.
+    let builder = thread::Builder::new().name(thread::current().name().unwrap_or("a test").into());
+    thread::scope(|scope| builder.spawn_scoped(scope, run).expect("a thread").join())
+        .unwrap_or_else(|panic| resume_unwind(panic))
+}
+
+/// `ip link set lo up`, as an `RTM_SETLINK` request of rtnetlink(7). Most tests need nothing else of `ip`.
+fn start_loopback() -> io::Result<()> {
+    const LOOPBACK_INDEX: u32 = 1;
+    const UP: u32 = libc::IFF_UP.cast_unsigned();
+    let flags = u16::try_from(libc::NLM_F_REQUEST | libc::NLM_F_ACK).expect("16 bits");
+    let request = [
+        // `nlmsghdr`: length, type, flags, sequence number and port.
+        &32_u32.to_ne_bytes()[..],
+        &libc::RTM_SETLINK.to_ne_bytes(),
+        &flags.to_ne_bytes(),
+        &[0; 8],
+        // `ifinfomsg`: family and device type, index, flags, and the mask of the flags to change.
+        &[0; 4],
+        &LOOPBACK_INDEX.to_ne_bytes(),
+        &UP.to_ne_bytes(),
+        &UP.to_ne_bytes(),
+    ];
+    let (family, protocol) = (AddressFamily::Netlink, SockProtocol::NetlinkRoute);
+    let kernel = socket::socket(family, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
+    socket::send(kernel.as_raw_fd(), &request.concat(), MsgFlags::empty())?;
+    // `nlmsghdr`, then zero or a negative `errno`. The rest is cut off.
+    let mut reply = [0; 20];
+    socket::recv(kernel.as_raw_fd(), &mut reply, MsgFlags::empty())?;
+    match i32::from_ne_bytes(*reply.last_chunk().expect("4 bytes")) {
+        0 => Ok(()),
+        code => Err(io::Error::from_raw_os_error(-code)),
+    }
 }
 
 /// Like [`isolate`]. Without the permission it skips the test, or fails under `UWASA_REQUIRE_PEER=1`.
 pub fn isolate_or_skip(test: impl FnOnce() + Send) {
     if let Err(error) = isolate(test) {
-        crate::skip("UWASA_REQUIRE_PEER", &format!("namespaces are not permitted: {error}"));
+        crate::skip(REQUIRE_PEER, &format!("namespaces are not permitted: {error}"));
+    }
+}
+
+/// Like [`isolate_or_skip`], for a test that needs `ip`, as [`shell`], [`add_host`] and [`add_interface`] do.
+pub fn with_ip_or_skip(test: impl FnOnce(Installed) + Send) {
+    if let Some(ip) = Program::Ip.or_skip() {
+        isolate_or_skip(|| test(ip));
     }
 }
 
 /// Like [`isolate_or_skip`], with an empty `/proc` and no address but 127.0.0.1, as on macOS.
 pub fn without_proc_or_skip(test: impl FnOnce() + Send) {
-    isolate_or_skip(|| {
+    with_ip_or_skip(|_| {
         shell("ip addr del 127.0.0.1/8 dev lo; ip addr add 127.0.0.1/32 dev lo");
         mount(Some("tmpfs"), "/proc", Some("tmpfs"), MsFlags::empty(), NONE).expect("a tmpfs");
         test();
@@ -49,16 +93,18 @@ pub fn rerun_as_root() -> Option<Command> {
         return None;
     }
     let flags = ["--map-root-user", "--net", "--mount", "--"];
-    let probe =
-        Command::new("unshare").args(flags).args(["ip", "link", "set", "lo", "up"]).output();
-    let mut command = Command::new("unshare");
+    let unshare = Program::Unshare.find()?;
+    let probe = unshare.command().args(flags).arg("true").output();
+    let mut command = unshare.command();
     command.args(flags).arg(env::current_exe().ok()?).env(INSIDE, "1");
     probe.ok()?.status.success().then_some(command)
 }
 
-/// Runs a shell script, which must succeed.
+/// Runs a shell script, which must succeed. It may call `ip`.
 pub fn shell(script: &str) {
-    let output = Command::new("sh").args(["-ec", script]).output().expect("a shell");
+    let path = path_with(&Program::Ip.find());
+    let output =
+        Command::new("sh").args(["-ec", script]).env("PATH", path).output().expect("a shell");
     assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
 }
 

@@ -1,18 +1,15 @@
 //! Runs programs with what every system has: ports on 127.0.0.1, files and exit codes.
 
-use std::fs::{self, File};
+use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::thread;
-use std::time::{Duration, Instant};
 
 use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
 
-/// The timeout of every wait. It is generous, so that a busy machine fails no test.
-const DEADLINE: Duration = Duration::from_secs(60);
+use crate::process::{self, Launch, Output};
+pub use crate::wait::wait_for as wait_until;
 
 /// Makes tests of a function that takes a [`Host`]. Linux also runs it on the code paths of the other Unix systems.
 #[macro_export]
@@ -66,14 +63,10 @@ impl Host {
 
     /// Starts a program, which runs its scripts in the system's default shell.
     pub fn start(&self, program: &str, args: &[&str]) -> Process {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let log = self.dir.path().join(format!("{}.log", NEXT.fetch_add(1, Ordering::Relaxed)));
-        let file = File::create(&log).expect("a log");
         let mut command = Command::new(program);
         command.args(args).current_dir(&self.dir).env_remove("SHELL");
-        command.envs(self.env.iter().copied()).stdin(Stdio::null());
-        command.stdout(file.try_clone().expect("a second handle")).stderr(file);
-        Process { child: command.spawn().expect(program), log }
+        command.envs(self.env.iter().copied());
+        Process(Launch::new(&mut command).output(Output::Merged).start())
     }
 
     /// Runs a program, which must succeed, and returns its output.
@@ -84,45 +77,18 @@ impl Host {
     }
 }
 
-/// Dropping it kills the process. If the test has failed, its output is printed.
-pub struct Process {
-    child: Child,
-    log: PathBuf,
-}
+/// A [`process::Process`] whose two streams are merged.
+pub struct Process(process::Process);
 
 impl Process {
     /// The PID.
     pub fn id(&self) -> u32 {
-        self.child.id()
+        self.0.id()
     }
 
     /// Waits for the end. Returns the exit code, and the trimmed text of standard output and standard error.
     pub fn wait(&mut self) -> (Option<i32>, String) {
-        wait_until("the process ends", || self.child.try_wait().expect("a child").is_some());
-        (self.child.wait().expect("a child").code(), self.output())
-    }
-
-    fn output(&self) -> String {
-        String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()).trim().to_owned()
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if thread::panicking() {
-            eprintln!("process {}:\n{}", self.id(), self.output());
-        }
-    }
-}
-
-/// Polls until the condition holds, and panics after a minute.
-pub fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let end = Instant::now() + DEADLINE;
-    while !holds() {
-        assert!(Instant::now() < end, "timed out waiting: {what}");
-        thread::sleep(Duration::from_millis(50));
+        (self.0.wait().code(), self.0.stdout().trim().to_owned())
     }
 }
 
@@ -139,8 +105,10 @@ pub fn free_address() -> SocketAddr {
     candidates.find(|address| is_free(*address)).expect("a free port")
 }
 
+/// Whether a program could listen at a TCP address.
+///
 /// The probe does not listen: a process that another test forks holds it until `exec`, and must not block the port.
-fn is_free(address: SocketAddr) -> bool {
+pub fn is_free(address: SocketAddr) -> bool {
     let probe = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
     // On Windows, the option permits binding a port that is in use.
     probe.set_reuse_address(cfg!(unix)).expect("SO_REUSEADDR");
