@@ -303,8 +303,14 @@ async fn scripts_behave_and_log_as_under_serf() {
 
     let here = std::env::current_dir().unwrap();
     let here = format!("pwd={}", here.file_name().unwrap().to_str().unwrap());
-    let expected: Vec<_> =
-        recorded(transcript).iter().map(|r| r.replace("pwd=run", &here)).collect();
+    // The recording has the wording of dash.
+    let shell = std::process::Command::new("/bin/sh").args(["-c", "/nonexistent/script"]).output();
+    let not_found = String::from_utf8(shell.unwrap().stderr).unwrap();
+    let on_this_machine = |record: &String| {
+        let record = record.replace("pwd=run", &here);
+        record.replace("/bin/sh: 1: /nonexistent/script: not found\n", &not_found)
+    };
+    let expected: Vec<_> = recorded(transcript).iter().map(on_this_machine).collect();
     let mut records = world.records.take();
     // The last two are not told by Serf.
     let others = ["[ERR] Error writing payload", FAILED, "[WARN] agent: Script 'head -c"];

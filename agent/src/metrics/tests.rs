@@ -1,7 +1,6 @@
 //! Tests of telemetry: intervals under a clock of the test, the dump against Serf's, bounds, and sinks over loopback.
 
 use std::collections::BTreeSet;
-use std::io::Write as _;
 use std::sync::Mutex;
 
 use metrics::{counter, gauge, histogram, with_local_recorder};
@@ -14,6 +13,7 @@ use crate::agent::Census;
 use crate::log::clock::Wall;
 use crate::log::{Format, Log};
 use tracing::Level;
+use uwasa_testkit::program::Program;
 
 /// A store whose time stands still until it is moved.
 struct World {
@@ -505,17 +505,12 @@ fn members_queues_and_times_are_told_in_base_units() {
 /// Serf's own names stay as they are; each of those refused has one beside it that is not.
 #[test]
 fn promtool_accepts_all_but_some_of_serf_s_names() {
+    let Some(promtool) = Program::Promtool.or_skip() else { return };
     let page = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&page, whole_page()).expect("written");
-    let mut promtool = std::process::Command::new("promtool");
+    let mut promtool = promtool.command();
     promtool.args(["check", "metrics"]).stdin(page.reopen().expect("the page"));
-    let Ok(checked) = promtool.output() else {
-        let required = std::env::var_os("UWASA_REQUIRE_PEER").is_some_and(|it| it == "1");
-        assert!(!required, "UWASA_REQUIRE_PEER=1, but there is no `promtool` on PATH");
-        // Past the harness, which hides what a test prints when it passes.
-        let _ = writeln!(io::stderr(), "skipped: no `promtool` on PATH to check the metrics");
-        return;
-    };
+    let checked = promtool.output().expect("it runs");
     let complaints = String::from_utf8_lossy(&checked.stderr);
     let refused: Vec<&str> = complaints.lines().filter_map(|it| it.split(' ').next()).collect();
     assert_eq!(

@@ -6,9 +6,10 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use uwasa_platform_runtime::limits::raise_open_files;
+use uwasa_testkit::wait::wait_within;
 
-use crate::siege::{Agent, Siege, TIME_MAX, heavy, wait_until};
+use crate::siege::{Agent, Siege, TIME_MAX, heavy};
 
 /// Resident memory without connections, in KiB: the program's own pages.
 const MEMORY_MAX: u64 = 24 * 1_024;
@@ -22,8 +23,7 @@ fn count() -> u64 {
 
 /// Opens connections and writes the same to each.
 fn open(to: SocketAddr, count: u64, first: &[u8]) -> Vec<TcpStream> {
-    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
-    setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();
+    raise_open_files().unwrap();
     let mut streams = Vec::new();
     for _ in 0..count {
         let mut stream = TcpStream::connect_timeout(&to, TIME_MAX).unwrap();
@@ -65,7 +65,7 @@ fn silent_connections_to_rpc() {
         drop((silent, begun));
     });
     assert!(siege.victim.counted("agent.ipc.accept") >= count());
-    wait_until("they are closed", || files(&siege.victim) < 64);
+    wait_within(TIME_MAX, "they are closed", || files(&siege.victim) < 64);
 }
 
 #[test]
@@ -79,14 +79,14 @@ fn silent_connections_to_gossip() {
         drop((silent, begun));
     });
     assert!(siege.victim.counted("uwasa.dropped.streams_full") > 0);
-    wait_until("they are closed", || files(&siege.victim) < 64);
+    wait_within(TIME_MAX, "they are closed", || files(&siege.victim) < 64);
 }
 
 #[test]
 fn silent_connections_to_telemetry() {
     let mut siege = Siege::lay(&[]);
     siege.endure(MEMORY_MAX, |victim| drop(open(victim.telemetry(), count(), b"GET")));
-    wait_until("it answers again", || {
+    wait_within(TIME_MAX, "it answers again", || {
         std::panic::catch_unwind(|| siege.victim.counted("telemetry.prometheus.refused") > 0)
             .unwrap_or(false)
     });
@@ -107,13 +107,15 @@ fn strangers_do_not_keep_clients_out_when_descriptors_run_out() {
     siege.endure(MEMORY_MAX, |victim| {
         let _rpc = open(victim.rpc(), 400, b"");
         let _gossip = open(victim.gossip(), 400, b"");
-        wait_until("some are left for the agent's own work", || files(victim) < 256 - 32);
+        wait_within(TIME_MAX, "some are left for the agent's own work", || {
+            files(victim) < 256 - 32
+        });
         // New clients come in, and scripts run.
         for _ in 0..20 {
             assert_eq!(victim.ask(async |client| client.members().await.unwrap().len()), 2);
         }
         victim.ask(async |client| client.event("ran", None, false).await).unwrap();
-        wait_until("the handler runs", || victim.file("ran").exists());
+        wait_within(TIME_MAX, "the handler runs", || victim.file("ran").exists());
     });
     assert!(siege.victim.counted("agent.ipc.evicted") > 0);
     assert!(siege.victim.counted("uwasa.dropped.streams_full") > 0);

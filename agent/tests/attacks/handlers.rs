@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::siege::{Siege, wait_until};
+use uwasa_testkit::wait::wait_within;
+
+use crate::siege::{Siege, TIME_MAX};
 
 /// Resident memory, in KiB: the program's own pages, and queues of events.
 const MEMORY_MAX: u64 = 32 * 1_024;
@@ -53,7 +55,9 @@ fn scripts_that_write_without_end_and_junk() {
             tokio::time::sleep(Duration::from_secs(1)).await;
         });
     });
-    wait_until("answers are refused", || siege.victim.log().contains("Failed to respond to query"));
+    wait_within(TIME_MAX, "answers are refused", || {
+        siege.victim.log().contains("Failed to respond to query")
+    });
     assert!(siege.victim.log().contains("signal: killed"));
 }
 

@@ -5,11 +5,11 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::thread;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use uwasa_agent::rpc::client::KeyRequest;
+use uwasa_testkit::process::Signal;
+use uwasa_testkit::wait::wait_within;
 
-use crate::siege::{Siege, TIME_MAX, wait_until};
+use crate::siege::{Siege, TIME_MAX};
 
 /// Resident memory, in KiB: the program's own pages.
 const MEMORY_MAX: u64 = 24 * 1_024;
@@ -50,7 +50,7 @@ fn standard_output_that_nobody_reads() {
     // It says what is missing when there is a reader again, and ends when it is told to.
     let mut text = Vec::new();
     let mut some = vec![0; 1 << 16];
-    wait_until("it tells of lost lines", || {
+    wait_within(TIME_MAX, "it tells of lost lines", || {
         siege.victim.ask(async |client| client.event("again", None, false).await.unwrap());
         let count = reader.read(&mut some).unwrap();
         text.extend_from_slice(&some[..count]);
@@ -60,8 +60,8 @@ fn standard_output_that_nobody_reads() {
         assert!(line.len() < 4_096, "lines are mixed: {line}");
     }
     talk(&mut siege, 2_000);
-    kill(Pid::from_raw(siege.victim.id().try_into().unwrap()), Signal::SIGINT).unwrap();
-    wait_until("it ends", || siege.victim.ended().is_some());
+    siege.victim.process.signal(Signal::SIGINT);
+    assert!(siege.victim.process.poll_exit(TIME_MAX).is_some(), "it does not end");
 }
 
 #[test]

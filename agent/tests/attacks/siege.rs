@@ -1,11 +1,11 @@
 //! An agent under attack, a second one that watches it, and a client that wants its answers meanwhile.
 
 use std::fmt;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 use uwasa_agent::rpc::client::Client;
+use uwasa_testkit::process::{Launch, Output, Process};
+use uwasa_testkit::wait::wait_within;
 
 /// Longest time that anything in these tests may take.
 pub(crate) const TIME_MAX: Duration = Duration::from_secs(30);
@@ -35,7 +37,7 @@ pub(crate) fn heavy() -> bool {
 
 /// A running agent; ends with the test.
 pub(crate) struct Agent {
-    child: Child,
+    pub(crate) process: Process,
     ip: Ipv4Addr,
     dir: TempDir,
 }
@@ -56,7 +58,6 @@ impl Agent {
         let [.., high, low] = std::process::id().to_be_bytes();
         let ip = Ipv4Addr::new(127, 10 + high % 90, low, ADDRESSES.fetch_add(1, Ordering::Relaxed));
         let dir = tempfile::tempdir().unwrap();
-        let log = || File::create(dir.path().join("log")).unwrap().into();
         command
             .args([
                 "agent",
@@ -66,12 +67,10 @@ impl Agent {
             ])
             .args([&format!("-rpc-addr={ip}:7373"), &format!("-metrics-addr={ip}:9000")])
             .args(flags)
-            .env("HERE", dir.path())
-            .stdin(Stdio::null())
-            .stdout(stdout.unwrap_or_else(log))
-            .stderr(File::create(dir.path().join("stderr")).unwrap());
-        let agent = Self { child: command.spawn().unwrap(), ip, dir };
-        wait_until("it starts", || TcpStream::connect(agent.rpc()).is_ok());
+            .env("HERE", dir.path());
+        let output = stdout.map_or(Output::Files, Output::Redirected);
+        let agent = Self { process: Launch::new(&mut command).output(output).start(), ip, dir };
+        wait_within(TIME_MAX, "it starts", || TcpStream::connect(agent.rpc()).is_ok());
         agent
     }
 
@@ -92,15 +91,11 @@ impl Agent {
     }
 
     pub(crate) fn log(&self) -> String {
-        String::from_utf8_lossy(&fs::read(self.file("log")).unwrap()).into_owned()
+        self.process.stdout()
     }
 
     pub(crate) fn id(&self) -> u32 {
-        self.child.id()
-    }
-
-    pub(crate) fn ended(&mut self) -> Option<std::process::ExitStatus> {
-        self.child.try_wait().unwrap()
+        self.process.id()
     }
 
     /// A counter; zero while nothing was counted.
@@ -137,13 +132,6 @@ impl Agent {
     }
 }
 
-impl Drop for Agent {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 pub(crate) fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
 }
@@ -156,14 +144,6 @@ fn page(addr: SocketAddr) -> String {
     let mut text = String::new();
     stream.read_to_string(&mut text).unwrap();
     text
-}
-
-pub(crate) fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < TIME_MAX, "in vain: {what}");
-        thread::sleep(Duration::from_millis(20));
-    }
 }
 
 /// What was seen during an attack.
@@ -254,14 +234,14 @@ impl Siege {
             let witness = scope.spawn(|| runtime().block_on(look_on(victim, &begun, &over)));
             // Also if the attack panics: the scope waits for the witness.
             let ends = Ends(&over);
-            wait_until("the client is answered", || begun.load(Ordering::Relaxed));
+            wait_within(TIME_MAX, "the client is answered", || begun.load(Ordering::Relaxed));
             attack(victim);
             drop(ends);
             witness.join().expect("the client is answered")
         });
         witness.memory_after = self.victim.memory();
         eprintln!("{witness}");
-        assert!(self.victim.ended().is_none(), "the agent has ended");
+        assert!(self.victim.process.status().is_none(), "the agent has ended");
         assert!(witness.quantile(1.0) < ROUND_TRIP_MAX, "{witness}");
         assert!(witness.quantile(0.5) < ROUND_TRIP_MEDIAN, "{witness}");
         assert!(witness.memory_peak < memory_max, "{witness}");

@@ -2,17 +2,16 @@
 
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
-use std::fs::File;
 use std::net::SocketAddr;
-use std::process::{Child, Command};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 use uwasa_agent::mdns::Joined;
 use uwasa_agent::mdns::{Discovery, Settings};
 use uwasa_testkit::namespace;
-
-use crate::world;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::program::{Installed, Program};
 
 /// A network with one device on which multicast works: the loopback device does not pass on that of IPv6.
 const SETUP: &str = "ip link add near type veth peer name far \
@@ -24,34 +23,22 @@ const SETUP: &str = "ip link add near type veth peer name far \
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Ends the process that it holds.
-struct Killed(Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        _ = self.0.kill();
-        _ = self.0.wait();
-    }
-}
-
 #[test]
 fn finds_and_is_found_by_serf() {
     let name = "discover::finds_and_is_found_by_serf";
-    if !world::has_peer(name) {
-        return;
-    }
+    let Some(serf) = Program::Serf.or_skip() else { return };
     let Some(mut rerun) = namespace::rerun_as_root() else {
-        return namespace::isolate_or_skip(|| {
+        return namespace::with_ip_or_skip(|_| {
             namespace::shell(SETUP);
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            runtime.unwrap().block_on(inside());
+            runtime.unwrap().block_on(inside(&serf));
         });
     };
-    let output = rerun.args(["--exact", name]).output().unwrap();
+    // A skip is reported on standard error.
+    let output = rerun.args(["--exact", name]).stderr(Stdio::inherit()).output().unwrap();
     // The exit status is not enough: it is 0 if the name matches no test.
     let report = String::from_utf8_lossy(&output.stdout);
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && report.contains("ok. 1 passed"), "{report}{errors}");
+    assert!(output.status.success() && report.contains("ok. 1 passed"), "{report}");
 }
 
 /// Discovery that tells what it would join.
@@ -83,27 +70,17 @@ async fn next(joins: &mut mpsc::UnboundedReceiver<Vec<String>>) -> Vec<String> {
     join
 }
 
-async fn inside() {
+async fn inside(serf: &Installed) {
     let (_first, mut joins) = discover("first one", "127.0.0.2:7950", (false, false));
     assert_eq!(next(&mut joins).await, ["127.0.0.2:7950"], "finds itself");
 
-    let directory = tempfile::tempdir().unwrap();
-    let log = directory.path().join("log");
-    let serf = Command::new("serf")
-        .args(["agent", "-node=real", "-bind=127.0.0.1:7946", "-rpc-addr=127.0.0.1:7373"])
-        .arg("-discover=demo")
-        .stdout(File::create(&log).unwrap())
-        .spawn();
-    let _serf = Killed(serf.unwrap());
-    let started = Instant::now();
-    let line = loop {
-        let text = std::fs::read_to_string(&log).unwrap();
-        if let Some(line) = text.lines().find(|line| line.contains("joining: [")) {
-            break line.to_owned();
-        }
-        assert!(started.elapsed() < TIMEOUT, "not found: {text}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    };
+    let mut command = serf.command();
+    command.args(["agent", "-node=real", "-bind=127.0.0.1:7946", "-rpc-addr=127.0.0.1:7373"]);
+    let peer = Process::start(command.arg("-discover=demo"));
+    // Discovery runs on this thread, and must answer meanwhile.
+    let wait = move || (peer.wait_for_stdout("joining: ["), peer);
+    let (log, _peer) = tokio::task::spawn_blocking(wait).await.unwrap();
+    let line = log.lines().find(|line| line.contains("joining: [")).unwrap();
     assert!(line.contains("127.0.0.2:7950"), "{line}");
 
     for (number, disable) in [(3, (true, false)), (4, (false, true))] {

@@ -1,14 +1,10 @@
 //! What a service manager hears of an agent.
 
 use std::os::unix::net::UnixDatagram;
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-
-/// Far more than it takes: a busy machine is not a defect.
-const PATIENCE: Duration = Duration::from_secs(60);
+use uwasa_testkit::process::{Process, Signal};
+use uwasa_testkit::wait::DEADLINE;
 
 /// Takes notes until one says `wanted`.
 fn hears(manager: &UnixDatagram, wanted: &str) {
@@ -26,9 +22,10 @@ fn a_service_manager_hears_that_the_agent_serves_lives_reloads_and_ends() {
     let dir = tempfile::tempdir().expect("a folder");
     let socket = dir.path().join("notify");
     let manager = UnixDatagram::bind(&socket).expect("a socket");
-    manager.set_read_timeout(Some(PATIENCE)).expect("a limit");
+    manager.set_read_timeout(Some(DEADLINE)).expect("a limit");
     let process = std::process::id();
-    let mut agent = Command::new(env!("CARGO_BIN_EXE_agent"))
+    let mut command = Command::new(env!("CARGO_BIN_EXE_agent"));
+    command
         .arg("run")
         .arg(format!(
             "-bind=127.{}.{}.{}",
@@ -38,18 +35,15 @@ fn a_service_manager_hears_that_the_agent_serves_lives_reloads_and_ends() {
         ))
         .arg(format!("-rpc-addr=unix:{}", dir.path().join("rpc").display()))
         .env("NOTIFY_SOCKET", &socket)
-        .env("WATCHDOG_USEC", "200000")
-        .stdout(Stdio::null())
-        .spawn()
-        .expect("the agent starts");
-    let pid = Pid::from_raw(agent.id().try_into().expect("a number of a process"));
+        .env("WATCHDOG_USEC", "200000");
+    let agent = Process::start(&mut command);
     hears(&manager, "READY=1");
     hears(&manager, "WATCHDOG=1");
     hears(&manager, "WATCHDOG=1");
-    kill(pid, Signal::SIGHUP).expect("it runs");
+    agent.signal(Signal::SIGHUP);
     hears(&manager, "RELOADING=1");
     hears(&manager, "READY=1");
-    kill(pid, Signal::SIGINT).expect("it runs");
+    agent.signal(Signal::SIGINT);
     hears(&manager, "STOPPING=1");
-    assert_eq!(agent.wait().expect("it ends").code(), Some(0));
+    assert_eq!(agent.wait().code(), Some(0));
 }

@@ -3,22 +3,19 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead as _, BufReader, Read as _};
 use std::net::{TcpListener, UdpSocket};
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use tempfile::TempDir;
+use uwasa_testkit::process::{Launch, Output, Process, Signal};
+use uwasa_testkit::wait::DEADLINE;
 
 use crate::data::{self, Step};
 
 /// The network of the recordings; each test has one of its own.
 const RECORDED_NET: &str = "127.0.77.";
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A directory with the recorded files, and a network.
 struct World {
@@ -61,79 +58,35 @@ impl World {
 
 /// A running agent whose standard output is read line by line.
 struct Running {
-    child: Child,
-    lines: mpsc::Receiver<String>,
+    process: Process,
+    /// The lines up to the one that was awaited last.
     seen: String,
 }
 
 impl Running {
     fn start(words: &[String]) -> Self {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_serf"))
-            .args(words)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut stdout = BufReader::new(child.stdout.take().unwrap());
-        let (sender, lines) = mpsc::channel();
-        std::thread::spawn(move || {
-            let mut line = String::new();
-            while stdout.read_line(&mut line).unwrap() > 0 {
-                if sender.send(std::mem::take(&mut line)).is_err() {
-                    return;
-                }
-            }
-        });
-        Self { child, lines, seen: String::new() }
+        let mut command = Command::new(env!("CARGO_BIN_EXE_serf"));
+        let process = Launch::new(command.args(words)).output(Output::Pipes).start();
+        Self { process, seen: String::new() }
     }
 
     /// Reads on until a line holds `text`.
-    fn wait_for(&mut self, text: &str) {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            match self.lines.recv_timeout(left) {
-                Ok(line) => {
-                    self.seen.push_str(&without_time(&line));
-                    if line.contains(text) {
-                        return;
-                    }
-                }
-                Err(error) => panic!("no {text:?} ({error}) in:\n{}", self.seen),
-            }
-        }
-    }
-
-    fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(self.child.id().try_into().unwrap()), signal).unwrap();
+    fn read_until(&mut self, text: &str) {
+        let up_to_it = |stdout: &str| {
+            let lines = Vec::from_iter(stdout.split_inclusive('\n'));
+            let is_it = |&at: &usize| lines[at].contains(text) && lines[at].ends_with('\n');
+            let last = (self.seen.lines().count()..lines.len()).find(is_it)?;
+            Some(lines[..=last].iter().copied().map(without_time).collect::<String>())
+        };
+        assert!(self.process.poll_stdout(DEADLINE, |it| up_to_it(it).is_some()), "no {text:?}");
+        self.seen = up_to_it(&self.process.stdout()).unwrap();
     }
 
     /// Reads to the end: standard output, standard error and the status.
-    fn end(mut self) -> (String, String, i32) {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            match self.lines.recv_timeout(left) {
-                Ok(line) => self.seen.push_str(&without_time(&line)),
-                Err(mpsc::RecvTimeoutError::Disconnected) => break,
-                Err(mpsc::RecvTimeoutError::Timeout) => panic!("no end of:\n{}", self.seen),
-            }
-        }
-        let mut stderr = String::new();
-        self.child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
-        let status = self.child.wait().unwrap();
-        let killed = std::os::unix::process::ExitStatusExt::signal(&status).map(|n| -n);
-        let exit = status.code().or(killed).unwrap();
-        (std::mem::take(&mut self.seen), stderr, exit)
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+    fn end(self) -> (String, String, i32) {
+        let done = self.process.finish();
+        let exit = done.status.code().or(done.status.signal().map(|number| -number)).unwrap();
+        (done.stdout.split_inclusive('\n').map(without_time).collect(), done.stderr, exit)
     }
 }
 
@@ -240,7 +193,7 @@ fn banners() {
         let mut running = Running::start(&step.argv);
         if step.exit == -9 {
             let last = step.stdout.trim_end().lines().last().unwrap();
-            running.wait_for(last.rsplit("] ").next().unwrap());
+            running.read_until(last.rsplit("] ").next().unwrap());
             let seen = running.seen.clone();
             assert_eq!(settled(seen.trim_end()), settled(step.stdout.trim_end()), "{index}");
         } else {
@@ -266,12 +219,12 @@ fn signals() {
     ];
     for (step, signals) in steps.iter().zip(sent) {
         let mut running = Running::start(&step.argv);
-        running.wait_for("Received event: member-join");
+        running.read_until("Received event: member-join");
         for (index, &signal) in signals.iter().enumerate() {
             if index > 0 && signals[0] != SIGUSR1 {
-                running.wait_for("serf: EventMemberLeave");
+                running.read_until("serf: EventMemberLeave");
             }
-            running.signal(signal);
+            running.process.signal(signal);
         }
         let mut ended = running.end();
         if signals[0] == SIGUSR1 {
@@ -287,8 +240,8 @@ fn a_quit_signal_ends_the_process_at_once() {
     let world = World::new(7);
     let step = &world.steps("agent-signals")[8];
     let mut running = Running::start(&step.argv);
-    running.wait_for("Received event: member-join");
-    running.signal(Signal::SIGQUIT);
+    running.read_until("Received event: member-join");
+    running.process.signal(Signal::SIGQUIT);
     let (_, stderr, exit) = running.end();
     assert!(stderr.starts_with("SIGQUIT: quit\n"), "{stderr}");
     assert_eq!(exit, 2);
@@ -304,11 +257,11 @@ fn a_reload_takes_over_all_but_a_bad_level() {
     fs::create_dir(file.parent().unwrap()).unwrap();
     write(&file, r#"{"leave_on_terminate": true}"#);
     let mut running = Running::start(&step.argv);
-    running.wait_for("Received event: member-join");
+    running.read_until("Received event: member-join");
     write(&file, r#"{"log_level": "nope", "tags": {"v": "3"}}"#);
-    running.signal(Signal::SIGHUP);
-    running.wait_for("serf: EventMemberUpdate");
-    running.signal(Signal::SIGTERM);
+    running.process.signal(Signal::SIGHUP);
+    running.read_until("serf: EventMemberUpdate");
+    running.process.signal(Signal::SIGTERM);
     check(step, running.end());
 }
 
@@ -323,12 +276,12 @@ fn a_reload_that_fails_keeps_everything() {
     let words: Vec<String> =
         words.into_iter().chain([file.to_str().unwrap()]).map(str::to_owned).collect();
     let mut running = Running::start(&words);
-    running.wait_for("Received event: member-join");
+    running.read_until("Received event: member-join");
     fs::write(&file, r#"{"oops": 1}"#).unwrap();
-    running.signal(Signal::SIGHUP);
-    running.wait_for("==> Failed to reload configs");
+    running.process.signal(Signal::SIGHUP);
+    running.read_until("==> Failed to reload configs");
     assert!(running.seen.contains("* '' has invalid keys: oops\n"), "{}", running.seen);
-    running.signal(Signal::SIGTERM);
-    running.wait_for("==> Gracefully shutting down agent...");
+    running.process.signal(Signal::SIGTERM);
+    running.read_until("==> Gracefully shutting down agent...");
     assert_eq!(running.end().2, 0);
 }

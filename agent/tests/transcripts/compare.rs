@@ -1,6 +1,7 @@
 //! The one comparer of recorded and seen output: placeholders, what has no order, and which log records depend on time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 
 use regex::Regex;
 
@@ -45,12 +46,19 @@ pub(crate) fn compare(
     verdict.map_err(|why| format!("{why}\n--- expected\n{expected}\n--- seen\n{actual}\n---"))
 }
 
-fn regex(text: &str) -> Regex {
-    Regex::new(text).unwrap()
+/// Compiling takes far longer than matching, and most expressions return for every line or every look at a log.
+fn regex(text: &str) -> Arc<Regex> {
+    static COMPILED: Mutex<BTreeMap<String, Arc<Regex>>> = Mutex::new(BTreeMap::new());
+    if let Some(known) = COMPILED.lock().unwrap().get(text) {
+        return Arc::clone(known);
+    }
+    let new = Arc::new(Regex::new(text).unwrap());
+    COMPILED.lock().unwrap().insert(text.to_owned(), Arc::clone(&new));
+    new
 }
 
 /// The regular expression that an expected piece of text stands for.
-fn pattern(expected: &str, names: &Names) -> Regex {
+fn pattern(expected: &str, names: &Names) -> Arc<Regex> {
     let mut out = String::from("^(?s:");
     let expected = expected.replace(": {RESOLVER ERROR}", "{RESOLVER ERROR}");
     let mut rest = &*expected;
@@ -63,7 +71,7 @@ fn pattern(expected: &str, names: &Names) -> Regex {
     }
     out.push_str(&regex::escape(rest));
     out.push_str(")$");
-    Regex::new(&out).unwrap()
+    regex(&out)
 }
 
 fn meaning(holder: &str, names: &Names) -> Option<String> {
@@ -265,7 +273,7 @@ fn log(expected: &str, actual: &str, names: &Names) -> Result<(), String> {
 }
 
 fn records(want: &[Record], got: &[Record], names: &Names) -> Result<(), String> {
-    let patterns: Vec<(Regex, &Record)> =
+    let patterns: Vec<(Arc<Regex>, &Record)> =
         want.iter().map(|r| (pattern(&r.text, names), r)).collect();
     let mut left: Vec<&Record> = got.iter().collect();
     for (pattern, record) in &patterns {
@@ -302,7 +310,7 @@ fn distinct(expected: &str, actual: &str, names: &Names) -> Result<(), String> {
         text.lines().filter(|l| !l.is_empty()).map(str::to_owned).collect::<BTreeSet<_>>()
     };
     let (want, got) = (lines(expected), lines(actual));
-    let patterns: Vec<Regex> = want.iter().map(|w| pattern(w, names)).collect();
+    let patterns: Vec<Arc<Regex>> = want.iter().map(|w| pattern(w, names)).collect();
     for (line, pattern) in want.iter().zip(&patterns) {
         if may(line) != Some(May::Miss) && !got.iter().any(|g| pattern.is_match(g)) {
             return Err(format!("line missing: {line:?}"));

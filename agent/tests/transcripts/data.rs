@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers of tests fail as tests do")]
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use serde::Deserialize;
 
@@ -20,7 +21,7 @@ pub(crate) struct RecordedCase {
 }
 
 /// One command, or one run of an agent.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(crate) struct Step {
     pub(crate) argv: Vec<String>,
     pub(crate) env: BTreeMap<String, String>,
@@ -33,14 +34,16 @@ pub(crate) struct Step {
 /// `cli-files.json`: per case the files it was given and the further captures, by label in the order taken.
 pub(crate) type Files = BTreeMap<String, BTreeMap<String, Vec<String>>>;
 
-pub(crate) fn recorded() -> Recorded {
-    serde_json::from_str(include_str!("../data/cli.json")).unwrap()
+pub(crate) fn recorded() -> &'static Recorded {
+    static PARSED: LazyLock<Recorded> =
+        LazyLock::new(|| serde_json::from_str(include_str!("../data/cli.json")).unwrap());
+    &PARSED
 }
 
 /// The steps of one case.
 pub(crate) fn steps(case: &str) -> Vec<Step> {
-    let found = recorded().cases.into_iter().find(|recorded| recorded.case == case);
-    found.unwrap_or_else(|| panic!("a case {case}")).steps
+    let found = recorded().cases.iter().find(|recorded| recorded.case == case);
+    found.unwrap_or_else(|| panic!("a case {case}")).steps.clone()
 }
 
 pub(crate) fn files() -> Files {

@@ -6,17 +6,20 @@ use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::process::Command;
+use std::sync::{Arc, LazyLock, Mutex};
 use std::thread::sleep;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use nix::sys::signal::Signal;
 use uwasa_testkit::namespace;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::wait;
 
 use crate::acts::{Act, At, Case, Difference, Node};
 use crate::compare::{Names, Shape, compare};
 use crate::data::{RecordedCase, Step};
-use crate::stage::{Finished, Program, TIMEOUT, is_ours};
+use crate::stage::{self, Finished, TIMEOUT, is_ours};
 use crate::table::{DIFFERENCES, LOOSE, REMARKS};
 use crate::tolerance::Tolerance;
 
@@ -26,7 +29,7 @@ type Check<T = ()> = Result<T, String>;
 pub(crate) const KILLED: i32 = -9;
 
 struct Agent {
-    program: Program,
+    program: Process,
     argv: Vec<String>,
 }
 
@@ -109,11 +112,11 @@ impl Stage<'_> {
         let mut env = step.env.clone();
         env.extend(at.env.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())));
         let argv: Vec<String> = step.argv.iter().map(|a| self.expand(a)).collect();
-        let mut program = match self.case.frame == Some(number) {
+        let program = match self.case.frame == Some(number) {
             true => self.nodes.remove("frame").ok_or("no frame")?.program,
-            false => Program::start(&self.dir(), &argv, &env),
+            false => stage::start(&self.dir(), &argv, &env),
         };
-        self.perform(at.during, Some(&mut program))?;
+        self.perform(at.during, Some(&program))?;
         let Finished { stdout, stderr, exit } = self.expected(number, step);
         let shape = if matches!(step.argv.first().map(|a| &**a), Some("agent" | "monitor")) {
             Shape::Log
@@ -122,12 +125,12 @@ impl Stage<'_> {
         };
         let names = self.names(at.free);
         if exit == KILLED {
-            program.wait_stdout(TIMEOUT, |text| compare(shape, &stdout, text, &names).is_ok());
+            program.poll_stdout(TIMEOUT, |text| compare(shape, &stdout, text, &names).is_ok());
             sleep(Duration::from_millis(300));
             program.signal(Signal::SIGKILL);
         }
         let Finished { stdout: out, stderr: err, exit: status } =
-            program.finish(TIMEOUT).ok_or("does not end")?;
+            stage::finish(&program).ok_or("does not end")?;
         compare(shape, &stdout, &out, &names).map_err(|e| format!("stdout: {e}"))?;
         let shape = if stderr.contains("{INTERVAL}") { Shape::Metrics } else { Shape::Command };
         compare(shape, &stderr, &err, &names).map_err(|e| format!("stderr: {e}"))?;
@@ -144,8 +147,11 @@ impl Stage<'_> {
 
     /// What the recording says, with the deliberate differences of this project's program applied.
     fn expected(&self, number: usize, step: &Step) -> Finished {
-        let mut expected =
-            Finished { stdout: step.stdout.clone(), stderr: step.stderr.clone(), exit: step.exit };
+        let mut expected = Finished {
+            stdout: with_local_shell(&step.stdout),
+            stderr: step.stderr.clone(),
+            exit: step.exit,
+        };
         for (from, to) in LOOSE {
             expected.stdout = expected.stdout.replace(from, to);
         }
@@ -214,14 +220,14 @@ impl Stage<'_> {
         from_line(recorded, from.next().unwrap_or(""))
     }
 
-    fn perform(&mut self, acts: &[Act], mut step: Option<&mut Program>) -> Check {
+    fn perform(&mut self, acts: &[Act], step: Option<&Process>) -> Check {
         for act in acts {
-            self.act(act, step.as_deref_mut())?;
+            self.act(act, step)?;
         }
         Ok(())
     }
 
-    fn act(&mut self, act: &Act, step: Option<&mut Program>) -> Check {
+    fn act(&mut self, act: &Act, step: Option<&Process>) -> Check {
         match act {
             Act::Pause(ms) => sleep(Duration::from_millis(*ms)),
             Act::FreshInterval => fresh_interval(),
@@ -287,7 +293,7 @@ impl Stage<'_> {
             }
             Act::StartAs(node) => self.start(node),
             Act::NodeLine(name, text) => {
-                line(&mut self.node(name)?.program, text).map_err(|e| format!("{name}: {e}"))
+                line(&self.node(name)?.program, text).map_err(|e| format!("{name}: {e}"))
             }
             Act::Kill(name) => {
                 self.nodes.remove(name).map(drop).ok_or(format!("{name} does not run"))
@@ -296,7 +302,7 @@ impl Stage<'_> {
                 self.node(name)?.program.signal(Signal::SIGSTOP);
                 Ok(())
             }
-            Act::Exit(name, status) => match self.node(name)?.program.wait(TIMEOUT) {
+            Act::Exit(name, status) => match stage::exit(&self.node(name)?.program) {
                 Some(seen) if seen == *status => Ok(()),
                 seen => Err(format!("{name}: exit status {status} expected, {seen:?} seen")),
             },
@@ -329,16 +335,16 @@ impl Stage<'_> {
     }
 
     fn launch(&mut self, name: &'static str, argv: Vec<String>) -> Check {
-        let program = Program::start(&self.dir(), &argv, &BTreeMap::new());
+        let program = stage::start(&self.dir(), &argv, &BTreeMap::new());
         self.nodes.insert(name, Agent { program, argv });
-        line(&mut self.node(name)?.program, "==> Log data will now stream in")
+        line(&self.node(name)?.program, "==> Log data will now stream in")
             .map_err(|e| format!("{name}: {e}"))
     }
 
     fn run(&self, argv: &[&str]) -> Check<Finished> {
         let argv: Vec<String> = argv.iter().map(|a| self.expand(a)).collect();
-        let program = Program::start(&self.dir(), &argv, &BTreeMap::new());
-        program.finish(TIMEOUT).ok_or_else(|| format!("serf {} does not end", argv.join(" ")))
+        let program = stage::start(&self.dir(), &argv, &BTreeMap::new());
+        stage::finish(&program).ok_or_else(|| format!("serf {} does not end", argv.join(" ")))
     }
 
     fn succeed(&self, argv: &[&str]) -> Check<Finished> {
@@ -351,17 +357,12 @@ impl Stage<'_> {
     }
 
     fn until(&self, argv: &[&str], good: impl Fn(&Finished) -> bool) -> Check {
-        let deadline = Instant::now() + 2 * TIMEOUT;
-        loop {
-            let finished = self.run(argv)?;
-            if good(&finished) {
-                return Ok(());
-            }
-            if Instant::now() > deadline {
-                return Err(format!("serf {} still says {}", argv.join(" "), finished.stdout));
-            }
-            sleep(Duration::from_millis(200));
-        }
+        // The outer error is retried; the inner one, of a command that does not end, is final.
+        let last = wait::poll(2 * TIMEOUT, || match self.run(argv) {
+            Ok(finished) if !good(&finished) => Err(finished.stdout),
+            ended => Ok(ended),
+        });
+        last.map_err(|stdout| format!("serf {} still says {stdout}", argv.join(" ")))?.map(drop)
     }
 
     fn members(&mut self, name: &str, expected: &[(&str, &str)]) -> Check {
@@ -390,10 +391,10 @@ impl Stage<'_> {
             handler(&n30.program, Signal::SIGINT)?;
             sleep(Duration::from_millis(1500));
         } else {
-            line(&mut n30.program, "agent: Received event: member-join")?;
+            line(&n30.program, "agent: Received event: member-join")?;
         }
         n30.program.signal(Signal::SIGINT);
-        n30.program.wait(TIMEOUT).ok_or("does not end")?;
+        stage::exit(&n30.program).ok_or("does not end")?;
         self.nodes.remove("n30");
         let mut text = String::new();
         let mut buffer = [0; 2048];
@@ -416,8 +417,8 @@ impl Stage<'_> {
     }
 }
 
-fn line(program: &mut Program, text: &str) -> Check {
-    if program.wait_stdout(TIMEOUT, |out| out.contains(text)) {
+fn line(program: &Process, text: &str) -> Check {
+    if program.poll_stdout(TIMEOUT, |out| out.contains(text)) {
         Ok(())
     } else {
         Err(format!("{text:?} does not come; so far:\n{}", program.stdout()))
@@ -430,24 +431,25 @@ fn fresh_interval() {
     }
 }
 
-fn handler(program: &Program, signal: Signal) -> Check {
-    wait_for(&format!("a handler for {signal}"), || program.handles(signal).then_some(()))
+fn handler(program: &Process, signal: Signal) -> Check {
+    let is_installed = wait::poll(TIMEOUT, || stage::handles(program, signal));
+    if is_installed { Ok(()) } else { Err(format!("a handler for {signal} does not come")) }
 }
 
 fn accept(listener: &TcpListener) -> Check<TcpStream> {
     listener.set_nonblocking(true).map_err(|e| e.to_string())?;
-    wait_for("a connection", || listener.accept().ok().map(|(stream, _)| stream))
+    let accepted = wait::poll(TIMEOUT, || listener.accept());
+    accepted.map(|(stream, _)| stream).map_err(|e| format!("a connection does not come: {e}"))
 }
 
-fn wait_for<T>(what: &str, ask: impl Fn() -> Option<T>) -> Check<T> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        match ask() {
-            Some(answer) => return Ok(answer),
-            None if Instant::now() > deadline => return Err(format!("{what} does not come")),
-            None => sleep(Duration::from_millis(10)),
-        }
-    }
+/// The recordings have the wording of dash for a script that is missing; this machine's shell may have another.
+fn with_local_shell(recorded: &str) -> String {
+    const DASH: &str = "/bin/sh: 1: /nonexistent/script: not found\n";
+    static LOCAL: LazyLock<String> = LazyLock::new(|| {
+        let mut shell = Command::new("/bin/sh");
+        Process::start(shell.args(["-c", "/nonexistent/script"]).env_clear()).finish().stderr
+    });
+    recorded.replace(DASH, &LOCAL)
 }
 
 fn from_line(text: &str, marker: &str) -> String {

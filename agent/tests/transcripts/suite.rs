@@ -21,7 +21,7 @@ pub(crate) fn run() -> ExitCode {
     arguments.test_threads = Some(arguments.test_threads.unwrap_or(threads).min(threads));
     // Trials start in this order. The longest come first: RPC conversations, then the cases with the most agents.
     let mut trials = rpc::trials(private);
-    let mut cases: Vec<_> = data::recorded().cases.into_iter().enumerate().collect();
+    let mut cases: Vec<_> = data::recorded().cases.iter().enumerate().collect();
     cases.sort_by_key(|(_, case)| {
         Reverse(table::cases().find(|c| c.name == case.case).map(|setup| setup.cluster.len()))
     });
@@ -56,11 +56,11 @@ fn trial(
     Trial::test(name, move || {
         let mut played = Ok(());
         for _ in 0..ATTEMPTS {
-            let recorded = data::recorded().cases.swap_remove(number);
+            let recorded = &data::recorded().cases[number];
             let files = data::files().remove(setup.name).unwrap_or_default();
             let steps = steps.clone();
             played = stage::in_private_network(private, move || {
-                play::play(setup, &recorded, &files, &steps)
+                play::play(setup, recorded, &files, &steps)
             });
             match &played {
                 Ok(()) => return Ok(()),
@@ -76,7 +76,7 @@ fn trial(
 }
 
 fn every_case_is_run_or_listed() -> Result<(), Failed> {
-    let recorded: Vec<String> = data::recorded().cases.into_iter().map(|c| c.case).collect();
+    let recorded: Vec<String> = data::recorded().cases.iter().map(|c| c.case.clone()).collect();
     let listed = |name: &str| {
         table::cases().filter(|c| c.name == name).count()
             + table::NOT_RUN.iter().filter(|(n, reason)| *n == name && !reason.is_empty()).count()
@@ -99,7 +99,7 @@ fn every_case_is_run_or_listed() -> Result<(), Failed> {
 fn is_recorded(difference: &acts::Difference) -> bool {
     let has = |text: &String| text.contains(difference.from);
     let captured = data::files().remove(difference.case).unwrap_or_default();
-    let cases = data::recorded().cases;
+    let cases = &data::recorded().cases;
     let case = cases.iter().find(|c| c.case == difference.case);
     let step = case.and_then(|c| c.steps.get(difference.step));
     step.is_some_and(|s| has(&s.stdout) || has(&s.stderr))
@@ -108,7 +108,7 @@ fn is_recorded(difference: &acts::Difference) -> bool {
 
 /// What may vary has been recorded, what only we have has not: otherwise the entry hides something else.
 fn every_tolerance_has_a_use() -> Result<(), Failed> {
-    let cases = data::recorded().cases;
+    let cases = &data::recorded().cases;
     let steps = cases.iter().flat_map(|c| &c.steps).flat_map(|s| [&s.stdout, &s.stderr]);
     let captures = data::files();
     let texts: Vec<&String> =

@@ -207,6 +207,8 @@ async fn a_client_that_never_reads_is_given_up() {
 
 #[tokio::test]
 async fn idle_connections_do_not_matter() {
+    // Under a low limit, these connections would also leave no descriptors to the other tests of this process.
+    uwasa_platform_runtime::limits::raise_open_files().unwrap();
     let (server, addr) = start("", Double::default()).await;
     let mut idle = Vec::new();
     for number in 0..2_000 {

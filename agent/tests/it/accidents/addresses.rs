@@ -1,7 +1,9 @@
 //! Which address is advertised, on machines with the cards that people have: the same as Serf's, and one that works.
 
+use uwasa_testkit::wait::wait_for;
+
 use crate::accidents::hosts::{Lan, on_own_network};
-use crate::world::{Kind, has_peer, wait_for};
+use crate::world::{Kind, has_peer};
 
 /// A machine by its cards, and the address that Serf 0.9.4 advertises there when it is not told any.
 ///
@@ -178,10 +180,10 @@ fn advertised(lan: &Lan, name: &str, setup: &Setup, kind: Kind) -> String {
     for line in setup.then {
         machine.does(&format!("ip {line}"));
     }
-    let mut agent = machine.agent(kind, &["-node=x"]);
+    let agent = machine.agent(kind, &["-node=x"]);
     wait_for(setup.about, || {
-        if agent.ended().is_some() {
-            let shown = agent.shown();
+        if agent.status().is_some() {
+            let shown = agent.stdout();
             assert!(shown.contains("No private IP address found"), "{}: {shown}", setup.about);
             return Ok("none".to_owned());
         }
@@ -195,8 +197,7 @@ fn advertised(lan: &Lan, name: &str, setup: &Setup, kind: Kind) -> String {
 
 #[test]
 fn the_advertised_address_is_serf_s_on_every_machine() {
-    let test = "the_advertised_address_is_serf_s_on_every_machine";
-    let kinds: &[Kind] = if has_peer(test) { &[Kind::Ours, Kind::Peer] } else { &[Kind::Ours] };
+    let kinds: &[Kind] = if has_peer() { &[Kind::Ours, Kind::Peer] } else { &[Kind::Ours] };
     on_own_network(move |lan| {
         let mut wrong = Vec::new();
         for (number, setup) in SETUPS.iter().enumerate() {
@@ -248,9 +249,9 @@ fn hosts_with_a_container_engine_form_a_cluster() {
 fn a_machine_with_a_public_address_only_is_told_what_to_do() {
     on_own_network(|lan| {
         let host = lan.host("h", "8.8.8.8/24");
-        let mut agent = host.agent(Kind::Ours, &["-node=x"]);
-        assert_eq!(agent.ends(), Some(1));
-        assert!(agent.shown().contains("start with -advertise=8.8.8.8"), "{}", agent.shown());
+        let agent = host.agent(Kind::Ours, &["-node=x"]);
+        assert_eq!(agent.wait().code(), Some(1));
+        assert!(agent.stdout().contains("start with -advertise=8.8.8.8"), "{}", agent.stdout());
     });
 }
 
@@ -271,8 +272,8 @@ fn discovery_asks_on_the_card_of_the_bound_address() {
             hosts[number - 1].agent(Kind::Ours, &[&words[0], &words[1], "-discover=demo"])
         });
         for agent in &agents {
-            agent.shows("EventMemberJoin: n1 10.1.0.1");
-            agent.shows("EventMemberJoin: n2 10.1.0.2");
+            agent.wait_for_stdout("EventMemberJoin: n1 10.1.0.1");
+            agent.wait_for_stdout("EventMemberJoin: n2 10.1.0.2");
         }
     });
 }
@@ -282,19 +283,18 @@ const NEW_LEASE: &str = "ip addr del 10.0.0.2/24 dev eth0; ip addr add 10.0.0.9/
 
 #[test]
 fn an_agent_follows_its_machine_to_a_new_address() {
-    let test = "an_agent_follows_its_machine_to_a_new_address";
-    let peer = has_peer(test);
+    let peer = has_peer();
     on_own_network(move |lan| {
         let (seed, moving) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
         let other = lan.host("h3", "10.0.0.3/24");
         let first = seed.agent(Kind::Ours, &["-node=seed"]);
-        first.shows("Serf agent starting");
+        first.wait_for_stdout("Serf agent starting");
         let kind = if peer { Kind::Peer } else { Kind::Ours };
         let _other = other.agent(kind, &["-node=other", "-join=10.0.0.1"]);
         let agent = moving.agent(Kind::Ours, &["-node=moving", "-retry-join=10.0.0.1"]);
-        first.shows("EventMemberJoin: moving 10.0.0.2");
+        first.wait_for_stdout("EventMemberJoin: moving 10.0.0.2");
         moving.does(NEW_LEASE);
-        agent.shows("now advertising 10.0.0.9:7946");
+        agent.wait_for_stdout("now advertising 10.0.0.9:7946");
         for host in [&seed, &other] {
             wait_for("the new address", || {
                 let said = host.serf(&["members", "-name=moving", "-status=alive"]);
@@ -309,12 +309,12 @@ fn an_agent_on_a_named_interface_listens_on_its_new_address() {
     on_own_network(|lan| {
         let host = lan.host("h", "10.0.0.2/24");
         let agent = host.agent(Kind::Ours, &["-node=x", "-iface=eth0"]);
-        agent.shows("Serf agent starting");
+        agent.wait_for_stdout("Serf agent starting");
         host.does(NEW_LEASE);
-        agent.shows("now advertising 10.0.0.9:7946");
+        agent.wait_for_stdout("now advertising 10.0.0.9:7946");
         let other = lan.host("other", "10.0.0.3/24");
         let joined = other.agent(Kind::Ours, &["-node=other", "-join=10.0.0.9"]);
-        joined.shows("Serf agent running!");
+        joined.wait_for_stdout("Serf agent running!");
     });
 }
 
@@ -323,13 +323,13 @@ fn an_agent_whose_cable_is_pulled_accuses_nobody() {
     on_own_network(|lan| {
         let (seed, host) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
         let first = seed.agent(Kind::Ours, &["-node=seed", "-profile=local"]);
-        first.shows("Serf agent starting");
+        first.wait_for_stdout("Serf agent starting");
         let words = ["-node=x", "-profile=local", "-retry-join=10.0.0.1"];
         let agent = host.agent(Kind::Ours, &words);
-        agent.shows("EventMemberJoin: seed");
+        agent.wait_for_stdout("EventMemberJoin: seed");
         host.does("ip addr del 10.0.0.2/24 dev eth0");
         // Longer than a suspicion takes in this profile.
-        agent.shows_times("Failed to send ping", 6);
+        agent.wait_for_stdout_times("Failed to send ping", 6);
         assert!(host.serf(&["members", "-status=alive"]).stdout.contains("seed"));
     });
 }

@@ -1,8 +1,10 @@
 //! Commands that were understood otherwise than they were meant.
 
+use uwasa_testkit::wait::wait_for;
+
 use crate::accidents::hosts::on_own_network;
 use crate::world::Kind::Ours;
-use crate::world::{Said, Wire, World, wait_for};
+use crate::world::{Said, Wire, World};
 
 /// The first words of the lines.
 fn names(text: &str) -> Vec<&str> {

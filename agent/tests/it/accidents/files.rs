@@ -7,13 +7,13 @@ use std::path::Path;
 use nix::sys::signal::Signal;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 use uwasa_testkit::namespace;
+use uwasa_testkit::wait::wait_for;
 
-use crate::accidents::hosts::on_own_network;
-use crate::world::{Agent, KEY, KEY_2, Kind::Ours, Wire, World, at_once, wait_for};
+use crate::world::{Agent, KEY, KEY_2, Kind::Ours, Wire, World, at_once};
 
 fn reload(agent: &Agent, times: usize) {
     agent.signal(Signal::SIGHUP);
-    agent.terminal.shows_times("==> Reloading configuration...\n", times);
+    agent.process.wait_for_stdout_times("==> Reloading configuration...\n", times);
 }
 
 /// Reloads are heard in turn: when a second one has changed something, the first one is over.
@@ -42,13 +42,13 @@ fn a_reload_reads_the_tags_file_and_never_empties_it() {
     reload(&agent, 1);
     world.write("tags.json", r#"{"role": "web", "by": "hand"}"#);
     reload(&agent, 2);
-    agent.terminal.shows(" [INFO] agent: Restored 2 tag(s) from ");
+    agent.process.wait_for_stdout(" [INFO] agent: Restored 2 tag(s) from ");
     agent.sees_tags("a", &[("by", "hand"), ("role", "web")]);
     assert!(kept.contains("web"), "{kept}");
     // A mistake changes nothing, and a file that is gone comes back.
     world.write("tags.json", "{role: web}");
     reload(&agent, 3);
-    agent.terminal.shows("==> Failed to update tags: Failed to decode tags file: ");
+    agent.process.wait_for_stdout("==> Failed to update tags: Failed to decode tags file: ");
     fs::remove_file(&file).expect("a file");
     reload(&agent, 4);
     wait_for("the tags file", || {
@@ -84,14 +84,14 @@ fn own_files_in_the_folder_of_configuration_are_no_configuration() {
     let spec =
         || world.agent(Ours, "a").keyring_file(keys.clone()).with("-config-dir").with(&folder);
     let mut agent = spec().start();
-    assert!(agent.terminal.shown().contains("Encrypted: true\n"));
+    assert!(agent.process.stdout().contains("Encrypted: true\n"));
     agent.does(&["tags", "-set", "role=web"]);
     agent.halt();
     let agent = spec().start();
     agent.sees_tags("a", &[("role", "web")]);
     reload(&agent, 1);
     agent.does(&["tags", "-set", "after=reload"]);
-    assert!(!agent.terminal.shown().contains("Failed to reload"), "{}", agent.terminal.shown());
+    assert!(!agent.process.stdout().contains("Failed to reload"), "{}", agent.process.stdout());
 }
 
 /// Installs a key, as the operator is told about it.
@@ -102,7 +102,7 @@ fn install(agent: &Agent, key: &str) -> String {
 
 #[test]
 fn a_keyring_that_is_mounted_or_shared_stays_its_owner_s() {
-    on_own_network(|_| {
+    namespace::isolate_or_skip(|| {
         let world = World::new(Wire::Plain);
         let secret = world.write("secret", &format!("[\"{KEY}\"]"));
         std::os::unix::fs::chown(&secret, Some(4_321), Some(4_321)).expect("root may");
@@ -125,7 +125,7 @@ fn a_keyring_that_is_mounted_or_shared_stays_its_owner_s() {
 
 #[test]
 fn a_key_that_cannot_be_stored_is_not_used() {
-    on_own_network(|_| {
+    namespace::isolate_or_skip(|| {
         let world = World::new(Wire::Plain);
         let disk = full_disk(&world);
         let file = disk.join("keyring.json");
@@ -157,7 +157,7 @@ fn fill(disk: &Path) {
 
 #[test]
 fn a_snapshot_torn_by_a_full_disk_is_mended_when_there_is_room() {
-    on_own_network(|_| {
+    namespace::isolate_or_skip(|| {
         let world = World::new(Wire::Plain);
         let disk = full_disk(&world);
         let file = disk.join("snapshot");
@@ -166,13 +166,13 @@ fn a_snapshot_torn_by_a_full_disk_is_mended_when_there_is_room() {
         fill(&disk);
         let agent = world.agent(Ours, "a").with("-snapshot").with(&file).start();
         let refused = " [ERR] serf: Failed to update snapshot: no space left on device";
-        agent.terminal.shows(refused);
+        agent.process.wait_for_stdout(refused);
         fs::remove_file(disk.join("filler")).expect("a file");
         wait_for("the whole snapshot", || {
             let text = fs::read_to_string(&file).expect("a snapshot");
             if text.starts_with("alive: a ") && text.ends_with('\n') { Ok(()) } else { Err(text) }
         });
-        agent.terminal.shows("serf: Snapshot writes have recovered");
+        agent.process.wait_for_stdout("serf: Snapshot writes have recovered");
     });
 }
 
@@ -227,6 +227,6 @@ fn keys_that_a_killed_agent_left_are_removed() {
     let left = world.write(&format!("keys.json.{}.tmp", gone.id()), &secret);
     let busy = world.write(&format!("keys.json.{}.tmp", std::process::id()), &secret);
     let agent = world.agent(Ours, "a").keyring_file(keys).start();
-    agent.terminal.shows(&format!(" [INFO] agent: Removed {}, left by ", left.display()));
+    agent.process.wait_for_stdout(&format!(" [INFO] agent: Removed {}, left by ", left.display()));
     assert!(!left.exists() && busy.exists());
 }

@@ -6,25 +6,30 @@ use std::process::Command;
 
 use tempfile::TempDir;
 use uwasa_testkit::namespace;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::program::{Installed, path_with};
 
-use crate::world::{Kind, Said, Terminal, run};
+use crate::world::{Kind, Said, run};
 
 /// A network of a test's own. What the thread of the test starts is in it; all of it ends with that thread.
 pub(crate) struct Lan {
     folder: TempDir,
+    ip: Installed,
 }
 
 /// Runs a test with a private network and private mounts.
 pub(crate) fn on_own_network(test: impl FnOnce(&Lan) + Send) {
-    namespace::isolate_or_skip(|| test(&Lan { folder: tempfile::tempdir().expect("a directory") }));
+    namespace::with_ip_or_skip(|ip| {
+        test(&Lan { folder: tempfile::tempdir().expect("a directory"), ip })
+    });
 }
 
 impl Lan {
     /// Runs a line of shell in the network that holds the switches; it must succeed.
     pub(crate) fn does(&self, line: &str) -> String {
         let mut shell = Command::new("sh");
-        shell.args(["-ec", line]).current_dir(self.folder());
-        run(self.folder(), shell).well()
+        shell.args(["-ec", line]).current_dir(self.folder()).env("PATH", path_with([&self.ip]));
+        run(shell).well()
     }
 
     /// A machine without cards but its loopback device.
@@ -66,22 +71,29 @@ impl Machine<'_> {
 
     /// Runs a line of shell on this machine; it must succeed.
     pub(crate) fn does(&self, line: &str) -> String {
-        run(self.lan.folder(), self.command("sh", &["-ec", line])).well()
+        self.does_with(&[], line)
+    }
+
+    /// The same for a line that calls other optional programs than `ip`.
+    pub(crate) fn does_with(&self, programs: &[Installed], line: &str) -> String {
+        let mut shell = self.command("sh", &["-ec", line]);
+        shell.env("PATH", path_with(programs.iter().chain([&self.lan.ip])));
+        run(shell).well()
     }
 
     /// Starts an agent with nothing but these words.
-    pub(crate) fn agent(&self, kind: Kind, words: &[&str]) -> Terminal {
+    pub(crate) fn agent(&self, kind: Kind, words: &[&str]) -> Process {
         let words: Vec<&str> = [&["agent"], words].concat();
-        Terminal::open(self.lan.folder(), self.command(kind.program(), &words))
+        Process::start(&mut self.command(kind.program(), &words))
     }
 
     /// Runs a command of ours against the agent of this machine.
     pub(crate) fn serf(&self, words: &[&str]) -> Said {
-        run(self.lan.folder(), self.command(Kind::Ours.program(), words))
+        run(self.command(Kind::Ours.program(), words))
     }
 
     fn command(&self, program: impl AsRef<OsStr>, words: &[&str]) -> Command {
-        let mut command = Command::new("ip");
+        let mut command = self.lan.ip.command();
         // `ip` becomes the program: signals reach it.
         command.args(["netns", "exec", &self.name]).arg(program).args(words);
         command.env_remove("SERF_RPC_ADDR").env_remove("SERF_RPC_AUTH");

@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
-use crate::world::{Agent, Kind, Wire, World, has_peer, wait_for};
+use uwasa_testkit::wait::wait_for;
+
+use crate::world::{Agent, Kind, Wire, World, has_peer};
 
 /// Waits until an agent shows a member alive at an address.
 fn finds(agent: &Agent, name: &str, ip: IpAddr) {
@@ -29,7 +31,7 @@ fn replaced_pods_keep_running(kind: Kind) {
         for observer in [&first, &stay[0], &stay[1], pod] {
             finds(observer, name, pod.ip);
         }
-        pod.terminal.shows(&format!("Nobody answers for '{name}' at "));
+        pod.process.wait_for_stdout(&format!("Nobody answers for '{name}' at "));
     }
 }
 
@@ -40,7 +42,7 @@ fn a_node_lost_the_vote_against_its_own_past() {
 
 #[test]
 fn a_node_lost_the_vote_against_its_own_past_among_members_of_go() {
-    if has_peer("a_node_lost_the_vote_against_its_own_past_among_members_of_go") {
+    if has_peer() {
         replaced_pods_keep_running(Kind::Peer);
     }
 }
@@ -49,11 +51,11 @@ fn a_node_lost_the_vote_against_its_own_past_among_members_of_go() {
 fn two_clones_both_stopped() {
     let world = World::new(Wire::Plain);
     let first = world.agent(Kind::Ours, "vm").start();
-    let mut clone = world.agent(Kind::Ours, "vm").joining(&first).launch();
+    let clone = world.agent(Kind::Ours, "vm").joining(&first).launch();
     // Nobody knows either better, so the one with the higher address goes, with a status that has it started again.
-    assert_eq!(clone.terminal.ends(), Some(1));
-    clone.terminal.shows("minority in name conflict resolution, quitting");
-    first.terminal.shows("in name conflict resolution [0 / 0]");
+    assert_eq!(clone.process.wait().code(), Some(1));
+    clone.process.wait_for_stdout("minority in name conflict resolution, quitting");
+    first.process.wait_for_stdout("in name conflict resolution [0 / 0]");
     assert_eq!(first.status_of("vm"), "alive");
 }
 

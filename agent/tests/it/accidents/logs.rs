@@ -4,8 +4,10 @@ use std::io::{Read as _, Write as _};
 use std::net::{TcpStream, UdpSocket};
 use std::time::Duration;
 
+use uwasa_testkit::wait::wait_for;
+
 use crate::accidents::hosts::on_own_network;
-use crate::world::{Kind, Wire, World, wait_for};
+use crate::world::{Kind, Wire, World};
 
 /// What others write into names and tags to be taken for something else.
 const FORGED: &str =
@@ -21,7 +23,7 @@ fn names_and_tags_of_others_forge_no_lines() {
     forger.does(&["event", FORGED]);
 
     let log = wait_for("the event stands in the log", || {
-        let log = one.terminal.shown();
+        let log = one.process.stdout();
         if log.contains("Received event: user-event: x") { Ok(log) } else { Err(log) }
     });
     let forged = |line: &str| line.starts_with("    2026/01/02") || line.contains(['\u{1b}', '\r']);
@@ -42,7 +44,7 @@ fn garbage_is_blamed_on_whoever_sent_it() {
         let victim = lan.host("victim", "10.0.0.1/24");
         lan.does("ip addr add 10.0.0.8/24 dev switch; ip addr add 10.0.0.9/24 dev switch");
         let agent = victim.agent(Kind::Ours, &["-node=victim", "-log-level=debug"]);
-        agent.shows("Received event: member-join");
+        agent.wait_for_stdout("Received event: member-join");
 
         let datagrams = UdpSocket::bind("10.0.0.8:0").unwrap();
         let mut stream = TcpStream::connect("10.0.0.1:7946").unwrap();
@@ -53,10 +55,13 @@ fn garbage_is_blamed_on_whoever_sent_it() {
         datagrams.send_to(b"\x0b\x81\xa5SeqNo\x01", "10.0.0.1:7946").unwrap();
         datagrams.send_to(b"hello", "10.0.0.1:7946").unwrap();
 
-        agent.shows(&format!("[ERR] memberlist: Received invalid msgType (71) from={from}\n"));
+        agent.wait_for_stdout(&format!(
+            "[ERR] memberlist: Received invalid msgType (71) from={from}\n"
+        ));
         let sender = datagrams.local_addr().unwrap();
-        let log =
-            agent.shows(&format!("[ERR] memberlist: msg type (104) not supported from={sender}\n"));
+        let log = agent.wait_for_stdout(&format!(
+            "[ERR] memberlist: msg type (104) not supported from={sender}\n"
+        ));
         assert_eq!(log.matches(&format!("from={sender}")).count(), 1, "{log}");
     });
 }
@@ -67,11 +72,11 @@ fn a_network_that_is_gone_is_told() {
         let (here, there) = (lan.host("here", "10.0.0.1/24"), lan.host("there", "10.0.0.2/24"));
         let agent = here.agent(Kind::Ours, &["-node=here"]);
         let other = there.agent(Kind::Ours, &["-node=there", "-retry-join=10.0.0.1"]);
-        agent.shows("EventMemberJoin: there 10.0.0.2");
-        other.shows("EventMemberJoin: here 10.0.0.1");
+        agent.wait_for_stdout("EventMemberJoin: there 10.0.0.2");
+        other.wait_for_stdout("EventMemberJoin: here 10.0.0.1");
         here.does("ip link set eth0 down");
         let gone = "write udp 10.0.0.1:7946->10.0.0.2:7946: sendto: network is unreachable\n";
-        agent.shows(&format!("[ERR] memberlist: Failed to send ping: {gone}"));
+        agent.wait_for_stdout(&format!("[ERR] memberlist: Failed to send ping: {gone}"));
     });
 }
 
@@ -96,6 +101,6 @@ fn a_telemetry_server_that_moved_is_found() {
         lan.does("sed s/10.0.0.8/10.0.0.9/ hosts > new; cat new > hosts");
         drop(before);
         after.recv(&mut [0; 2_000]).expect("figures at the new address");
-        agent.shows("Telemetry server stats.example:8125 is at 10.0.0.9:8125 now");
+        agent.wait_for_stdout("Telemetry server stats.example:8125 is at 10.0.0.9:8125 now");
     });
 }

@@ -1,6 +1,8 @@
 //! What an agent knows and says after a restart.
 
-use crate::world::{Kind, Wire, World, wait_for};
+use uwasa_testkit::wait::wait_for;
+
+use crate::world::{Kind, Wire, World};
 
 fn snapshot(world: &World) -> std::ffi::OsString {
     format!("-snapshot={}", world.path("snapshot").display()).into()
@@ -19,7 +21,7 @@ fn killed_right_after_an_event_it_does_not_handle_it_again() {
     }
     b.halt();
     let again = world.agent(Kind::Ours, "b").at(b.ip).with(kept()).recording().start();
-    again.terminal.shows("[INFO] serf: Re-joined to previously known node: ");
+    again.process.wait_for_stdout("[INFO] serf: Re-joined to previously known node: ");
     a.does(&["event", "-coalesce=false", "four"]);
     for name in ["four", "one", "two", "three"] {
         again.hears(name, 1);

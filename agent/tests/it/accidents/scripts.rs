@@ -2,7 +2,12 @@
 
 use std::process::Command;
 
-use crate::world::{Agent, Kind, Terminal, Wire, World, run, wait_for};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::wait::wait_for;
+
+use crate::world::{Agent, Kind, Wire, World};
 
 /// An agent whose log has the usual level.
 fn agent(world: &World, handlers: &[&str]) -> Agent {
@@ -15,10 +20,9 @@ fn agent(world: &World, handlers: &[&str]) -> Agent {
 
 /// Ends the processes whose numbers scripts have noted.
 fn end_all(world: &World, notes: &str) {
-    let numbers = world.read(notes);
-    let mut command = Command::new("kill");
-    command.args(numbers.split_whitespace());
-    run(world.folder(), command).well();
+    for number in world.read(notes).split_whitespace() {
+        kill(Pid::from_raw(number.parse().expect("a PID")), Signal::SIGTERM).expect("it runs");
+    }
 }
 
 #[test]
@@ -51,13 +55,15 @@ fn the_log_says_what_a_failed_script_complained_of() {
         &["user:x=printf 'no such config\\n\\033[2Jsecond' >&2; exit 3", "user:y=kill -9 $$"],
     );
     agent.does(&["event", "x"]);
-    let log = agent.terminal.shows("exit status 3\n");
+    let log = agent.process.wait_for_stdout("exit status 3\n");
     assert!(!log.contains("script output"), "{log}");
-    agent
-        .terminal
-        .shows("[ERR] agent: The failed script wrote: no such config\n\\u001b[2Jsecond\n");
+    agent.process.wait_for_stdout(
+        "[ERR] agent: The failed script wrote: no such config\n\\u001b[2Jsecond\n",
+    );
     agent.does(&["event", "y"]);
-    agent.terminal.shows("[ERR] agent: Error invoking script 'kill -9 $$': signal: killed\n");
+    agent
+        .process
+        .wait_for_stdout("[ERR] agent: Error invoking script 'kill -9 $$': signal: killed\n");
 }
 
 #[test]
@@ -75,11 +81,13 @@ fn an_answer_is_as_long_as_configured_and_what_is_cut_is_told() {
     let cut = answered("25000");
     assert!((19_900..20_000).contains(&cut), "{cut}");
     let kept = cut + "[too long: 25000 bytes, start cut off]\n".len();
-    agent.terminal.shows(&format!("generated 25000 bytes of output, truncated to {kept}\n"));
+    agent
+        .process
+        .wait_for_stdout(&format!("generated 25000 bytes of output, truncated to {kept}\n"));
 
     let other = world.agent(Kind::Ours, "b").handler("query=head -c 2000 /dev/zero").start();
     other.does(&["query", "-timeout=2s", "x"]);
-    other.terminal.shows("[WARN] agent: response is 204");
+    other.process.wait_for_stdout("[WARN] agent: response is 204");
 }
 
 #[test]
@@ -93,8 +101,8 @@ fn scripts_inherit_nothing_that_is_the_agents_own() {
     let mut command = Command::new("bash");
     command.args(["-c", line]).arg(Kind::Ours.program()).args(["agent", "-node=a", handler]);
     command.args([format!("-bind={ip}"), format!("-rpc-addr={ip}:7373")]);
-    let agent = Terminal::open(world.folder(), command);
-    let log = agent.shows("The failed script wrote");
+    let agent = Process::start(&mut command);
+    let log = agent.wait_for_stdout("The failed script wrote");
     // Numbers 32 and 33 belong to the C library, which ignores them in what it starts.
     let log = log.replace("000000180000000", "000000000000000");
     let nothing = "0".repeat(16);

@@ -9,13 +9,15 @@ use hickory_proto::op::{Message, MessageType};
 use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{RData, Record, RecordType};
 use uwasa_testkit::namespace;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::wait::wait_for;
 
 use crate::accidents::hosts::{Lan, Machine, on_own_network};
-use crate::world::{Kind, Terminal, wait_for};
+use crate::world::Kind;
 
-fn agent(machine: &Machine<'_>, words: &[&str]) -> Terminal {
+fn agent(machine: &Machine<'_>, words: &[&str]) -> Process {
     let agent = machine.agent(Kind::Ours, words);
-    agent.shows("agent running");
+    agent.wait_for_stdout("agent running");
     agent
 }
 
@@ -42,7 +44,7 @@ fn a_seed_that_is_a_moment_late_does_not_cost_an_interval() {
     on_own_network(|lan| {
         let (one, two) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
         let early = agent(&two, &["-node=early", "-retry-join=10.0.0.1", "-retry-interval=1h"]);
-        early.shows("retrying in 1s");
+        early.wait_for_stdout("retrying in 1s");
         let _late = agent(&one, &["-node=late"]);
         sees(&two, "late");
     });
@@ -70,7 +72,7 @@ fn a_name_is_looked_up_again_when_its_machine_was_replaced() {
         let hosts = [1, 2, 3, 4].map(|n| lan.host(&format!("h{n}"), &format!("10.0.0.{n}/24")));
         let [one, two, three, four] = &hosts;
         lead_to(lan, "10.0.0.1");
-        let mut first = agent(one, &["-node=first"]);
+        let first = agent(one, &["-node=first"]);
         let _worker =
             agent(two, &["-node=worker", "-retry-join=seed.example", "-retry-interval=1s"]);
         sees(two, "first");
@@ -91,7 +93,7 @@ fn an_agent_that_reached_only_itself_goes_on() {
         let (one, two) = (lan.host("h1", "10.0.0.1/24"), lan.host("h2", "10.0.0.2/24"));
         let seeds = ["-node=one", "-retry-join=10.0.0.1", "-retry-join=10.0.0.2"];
         let first = agent(&one, &seeds);
-        first.shows("Join completed");
+        first.wait_for_stdout("Join completed");
         let _second = agent(&two, &["-node=two"]);
         sees(&one, "two");
     });
@@ -160,15 +162,15 @@ fn a_retired_seeds_address_in_another_cluster_is_listed_and_not_joined() {
     on_own_network(|lan| {
         let [one, two, three] =
             [1, 2, 3].map(|n| lan.host(&format!("h{n}"), &format!("10.0.0.{n}/24")));
-        let mut seed = agent(&one, &["-node=seed"]);
+        let seed = agent(&one, &["-node=seed"]);
         let worker = agent(&two, &["-node=worker", "-join=10.0.0.1", "-retry-interval=1s"]);
         let _theirs = agent(&three, &["-node=theirs"]);
         sees(&two, "seed");
         one.serf(&["leave"]).well();
-        seed.ends();
-        worker.shows("Alone in the cluster");
+        seed.wait();
+        worker.wait_for_stdout("Alone in the cluster");
         let _stranger = agent(&one, &["-node=stranger", "-join=10.0.0.3"]);
-        worker.shows("run the command: join 10.0.0.1:7946");
+        worker.wait_for_stdout("run the command: join 10.0.0.1:7946");
         assert!(!two.serf(&["members"]).well().contains("stranger"));
         assert!(two.serf(&["info"]).well().contains("dialing:\n\t10.0.0.1:7946 = seed"));
         two.serf(&["join", "10.0.0.1:7946"]).well();

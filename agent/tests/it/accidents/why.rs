@@ -2,12 +2,15 @@
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::program::Program;
+use uwasa_testkit::wait::wait_for;
 
 use super::hosts::{Lan, Machine, on_own_network};
-use crate::world::{KEY, KEY_2, Kind, Terminal, Wire, World, wait_for};
+use crate::world::{KEY, KEY_2, Kind, Wire, World};
 
 /// Three machines with an agent each; the third is `victim`.
-fn staged(cause: &'static str, plant: fn(&Machine<'_>, &mut Terminal)) {
+fn staged(cause: &'static str, plant: impl FnOnce(&Machine<'_>, &mut Process) + Send) {
     on_own_network(move |lan: &Lan| {
         let names = ["observer", "bystander", "victim"];
         let machines = [0, 1, 2].map(|it| lan.host(names[it], &format!("10.7.0.{}/24", it + 1)));
@@ -18,7 +21,7 @@ fn staged(cause: &'static str, plant: fn(&Machine<'_>, &mut Terminal)) {
             machines[it].agent(Kind::Ours, &rest)
         });
         for agent in &agents {
-            agent.shows_times("serf: EventMemberJoin", 3);
+            agent.wait_for_stdout_times("serf: EventMemberJoin", 3);
         }
         plant(&machines[2], &mut agents[2]);
         let why = |format| machines[0].serf(&["why", format, "victim"]).well();
@@ -52,8 +55,10 @@ fn a_killed_process() {
 
 #[test]
 fn lost_udp() {
+    let Some(nft) = Program::Nft.or_skip() else { return };
     staged("udp_lost", |victim, _| {
-        victim.does(
+        victim.does_with(
+            &[nft],
             "nft add table ip t; nft add chain ip t c '{ type filter hook input priority 0; }'
              nft add rule ip t c udp dport 7946 drop",
         );
@@ -86,8 +91,10 @@ fn a_name_that_is_unknown_or_missing_is_an_error() {
 
 #[test]
 fn a_firewall_that_rejects() {
+    let Some(nft) = Program::Nft.or_skip() else { return };
     staged("rejected", |victim, _| {
-        victim.does(
+        victim.does_with(
+            &[nft],
             "nft add table ip t; nft add chain ip t c '{ type filter hook input priority 0; }'
              nft add rule ip t c udp dport 7946 reject; nft add rule ip t c tcp dport 7946 reject",
         );
@@ -96,6 +103,7 @@ fn a_firewall_that_rejects() {
 
 #[test]
 fn commands_name_the_members_and_paths_that_do_not_answer() {
+    let Some(nft) = Program::Nft.or_skip() else { return };
     on_own_network(|lan| {
         let [asker, other] = [1, 2].map(|n| lan.host(&format!("h{n}"), &format!("10.7.0.{n}/24")));
         let config = lan.write("patient.json", r#"{"gossip": {"suspicion_mult": 1000}}"#);
@@ -104,8 +112,9 @@ fn commands_name_the_members_and_paths_that_do_not_answer() {
         let first = asker.agent(Kind::Ours, &["-node=asker", &config, "-encrypt", KEY, answers]);
         let second =
             other.agent(Kind::Ours, &["-node=other", "-retry-join=10.7.0.1", "-encrypt", KEY]);
-        first.shows_times("serf: EventMemberJoin", 2);
-        other.does(
+        first.wait_for_stdout_times("serf: EventMemberJoin", 2);
+        other.does_with(
+            &[nft],
             "nft add table ip t; nft add chain ip t c '{ type filter hook input priority 0; }'
              nft add rule ip t c udp dport 7946 udp length gt 1300 drop",
         );

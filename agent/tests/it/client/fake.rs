@@ -6,8 +6,7 @@ use std::thread::{self, JoinHandle};
 
 use serde::Deserialize;
 use uwasa_core::wire::msgpack::{Dialect, Reader, Writer};
-
-use crate::client::support::TIME_MAX;
+use uwasa_testkit::wait::DEADLINE;
 
 /// Bytes in one direction, or what happened to the connection.
 #[derive(Clone, Deserialize, Debug)]
@@ -111,7 +110,7 @@ fn serve<T: Send + 'static>(
     let addr = listener.local_addr().expect("an address");
     let thread = thread::spawn(move || {
         let (stream, _) = listener.accept().expect("a client");
-        stream.set_read_timeout(Some(TIME_MAX)).expect("a time limit");
+        stream.set_read_timeout(Some(DEADLINE)).expect("a time limit");
         play(stream)
     });
     (addr, thread)

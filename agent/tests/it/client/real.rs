@@ -1,13 +1,12 @@
 //! The commands with Serf's own agent, next to Serf's own commands.
 //!
-//! Needs `serf` on the path; without it these tests do nothing, unless `UWASA_REQUIRE_PEER=1`.
+//! Needs `serf`; without it these tests are skipped, unless `UWASA_REQUIRE_PEER=1`.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use uwasa_testkit::wait::wait_for;
 
-use crate::client::support::{TIME_MAX, interrupt_after, normal, serf};
+use crate::client::support::{interrupt_after, normal, serf};
 use crate::world::Kind::{Ours, Peer};
-use crate::world::{Agent, Said, Wire, World, has_peer, wait_for};
+use crate::world::{Agent, Said, Wire, World, has_peer};
 
 /// Runs both programs; their outputs have the same lines.
 fn compare(agent: &Agent, words: &[&str]) {
@@ -53,7 +52,7 @@ fn cluster(world: &World) -> (Agent, Agent) {
 
 #[test]
 fn looking_shows_what_serf_s_commands_show() {
-    if !has_peer("looking_shows_what_serf_s_commands_show") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Plain);
@@ -101,7 +100,7 @@ fn looking_shows_what_serf_s_commands_show() {
 
 #[test]
 fn asking_gives_what_serf_s_commands_give() {
-    if !has_peer("asking_gives_what_serf_s_commands_give") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Plain);
@@ -131,7 +130,7 @@ fn asking_gives_what_serf_s_commands_give() {
 
 #[test]
 fn acting_says_what_serf_s_commands_say() {
-    if !has_peer("acting_says_what_serf_s_commands_say") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Plain);
@@ -164,7 +163,7 @@ fn acting_says_what_serf_s_commands_say() {
 
 #[test]
 fn a_monitor_shows_log_and_events_until_it_is_interrupted() {
-    if !has_peer("a_monitor_shows_log_and_events_until_it_is_interrupted") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Plain);
@@ -175,12 +174,10 @@ fn a_monitor_shows_log_and_events_until_it_is_interrupted() {
         command.args(["monitor", "-log-level=err"]).env("SERF_RPC_ADDR", addr);
         interrupt_after(&mut command, 6)
     });
-    let start = Instant::now();
-    while !monitor.is_finished() {
-        assert!(start.elapsed() < TIME_MAX, "the event does not arrive");
+    wait_for("the event arrives", || {
         one.told_by(Ours, &["event", "-coalesce=false", "deploy", "v1"]).well();
-        sleep(Duration::from_millis(200));
-    }
+        monitor.is_finished()
+    });
     let outcome = monitor.join().expect("it ran");
     assert_eq!(outcome.exit, Some(0));
     let text = String::from_utf8_lossy(&outcome.stdout);

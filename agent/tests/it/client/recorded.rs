@@ -38,8 +38,8 @@ struct Conversation {
 }
 
 fn steps(case: impl Fn(&str) -> bool) -> Vec<Step> {
-    let cases = recorded().cases.into_iter().filter(|recorded| case(&recorded.case));
-    cases.flat_map(|recorded| recorded.steps).collect()
+    let cases = recorded().cases.iter().filter(|recorded| case(&recorded.case));
+    cases.flat_map(|recorded| recorded.steps.clone()).collect()
 }
 
 /// Our `force-leave` also asks who the members are, to tell a name that nobody has: before it prunes, else afterwards, and

@@ -7,8 +7,9 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 
 use tempfile::TempDir;
+use uwasa_testkit::program::{Installed, Program, path_with};
 
-use crate::world::{Kind::Ours, may_be_missing, skip};
+use crate::world::Kind::Ours;
 
 /// A member as `serf members -format=json` tells it: name, address, status, tags.
 pub(crate) type Member<'a> = (&'a str, &'a str, &'a str, &'a [(&'a str, &'a str)]);
@@ -89,13 +90,13 @@ impl Bench {
     /// Two benches: one with this system's commands, one with those of BusyBox alone.
     pub(crate) fn both(handler: &str, settings: &[&str]) -> Vec<Self> {
         let mut benches = vec![Self::new(handler, settings)];
-        if let Some(busybox) = path_of("busybox") {
+        if let Some(busybox) = Program::Busybox.or_skip() {
             let mut bench = Self::new(handler, settings);
             let folder = bench.path("busybox");
             fs::create_dir(&folder).expect("a folder");
-            let list = Command::new(&busybox).arg("--list").output().expect("it runs").stdout;
+            let list = busybox.command().arg("--list").output().expect("it runs").stdout;
             for name in String::from_utf8(list).expect("names").lines() {
-                symlink(&busybox, folder.join(name)).expect("a link");
+                symlink(busybox.path(), folder.join(name)).expect("a link");
             }
             // Debian's BusyBox has none.
             if let (Some(flock), false) = (path_of("flock"), folder.join("flock").exists()) {
@@ -103,11 +104,15 @@ impl Bench {
             }
             bench.busybox = Some(folder);
             benches.push(bench);
-        } else {
-            assert!(may_be_missing(), "UWASA_REQUIRE_PEER=1, but there is no BusyBox");
-            skip(handler, "no BusyBox; the system's own commands do");
         }
         benches
+    }
+
+    /// Lets the script call an optional program.
+    pub(crate) fn with(mut self, program: &Installed) -> Self {
+        let path = path_with([program]).into_string().expect("text");
+        self.settings.push(("PATH".to_owned(), path));
+        self
     }
 
     pub(crate) fn path(&self, file: &str) -> PathBuf {
@@ -182,18 +187,8 @@ impl Bench {
     }
 }
 
-/// Where a program is.
-pub(crate) fn path_of(program: &str) -> Option<PathBuf> {
+/// Where a program of the base system is.
+fn path_of(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;
     std::env::split_paths(&path).map(|folder| folder.join(program)).find(|path| path.is_file())
-}
-
-/// Whether a program of others is there. Without it the caller returns, unless the environment demands it.
-pub(crate) fn has(program: &str, test: &str) -> bool {
-    let found = path_of(program).is_some();
-    if !found {
-        assert!(may_be_missing(), "UWASA_REQUIRE_PEER=1, but there is no `{program}` on PATH");
-        skip(test, &format!("no `{program}` on PATH"));
-    }
-    found
 }

@@ -3,8 +3,10 @@
 use std::io::Write as _;
 use std::process::Stdio;
 
+use uwasa_testkit::wait::wait_for;
+
 use crate::handlers::bench::{Bench, Done};
-use crate::world::{Agent, Kind::Ours, Wire, World, wait_for};
+use crate::world::{Agent, Kind::Ours, Wire, World};
 
 /// What the keeper answers to a query.
 fn keeper_says(bench: &Bench, query: &str) -> Done {
@@ -105,9 +107,9 @@ fn members_deploy_one_after_another() {
     assert_eq!(world.read("log"), "v1\nv1\nv1\nv1\n");
     // A version that is none.
     agents[0].does(&["event", "deploy", "v1; reboot"]);
-    agents[1]
-        .terminal
-        .shows("a version has letters, digits, dots, hyphens and underscores, unlike 'v1; reboot'");
+    agents[1].process.wait_for_stdout(
+        "a version has letters, digits, dots, hyphens and underscores, unlike 'v1; reboot'",
+    );
     assert_eq!(world.read("log").lines().count(), 4);
 }
 
@@ -119,7 +121,7 @@ fn a_failure_stops_the_others_until_the_event_comes_again() {
     agents[0].does(&["event", "deploy", "v2"]);
     let gave_up = "v2 is not deployed, for the lock is not free: ";
     wait_for("two that give up", || {
-        let count = agents.iter().filter(|agent| agent.terminal.shown().contains(gave_up)).count();
+        let count = agents.iter().filter(|agent| agent.process.stdout().contains(gave_up)).count();
         if count == 2 { Ok(()) } else { Err(count) }
     });
     let first = world.read("log");

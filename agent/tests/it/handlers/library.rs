@@ -5,8 +5,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use serde_json::Value;
+use uwasa_testkit::program::Program;
 
-use crate::handlers::bench::{Done, has};
+use crate::handlers::bench::Done;
 use crate::world::Kind::Ours;
 
 const NAMES: [&str; 6] = ["deploy", "haproxy", "hosts", "nginx", "prometheus", "webhook"];
@@ -91,15 +92,13 @@ fn mistakes_are_named() {
 
 #[test]
 fn shellcheck_finds_nothing() {
-    if !has("shellcheck", "shellcheck_finds_nothing") {
-        return;
-    }
+    let Some(shellcheck) = Program::Shellcheck.or_skip() else { return };
     let folder = tempfile::tempdir().expect("a folder");
     for name in NAMES {
         handlers(&["install", name, folder.path().to_str().expect("text")]).well();
     }
     let demo = concat!(env!("CARGO_MANIFEST_DIR"), "/handlers/demo.sh");
     let scripts = NAMES.map(|name| folder.path().join(format!("{name}.sh")));
-    let checked = Command::new("shellcheck").args(["--shell=sh", demo]).args(scripts).output();
+    let checked = shellcheck.command().args(["--shell=sh", demo]).args(scripts).output();
     Done::from(checked.expect("it runs")).well();
 }

@@ -7,9 +7,12 @@ use std::process::Command;
 use std::thread::spawn;
 
 use nix::sys::signal::Signal;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::program::{Installed, Program, path_with};
+use uwasa_testkit::wait::wait_for;
 
-use crate::handlers::bench::{Bench, Done, LB, has};
-use crate::world::{Kind::Ours, Terminal, Wire, World, wait_for};
+use crate::handlers::bench::{Bench, Done, LB};
+use crate::world::{Kind::Ours, Wire, World};
 
 /// A web server that has only this to say, until the test ends.
 fn web_server(says: &'static str) -> String {
@@ -33,9 +36,9 @@ fn web_server(says: &'static str) -> String {
 }
 
 /// Waits until a page has this text.
-fn page_says(ip: IpAddr, text: &str) {
+fn page_says(curl: &Installed, ip: IpAddr, text: &str) {
     wait_for(&format!("{text} on the page"), || {
-        let said = Command::new("curl").args(["-s", &format!("http://{ip}:8080/")]).output();
+        let said = curl.command().args(["-s", &format!("http://{ip}:8080/")]).output();
         let said = Done::from(said.expect("it runs")).output;
         if said == text { Ok(()) } else { Err(said) }
     });
@@ -43,11 +46,10 @@ fn page_says(ip: IpAddr, text: &str) {
 
 #[test]
 fn the_page_goes_on_answering() {
-    let name = "the_page_goes_on_answering";
-    if !has("haproxy", name) || !has("curl", name) {
-        return;
-    }
-    let said = Command::new(Ours.program()).args(["handlers", "demo"]).output();
+    let Some(haproxy) = Program::Haproxy.or_skip() else { return };
+    let Some(curl) = Program::Curl.or_skip() else { return };
+    let mut demo = Command::new(Ours.program());
+    let said = demo.args(["handlers", "demo"]).env("PATH", path_with([&haproxy, &curl])).output();
     let said = Done::from(said.expect("it runs")).well();
     assert!(said.contains("the page comes from web1 web2 web3\n"), "{said}");
     assert!(said.ends_with("Requests without an answer: 0\n"), "{said}");
@@ -55,11 +57,10 @@ fn the_page_goes_on_answering() {
 
 #[test]
 fn haproxy_s_own_check_decides() {
-    if !has("haproxy", "haproxy_s_own_check_decides") {
-        return;
-    }
+    let Some(haproxy) = Program::Haproxy.or_skip() else { return };
     let bench =
-        Bench::new("haproxy", &["HAPROXY_CONFIG=DIR/haproxy.cfg", "HAPROXY_RELOAD=echo reload"]);
+        Bench::new("haproxy", &["HAPROXY_CONFIG=DIR/haproxy.cfg", "HAPROXY_RELOAD=echo reload"])
+            .with(&haproxy);
     let config = "defaults\n    mode http\n    timeout connect 1s\n    timeout client 1s\n    timeout server 1s\n\
                   frontend page\n    bind 127.0.0.1:8080\n    default_backend web\n\
                   backend web\n    # BEGIN serf web\n    # END serf web\n";
@@ -74,21 +75,19 @@ fn haproxy_s_own_check_decides() {
 }
 
 /// A master and its workers, which outlive it if it is killed.
-struct Nginx(Terminal);
+struct Nginx(Process);
 
 impl Drop for Nginx {
     fn drop(&mut self) {
         self.0.signal(Signal::SIGTERM);
-        self.0.ends();
+        self.0.wait();
     }
 }
 
 #[test]
 fn nginx_follows_the_members() {
-    let name = "nginx_follows_the_members";
-    if !has("nginx", name) || !has("curl", name) {
-        return;
-    }
+    let Some(nginx) = Program::Nginx.or_skip() else { return };
+    let Some(curl) = Program::Curl.or_skip() else { return };
     let world = World::new(Wire::Plain);
     let ip = IpAddr::from(world.empty_ip());
     let bench = Bench::new(
@@ -98,7 +97,8 @@ fn nginx_follows_the_members() {
             "NGINX_CHECK=nginx -q -p DIR -c DIR/nginx.conf -t",
             "NGINX_RELOAD=nginx -p DIR -c DIR/nginx.conf -s reload 2>> DIR/reloads",
         ],
-    );
+    )
+    .with(&nginx);
     fs::create_dir(bench.path("conf.d")).expect("a folder");
     let temporary: String = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
         .iter()
@@ -117,11 +117,11 @@ fn nginx_follows_the_members() {
     bench.members(&[LB, LB]);
     bench.run_with("NGINX_RELOAD", "true").well();
     let dir = bench.path("");
-    let mut command = Command::new("nginx");
+    let mut command = nginx.command();
     command.arg("-p").arg(&dir).arg("-c").arg(bench.path("nginx.conf"));
-    let _nginx = Nginx(Terminal::open(world.folder(), command));
+    let _nginx = Nginx(Process::start(&mut command));
     wait_for("an answer", || {
-        let said = Command::new("curl").args(["-s", &format!("http://{ip}:8080/")]).output();
+        let said = curl.command().args(["-s", &format!("http://{ip}:8080/")]).output();
         let said = Done::from(said.expect("it runs")).output;
         if said.contains("502 Bad Gateway") { Ok(()) } else { Err(said) }
     });
@@ -129,7 +129,7 @@ fn nginx_follows_the_members() {
         let port = web_server(says);
         bench.members(&[LB, ("web", "127.0.0.1", "alive", &[("port", &port), ("role", "web")])]);
         bench.run().well();
-        page_says(ip, says);
+        page_says(&curl, ip, says);
     }
     // A mistake elsewhere in its configuration: nothing changes.
     let before = bench.read("conf.d/serf-web.conf");
@@ -137,14 +137,12 @@ fn nginx_follows_the_members() {
     bench.members(&[LB, ("web", "127.0.0.1", "alive", &[("port", "1"), ("role", "web")])]);
     bench.run().fails("duplicate upstream \"web\"");
     assert_eq!(bench.read("conf.d/serf-web.conf"), before);
-    page_says(ip, "second");
+    page_says(&curl, ip, "second");
 }
 
 #[test]
 fn prometheus_takes_the_targets() {
-    if !has("promtool", "prometheus_takes_the_targets") {
-        return;
-    }
+    let Some(promtool) = Program::Promtool.or_skip() else { return };
     let bench = Bench::new("prometheus", &["PROMETHEUS_FILE=DIR/serf.json"]);
     bench.members(&[LB, ("ö \"1\"", "[fd00::1]", "failed", &[("a b", "c\td"), ("1", "")])]);
     bench.run().well();
@@ -152,7 +150,7 @@ fn prometheus_takes_the_targets() {
         "prometheus.yml",
         "scrape_configs: [{job_name: node, file_sd_configs: [{files: [serf.json]}]}]\n",
     );
-    let mut command = Command::new("promtool");
+    let mut command = promtool.command();
     let said = command.args(["check", "config"]).arg(bench.path("prometheus.yml")).output();
     let done = Done::from(said.expect("it runs"));
     assert!(done.code == Some(0) && !done.output.contains("WARNING"), "{done:?}");

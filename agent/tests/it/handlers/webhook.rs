@@ -5,8 +5,9 @@ use std::net::TcpListener;
 use std::thread::{JoinHandle, spawn};
 
 use serde_json::{Value, json};
+use uwasa_testkit::program::Program;
 
-use crate::handlers::bench::{Bench, LB, has};
+use crate::handlers::bench::{Bench, LB};
 
 /// Answers one request with a status and tells the body that came.
 fn chat(listener: &TcpListener, status: &'static str) -> JoinHandle<Value> {
@@ -38,12 +39,11 @@ fn chat(listener: &TcpListener, status: &'static str) -> JoinHandle<Value> {
 
 #[test]
 fn a_failure_is_told_once() {
-    if !has("curl", "a_failure_is_told_once") {
-        return;
-    }
+    let Some(curl) = Program::Curl.or_skip() else { return };
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("WEBHOOK_URL=http://{}/secret", listener.local_addr().expect("an address"));
-    let bench = Bench::new("webhook", &[&url, "WEBHOOK_STATE=DIR/told", "SERF_SELF_NAME=lb \"1\""]);
+    let bench = Bench::new("webhook", &[&url, "WEBHOOK_STATE=DIR/told", "SERF_SELF_NAME=lb \"1\""])
+        .with(&curl);
     let web = |name: &'static str, status: &'static str| (name, "10.0.0.11", status, &[][..]);
     let rude = "<!channel> \"}";
 
@@ -74,12 +74,10 @@ fn a_failure_is_told_once() {
 
 #[test]
 fn many_failures_are_one_short_message() {
-    if !has("curl", "many_failures_are_one_short_message") {
-        return;
-    }
+    let Some(curl) = Program::Curl.or_skip() else { return };
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("WEBHOOK_URL=http://{}/", listener.local_addr().expect("an address"));
-    let bench = Bench::new("webhook", &[&url, "WEBHOOK_STATE=DIR/told"]);
+    let bench = Bench::new("webhook", &[&url, "WEBHOOK_STATE=DIR/told"]).with(&curl);
     let names: Vec<String> = (100..300).map(|number| format!("web{number}")).collect();
     let failed: Vec<_> =
         names.iter().map(|name| (name.as_str(), "10.0.0.1", "failed", &[][..])).collect();

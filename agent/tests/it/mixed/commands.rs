@@ -193,7 +193,7 @@ fn ask(world: &World, agent: &Agent, by: Kind, words: &[&str], norm: Norm) -> St
 
 #[test]
 fn every_command_works_with_the_others_agent() {
-    if !has_peer("every_command_works_with_the_others_agent") {
+    if !has_peer() {
         return;
     }
     let results = std::sync::Mutex::new(Vec::new());

@@ -4,7 +4,7 @@ use crate::world::{BOTH_WAYS, Kind, Wire, World, at_once, has_peer};
 
 #[test]
 fn the_second_of_a_name_ends() {
-    if !has_peer("the_second_of_a_name_ends") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(first, second)| {
@@ -18,11 +18,11 @@ fn the_second_of_a_name_ends() {
             world.all_see(&[&ours, &peer, &third, &known], name, "alive");
         }
 
-        let mut late = world.agent(second, "dup").joining(&ours).launch();
-        late.terminal.shows("serf: minority in name conflict resolution, quitting");
+        let late = world.agent(second, "dup").joining(&ours).launch();
+        late.process.wait_for_stdout("serf: minority in name conflict resolution, quitting");
         // Ours tells a service manager that this was no wish of anybody.
-        assert_eq!(late.terminal.ends(), Some(i32::from(second == Kind::Ours)));
-        let shown = late.terminal.shown();
+        assert_eq!(late.process.wait().code(), Some(i32::from(second == Kind::Ours)));
+        let shown = late.process.stdout();
         for record in [
             format!(
                 "[ERR] memberlist: Conflicting address for dup. Mine: {}:7946 Theirs: {}:7946",
@@ -42,6 +42,6 @@ fn the_second_of_a_name_ends() {
             assert_eq!(agent.members()["dup"]["addr"], format!("{}:7946", known.ip));
             assert_eq!(agent.members()["dup"]["status"], "alive");
         }
-        ours.terminal.shows("[WARN] serf: Name conflict for 'dup' both");
+        ours.process.wait_for_stdout("[WARN] serf: Name conflict for 'dup' both");
     });
 }

@@ -3,6 +3,8 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
+use uwasa_testkit::wait::wait_for;
+
 use crate::world::{Agent, BOTH_WAYS, Kind, Wire, World, all_ways, at_once, has_peer};
 
 /// Everything that an argument can carry: each byte but NUL.
@@ -37,7 +39,7 @@ fn pair(world: &World, first: Kind, second: Kind) -> [Agent; 2] {
 
 #[test]
 fn payloads_arrive_byte_for_byte() {
-    if !has_peer("payloads_arrive_byte_for_byte") {
+    if !has_peer() {
         return;
     }
     let ways: Vec<_> =
@@ -83,7 +85,7 @@ fn payloads_arrive_byte_for_byte() {
 
 #[test]
 fn without_coalescing_every_event_arrives_with_its_time() {
-    if !has_peer("without_coalescing_every_event_arrives_with_its_time") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(first, second)| {
@@ -106,7 +108,7 @@ fn without_coalescing_every_event_arrives_with_its_time() {
 
 #[test]
 fn coalescing_leaves_the_newest_of_a_name() {
-    if !has_peer("coalescing_leaves_the_newest_of_a_name") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(first, second)| {
@@ -114,14 +116,14 @@ fn coalescing_leaves_the_newest_of_a_name() {
         let [host, guest] = pair(&world, first, second);
         // All at once, so that a busy machine does not stretch them over two windows.
         let mut commands = ["1", "2", "3", "4", "5", "6"]
-            .map(|number| host.terminal_of(host.kind, &["event", "deploy", number]));
+            .map(|number| host.start_command(host.kind, &["event", "deploy", number]));
         for command in &mut commands {
-            assert_eq!(command.ends(), Some(0));
-            assert_eq!(command.shown(), "Event 'deploy' dispatched! Coalescing enabled: true\n");
+            assert_eq!(command.wait().code(), Some(0));
+            assert_eq!(command.stdout(), "Event 'deploy' dispatched! Coalescing enabled: true\n");
         }
         for agent in [&host, &guest] {
             let what = format!("the newest event at {} ({:?})", agent.name, agent.kind);
-            let heard = crate::world::wait_for(&what, || {
+            let heard = wait_for(&what, || {
                 let heard = agent.heard_of("deploy");
                 let newest = heard.last().and_then(|it| it.ltime);
                 if newest == Some(6) { Ok(heard) } else { Err(heard) }
@@ -134,7 +136,7 @@ fn coalescing_leaves_the_newest_of_a_name() {
 
 #[test]
 fn a_join_replays_old_events_only_when_asked_to() {
-    if !has_peer("a_join_replays_old_events_only_when_asked_to") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(first, second)| {
@@ -163,7 +165,7 @@ fn a_join_replays_old_events_only_when_asked_to() {
 
 #[test]
 fn an_event_too_large_is_refused_alike() {
-    if !has_peer("an_event_too_large_is_refused_alike") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Plain);

@@ -2,14 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use crate::world::{Agent, BOTH_WAYS, Kind, Wire, World, all_ways, at_once, has_peer, wait_for};
+use uwasa_testkit::wait::wait_for;
+
+use crate::world::{Agent, BOTH_WAYS, Kind, Wire, World, all_ways, at_once, has_peer};
 
 /// How long news may take before they are told again.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 #[test]
 fn a_killed_agent_fails_and_comes_back() {
-    if !has_peer("a_killed_agent_fails_and_comes_back") {
+    if !has_peer() {
         return;
     }
     at_once(&all_ways(), |&(wire, stays, dies)| {
@@ -32,7 +34,7 @@ fn a_killed_agent_fails_and_comes_back() {
 
 #[test]
 fn a_failed_member_that_runs_again_is_called_back_without_a_join() {
-    if !has_peer("a_failed_member_that_runs_again_is_called_back_without_a_join") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(stays, dies)| {
@@ -47,7 +49,9 @@ fn a_failed_member_that_runs_again_is_called_back_without_a_join() {
         let again = world.agent(dies, "phoenix").at(first.ip).start();
         stayer.sees("phoenix", "alive");
         again.sees("stayer", "alive");
-        stayer.terminal.shows(&format!("serf: attempting reconnect to phoenix {}:7946", first.ip));
+        stayer
+            .process
+            .wait_for_stdout(&format!("serf: attempting reconnect to phoenix {}:7946", first.ip));
     });
 }
 
@@ -86,7 +90,7 @@ fn force(both: &[&Agent; 2], by: Kind, words: &[&str], status: &str) {
 
 #[test]
 fn failed_members_are_forced_out_by_either_side() {
-    if !has_peer("failed_members_are_forced_out_by_either_side") {
+    if !has_peer() {
         return;
     }
     at_once(&FORCED, |&(forces, watches, fails)| {
@@ -127,7 +131,7 @@ fn failed_members_are_forced_out_by_either_side() {
 
 #[test]
 fn a_member_that_is_alive_is_not_forced_out() {
-    if !has_peer("a_member_that_is_alive_is_not_forced_out") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(forces, lives)| {

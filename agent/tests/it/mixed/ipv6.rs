@@ -1,15 +1,16 @@
 //! IPv6: agents of both programs at `[::1]`.
 
-use crate::world::{BOTH_WAYS, Wire, World, at_once, has_peer, skip};
+use uwasa_testkit::report_skip;
+
+use crate::world::{BOTH_WAYS, Wire, World, at_once, has_peer};
 
 #[test]
 fn agents_meet_on_ipv6() {
-    let test = "agents_meet_on_ipv6";
-    if !has_peer(test) {
+    if !has_peer() {
         return;
     }
     if let Err(error) = std::net::TcpListener::bind("[::1]:0") {
-        return skip(test, &format!("no IPv6 here: {error}"));
+        return report_skip(&format!("no IPv6 here: {error}"));
     }
     at_once(&BOTH_WAYS, |&(first, second)| {
         let world = World::new(Wire::Encrypted);
@@ -26,7 +27,7 @@ fn agents_meet_on_ipv6() {
         let joined = guest.does(&["join", &host.gossip.to_string()]);
         assert_eq!(joined, "Successfully joined cluster by contacting 1 nodes.\n");
         guest.does(&["event", "-coalesce=false", "six"]);
-        host.terminal.shows("agent: Received event: user-event: six");
+        host.process.wait_for_stdout("agent: Received event: user-event: six");
         guest.halt();
         host.sees("guest", "failed");
     });

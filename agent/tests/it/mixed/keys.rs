@@ -1,8 +1,9 @@
 //! Encryption keys: changed from either side, kept in files of either side.
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
-use crate::world::{Agent, BOTH_WAYS, KEY, KEY_2, Kind, Wire, World, at_once, has_peer, wait_for};
+use crate::world::{Agent, BOTH_WAYS, KEY, KEY_2, Kind, Wire, World, at_once, has_peer};
 
 /// Runs a key command until every member has answered: it is a query, and a busy machine may miss its end.
 fn keys(agent: &Agent, by: Kind, words: &[&str], want: &str) {
@@ -45,7 +46,7 @@ fn holds(world: &World, names: &[&str], keys: &[&str]) {
 
 #[test]
 fn keys_are_changed_from_either_side() {
-    if !has_peer("keys_are_changed_from_either_side") {
+    if !has_peer() {
         return;
     }
     let sides = [
@@ -90,14 +91,14 @@ fn keys_are_changed_from_either_side() {
         assert!(!a.members().contains_key("old"), "{:?}", a.members());
         b.does(&["event", "-coalesce=false", "secret"]);
         for agent in [&a, &b, &c, &new] {
-            agent.terminal.shows("agent: Received event: user-event: secret");
+            agent.process.wait_for_stdout("agent: Received event: user-event: secret");
         }
     });
 }
 
 #[test]
 fn a_keyring_file_of_one_side_starts_the_other() {
-    if !has_peer("a_keyring_file_of_one_side_starts_the_other") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(writes, reads)| {
@@ -115,7 +116,7 @@ fn a_keyring_file_of_one_side_starts_the_other() {
 
         let file = world.path("b.keyring");
         let again = world.agent(reads, "b").at(b.ip).keyring_file(file).joining(&a).start();
-        again.terminal.shows("[INFO] agent: Restored keyring with 2 keys from");
+        again.process.wait_for_stdout("[INFO] agent: Restored keyring with 2 keys from");
         world.all_see(&[&a, &again], "b", "alive");
         again.sees("a", "alive");
     });
@@ -123,7 +124,7 @@ fn a_keyring_file_of_one_side_starts_the_other() {
 
 #[test]
 fn without_encryption_key_commands_fail_alike() {
-    if !has_peer("without_encryption_key_commands_fail_alike") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Plain);

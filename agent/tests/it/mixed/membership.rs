@@ -4,7 +4,7 @@ use crate::world::{BOTH_WAYS, Wire, World, all_ways, at_once, has_peer};
 
 #[test]
 fn each_side_joins_the_other_and_sees_its_tags() {
-    if !has_peer("each_side_joins_the_other_and_sees_its_tags") {
+    if !has_peer() {
         return;
     }
     at_once(&all_ways(), |&(wire, first, second)| {
@@ -12,7 +12,7 @@ fn each_side_joins_the_other_and_sees_its_tags() {
         let host = world.agent(first, "host").tag("role=web").tag("dc=öst,1=2").recording().start();
         // One joins when it starts, the other is told to.
         let guest = world.agent(second, "guest").tag("role=db").joining(&host).start();
-        guest.terminal.shows("Join completed. Synced with 1 initial agents");
+        guest.process.wait_for_stdout("Join completed. Synced with 1 initial agents");
         let late = world.agent(second, "late").start();
         let joined = late.does(&["join", &host.ip.to_string(), &guest.ip.to_string()]);
         assert_eq!(joined, "Successfully joined cluster by contacting 2 nodes.\n");
@@ -49,14 +49,14 @@ fn each_side_joins_the_other_and_sees_its_tags() {
 
 #[test]
 fn a_graceful_leave_is_a_leave_on_the_other_side() {
-    if !has_peer("a_graceful_leave_is_a_leave_on_the_other_side") {
+    if !has_peer() {
         return;
     }
     at_once(&all_ways(), |&(wire, stays, leaves)| {
         let world = World::new(wire);
         let stayer = world.agent(stays, "stayer").recording().start();
         let mut interrupted = world.agent(leaves, "interrupted").joining(&stayer).start();
-        let mut told = world.agent(leaves, "told").joining(&stayer).start();
+        let told = world.agent(leaves, "told").joining(&stayer).start();
         for name in ["interrupted", "told", "stayer"] {
             world.all_see(&[&stayer, &interrupted, &told], name, "alive");
         }
@@ -64,7 +64,7 @@ fn a_graceful_leave_is_a_leave_on_the_other_side() {
         assert_eq!(interrupted.interrupt(), Some(0));
         world.all_see(&[&stayer, &told], "interrupted", "left");
         assert_eq!(told.does(&["leave"]), "Graceful leave complete\n");
-        assert_eq!(told.terminal.ends(), Some(0));
+        assert_eq!(told.process.wait().code(), Some(0));
         stayer.sees("told", "left");
         stayer.hears_member("member-leave", "interrupted");
         stayer.hears_member("member-leave", "told");
@@ -75,7 +75,7 @@ fn a_graceful_leave_is_a_leave_on_the_other_side() {
 
 #[test]
 fn who_left_comes_back() {
-    if !has_peer("who_left_comes_back") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(stays, returns)| {

@@ -1,8 +1,10 @@
 //! `serf monitor` of each program at the other's agent.
 
 use nix::sys::signal::Signal;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::wait::wait_for;
 
-use crate::world::{BOTH_WAYS, Terminal, Wire, World, at_once, has_peer, wait_for};
+use crate::world::{BOTH_WAYS, Wire, World, at_once, has_peer};
 
 /// The event blocks of a monitor: the fields of each, in order.
 fn blocks(text: &str) -> Vec<Vec<String>> {
@@ -21,34 +23,34 @@ fn blocks(text: &str) -> Vec<Vec<String>> {
     blocks
 }
 
-fn shows_block(monitor: &Terminal, want: &[&str]) {
+fn shows_block(monitor: &Process, want: &[&str]) {
     let what = format!("the block {want:?}");
     wait_for(&what, || {
-        let shown = monitor.shown();
+        let shown = monitor.stdout();
         if blocks(&shown).iter().any(|block| block == want) { Ok(()) } else { Err(shown) }
     });
 }
 
 #[test]
 fn monitors_show_the_others_events_and_records() {
-    if !has_peer("monitors_show_the_others_events_and_records") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(watches, runs)| {
         let world = World::new(Wire::Plain);
         let mut agent = world.agent(runs, "watched").tag("role=web").start();
         // Its own join is over before anybody watches.
-        agent.terminal.shows("agent: Received event: member-join");
-        let mut monitor = agent.terminal_of(watches, &["monitor", "-log-level=debug"]);
-        let mut quiet = agent.terminal_of(watches, &["monitor", "-log-level=err"]);
+        agent.process.wait_for_stdout("agent: Received event: member-join");
+        let monitor = agent.start_command(watches, &["monitor", "-log-level=debug"]);
+        let quiet = agent.start_command(watches, &["monitor", "-log-level=err"]);
         // Each monitor has its stream before its log; the quiet one has no log, and the agent tells of its client.
-        monitor.shows("[INFO] agent: Serf agent starting");
-        agent.terminal.shows_times("agent.ipc: Accepted client", 2);
+        monitor.wait_for_stdout("[INFO] agent: Serf agent starting");
+        agent.process.wait_for_stdout_times("agent.ipc: Accepted client", 2);
         agent.does(&["event", "-coalesce=false", "wake"]);
         for monitor in [&monitor, &quiet] {
             let what = "the stream is open";
             wait_for(what, || {
-                let shown = monitor.shown();
+                let shown = monitor.stdout();
                 if shown.contains("\"wake\"") {
                     return Ok(());
                 }
@@ -74,7 +76,7 @@ fn monitors_show_the_others_events_and_records() {
         );
         for monitor in [&monitor, &quiet] {
             shows_block(monitor, &["Event: \"member-join\"", &members]);
-            let block = blocks(&monitor.shown())
+            let block = blocks(&monitor.stdout())
                 .into_iter()
                 .find(|it| it.iter().any(|field| field == "Name: \"deploy\""));
             let block = block.expect("the event came before the member");
@@ -93,20 +95,20 @@ fn monitors_show_the_others_events_and_records() {
                 ["Event: \"query\"", "ID: 1", "LTime: 1", "Name: \"load\"", "Payload: <nil>"];
             shows_block(monitor, &query);
         }
-        monitor.shows(
+        monitor.wait_for_stdout(
             "[DEBUG] agent: Requesting user event send: deploy. Coalesced: false. Payload: \"v1é\"",
         );
-        monitor.shows("[INFO] agent: Received event: query: load");
-        monitor.shows("[INFO] serf: EventMemberJoin: new ");
-        assert!(!quiet.shown().contains(" [INFO] "), "{}", quiet.shown());
+        monitor.wait_for_stdout("[INFO] agent: Received event: query: load");
+        monitor.wait_for_stdout("[INFO] serf: EventMemberJoin: new ");
+        assert!(!quiet.stdout().contains(" [INFO] "), "{}", quiet.stdout());
         drop(member);
 
         // Ctrl-C at one; the other sees the agent end.
         monitor.signal(Signal::SIGINT);
-        assert_eq!(monitor.ends(), Some(0));
+        assert_eq!(monitor.wait().code(), Some(0));
         agent.halt();
-        assert_eq!(quiet.ends(), Some(1));
-        assert!(quiet.shown().ends_with(
+        assert_eq!(quiet.wait().code(), Some(1));
+        assert!(quiet.stdout().ends_with(
             "\nRemote side ended the monitor! This usually means that the\n\
              remote side has exited or crashed.\n"
         ));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use crate::world::{Agent, Kind, Wire, World, all_ways, at_once, has_peer};
 
@@ -23,7 +24,7 @@ fn asks(agent: &Agent, words: &[&str], acks: &[&str], responses: &[(&str, &str)]
         responses: responses.iter().map(|&(a, b)| (a.to_owned(), b.to_owned())).collect(),
     };
     let what = format!("{want:?} for {words:?} from {} ({:?})", agent.name, agent.kind);
-    crate::world::wait_for(&what, || {
+    wait_for(&what, || {
         // Ours says on standard error that nobody has a name.
         let said = agent.told(&command);
         assert_eq!(said.code, Some(0), "{said:?}");
@@ -64,7 +65,7 @@ fn four(world: &World, first: Kind, second: Kind) -> [Agent; 4] {
 
 #[test]
 fn queries_find_their_nodes_and_bring_answers() {
-    if !has_peer("queries_find_their_nodes_and_bring_answers") {
+    if !has_peer() {
         return;
     }
     let ways: Vec<_> =
@@ -92,7 +93,7 @@ fn queries_find_their_nodes_and_bring_answers() {
 
 #[test]
 fn answers_are_what_the_handlers_wrote() {
-    if !has_peer("answers_are_what_the_handlers_wrote") {
+    if !has_peer() {
         return;
     }
     at_once(&crate::world::BOTH_WAYS, |&(first, second)| {
@@ -100,7 +101,7 @@ fn answers_are_what_the_handlers_wrote() {
         let all = four(&world, first, second);
         for agent in &all {
             let what = format!("answers from both to {} ({:?})", agent.name, agent.kind);
-            crate::world::wait_for(&what, || {
+            wait_for(&what, || {
                 let words =
                     ["query", "-format=json", "-timeout=1s", "-no-ack", "load", "pay  load"];
                 let told: Value = serde_json::from_str(&agent.does(&words)).expect("JSON");
@@ -130,7 +131,7 @@ fn answers_are_what_the_handlers_wrote() {
 
 #[test]
 fn the_largest_answer_arrives_whole_and_of_a_larger_one_the_end() {
-    if !has_peer("the_largest_answer_arrives_whole_and_of_a_larger_one_the_end") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Plain);
@@ -145,7 +146,7 @@ fn the_largest_answer_arrives_whole_and_of_a_larger_one_the_end() {
         asks(&all[asker], &[&node, "limit", "984"], &[answerer], responses);
     }
     for agent in &all[..2] {
-        agent.terminal.shows(
+        agent.process.wait_for_stdout(
             "[WARN] agent: Failed to respond to query 'query: limit': \
              failed to respond to key query: response exceeds limit of 1024 bytes",
         );
@@ -167,7 +168,7 @@ fn the_largest_answer_arrives_whole_and_of_a_larger_one_the_end() {
 
 #[test]
 fn everybody_is_reachable_and_near() {
-    if !has_peer("everybody_is_reachable_and_near") {
+    if !has_peer() {
         return;
     }
     at_once(&crate::world::BOTH_WAYS, |&(first, second)| {
@@ -182,7 +183,7 @@ fn everybody_is_reachable_and_near() {
         for agent in all {
             for kind in [Kind::Ours, Kind::Peer] {
                 let what = format!("all are reached from {} ({:?})", agent.name, agent.kind);
-                crate::world::wait_for(&what, || {
+                wait_for(&what, || {
                     let said = agent.told_by(kind, &["reachability"]);
                     let want = "Total members: 3, live members: 3\nStarting reachability test...\n\
                                 Successfully contacted all live nodes\n";
@@ -195,7 +196,7 @@ fn everybody_is_reachable_and_near() {
             for kind in [Kind::Ours, Kind::Peer] {
                 for other in all {
                     let what = format!("the distance {} - {}", agent.name, other.name);
-                    crate::world::wait_for(&what, || {
+                    wait_for(&what, || {
                         let said = agent.told_by(kind, &["rtt", &other.name]);
                         let text = said.stdout.clone();
                         let head = format!("Estimated {} <-> {} rtt: ", other.name, agent.name);

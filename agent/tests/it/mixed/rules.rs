@@ -1,9 +1,10 @@
 //! Serf's agents beside ours with eager and ring gossip, verified deaths, healing and back-pressure.
 
 use nix::sys::signal::Signal;
+use uwasa_testkit::wait::wait_for;
 
 use crate::world::Kind::{Ours, Peer};
-use crate::world::{Agent, Wire, World, has_peer, wait_for};
+use crate::world::{Agent, Wire, World, has_peer};
 
 /// An agent of ours with this configuration.
 fn ours(world: &World, name: &str, config: &str) -> Agent {
@@ -12,7 +13,7 @@ fn ours(world: &World, name: &str, config: &str) -> Agent {
 }
 
 fn assert_no_complaint(peer: &Agent) {
-    let log = peer.terminal.shown();
+    let log = peer.process.stdout();
     assert!(!log.contains("[ERR]"), "{log}");
 }
 
@@ -24,7 +25,7 @@ fn event_clock(agent: &Agent) -> u64 {
 
 #[test]
 fn an_eager_round_reaches_serf_long_before_the_tick() {
-    if !has_peer("an_eager_round_reaches_serf_long_before_the_tick") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Encrypted);
@@ -40,7 +41,7 @@ fn an_eager_round_reaches_serf_long_before_the_tick() {
 
 #[test]
 fn a_ring_with_serf_in_it_delivers_each_event_once() {
-    if !has_peer("a_ring_with_serf_in_it_delivers_each_event_once") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Plain);
@@ -61,7 +62,7 @@ fn a_ring_with_serf_in_it_delivers_each_event_once() {
 
 #[test]
 fn a_death_that_another_member_declares_is_checked_against_serf() {
-    if !has_peer("a_death_that_another_member_declares_is_checked_against_serf") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Plain);
@@ -79,12 +80,12 @@ fn a_death_that_another_member_declares_is_checked_against_serf() {
     });
     accused.signal(Signal::SIGCONT);
     accuser.sees("accused", "alive");
-    assert!(!judge.terminal.shown().contains("EventMemberFailed"), "{}", judge.terminal.shown());
+    assert!(!judge.process.stdout().contains("EventMemberFailed"), "{}", judge.process.stdout());
 }
 
 #[test]
 fn whoever_has_the_address_of_a_reaped_serf_is_not_joined() {
-    if !has_peer("whoever_has_the_address_of_a_reaped_serf_is_not_joined") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Encrypted);
@@ -96,19 +97,19 @@ fn whoever_has_the_address_of_a_reaped_serf_is_not_joined() {
     seeker.sees("lost", "gone");
 
     let mut stranger = world.agent(Peer, "stranger").at(lost.ip).start();
-    stranger.terminal.shows_times("Got ping for unexpected node lost", 2);
+    stranger.process.wait_for_stdout_times("Got ping for unexpected node lost", 2);
     assert_eq!((stranger.members().len(), seeker.members().len()), (1, 1));
     stranger.halt();
 
     let back = world.agent(Peer, "lost").at(lost.ip).start();
-    seeker.terminal.shows("the former address of 'lost': nothing shows");
+    seeker.process.wait_for_stdout("the former address of 'lost': nothing shows");
     assert_eq!((back.members().len(), seeker.members().len()), (1, 1));
     assert_no_complaint(&back);
 }
 
 #[test]
 fn a_member_that_takes_turns_finds_both_of_its_serfs() {
-    if !has_peer("a_member_that_takes_turns_finds_both_of_its_serfs") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Encrypted);
@@ -143,7 +144,7 @@ fn a_member_that_takes_turns_finds_both_of_its_serfs() {
 
 #[test]
 fn a_flood_stays_within_the_lamport_window_of_serf() {
-    if !has_peer("a_flood_stays_within_the_lamport_window_of_serf") {
+    if !has_peer() {
         return;
     }
     const EVENTS: usize = 60;
@@ -153,8 +154,8 @@ fn a_flood_stays_within_the_lamport_window_of_serf() {
     let peer = world.agent(Peer, "peer").recording().joining(&sender).start();
     sender.sees("peer", "alive");
     let words = ["event", "-coalesce=false", "flood"];
-    let mut commands: Vec<_> = (0..EVENTS).map(|_| sender.terminal_of(Ours, &words)).collect();
-    assert!(commands.iter_mut().all(|command| command.ends() == Some(0)));
+    let mut commands: Vec<_> = (0..EVENTS).map(|_| sender.start_command(Ours, &words)).collect();
+    assert!(commands.iter_mut().all(|command| command.wait().code() == Some(0)));
     peer.hears("flood", EVENTS);
     assert_eq!(event_clock(&peer), event_clock(&sender));
     assert_no_complaint(&peer);
@@ -162,7 +163,7 @@ fn a_flood_stays_within_the_lamport_window_of_serf() {
 
 #[test]
 fn serf_answers_a_full_size_datagram_and_a_ping_over_tcp() {
-    if !has_peer("serf_answers_a_full_size_datagram_and_a_ping_over_tcp") {
+    if !has_peer() {
         return;
     }
     let world = World::new(Wire::Encrypted);

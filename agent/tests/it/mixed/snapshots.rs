@@ -1,6 +1,8 @@
 //! The snapshot file: what one program wrote restores the other.
 
-use crate::world::{Agent, BOTH_WAYS, Wire, World, at_once, has_peer, wait_for};
+use uwasa_testkit::wait::wait_for;
+
+use crate::world::{Agent, BOTH_WAYS, Wire, World, at_once, has_peer};
 
 /// Waits until the snapshot has all these lines and an event time that is as late. What is new reaches the file with
 /// something that comes later, so that an agent makes news.
@@ -29,7 +31,7 @@ fn snapshot_of(world: &World) -> std::ffi::OsString {
 
 #[test]
 fn a_restart_from_the_others_snapshot_rejoins() {
-    if !has_peer("a_restart_from_the_others_snapshot_rejoins") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(writes, restores)| {
@@ -48,7 +50,7 @@ fn a_restart_from_the_others_snapshot_rejoins() {
         c.halt();
 
         let again = world.agent(restores, "c").at(c.ip).with(&snapshot).recording().start();
-        again.terminal.shows("[INFO] serf: Re-joined to previously known node: ");
+        again.process.wait_for_stdout("[INFO] serf: Re-joined to previously known node: ");
         world.all_see(&[&a, &b, &again], "c", "alive");
         world.all_see(&[&again], "a", "alive");
         world.all_see(&[&again], "b", "alive");
@@ -65,14 +67,14 @@ fn a_restart_from_the_others_snapshot_rejoins() {
 
 #[test]
 fn clocks_go_on_from_the_others_snapshot() {
-    if !has_peer("clocks_go_on_from_the_others_snapshot") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(writes, restores)| {
         let world = World::new(Wire::Plain);
         let snapshot = snapshot_of(&world);
         let mut a = world.agent(writes, "a").with(&snapshot).start();
-        a.terminal.shows("agent: Received event: member-join");
+        a.process.wait_for_stdout("agent: Received event: member-join");
         snapshot_has(&world, &a, &[], 3);
         a.halt();
         let time = event_clock(&world);
@@ -84,7 +86,7 @@ fn clocks_go_on_from_the_others_snapshot() {
 
 #[test]
 fn a_leave_in_the_others_snapshot_counts() {
-    if !has_peer("a_leave_in_the_others_snapshot_counts") {
+    if !has_peer() {
         return;
     }
     at_once(&BOTH_WAYS, |&(writes, restores)| {
@@ -103,7 +105,7 @@ fn a_leave_in_the_others_snapshot_counts() {
 
         // A leave is a leave: alone after the restart.
         let mut alone = world.agent(restores, "c").at(c.ip).with(&snapshot).start();
-        alone.terminal.shows("agent: Received event: member-join");
+        alone.process.wait_for_stdout("agent: Received event: member-join");
         assert_eq!(alone.members().len(), 1);
         alone.halt();
         assert_eq!(a.members()["c"]["status"], "left");
@@ -111,7 +113,7 @@ fn a_leave_in_the_others_snapshot_counts() {
         // Unless it was told to rejoin.
         std::fs::write(world.path("snapshot"), left).expect("the snapshot again");
         let back = world.agent(restores, "c").at(c.ip).with(&snapshot).with("-rejoin").start();
-        back.terminal.shows("[INFO] serf: Re-joined to previously known node: ");
+        back.process.wait_for_stdout("[INFO] serf: Re-joined to previously known node: ");
         world.all_see(&[&a, &back], "c", "alive");
         back.sees("a", "alive");
     });

@@ -1,8 +1,9 @@
 //! `serf agent` with a folder of configuration, and what operators do with it.
 
 use nix::sys::signal::Signal;
+use uwasa_testkit::wait::wait_for;
 
-use crate::world::{Kind::Ours, Wire, World, wait_for};
+use crate::world::{Kind::Ours, Wire, World};
 
 #[test]
 fn an_agent_reads_a_folder_of_configuration() {
@@ -23,7 +24,7 @@ fn an_agent_reads_a_folder_of_configuration() {
     world.write("serf.d/40-join.json", &join.to_string());
     let agent = world.agent(Ours, "configured").with("-config-dir").with(&folder).start();
     // Flags win: the level of the command line is debug.
-    assert!(agent.terminal.shown().contains("    Join completed. Synced with 1 initial agents\n"));
+    assert!(agent.process.stdout().contains("    Join completed. Synced with 1 initial agents\n"));
     host.sees_tags("configured", &[("role", "web"), ("dc", "west")]);
     let info = agent.does(&["info"]);
     assert!(
@@ -34,14 +35,14 @@ fn an_agent_reads_a_folder_of_configuration() {
     // New tags, and a reload.
     world.write("serf.d/20-site.json", r#"{"tags": {"dc": "north", "rack": "1"}}"#);
     agent.signal(Signal::SIGHUP);
-    agent.terminal.shows("==> Caught signal: hangup\n");
-    agent.terminal.shows("==> Reloading configuration...\n");
+    agent.process.wait_for_stdout("==> Caught signal: hangup\n");
+    agent.process.wait_for_stdout("==> Reloading configuration...\n");
     host.sees_tags("configured", &[("role", "web"), ("dc", "north"), ("rack", "1")]);
 
     // A mistake in it changes nothing.
     world.write("serf.d/20-site.json", r#"{"tagz": {}}"#);
     agent.signal(Signal::SIGHUP);
-    agent.terminal.shows("==> Failed to reload configs\n");
+    agent.process.wait_for_stdout("==> Failed to reload configs\n");
     host.sees_tags("configured", &[("role", "web"), ("dc", "north"), ("rack", "1")]);
     let said = world.agent(Ours, "broken").with("-config-dir").with(&folder).run();
     assert_eq!(said.code, Some(1));
@@ -62,7 +63,7 @@ fn members_are_piped_to_awk() {
                   \"$SERF\" members -rpc-addr=\"$ADDR\" | awk '{print $3}' | sort | uniq -c | awk '{print $1, $2}'";
     let mut command = std::process::Command::new("sh");
     command.args(["-c", script]).env("SERF", Ours.program()).env("ADDR", lb.rpc.to_string());
-    let said = crate::world::run(world.folder(), command).well();
+    let said = crate::world::run(command).well();
     assert_eq!(said, format!("web1 {}:7946 role=web\n2 alive\n1 failed\n", web1.ip));
 }
 
@@ -85,7 +86,7 @@ fn tags_change_while_the_agent_runs_and_live_in_a_file() {
     assert_eq!(b.interrupt(), Some(0));
     a.sees("b", "left");
     let b = spec().at(ip).start();
-    b.terminal.shows("[INFO] agent: Restored 1 tag(s) from ");
+    b.process.wait_for_stdout("[INFO] agent: Restored 1 tag(s) from ");
     a.sees("b", "alive");
     wait_for("the tag at the other", || {
         let text = a.does(&["members", "-name=b", "-tag", "color=blue"]);
@@ -101,7 +102,7 @@ fn a_cluster_with_a_key_keeps_others_out() {
     let with =
         |name: &str, key: &str| world.agent(Ours, name).with(format!("-encrypt={}", key.trim()));
     let a = with("a", &key).start();
-    assert!(a.terminal.shown().contains("                      Encrypted: true\n"));
+    assert!(a.process.stdout().contains("                      Encrypted: true\n"));
     let b = with("b", &key).joining(&a).start();
     a.sees("b", "alive");
     b.sees("a", "alive");

@@ -6,8 +6,9 @@ use std::net::{SocketAddr, TcpStream};
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use uwasa_testkit::wait::wait_for;
 
-use crate::world::{Kind::Ours, Wire, World, wait_for};
+use crate::world::{Kind::Ours, Wire, World};
 
 fn page(addr: SocketAddr) -> String {
     let mut stream = TcpStream::connect(addr).expect("a listener");
@@ -58,12 +59,12 @@ fn a_log_in_json_is_nothing_else() {
     let config = world.write("b.json", r#"{"log_format": "json", "log_level": "debug"}"#);
     let spec = || world.agent(Ours, "b").with("-config-file").with(&config);
     let mut b = spec().joining(&a).launch();
-    b.terminal.shows("\"message\":\"The start is complete\"");
+    b.process.wait_for_stdout("\"message\":\"The start is complete\"");
     a.sees("b", "alive");
     b.signal(Signal::SIGHUP);
-    b.terminal.shows("\"message\":\"Reloading configuration...");
+    b.process.wait_for_stdout("\"message\":\"Reloading configuration...");
     assert_eq!(b.interrupt(), Some(0));
-    let told = records(&b.terminal.shown());
+    let told = records(&b.process.stdout());
     let keys = ["time", "level", "subsystem", "message"];
     assert!(told.iter().all(|record| keys.iter().all(|key| record[key].is_string())), "{told:?}");
     let said = |text: &str| told.iter().find(|record| record["message"] == text).expect(text);
@@ -101,9 +102,9 @@ fn members_that_do_not_answer_stand_first() {
     a.sees("z", "alive");
     z.halt();
     a.sees("z", "failed");
-    let watch = a.terminal_of(Ours, &["members", "-watch"]);
+    let watch = a.start_command(Ours, &["members", "-watch"]);
     let shown = wait_for("a frame", || {
-        let shown = watch.shown();
+        let shown = watch.stdout();
         if shown.contains("UTC\n") { Ok(shown) } else { Err(shown) }
     });
     let names: Vec<&str> = shown.lines().filter_map(|line| line.split(' ').next()).collect();

@@ -3,7 +3,9 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 
-use crate::world::{Kind::Ours, Wire, World, wait_for};
+use uwasa_testkit::wait::wait_for;
+
+use crate::world::{Kind::Ours, Wire, World};
 
 /// Waits until a file has this text.
 fn reads(world: &World, file: &str, want: &str) {
@@ -25,8 +27,8 @@ fn an_event_deploys() {
     let a = world.agent(Ours, "a").with("-role=web").tag("dc=east").handler(&handler).start();
     let b = world.agent(Ours, "b").tag("role=lb").handler(&handler).joining(&a).start();
     assert!(
-        a.terminal
-            .shown()
+        a.process
+            .stdout()
             .contains("==> Deprecation warning: 'Role' has been replaced with 'Tags'\n")
     );
     a.sees("b", "alive");
@@ -64,7 +66,7 @@ fn a_load_balancer_follows_its_members() {
     let config = serde_json::json!({ "role": "lb", "event_handlers": handlers });
     let config = world.write("lb.json", &config.to_string());
     let lb = world.agent(Ours, "lb").with("-config-file").with(config).start();
-    lb.terminal.shows("agent: Received event: member-join");
+    lb.process.wait_for_stdout("agent: Received event: member-join");
     let mut web1 = world.agent(Ours, "web1").with("-role=web").joining(&lb).start();
     let joined = |name: &str, ip| format!("member-join {name} {ip} web\n");
     let mut want = format!("member-join lb {} lb\n{}", lb.ip, joined("web1", web1.ip));

@@ -13,8 +13,9 @@ fn the_advice_of_tune_is_pasted_into_the_configuration() {
     let config = world.write("tuned.json", ADVICE);
     let with = |name| world.agent(Ours, name).with("-config-file").with(&config);
     let a = with("a").start();
-    a.terminal
-        .shows("agent: Gossip settings: lan;probe_interval=500ms. All members need the same\n");
+    a.process.wait_for_stdout(
+        "agent: Gossip settings: lan;probe_interval=500ms. All members need the same\n",
+    );
     let mut b = with("b").joining(&a).start();
     a.sees("b", "alive");
     b.halt();
@@ -23,10 +24,11 @@ fn the_advice_of_tune_is_pasted_into_the_configuration() {
     // Another value needs a restart, and a wrong one changes nothing.
     world.write("tuned.json", &ADVICE.replace("500ms", "2s"));
     a.signal(Signal::SIGHUP);
-    a.terminal.shows("[WARN] agent: Changed, but takes effect only after a restart: gossip\n");
+    a.process
+        .wait_for_stdout("[WARN] agent: Changed, but takes effect only after a restart: gossip\n");
     world.write("tuned.json", &ADVICE.replace("500ms", "100ms"));
     a.signal(Signal::SIGHUP);
-    a.terminal.shows("==> Failed to reload configs\n");
+    a.process.wait_for_stdout("==> Failed to reload configs\n");
     let said = with("c").run();
     assert_eq!(said.code, Some(1), "{said:?}");
     assert_eq!(
@@ -47,15 +49,15 @@ fn a_cluster_with_mixed_settings_is_warned_of() {
     a.sees_tags("b", &settings);
     b.sees_tags("a", &settings);
     let mut c = world.agent(Ours, "c").with("-config-file").with(&plain).joining(&a).start();
-    let shown = a.terminal.shows(
+    let shown = a.process.wait_for_stdout(
         "Members whose gossip settings differ from this agent's (lan;probe_interval=500ms): c (lan). They",
     );
     assert!(!shown.contains(": b ("), "{shown}");
-    c.terminal.shows(
+    c.process.wait_for_stdout(
         "from this agent's (lan): a (lan;probe_interval=500ms), b (lan;probe_interval=500ms). They",
     );
     assert_eq!(c.interrupt(), Some(0));
-    a.terminal.shows("[INFO] agent: All members advertise the same gossip settings\n");
+    a.process.wait_for_stdout("[INFO] agent: All members advertise the same gossip settings\n");
     let _d = world.agent(Ours, "d").joining(&a).start();
-    a.terminal.shows(": d (tells none). They");
+    a.process.wait_for_stdout(": d (tells none). They");
 }

@@ -1,6 +1,8 @@
 //! Two hosts: joined by address, by name, by discovery; one leaves, one dies.
 
-use crate::world::{Kind::Ours, Wire, World, multicast_works, run, skip};
+use uwasa_testkit::report_skip;
+
+use crate::world::{Kind::Ours, Wire, World, multicast_works, run};
 
 #[test]
 fn two_hosts_join_by_address() {
@@ -20,18 +22,18 @@ fn two_hosts_join_by_address() {
         let want = [&host1, &host2].map(|it| format!("{}  {}:7946  alive", it.name, it.ip));
         assert_eq!(lines, want);
     }
-    host1.terminal.shows(&format!("[INFO] serf: EventMemberJoin: host2 {}", host2.ip));
-    host2.terminal.shows("[INFO] agent: joined: 1 nodes");
-    host2.terminal.shows(&format!("[INFO] agent: joining: [{}] replay: false", host1.ip));
+    host1.process.wait_for_stdout(&format!("[INFO] serf: EventMemberJoin: host2 {}", host2.ip));
+    host2.process.wait_for_stdout("[INFO] agent: joined: 1 nodes");
+    host2.process.wait_for_stdout(&format!("[INFO] agent: joining: [{}] replay: false", host1.ip));
 
     // Ctrl-C at the second host.
     assert_eq!(host2.interrupt(), Some(0));
-    let shown = host2.terminal.shown();
+    let shown = host2.process.stdout();
     for line in ["==> Caught signal: interrupt\n", "==> Gracefully shutting down agent...\n"] {
         assert!(shown.contains(line), "{shown}");
     }
     host1.sees("host2", "left");
-    host1.terminal.shows(&format!("[INFO] serf: EventMemberLeave: host2 {}", host2.ip));
+    host1.process.wait_for_stdout(&format!("[INFO] serf: EventMemberLeave: host2 {}", host2.ip));
     assert_eq!(
         host1.does(&["members", "-status=left"]),
         format!("host2  {}:7946  left\n", host2.ip)
@@ -61,12 +63,12 @@ fn a_join_of_a_host_that_is_not_there_says_so() {
     assert_eq!(said.code, Some(1));
     assert!(said.stdout.starts_with(start), "{}", said.stdout);
     assert!(said.stdout.ends_with("\n\n\n"), "{}", said.stdout);
-    host1.terminal.shows("[WARN] agent: error joining: 1 error occurred:");
+    host1.process.wait_for_stdout("[WARN] agent: error joining: 1 error occurred:");
 
     // No agent at all.
     let mut command = std::process::Command::new(Ours.program());
     command.args(["members", "-rpc-addr", &format!("{empty}:7373")]);
-    let said = run(world.folder(), command);
+    let said = run(command);
     let error = format!(
         "Error connecting to Serf agent: dial tcp {empty}:7373: connect: connection refused\n"
     );
@@ -90,9 +92,11 @@ fn a_killed_host_fails() {
     host1.sees("host2", "alive");
     host2.halt();
     host1.sees("host2", "failed");
-    host1.terminal.shows("[INFO] memberlist: Suspect host2 has failed, no acks received");
-    host1.terminal.shows("[INFO] memberlist: Marking host2 as failed, suspect timeout reached");
-    host1.terminal.shows(&format!("[INFO] serf: EventMemberFailed: host2 {}", host2.ip));
+    host1.process.wait_for_stdout("[INFO] memberlist: Suspect host2 has failed, no acks received");
+    host1
+        .process
+        .wait_for_stdout("[INFO] memberlist: Marking host2 as failed, suspect timeout reached");
+    host1.process.wait_for_stdout(&format!("[INFO] serf: EventMemberFailed: host2 {}", host2.ip));
     let text = host1.does(&["members", "-status=failed"]);
     assert_eq!(text, format!("host2  {}:7946  failed\n", host2.ip));
     assert_eq!(host1.does(&["force-leave", "host2"]), "");
@@ -103,13 +107,15 @@ fn a_killed_host_fails() {
 fn two_hosts_discover_each_other() {
     if let Err(error) = multicast_works() {
         let why = format!("multicast does not work here: {error}");
-        return skip("two_hosts_discover_each_other", &why);
+        return report_skip(&why);
     }
     let world = World::new(Wire::Plain);
     let name = format!("-discover={}", world.unique());
     let host1 = world.agent(Ours, "host1").with(&name).start();
-    host1.terminal.shows(&format!("                   mDNS cluster: {}\n", world.unique()));
-    host1.terminal.shows("[INFO] agent.mdns: Joined 1 hosts");
+    host1
+        .process
+        .wait_for_stdout(&format!("                   mDNS cluster: {}\n", world.unique()));
+    host1.process.wait_for_stdout("[INFO] agent.mdns: Joined 1 hosts");
     let host2 = world.agent(Ours, "host2").with(&name).start();
     for agent in [&host1, &host2] {
         agent.sees("host1", "alive");

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fmt::{self, Debug, Formatter};
-use std::io::Write as _;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::wait::wait_for;
 
-use super::process::{Said, Terminal, command, run};
-use super::{GOSSIP_PORT, KEY, Kind, RPC_PORT, Wire, World, free_port, wait_for};
+use super::process::{Said, command, run};
+use super::{GOSSIP_PORT, KEY, Kind, RPC_PORT, Wire, World, free_port};
 
 /// Notes each event in a line: type, name, Lamport time, standard input in hex.
 const RECORDER: &str = r#"line="$SERF_EVENT|$SERF_USER_EVENT$SERF_QUERY_NAME|$SERF_USER_LTIME$SERF_QUERY_LTIME|"
@@ -113,38 +114,30 @@ impl<'w> Spec<'w> {
 
     /// Starts it without waiting for anything.
     pub(crate) fn launch(self) -> Agent {
-        let terminal =
-            Terminal::open(self.world.folder(), command(self.kind, &self.command_line()));
+        let process = Process::start(&mut command(self.kind, &self.command_line()));
         Agent {
             kind: self.kind,
             ip: self.gossip.ip(),
             gossip: self.gossip,
             rpc: self.rpc,
-            folder: self.world.folder().to_owned(),
             notes: self.world.path(&format!("{}.heard", self.name)),
             name: self.name,
-            terminal,
+            process,
         }
     }
 
     /// Starts it and waits until it has joined and obeys signals.
     pub(crate) fn start(self) -> Agent {
-        let mut agent = self.launch();
-        let what = format!("the start of {}", agent.name);
-        wait_for(&what, || {
-            let shown = agent.terminal.shown();
-            if let Some(status) = agent.terminal.ended() {
-                panic!("{} ended with {status}: {shown}", agent.name);
-            }
-            // The record that signals the end of the start comes out of the buffer after the headline.
-            if shown.contains("agent: Serf agent starting") { Ok(()) } else { Err(shown) }
-        });
+        let agent = self.launch();
+        // The record that signals the end of the start comes out of the buffer after the headline.
+        agent.process.wait_for_stdout("agent: Serf agent starting");
+        assert_eq!(agent.process.status(), None, "{} has ended", agent.name);
         agent
     }
 
     /// Runs it to its end: for agents that cannot start.
     pub(crate) fn run(self) -> Said {
-        run(self.world.folder(), command(self.kind, &self.command_line()))
+        run(command(self.kind, &self.command_line()))
     }
 }
 
@@ -197,15 +190,14 @@ pub(crate) struct Agent {
     pub(crate) ip: IpAddr,
     pub(crate) gossip: SocketAddr,
     pub(crate) rpc: SocketAddr,
-    pub(crate) terminal: Terminal,
-    folder: PathBuf,
+    pub(crate) process: Process,
     notes: PathBuf,
 }
 
 impl Agent {
     /// Runs a command of that program against this agent.
     pub(crate) fn told_by<S: AsRef<OsStr>>(&self, kind: Kind, words: &[S]) -> Said {
-        run(&self.folder, self.command(kind, words))
+        run(self.command(kind, words))
     }
 
     /// Runs a command of the agent's own program against it.
@@ -219,8 +211,8 @@ impl Agent {
     }
 
     /// Starts a command that somebody looks at while it runs.
-    pub(crate) fn terminal_of(&self, kind: Kind, words: &[&str]) -> Terminal {
-        Terminal::open(&self.folder, self.command(kind, words))
+    pub(crate) fn start_command(&self, kind: Kind, words: &[&str]) -> Process {
+        Process::start(&mut self.command(kind, words))
     }
 
     fn command<S: AsRef<OsStr>>(&self, kind: Kind, words: &[S]) -> std::process::Command {
@@ -304,29 +296,17 @@ impl Agent {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        self.terminal.signal(signal);
+        self.process.signal(signal);
     }
 
     /// Ctrl-C, and the exit status that follows.
     pub(crate) fn interrupt(&mut self) -> Option<i32> {
         self.signal(Signal::SIGINT);
-        self.terminal.ends()
+        self.process.wait().code()
     }
 
     /// Ends it so that nobody is told.
     pub(crate) fn halt(&mut self) {
-        self.terminal.kill();
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            let Self { kind, name, .. } = self;
-            let shown = self.terminal.shown();
-            let errors = self.terminal.shown_as_error();
-            let mut err = std::io::stderr().lock();
-            let _ = writeln!(err, "--- {name} ({kind:?}) wrote:\n{shown}{errors}---");
-        }
+        self.process.kill();
     }
 }

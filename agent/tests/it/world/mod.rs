@@ -1,4 +1,4 @@
-//! Whole programs on loopback addresses of their own: agents, commands and terminals, for tests of clusters.
+//! Whole programs on loopback addresses of their own: agents and commands, for tests of clusters.
 //!
 //! Nothing here sleeps for a fixed time: everything that takes time is asked for until it is there, with a deadline.
 //! Processes end with the value that started them, by their own id.
@@ -8,22 +8,19 @@ mod process;
 
 use std::fmt::Debug;
 use std::hash::{BuildHasher as _, RandomState};
-use std::io::{self, Write as _};
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::thread::{Builder, scope, sleep};
-use std::time::{Duration, Instant};
+use std::thread::{Builder, scope};
+use std::time::Duration;
 
 use tempfile::TempDir;
+use uwasa_testkit::program::Program;
+use uwasa_testkit::wait::wait_for;
 
 pub(crate) use agent::{Agent, Spec};
-pub(crate) use process::{Said, Terminal, run};
-
-/// Until when a thing must have happened. Far more than it takes: a busy machine is not a defect.
-const DEADLINE: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(60);
+pub(crate) use process::{Said, run};
 
 /// The gossip port and the RPC port of every agent: each agent has an address of its own.
 pub(crate) const GOSSIP_PORT: u16 = 7946;
@@ -52,43 +49,14 @@ impl Kind {
         match self {
             Self::Ours => std::env::var_os("UWASA_TRANSCRIPT_BIN")
                 .map_or_else(|| env!("CARGO_BIN_EXE_serf").into(), PathBuf::from),
-            Self::Peer => "serf".into(),
+            Self::Peer => Program::Serf.find().expect("the test asked `has_peer`").path().into(),
         }
     }
 }
 
-/// Tells why a test does not run; not by `eprintln!`, which the test harness would swallow.
-pub(crate) fn skip(test: &str, why: &str) {
-    let _ = writeln!(io::stderr(), "skipped {test}: {why}");
-}
-
-/// Whether what a test needs may be missing; `UWASA_REQUIRE_PEER=1` forbids it.
-pub(crate) fn may_be_missing() -> bool {
-    !std::env::var("UWASA_REQUIRE_PEER").is_ok_and(|value| value == "1")
-}
-
-/// Whether the peer is there. Without it the caller returns, unless the environment demands it.
-pub(crate) fn has_peer(test: &str) -> bool {
-    let found = Command::new(Peer.program()).arg("version").stdout(Stdio::null()).status().is_ok();
-    if !found {
-        assert!(may_be_missing(), "UWASA_REQUIRE_PEER=1, but there is no `serf` on PATH");
-        skip(test, "no `serf` on PATH");
-    }
-    found
-}
-
-/// Asks until there is an answer; `what` names the thing that never came, and the last refusal tells how it was.
-pub(crate) fn wait_for<T, E: Debug>(what: &str, mut ask: impl FnMut() -> Result<T, E>) -> T {
-    let end = Instant::now() + DEADLINE;
-    loop {
-        match ask() {
-            Ok(answer) => return answer,
-            Err(refusal) => {
-                assert!(Instant::now() < end, "not within {DEADLINE:?}: {what}; {refusal:?}");
-            }
-        }
-        sleep(PAUSE);
-    }
+/// Whether Serf is installed. Without it the test is reported as skipped, and the caller returns.
+pub(crate) fn has_peer() -> bool {
+    Program::Serf.or_skip().is_some()
 }
 
 /// A random port that is free for both protocols, below those that systems hand out by themselves.

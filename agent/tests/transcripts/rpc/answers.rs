@@ -1,5 +1,7 @@
 //! Compares recorded and seen answers: what must be equal to the byte, what has no order, and what varies.
 
+use std::sync::LazyLock;
+
 use regex::Regex;
 use rmpv::Value;
 
@@ -149,11 +151,12 @@ fn string_varies(key: &str, seen: &str) -> bool {
         "event_time",
         "query_time",
     ];
-    let stamp =
-        Regex::new(r"^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d \[(TRACE|DEBUG|INFO|WARN|ERR)\] ").unwrap();
+    static STAMP: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d \[(TRACE|DEBUG|INFO|WARN|ERR)\] ").unwrap()
+    });
     match key {
         "version" => !seen.is_empty(),
-        "Log" => stamp.is_match(seen),
+        "Log" => STAMP.is_match(seen),
         _ => (NUMBERS.contains(&key) || key == "member_time") && seen.parse::<u64>().is_ok(),
     }
 }

@@ -5,15 +5,17 @@ use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use libtest_mimic::{Failed, Trial};
 use serde::Deserialize;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::wait::poll;
 
 mod answer_tests;
 mod answers;
 
-use crate::stage::{self, Program, TIMEOUT, is_ours};
+use crate::stage::{self, TIMEOUT, is_ours};
 use answers::{Message, alike, field, messages, take_objects};
 
 #[derive(Deserialize)]
@@ -176,11 +178,11 @@ fn play(group: &Group) -> Result<(), String> {
         .map_err(|e| e.to_string())?;
     let run = |argv: &[&str]| {
         let argv: Vec<String> = argv.iter().map(|a| (*a).to_owned()).collect();
-        Program::start(dir.path(), &argv, &BTreeMap::new())
+        stage::start(dir.path(), &argv, &BTreeMap::new())
     };
-    let mut agent = run(&[AGENT, agent_flags(group.agent)].concat());
-    let up = |program: &Program, text: &str| {
-        let seen = program.wait_stdout(TIMEOUT, |out| out.contains(text));
+    let agent = run(&[AGENT, agent_flags(group.agent)].concat());
+    let up = |program: &Process, text: &str| {
+        let seen = program.poll_stdout(TIMEOUT, |out| out.contains(text));
         if seen { Ok(()) } else { Err(format!("{text:?} does not come:\n{}", program.stdout())) }
     };
     up(&agent, "==> Log data will now stream in")?;
@@ -188,10 +190,10 @@ fn play(group: &Group) -> Result<(), String> {
     up(&agent, "agent: Received event: member-join")?;
     if let Some(peer) = &peer {
         up(peer, "agent: Received event: member-join")?;
-        until(|| succeeds(run(&["rtt", AT60, "n62", "n60"])))?;
+        set_up(|| run(&["rtt", AT60, "n62", "n60"]))?;
     }
     for argv in group.prepare {
-        until(|| succeeds(run(argv)))?;
+        set_up(|| run(argv))?;
         up(&agent, "agent: Received event: member-update")?;
     }
     let mut errors = Vec::new();
@@ -202,10 +204,10 @@ fn play(group: &Group) -> Result<(), String> {
             errors.push(format!("{}: {error}", conversation.name));
         }
         for (_, argv) in RESTORE.iter().filter(|r| r.0 == conversation.name) {
-            until(|| succeeds(run(argv)))?;
+            set_up(|| run(argv))?;
         }
     }
-    if group.client == "raw" && agent.wait(TIMEOUT) != Some(0) {
+    if group.client == "raw" && stage::exit(&agent) != Some(0) {
         errors.push("the agent does not end with status 0 after `leave`".to_owned());
     }
     let log = agent.stdout();
@@ -251,22 +253,13 @@ fn agent_flags(name: &str) -> &'static [&'static str] {
     }
 }
 
-fn succeeds(program: Program) -> bool {
-    program.finish(TIMEOUT).is_some_and(|f| f.exit == 0)
+/// Repeats a command until it succeeds.
+fn set_up(start: impl Fn() -> Process) -> Result<(), String> {
+    let succeeds = poll(2 * TIMEOUT, || stage::exit(&start()) == Some(0));
+    if succeeds { Ok(()) } else { Err("the set-up does not succeed".to_owned()) }
 }
 
-fn until(done: impl Fn() -> bool) -> Result<(), String> {
-    let deadline = Instant::now() + 2 * TIMEOUT;
-    while !done() {
-        if Instant::now() > deadline {
-            return Err("the set-up does not succeed".to_owned());
-        }
-        sleep(Duration::from_millis(200));
-    }
-    Ok(())
-}
-
-fn converse(conversation: &Conversation, run: &impl Fn(&[&str]) -> Program) -> Result<(), String> {
+fn converse(conversation: &Conversation, run: &impl Fn(&[&str]) -> Process) -> Result<(), String> {
     let octet = conversation.agent.trim_start_matches('n');
     let stream = TcpStream::connect(format!("127.0.77.{octet}:7373")).map_err(|e| e.to_string())?;
     let mut line = Line { stream, bytes: Vec::new(), pending: Vec::new() };
