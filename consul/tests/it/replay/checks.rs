@@ -1,22 +1,25 @@
 //! Replays check runs, definition files, configuration errors and command lines.
 
 use std::fs;
-use std::process::{Command, Output, Stdio};
-use std::thread::sleep;
+use std::process::Command;
 use std::time::Duration;
 
 use regex::Regex;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
+use uwasa_testkit::process::{Finished, Launch, Output, Process};
+use uwasa_testkit::wait::{DEADLINE, poll, wait_for};
 
 use super::Wrong;
 use super::helper::Helper;
-use crate::support::agent::{Agent, DEADLINE, call, program, wait_for};
+use crate::support::agent::{Agent, call, program};
 use crate::support::packet;
 use crate::support::value::{Matcher, Variables, fill, fill_text, short};
 
 /// The number of checks that share an agent.
 const BATCH: usize = 20;
+/// How long a recorded result is awaited before the difference is reported.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The HTTP server and the variables that all cases share.
 pub(crate) struct Stage {
@@ -79,14 +82,11 @@ pub(crate) fn runs(stage: &Stage, cases: &[&Value]) -> Vec<(String, Wrong)> {
     let mut found: Vec<(String, Wrong)> = Vec::new();
     for (number, case) in cases.iter().enumerate() {
         let mut wrong = Wrong::new();
-        for _ in 0..200 {
+        poll(TIMEOUT, || {
             let checks = agent.get("/v1/agent/checks");
             wrong = outcome(stage, case, &checks[format!("c{number}")]);
-            if wrong.is_empty() {
-                break;
-            }
-            sleep(Duration::from_millis(100));
-        }
+            wrong.is_empty()
+        });
         found.push((name(case), wrong));
     }
     found
@@ -110,6 +110,11 @@ fn outcome(stage: &Stage, case: &Value, check: &Value) -> Wrong {
         Value::String(text) if text.contains("<local>") => {
             let expression = format!("^{}$", regex::escape(text).replace("<local>", r"[\d.:]+"));
             Regex::new(&expression).expect("an expression").is_match(&output)
+        }
+        // The recording has the wording of dash.
+        Value::String(text) if text == "sh: 1: nonexistent-program-xyz: not found\n" => {
+            let mut shell = Command::new("sh");
+            Process::start(shell.args(["-c", "nonexistent-program-xyz"])).finish().stderr == output
         }
         Value::String(text) => *text == output,
         long => {
@@ -155,29 +160,29 @@ pub(crate) fn files(stage: &Stage, base: &Value, case: &Value) -> Wrong {
         if !set_here.iter().any(|key| *key == "data_dir") {
             write("99.json", &json!({"data_dir": agent.dir.path().join("data")}));
         }
-        let done = Command::new(program()).arg("validate").arg(&dir).output().expect("it runs");
+        let done = run(Command::new(program()).arg("validate").arg(&dir));
         // Only `validate` needs this file.
         let _ = fs::remove_file(dir.join("99.json"));
         wrong.extend(said("validate", validate, &done));
     }
     agent.start_with(&format!("-config-dir={}", dir.display()));
     wrong.extend(if want["started"] == true {
-        started(&mut agent, &want)
+        started(&agent, &want)
     } else {
         refused(&mut agent, &want)
     });
     wrong
 }
 
-fn started(agent: &mut Agent, want: &Value) -> Wrong {
+fn started(agent: &Agent, want: &Value) -> Wrong {
     let mut wrong = vec!["it does not answer".to_owned()];
-    for _ in 0..400 {
-        sleep(Duration::from_millis(50));
+    poll(TIMEOUT, || {
         if agent.has_exited() {
-            return vec![format!("exited, want a start: {}", agent.log())];
+            wrong = vec![format!("exited, want a start: {}", agent.log())];
+            return true;
         }
         let asked = call(agent.ip, ("GET", "/v1/agent/services"), &[], None);
-        let Ok(services) = asked.map(|answer| answer.json()) else { continue };
+        let Ok(services) = asked.map(|answer| answer.json()) else { return false };
         let checks = agent.get("/v1/agent/checks");
         let matcher = Matcher::new(&[]);
         wrong = Wrong::new();
@@ -193,19 +198,13 @@ fn started(agent: &mut Agent, want: &Value) -> Wrong {
                 wrong.push(format!("domain {domain} is not served"));
             }
         }
-        if wrong.is_empty() {
-            break;
-        }
-    }
+        wrong.is_empty()
+    });
     wrong
 }
 
 fn refused(agent: &mut Agent, want: &Value) -> Wrong {
-    let exits = (0..400).any(|_| {
-        sleep(Duration::from_millis(50));
-        agent.has_exited()
-    });
-    if !exits {
+    if !poll(TIMEOUT, || agent.has_exited()) {
         return vec![format!("started, want a refusal: {}", want["text"])];
     }
     let code = agent.end().code();
@@ -220,9 +219,9 @@ fn refused(agent: &mut Agent, want: &Value) -> Wrong {
 }
 
 /// Compares the exit code, and requires output where Consul printed some. The wording may differ.
-fn said(label: &str, want: &Value, done: &Output) -> Wrong {
+fn said(label: &str, want: &Value, done: &Finished) -> Wrong {
     let mut wrong = Wrong::new();
-    let text = String::from_utf8_lossy(&[&*done.stdout, &done.stderr].concat()).into_owned();
+    let text = format!("{}{}", done.stdout, done.stderr);
     if want["exit"] != json!(done.status.code()) {
         wrong.push(format!(
             "{label} exit code: want {}, got {:?} ({text:?})",
@@ -254,20 +253,13 @@ pub(crate) fn command(stage: &Stage, case: &Value) -> Wrong {
         wait_for("it answers", || call(agent.ip, ("GET", "/v1/status/leader"), &[], None).ok());
         return Wrong::new();
     }
-    let mut child = Command::new(program())
-        .args(&words)
-        .current_dir(agent.dir.path())
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("it starts");
-    let end = std::time::Instant::now() + DEADLINE;
-    while child.try_wait().expect("a status").is_none() {
-        if std::time::Instant::now() > end {
-            child.kill().expect("it runs");
-        }
-        sleep(Duration::from_millis(10));
-    }
-    said("", &want, &child.wait_with_output().expect("its output"))
+    said("", &want, &run(Command::new(program()).args(&words).current_dir(agent.dir.path())))
+}
+
+/// Kills a command that does not exit, so that its case differs and the others are still played.
+fn run(command: &mut Command) -> Finished {
+    let process = Launch::new(command).output(Output::Pipes).start();
+    process.poll_exit(DEADLINE);
+    process.kill();
+    process.finish()
 }

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use serde_json::json;
 use socket2::SockRef;
+use uwasa_testkit::wait::DEADLINE;
 
-use crate::support::agent::{DEADLINE, address};
+use crate::support::agent::address;
 
 /// The progress of a check through its sequence of status codes.
 #[derive(Clone, Copy, Default)]

@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::Wrong;
 use super::checks::{Stage, agent, name};
 use super::helper::Helper;
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 use crate::support::value::{Matcher, fill, short};
 
 /// The results of a group, by case name.

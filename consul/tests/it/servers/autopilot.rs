@@ -1,9 +1,9 @@
 //! The autopilot configuration decides which servers vote.
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::logs;
-use crate::support::agent::wait_for;
 use crate::support::cluster::Cluster;
 
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";

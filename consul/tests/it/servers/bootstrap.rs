@@ -2,8 +2,10 @@
 
 use std::thread::scope;
 
+use uwasa_testkit::wait::wait_for;
+
 use super::keys::{ask, write};
-use crate::support::agent::{Agent, Response, call, wait_for};
+use crate::support::agent::{Agent, Response, call};
 use crate::support::cluster::Cluster;
 
 /// Parses a numeric response header.

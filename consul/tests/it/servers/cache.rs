@@ -1,9 +1,9 @@
 //! The agent cache of a client.
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::acl::{NONE, Token, enable};
-use crate::support::agent::wait_for;
 use crate::support::cluster::Cluster;
 
 #[test]

@@ -1,10 +1,11 @@
 //! Client agents: their registrations are visible on every agent until they fail.
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::keys::{ask, write_with_retry};
 use super::run;
-use crate::support::agent::{Agent, call, wait_for};
+use crate::support::agent::{Agent, call};
 use crate::support::cluster::Cluster;
 use crate::support::packet::{decode, exchange, question};
 

@@ -4,10 +4,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::keys::{list_keys, some_keys, wait_for_local_keys, write, write_with_retry};
 use super::logs;
-use crate::support::agent::{Agent, copy_fixture, wait_for};
+use crate::support::agent::{Agent, copy_fixture};
 use crate::support::cluster::Cluster;
 
 fn newest_segment(agent: &Agent) -> PathBuf {

@@ -13,13 +13,14 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant as Timestamp;
+use uwasa_testkit::wait::wait_for;
 
 use super::history::{Seen, contradiction};
 use super::keys::{End, write_with_retry};
 use super::lan::{Lan, on_own_network};
-use crate::support::agent::{Agent, call_within, wait_for};
+use crate::support::agent::{Agent, call_within};
 use crate::support::cluster::Cluster;
-use crate::support::delay::Delay;
+use crate::support::delay::Strace;
 
 const SERVERS: usize = 3;
 /// The number of keys that all clients share.
@@ -121,7 +122,13 @@ impl Record {
 }
 
 /// Injects a fault into a server, waits for writes to make progress, and heals the fault.
-fn inject(lan: &Lan, cluster: &mut Cluster, (fault, whom): (Fault, usize), progress: &dyn Fn()) {
+fn inject(
+    lan: &Lan,
+    strace: Option<&Strace>,
+    cluster: &mut Cluster,
+    (fault, whom): (Fault, usize),
+    progress: &dyn Fn(),
+) {
     let others: Vec<usize> = (0..cluster.agents.len()).filter(|at| *at != whom).collect();
     let to_others = others.iter().map(|other| (whom, *other));
     let from_others = others.iter().map(|other| (*other, whom));
@@ -146,7 +153,9 @@ fn inject(lan: &Lan, cluster: &mut Cluster, (fault, whom): (Fault, usize), progr
             agent.start();
         }
         Fault::SlowDisk => {
-            let _slow = Delay::of_disk(agent, Duration::from_millis(300));
+            let _slow = strace
+                .expect("a fault that is played")
+                .delay_disk(agent, Duration::from_millis(300));
             progress();
         }
     }
@@ -157,6 +166,9 @@ fn inject(lan: &Lan, cluster: &mut Cluster, (fault, whom): (Fault, usize), progr
 #[test]
 fn no_fault_loses_a_write_or_breaks_linearizability() {
     on_own_network(|lan| {
+        let strace = Strace::or_skip();
+        let mut faults = FAULTS.to_vec();
+        faults.retain(|fault| strace.is_some() || !matches!(fault, Fault::SlowDisk));
         let mut cluster = Cluster::prepared(SERVERS, 1);
         for (number, agent) in cluster.agents.iter_mut().enumerate() {
             let (ip, through) = lan.machine(number);
@@ -175,20 +187,20 @@ fn no_fault_loses_a_write_or_breaks_linearizability() {
                 scope.spawn(move || record.client(*ip, seed));
             }
             let mut play = |fault, whom| {
-                inject(lan, &mut cluster, (fault, whom), &|| {
+                inject(lan, strace.as_ref(), &mut cluster, (fault, whom), &|| {
                     record.progress(&format!("others make progress while {whom} is {fault:?}"));
                 });
                 record.progress(&format!("all make progress after {whom} was {fault:?}"));
                 cluster.leader()
             };
             let mut leader = play(Fault::Killed, 0);
-            for fault in FAULTS {
+            for &fault in &faults {
                 leader = play(fault, leader);
             }
             if std::env::var_os("UWASA_HEAVY").is_some() {
                 let mut rng = Rng::from_seed([3; 32]);
                 while record.start.elapsed() < LONG {
-                    play(FAULTS[rng.index(FAULTS.len())], rng.index(SERVERS));
+                    play(faults[rng.index(faults.len())], rng.index(SERVERS));
                 }
             }
         });
@@ -203,9 +215,10 @@ fn no_fault_loses_a_write_or_breaks_linearizability() {
 
 #[test]
 fn a_leader_whose_disk_stalls_steps_down() {
+    let Some(strace) = Strace::or_skip() else { return };
     let cluster = Cluster::new(SERVERS, 0);
     let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
-    let _slow = Delay::of_disk(&cluster.agents[leader], Duration::from_secs(120));
+    let _slow = strace.delay_disk(&cluster.agents[leader], Duration::from_secs(120));
     write_with_retry(&cluster.agents[follower], "goes-on");
     assert_ne!(cluster.leader(), leader);
 }
@@ -213,14 +226,16 @@ fn a_leader_whose_disk_stalls_steps_down() {
 /// Followers wait for 2 to 4 s, less than the leader's fsync takes. They have no quorum without it, so it does not step down.
 #[test]
 fn heartbeats_do_not_wait_for_the_disk() {
+    let Some(strace) = Strace::or_skip() else { return };
     let cluster = Cluster::with_stable_leader(SERVERS, 0);
     let leader = cluster.leader();
     let elections = || -> usize {
         cluster.agents.iter().map(|agent| agent.log().matches("leads the servers").count()).sum()
     };
     let before = elections();
-    let _slower = Delay::of_disk(&cluster.agents[cluster.followers()[0]], Duration::from_secs(120));
-    let slow = Delay::of_disk(&cluster.agents[leader], Duration::from_secs(5));
+    let _slower =
+        strace.delay_disk(&cluster.agents[cluster.followers()[0]], Duration::from_secs(120));
+    let slow = strace.delay_disk(&cluster.agents[leader], Duration::from_secs(5));
     let since = Instant::now();
     while since.elapsed() < Duration::from_secs(8) {
         write_with_retry(&cluster.agents[leader], "hangs");
@@ -231,9 +246,10 @@ fn heartbeats_do_not_wait_for_the_disk() {
 
 #[test]
 fn the_process_outlives_its_response_to_a_leave() {
+    let Some(strace) = Strace::or_skip() else { return };
     let mut agent = Agent::new(&json!({}), true);
     agent.start().ready();
-    let _slow = Delay::new(&agent, "sendto,writev", Duration::from_millis(500));
+    let _slow = strace.delay(&agent, "sendto,writev", Duration::from_millis(500));
     assert_eq!(agent.put("/v1/agent/leave", &json!(null)).status, 200);
     assert!(agent.end().success());
 }

@@ -7,8 +7,9 @@ use std::thread::{scope, sleep};
 use std::time::Duration;
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
-use crate::support::agent::{Agent, Response, call, wait_for};
+use crate::support::agent::{Agent, Response, call};
 
 /// The delay after a failed write.
 const PAUSE: Duration = Duration::from_millis(20);

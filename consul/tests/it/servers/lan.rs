@@ -3,16 +3,19 @@
 use std::net::Ipv4Addr;
 
 use uwasa_testkit::namespace::{self, shell};
+use uwasa_testkit::program::Installed;
 
 /// The network. Processes that the test's thread starts are on the bridge, which ends with that thread.
-pub(crate) struct Lan;
+pub(crate) struct Lan {
+    ip: Installed,
+}
 
 /// Runs a test on a private bridge.
 pub(crate) fn on_own_network(test: impl FnOnce(&Lan) + Send) {
-    namespace::isolate_or_skip(|| {
+    namespace::with_ip_or_skip(|ip| {
         shell("ip link add switch type bridge; ip link set switch up");
         shell(&format!("ip addr add {}/24 dev switch", address(250)));
-        test(&Lan);
+        test(&Lan { ip });
     });
 }
 
@@ -27,7 +30,8 @@ impl Lan {
         let (name, ip) = (format!("m{number}"), address(number));
         namespace::add_host(&name);
         namespace::add_interface(&name, "eth0", &format!("{ip}/24"), "switch");
-        (ip, ["ip", "netns", "exec", &name].map(str::to_owned).to_vec())
+        let program = self.ip.path().to_str().expect("text");
+        (ip, [program, "netns", "exec", &name].map(str::to_owned).to_vec())
     }
 
     /// Drops all packets from one machine to another, by sending them to a MAC address that does not exist.

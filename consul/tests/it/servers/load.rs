@@ -2,9 +2,9 @@
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::run;
-use crate::support::agent::wait_for;
 use crate::support::cluster::Cluster;
 
 #[test]

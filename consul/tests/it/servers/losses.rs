@@ -5,9 +5,10 @@ use std::thread::scope;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::keys::{ask, list_keys, wait_for_local_keys, write_while, write_with_retry};
-use crate::support::agent::{Agent, call, wait_for};
+use crate::support::agent::{Agent, call};
 use crate::support::cluster::Cluster;
 
 /// More writes than can be in flight when a server dies.

@@ -2,10 +2,11 @@
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::keys::{ask, list_keys, some_keys, wait_for_local_keys, write_while, write_with_retry};
 use super::run;
-use crate::support::agent::{Agent, call, wait_for};
+use crate::support::agent::{Agent, call};
 use crate::support::cluster::Cluster;
 
 #[test]

@@ -1,9 +1,10 @@
 //! A state at or above its memory limit.
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::{logs, run};
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 use crate::support::cluster::Cluster;
 
 fn takes_locks_but_no_data(server: &Agent) {

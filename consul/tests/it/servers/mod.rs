@@ -29,7 +29,9 @@ mod upgrade;
 
 use std::process::Command;
 
-use crate::support::agent::{Agent, program, wait_for};
+use uwasa_testkit::wait::wait_for;
+
+use crate::support::agent::{Agent, program};
 
 /// Runs a command against an agent, and returns its output. The command must succeed.
 fn run(agent: &Agent, words: &[&str]) -> String {

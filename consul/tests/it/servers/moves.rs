@@ -5,10 +5,11 @@ use std::time::Instant;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::keys::{list_keys, some_keys, wait_for_local_keys, write_with_retry};
 use super::{logs, run};
-use crate::support::agent::{address, wait_for};
+use crate::support::agent::address;
 use crate::support::cluster::Cluster;
 
 /// Three servers, and three spare addresses in everyone's `retry_join`, as if behind a DNS name that will move.

@@ -1,9 +1,10 @@
 //! Node identity: the id identifies a node, and a live node keeps its name.
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::{logs, run};
-use crate::support::agent::{Agent, address, wait_for};
+use crate::support::agent::{Agent, address};
 use crate::support::cluster::Cluster;
 
 fn node(cluster: &Cluster, name: &str) -> Value {

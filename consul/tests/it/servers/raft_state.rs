@@ -2,9 +2,10 @@
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::keys::{ask, write_with_retry};
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 use crate::support::cluster::Cluster;
 
 fn raft(agent: &Agent) -> Value {

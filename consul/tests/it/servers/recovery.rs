@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use uwasa_testkit::wait::wait_for;
 
 use super::keys::{ask, list_keys, some_keys, wait_for_local_keys, write_with_retry};
 use super::{logs, run};
-use crate::support::agent::{call, wait_for};
+use crate::support::agent::call;
 use crate::support::cluster::Cluster;
 
 #[test]

@@ -4,8 +4,9 @@ use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
-use crate::support::agent::{Agent, call, wait_for};
+use crate::support::agent::{Agent, call};
 use crate::support::cluster::Cluster;
 
 /// Each prefix of it is another query for the same keys.

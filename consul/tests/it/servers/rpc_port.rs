@@ -6,9 +6,10 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use nix::sys::signal::Signal;
 use socket2::{Domain, Socket, Type};
 use uwasa_core::rng::Rng;
+use uwasa_testkit::wait::DEADLINE;
 
 use super::keys::{write, write_with_retry};
-use crate::support::agent::{Agent, DEADLINE, address};
+use crate::support::agent::{Agent, address};
 use crate::support::cluster::Cluster;
 
 const PORT: u16 = 8300;

@@ -1,15 +1,17 @@
 //! Sessions and locks whose holders lose contact with the servers.
 
 use std::fs;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::process::Process;
+use uwasa_testkit::wait::wait_for;
 
 use super::logs;
-use crate::support::agent::{Agent, program, wait_for};
+use crate::support::agent::{Agent, program};
 use crate::support::cluster::Cluster;
 
 #[test]
@@ -32,20 +34,20 @@ fn a_session_without_checks_outlives_its_node_and_the_log_says_why_others_end() 
 
 /// Starts `consul lock` with a job that creates the directory `inside`. The job runs until the directory is removed or it
 /// gets SIGTERM.
-fn lock(agent: &Agent, inside: &std::path::Path) -> Child {
+fn lock(agent: &Agent, inside: &std::path::Path) -> Process {
     let script = "mkdir \"$D\" || exit 1; trap 'rmdir \"$D\"; exit 1' TERM; while [ -d \"$D\" ]; do sleep 0.1; done";
     let mut command = Command::new(program());
     command
         .args(["lock", "-child-exit-code", "-monitor-retry=100", "job", script])
         .env("D", inside);
-    command.env("CONSUL_HTTP_ADDR", format!("{}:8500", agent.ip)).spawn().unwrap()
+    Process::start(command.env("CONSUL_HTTP_ADDR", format!("{}:8500", agent.ip)))
 }
 
 #[test]
 fn a_renewal_that_fails_is_tried_again_before_the_lock_is_given_up() {
     let mut cluster = Cluster::new(1, 0);
     let inside = cluster.agents[0].dir.path().join("inside");
-    let mut holder = lock(&cluster.agents[0], &inside);
+    let holder = lock(&cluster.agents[0], &inside);
     wait_for("it holds", || inside.exists().then_some(()));
     cluster.kill(&[0]);
     // The renewal is due after 7.5 s, and the TTL ends after 15 s.
@@ -53,20 +55,20 @@ fn a_renewal_that_fails_is_tried_again_before_the_lock_is_given_up() {
     cluster.start();
     sleep(Duration::from_secs(8));
     fs::remove_dir(&inside).expect("it still runs");
-    assert!(holder.wait().unwrap().success());
+    assert!(holder.wait().success());
 }
 
 #[test]
 fn a_holder_that_is_cut_off_stops_its_child_before_the_next_one_begins() {
     let cluster = Cluster::new(1, 1);
     let inside = cluster.agents[0].dir.path().join("inside");
-    let mut first = lock(&cluster.agents[1], &inside);
+    let first = lock(&cluster.agents[1], &inside);
     wait_for("it holds", || inside.exists().then_some(()));
     cluster.agents[1].signal(Signal::SIGSTOP);
-    let mut second = lock(&cluster.agents[0], &inside);
+    let second = lock(&cluster.agents[0], &inside);
     wait_for("the first child ends", || (!inside.exists()).then_some(()));
     wait_for("the second one runs", || fs::remove_dir(&inside).ok());
-    assert!(second.wait().unwrap().success(), "somebody was inside already");
+    assert!(second.wait().success(), "somebody was inside already");
     cluster.agents[1].signal(Signal::SIGCONT);
-    assert!(!first.wait().unwrap().success());
+    assert!(!first.wait().success());
 }

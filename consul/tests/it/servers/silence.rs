@@ -2,10 +2,11 @@
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::clients::addresses;
 use super::keys::{ask, list_keys, wait_for_local_keys, write_with_retry};
-use crate::support::agent::{call, wait_for};
+use crate::support::agent::call;
 use crate::support::cluster::Cluster;
 use crate::support::packet::{exchange, question};
 

@@ -4,10 +4,11 @@ use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
 
 use serde_json::json;
+use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::keys::{list_keys, write, write_while, write_with_retry};
 use super::run;
-use crate::support::agent::{Agent, DEADLINE, wait_for};
+use crate::support::agent::Agent;
 use crate::support::authority::{Authority, SERVER};
 use crate::support::cluster::Cluster;
 

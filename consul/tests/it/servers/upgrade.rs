@@ -1,7 +1,6 @@
 //! Clusters that mix this version with earlier releases, whose binaries `e2e/previous-release` builds.
 
 use std::collections::BTreeSet;
-use std::io::{self, Write as _};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -11,12 +10,15 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::program::REQUIRE_PEER;
+use uwasa_testkit::skip;
+use uwasa_testkit::wait::wait_for;
 
 use super::acl::{self, Token};
 use super::clients::addresses;
 use super::keys::{End, ask, list_keys, some_keys, wait_for_local_keys, write_with_retry};
 use super::logs;
-use crate::support::agent::{Agent, call, copy_fixture, program, wait_for};
+use crate::support::agent::{Agent, call, copy_fixture, program};
 use crate::support::cluster::Cluster;
 use crate::support::fixtures::assert_acls_of_fixture;
 
@@ -29,12 +31,7 @@ pub(super) const OLDEST: &str = "UWASA_OLDEST_CONSUL";
 /// Starts three servers and a client of a release, and returns them with its binary. Returns `None` without that binary.
 pub(super) fn old_cluster(release: &str, adjust: fn(&mut Agent)) -> Option<(Cluster, PathBuf)> {
     let Some(old) = std::env::var_os(release).map(PathBuf::from) else {
-        let why = format!("{release} is not set: see e2e/previous-release");
-        assert!(
-            std::env::var_os("UWASA_REQUIRE_PEER").is_none(),
-            "UWASA_REQUIRE_PEER=1, but {why}"
-        );
-        let _ = writeln!(io::stderr(), "skipped: {why}");
+        skip(REQUIRE_PEER, &format!("{release} is not set: see e2e/previous-release"));
         return None;
     };
     let mut cluster = Cluster::prepared(3, 1);

@@ -7,9 +7,10 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use uwasa_catalog::{api, entry};
+use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::{dev, server};
-use crate::support::agent::{Agent, DEADLINE, call, wait_for};
+use crate::support::agent::{Agent, call};
 
 fn connect(agent: &Agent, port: u16) -> TcpStream {
     let stream = TcpStream::connect((agent.ip, port)).unwrap();

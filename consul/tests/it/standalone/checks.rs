@@ -9,9 +9,9 @@ use nix::sys::signal::Signal;
 use nix::sys::signal::kill;
 use nix::unistd::Pid;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::{dev, dns, log_index, put, server};
-use crate::support::agent::wait_for;
 
 #[test]
 fn a_service_whose_check_turns_bad_is_gone_within_two_seconds() {

@@ -5,9 +5,10 @@ use std::os::unix::fs::MetadataExt as _;
 use std::process::Command;
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::dev;
-use crate::support::agent::{Agent, call, program, wait_for};
+use crate::support::agent::{Agent, call, program};
 
 /// Validates a file together with one that sets `data_dir`. Returns whether it is valid, and standard error.
 fn validate(name: &str, content: &str) -> (bool, String) {

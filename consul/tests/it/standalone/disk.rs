@@ -4,14 +4,15 @@ use std::fs;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{scope, sleep};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use uwasa_testkit::namespace;
+use uwasa_testkit::wait::{DEADLINE, poll_every, wait_for};
 
 use super::{put, server};
-use crate::support::agent::{Agent, DEADLINE, call, wait_for};
+use crate::support::agent::{Agent, call};
 
 /// The writes and the writer threads of one round.
 const WRITES: usize = 1_000;
@@ -53,11 +54,9 @@ fn a_killed_server_has_every_acknowledged_key_and_none_half_written() {
                 });
             }
             // Polled often: the writers must still be busy when the server dies.
-            let end = Instant::now() + DEADLINE;
-            while acknowledged.lock().unwrap().len() < enough {
-                assert!(Instant::now() < end, "round {round}: too few writes");
-                sleep(Duration::from_millis(1));
-            }
+            let has_enough = || acknowledged.lock().unwrap().len() >= enough;
+            let in_time = poll_every(Duration::from_millis(1), DEADLINE, has_enough);
+            assert!(in_time, "round {round}: too few writes");
             agent.signal(Signal::SIGKILL);
             dead.store(true, Ordering::Release);
         });

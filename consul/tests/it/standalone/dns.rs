@@ -11,9 +11,10 @@ use std::time::Duration;
 use hickory_proto::op::{Edns, Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::{dev, put};
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 
 pub(crate) const A: RecordType = RecordType::A;
 

@@ -1,9 +1,10 @@
 //! User events.
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::dev;
-use crate::support::agent::{Agent, NODE, wait_for};
+use crate::support::agent::{Agent, NODE};
 
 /// Fires an event and waits until it is listed. Returns its index as Go clients compute it.
 fn fire(agent: &Agent, target: &str) -> String {

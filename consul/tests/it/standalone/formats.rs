@@ -5,9 +5,10 @@ use std::path::Path;
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::server;
-use crate::support::agent::{Agent, call, copy_fixture, wait_for};
+use crate::support::agent::{Agent, call, copy_fixture};
 use crate::support::fixtures::assert_acls_of_fixture;
 
 fn get(agent: &Agent, target: &str) -> (u16, Vec<u8>) {

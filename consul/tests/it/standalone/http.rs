@@ -6,9 +6,10 @@ use std::thread::{self, sleep};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::{dev, put};
-use crate::support::agent::{Agent, Response, call, wait_for};
+use crate::support::agent::{Agent, Response, call};
 
 fn ask(agent: &Agent, target: &str) -> Response {
     call(agent.ip, ("GET", target), &[], None).expect("a response")

@@ -5,9 +5,10 @@ use std::net::TcpStream;
 
 use serde_json::{Value, json};
 use uwasa_catalog::rpc::Hello;
+use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::dev;
-use crate::support::agent::{Agent, DEADLINE, call, wait_for};
+use crate::support::agent::{Agent, call};
 
 /// Opens connections that send these bytes, and then nothing.
 fn stall(agent: &Agent, port: u16, count: usize, bytes: &[u8]) -> Vec<TcpStream> {

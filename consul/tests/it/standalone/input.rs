@@ -4,9 +4,10 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::dev;
-use crate::support::agent::{Response, call, wait_for};
+use crate::support::agent::{Response, call};
 
 #[test]
 fn invalid_bodies_get_a_short_error() {

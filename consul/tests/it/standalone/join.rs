@@ -1,8 +1,9 @@
 //! What the log says about failed joins.
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 
 #[test]
 fn a_join_with_the_wrong_key_is_logged_even_if_the_own_address_answers() {

@@ -7,9 +7,10 @@ use std::thread::scope;
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::{dev, put, server};
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 
 fn directory(agent: &Agent) -> PathBuf {
     agent.dir.path().join("data/local")

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::{command, put, server};
-use crate::support::agent::{Agent, copy_fixture, wait_for};
+use crate::support::agent::{Agent, copy_fixture};
 
 const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/from-consul/shop.snap");
 /// The management token of the backup and of the data directory.

@@ -6,20 +6,21 @@ mod lock;
 mod watch;
 
 use std::fs::{self, File};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
+use uwasa_testkit::process::{Launch, Process};
+use uwasa_testkit::wait::wait_for;
 
-use crate::support::agent::{Agent, program, wait_for};
+use crate::support::agent::{Agent, program};
 
 /// A job whose grandchild writes its PID to the file `pid`, and sleeps longer than any test waits.
 const NESTED: &str = "sh -c 'echo $$ > pid; exec sleep 300'; true";
 
 /// A CLI command in a directory of its own. Dropping it kills the command.
 struct Client {
-    child: Child,
+    process: Process,
     dir: TempDir,
 }
 
@@ -37,29 +38,26 @@ impl Client {
         if !command.get_envs().any(|(name, _)| name == "SHELL") {
             command.env("SHELL", "/bin/sh");
         }
-        command.current_dir(&dir).stdin(Stdio::from(File::open(file("stdin")).unwrap()));
-        command.stdout(File::create(file("stdout")).unwrap());
-        command.stderr(File::create(file("stderr")).unwrap());
-        Self { child: command.spawn().unwrap(), dir }
+        let launch = Launch::new(command.current_dir(&dir));
+        Self { process: launch.stdin(File::open(file("stdin")).unwrap()).start(), dir }
     }
 
     fn read(&self, name: &str) -> String {
         read(&self.dir, name)
     }
 
-    fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(i32::try_from(self.child.id()).unwrap()), signal).unwrap();
+    fn end(&self) -> Option<i32> {
+        self.process.wait().code()
     }
 
-    fn end(&mut self) -> Option<i32> {
-        wait_for("the command ends", || self.child.try_wait().unwrap()).code()
+    /// Waits until the command or one of its children has written `text` to standard output.
+    fn prints(&self, text: &str) {
+        wait_for(text, || self.process.stdout().contains(text));
     }
-}
 
-impl Drop for Client {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+    /// The same for standard error.
+    fn complains(&self, text: &str) {
+        wait_for(text, || self.process.stderr().contains(text));
     }
 }
 

@@ -2,10 +2,11 @@
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::dns::{A, ask, data, server_and_client};
 use super::put;
-use crate::support::agent::{call, wait_for};
+use crate::support::agent::call;
 
 #[test]
 fn templates_and_near_work_through_a_client_and_after_a_restart() {

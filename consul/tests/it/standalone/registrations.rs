@@ -2,9 +2,10 @@
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::{command, dev, put, server};
-use crate::support::agent::{call, wait_for};
+use crate::support::agent::call;
 
 #[test]
 fn the_health_of_a_service_is_text_if_that_is_the_first_accepted_type() {

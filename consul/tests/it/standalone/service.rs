@@ -3,12 +3,12 @@
 use std::net::TcpListener;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use uwasa_testkit::process::{Process, Signal};
+use uwasa_testkit::wait::DEADLINE;
 
-use crate::support::agent::{Agent, DEADLINE, address, program};
+use crate::support::agent::{Agent, address, program};
 
 /// Receives notifications until one contains the line `wanted`.
 fn hears(manager: &UnixDatagram, wanted: &str) {
@@ -28,23 +28,21 @@ fn a_service_manager_gets_ready_watchdog_reloading_and_stopping() {
     let manager = UnixDatagram::bind(&socket).unwrap();
     manager.set_read_timeout(Some(DEADLINE)).unwrap();
     let ip = address();
-    let mut server = Command::new(program())
+    let mut command = Command::new(program());
+    command
         .args(["agent", "-dev"])
         .args([format!("-bind={ip}"), format!("-client={ip}")])
         .env("NOTIFY_SOCKET", &socket)
-        .env("WATCHDOG_USEC", "200000")
-        .stdout(Stdio::null())
-        .spawn()
-        .unwrap();
-    let pid = Pid::from_raw(server.id().try_into().unwrap());
+        .env("WATCHDOG_USEC", "200000");
+    let server = Process::start(&mut command);
     hears(&manager, "READY=1");
     hears(&manager, "WATCHDOG=1");
-    kill(pid, Signal::SIGHUP).unwrap();
+    server.signal(Signal::SIGHUP);
     hears(&manager, "RELOADING=1");
     hears(&manager, "READY=1");
-    kill(pid, Signal::SIGTERM).unwrap();
+    server.signal(Signal::SIGTERM);
     hears(&manager, "STOPPING=1");
-    server.wait().unwrap();
+    server.wait();
 }
 
 #[test]

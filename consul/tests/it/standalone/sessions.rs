@@ -4,9 +4,11 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use uwasa_testkit::process::Process;
+use uwasa_testkit::wait::wait_for;
 
 use super::{dev, put};
-use crate::support::agent::{Agent, program, wait_for};
+use crate::support::agent::{Agent, program};
 
 fn create(agent: &Agent, body: &Value) -> String {
     let answer = agent.put("/v1/session/create", body);
@@ -67,16 +69,10 @@ fn two_holders_of_one_lock_never_run_at_once() {
     let agent = dev(&json!({}));
     let file = agent.dir.path().join("inside");
     let script = format!("mkdir {0} && sleep 0.1 && rmdir {0}", file.display());
-    let mut children: Vec<_> = (0..5)
-        .map(|_| {
-            Command::new(program())
-                .args(["lock", &format!("-http-addr={}:8500", agent.ip), "jobs", &script])
-                .spawn()
-                .expect("it starts")
-        })
-        .collect();
-    for child in &mut children {
-        assert!(child.wait().expect("a status").success(), "somebody was inside already");
+    let args = ["lock", &format!("-http-addr={}:8500", agent.ip), "jobs", &script];
+    let children = [(); 5].map(|()| Process::start(Command::new(program()).args(args)));
+    for child in &children {
+        assert!(child.wait().success(), "somebody was inside already");
     }
 }
 

@@ -13,8 +13,9 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::{Value, json};
+use uwasa_testkit::wait::{DEADLINE, wait_for};
 
-use crate::support::agent::{Agent, DEADLINE, program, wait_for};
+use crate::support::agent::{Agent, program};
 use crate::support::authority::{Authority, SERVER};
 
 /// Starts an agent that must fail, and returns its output.

@@ -4,10 +4,11 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use uwasa_core::recording::Recording;
 use uwasa_core::why::Diagnosis;
+use uwasa_testkit::wait::wait_for;
 
 use super::cli::run;
 use super::dev;
-use crate::support::agent::{Agent, address, wait_for};
+use crate::support::agent::{Agent, address};
 
 #[test]
 fn the_agent_and_its_recording_name_a_paused_client() {

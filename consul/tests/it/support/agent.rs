@@ -1,29 +1,25 @@
 //! An agent process on a loopback address of its own.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
-use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
+use uwasa_testkit::portable::is_free;
+use uwasa_testkit::process::{Launch, Output, Process, Signal};
+use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use crate::support::value::{find, path};
 
 pub(crate) const NODE: &str = "golden";
 const ID: &str = "00000000-0000-4000-8000-0000000000aa";
-/// The timeout of every wait. It is generous, so that a busy machine fails no test.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(50);
 
 /// The binary under test: ours, or the one that `UWASA_TEST_CONSUL` names. Running the tests against Consul validates them.
 pub(crate) fn program() -> PathBuf {
@@ -49,32 +45,10 @@ pub(crate) fn address() -> Ipv4Addr {
     }
 }
 
-/// Whether an agent could listen at a TCP address.
-///
-/// The probe binds but does not listen. A process that another test forks meanwhile holds the socket until its `exec`,
-/// and a listening socket would keep the agent from binding.
-pub(crate) fn is_free(address: SocketAddr) -> bool {
-    let probe = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
-    probe.set_reuse_address(true).expect("SO_REUSEADDR");
-    probe.bind(&address.into()).is_ok()
-}
-
 /// Several tests hold hundreds of connections, which together exceed the usual soft limit of 1,024.
 fn raise_file_limit() {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).expect("the limit");
     setrlimit(Resource::RLIMIT_NOFILE, soft.max(hard.min(8_192)), hard).expect("a higher limit");
-}
-
-/// Polls until `ask` returns a value, and panics after [`DEADLINE`].
-pub(crate) fn wait_for<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + DEADLINE;
-    loop {
-        if let Some(found) = ask() {
-            return found;
-        }
-        assert!(Instant::now() < end, "timed out waiting: {what}");
-        sleep(PAUSE);
-    }
 }
 
 /// An HTTP response.
@@ -177,6 +151,8 @@ fn dechunk(mut rest: &[u8]) -> Option<Vec<u8>> {
 
 /// An agent. Dropping it kills the process and its process group.
 pub(crate) struct Agent {
+    /// First, so that it is killed before its directory is removed.
+    process: Option<Process>,
     pub(crate) ip: Ipv4Addr,
     pub(crate) dir: TempDir,
     pub(crate) config: Value,
@@ -187,7 +163,6 @@ pub(crate) struct Agent {
     /// The ACL token of the test's own requests.
     pub(crate) token: &'static str,
     dev: bool,
-    process: Option<Child>,
 }
 
 impl Agent {
@@ -252,19 +227,12 @@ impl Agent {
     }
 
     pub(crate) fn start_with_words(&mut self, words: &[String]) -> &mut Self {
-        let log = || {
-            File::options()
-                .append(true)
-                .create(true)
-                .open(self.dir.path().join("log"))
-                .expect("a log")
-        };
         let program = self.program.clone().into_os_string();
         let mut line = self.prefix.iter().map(Into::into).chain([program]);
         let mut command = Command::new(line.next().expect("a program"));
         command.args(line).arg("agent").args(words).current_dir(self.dir.path());
-        command.stdin(Stdio::null()).stdout(log()).stderr(log()).process_group(0);
-        self.process = Some(command.spawn().expect("the program starts"));
+        let log = Output::Log(self.dir.path().join("log"));
+        self.process = Some(Launch::new(&mut command).output(log).in_own_group().start());
         self
     }
 
@@ -341,41 +309,30 @@ impl Agent {
     }
 
     pub(crate) fn id(&self) -> Pid {
-        let id = self.process.as_ref().expect("it runs").id();
-        Pid::from_raw(i32::try_from(id).expect("an id"))
+        self.process().pid()
+    }
+
+    fn process(&self) -> &Process {
+        self.process.as_ref().expect("it was started")
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill(self.id(), signal).expect("it runs");
+        self.process().signal(signal);
     }
 
     /// Whether the process has exited by itself.
-    pub(crate) fn has_exited(&mut self) -> bool {
-        self.process.as_mut().expect("it was started").try_wait().expect("a status").is_some()
+    pub(crate) fn has_exited(&self) -> bool {
+        self.process().status().is_some()
     }
 
-    /// Waits for the process to exit.
+    /// Waits for the process to exit, and kills what its checks have left running in its process group.
     pub(crate) fn end(&mut self) -> ExitStatus {
-        let mut process = self.process.take().expect("it runs");
-        let status = wait_for("the agent ends", || process.try_wait().expect("a status"));
-        // Kills what its checks have left running in its process group.
-        let _ = killpg(Pid::from_raw(i32::try_from(process.id()).expect("an id")), Signal::SIGKILL);
-        status
+        self.process.take().expect("it was started").wait()
     }
 
     pub(crate) fn stop(&mut self, signal: Signal) -> ExitStatus {
         self.signal(signal);
         self.end()
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        if self.process.is_some() {
-            // It may have exited already, and a second panic would hide the first.
-            let _ = kill(self.id(), Signal::SIGKILL);
-            self.end();
-        }
     }
 }
 

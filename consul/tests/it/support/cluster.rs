@@ -2,8 +2,9 @@
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 
 /// How many lines of each log a failed test prints.
 const LOG_TAIL_LINES: usize = 15;

@@ -5,8 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use serde_json::{Value, json};
-
-use super::agent::DEADLINE;
+use uwasa_testkit::wait::DEADLINE;
 
 const PORT: u16 = 8600;
 

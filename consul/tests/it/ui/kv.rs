@@ -3,10 +3,11 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::page::Page;
 use super::{dev, put};
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 
 fn store(agent: &Agent, key: &str, value: &[u8]) {
     let value = BASE64_STANDARD.encode(value);
@@ -134,7 +135,7 @@ fn saving_keeps_bytes_line_ends_and_flags() {
 
 #[test]
 fn any_key_name_works_and_reaches_no_other_endpoint() {
-    let mut agent = dev(&json!({}));
+    let agent = dev(&json!({}));
     let Some(page) = Page::open(&agent) else { return };
     for key in [
         "../agent/leave",

@@ -5,10 +5,11 @@ use std::process::Command;
 use nix::sys::signal::Signal;
 use serde_json::json;
 use uwasa_catalog::raft::record::{self, Next};
+use uwasa_testkit::wait::wait_for;
 
 use super::page::Page;
 use super::{filled, register};
-use crate::support::agent::{program, wait_for};
+use crate::support::agent::program;
 use crate::support::cluster::Cluster;
 
 #[test]

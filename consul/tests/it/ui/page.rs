@@ -1,14 +1,12 @@
 //! What a user does on the page, and sees there.
 
 use std::cell::RefCell;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use uwasa_testkit::browser::Browser;
+use uwasa_testkit::wait::{DEADLINE, poll};
 
 use crate::support::agent::Agent;
-
-const DEADLINE: Duration = Duration::from_secs(60);
 
 pub(super) struct Page(RefCell<Browser>);
 
@@ -43,16 +41,10 @@ impl Page {
 
     /// Waits until an expression is true. It may throw meanwhile, and the page may reload.
     pub(super) fn until(&self, expression: &str) {
-        let (end, params) = (Instant::now() + DEADLINE, json!({"expression": expression}));
+        let params = json!({"expression": expression});
         let evaluate = || self.0.borrow_mut().try_call("Runtime.evaluate", &params);
-        while !evaluate().is_ok_and(|it| it["result"]["value"] == true) {
-            assert!(
-                Instant::now() < end,
-                "never true: {expression}\n{}",
-                self.eval("document.body.innerText")
-            );
-            std::thread::sleep(Duration::from_millis(25));
-        }
+        let holds = poll(DEADLINE, || evaluate().is_ok_and(|it| it["result"]["value"] == true));
+        assert!(holds, "never true: {expression}\n{}", self.eval("document.body.innerText"));
     }
 
     pub(super) fn sees(&self, text: &str) {

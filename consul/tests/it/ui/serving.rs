@@ -5,10 +5,11 @@ use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::thread::spawn;
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::page::Page;
 use super::{dev, put, register};
-use crate::support::agent::{Agent, call, wait_for};
+use crate::support::agent::{Agent, call};
 
 /// Forwards one request without its prefix `/tools`. Others get no answer.
 fn forward(mut client: TcpStream, agent: Ipv4Addr) -> std::io::Result<()> {

@@ -1,10 +1,10 @@
 //! Each view shows the state, follows it, and has an address.
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::page::Page;
 use super::{dev, filled, lock, put, register};
-use crate::support::agent::wait_for;
 
 #[test]
 fn views_show_the_catalog_and_follow_it() {

@@ -1,84 +1,14 @@
 //! The actions that happen while a recorded command runs.
 
 use std::fs;
-use std::io::Write as _;
-use std::process::Child;
-use std::sync::{Arc, Mutex};
 use std::thread;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use serde_json::{Value, json};
+use uwasa_testkit::process::{Finished, Process, Signal};
+use uwasa_testkit::wait::wait_for;
 
 use super::scene::Scene;
-use crate::support::agent::{Agent, wait_for};
-
-/// The result of a command.
-pub(crate) struct Done {
-    pub(crate) status: i32,
-    pub(crate) stdout: String,
-    pub(crate) stderr: String,
-}
-
-/// A running command, and its output so far.
-struct Running {
-    child: Child,
-    stdout: Arc<Mutex<Vec<u8>>>,
-    readers: Vec<thread::JoinHandle<()>>,
-    stderr: Arc<Mutex<Vec<u8>>>,
-}
-
-fn read(
-    mut from: impl std::io::Read + Send + 'static,
-) -> (Arc<Mutex<Vec<u8>>>, thread::JoinHandle<()>) {
-    let seen = Arc::new(Mutex::new(Vec::new()));
-    let shared = Arc::clone(&seen);
-    let reader = thread::spawn(move || {
-        let mut piece = [0; 4096];
-        while let Ok(read @ 1..) = from.read(&mut piece) {
-            shared.lock().unwrap().extend(&piece[..read]);
-        }
-    });
-    (seen, reader)
-}
-
-impl Running {
-    fn new(mut child: Child, input: &str) -> Self {
-        let mut stdin = child.stdin.take().expect("a pipe");
-        let input = input.to_owned();
-        // Standard input is closed after the text. A command that does not read it breaks the pipe.
-        thread::spawn(move || _ = stdin.write_all(input.as_bytes()));
-        let (stdout, first) = read(child.stdout.take().expect("a pipe"));
-        let (stderr, second) = read(child.stderr.take().expect("a pipe"));
-        Self { child, stdout, readers: vec![first, second], stderr }
-    }
-
-    fn said(&self) -> String {
-        String::from_utf8_lossy(&self.stdout.lock().unwrap()).into_owned()
-    }
-
-    /// Waits until standard output contains `text` at least `times` times.
-    fn says(&self, text: &str, times: usize) {
-        wait_for(text, || (self.said().matches(text).count() >= times).then_some(()));
-    }
-
-    fn signal(&self, signal: Signal) {
-        kill(Pid::from_raw(i32::try_from(self.child.id()).expect("an id")), signal)
-            .expect("it runs");
-    }
-
-    fn end(mut self) -> Done {
-        let status = wait_for("the command ends", || self.child.try_wait().expect("a status"));
-        self.readers.into_iter().for_each(|reader| reader.join().expect("it reads"));
-        let text =
-            |bytes: &Mutex<Vec<u8>>| String::from_utf8_lossy(&bytes.lock().unwrap()).into_owned();
-        Done {
-            status: status.code().unwrap_or(-1),
-            stdout: text(&self.stdout),
-            stderr: text(&self.stderr),
-        }
-    }
-}
+use crate::support::agent::Agent;
 
 /// Waits until a lock is held, and returns the holder's session.
 fn holder(agent: &Agent, prefix: &str) -> String {
@@ -89,14 +19,14 @@ fn holder(agent: &Agent, prefix: &str) -> String {
 }
 
 /// Waits until the recorded job of `consul lock` runs its `sleep`, which comes after its `trap`.
-fn job_has_set_its_trap(lock: &Running) {
+fn job_has_set_its_trap(lock: &Process) {
     let parent = |process: &u32| -> Option<u32> {
         let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
         status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()
     };
     let is_its_sleep = |process: &u32| {
         fs::read_to_string(format!("/proc/{process}/comm")).is_ok_and(|name| name == "sleep\n")
-            && std::iter::successors(Some(*process), parent).any(|it| it == lock.child.id())
+            && std::iter::successors(Some(*process), parent).any(|it| it == lock.id())
     };
     wait_for("the job sleeps", || {
         let entries = fs::read_dir("/proc").expect("procfs").flatten();
@@ -119,13 +49,12 @@ fn seen(agent: &Agent, want: &Value) {
 }
 
 /// Runs a step, and the actions that were recorded with it.
-pub(crate) fn run(scene: &mut Scene, case: &str, number: usize, step: &Value) -> Done {
+pub(crate) fn run(scene: &mut Scene, case: &str, number: usize, step: &Value) -> Finished {
     let agent = &scene.agent;
-    let input = step["stdin"].as_str().unwrap_or_default();
     let what = step["what"].as_str().expect("a string");
     let put = |path: &str, body: Value| assert_eq!(agent.put(path, &body).status, 200, "{path}");
     if what == "the value of the snapshot is back" {
-        return Running::new(scene.start(step), input).end();
+        return scene.start(step).finish();
     }
     if case == "snapshot" && number == 2 {
         put("/v1/kv/snap", json!("after"));
@@ -133,10 +62,10 @@ pub(crate) fn run(scene: &mut Scene, case: &str, number: usize, step: &Value) ->
     if case == "agent-banner" {
         // The step starts its own agent on the same ports.
         scene.agent.stop(Signal::SIGKILL);
-        let running = Running::new(scene.start(step), input);
-        running.says("agent running!", 1);
+        let running = scene.start(step);
+        running.wait_for_stdout("agent running!");
         running.signal(if what.contains("SIGINT") { Signal::SIGINT } else { Signal::SIGTERM });
-        let done = running.end();
+        let done = running.finish();
         scene.agent.start().ready();
         return done;
     }
@@ -144,18 +73,18 @@ pub(crate) fn run(scene: &mut Scene, case: &str, number: usize, step: &Value) ->
         // It holds the lock throughout this step, and into the next one.
         let job = "while [ -e agent.json ] && [ ! -e tried ]; do sleep 0.1; done; sleep 1";
         let other = json!({"argv": ["lock", "busy", job], "env": step["env"]});
-        let mut other = scene.start(&other);
+        let other = scene.start(&other);
         holder(agent, "busy");
-        let done = Running::new(scene.start(step), input).end();
+        let done = scene.start(step).finish();
         fs::write(agent.dir.path().join("tried"), "").expect("a file");
         thread::spawn(move || other.wait());
         return done;
     }
-    let running = Running::new(scene.start(step), input);
+    let running = scene.start(step);
     if let Some(want) = step.get("seen_during").filter(|seen| !seen.is_null()) {
         seen(agent, want);
     }
-    let told = |times: usize| running.says("index=set", times);
+    let told = |times: usize| drop(running.wait_for_stdout_times("index=set", times));
     match what {
         "w/a set to 2, w/other set, w/a deleted" => {
             told(1);
@@ -214,9 +143,9 @@ pub(crate) fn run(scene: &mut Scene, case: &str, number: usize, step: &Value) ->
         // The signal also ends a handler that still runs.
         let lines = step["stdout"].as_str().expect("a string").lines().count();
         wait_for("the handler has spoken", || {
-            (running.said().lines().count() >= lines).then_some(())
+            (running.stdout().lines().count() >= lines).then_some(())
         });
         running.signal(Signal::SIGINT);
     }
-    running.end()
+    running.finish()
 }

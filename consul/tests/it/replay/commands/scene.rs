@@ -1,13 +1,18 @@
 //! The initial state of a recorded case, and the execution of its steps.
 
 use std::fs;
-use std::process::{Child, Command, Stdio};
+use std::io::{self, Write as _};
+use std::process::Command;
+use std::sync::LazyLock;
+use std::thread;
 
 use regex::Regex;
 use serde_json::{Value, json};
+use uwasa_testkit::process::{Launch, Output, Process};
+use uwasa_testkit::wait::wait_for;
 
 use super::meanwhile;
-use crate::support::agent::{Agent, program, wait_for};
+use crate::support::agent::{Agent, program};
 
 /// The address of the recorded server.
 const RECORDED: &str = "127.20.77.1";
@@ -99,26 +104,27 @@ impl Scene {
         text.replace("{DIR}", &self.agent.dir.path().display().to_string())
     }
 
-    pub(crate) fn start(&self, step: &Value) -> Child {
+    pub(crate) fn start(&self, step: &Value) -> Process {
         let text = |value: &Value| self.here(value.as_str().expect("a string"));
         let words = step["argv"].as_array().expect("words").iter().map(text);
         let environment = step["env"].as_object().expect("variables").iter();
         let mut command = Command::new(program());
         command.args(words).envs(environment.map(|(name, value)| (name, text(value))));
-        command
-            .current_dir(self.agent.dir.path())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        command.spawn().expect("it starts")
+        command.current_dir(self.agent.dir.path());
+        let input = step["stdin"].as_str().unwrap_or_default().to_owned();
+        let (stdin, mut writer) = io::pipe().expect("a pipe");
+        // Standard input is closed after the text. A command that does not read it breaks the pipe.
+        thread::spawn(move || _ = writer.write_all(input.as_bytes()));
+        Launch::new(&mut command).stdin(stdin).output(Output::Pipes).start()
     }
 
     /// Runs a step, and returns the differences.
     pub(crate) fn play(&mut self, case: &str, number: usize, step: &Value) -> Vec<String> {
         let done = meanwhile::run(self, case, number, step);
         let mut wrong = Vec::new();
-        if step["exit"] != json!(done.status) {
-            wrong.push(format!("    exit {}, want {}", done.status, step["exit"]));
+        let exit = done.status.code().unwrap_or(-1);
+        if step["exit"] != json!(exit) {
+            wrong.push(format!("    exit {exit}, want {}", step["exit"]));
         }
         for (stream, got) in [("stdout", &done.stdout), ("stderr", &done.stderr)] {
             let want = self.here(step[stream].as_str().expect("a string"));
@@ -159,7 +165,8 @@ fn fits(want: &str, got: &str, loose: bool) -> bool {
     ] {
         expression = expression.replace(&regex::escape(&format!("{{{name}}}")), allowed);
     }
-    let ids = Regex::new(r"\\\{ID\d+\\\}").expect("an expression");
-    let expression = ids.replace_all(&expression, "[0-9a-f-]{36}").into_owned();
+    static IDS: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"\\\{ID\d+\\\}").expect("an expression"));
+    let expression = IDS.replace_all(&expression, "[0-9a-f-]{36}").into_owned();
     Regex::new(&format!("^{expression}$")).expect("an expression").is_match(&got)
 }

@@ -8,9 +8,9 @@ use serde_json::json;
 use uwasa_catalog::entry::{Change, Deregistration};
 use uwasa_catalog::http::{self, Parsed, Request, RequestContext};
 use uwasa_catalog::rpc::{BackupCall, GossipCall, Message, ResolveCall, RpcRequest, Tunnelled};
+use uwasa_testkit::wait::DEADLINE;
 
 use super::{ROOT, cluster, ok};
-use crate::support::agent::DEADLINE;
 
 /// The magic number before a greeting.
 const PREFIX_BYTES: usize = 8;

@@ -3,10 +3,11 @@
 use std::process::Command;
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::super::run;
 use super::{Token, cluster};
-use crate::support::agent::{Agent, program, wait_for};
+use crate::support::agent::{Agent, program};
 use crate::support::cluster::Cluster;
 
 fn acl(agent: &Agent, line: &str) -> String {

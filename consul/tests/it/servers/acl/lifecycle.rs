@@ -6,10 +6,11 @@ use std::thread::scope;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::super::upgrade::{OLDEST, old_cluster};
 use super::{NONE, ROOT, Token, cluster, enable, ok};
-use crate::support::agent::{program, wait_for};
+use crate::support::agent::program;
 use crate::support::cluster::Cluster;
 
 #[test]

@@ -6,11 +6,12 @@ use std::thread::scope;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::super::datacenters::dig;
 use super::super::logs;
 use super::{NONE, ROOT, Token, cluster, ok};
-use crate::support::agent::{Agent, DEADLINE, wait_for};
+use crate::support::agent::Agent;
 
 const AGENT_READ: &str = r#"agent_prefix "" { policy = "read" } key_prefix "" { policy = "read" }"#;
 

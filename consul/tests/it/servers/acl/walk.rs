@@ -3,11 +3,12 @@
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use uwasa_catalog::http::routes;
+use uwasa_testkit::wait::wait_for;
 
 use super::super::datacenters::dig;
 use super::super::logs;
 use super::{NONE, ROOT, cluster, ok};
-use crate::support::agent::{Agent, call, wait_for};
+use crate::support::agent::{Agent, call};
 
 /// Every planted name has this in it. Requests name rows by other ids, or by the name itself, which a refusal may repeat.
 const PLANTED: &str = "planted";

@@ -1,10 +1,11 @@
 //! ACLs in a secondary datacenter.
 
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::super::acl::{NONE, ROOT, Token, enable, ok};
 use super::prepared;
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 
 #[test]
 fn a_secondary_copies_the_objects_of_the_primary_and_works_on_without_it() {

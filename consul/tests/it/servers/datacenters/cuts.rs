@@ -1,10 +1,10 @@
 //! Links that drop every packet, and addresses that pass to another datacenter.
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::super::lan::{Lan, on_own_network};
 use super::{A, dig, federate, get, prepare, prepared, reach_each_other, register, run, said};
-use crate::support::agent::wait_for;
 use crate::support::cluster::Cluster;
 
 const OLD_KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";

@@ -8,9 +8,10 @@ mod queries;
 mod requests;
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::run;
-use crate::support::agent::{Agent, Response, call, wait_for};
+use crate::support::agent::{Agent, Response, call};
 use crate::support::cluster::Cluster;
 use crate::support::packet::{decode, exchange, question};
 

@@ -2,10 +2,11 @@
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::super::logs;
 use super::{federate, get, prepared, reach_each_other, reaches, run, said};
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 use crate::support::authority::Authority;
 use crate::support::cluster::Cluster;
 

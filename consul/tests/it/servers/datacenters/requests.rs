@@ -4,9 +4,9 @@ use std::thread;
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::{A, dig, federate, get, prepared, register, run, said};
-use crate::support::agent::wait_for;
 
 #[test]
 fn a_request_runs_in_the_datacenter_that_it_names_and_in_no_other() {

@@ -16,9 +16,10 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ServerConfig, ServerConnection, StreamOwned, SupportedProtocolVersion};
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use crate::standalone::{dev, put};
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 
 /// Serves each connection to a new port of 127.0.0.1 in a thread.
 fn listen(serve: impl Fn(TcpStream) + Clone + Send + 'static) -> u16 {

@@ -6,10 +6,11 @@ use std::thread;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{RData, Record, RecordType};
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::{A, ask, data, question, server_and_client};
 use crate::standalone::{dev, put};
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 
 /// A recursor that never answers. It exists as long as the returned socket.
 fn silent() -> (UdpSocket, SocketAddr) {

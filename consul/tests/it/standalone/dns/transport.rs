@@ -5,10 +5,12 @@ use std::net::{Ipv4Addr, Shutdown, TcpStream, UdpSocket};
 
 use hickory_proto::op::Message;
 use serde_json::json;
+use uwasa_testkit::portable::is_free;
+use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::{A, ask, question};
 use crate::standalone::dev;
-use crate::support::agent::{Agent, DEADLINE, is_free, wait_for};
+use crate::support::agent::Agent;
 
 #[test]
 fn an_answer_comes_from_the_address_that_was_asked() {

@@ -23,15 +23,15 @@ fn keys_become_the_environment_and_the_exit_status_passes_through() {
         agent.write(&format!("/v1/kv/{key}"), value);
     }
     let flags = ["env", "-prefix=base", "-prefix=/app/", "-prefix=empty", "-once"];
-    let mut client = Client::start(
+    let client = Client::start(
         &agent,
         &[&flags[..], &["-pristine", "-upcase", "-sanitize", "env"]].concat(),
     );
     assert_eq!(
-        (client.end(), client.read("stdout")),
+        (client.end(), client.process.stdout()),
         (Some(0), "A=$(2)\nDB_HOST=x y\nz\n".to_owned())
     );
-    assert!(client.read("stderr").contains("key \"app/nul\" is skipped"));
+    assert!(client.process.stderr().contains("key \"app/nul\" is skipped"));
     for (script, status) in
         [("test -n \"$CONSUL_HTTP_ADDR$a\" && exit 42", 42), ("kill -KILL $$", 137)]
     {
@@ -47,12 +47,12 @@ fn a_burst_of_changes_restarts_the_whole_command_once() {
     let agent = dev(&json!({}));
     agent.write("/v1/kv/app/colour", "red");
     let script = format!("echo \"start $colour\" >> starts; {NESTED}");
-    let mut client = Client::start(&agent, &["env", "-prefix=app", "-wait=2s:1m", &script]);
+    let client = Client::start(&agent, &["env", "-prefix=app", "-wait=2s:1m", &script]);
     let first = pid(&client.dir, "pid");
     ["green", "red", "blue"].iter().for_each(|colour| agent.write("/v1/kv/app/colour", colour));
     appears(&client.dir, "starts", "blue");
     assert_eq!((client.read("starts"), runs(first)), ("start red\nstart blue\n".to_owned(), false));
-    client.signal(Signal::SIGTERM);
+    client.process.signal(Signal::SIGTERM);
     assert_eq!(client.end(), Some(143));
     ends(pid(&client.dir, "pid"));
 }
@@ -61,17 +61,17 @@ fn a_burst_of_changes_restarts_the_whole_command_once() {
 fn signals_pass_through_and_a_change_may_be_one() {
     let agent = dev(&json!({}));
     let script = "trap 'echo hup' HUP; trap 'echo usr1' USR1; trap 'exit 7' TERM; echo ready; while :; do sleep 0.05; done";
-    let mut client = Client::start(
+    let client = Client::start(
         &agent,
         &["env", "-prefix=app", "-wait=0", "-reload-signal=hup", "sh", "-c", script],
     );
-    appears(&client.dir, "stdout", "ready");
-    client.signal(Signal::SIGUSR1);
-    appears(&client.dir, "stdout", "usr1");
+    client.prints("ready");
+    client.process.signal(Signal::SIGUSR1);
+    client.prints("usr1");
     agent.write("/v1/kv/app/colour", "red");
-    appears(&client.dir, "stdout", "hup");
-    client.signal(Signal::SIGTERM);
-    assert_eq!((client.end(), client.read("stdout")), (Some(7), "ready\nusr1\nhup\n".to_owned()));
+    client.prints("hup");
+    client.process.signal(Signal::SIGTERM);
+    assert_eq!((client.end(), client.process.stdout()), (Some(7), "ready\nusr1\nhup\n".to_owned()));
 }
 
 #[test]
@@ -81,11 +81,11 @@ fn without_a_server_the_command_keeps_its_values() {
     let client = Client::start(&agent, &["env", "-prefix=app", "-wait=0", LOGS_AND_WAITS]);
     let first = pid(&client.dir, "pid");
     agent.stop(Signal::SIGKILL);
-    appears(&client.dir, "stderr", "retrying");
-    let mut once = Client::start(&agent, &["env", "-prefix=app", "-once", "echo", "ran"]);
-    assert_eq!((once.end(), once.read("stdout")), (Some(1), String::new()));
+    client.complains("retrying");
+    let once = Client::start(&agent, &["env", "-prefix=app", "-once", "echo", "ran"]);
+    assert_eq!((once.end(), once.process.stdout()), (Some(1), String::new()));
     agent.start().ready();
-    appears(&client.dir, "stderr", "can be read again");
+    client.complains("can be read again");
     assert!(runs(first));
     agent.write("/v1/kv/app/colour", "blue");
     appears(&client.dir, "starts", "blue");
@@ -100,7 +100,7 @@ fn an_environment_that_is_too_large_does_not_end_the_command() {
     appears(&client.dir, "starts", "red");
     // Linux takes at most 6 MiB, whatever the limit of the stack.
     (0..60).for_each(|key| agent.write(&format!("/v1/kv/app/k{key}"), &"x".repeat(120_000)));
-    appears(&client.dir, "stderr", "it starts with its former variables");
+    client.complains("it starts with its former variables");
     appears(&client.dir, "starts", "start red\nstart red\n");
 }
 
@@ -114,8 +114,8 @@ fn a_wrong_command_line_names_the_flag_and_starts_nothing() {
         (&["env", "-prefix=a", "-reload-signal=LOUD", "true"], "-reload-signal cannot be \"LOUD\""),
         (&["env", "-prefix=a", "no-such-program"], "no-such-program"),
     ] {
-        let mut client = Client::start(&agent, args);
+        let client = Client::start(&agent, args);
         assert_eq!(client.end(), Some(1));
-        assert!(client.read("stderr").contains(error), "{args:?}: {}", client.read("stderr"));
+        assert!(client.process.stderr().contains(error), "{args:?}: {}", client.process.stderr());
     }
 }

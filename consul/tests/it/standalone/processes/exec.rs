@@ -5,10 +5,11 @@ use std::process::Command;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::{Client, appears, pid};
 use crate::standalone::dev;
-use crate::support::agent::{Agent, NODE, program, wait_for};
+use crate::support::agent::{Agent, NODE, program};
 
 /// Long enough for a busy machine to acknowledge.
 const WAIT: &str = "-wait=4s";
@@ -49,11 +50,16 @@ fn output_and_status_tell_what_happened() {
             0,
         ),
     ];
-    for (mut client, output, code) in cases {
-        assert_eq!(client.end(), Some(if code == 0 { 0 } else { 2 }), "{}", client.read("stderr"));
+    for (client, output, code) in cases {
+        assert_eq!(
+            client.end(),
+            Some(if code == 0 { 0 } else { 2 }),
+            "{}",
+            client.process.stderr()
+        );
         let end = format!("==> {NODE}: finished with exit code {code}\n");
         let want = format!("{output}{end}1 / 1 node(s) completed / acknowledged\n");
-        let got = client.read("stdout");
+        let got = client.process.stdout();
         assert!(got == want, "{:?}", got.lines().rev().take(6).collect::<Vec<_>>());
     }
 }
@@ -61,21 +67,21 @@ fn output_and_status_tell_what_happened() {
 #[test]
 fn a_node_that_never_reports_its_end_is_a_failure() {
     let agent = agent();
-    let mut client = Client::start(&agent, &["exec", WAIT, "-node=nobody", "true"]);
+    let client = Client::start(&agent, &["exec", WAIT, "-node=nobody", "true"]);
     let session = wait_for("its session", || {
         agent.get("/v1/session/list")[0]["ID"].as_str().map(str::to_owned)
     });
     agent.write(&format!("/v1/kv/_rexec/{session}/lost/ack?acquire={session}"), "");
     assert_eq!(client.end(), Some(2));
-    assert_eq!(client.read("stdout"), "0 / 1 node(s) completed / acknowledged\n");
-    assert!(client.read("stderr").contains("lost: no exit code"));
+    assert_eq!(client.process.stdout(), "0 / 1 node(s) completed / acknowledged\n");
+    assert!(client.process.stderr().contains("lost: no exit code"));
 }
 
 #[test]
 fn a_command_that_closed_its_output_sends_heartbeats() {
     let agent = agent();
     let command = format!("exec >&- 2>&-; {UNTIL_GO}");
-    let mut client = Client::start(&agent, &["exec", WAIT, &command]);
+    let client = Client::start(&agent, &["exec", WAIT, &command]);
     wait_for("a heartbeat", || {
         agent.get("/v1/kv/_rexec/?keys").to_string().contains("/out/").then_some(())
     });
@@ -88,26 +94,26 @@ fn output_does_not_pile_up_in_the_store_while_the_caller_is_slow() {
     let agent = agent();
     let command =
         format!("echo $$ > pid; {UNTIL_GO}; head -c 4000000 /dev/zero; echo whole > done");
-    let mut client = Client::start(&agent, &["exec", WAIT, &command]);
+    let client = Client::start(&agent, &["exec", WAIT, &command]);
     pid(&agent.dir, "pid");
-    client.signal(Signal::SIGSTOP);
+    client.process.signal(Signal::SIGSTOP);
     fs::write(agent.dir.path().join("go"), "").unwrap();
     let chunks = || agent.get("/v1/kv/_rexec/?keys").to_string().matches("/out/").count();
     wait_for("output is written", || (chunks() >= 8).then_some(()));
     std::thread::sleep(std::time::Duration::from_secs(1));
     assert_eq!(super::read(&agent.dir, "done"), "", "the command was not held back");
-    client.signal(Signal::SIGCONT);
+    client.process.signal(Signal::SIGCONT);
     assert_eq!(client.end(), Some(0));
-    assert_eq!(client.read("stdout").matches('\0').count(), 4_000_000);
+    assert_eq!(client.process.stdout().matches('\0').count(), 4_000_000);
 }
 
 #[test]
 fn a_command_runs_to_its_end_when_the_caller_is_gone() {
     let agent = agent();
     let command = format!("echo $$ > pid; {UNTIL_GO}; seq 100000 && echo whole > done");
-    let mut client = Client::start(&agent, &["exec", WAIT, &command]);
+    let client = Client::start(&agent, &["exec", WAIT, &command]);
     pid(&agent.dir, "pid");
-    client.signal(Signal::SIGTERM);
+    client.process.signal(Signal::SIGTERM);
     assert_eq!(client.end(), Some(1));
     assert_eq!(agent.get("/v1/session/list"), json!([]));
     fs::write(agent.dir.path().join("go"), "").unwrap();

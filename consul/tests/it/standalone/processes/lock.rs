@@ -8,7 +8,7 @@ use std::process::Command;
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
 
-use super::{Client, NESTED, appears, ends, pid, runs};
+use super::{Client, NESTED, ends, pid, runs};
 use crate::standalone::{dev, put};
 use crate::support::agent::{Agent, program};
 
@@ -30,9 +30,9 @@ fn a_lost_lock_or_semaphore_ends_the_whole_group() {
     });
     let jobs = clients.each_ref().map(|client| pid(&client.dir, "pid"));
     destroy_sessions(&agent);
-    for (mut client, job) in clients.into_iter().zip(jobs) {
+    for (client, job) in clients.into_iter().zip(jobs) {
         assert_eq!(client.end(), Some(2));
-        assert_eq!(client.read("stderr"), "Error running handler: signal: terminated\n");
+        assert_eq!(client.process.stderr(), "Error running handler: signal: terminated\n");
         assert!(!runs(job));
     }
 }
@@ -42,11 +42,11 @@ fn every_signal_ends_the_job_and_frees_the_lock() {
     let agent = dev(&json!({}));
     let job = format!("ulimit -c 0; {NESTED}");
     for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP, Signal::SIGQUIT] {
-        let mut client = Client::start(&agent, &["lock", "jobs", &job]);
+        let client = Client::start(&agent, &["lock", "jobs", &job]);
         let job = pid(&client.dir, "pid");
         // SIGTSTP must not suspend it: it could neither renew its session nor handle the next signal.
-        client.signal(Signal::SIGTSTP);
-        client.signal(signal);
+        client.process.signal(Signal::SIGTSTP);
+        client.process.signal(signal);
         assert_eq!(client.end(), Some(0), "{signal}");
         assert!(!runs(job), "{signal}");
         assert_eq!(agent.get("/v1/session/list"), json!([]), "{signal}");
@@ -57,10 +57,10 @@ fn every_signal_ends_the_job_and_frees_the_lock() {
 fn a_grandchild_that_ignores_sigterm_is_killed_even_if_lock_is() {
     let agent = dev(&json!({}));
     let job = "sh -c 'trap \"\" TERM; echo $$ > pid; exec sleep 300'; true";
-    let [mut asked, killed] = ["a", "b"].map(|key| Client::start(&agent, &["lock", key, job]));
+    let [asked, killed] = ["a", "b"].map(|key| Client::start(&agent, &["lock", key, job]));
     let jobs = [&asked, &killed].map(|client| pid(&client.dir, "pid"));
-    asked.signal(Signal::SIGTERM);
-    killed.signal(Signal::SIGKILL);
+    asked.process.signal(Signal::SIGTERM);
+    killed.process.signal(Signal::SIGKILL);
     assert_eq!(asked.end(), Some(0));
     assert!(!runs(jobs[0]));
     ends(jobs[1]);
@@ -70,22 +70,21 @@ fn a_grandchild_that_ignores_sigterm_is_killed_even_if_lock_is() {
 fn a_trap_that_waits_for_a_foreground_command_gets_to_run() {
     let agent = dev(&json!({}));
     let job = format!("trap 'echo cleaned; exit' TERM; {NESTED}");
-    let mut client = Client::start(&agent, &["lock", "jobs", &job]);
+    let client = Client::start(&agent, &["lock", "jobs", &job]);
     pid(&client.dir, "pid");
-    client.signal(Signal::SIGTERM);
+    client.process.signal(Signal::SIGTERM);
     client.end();
-    assert_eq!(client.read("stdout"), "cleaned\n");
+    assert_eq!(client.process.stdout(), "cleaned\n");
 }
 
 #[test]
 fn the_work_of_a_killed_shell_does_not_outlive_the_lock() {
     let agent = dev(&json!({}));
-    let mut client =
-        Client::start(&agent, &["lock", "jobs", &format!("echo $$ > shell; {NESTED}")]);
+    let client = Client::start(&agent, &["lock", "jobs", &format!("echo $$ > shell; {NESTED}")]);
     let job = pid(&client.dir, "pid");
     kill(pid(&client.dir, "shell"), Signal::SIGKILL).unwrap();
     client.end();
-    assert_eq!(client.read("stderr"), "Error running handler: signal: killed\n");
+    assert_eq!(client.process.stderr(), "Error running handler: signal: killed\n");
     assert!(!runs(job));
 }
 
@@ -95,9 +94,9 @@ fn an_ignored_sighup_stays_ignored() {
     let mut nohup = Command::new("/bin/sh");
     nohup.args(["-c", "trap '' HUP; exec \"$@\"", "nohup"]).arg(program());
     let job = "kill -HUP $PPID $$; sleep 0.3; echo survived";
-    let mut client = Client::start_with(&agent, nohup, &["lock", "jobs", job], "");
+    let client = Client::start_with(&agent, nohup, &["lock", "jobs", job], "");
     assert_eq!(client.end(), Some(0));
-    assert_eq!(client.read("stdout"), "survived\n");
+    assert_eq!(client.process.stdout(), "survived\n");
 }
 
 #[test]
@@ -110,22 +109,22 @@ fn the_shell_is_that_of_the_environment() {
     assert!(Command::new("install").arg(source).arg(&shell).status().unwrap().success());
     let mut command = Command::new(program());
     command.env("SHELL", shell);
-    let mut client = Client::start_with(&agent, command, &["lock", "jobs", "a", "b"], "");
+    let client = Client::start_with(&agent, command, &["lock", "jobs", "a", "b"], "");
     assert_eq!(client.end(), Some(0));
-    assert_eq!(client.read("stdout"), "own shell: -c a b\n");
+    assert_eq!(client.process.stdout(), "own shell: -c a b\n");
 }
 
 #[test]
 fn flags_take_effect_or_are_refused_by_name() {
     let agent = dev(&json!({}));
     for flags in [&["-timeout=-1s"][..], &["-stale"], &["-try=1s", "-timeout=2s"]] {
-        let mut client = Client::start(&agent, &[&["lock"], flags, &["jobs", "true"]].concat());
+        let client = Client::start(&agent, &[&["lock"], flags, &["jobs", "true"]].concat());
         assert_eq!(client.end(), Some(1));
         let name = flags[0].split('=').next().unwrap();
-        assert!(client.read("stderr").contains(name), "{}", client.read("stderr"));
+        assert!(client.process.stderr().contains(name), "{}", client.process.stderr());
     }
-    let mut client = Client::start(&agent, &["lock", "-timeout=1ns", "/a//b/", "echo held"]);
-    assert_eq!((client.end(), &*client.read("stdout")), (Some(0), "held\n"));
+    let client = Client::start(&agent, &["lock", "-timeout=1ns", "/a//b/", "echo held"]);
+    assert_eq!((client.end(), &*client.process.stdout()), (Some(0), "held\n"));
 }
 
 /// Names the terminal for the copy of this test that becomes a session leader on it.
@@ -156,5 +155,5 @@ fn a_job_reads_the_terminal_and_gives_it_back() {
     let client = Client::start_with(&agent, copy, &["--exact", name], "");
     let mut keyboard = File::from(pty.master);
     keyboard.write_all(b"one\ntwo\n").unwrap();
-    appears(&client.dir, "stdout", "job: one\nscript: two\n");
+    client.prints("job: one\nscript: two\n");
 }

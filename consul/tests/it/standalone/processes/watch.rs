@@ -4,10 +4,11 @@ use std::fs;
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::{Client, NESTED, appears, ends, pid, runs};
 use crate::standalone::{dev, put};
-use crate::support::agent::{Agent, wait_for};
+use crate::support::agent::Agent;
 
 #[test]
 fn a_signal_ends_watch_and_a_handler_that_does_not_read() {
@@ -15,9 +16,9 @@ fn a_signal_ends_watch_and_a_handler_that_does_not_read() {
     // More than a pipe holds.
     agent.write("/v1/kv/k", &"x".repeat(200_000));
     for signal in [Signal::SIGTERM, Signal::SIGHUP] {
-        let mut client = Client::start(&agent, &["watch", "-type=key", "-key=k", NESTED]);
+        let client = Client::start(&agent, &["watch", "-type=key", "-key=k", NESTED]);
         let handler = pid(&client.dir, "pid");
-        client.signal(signal);
+        client.process.signal(signal);
         assert_eq!(client.end(), Some(0), "{signal}");
         assert!(!runs(handler), "{signal}");
     }
@@ -27,9 +28,9 @@ fn a_signal_ends_watch_and_a_handler_that_does_not_read() {
 fn watch_says_when_its_query_fails() {
     let mut agent = dev(&json!({}));
     let client = Client::start(&agent, &["watch", "-type=nodes", "echo told"]);
-    appears(&client.dir, "stdout", "told");
+    client.prints("told");
     agent.stop(Signal::SIGKILL);
-    appears(&client.dir, "stderr", "Error querying Consul agent, retrying in");
+    client.complains("Error querying Consul agent, retrying in");
 }
 
 #[test]
