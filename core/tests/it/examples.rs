@@ -13,12 +13,11 @@ use std::io::{BufRead as _, BufReader, PipeWriter, Write as _, pipe};
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread::{JoinHandle, spawn};
-use std::time::Duration;
 
-use crate::interop::peer::{Agent, Network, Setup, is_installed, wait_for};
+use uwasa_testkit::wait::DEADLINE;
 
-/// Far more than anything here takes: only a failure waits so long.
-const DEADLINE: Duration = Duration::from_secs(60);
+use crate::interop::peer::{Agent, Network, Setup, is_installed};
+use crate::interop::wait_for_status;
 
 #[test]
 fn pair_prints_what_the_readme_shows() {
@@ -104,7 +103,7 @@ fn members_join_talk_and_leave() {
 
 #[test]
 fn members_and_an_agent_of_serf_are_one_cluster() {
-    if !is_installed("members_and_an_agent_of_serf_are_one_cluster") {
+    if !is_installed() {
         return;
     }
     let network = Network::new(61);
@@ -126,9 +125,4 @@ fn members_and_an_agent_of_serf_are_one_cluster() {
     wait_for_status(&agent, "host3", "left");
     agent.must("leave", &[]);
     first.prints(&format!("Leave: {} {}", agent.name, agent.addr));
-}
-
-fn wait_for_status(agent: &Agent, name: &str, status: &str) {
-    let what = format!("{} shows {name} as {status}", agent.name);
-    wait_for(&what, || agent.status(name).filter(|found| found == status));
 }

@@ -29,11 +29,11 @@ fn an_agent_under_our_name_shuts_down() {
 }
 
 fn an_agent_under_our_name_shuts_down_once() {
-    let Some(lab) = Lab::open("an_agent_under_our_name_shuts_down", 38, PLAIN) else { return };
+    let Some(lab) = Lab::open(38, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let setup = Setup { name: Some(US), join: Some(us.addr), ..Setup::default() };
-    let mut impostor = lab.agent_with(3, &setup);
-    impostor.wait_for_end();
+    let impostor = lab.agent_with(3, &setup);
+    impostor.process.wait();
     impostor.wait_for_log("minority in name conflict resolution, quitting [0 / 2]");
     let view = wait_for_us(&us, "our vote", |view| !votes(view).is_empty());
     assert!(votes(&view).iter().all(|&vote| vote == (true, 2, 2)), "{:?}", votes(&view));
@@ -54,11 +54,11 @@ fn without_voters_both_shut_down() {
 }
 
 fn without_voters_both_shut_down_once() {
-    let Some(lab) = Lab::open("without_voters_both_shut_down", 39, PLAIN) else { return };
+    let Some(lab) = Lab::open(39, PLAIN) else { return };
     let us = lab.us_like_serf();
     let setup = Setup { name: Some(US), join: Some(us.addr), ..Setup::default() };
-    let mut twin = lab.agent_with(3, &setup);
-    twin.wait_for_end();
+    let twin = lab.agent_with(3, &setup);
+    twin.process.wait();
     let reason = wait_for("we shut down", || shut_down(&us.look()));
     assert_eq!(reason, ShutDownReason::NameConflict { responses: 0, matching: 0 });
     assert_eq!(answer(&us, Command::Leave), Err(OpError::ShutDown));
@@ -71,11 +71,11 @@ fn without_voters_we_stay() {
 }
 
 fn without_voters_we_stay_once() {
-    let Some(lab) = Lab::open("without_voters_we_stay", 53, PLAIN) else { return };
+    let Some(lab) = Lab::open(53, PLAIN) else { return };
     let us = lab.us();
     let setup = Setup { name: Some(US), join: Some(us.addr), ..Setup::default() };
-    let mut twin = lab.agent_with(3, &setup);
-    twin.wait_for_end();
+    let twin = lab.agent_with(3, &setup);
+    twin.process.wait();
     // By address we come first, or we find nobody there when we look for the last time.
     let kept = |trace: &Trace| {
         let farewell = matches!(trace, Trace::Refuted { accusation: Accusation::Dead, .. });
@@ -92,11 +92,11 @@ fn we_stay_without_the_vote() {
 }
 
 fn we_stay_without_the_vote_once() {
-    let Some(lab) = Lab::open("we_stay_without_the_vote", 40, PLAIN) else { return };
+    let Some(lab) = Lab::open(40, PLAIN) else { return };
     let us = lab.us_with(Options { name_conflict_resolution: false, ..lab.options() });
     let setup = Setup { name: Some(US), join: Some(us.addr), ..Setup::default() };
-    let mut twin = lab.agent_with(3, &setup);
-    twin.wait_for_end();
+    let twin = lab.agent_with(3, &setup);
+    twin.process.wait();
     let view = us.look();
     assert_eq!((shut_down(&view), votes(&view)), (None, vec![]));
     assert!(view.stats.conflicts > 0);

@@ -13,8 +13,8 @@ fn force_out(us: &Driver, name: &str, prune: bool) {
 /// Three members, of which agent 2 was killed and is failed for the other two.
 fn trio_with_a_failed_agent(lab: &Lab) -> (Driver, [Agent; 2]) {
     // Some transmissions go to the dead; enough must be left.
-    let (us, [first, mut second]) = lab.trio_with(Options { retransmit_mult: 10, ..lab.options() });
-    second.kill();
+    let (us, [first, second]) = lab.trio_with(Options { retransmit_mult: 10, ..lab.options() });
+    second.process.kill();
     wait_for_us(&us, "we see the killed agent fail", |view| {
         view.status(&second.name) == Some(MemberStatus::Failed)
     });
@@ -58,7 +58,7 @@ fn we_force_a_failed_agent_out() {
 }
 
 fn we_force_a_failed_agent_out_once() {
-    let Some(lab) = Lab::open("we_force_a_failed_agent_out", 21, PLAIN) else { return };
+    let Some(lab) = Lab::open(21, PLAIN) else { return };
     let (us, [first, second]) = trio_with_a_failed_agent(&lab);
     force_out(&us, &second.name, false);
     assert_eq!(us.look().status(&second.name), Some(MemberStatus::Left));
@@ -75,7 +75,7 @@ fn an_agent_forces_a_failed_agent_out() {
 }
 
 fn an_agent_forces_a_failed_agent_out_once() {
-    let Some(lab) = Lab::open("an_agent_forces_a_failed_agent_out", 22, PLAIN) else { return };
+    let Some(lab) = Lab::open(22, PLAIN) else { return };
     let (us, [first, second]) = trio_with_a_failed_agent(&lab);
     first.must("force-leave", &[&second.name]);
     wait_for_us(&us, "we hear of it", |view| view.status(&second.name) == Some(MemberStatus::Left));
@@ -90,7 +90,7 @@ fn we_prune_a_failed_agent() {
 }
 
 fn we_prune_a_failed_agent_once() {
-    let Some(lab) = Lab::open("we_prune_a_failed_agent", 23, PLAIN) else { return };
+    let Some(lab) = Lab::open(23, PLAIN) else { return };
     let (us, [first, second]) = trio_with_a_failed_agent(&lab);
     force_out(&us, &second.name, true);
     assert_eq!(us.look().status(&second.name), None);
@@ -113,7 +113,7 @@ fn an_agent_prunes_an_agent_that_left() {
 }
 
 fn an_agent_prunes_an_agent_that_left_once() {
-    let Some(lab) = Lab::open("an_agent_prunes_an_agent_that_left", 24, PLAIN) else { return };
+    let Some(lab) = Lab::open(24, PLAIN) else { return };
     let (us, [first, second]) = trio_with_a_failed_agent(&lab);
     force_out(&us, &second.name, false);
     wait_for_status(&first, &second.name, "left");
@@ -136,7 +136,7 @@ fn the_living_refute_a_forced_leave() {
 }
 
 fn the_living_refute_a_forced_leave_once() {
-    let Some(lab) = Lab::open("the_living_refute_a_forced_leave", 25, PLAIN) else { return };
+    let Some(lab) = Lab::open(25, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     force_out(&us, &second.name, false);
     let view = wait_for_us(&us, "the agent's refutation", |view| {
@@ -165,12 +165,12 @@ fn newcomers_are_not_told_of_departures() {
 }
 
 fn newcomers_are_not_told_of_departures_once() {
-    let Some(lab) = Lab::open("newcomers_are_not_told_of_departures", 26, PLAIN) else { return };
+    let Some(lab) = Lab::open(26, PLAIN) else { return };
     let first = lab.agent(1, None);
-    let mut second = lab.agent(2, Some(&first));
+    let second = lab.agent(2, Some(&first));
     wait_for_status(&first, &second.name, "alive");
     second.must("leave", &[]);
-    second.wait_for_end();
+    second.process.wait();
     wait_for_status(&first, &second.name, "left");
 
     let us = lab.us();
@@ -195,11 +195,11 @@ fn we_learn_of_a_leave_by_exchange() {
 }
 
 fn we_learn_of_a_leave_by_exchange_once() {
-    let Some(lab) = Lab::open("we_learn_of_a_leave_by_exchange", 27, PLAIN) else { return };
-    let (us, [first, mut second]) = lab.trio();
+    let Some(lab) = Lab::open(27, PLAIN) else { return };
+    let (us, [first, second]) = lab.trio();
     us.faults.all.store(true, Ordering::SeqCst);
     second.must("leave", &[]);
-    second.wait_for_end();
+    second.process.wait();
     wait_for_status(&first, &second.name, "left");
     wait_for_us(&us, "we take both agents for failed", |view| view.info.failed == 2);
     us.faults.all.store(false, Ordering::SeqCst);
@@ -219,21 +219,20 @@ fn an_agent_learns_of_a_leave_by_our_exchange() {
 }
 
 fn an_agent_learns_of_a_leave_by_our_exchange_once() {
-    let test = "an_agent_learns_of_a_leave_by_our_exchange";
-    let Some(lab) = Lab::open(test, 28, PLAIN) else { return };
+    let Some(lab) = Lab::open(28, PLAIN) else { return };
     let first = lab.agent(1, None);
-    let mut second = lab.agent(2, Some(&first));
+    let second = lab.agent(2, Some(&first));
     wait_for_status(&first, &second.name, "alive");
-    second.kill();
+    second.process.kill();
     wait_for_status(&first, &second.name, "failed");
 
     let us = lab.us();
-    let mut back = lab.agent_at(2, Some(us.addr));
+    let back = lab.agent_at(2, Some(us.addr));
     wait_for_full_house(&us, &[&back]);
     // Its leave is newer than all that the first agent knows of it.
     back.must("join", &[&us.addr.to_string()]);
     back.must("leave", &[]);
-    back.wait_for_end();
+    back.process.wait();
     wait_for_us(&us, "it leaves", |view| view.status(&back.name) == Some(MemberStatus::Left));
 
     first.must("join", &[&us.addr.to_string()]);
@@ -253,8 +252,7 @@ fn we_keep_a_pruned_agent_that_is_alive() {
 }
 
 fn we_keep_a_pruned_agent_that_is_alive_once() {
-    let test = "we_keep_a_pruned_agent_that_is_alive";
-    let Some(lab) = Lab::open(test, 52, PLAIN) else { return };
+    let Some(lab) = Lab::open(52, PLAIN) else { return };
     let wait = Duration::from_secs(2);
     let options = Options { broadcast_timeout: wait, ..lab.options() };
     let prune_wait = wait + options.leave_propagate_delay;

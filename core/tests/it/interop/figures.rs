@@ -18,7 +18,7 @@ fn coordinates_are_exchanged_with_acks() {
 }
 
 fn coordinates_are_exchanged_with_acks_once() {
-    let Some(lab) = Lab::open("coordinates_are_exchanged_with_acks", 41, PLAIN) else { return };
+    let Some(lab) = Lab::open(41, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     for agent in [&first, &second] {
         let millis = wait_for("an estimate of the agent", || rtt(agent, &[US]));
@@ -49,8 +49,7 @@ fn without_coordinates_there_is_no_estimate() {
 }
 
 fn without_coordinates_there_is_no_estimate_once() {
-    let test = "without_coordinates_there_is_no_estimate";
-    let Some(lab) = Lab::open(test, 42, PLAIN) else { return };
+    let Some(lab) = Lab::open(42, PLAIN) else { return };
     let (us, [first, second]) = lab.trio_with(Options { coordinates: false, ..lab.options() });
     wait_for("an estimate between the agents", || rtt(&first, &[&second.name]));
     let acked = |view: &View| {
@@ -70,12 +69,11 @@ fn a_pruned_members_coordinate_is_forgotten() {
 }
 
 fn a_pruned_members_coordinate_is_forgotten_once() {
-    let test = "a_pruned_members_coordinate_is_forgotten";
-    let Some(lab) = Lab::open(test, 43, PLAIN) else { return };
-    let (us, [first, mut second]) = lab.trio();
+    let Some(lab) = Lab::open(43, PLAIN) else { return };
+    let (us, [first, second]) = lab.trio();
     wait_for("an estimate of the agent", || rtt(&first, &[&second.name]));
     wait_for_us(&us, "its coordinate", |view| view.coordinates.contains_key(&second.name));
-    second.kill();
+    second.process.kill();
     wait_for_status(&first, &second.name, "failed");
     wait_for_us(&us, "we see it fail", |view| {
         view.status(&second.name) == Some(MemberStatus::Failed)
@@ -108,13 +106,11 @@ fn wait_for_one_time(us: &Driver, agents: &[&Agent]) -> (u64, u64) {
 fn wait_for_same_figures(us: &Driver, agent: &Agent) {
     for (key, _) in us.look().info.pairs() {
         if key != "encrypted" {
-            let mut last = (None, None);
-            let what = format!("the same {key}");
-            wait_for_with(&what, &mut last, |last| {
+            wait_for(&format!("the same {key}"), || {
                 let pairs = us.look().info.pairs();
-                let ours = pairs.iter().find(|pair| pair.0 == key)?.1.parse::<u64>().ok();
-                *last = (ours, agent.info(key));
-                (ours.is_some() && last.0 == last.1).then_some(())
+                let ours = pairs.iter().find(|pair| pair.0 == key).and_then(|it| it.1.parse().ok());
+                let theirs = agent.info(key);
+                if ours.is_some() && ours == theirs { Ok(()) } else { Err((ours, theirs)) }
             });
         }
     }
@@ -129,7 +125,7 @@ fn lamport_clocks_follow_each_other() {
 
 fn lamport_clocks_follow_each_other_once() {
     const EVENTS: u64 = 12;
-    let Some(lab) = Lab::open("lamport_clocks_follow_each_other", 44, PLAIN) else { return };
+    let Some(lab) = Lab::open(44, PLAIN) else { return };
     let (us, agents) = lab.trio();
     let [first, second] = [&agents[0], &agents[1]];
     wait_for_one_time(&us, &[first, second]);
@@ -165,7 +161,7 @@ fn newcomers_take_over_the_clocks() {
 }
 
 fn newcomers_take_over_the_clocks_once() {
-    let Some(lab) = Lab::open("newcomers_take_over_the_clocks", 45, PLAIN) else { return };
+    let Some(lab) = Lab::open(45, PLAIN) else { return };
     let first = lab.agent(1, None);
     for _ in 0..5 {
         first.must("event", &["-coalesce=false", "early"]);

@@ -26,7 +26,7 @@ mod tags;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::json;
@@ -37,12 +37,10 @@ use uwasa_core::keyring::{Key, Keyring};
 use uwasa_core::stats::DropReason;
 use uwasa_core::tags::Tags;
 use uwasa_core::trace::{MemberStatus, ProbeOutcome, Trace};
+use uwasa_testkit::wait::{poll, wait_for};
 
 use driver::{Driver, Told, View};
-use peer::{
-    Agent, Network, Setup, bind_again, complaints, delivery, handled, is_installed, pause,
-    wait_for, wait_for_with,
-};
+use peer::{Agent, Network, Setup, bind_again, complaints, delivery, handled, is_installed};
 
 /// How long we wait before we say something again.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -100,8 +98,8 @@ struct Lab {
 
 impl Lab {
     /// `number` is unique per test. `None`: there is no peer to test against.
-    fn open(test: &str, number: u8, variant: Variant) -> Option<Self> {
-        is_installed(test).then(|| Self { network: Network::new(number), variant })
+    fn open(number: u8, variant: Variant) -> Option<Self> {
+        is_installed().then(|| Self { network: Network::new(number), variant })
     }
 
     fn options(&self) -> Options {
@@ -191,11 +189,9 @@ fn join(us: &Driver, seed: &Agent) {
 
 /// Waits until our node satisfies `holds`.
 fn wait_for_us(us: &Driver, what: &str, holds: impl Fn(&View) -> bool) -> View {
-    wait_for_with(what, &mut None, |last| {
+    wait_for(what, || {
         let view = us.look();
-        let held = holds(&view).then(|| view.clone());
-        *last = Some(view);
-        held
+        if holds(&view) { Ok(view) } else { Err(Box::new(view)) }
     })
 }
 
@@ -206,19 +202,12 @@ fn wait_for_us(us: &Driver, what: &str, holds: impl Fn(&View) -> bool) -> View {
 fn prune_at(agent: &Agent, name: &str, us: &Driver) {
     wait_for("we erase what the agent prunes", || {
         agent.must("force-leave", &["-prune", name]);
-        let end = Instant::now() + PATIENCE;
-        while us.look().status(name).is_some() {
-            if Instant::now() > end {
-                return None;
-            }
-            pause();
-        }
-        Some(())
+        poll(PATIENCE, || us.look().status(name).is_none())
     });
 }
 
 /// Waits until `agent` shows `name` with `status`.
-fn wait_for_status(agent: &Agent, name: &str, status: &str) {
+pub(crate) fn wait_for_status(agent: &Agent, name: &str, status: &str) {
     let what = format!("{} shows {name} as {status}", agent.name);
     wait_for(&what, || agent.status(name).filter(|found| found == status));
 }
@@ -368,8 +357,8 @@ fn outcomes(view: &View, name: &str) -> Vec<ProbeOutcome> {
 }
 
 /// Joining in both directions and events, one cluster after the other.
-fn everything(test: &str, number: u8, variant: Variant) {
-    let Some(lab) = Lab::open(test, number, variant) else { return };
+fn everything(number: u8, variant: Variant) {
+    let Some(lab) = Lab::open(number, variant) else { return };
     we_join(&lab);
     agents_join_us(&lab);
     events_travel(&lab);
@@ -382,7 +371,7 @@ fn we_join_a_running_cluster() {
 }
 
 fn we_join_a_running_cluster_once() {
-    let Some(lab) = Lab::open("we_join_a_running_cluster", 1, PLAIN) else { return };
+    let Some(lab) = Lab::open(1, PLAIN) else { return };
     we_join(&lab);
 }
 
@@ -393,7 +382,7 @@ fn agents_join_at_our_address() {
 }
 
 fn agents_join_at_our_address_once() {
-    let Some(lab) = Lab::open("agents_join_at_our_address", 2, PLAIN) else { return };
+    let Some(lab) = Lab::open(2, PLAIN) else { return };
     agents_join_us(&lab);
 }
 
@@ -404,7 +393,7 @@ fn user_events_travel_both_ways_once() {
 }
 
 fn user_events_travel_both_ways_once_once() {
-    let Some(lab) = Lab::open("user_events_travel_both_ways_once", 3, PLAIN) else { return };
+    let Some(lab) = Lab::open(3, PLAIN) else { return };
     events_travel(&lab);
 }
 
@@ -415,7 +404,7 @@ fn everything_works_with_aes_128() {
 }
 
 fn everything_works_with_aes_128_once() {
-    everything("everything_works_with_aes_128", 4, Variant { key: Some(AES_128), ..PLAIN });
+    everything(4, Variant { key: Some(AES_128), ..PLAIN });
 }
 
 /// The same with AES-256, and with our side not compressing below the encryption.
@@ -426,7 +415,7 @@ fn everything_works_with_aes_256_and_without_our_compression() {
 
 fn everything_works_with_aes_256_and_without_our_compression_once() {
     let variant = Variant { key: Some(AES_256), our_compression: false, ..PLAIN };
-    everything("everything_works_with_aes_256_and_without_our_compression", 5, variant);
+    everything(5, variant);
 }
 
 /// The same while only the agents compress.
@@ -437,7 +426,7 @@ fn everything_works_without_our_compression() {
 
 fn everything_works_without_our_compression_once() {
     let variant = Variant { our_compression: false, ..PLAIN };
-    everything("everything_works_without_our_compression", 6, variant);
+    everything(6, variant);
 }
 
 /// The same while only we compress: the agents read our LZW.
@@ -448,7 +437,7 @@ fn everything_works_without_the_agents_compression() {
 
 fn everything_works_without_the_agents_compression_once() {
     let variant = Variant { agent_compression: false, ..PLAIN };
-    everything("everything_works_without_the_agents_compression", 7, variant);
+    everything(7, variant);
 }
 
 /// A node with another key stays outside: its join fails, and neither side shows the other.
@@ -459,7 +448,7 @@ fn another_key_keeps_us_out() {
 
 fn another_key_keeps_us_out_once() {
     let variant = Variant { key: Some(AES_256), ..PLAIN };
-    let Some(lab) = Lab::open("another_key_keeps_us_out", 8, variant) else { return };
+    let Some(lab) = Lab::open(8, variant) else { return };
     let agent = lab.agent(1, None);
     let key = Key::new(AES_128.bytes).expect("16 bytes");
     let us = lab.us_with(Options { keyring: Keyring::with_primary(key), ..lab.options() });
@@ -478,9 +467,9 @@ fn a_killed_agent_is_detected() {
 }
 
 fn a_killed_agent_is_detected_once() {
-    let Some(lab) = Lab::open("a_killed_agent_is_detected", 9, PLAIN) else { return };
-    let (us, [first, mut second]) = lab.trio();
-    second.kill();
+    let Some(lab) = Lab::open(9, PLAIN) else { return };
+    let (us, [first, second]) = lab.trio();
+    second.process.kill();
     let view = wait_for_us(&us, "we declare the killed agent dead", |view| {
         view.status(&second.name) == Some(MemberStatus::Failed)
     });
@@ -502,8 +491,7 @@ fn our_silence_is_detected_and_a_new_join_heals_it() {
 }
 
 fn our_silence_is_detected_and_a_new_join_heals_it_once() {
-    let test = "our_silence_is_detected_and_a_new_join_heals_it";
-    let Some(lab) = Lab::open(test, 10, PLAIN) else { return };
+    let Some(lab) = Lab::open(10, PLAIN) else { return };
     let (us, agent) = lab.pair(lab.options());
     us.faults.all.store(true, Ordering::SeqCst);
     wait_for_status(&agent, US, "failed");
@@ -546,7 +534,7 @@ fn an_agent_relays_probes() {
 }
 
 fn an_agent_relays_probes_once() {
-    let Some(lab) = Lab::open("an_agent_relays_probes", 16, PLAIN) else { return };
+    let Some(lab) = Lab::open(16, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     us.faults.cut.set(second.addr).expect("it is the first cut");
     wait_for_us(&us, "a probe of ours that a relay answered", |view| {
@@ -565,7 +553,7 @@ fn stream_pings_stand_in_for_datagrams() {
 }
 
 fn stream_pings_stand_in_for_datagrams_once() {
-    let Some(lab) = Lab::open("stream_pings_stand_in_for_datagrams", 11, PLAIN) else { return };
+    let Some(lab) = Lab::open(11, PLAIN) else { return };
     streams_replace_datagrams(&lab);
 }
 
@@ -577,8 +565,7 @@ fn encrypted_stream_pings_stand_in_for_datagrams() {
 
 fn encrypted_stream_pings_stand_in_for_datagrams_once() {
     let variant = Variant { key: Some(AES_128), ..PLAIN };
-    let test = "encrypted_stream_pings_stand_in_for_datagrams";
-    let Some(lab) = Lab::open(test, 12, variant) else { return };
+    let Some(lab) = Lab::open(12, variant) else { return };
     streams_replace_datagrams(&lab);
 }
 
@@ -598,7 +585,7 @@ fn we_refute_suspicions() {
 }
 
 fn we_refute_suspicions_once() {
-    let Some(lab) = Lab::open("we_refute_suspicions", 13, PLAIN) else { return };
+    let Some(lab) = Lab::open(13, PLAIN) else { return };
     // Lost replies use up transmissions of a refutation that rides on them; enough must be left.
     let (us, [first, second]) = lab.trio_with(Options { retransmit_mult: 10, ..lab.options() });
     us.faults.replies.store(true, Ordering::SeqCst);
@@ -627,7 +614,7 @@ fn our_leave_is_heard() {
 }
 
 fn our_leave_is_heard_once() {
-    let Some(lab) = Lab::open("our_leave_is_heard", 14, PLAIN) else { return };
+    let Some(lab) = Lab::open(14, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     assert_eq!(answer(&us, Command::Leave), Ok(Reply::Left));
     for agent in [&first, &second] {
@@ -646,7 +633,7 @@ fn a_leaving_agent_is_left() {
 }
 
 fn a_leaving_agent_is_left_once() {
-    let Some(lab) = Lab::open("a_leaving_agent_is_left", 15, PLAIN) else { return };
+    let Some(lab) = Lab::open(15, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     second.must("leave", &[]);
     let view = wait_for_us(&us, "we hear that the agent left", |view| {

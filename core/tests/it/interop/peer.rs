@@ -1,18 +1,14 @@
 //! The real thing: `serf agent` processes, their logs, and the `serf` command line against them.
 
-use std::fmt::{Debug, Write as _};
-use std::io::{BufRead, BufReader, Read, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
-use std::sync::{Arc, Mutex};
-use std::thread::{sleep, spawn};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
-
-const DEADLINE: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(20);
+use uwasa_testkit::process::{self, Launch, Process};
+use uwasa_testkit::program::Program;
+use uwasa_testkit::report_skip;
+use uwasa_testkit::wait::wait_for;
 
 /// What a handler script prints for each user event; see [`delivery`].
 const HANDLER: &str = r#"user=echo "got $SERF_USER_EVENT $SERF_USER_LTIME <$(cat)>""#;
@@ -24,46 +20,17 @@ const MEMBERS: &str = "member-join,member-leave,member-failed,member-update,memb
 /// What an agent answers to the query `load`.
 const ANSWERS: &str = r#"query:load=echo "$SERF_SELF_NAME got <$(cat)>""#;
 
-/// Whether the peer is there. Without it the caller returns, unless the environment demands it.
-pub(crate) fn is_installed(test: &str) -> bool {
+/// Whether Serf is installed. Without it the test is reported as skipped, and the caller returns.
+pub(crate) fn is_installed() -> bool {
     if !cfg!(target_os = "linux") {
-        let _ = writeln!(std::io::stderr(), "skipped {test}: needs Linux: many loopback addresses");
+        report_skip("needs Linux: many loopback addresses");
         return false;
     }
-    let found = Command::new("serf").arg("version").stdout(Stdio::null()).status().is_ok();
-    if !found {
-        let demanded = std::env::var("UWASA_REQUIRE_PEER").is_ok_and(|value| value == "1");
-        assert!(!demanded, "UWASA_REQUIRE_PEER=1, but there is no `serf` on PATH");
-        // Not `eprintln!`: the test harness would swallow it.
-        let _ = writeln!(std::io::stderr(), "skipped {test}: no `serf` on PATH");
-    }
-    found
+    Program::Serf.or_skip().is_some()
 }
 
-/// Asks until there is an answer; `what` names the thing that never came.
-pub(crate) fn wait_for<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    wait_for_with(what, &mut (), |()| ask())
-}
-
-/// The same with something that a failure shows besides: what `ask` saw last.
-pub(crate) fn wait_for_with<T, S: Debug>(
-    what: &str,
-    seen: &mut S,
-    mut ask: impl FnMut(&mut S) -> Option<T>,
-) -> T {
-    let end = Instant::now() + DEADLINE;
-    loop {
-        if let Some(answer) = ask(seen) {
-            return answer;
-        }
-        assert!(Instant::now() < end, "not within {DEADLINE:?}: {what}; {seen:?}");
-        pause();
-    }
-}
-
-/// Lets others work before the next look.
-pub(crate) fn pause() {
-    sleep(PAUSE);
+fn serf() -> Command {
+    Program::Serf.find().expect("the test asked `is_installed`").command()
 }
 
 /// Both sockets of a member at an address that a stopped member had.
@@ -127,8 +94,7 @@ pub(crate) struct Agent {
     pub(crate) name: String,
     pub(crate) addr: SocketAddr,
     rpc: SocketAddr,
-    child: Child,
-    log: Arc<Mutex<String>>,
+    pub(crate) process: Process,
 }
 
 impl Agent {
@@ -137,7 +103,7 @@ impl Agent {
         let name = setup.name.map_or_else(|| format!("go{host}"), str::to_owned);
         let [free, rpc] = network.free(host);
         let addr = setup.addr.unwrap_or(free);
-        let mut command = Command::new("serf");
+        let mut command = serf();
         command.args(["agent", "-profile=local", "-log-level=debug", "-event-handler", HANDLER]);
         command
             .args(["-event-handler", MEMBERS, "-event-handler", ANSWERS])
@@ -149,43 +115,26 @@ impl Agent {
         command.args(setup.tags.iter().map(|tag| format!("-tag={tag}")));
         command.args(setup.snapshot.map(|file| format!("-snapshot={}", file.display())));
         command.args(setup.rejoin.then_some("-rejoin"));
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().expect("serf starts");
-        let log = Arc::default();
-        collect(child.stdout.take().expect("it is piped"), &log);
-        collect(child.stderr.take().expect("it is piped"), &log);
-        let mut agent = Self { name, addr, rpc, child, log };
+        let process = Launch::new(&mut command).output(process::Output::Merged).start();
+        let agent = Self { name, addr, rpc, process };
         wait_for("the agent answers", || {
-            let ended = agent.child.try_wait().expect("it is our child");
-            assert_eq!(ended, None, "{} ended", agent.name);
+            assert_eq!(agent.process.status(), None, "{} ended", agent.name);
             agent.members()
         });
         agent
     }
 
-    /// Kills the process without any goodbye, as `kill -9` does.
-    pub(crate) fn kill(&mut self) {
-        self.child.kill().expect("it is our child");
-        self.child.wait().expect("it is our child");
-    }
-
-    /// Sends the process a signal, `TERM` for example: the agent then shuts down without a leave.
-    pub(crate) fn signal(&self, signal: &str) {
-        let pid = self.child.id().to_string();
-        let sent = Command::new("kill").args(["-s", signal, &pid]).status();
-        assert!(sent.expect("kill runs").success(), "{signal} reaches {}", self.name);
-    }
-
-    /// Waits until the process has ended by itself.
-    pub(crate) fn wait_for_end(&mut self) {
-        let what = format!("{} ends", self.name);
-        wait_for(&what, || self.child.try_wait().expect("it is our child"));
+    /// Sends SIGTERM, on which the agent shuts down without a leave.
+    pub(crate) fn terminate(&self) {
+        // The tests that start agents run only on Linux.
+        #[cfg(unix)]
+        self.process.signal(process::Signal::SIGTERM);
     }
 
     /// Runs `serf <command> -rpc-addr=… <args>`.
     pub(crate) fn serf(&self, command: &str, args: &[&str]) -> Output {
         let rpc = format!("-rpc-addr={}", self.rpc);
-        let mut serf = Command::new("serf");
+        let mut serf = serf();
         serf.arg(command).arg(rpc).args(args).stdin(Stdio::null());
         serf.output().expect("serf runs")
     }
@@ -222,7 +171,9 @@ impl Agent {
     }
 
     pub(crate) fn log(&self) -> String {
-        self.log.lock().expect("no reader panics").clone()
+        let log = self.process.stdout();
+        // Our own polling would drown the rest.
+        log.split_inclusive('\n').filter(|it| !it.contains("agent.ipc: Accepted client")).collect()
     }
 
     /// Waits until the log contains `text`. Returns in how many lines it then does.
@@ -248,31 +199,6 @@ impl Agent {
     pub(crate) fn logged(&self, text: &str) -> usize {
         self.log().lines().filter(|line| line.contains(text)).count()
     }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // It may have left already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            eprintln!("---- log of {} ----\n{}", self.name, self.log());
-        }
-    }
-}
-
-fn collect(pipe: impl Read + Send + 'static, log: &Arc<Mutex<String>>) {
-    let log = Arc::clone(log);
-    spawn(move || {
-        for line in BufReader::new(pipe).lines().map_while(Result::ok) {
-            // Our own polling would drown the rest.
-            if line.contains("agent.ipc: Accepted client") {
-                continue;
-            }
-            let mut log = log.lock().expect("no reader panics");
-            writeln!(log, "{line}").expect("a string takes everything");
-        }
-    });
 }
 
 /// What an agent logs when its handler saw this event: the whole event, as the agent decoded it.

@@ -47,7 +47,7 @@ fn agents_answer_our_queries() {
 }
 
 fn agents_answer_our_queries_once() {
-    let Some(lab) = Lab::open("agents_answer_our_queries", 17, PLAIN) else { return };
+    let Some(lab) = Lab::open(17, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let params = QueryParams { ack: true, relay_factor: 1, ..load("now?") };
     let Ok(Reply::QueryDone(report)) = answer(&us, Command::Query(params)) else {
@@ -87,7 +87,7 @@ fn we_answer_queries_of_agents() {
 }
 
 fn we_answer_queries_of_agents_once() {
-    let Some(lab) = Lab::open("we_answer_queries_of_agents", 18, PLAIN) else { return };
+    let Some(lab) = Lab::open(18, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let args =
         ["-timeout=3s", "-relay-factor=2", "-tag=role=^$", "-tag=other=^$", "status", "short"];
@@ -137,7 +137,7 @@ fn filters_of_agents_choose_among_us() {
 }
 
 fn filters_of_agents_choose_among_us_once() {
-    let Some(lab) = Lab::open("filters_of_agents_choose_among_us", 49, PLAIN) else { return };
+    let Some(lab) = Lab::open(49, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     assert_eq!(answer(&us, Command::SetTags(our_tags())), Ok(Reply::TagsSet));
     let all = [&*first.name, &*second.name, US];
@@ -186,7 +186,7 @@ fn reachability_counts_us() {
 }
 
 fn reachability_counts_us_once() {
-    let Some(lab) = Lab::open("reachability_counts_us", 50, PLAIN) else { return };
+    let Some(lab) = Lab::open(50, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let printed = first.must("reachability", &[]);
     assert!(printed.contains("Total members: 3, live members: 3"), "{printed}");
@@ -206,7 +206,7 @@ fn agents_relay_answers_to_us() {
 }
 
 fn agents_relay_answers_to_us_once() {
-    let Some(lab) = Lab::open("agents_relay_answers_to_us", 51, PLAIN) else { return };
+    let Some(lab) = Lab::open(51, PLAIN) else { return };
     let (us, [first, second]) = lab.trio_with(Options { retransmit_mult: 10, ..lab.options() });
     let third = lab.agent(3, Some(&first));
     wait_for_full_house(&us, &[&first, &second, &third]);
@@ -238,7 +238,7 @@ fn keys_are_rotated_by_either_side() {
 
 fn keys_are_rotated_by_either_side_once() {
     let variant = Variant { key: Some(AES_128), ..PLAIN };
-    let Some(lab) = Lab::open("keys_are_rotated_by_either_side", 19, variant) else { return };
+    let Some(lab) = Lab::open(19, variant) else { return };
     let (us, [first, second]) = lab.trio();
     let keys = |op: KeyOp| answer(&us, Command::Keys { op, relay_factor: 0 });
     let (old, new) = (Bytes::from_static(AES_128.bytes), Bytes::from_static(AES_256.bytes));
@@ -274,7 +274,7 @@ fn we_lose_the_vote_about_an_agents_name() {
 }
 
 fn we_lose_the_vote_about_an_agents_name_once() {
-    let Some(lab) = Lab::open("we_lose_the_vote_about_an_agents_name", 20, PLAIN) else { return };
+    let Some(lab) = Lab::open(20, PLAIN) else { return };
     let first = lab.agent(1, None);
     let second = lab.agent(2, Some(&first));
     let third = lab.agent(3, Some(&first));

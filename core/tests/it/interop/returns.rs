@@ -4,10 +4,10 @@ use super::*;
 
 /// Agent 2 leaves and comes back at the address `at` chooses; it knows nothing but one member to join.
 fn agent_returns(lab: &Lab, at: impl Fn(&Agent) -> Option<SocketAddr>) {
-    let (us, [first, mut second]) = lab.trio();
+    let (us, [first, second]) = lab.trio();
     let addr = at(&second);
     second.must("leave", &[]);
-    second.wait_for_end();
+    second.process.wait();
     wait_for_us(&us, "we hear that it left", |view| {
         view.status(&second.name) == Some(MemberStatus::Left)
     });
@@ -34,7 +34,7 @@ fn an_agent_comes_back() {
 }
 
 fn an_agent_comes_back_once() {
-    let Some(lab) = Lab::open("an_agent_comes_back", 29, PLAIN) else { return };
+    let Some(lab) = Lab::open(29, PLAIN) else { return };
     agent_returns(&lab, |agent| Some(agent.addr));
 }
 
@@ -45,7 +45,7 @@ fn an_agent_comes_back_elsewhere() {
 }
 
 fn an_agent_comes_back_elsewhere_once() {
-    let Some(lab) = Lab::open("an_agent_comes_back_elsewhere", 30, PLAIN) else { return };
+    let Some(lab) = Lab::open(30, PLAIN) else { return };
     agent_returns(&lab, |_| None);
 }
 
@@ -81,7 +81,7 @@ fn we_come_back() {
 }
 
 fn we_come_back_once() {
-    let Some(lab) = Lab::open("we_come_back", 31, PLAIN) else { return };
+    let Some(lab) = Lab::open(31, PLAIN) else { return };
     we_return(&lab, true);
 }
 
@@ -92,7 +92,7 @@ fn we_come_back_elsewhere() {
 }
 
 fn we_come_back_elsewhere_once() {
-    let Some(lab) = Lab::open("we_come_back_elsewhere", 32, PLAIN) else { return };
+    let Some(lab) = Lab::open(32, PLAIN) else { return };
     we_return(&lab, false);
 }
 
@@ -103,7 +103,7 @@ fn we_come_back_from_the_dead() {
 }
 
 fn we_come_back_from_the_dead_once() {
-    let Some(lab) = Lab::open("we_come_back_from_the_dead", 33, PLAIN) else { return };
+    let Some(lab) = Lab::open(33, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let old = us.addr;
     drop(us);
@@ -126,9 +126,9 @@ fn an_agent_comes_back_from_the_dead() {
 }
 
 fn an_agent_comes_back_from_the_dead_once() {
-    let Some(lab) = Lab::open("an_agent_comes_back_from_the_dead", 34, PLAIN) else { return };
-    let (us, [first, mut second]) = lab.trio();
-    second.kill();
+    let Some(lab) = Lab::open(34, PLAIN) else { return };
+    let (us, [first, second]) = lab.trio();
+    second.process.kill();
     wait_for_us(&us, "we see it fail", |view| {
         view.status(&second.name) == Some(MemberStatus::Failed)
     });

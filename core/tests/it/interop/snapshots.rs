@@ -73,9 +73,8 @@ fn an_agent_goes_on_with_our_file() {
 }
 
 fn an_agent_goes_on_with_our_file_once() {
-    let test = "an_agent_goes_on_with_our_file";
-    let Some(lab) = Lab::open(test, 46, PLAIN) else { return };
-    let folder = Folder::new(test);
+    let Some(lab) = Lab::open(46, PLAIN) else { return };
+    let folder = Folder::new("an_agent_goes_on_with_our_file");
     let (us, first) = lab.pair(lab.options());
     let node = writer(lab.options(), (&lab, &folder.file()), None);
     join(&node, &first);
@@ -122,9 +121,8 @@ fn we_go_on_with_an_agents_file() {
 }
 
 fn we_go_on_with_an_agents_file_once() {
-    let test = "we_go_on_with_an_agents_file";
-    let Some(lab) = Lab::open(test, 47, PLAIN) else { return };
-    let folder = Folder::new(test);
+    let Some(lab) = Lab::open(47, PLAIN) else { return };
+    let folder = Folder::new("we_go_on_with_an_agents_file");
     let (us, first) = lab.pair(lab.options());
     let file = folder.file();
     let setup = Setup {
@@ -133,15 +131,15 @@ fn we_go_on_with_an_agents_file_once() {
         join: Some(us.addr),
         ..Setup::default()
     };
-    let mut agent = lab.agent_with(2, &setup);
+    let agent = lab.agent_with(2, &setup);
     wait_for_full_house(&us, &[&first, &agent]);
     make_history(&first, &us);
     wait_for("the agent has the history", || {
         agent.info("event_time").zip(agent.info("query_time")).filter(|&times| times == (4, 4))
     });
     let member_time = wait_for("its clock", || agent.info("member_time"));
-    agent.signal("TERM");
-    agent.wait_for_end();
+    agent.terminate();
+    agent.process.wait();
     let restored = read(&file, false);
     let addrs = [(&*first.name, first.addr), (LEAVER, agent.addr), (US, us.addr)];
     assert_eq!(members(&restored), addrs.map(|(name, addr)| (name, addr.to_string())));
@@ -182,9 +180,8 @@ fn a_leave_in_the_file_is_understood() {
 }
 
 fn a_leave_in_the_file_is_understood_once() {
-    let test = "a_leave_in_the_file_is_understood";
-    let Some(lab) = Lab::open(test, 48, PLAIN) else { return };
-    let folder = Folder::new(test);
+    let Some(lab) = Lab::open(48, PLAIN) else { return };
+    let folder = Folder::new("a_leave_in_the_file_is_understood");
     let (us, first) = lab.pair(lab.options());
     let node = writer(lab.options(), (&lab, &folder.file()), None);
     join(&node, &first);
@@ -201,17 +198,17 @@ fn a_leave_in_the_file_is_understood_once() {
     let file = folder.file();
     let setup =
         Setup { name: Some(LEAVER), addr: Some(addr), snapshot: Some(&file), ..Setup::default() };
-    let mut stranger = lab.agent_with(3, &setup);
+    let stranger = lab.agent_with(3, &setup);
     assert_eq!(stranger.logged("Attempting re-join"), 0, "it took the leave for meant");
-    stranger.signal("TERM");
-    stranger.wait_for_end();
+    stranger.terminate();
+    stranger.process.wait();
     assert_eq!(first.status(LEAVER).as_deref(), Some("left"));
 
     let setup = Setup { join: Some(first.addr), ..setup };
-    let mut agent = lab.agent_with(3, &setup);
+    let agent = lab.agent_with(3, &setup);
     wait_for_full_house(&us, &[&first, &agent]);
     agent.must("leave", &[]);
-    agent.wait_for_end();
+    agent.process.wait();
     assert_eq!(members(&read(&file, false)), []);
     assert_eq!(members(&read(&file, true)).len(), 3);
 

@@ -49,7 +49,7 @@ fn we_see_the_tags_of_an_agent() {
 }
 
 fn we_see_the_tags_of_an_agent_once() {
-    let Some(lab) = Lab::open("we_see_the_tags_of_an_agent", 35, PLAIN) else { return };
+    let Some(lab) = Lab::open(35, PLAIN) else { return };
     let us = lab.us();
     let tags = ["role=web", "zone=Köln 1", "empty=", "equals=a=b,c"];
     let setup = Setup { join: Some(us.addr), tags: &tags, ..Setup::default() };
@@ -75,7 +75,7 @@ fn agents_see_our_tags() {
 }
 
 fn agents_see_our_tags_once() {
-    let Some(lab) = Lab::open("agents_see_our_tags", 36, PLAIN) else { return };
+    let Some(lab) = Lab::open(36, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let agents = [&first, &second];
     set(&us, &agents, &[("role", "uwasa"), ("zone", "Köln 1"), ("empty", ""), ("equals", "a=b,c")]);
@@ -109,7 +109,7 @@ fn tags_set_again_are_no_update() {
 }
 
 fn tags_set_again_are_no_update_once() {
-    let Some(lab) = Lab::open("tags_set_again_are_no_update", 37, PLAIN) else { return };
+    let Some(lab) = Lab::open(37, PLAIN) else { return };
     let (us, agent) = lab.pair(lab.options());
     agent.must("tags", &["-set", "role=web"]);
     agent.must("tags", &["-set", "role=db"]);
