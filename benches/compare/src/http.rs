@@ -2,7 +2,9 @@
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use uwasa_testkit::wait::poll_every;
 
 use crate::failure::Failure;
 
@@ -37,15 +39,9 @@ pub(crate) fn request(method: &str, target: &str, body: &[u8]) -> Vec<u8> {
 impl Connection {
     /// Connects; the server may still be starting.
     pub(crate) fn open(address: SocketAddr, within: Duration) -> Result<Self, Failure> {
-        let begin = Instant::now();
         let what = || Failure::system(format!("connecting to {address}"));
-        let stream = loop {
-            match TcpStream::connect(address) {
-                Ok(stream) => break stream,
-                Err(error) if begin.elapsed() > within => return Err(what()(error)),
-                Err(_) => std::thread::sleep(RETRY_EVERY),
-            }
-        };
+        let stream =
+            poll_every(RETRY_EVERY, within, || TcpStream::connect(address)).map_err(what())?;
         stream.set_nodelay(true).map_err(what())?;
         stream.set_read_timeout(Some(ANSWER_WITHIN)).map_err(what())?;
         let stream = BufReader::with_capacity(PIECE_BYTES, stream);

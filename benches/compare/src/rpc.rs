@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use uwasa_core::wire::msgpack::{DecodeError, DecodeErrorKind, Dialect, Reader, Writer};
+use uwasa_testkit::wait::poll_every;
 
 use crate::failure::Failure;
 
@@ -84,14 +85,7 @@ pub(crate) struct Client {
 impl Client {
     /// Tries until the handshake is answered or `within` has passed.
     pub(crate) fn connect(addr: SocketAddr, within: Duration) -> Result<Self, Failure> {
-        let deadline = Instant::now() + within;
-        loop {
-            match Self::attempt(addr) {
-                Ok(client) => return Ok(client),
-                Err(failure) if Instant::now() >= deadline => return Err(failure),
-                Err(_) => std::thread::sleep(CONNECT_PAUSE),
-            }
-        }
+        poll_every(CONNECT_PAUSE, within, || Self::attempt(addr))
     }
 
     fn attempt(addr: SocketAddr) -> Result<Self, Failure> {

@@ -3,7 +3,9 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use uwasa_testkit::wait::poll_every;
 
 use crate::agent::loopback;
 use crate::cluster::Place;
@@ -109,14 +111,10 @@ impl Server {
 
     /// Asks the same until it succeeds.
     pub(crate) fn until(&self, connection: &mut Connection, request: &[u8]) -> Result<(), Failure> {
-        let begin = Instant::now();
-        while connection.ask(request)? != 200 {
-            if begin.elapsed() > READY_WITHIN {
-                return Err(Failure::Cluster(format!("{} is not ready", self.ip)));
-            }
-            std::thread::sleep(LOOK_EVERY);
-        }
-        Ok(())
+        // A failed connection ends the wait too.
+        let attempt = || connection.ask(request).map(|it| (it == 200).then_some(())).transpose();
+        poll_every(LOOK_EVERY, READY_WITHIN, attempt)
+            .unwrap_or_else(|| Err(Failure::Cluster(format!("{} is not ready", self.ip))))
     }
 
     pub(crate) fn connect(&self) -> Result<Connection, Failure> {
