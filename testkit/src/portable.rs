@@ -86,6 +86,12 @@ impl Process {
         self.0.id()
     }
 
+    /// Sends a signal.
+    #[cfg(unix)]
+    pub fn signal(&self, signal: process::Signal) {
+        self.0.signal(signal);
+    }
+
     /// Waits for the end. Returns the exit code, and the trimmed text of standard output and standard error.
     pub fn wait(&mut self) -> (Option<i32>, String) {
         (self.0.wait().code(), self.0.stdout().trim().to_owned())

@@ -100,7 +100,8 @@ fn the_workers_of_a_lock_get_sigterm_and_time_to_clean_up(host: &Host) {
     host.write("worker", worker);
     let mut lock = host.start(CONSUL, &["lock", &agent.http, "jobs", "sh ./worker; true"]);
     wait_until("the worker runs", || host.read("state") == "started");
-    host.run("sh", &["-c", &format!("kill -TERM {}", lock.id())]);
+    #[cfg(unix)]
+    lock.signal(uwasa_testkit::process::Signal::SIGTERM);
     assert_eq!(lock.wait().0, Some(0));
     assert_eq!(host.read("state"), "cleaned");
 }
