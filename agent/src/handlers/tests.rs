@@ -308,7 +308,7 @@ async fn scripts_behave_and_log_as_under_serf() {
     let not_found = String::from_utf8(shell.unwrap().stderr).unwrap();
     let on_this_machine = |record: &String| {
         let record = record.replace("pwd=run", &here);
-        record.replace("/bin/sh: 1: /nonexistent/script: not found\n", &not_found)
+        record.replace("/bin/sh: 1: /nonexistent/script: not found", not_found.trim_end())
     };
     let expected: Vec<_> = recorded(transcript).iter().map(on_this_machine).collect();
     let mut records = world.records.take();

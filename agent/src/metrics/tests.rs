@@ -335,6 +335,8 @@ async fn besieged(request: &str, connections: usize) -> (Telemetry, SocketAddr, 
 
 #[tokio::test]
 async fn whoever_is_silent_or_slow_makes_room_for_whoever_asks() {
+    // Both ends of 100 connections come close to a soft limit of 256.
+    uwasa_platform_runtime::limits::raise_open_files().unwrap();
     let whole = "GET /metrics HTTP/1.1\r\nConnection: keep-alive\r\n\r\n";
     for request in ["", "GET /metrics HTTP/1.1\r\nHost: ", whole] {
         let (telemetry, address, _open) = besieged(request, 100).await;
