@@ -112,7 +112,7 @@ impl<'a> Recording<'a> {
     #[inline]
     pub fn replay(&self) -> Result<Replayed, RecordingError> {
         // The decoder is a third of this crate's code. Inlined, it is compiled only into what replays.
-        self.replay_with(|bytes| unpack::from_slice(bytes))
+        self.replay_with(unpack::from_slice)
     }
 
     fn replay_with(&self, decode: Decode) -> Result<Replayed, RecordingError> {

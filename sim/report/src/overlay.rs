@@ -145,9 +145,9 @@ pub fn draw(
     let mut files = Vec::new();
     for pair in &pairs {
         let chart = chart(&facts, pair);
-        let svg = canvas::svg(&chart, pair.title, canvas::FILE)?;
+        let svg = canvas::svg(&chart, pair.title, canvas::FILE).map_err(ReportError::from)?;
         files.push((format!("{}.svg", pair.stem), svg.into_bytes()));
-        files.push((format!("{}.png", pair.stem), canvas::png(&chart)?));
+        files.push((format!("{}.png", pair.stem), canvas::png(&chart).map_err(ReportError::from)?));
     }
     let files = folder::exchange(out, &files, &is_ours).map_err(ReportError::from)?;
     Ok(Overlay { files, table: table(&pairs) })

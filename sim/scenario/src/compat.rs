@@ -80,6 +80,7 @@ impl Scenario {
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod tests {
     use std::path::Path;
 

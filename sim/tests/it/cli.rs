@@ -1,7 +1,7 @@
 //! The `sim` command as users and scripts meet it: exit codes, streams, reports, replay.
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::path::Path;
+use std::process::{Output, Stdio};
 
 use crate::program::{command, folder, sim, text};
 

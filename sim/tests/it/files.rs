@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 
 use uwasa_sim::capsule::Capsule;
 use uwasa_sim::history::document::Document;
@@ -78,8 +78,8 @@ fn what_is_no_scenario_is_refused_with_the_remedy() {
 fn endless_and_silent_files_are_refused_soon() {
     let dir = folder("files-endless");
     fs::write(dir.join("small.toml"), SMALL).expect("a scenario");
-    let made = Command::new("mkfifo").arg(dir.join("pipe")).status().expect("mkfifo starts");
-    assert!(made.success());
+    #[cfg(unix)]
+    nix::unistd::mkfifo(&dir.join("pipe"), nix::sys::stat::Mode::S_IRWXU).expect("a FIFO");
     for (file, part) in [("/dev/zero", "larger than the limit"), ("pipe", "no data arrived")] {
         for args in [
             &["run", file][..],

@@ -4,7 +4,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 
 use crate::program::{command, sim, text};
 
@@ -108,9 +108,15 @@ fn a_disk_that_is_full_in_the_end_leaves_the_old_report() {
 
 /// Ends a process that this test started as Ctrl-C does, but with a signal that is never turned off: jobs in the background
 /// of a script do not hear Ctrl-C.
+#[cfg(unix)]
 fn interrupt(child: &std::process::Child) {
-    let sent = Command::new("kill").args(["-TERM", &child.id().to_string()]).status();
-    assert!(sent.expect("kill starts").success());
+    let id = nix::unistd::Pid::from_raw(child.id().try_into().expect("a process id"));
+    nix::sys::signal::kill(id, nix::sys::signal::SIGTERM).expect("it runs");
+}
+
+#[cfg(not(unix))]
+fn interrupt(_: &std::process::Child) {
+    unreachable!("the tests that send signals are ignored here");
 }
 
 #[cfg_attr(not(unix), ignore = "needs Unix: signals")]

@@ -1,6 +1,6 @@
 //! The same scenario in two processes, with one job and with four: nothing but scenario and seed may decide a run.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use crate::program::folder;

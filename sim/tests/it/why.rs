@@ -1,7 +1,7 @@
 //! `sim why` as users meet it: answers from a report and from a scenario, and every way to ask wrongly.
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::path::PathBuf;
+use std::process::Output;
 
 use crate::program::sim;
 

@@ -86,7 +86,7 @@ pub trait Application: Any + Debug + Send {
 pub struct Context<'a> {
     pub scenario: &'a Scenario,
     pub fabric: &'a mut Fabric,
-    pub(crate) clocks: &'a [Clock],
+    pub clocks: &'a [Clock],
     pub hosts: &'a [Host],
     pub nodes: &'a [Option<Node>],
     pub pool: &'a Pool,

@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::json;
+use uwasa_testkit::program::Program;
 
 use super::page::Page;
 use super::{Server, hash_of};
@@ -20,7 +21,8 @@ fn with_the_native_engine() {
 #[ignore = "UWASA_SITE must name the output of deploy/site"]
 fn with_webassembly() {
     let site = std::env::var_os("UWASA_SITE").expect("UWASA_SITE is set");
-    let mut files = Command::new("python3");
+    let Some(python) = Program::Python.or_skip() else { return };
+    let mut files = python.command();
     files.args(["-u", "-m", "http.server", "0", "--bind", "127.0.0.1", "--directory"]).arg(site);
     tour(&Server::start(files.stderr(Stdio::null())), "play-webassembly");
 }
