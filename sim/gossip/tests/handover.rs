@@ -65,6 +65,7 @@ fn commands_without_servers_stay() {
         ("sweep g.toml --grid nodes=3,4 --out sweep", 0),
         ("compare g.toml --set-b nodes=5", 0),
         ("validate s.toml three-servers", 0),
+        ("audit why --count 1", 0),
         ("list", 0),
         ("run missing.toml", 2),
         ("run s.toml --set nodes=-1", 2),
@@ -96,6 +97,8 @@ fn commands_with_servers_are_handed_over_before_any_output() {
         "compare g.toml s.toml",
         "compare g.toml --set-a servers=3",
         "compare g.toml --config-b agent.json",
+        "audit why --count 1 --set servers=3",
+        "run /dev/stdin",
         "play",
     ] {
         let (output, errors) = sim(&dir, words);

@@ -4,7 +4,7 @@ use crate::program::{folder, sim, text};
 
 #[test]
 fn the_search_finds_the_blackout_and_the_incast_of_the_legacy_rules() {
-    let dir = folder("files-audit-rules");
+    let dir = folder("audit-rules");
     for (situation, count, measure) in
         [("receiver-blackout", "80", "missed-events"), ("small-buffer", "20", "missed-replies")]
     {
@@ -24,7 +24,7 @@ fn the_search_finds_the_blackout_and_the_incast_of_the_legacy_rules() {
 
 #[test]
 fn a_scenario_of_the_search_can_be_printed_and_run() {
-    let dir = folder("files-audit-print");
+    let dir = folder("audit-print");
     std::fs::write(dir.join("case.toml"), sim(&dir, &["audit", "rules", "--print", "2"]).stdout)
         .expect("a file");
     let output = sim(&dir, &["run", "case.toml", "--no-report"]);
@@ -36,7 +36,7 @@ fn a_scenario_of_the_search_can_be_printed_and_run() {
 
 #[test]
 fn unknown_names_are_refused_with_the_known_ones() {
-    let dir = folder("files-audit-names");
+    let dir = folder("audit-names");
     for (flag, value, hint) in [
         ("--only", "blackout", "receiver-blackout"),
         ("--accept", "crash", "mass-failure/datagrams"),
@@ -53,7 +53,7 @@ fn unknown_names_are_refused_with_the_known_ones() {
 
 #[test]
 fn why_is_scored_for_each_kind_of_fault() {
-    let output = sim(&folder("files-audit-why"), &["audit", "why", "--count", "44"]);
+    let output = sim(&folder("audit-why"), &["audit", "why", "--count", "44"]);
     let table = text(&output.stdout);
     assert!(output.status.success(), "{table}");
     assert!(
@@ -62,4 +62,13 @@ fn why_is_scored_for_each_kind_of_fault() {
             .all(|it| table.contains(it)),
         "{table}"
     );
+}
+
+#[test]
+fn a_set_that_adds_servers_gets_their_plugin() {
+    let dir = folder("audit-servers");
+    for subject in ["why", "rules"] {
+        let output = sim(&dir, &["audit", subject, "--count", "1", "--set", "servers=3"]);
+        assert_eq!(output.status.code(), Some(0), "{subject}: {}", text(&output.stderr));
+    }
 }

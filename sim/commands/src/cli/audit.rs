@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use uwasa_sim_base::{count, counted, grouped};
 
 use super::{Console, Exit, interrupt, start_threads};
+use crate::program::Program;
 use crate::study::audit::{rules, why};
 
 const RULES_HELP: &str = "\
@@ -36,7 +37,7 @@ pub(super) struct AuditArgs {
     seed: u32,
     /// Change a value in every scenario: config.legacy_rules=true
     #[arg(long = "set", global = true, value_name = "KEY=VALUE")]
-    sets: Vec<String>,
+    pub(super) sets: Vec<String>,
     /// Simulations to run in parallel; defaults to all cores. Does not affect the results
     #[arg(long, global = true, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
@@ -87,7 +88,7 @@ fn trade_off(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-pub(super) fn audit(args: &AuditArgs, console: &mut Console) -> Exit {
+pub(super) fn audit(args: &AuditArgs, program: &Program, console: &mut Console) -> Exit {
     if let Err(error) = start_threads(args.jobs) {
         console.error(format!("cannot start the threads: {error}"));
         return Exit::Failed;
@@ -103,13 +104,23 @@ pub(super) fn audit(args: &AuditArgs, console: &mut Console) -> Exit {
             let is_wanted =
                 |seed: &u64| wanted.only.as_ref().is_none_or(|it| it == rules::situation_of(*seed));
             let seeds: Vec<_> = seeds.filter(is_wanted).take(count).collect();
-            rules::search(&seeds, &args.sets, &interrupt::listen("finished scenarios are judged"))
-                .map(|found| show_rules(&found, &wanted.accept, args.json, console))
+            rules::search(
+                program.plugin,
+                &seeds,
+                &args.sets,
+                &interrupt::listen("finished scenarios are judged"),
+            )
+            .map(|found| show_rules(&found, &wanted.accept, args.json, console))
         }
         Subject::Why => {
             let seeds: Vec<_> = seeds.take(count).collect();
-            why::score(&seeds, &args.sets, &interrupt::listen("finished scenarios are judged"))
-                .map(|rows| show_why(&rows, args.json, console))
+            why::score(
+                program.plugin,
+                &seeds,
+                &args.sets,
+                &interrupt::listen("finished scenarios are judged"),
+            )
+            .map(|rows| show_why(&rows, args.json, console))
         }
     };
     done.unwrap_or_else(|problems| {

@@ -154,7 +154,7 @@ impl Invocation {
             Verb::Merge(args) => merge::merge(&args, &mut console),
             Verb::Compare(args) => compare::compare(&args, program, &mut console),
             Verb::Tune(args) => tune::tune(&args, &mut console),
-            Verb::Audit(args) => audit::audit(&args, &mut console),
+            Verb::Audit(args) => audit::audit(&args, program, &mut console),
             Verb::Papers(args) => papers::papers(&args, program, &mut console),
         };
         let exit = exit.max(console.finish());

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use uwasa_sim_scenario::Spec;
+use uwasa_sim_scenario::{FOLDER, Spec};
 
 use super::sweep::SweepArgs;
 use super::{Invocation, Sets, Verb};
@@ -32,10 +32,9 @@ impl Invocation {
                     || side(&args.a, &args.sets_a)
                     || side(args.b.as_ref().unwrap_or(&args.a), &args.sets_b)
             }
+            Verb::Audit(args) => args.sets.iter().any(|set| adds_servers(set)),
             Verb::Play(_) => true,
-            Verb::List(_) | Verb::Merge(_) | Verb::Tune(_) | Verb::Papers(_) | Verb::Audit(_) => {
-                false
-            }
+            Verb::List(_) | Verb::Merge(_) | Verb::Tune(_) | Verb::Papers(_) => false,
         }
     }
 
@@ -43,23 +42,38 @@ impl Invocation {
         !sets.config.is_empty() || self.has_servers(file, &sets.sets)
     }
 
-    /// Only the keys `servers` and `datacenter` add servers, so without such an axis the first point stands for all.
+    /// Without an axis that adds servers, the first point stands for all.
     fn sweeps_servers(&self, args: &SweepArgs) -> bool {
         let first =
             args.grid.iter().filter_map(|it| Some(format!("{}={}", it.key, it.values.first()?)));
         let sets = Vec::from_iter(args.sets.sets.iter().cloned().chain(first));
-        args.grid.iter().any(|it| it.key.contains("servers") || it.key.contains("datacenter"))
-            || self.has_servers(&args.file, &sets)
+        args.grid.iter().any(|it| adds_servers(&it.key)) || self.has_servers(&args.file, &sets)
     }
 
     /// Whether a scenario or a capsule may have servers.
     fn has_servers(&self, file: &Path, sets: &[String]) -> bool {
         // A pipe can be read only once, so the program that can run anything gets it.
-        if file.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir()) {
+        if is_stream(file) {
             return true;
         }
         let Ok(text) = self.program.library.read(file) else { return false };
         let text = Capsule::parse(&text).map_or(text, |it| it.runnable_scenario());
         Spec::parse(&text, file, sets).is_ok_and(|it| it.has_servers())
     }
+}
+
+/// Whether a change of a scenario may add servers. Only these two keys do.
+fn adds_servers(change: &str) -> bool {
+    change.contains("servers") || change.contains("datacenter")
+}
+
+/// Whether reading a scenario by this name may use it up. On macOS that holds even for a file that is redirected to `/dev/stdin`.
+fn is_stream(file: &Path) -> bool {
+    let is_special = |path: &Path| path.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir());
+    let named = file.with_extension("toml");
+    let is_name = file.extension().is_none();
+    file == Path::new("/dev/stdin")
+        || file.starts_with("/dev/fd")
+        || is_special(file)
+        || is_name && (is_special(&named) || is_special(&Path::new(FOLDER).join(&named)))
 }

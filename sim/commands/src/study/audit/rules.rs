@@ -6,6 +6,7 @@ use serde::Serialize;
 use uwasa_sim_base::{Nanos, count, parallel, seconds};
 use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_scenario::{FaultKind, Scenario, ScenarioErrors, Spec};
 
@@ -67,6 +68,7 @@ pub(crate) fn scenario_text(seed: u64) -> String {
 /// Compares the rules in the scenarios of `seeds`. `sets` change both sides. Scenarios that have not begun when `stop` is set
 /// are left out.
 pub(crate) fn search(
+    plugin: Option<&dyn Plugin>,
     seeds: &[u64],
     sets: &[String],
     stop: &AtomicBool,
@@ -78,7 +80,7 @@ pub(crate) fn search(
         }
         let (text, situation) = (scenario_text(seed), &SITUATIONS[kind_of(seed)]);
         let [serf, uwasa] = [parsed(&text, &serf_sets)?, parsed(&text, sets)?];
-        Ok(Some((seed, [&serf, &uwasa].map(|it| measure(it, seed, situation)))))
+        Ok(Some((seed, [&serf, &uwasa].map(|it| measure(it, plugin, seed, situation)))))
     });
     let pairs: Vec<_> =
         pairs.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
@@ -123,9 +125,9 @@ fn compare(situation: &Situation, index: usize, values: &[(u64, f64, f64)]) -> O
     })
 }
 
-fn measure(spec: &Spec, seed: u64, situation: &Situation) -> Measured {
+fn measure(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, situation: &Situation) -> Measured {
     let (scenario, mut simulation) =
-        (spec.root(), Simulation::new(spec, seed, &Options::unchecked()));
+        (spec.root(), Simulation::new(spec, seed, &Options { plugin, ..Options::unchecked() }));
     simulation.run_until(scenario.duration);
     let world = simulation.root();
     let mut strangers = (0..world.node_count()).filter(|host| scenario.is_stranger(*host));

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde::Serialize;
 use uwasa_core::why::{Diagnosis, Explanation};
 use uwasa_sim_base::parallel;
+use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_scenario::ScenarioErrors;
 
@@ -156,6 +157,7 @@ impl Row {
 
 /// The confusion matrix of the scenarios of `seeds`. Those that have not begun when `stop` is set are left out.
 pub(crate) fn score(
+    plugin: Option<&dyn Plugin>,
     seeds: &[u64],
     sets: &[String],
     stop: &AtomicBool,
@@ -171,7 +173,7 @@ pub(crate) fn score(
     let mut rows: Vec<_> =
         FAULTS.iter().map(|fault| [row(fault, false), row(fault, true)]).collect();
     let runs = parallel::map(seeds, &|_, &seed| {
-        if stop.load(Ordering::Relaxed) { Ok(Vec::new()) } else { ask(seed, sets) }
+        if stop.load(Ordering::Relaxed) { Ok(Vec::new()) } else { ask(plugin, seed, sets) }
     });
     for (seed, answers) in seeds.iter().zip(runs) {
         let fault = &FAULTS[kind_of(*seed)];
@@ -189,7 +191,11 @@ fn kind_of(seed: u64) -> usize {
 
 /// Runs a scenario to a random time during or after its fault. Returns the explanation of each verdict so far, and whether
 /// the faulty host gave it.
-fn ask(seed: u64, sets: &[String]) -> Result<Vec<(bool, Explanation)>, ScenarioErrors> {
+fn ask(
+    plugin: Option<&dyn Plugin>,
+    seed: u64,
+    sets: &[String],
+) -> Result<Vec<(bool, Explanation)>, ScenarioErrors> {
     let fault = &FAULTS[kind_of(seed)];
     let mut draft = Draft::new(seed, (3, 64));
     // Small clusters have less evidence, and would be rare.
@@ -200,7 +206,7 @@ fn ask(seed: u64, sets: &[String]) -> Result<Vec<(bool, Explanation)>, ScenarioE
     let asked_at = START + draft.number(8_000, 90_000);
     draft.duration = START + 91_000;
     let spec = parsed(&draft.text(fault.name), sets)?;
-    let mut simulation = Simulation::new(&spec, seed, &Options::unchecked());
+    let mut simulation = Simulation::new(&spec, seed, &Options { plugin, ..Options::unchecked() });
     let world = simulation.root_mut();
     world.keep_evidence();
     world.run_until(START * MILLISECOND);
