@@ -193,6 +193,8 @@ mod tests {
         let path = folder.path().join("log");
         let first = UnixDatagram::bind(&path).unwrap();
         let mut syslog = Syslog::connect_to("serf", vec![path.clone()], "USER").unwrap();
+        // A child that another test has just forked may hold a copy of the socket.
+        first.shutdown(std::net::Shutdown::Both).unwrap();
         drop(first);
         syslog.send(Level::INFO, Wall::now(), "lost");
         std::fs::remove_file(&path).unwrap();
