@@ -8,11 +8,13 @@
 
 pub mod folder;
 pub mod input;
+pub mod monte_carlo;
 mod nodes;
 mod number;
 pub mod parallel;
 mod prefetch;
 mod quantile;
+pub mod statistics;
 mod text;
 
 pub use nodes::{NodeIndex, NodeSet};

@@ -1,8 +1,9 @@
 //! One-way delays, and the quantile table of a log-normal one.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use uwasa_core::rng::Rng;
+use uwasa_sim_base::statistics::log_normal_table;
 
 use super::document::Value;
 use super::field::Field;
@@ -54,11 +55,6 @@ pub fn draw_latency(latency: &Latency, rng: &mut Rng) -> Nanos {
         }
     }
 }
-
-/// Entries of a quantile table.
-const TABLE_LEN: u32 = 4_096;
-/// The 99th percentile of the standard normal distribution.
-const Z99: f64 = 2.326_347_874_040_841;
 
 /// Reads `"1ms"`, `{ low, high }` or `{ median, p99 }`.
 pub(super) fn read(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Latency> {
@@ -123,32 +119,8 @@ fn log_normal(
     Some(Latency::LogNormal { median, p99, table: quantile_table(median, p99) })
 }
 
-/// Midpoint quantiles of the log-normal distribution through both values. Built with `libm` only, so every machine
-/// gets the same table.
 fn quantile_table(median: Nanos, p99: Nanos) -> Arc<[Nanos]> {
-    // The bisections take longer than a short run.
-    static NORMAL: LazyLock<Vec<f64>> = LazyLock::new(|| {
-        let probability = |index| (f64::from(index) + 0.5) / f64::from(TABLE_LEN);
-        (0..TABLE_LEN).map(probability).map(normal_quantile).collect()
-    });
-    let sigma = libm::log(float(p99) / float(median)) / Z99;
-    NORMAL.iter().map(|z| nanos(libm::round(float(median) * libm::exp(sigma * z)))).collect()
-}
-
-/// Inverse of the standard normal distribution, by bisection: slow, exact to the last bits, and needs no table of
-/// coefficients.
-pub fn normal_quantile(probability: f64) -> f64 {
-    let below = |z: f64| 0.5 * libm::erfc(-z / core::f64::consts::SQRT_2);
-    let (mut low, mut high) = (-8.0, 8.0);
-    for _ in 0..60 {
-        let middle = 0.5 * (low + high);
-        if below(middle) < probability {
-            low = middle;
-        } else {
-            high = middle;
-        }
-    }
-    0.5 * (low + high)
+    log_normal_table(median, p99, DURATION_MAX)
 }
 
 #[expect(clippy::cast_precision_loss, reason = "30 days in nanoseconds are below 2^53")]
@@ -160,12 +132,6 @@ fn float(nanos: Nanos) -> f64 {
 #[expect(clippy::cast_precision_loss, reason = "a rounding of one part in 2^53")]
 fn wide(sum: u64) -> f64 {
     sum as f64
-}
-
-#[expect(clippy::cast_possible_truncation, reason = "whole and within 30 days")]
-#[expect(clippy::cast_sign_loss, reason = "exponentials are positive")]
-fn nanos(value: f64) -> Nanos {
-    value.min(float(DURATION_MAX)) as Nanos
 }
 
 #[cfg(test)]
@@ -189,7 +155,7 @@ mod tests {
         assert_eq!(Latency::Uniform { low: 3, high: 10 }.mean(), 6.5);
         assert_eq!(Latency::LogNormal { median: 2, p99: 4, table }.mean(), 2.5);
         let table = quantile_table(1_000_000, 8_000_000);
-        let sigma = libm::log(8.0) / Z99;
+        let sigma = libm::log(8.0) / uwasa_sim_base::statistics::normal_quantile(0.99);
         let latency = Latency::LogNormal { median: 1_000_000, p99: 8_000_000, table };
         let wanted = 1e6 * libm::exp(sigma * sigma / 2.0);
         assert!((latency.mean() / wanted - 1.0).abs() < 0.01, "{} {wanted}", latency.mean());
@@ -207,11 +173,5 @@ mod tests {
         let draws = 20_000;
         let sum: Nanos = (0..draws).map(|_| draw_latency(&latency, &mut rng)).sum();
         assert!((float(sum / draws) / latency.mean() - 1.0).abs() < 0.05);
-    }
-
-    #[test]
-    fn the_normal_quantile_inverts_known_values() {
-        assert!((normal_quantile(0.99) - Z99).abs() < 1e-12);
-        assert!(normal_quantile(0.5).abs() < 1e-12);
     }
 }

@@ -52,7 +52,7 @@ pub use fault::{
     Variants,
 };
 pub use file::FOLDER;
-pub use latency::{draw_latency, normal_quantile};
+pub use latency::draw_latency;
 pub use library::Library;
 pub use objective::words::{NO_REGION, in_zone};
 pub use objective::{Measure, Objective, P99, Scale};

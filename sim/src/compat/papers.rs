@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
+pub use uwasa_sim_base::monte_carlo as rules;
 use uwasa_sim_commands::study::papers as current;
 pub use uwasa_sim_commands::study::papers::{
-    Effort, FalseEvent, Gate, Histogram, Paper, PapersError, Reproduced, Tally, rules,
+    Effort, FalseEvent, Gate, Histogram, Paper, PapersError, Reproduced, Tally,
 };
 
 use crate::whole::WHOLE;

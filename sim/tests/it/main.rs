@@ -30,6 +30,8 @@ mod program;
 mod queries;
 mod regressions;
 mod repeats;
+// Lets its helpers unwrap, as tests may.
+#[cfg(test)]
 mod report;
 mod rules;
 mod scenario_errors;

@@ -9,6 +9,7 @@ use std::cmp::Ordering;
 use serde::Serialize;
 use uwasa_core::rng::Rng;
 use uwasa_sim_base::count;
+use uwasa_sim_base::statistics::bootstrap_means;
 use uwasa_sim_engine::results::metric_table::Unit;
 use uwasa_sim_engine::results::outcome::Quantiles;
 
@@ -145,13 +146,7 @@ pub fn effect(stream: u64, differences: &[f64]) -> Option<Effect> {
     let center = mean(differences);
     let pairs = differences.len();
     let mut rng = Rng::from_seed_stream(*b"paired differences of two sides.", stream);
-    let mut means: Vec<f64> = (0..RESAMPLES)
-        .map(|_| {
-            let sum: f64 = (0..pairs).map(|_| differences[rng.index(pairs)]).sum();
-            sum / count(pairs)
-        })
-        .collect();
-    means.sort_by(f64::total_cmp);
+    let means = bootstrap_means(differences, RESAMPLES, &mut rng);
     let squares: f64 = differences.iter().map(|it| (it - center) * (it - center)).sum();
     let deviation = if pairs > 1 { libm::sqrt(squares / count(pairs - 1)) } else { 0.0 };
     Some(Effect {

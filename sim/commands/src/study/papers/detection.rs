@@ -1,6 +1,7 @@
 //! memberlist's detection time: one killed member, four sizes, against the floor that its rules allow.
 
 use serde::Serialize;
+use uwasa_sim_base::monte_carlo::verdicts;
 use uwasa_sim_base::{count, parallel, quantile, reached, seconds, sorted};
 use uwasa_sim_engine::results::analytic::{DetectionFloor, RandomPhase};
 use uwasa_sim_engine::results::metrics::SeedResult;
@@ -9,7 +10,6 @@ use uwasa_sim_report::stats::staircase;
 
 use super::PapersError;
 use super::lab::{File, Lab, sets};
-use super::rules::verdicts;
 use super::sheet::{Gate, Sheet};
 use super::words::{ratio, secs, size};
 
@@ -231,7 +231,7 @@ fn everybody(sheet: &mut Sheet, measured: &[Measured]) {
         "First to last is the time between the first and the last survivor's verdict. The dead message races with the \
          survivors' own timers. Those started when the suspicion reached them, so this time is at most that of spreading \
          the suspicion. \"Rules alone\" is a minimal model with gossip, probes, timers and a single accuser (`verdicts` \
-         in `sim/commands/src/study/papers/rules.rs`). It takes a little longer, because in the simulator several members can accuse at \
+         in `sim/base/src/monte_carlo.rs`). It takes a little longer, because in the simulator several members can accuse at \
          once.",
     );
     sheet.say(

@@ -3,7 +3,6 @@
 mod detection;
 mod lab;
 mod lifeguard;
-pub mod rules;
 mod serf;
 mod sheet;
 mod swim;

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 use uwasa_core::collections::CollectTree as _;
+use uwasa_sim_base::statistics::normal_quantile;
 use uwasa_sim_base::{count, quantile_among, seconds, sorted};
 use uwasa_sim_engine::results::metric_table::{BYTE_RATE, FALSE_FAILED};
 use uwasa_sim_engine::results::outcome::Quantiles;
-use uwasa_sim_scenario::{Nanos, format_duration, normal_quantile};
+use uwasa_sim_scenario::{Nanos, format_duration};
 
 use super::bounds::{binomial_upper, poisson_upper};
 use super::space::Setting;

@@ -1,13 +1,12 @@
 //! One size at one loss: the simulator, the rules alone, the law and Serf's page, in the same terms.
 
 use serde::Serialize;
+use uwasa_sim_base::monte_carlo::{Model, spread};
 use uwasa_sim_base::{count, parallel, quantile, reached, seconds, sorted};
 use uwasa_sim_engine::results::analytic::{RandomPhase, SerfCurve};
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_report::stats::{Fan, fan, grid};
 use uwasa_sim_scenario::Nanos;
-
-use crate::study::papers::rules::{Model, spread};
 
 /// Shares whose times are compared, in permille.
 pub(super) const SHARES: [u32; 4] = [500, 950, 990, 1_000];

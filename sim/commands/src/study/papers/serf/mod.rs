@@ -3,6 +3,7 @@
 mod cell;
 
 use serde::Serialize;
+use uwasa_sim_base::monte_carlo::Model;
 use uwasa_sim_report::plot::{Area, Axis, Line, Plot, Stroke};
 
 use self::cell::{
@@ -11,7 +12,6 @@ use self::cell::{
 };
 use super::PapersError;
 use super::lab::{File, Lab, sets};
-use super::rules::Model;
 use super::sheet::{Gate, Sheet};
 use super::words::{percent, ratio, secs, size};
 
@@ -147,7 +147,7 @@ fn introduction(sheet: &mut Sheet) {
         "Serf's documentation had a page that plotted how fast an event spreads. It used a logistic curve with half the \
          contact rate, `1 / (1 + (N + 1) exp(-f (1 - loss) t / (2 D)))`. This report sends the event in a simulated \
          cluster that runs the full protocol, and compares the result with three references. *Serf's page* is that \
-         curve. The *rules* A, B and C are independent Monte Carlo models (`sim/commands/src/study/papers/rules.rs`). The *law* is the \
+         curve. The *rules* A, B and C are independent Monte Carlo models (`sim/base/src/monte_carlo.rs`). The *law* is the \
          formula of a push epidemic with random phases, `D / (f' (1 - loss)) (ln N + 0.577 + ln(p / (1 - p)))`. Its `f' \
          = 3.4` counts three gossip targets per 0.2 s, plus one ping and one ack per second, which also carry the event.",
     );
