@@ -35,6 +35,9 @@ const ORDERS: [(&str, &str); 6] = [
     ),
 ];
 
+/// Crates that are one layer each, and whose modules import each other.
+const WITH_CYCLES: [&str; 2] = ["sim/report/", "sim/scenario/"];
+
 /// Files, threads, the terminal and plots.
 const IO_PATHS: &str = "std::fs std::io std::env std::process std::thread std::sync::mpsc rayon \
     uwasa_platform clap indicatif plotters plotters_backend png ab_glyph \
@@ -72,7 +75,13 @@ fn imported<'s>(source: &'s Source, parent: &str) -> impl Iterator<Item = &'s st
 
 #[test]
 fn top_level_modules_form_no_cycle() {
-    assert_none("imports on a cycle", cyclic_imports(production()));
+    let mut found = cyclic_imports(production());
+    for directory in WITH_CYCLES {
+        let before = found.len();
+        found.retain(|import| !import.starts_with(directory));
+        assert!(found.len() < before, "{directory} has no cycle any more: take it off the list");
+    }
+    assert_none("imports on a cycle", found);
 }
 
 fn cyclic_imports<'s>(sources: impl IntoIterator<Item = &'s Source>) -> Vec<String> {

@@ -206,11 +206,8 @@ fn run_one(
         Ok(summary) if summary.root().results.is_empty() => return Exit::Met,
         Ok(summary) => summary,
         Err(exit) => {
-            all.suites.push(Suite::single(
-                &scenario.name,
-                "run",
-                Verdict::Error("stopped: see the log"),
-            ));
+            let verdict = Verdict::Error("stopped: see the log");
+            all.suites.push(Suite::single(&scenario.name, "run", verdict));
             return exit;
         }
     };
@@ -226,16 +223,14 @@ fn run_one(
         let saved = report::save(&summary, &configuration, &out).map_err(|error| {
             format!("the report could not be written to {}: {error}", out.display())
         });
-        [files, capsules] =
-            [saved, capsules::write(configured, &summary.root().outcome, program, &out)].map(
-                |written| {
-                    written.unwrap_or_else(|error| {
-                        console.error(format!("{}: {error}", scenario.file.display()));
-                        exit = Exit::Failed;
-                        Vec::new()
-                    })
-                },
-            );
+        let kept = capsules::write(configured, &summary.root().outcome, program, &out);
+        [files, capsules] = [saved, kept].map(|written| {
+            written.unwrap_or_else(|error| {
+                console.error(format!("{}: {error}", scenario.file.display()));
+                exit = Exit::Failed;
+                Vec::new()
+            })
+        });
     }
     if args.json {
         let run = document(&summary, sets).and_then(|mut run| {
