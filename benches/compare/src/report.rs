@@ -202,13 +202,20 @@ impl Outcome {
         text.push_str(&self.table());
         let [first, second] = self.names();
         text.push_str(&format!("\n![{first} divided by {second}, figure by figure](ratios.svg)\n"));
-        text.push_str(&format!("\n{HOW_TO_READ}\n## How it was measured\n\n"));
+        let (how_to_read, order) = match rounds {
+            1 => (ONE_ROUND, "The programs ran one after the other.".to_owned()),
+            _ => (
+                HOW_TO_READ,
+                format!("The programs take turns; every second round begins with {second}."),
+            ),
+        };
+        text.push_str(&format!("\n{how_to_read}\n## How it was measured\n\n"));
         let how = match has_catalog {
             true => HOW_SERVERS,
             false => HOW_AGENTS,
         };
         text.push_str(&format!(
-            "The programs take turns; every second round begins with {second}. {how} Quiet time before memory is read: {} s; idle \
+            "{order} {how} Quiet time before memory is read: {} s; idle \
              window: {} s. This tool runs on the same machine, and takes its share of the CPUs.\n\n",
             settle.as_secs(),
             window.as_secs(),
@@ -242,9 +249,11 @@ One server runs as `PROGRAM agent -server -bootstrap-expect=1 -node=n0 -data-dir
 output to a file, with data on the same disk for both programs.";
 
 const HOW_TO_READ: &str = "\
-Each cell is the median of the rounds, with the smallest and the largest in brackets. Where the two ranges overlap, or with
-a single round, a small difference may be chance.
+Each cell is the median of the rounds, with the smallest and the largest in brackets. Where the two ranges overlap, a small
+difference may be chance.
 ";
+
+const ONE_ROUND: &str = "Each cell comes from a single round, so its spread is unknown, and a small difference may be chance.\n";
 
 /// All values of a figure and side.
 #[derive(Debug, Serialize)]

@@ -17,7 +17,7 @@ pub(super) const FILE: &str = "replay.json";
 /// Version of its format.
 const FORMAT: u32 = 1;
 
-/// The content of [`FILE`].
+/// The content of `FILE`.
 #[derive(Debug, Serialize)]
 pub struct Summary {
     format: u32,

@@ -61,7 +61,7 @@ impl Console {
         let _closed = writeln!(io::stderr().lock(), "{}", shown(text.as_ref(), ""));
     }
 
-    /// A text of several lines on standard error, as [`Console::lines`].
+    /// A text of several lines on standard error, as `lines`.
     pub fn errors(&mut self, text: &str) {
         text.lines().for_each(|line| self.error(line));
     }
