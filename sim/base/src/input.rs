@@ -121,7 +121,7 @@ fn send_pieces(path: &Path, sender: &SyncSender<io::Result<Vec<u8>>>) {
     }
 }
 
-/// The text of a file, at most [`TEXT_MAX`] bytes.
+/// The text of a file, at most `TEXT_MAX` bytes.
 pub fn text(path: &Path) -> Result<String, InputError> {
     decoded(bytes(path, TEXT_MAX)?)
 }

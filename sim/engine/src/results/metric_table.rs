@@ -2,7 +2,7 @@
 //!
 //! To add a metric, add an entry to the table. It then appears in the terminal, `report.html`, `summary.json`, `--json`,
 //! `sim sweep` and `sim compare`, because each of them calls [`walk`]. If no run has its data yet, measure it in a field of
-//! [`Scalars`](crate::check::oracle::Scalars).
+//! the oracle's `Scalars`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,7 +81,7 @@ fn bytes_per_node_second(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
     (time > 0.0).then(|| buckets.iter().sum::<f64>() / time)
 }
 
-/// The metrics of one output: those of its `layout`, then all that are not [placed](Metric::placed).
+/// The metrics of one output: those of its `layout`, then all that are not `placed`.
 pub fn walk(layout: &[&'static Metric]) -> Vec<&'static Metric> {
     layout.iter().chain(ALL.iter().filter(|it| !it.is_placed)).copied().collect()
 }
