@@ -8,6 +8,7 @@ use uwasa_sim_base::grouped;
 use uwasa_sim_scenario::Spec;
 
 pub(super) const NODES_MAX: usize = 2_000;
+#[cfg(not(target_arch = "wasm32"))]
 pub(crate) const REQUEST_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;
 const TEXT_BYTES_MAX: usize = 128_000;
 const SECONDS_MAX: u64 = 7_200;
