@@ -27,6 +27,63 @@ pub enum Check {
     FindStrangers,
 }
 
+/// What a driver does next to keep its agent in the cluster.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Step {
+    /// Attempt the first join.
+    Join,
+    /// The agent has joined before: look for its seeds again.
+    Rejoin,
+    Wait(Duration),
+    /// The last attempt that is allowed has failed.
+    GiveUp,
+}
+
+/// The decisions of a `serf` agent about its seeds. The agent and the simulator both drive it.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct JoinLoop {
+    retry: JoinRetry,
+    has_joined: bool,
+    /// The first [`Step::Rejoin`] shows the node which members its seeds are.
+    knows_seeds: bool,
+    /// The last step was an attempt.
+    is_attempting: bool,
+}
+
+impl JoinLoop {
+    /// `has_joined`: no first join is needed.
+    #[must_use]
+    pub const fn new(retry: JoinRetry, has_joined: bool) -> Self {
+        Self { retry, has_joined, knows_seeds: false, is_attempting: false }
+    }
+
+    /// Whether the first join is over.
+    #[must_use]
+    pub const fn has_joined(&self) -> bool {
+        self.has_joined
+    }
+
+    /// Call this at the start, and whenever a step has ended. `is_answered`: that was a join which reached a seed.
+    pub fn next(&mut self, now: Instant, is_alone: bool, is_answered: bool) -> Step {
+        match (core::mem::take(&mut self.is_attempting), self.has_joined) {
+            (true, true) => return Step::Wait(self.retry.after_check(is_alone)),
+            (true, false) if !is_answered => {
+                return self.retry.after_failure().map_or(Step::GiveUp, Step::Wait);
+            }
+            (false, false) => {
+                self.is_attempting = true;
+                return Step::Join;
+            }
+            _ => self.has_joined = true,
+        }
+        let is_due = self.retry.check(now, is_alone) != Check::Idle;
+        self.is_attempting = !core::mem::replace(&mut self.knows_seeds, true) || is_due;
+        if self.is_attempting { Step::Rejoin } else { Step::Wait(self.retry.after_check(is_alone)) }
+    }
+}
+
 /// The join schedule of one agent.
 #[derive(Clone, Debug)]
 pub struct JoinRetry {
@@ -167,5 +224,24 @@ mod tests {
             !retry.wants_strangers(at(659), &strangers)
                 && retry.wants_strangers(at(660), &strangers)
         );
+    }
+
+    #[test]
+    fn the_loop_joins_until_a_seed_answers_and_then_whenever_it_is_alone() {
+        let mut joins = JoinLoop::new(JoinRetry::new(Duration::from_secs(30), 0), false);
+        let (second, check) = (Step::Wait(FIRST_PAUSE), Step::Wait(CHECK_INTERVAL));
+        for (is_alone, is_answered, step) in [
+            (true, false, Step::Join),
+            (true, false, second),
+            // Company does not replace the first join.
+            (false, false, Step::Join),
+            (false, true, Step::Rejoin),
+            (false, false, check),
+            (false, false, check),
+            (true, false, Step::Rejoin),
+            (true, true, second),
+        ] {
+            assert_eq!(joins.next(Instant::ZERO, is_alone, is_answered), step);
+        }
     }
 }

@@ -65,7 +65,8 @@ class Run {
   }
 
   startView(observer, subject) {
-    return this.warm && observer < this.members && subject < this.members ? VIEW.alive : VIEW.none;
+    const isEarly = (host) => host < this.members && !(this.livesOf[host][0]?.[1] > 0);
+    return this.warm && isEarly(observer) && isEarly(subject) ? VIEW.alive : VIEW.none;
   }
 
   changes(observer, subject) {

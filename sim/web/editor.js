@@ -2,6 +2,7 @@
 
 import { byId, field, h } from "./dom.js";
 import { toFragment } from "./link.js";
+import { menuGroups } from "./menu.js";
 import { open, request, state, update } from "./session.js";
 
 const ERRORS_MAX = 50;
@@ -75,7 +76,7 @@ async function share() {
 /** @param {[name: string, text: string][]} library */
 export function setUpEditor(library) {
   const [menu, texts] = [field("library"), new Map(library)];
-  menu.append(...library.map(([name]) => new Option(name)));
+  menu.append(...menuGroups(library));
   menu.onchange = () => {
     const source = texts.get(menu.value);
     if (source) request(() => openText(source));

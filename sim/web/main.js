@@ -2,6 +2,7 @@
 
 import { drawActions } from "./actions.js";
 import { drawCluster, setUpCluster } from "./cluster.js";
+import { drawCourse } from "./course.js";
 import { byId, field, isStale, setText } from "./dom.js";
 import { drawEditor, openText, setUpEditor } from "./editor.js";
 import { ask } from "./engine.js";
@@ -32,6 +33,7 @@ function draw() {
   if (isStale("plot", state.plot)) drawPlot();
   const frame = state.tape.at(state.time);
   drawCluster(frame);
+  drawCourse();
   drawPanels(frame);
   drawActions(frame);
   drawTransport();

@@ -5,6 +5,9 @@
 // As `Field` in sim/play/src/tape.rs.
 const FIELDS = /** @type {const} */ (["power", "side", "suspected", "failed", "teller", "event", "role", "quorum", "lock", "cuts", "view"]);
 const EVENT = FIELDS.indexOf("event");
+const TELLER = FIELDS.indexOf("teller");
+/** The course of a run has one point for the deliveries in so many microseconds. */
+const DELIVERY_STEP = 50_000;
 const VIEW_OF_ALL = FIELDS.length;
 export const POWER = { down: 0, up: 1, paused: 2, slow: 3 };
 export const ROLES = ["", "follower", "candidate", "leader"];
@@ -35,16 +38,51 @@ class Track {
   }
 }
 
+/**
+ * Shares from 0 to 1, from the time `at` on.
+ * @typedef {object} Point
+ * @property {number} at
+ * @property {number} running Of all hosts.
+ * @property {number} seen Of the pairs of running nodes: the first does not hold the second as failed.
+ * @property {number} told Of the running nodes: it has the newest event.
+ * @property {number} writing Of the running nodes: it reaches a leader with a quorum.
+ * @property {boolean} isFaulty A link is cut, or a host is paused or slow.
+ */
+
+/**
+ * @param {number} at
+ * @param {Track["now"]} now
+ * @returns {Point}
+ */
+function measure(at, { power, failed, event, role, quorum, cuts }) {
+  const running = [...power.keys()].filter(node => power[node]);
+  const share = (/** @type {(node: number) => unknown} */ has) => running.filter(has).length / (running.length || 1);
+  const accusations = running.reduce((sum, node) => sum + failed[node], 0);
+  const newest = Math.max(...event);
+  const hasLeader = role.some((it, node) => ROLES[it] === "leader" && quorum[node]);
+  return {
+    at,
+    running: running.length / power.length,
+    seen: 1 - accusations / (running.length * (running.length - 1) || 1),
+    told: share(node => newest > 0 && event[node] === newest),
+    writing: share(node => hasLeader && quorum[node]),
+    isFaulty: cuts[0] > 0 || power.some(it => it > POWER.up),
+  };
+}
+
 export class Tape {
   /** It is complete up to this time. */
   horizon = -1;
   /** @type {{name: string, deliveries: number[]}[]} */
   events = [];
+  /** @type {Point[]} */
+  course = [];
 
   /** @param {number} hosts */
   constructor(hosts) {
     this.hosts = hosts;
     this.truth = new Track(hosts);
+    this.latest = Object.assign(new Track(hosts), { changes: this.truth.changes });
     this.view = new Track(hosts);
   }
 
@@ -65,6 +103,20 @@ export class Tape {
       this.truth.changes.push(change);
       if (change[2] === EVENT) this.events[change[3] - 1].deliveries.push(change[0]);
     }
+    // Deliveries have times of their own; all else is sampled at common times.
+    for (const [at, , field] of news.truth) {
+      const [next] = this.truth.changes[this.latest.cursor] ?? [Infinity];
+      const isDelivery = field === EVENT || field === TELLER;
+      if (at >= next + DELIVERY_STEP) this.extend(next + DELIVERY_STEP - 1);
+      if (at >= next && !isDelivery) this.extend(at);
+    }
+    if (this.latest.cursor < this.truth.changes.length) this.extend(this.truth.changes[this.truth.changes.length - 1][0]);
+  }
+
+  /** @param {number} time */
+  extend(time) {
+    this.latest.seek(time);
+    this.course.push(measure(time, this.latest.now));
   }
 
   /** @param {number} time */

@@ -3,6 +3,8 @@
 
 use core::time::Duration;
 
+use uwasa_core::retry::Step;
+
 /// The pause after the first failed attempt. It is shorter than `retry_interval`, so that agents that start together find
 /// each other quickly.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -10,6 +12,96 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// The shortest time between two warnings about failed attempts.
 const WARNING_INTERVAL: Duration = Duration::from_secs(20);
+
+/// What an agent knows when a [`Step`] has ended.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct JoinStatus {
+    /// Since the first step.
+    pub elapsed: Duration,
+    /// It sees no other member of the pool.
+    pub is_alone: bool,
+    /// It has lost the servers, or on the WAN the other datacenters. Clients that still see each other may have.
+    pub is_lost: bool,
+    /// The step was an attempt that reached a seed.
+    pub is_answered: bool,
+}
+
+/// The decisions of a `consul` agent about the seeds of one pool. The agent and the simulator both drive it.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct PoolJoins {
+    schedule: JoinSchedule,
+    is_wan: bool,
+    has_joined: bool,
+    /// An agent that has just joined is given time to find the servers.
+    has_waited: bool,
+    /// The last step was an attempt.
+    is_attempting: bool,
+    /// The attempt before the last step may have left a seed unreached.
+    has_failed: bool,
+}
+
+impl PoolJoins {
+    /// `has_joined`: no first join is needed.
+    #[must_use]
+    pub const fn new(schedule: JoinSchedule, is_wan: bool, has_joined: bool) -> Self {
+        Self {
+            schedule,
+            is_wan,
+            has_joined,
+            has_waited: false,
+            is_attempting: false,
+            has_failed: false,
+        }
+    }
+
+    /// Whether the first join is over.
+    #[must_use]
+    pub const fn has_joined(&self) -> bool {
+        self.has_joined
+    }
+
+    /// Whether to log the errors of the attempt that the last call of [`Self::next`] was told of.
+    pub fn should_warn(&mut self, elapsed: Duration) -> bool {
+        core::mem::take(&mut self.has_failed) && self.schedule.should_warn(elapsed)
+    }
+
+    /// Call this at the start, and whenever a step has ended.
+    pub fn next(&mut self, status: JoinStatus) -> Step {
+        let JoinStatus { elapsed, is_alone, is_lost, is_answered } = status;
+        let has_attempted = core::mem::take(&mut self.is_attempting);
+        if self.has_joined {
+            self.has_failed = has_attempted;
+            let is_check = core::mem::replace(&mut self.has_waited, true) && !has_attempted;
+            self.is_attempting = is_check && is_lost;
+            if self.is_attempting {
+                return Step::Rejoin;
+            }
+            return Step::Wait(self.schedule.after_check(has_attempted));
+        }
+        // The seeds may include this agent's own address, so an answer is not enough. In the WAN pool company is not enough
+        // either: the servers of one datacenter meet there by themselves.
+        self.has_joined = !is_alone && (!self.is_wan || has_attempted && is_answered);
+        // Each WAN seed may be the only way to its datacenter.
+        self.has_failed = has_attempted && (!self.has_joined || self.is_wan);
+        if !self.has_joined {
+            if !has_attempted {
+                self.is_attempting = true;
+                return Step::Join;
+            }
+            if let Some(pause) = self.schedule.after_failure(elapsed) {
+                return Step::Wait(pause);
+            }
+            if !self.is_wan || is_lost {
+                return Step::GiveUp;
+            }
+            self.has_joined = true;
+        }
+        self.has_waited = true;
+        Step::Wait(self.schedule.after_check(false))
+    }
+}
 
 /// The pauses between the attempts to join one pool.
 #[derive(Clone, Debug)]
@@ -96,5 +188,23 @@ mod tests {
         let mut schedule = JoinSchedule::new(INTERVAL, 0);
         let pauses = [true, true, true, false].map(|lost| schedule.after_check(lost).as_millis());
         assert_eq!(pauses, [4_500, 6_750, 10_000, 3_000]);
+    }
+
+    #[test]
+    fn an_agent_joins_until_it_has_company_and_again_when_it_has_lost_the_servers() {
+        let mut joins = PoolJoins::new(JoinSchedule::new(INTERVAL, 0), false, false);
+        for (is_alone, is_lost, step) in [
+            (true, true, Step::Join),
+            // It has answered itself.
+            (true, true, Step::Wait(FIRST_PAUSE)),
+            (false, true, Step::Wait(CHECK_INTERVAL)),
+            (false, true, Step::Rejoin),
+            (false, true, Step::Wait(CHECK_INTERVAL * 3 / 2)),
+            (false, false, Step::Wait(CHECK_INTERVAL)),
+        ] {
+            let status =
+                JoinStatus { elapsed: Duration::ZERO, is_alone, is_lost, is_answered: true };
+            assert_eq!(joins.next(status), step);
+        }
     }
 }

@@ -6,9 +6,10 @@ use std::time::Instant;
 
 use futures_util::future::join_all;
 use tokio::sync::mpsc;
-use uwasa_agent::agent::AgentError;
+use uwasa_agent::agent::{AgentError, Joined};
 use uwasa_agent::task;
-use uwasa_catalog::agent::join::JoinSchedule;
+use uwasa_catalog::agent::join::{JoinSchedule, JoinStatus, PoolJoins};
+use uwasa_core::retry::Step;
 
 use super::DaemonError;
 use crate::agent::Agent;
@@ -54,10 +55,8 @@ pub(super) async fn all(
             return Err(DaemonError::Join(error));
         }
         task::spawn(async move {
-            let mut schedule = JoinSchedule::new(pause, max);
-            if seeds.is_empty() || joiner.retry(&seeds, &mut schedule).await {
-                return joiner.rejoin_when_lost(&all, schedule).await;
-            }
+            let joins = PoolJoins::new(JoinSchedule::new(pause, max), is_wan, seeds.is_empty());
+            joiner.keep_joined(&seeds, &all, joins).await;
             // The agent exits: otherwise it would stay alone unnoticed.
             let _ = fails.send(DaemonError::RetryJoin { attempts: max, seeds }).await;
         });
@@ -71,40 +70,47 @@ impl Joiner {
         if self.is_wan { self.agent.gossip.wan() } else { Some(self.agent.gossip.lan.clone()) }
     }
 
-    /// Clients that still see each other have lost the cluster all the same.
     fn is_lost(&self) -> bool {
         !self.agent.driver.with(|agent, now| {
             if self.is_wan { agent.is_federated() } else { agent.is_connected(now) }
         })
     }
 
-    /// Makes one attempt. The seeds may include this agent's own address, so a successful join is not enough. In the WAN pool
-    /// company is not enough either: the servers of one datacenter meet there by themselves.
-    async fn has_joined(&self, seeds: &[String], schedule: &mut JoinSchedule) -> bool {
-        let Some(pool) = self.pool() else { return true };
-        if !self.is_wan && !pool.is_alone().await {
-            return true;
+    /// Joins `first` until that works, and `all` whenever the cluster is lost. Returns if `joins` gives up.
+    async fn keep_joined(&self, first: &[String], all: &[String], mut joins: PoolJoins) {
+        let mut attempt: Option<(GossipPool, &[String], Joined)> = None;
+        loop {
+            let pool = self.pool();
+            let is_alone = match &pool {
+                Some(pool) if !joins.has_joined() => pool.is_alone().await,
+                _ => false,
+            };
+            let is_answered = attempt.as_ref().is_none_or(|(.., joined)| joined.contacted > 0);
+            let (elapsed, is_lost) = (self.started.elapsed(), self.is_lost());
+            let step = joins.next(JoinStatus { elapsed, is_alone, is_lost, is_answered });
+            if let Some((pool, seeds, joined)) = attempt.take()
+                && joins.should_warn(elapsed)
+            {
+                self.warn(pool, seeds, joined.error);
+            }
+            let seeds = match step {
+                Step::Join => first,
+                Step::Rejoin => all,
+                Step::Wait(pause) => {
+                    tokio::time::sleep(pause).await;
+                    continue;
+                }
+                Step::GiveUp => return,
+            };
+            if let Some(pool) = pool {
+                let joined = pool.try_join(seeds, false).await;
+                attempt = Some((pool, seeds, joined));
+            }
         }
-        let joined = pool.try_join(seeds, false).await;
-        let has_joined = !pool.is_alone().await && (!self.is_wan || joined.contacted > 0);
-        // Each WAN seed may be the only way to its datacenter.
-        if !has_joined || self.is_wan {
-            self.warn(pool, seeds, joined.error, schedule);
-        }
-        has_joined
     }
 
-    /// Logs which seeds have failed and why, if a warning is due.
-    fn warn(
-        &self,
-        pool: GossipPool,
-        seeds: &[String],
-        error: Option<AgentError>,
-        schedule: &mut JoinSchedule,
-    ) {
-        if !schedule.should_warn(self.started.elapsed()) {
-            return;
-        }
+    /// Logs which seeds have failed and why.
+    fn warn(&self, pool: GossipPool, seeds: &[String], error: Option<AgentError>) {
         let (name, key) =
             if self.is_wan { ("WAN", "retry_join_wan") } else { ("LAN", "retry_join") };
         let seeds = seeds.to_vec();
@@ -127,29 +133,6 @@ impl Joiner {
                 );
             }
         });
-    }
-
-    /// Returns false if the schedule gives up.
-    async fn retry(&self, seeds: &[String], schedule: &mut JoinSchedule) -> bool {
-        while !self.has_joined(seeds, schedule).await {
-            let Some(pause) = schedule.after_failure(self.started.elapsed()) else {
-                return self.is_wan && !self.is_lost();
-            };
-            tokio::time::sleep(pause).await;
-        }
-        true
-    }
-
-    async fn rejoin_when_lost(&self, seeds: &[String], mut schedule: JoinSchedule) {
-        let mut is_lost = false;
-        loop {
-            tokio::time::sleep(schedule.after_check(is_lost)).await;
-            is_lost = self.is_lost();
-            if let Some(pool) = self.pool().filter(|_| is_lost) {
-                let error = pool.try_join(seeds, false).await.error;
-                self.warn(pool, seeds, error, &mut schedule);
-            }
-        }
     }
 }
 

@@ -27,7 +27,7 @@ pub enum Mutant {
     SuspicionNeverExpires,
     /// A failed probe declares its target dead at once.
     DeadWithoutSuspicion,
-    /// What a push/pull says about members is not merged.
+    /// What a push/pull says about members and events is not merged.
     PushPullIgnored,
     /// Broadcasts are sent without end.
     TransmitLimitIgnored,

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::collections::Order as _;
+use crate::config::Mutant;
 use crate::layer::SwimCx;
 use crate::msg::serf::{JoinIntent, LeaveIntent, UserEventMessage};
 use crate::pool::{NodeId, Pool};
@@ -94,7 +95,9 @@ impl Serf {
         if ignore_old && sane_events {
             self.events.ignore_before(clocks.event);
         }
-        self.merge_events(state, cx);
+        if !cx.config.is_mutant(Mutant::PushPullIgnored) {
+            self.merge_events(state, cx);
+        }
     }
 
     /// Delivers the user events that are new here. The state lists them by slot of a ring, which wraps around.

@@ -17,8 +17,8 @@ macro_rules! assets {
 }
 
 const ASSETS: &[(&str, &str)] = assets!(
-    "index.html" "style.css" "icon.svg" "actions.js" "cluster.js" "dom.js" "editor.js" "engine.js" "inputs.js"
-    "layout.js" "link.js" "main.js" "panels.js" "plot.js" "session.js" "tape.js" "transport.js"
+    "index.html" "style.css" "icon.svg" "actions.js" "cluster.js" "course.js" "dom.js" "editor.js" "engine.js" "inputs.js"
+    "layout.js" "link.js" "main.js" "menu.js" "panels.js" "plot.js" "session.js" "tape.js" "transport.js"
 );
 /// `index.html` has the rest of the policy, so that it holds on a static site too.
 const POLICY: &str = "default-src 'self'; frame-ancestors 'none'";

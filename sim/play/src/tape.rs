@@ -71,6 +71,8 @@ pub(super) struct Tape {
     pub(super) history: History,
     pub(super) records: u64,
     hosts: Vec<Host>,
+    /// The members that arrive later.
+    late: Vec<NodeIndex>,
     /// By a hash of the event.
     event_numbers: BTreeMap<u64, u32>,
     /// The sender of the current input.
@@ -92,6 +94,7 @@ impl SharedTape {
             history: History::of(pool, history::LIMIT),
             records: 0,
             hosts: vec![Host::default(); pool.nodes.len()],
+            late: pool.arrivals.keys().copied().collect(),
             event_numbers: BTreeMap::new(),
             teller: None,
             faults: BTreeSet::new(),
@@ -111,7 +114,7 @@ impl Observer for SharedTape {
         match *fact {
             Fact::Started { life, .. } => {
                 let members = world.scenario.members_len();
-                let is_warm = matches!(world.scenario.start, Start::Warm);
+                let is_warm = matches!(world.scenario.start, Start::Warm) && moment.at == 0;
                 tape.reset_view(moment, members, is_warm && life == 1 && moment.node < members);
             }
             Fact::Ended(_) => tape.reset_view(moment, 0, false),
@@ -237,6 +240,16 @@ impl Tape {
         }
         self.hosts[..members as usize].iter_mut().for_each(|it| it.seen_as[usize::from(seen)] += 1);
         self.views[observer].push(change(moment, Field::ViewOfAll, seen.into()));
+        for &node in self.late.iter().filter(|_| knows_all) {
+            self.hosts[observer].table[node as usize] = (None, None);
+            self.hosts[node as usize].seen_as[usize::from(seen)] -= 1;
+            self.hosts[node as usize].seen_as[usize::from(view::NONE)] += 1;
+            self.views[observer].push(change(
+                Moment { node, ..moment },
+                Field::View,
+                view::NONE.into(),
+            ));
+        }
     }
 
     fn change_view(&mut self, moment: Moment, trace: &Trace) {

@@ -1,77 +1,54 @@
-//! Who was called failed in the recorded run although it was alive.
+//! Who was declared failed although it was live.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_sim_base::{counted, grouped};
-use uwasa_sim_engine::results::history::document::{Document, view};
-use uwasa_sim_scenario::{Scenario, named};
+use uwasa_sim_scenario::{NodeIndex, Scenario, named};
 
 use super::answers::Answer;
 
 /// Most regions, nodes and rows of neighbours that are named.
 const NAMED: usize = 3;
 
-/// For each member that was called failed while its process lived, who said so.
-fn accusers(document: &Document) -> BTreeMap<u32, BTreeSet<u32>> {
-    let mut lives: BTreeMap<u32, Vec<(u64, u64)>> = BTreeMap::new();
-    for &(host, start, end, _) in &document.lives {
-        lives.entry(host).or_default().push((start, end));
-    }
-    let alive = |host: u32, at: u64| {
-        lives.get(&host).is_some_and(|all| all.iter().any(|&(from, to)| from <= at && at < to))
-    };
-    let rows = &document.rows;
-    let mut found: BTreeMap<u32, BTreeSet<u32>> = BTreeMap::new();
-    let mut now: u64 = 0;
-    for (index, step) in rows.at.iter().enumerate() {
-        now += step;
-        let (observer, subject) = (rows.node[index], rows.subject[index]);
-        let members = observer < document.members && (1..=document.members).contains(&subject);
-        if rows.view[index] == view::FAILED && members && alive(subject - 1, now) {
-            found.entry(subject - 1).or_default().insert(observer);
-        }
-    }
-    found
-}
+/// A member, and how many nodes have declared it failed while it was live.
+type Accused = (NodeIndex, u32);
 
-/// The answer to "who was called dead?".
-pub(super) fn answer(scenario: &Scenario, document: &Document) -> Answer {
-    let found = accusers(document);
-    let others = document.members.saturating_sub(1) as usize;
-    let run = format!("Seed {}, the recorded run", document.seed);
-    let whole = if document.omitted.is_empty() { "" } else { "; its history is incomplete" };
+/// The answer to "who was declared failed?" in one seed.
+pub(super) fn answer(scenario: &Scenario, seed: u64, found: &[Accused]) -> Answer {
+    let others = scenario.members_len().saturating_sub(1);
+    let run = format!("Seed {seed}");
     if found.is_empty() {
-        let note = format!("{run}{whole}.");
+        let note = format!("{run}.");
         return Answer::new("0 nodes", "declared failed while alive", note);
     }
-    let (most, some): (Vec<_>, Vec<_>) =
-        found.iter().partition(|(_, observers)| 2 * observers.len() > others);
-    let count = |members: &[(&u32, &BTreeSet<u32>)]| {
-        let all = members.len() == document.members as usize;
+    let (most, some): (Vec<&Accused>, Vec<&Accused>) =
+        found.iter().partition(|(_, observers)| 2 * observers > others);
+    let count = |members: &[&Accused]| {
+        let all = members.len() == scenario.members().len();
         let which = if all { "all " } else { "" };
         format!("{which}{}", counted(members.len(), "node"))
     };
-    let by = |members: &[(&u32, &BTreeSet<u32>)]| {
-        let by = members.iter().map(|(_, observers)| observers.len()).max().unwrap_or(0);
-        grouped(by as u64)
+    let by = |members: &[&Accused]| {
+        let by = members.iter().map(|(_, observers)| *observers).max().unwrap_or(0);
+        grouped(by.into())
     };
     if most.is_empty() {
-        let names = names(scenario, &some);
-        let note = format!("{names}; each by at most {} others. {run}{whole}.", by(&some));
+        let names = names(scenario, some.iter().map(|it| it.0));
+        let note = format!("{names}; each by at most {} others. {run}.", by(&some));
         return Answer::new(&count(&some), "declared failed by some nodes while alive", note);
     }
-    let mut note = format!("{}. ", names(scenario, &most));
+    let mut note = format!("{}. ", names(scenario, most.iter().map(|it| it.0)));
     if !some.is_empty() {
         note.push_str(&format!("{} more by at most {} others. ", some.len(), by(&some)));
     }
-    note.push_str(&format!("{run}{whole}."));
+    note.push_str(&format!("{run}."));
     Answer::new(&count(&most), "declared failed by most nodes while alive", note)
 }
 
 /// `all of region c, host3 to host5`: whole regions first, then neighbours in the order of the scenario, most first.
-fn names(scenario: &Scenario, members: &[(&u32, &BTreeSet<u32>)]) -> String {
-    let mut left: BTreeSet<u32> = members.iter().map(|(member, _)| **member).collect_tree();
+fn names(scenario: &Scenario, members: impl Iterator<Item = NodeIndex>) -> String {
+    let mut left: BTreeSet<u32> = members.collect_tree();
     let mut words = Vec::new();
     let regions = &scenario.network.regions;
     for (region, name) in (0_u16..).zip(regions).filter(|_| regions.len() > 1) {

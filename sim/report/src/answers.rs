@@ -6,7 +6,7 @@ use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_sim_base::{count, counted, grouped, reached, seconds, trimmed};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{
-    BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, Unit,
+    BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, SPLIT_DETECTED, SPLIT_MERGED, Unit,
 };
 use uwasa_sim_engine::results::metrics::{Departure, QuerySpread, Replies, SeedResult};
 use uwasa_sim_engine::results::outcome::Quantiles;
@@ -145,9 +145,20 @@ fn about(topic: Topic, pool: &PoolSummary<'_>) -> Vec<Answer> {
             [away(pool), false_positives(pool)].into_iter().chain(recovery).chain(noticed).collect()
         }
         Topic::Trouble => {
-            let called = pool.history.as_ref().map(|it| accused::answer(pool.scenario, it));
+            let split = [
+                (SPLIT_DETECTED, "until no node listed one beyond the partition as alive"),
+                (SPLIT_MERGED, "from the healing until the sides had merged"),
+            ];
+            let split =
+                split.into_iter().filter_map(|(metric, label)| of_metric(pool, metric, label));
+            let called = pool
+                .shown_membership()
+                .map(|(seed, it)| accused::answer(pool.scenario, seed, &it.accused));
+            let recovery =
+                recovery.filter(|_| pool.quantiles(SPLIT_MERGED) != pool.quantiles(RECOVERY));
             called
                 .into_iter()
+                .chain(split)
                 .chain(recovery)
                 .chain([false_positives(pool), unseen(pool)])
                 .collect()

@@ -6,7 +6,7 @@ use uwasa_sim_base::count;
 
 use super::axis::Axis;
 use super::canvas::{Align, Brush, Color, DrawError, Paint};
-pub(super) use lanes::{Bar, Fill, Lane, Lanes};
+pub(super) use lanes::{Area, Bar, Fill, Lane, Lanes};
 
 /// Okabe and Ito's colours, which stay apart for colour-blind eyes.
 pub(super) const BLUE: Color = Color(0x00, 0x72, 0xB2);

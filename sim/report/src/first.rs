@@ -10,7 +10,7 @@ use super::chart::Chart;
 use super::facts::Facts;
 use super::figures::Figure;
 use super::markup::Page;
-use super::{Configuration, ReportError, keys, servers, zones};
+use super::{Configuration, ReportError, keys, servers, split, zones};
 
 /// The style of several pictures in one place.
 pub(super) const TABS: &str = include_str!("../../assets/tabs.css");
@@ -47,11 +47,13 @@ impl Picture {
         if !tabs.is_empty() {
             return tabs
                 .into_iter()
+                .chain(drawn(split::STEM))
                 .filter_map(|it| Self::of(it, BELOW_TABLE).transpose())
                 .collect();
         }
         let topics = Topic::all(pool.scenario, &pool.results);
-        let mut wanted = topics.iter().map(|topic| topic.picture(pool.scenario)).chain(ALWAYS);
+        let of_topics = topics.iter().map(|topic| topic.picture(pool.scenario));
+        let mut wanted = [split::STEM].into_iter().chain(of_topics).chain(ALWAYS);
         let Some(figure) = wanted.find_map(drawn) else { return Ok(Vec::new()) };
         Ok(Self::of(figure, WIDE)?.into_iter().collect())
     }

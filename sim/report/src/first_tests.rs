@@ -1,7 +1,6 @@
 //! The first screen on synthetic runs: which answers it gives, which picture it shows.
 
 use uwasa_sim_engine::results::PoolSummary;
-use uwasa_sim_engine::results::history::document::{Document, Rows, view};
 use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
 use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_engine::run::{Options, run};
@@ -17,14 +16,9 @@ fn scenario(rest: &str) -> Datacenter {
     Spec::of(&format!("{head}{rest}")).root().clone()
 }
 
-fn answers(
-    scenario: &Datacenter,
-    results: &[SeedResult],
-    recorded: Option<&Document>,
-) -> Vec<Answer> {
+fn answers(scenario: &Datacenter, results: &[SeedResult]) -> Vec<Answer> {
     let runs = results.iter().cloned().map(Into::into).collect();
-    let pool = PoolSummary::new(scenario, runs, &Timing::default());
-    answers::all(&PoolSummary { history: recorded.cloned(), ..pool })
+    answers::all(&PoolSummary::new(scenario, runs, &Timing::default()))
 }
 
 /// Values and labels, to compare.
@@ -43,14 +37,14 @@ fn gone(node: &str, at: Nanos, kind: &'static str) -> Departure {
 
 #[test]
 fn a_summary_of_nothing_says_so() {
-    let said = said(&answers(&scenario("nodes = 3"), &[], None));
+    let said = said(&answers(&scenario("nodes = 3"), &[]));
     assert_eq!(said, ["no results because no run finished"]);
 }
 
 #[test]
 fn a_quiet_run_tells_of_bytes_and_never_that_who_starts_warm_agrees() {
     let quiet = scenario("nodes = 3");
-    let said = said(&answers(&quiet, &[one_run(&quiet)], None));
+    let said = said(&answers(&quiet, &[one_run(&quiet)]));
     assert!(said[0].ends_with("B/s sent by the average node"), "{said:?}");
     assert!(said.iter().all(|it| !it.contains("first converged")), "{said:?}");
 }
@@ -63,7 +57,7 @@ fn an_event_and_a_crash_share_the_screen() {
     let mut result = one_run(&both);
     result.departures = vec![gone("host2", 9 * SECOND, "crash")];
     result.events[0].delays = vec![0, SECOND / 4, SECOND / 2];
-    let said = said(&answers(&both, &[result], None));
+    let said = said(&answers(&both, &[result]));
     assert_eq!(
         said[..2],
         [
@@ -85,34 +79,9 @@ fn an_update_tells_how_many_are_away_at_a_time() {
         .map(|index| gone(&format!("host{}", index + 1), (10 + 5 * index) * SECOND, "leave"))
         .collect();
     result.false_failures.clear();
-    let said = said(&answers(&update, &[result], None));
+    let said = said(&answers(&update, &[result]));
     assert_eq!(said[0], "3 of 9 nodes down at the same time, at most");
     assert_eq!(said[1], "0 false positives: verdicts that a live, reachable node had failed");
-}
-
-/// Observer, subject and second of each time that one called the other failed.
-fn recorded(members: u32, failed: &[(u32, u32, u64)]) -> Document {
-    let column = |of: &dyn Fn(&(u32, u32, u64)) -> u32| failed.iter().map(of).collect::<Vec<_>>();
-    let mut before = 0;
-    let at = failed
-        .iter()
-        .map(|it| it.2 * 1_000_000 - std::mem::replace(&mut before, it.2 * 1_000_000))
-        .collect();
-    Document {
-        seed: 7,
-        hosts: members,
-        members,
-        names: (1..=members).map(|it| format!("host{it}")).collect(),
-        lives: (0..members).map(|it| (it, 0, 100_000_000, String::new())).collect(),
-        rows: Rows {
-            at,
-            node: column(&|it| it.0),
-            subject: column(&|it| it.1 + 1),
-            view: vec![view::FAILED; failed.len()],
-            ..Rows::default()
-        },
-        ..Document::default()
-    }
 }
 
 #[test]
@@ -120,27 +89,14 @@ fn a_cut_tells_who_was_called_failed() {
     let cut = scenario(
         "nodes = 5\n[[fault]]\nat = \"10s\"\nfor = \"40s\"\npartition = [[\"host1..host3\"], [\"host4..host5\"]]",
     );
-    let result = one_run(&cut);
-    let mut failed = Vec::new();
-    for near in 0..3 {
-        for far in 3..5 {
-            failed.extend([(near, far, 30), (far, near, 30)]);
-        }
-    }
-    let answers = answers(&cut, &[result], Some(&recorded(5, &failed)));
+    // There is no history, and the figure needs none.
+    let only = run(&cut.clone().into(), 1, &Options::default()).into_root();
+    let answers = answers::all(&PoolSummary::new(&cut, vec![only], &Timing::default()));
     assert_eq!(answers[0].value, "2 nodes");
     assert_eq!(answers[0].label, "declared failed by most nodes while alive");
-    assert_eq!(
-        answers[0].note,
-        "host4 to host5. 3 more by at most 2 others. Seed 7, the recorded run."
-    );
-    assert_eq!(answers[1].label, "until the cluster converged after the last fault");
-    let nobody = super::accused::answer(&cut, &recorded(5, &[]));
-    assert_eq!(nobody.value, "0 nodes");
-    // Who is off is rightly called failed.
-    let mut off = recorded(5, &[(0, 1, 30)]);
-    off.lives[1].2 = 20_000_000;
-    assert_eq!(super::accused::answer(&cut, &off).value, "0 nodes");
+    assert!(answers[0].note.starts_with("host4 to host5. 3 more by at most 2 others. Seed 1."));
+    assert_eq!(answers[1].label, "until no node listed one beyond the partition as alive");
+    assert_eq!(answers[2].label, "from the healing until the sides had merged");
 }
 
 #[test]

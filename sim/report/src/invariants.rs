@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 
-use uwasa_sim_base::seconds;
-use uwasa_sim_engine::check::Excuse;
+use uwasa_sim_base::{grouped, seconds};
+use uwasa_sim_engine::check::{Excuse, sample_len};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::outcome::InvariantOutcome;
+use uwasa_sim_scenario::invariants::{INVARIANTS, Scope};
 
 use super::markup::{Page, escape};
 
@@ -20,6 +21,24 @@ pub fn off_lines(excuses: &[Excuse]) -> Vec<String> {
         format!("off ({reason}): {}", Vec::from_iter(parts).join("; "))
     };
     grouped_by(excuses.iter().collect(), |it| it.reason).into_iter().map(line).collect()
+}
+
+/// Which invariants are undecided and why, and which were checked on a sample.
+pub(super) fn caveats(pool: &PoolSummary<'_>) -> Vec<String> {
+    let undecided =
+        pool.undecided.iter().map(|(name, reason)| format!("not held: {name}, because {reason}"));
+    let sample = sample_len(pool.scenario).map(|len| {
+        let names = INVARIANTS
+            .iter()
+            .filter(|it| it.scope == Scope::Pairs && pool.scenario.checks(it.name));
+        let (names, all) =
+            (Vec::from_iter(names.map(|it| it.name)).join(", "), pool.scenario.members_len());
+        format!(
+            "sample: {names} follow the views of {len} of {} nodes, drawn by the seed",
+            grouped(all.into())
+        )
+    });
+    undecided.chain(sample).collect()
 }
 
 /// Groups in the order of their first members.
@@ -45,41 +64,47 @@ pub(super) fn section(page: &mut Page, pool: &PoolSummary<'_>) {
         return;
     }
     let broken = all.iter().filter(|it| it.fail > 0).count();
-    let held = all.iter().filter(|it| it.fail == 0 && it.pass > 0).count();
-    let untested = all.len() - held - broken;
+    let held = all.iter().filter(|it| pool.has_held(it)).count();
+    let undecided =
+        all.iter().filter(|it| it.fail == 0 && pool.undecided.contains_key(it.name)).count();
+    let untested = all.len() - held - broken - undecided;
     let mut gist = format!("{held} held");
     let off =
         all.iter().filter(|it| pool.excuses.iter().any(|off| off.invariant == it.name)).count();
-    for (count, what) in
-        [(broken, "violated"), (untested, "not exercised"), (off, "partly or wholly off")]
-    {
+    for (count, what) in [
+        (broken, "violated"),
+        (undecided, "undecided"),
+        (untested, "not exercised"),
+        (off, "partly or wholly off"),
+    ] {
         if count > 0 {
             let _ = write!(gist, ", {count} {what}");
         }
     }
-    page.fold("Invariants", &gist, broken > 0, |page| {
+    page.fold("Invariants", &gist, broken + undecided > 0, |page| {
+        caveats(pool).iter().for_each(|it| page.element("p", it));
         let mut html = String::new();
         html.push_str("<div class=\"wide\"><table>\n<tr><th>Invariant</th><th>Verdict</th>");
         html.push_str("<th class=\"n\">Held in</th><th class=\"n\">Violated in</th>");
         html.push_str("<th class=\"n\">Not exercised in</th></tr>\n");
         for invariant in all {
-            row(invariant, &pool.excuses, &mut html);
+            row(invariant, pool, &mut html);
         }
         html.push_str("</table></div>\n");
         page.raw(html);
     });
 }
 
-fn row(invariant: &InvariantOutcome, excuses: &[Excuse], html: &mut String) {
+fn row(invariant: &InvariantOutcome, pool: &PoolSummary<'_>, html: &mut String) {
     let InvariantOutcome { name, pass, fail, unknown, first, .. } = invariant;
-    let (class, word) = match (fail, pass) {
-        (0, 0) => ("none", "UNKNOWN"),
-        (0, _) => ("pass", "PASS"),
+    let (class, word) = match fail {
+        0 if pool.has_held(invariant) => ("pass", "PASS"),
+        0 => ("none", "UNKNOWN"),
         _ => ("miss", "FAIL"),
     };
     let says = uwasa_sim_engine::check::statement_of(name);
     let mut about = format!("{says}<small>{name}</small>");
-    for excuse in excuses.iter().filter(|it| it.invariant == *name) {
+    for excuse in pool.excuses.iter().filter(|it| it.invariant == *name) {
         let (share, reason) = (percentage(excuse.share), escape(excuse.reason));
         let _ = write!(about, "<small>off for {share} of the time: {reason}</small>");
     }
@@ -122,16 +147,8 @@ mod tests {
             lines(&format!("{head}\n{fault}")),
             [
                 "off (`unchecked` in the scenario): edges, calm for 100 % of the time",
-                "off (an open fault): convergence, detection, dissemination, drained for 25 % of the time",
+                "off (paused, blocked or slow hosts): convergence, detection, dissemination, drained for 8 % of the time",
             ]
-        );
-    }
-
-    #[test]
-    fn the_size_limit_is_reported() {
-        assert!(
-            lines("nodes = 1001\nduration = '1ms'")[0]
-                .starts_with("off (more than 1,000 nodes): incarnation, ")
         );
     }
 
@@ -149,6 +166,6 @@ mod tests {
         let text = format!(
             "nodes = 1\nservers = 1\nduration = '5s'\ndatacenter = [{paused}, {{ name = 'b' }}]"
         );
-        assert!(lines(&text).iter().any(|it| it.contains("calm, drained for 40 %")));
+        assert!(lines(&text).iter().any(|it| it.contains("calm, drained for 30 %")));
     }
 }

@@ -76,7 +76,9 @@ impl Suite {
                     ))
                 }
                 None if it.unchecked => Verdict::Skipped("listed in `unchecked`"),
-                None if it.too_large => Verdict::Skipped("not checked in a cluster of this size"),
+                None if summary.root().undecided.contains_key(it.name) => {
+                    Verdict::Skipped(summary.root().undecided[it.name])
+                }
                 None if it.pass == 0 => Verdict::NOT_EXERCISED,
                 None => Verdict::Passed,
             };

@@ -39,6 +39,7 @@ mod servers;
 #[cfg(test)]
 mod servers_tests;
 pub mod snapshot;
+mod split;
 pub mod stats;
 mod summary;
 mod tables;
@@ -93,6 +94,9 @@ impl From<folder::Unwritable> for ReportError {
     }
 }
 
+/// The scenario in a report whose history is incomplete, from which `sim why` runs the seed again.
+pub const RERUN: &str = "rerun.toml";
+
 /// Rows of label and text about the agents' configuration files. The first row names the files.
 type Configuration = [(&'static str, String)];
 
@@ -129,6 +133,7 @@ pub fn save_pool(
     let mut files: Vec<(String, Vec<u8>)> = Vec::new();
     let mut page = Vec::new();
     let mut figures = figures::all(scenario, &pool.results, &pool.under_serf);
+    figures.splice(0..0, split::figure(pool));
     if let Some(writes) = writes {
         figures.insert(0, writes::figure(&facts::Facts::new(scenario), writes));
     }
@@ -161,7 +166,7 @@ pub fn save_pool(
 
 /// Whether a report has files of this name.
 fn is_ours(name: &str) -> bool {
-    const STEMS: [&str; 14] = [
+    const STEMS: [&str; 15] = [
         "convergence",
         "formation",
         "dissemination",
@@ -176,6 +181,7 @@ fn is_ours(name: &str) -> bool {
         servers::LOGS,
         keys::STEM,
         zones::STEM,
+        split::STEM,
     ];
     let is_key = |stem: &str| {
         let number = stem.strip_prefix("servers-key-");
@@ -187,5 +193,5 @@ fn is_ours(name: &str) -> bool {
         (STEMS.contains(&stem) || stem.starts_with("convergence-") || is_key(stem))
             && (ending == "svg" || ending == "png")
     });
-    picture || name == history::document::FILE || name == "federation.json" || name == flight::FILE
+    picture || [history::document::FILE, "federation.json", flight::FILE, RERUN].contains(&name)
 }

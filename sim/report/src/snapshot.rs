@@ -21,6 +21,13 @@ pub fn text(summary: &Summary<'_>) -> String {
         format!("  verdict: {verdict} over {}", counted(outcome.seeds.len(), "seed")),
     ];
     lines.extend(invariants(outcome).iter().map(|line| format!("  {line}")));
+    lines.extend(
+        summary
+            .root()
+            .undecided
+            .iter()
+            .map(|(name, why)| format!("  invariant not held: {name}, because {why}")),
+    );
     for pool in &summary.datacenters {
         let indent = if summary.wan.is_some() { "    " } else { "  " };
         lines.extend(summary.wan.as_ref().map(|_| format!("  {DATACENTER}{}", pool.scenario.name)));
@@ -41,8 +48,8 @@ fn invariants(outcome: &Outcome) -> Vec<String> {
     };
     let lists = [
         list("VIOLATED", |it| it.fail > 0),
-        list("not checked", |it| it.unchecked || it.too_large),
-        list("not exercised", |it| it.pass + it.fail == 0 && !it.unchecked && !it.too_large),
+        list("not checked", |it| it.unchecked),
+        list("not exercised", |it| it.pass + it.fail == 0 && !it.unchecked),
     ];
     lists.into_iter().flatten().collect()
 }

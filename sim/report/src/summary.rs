@@ -20,6 +20,7 @@ use uwasa_sim_scenario::{Measure, Scenario};
 use super::Configuration;
 use super::facts::{Facts, places, portable};
 use super::servers::time;
+use uwasa_sim_engine::check::sample_len;
 
 /// Version of the file's layout: raised whenever a reader of an older one would misread it. What only some runs have,
 /// `coordinates` and `queries`, is left out of the others.
@@ -48,6 +49,7 @@ pub(super) fn text(
 ) -> serde_json::Result<String> {
     let PoolSummary { scenario, results, outcome, .. } = pool;
     let (facts, expects) = (Facts::new(scenario), outcome.expects.iter().zip(places(scenario)));
+    let sample = sample_len(scenario).filter(|_| !outcome.invariants.is_empty());
     let summary = object! {
         schema: SCHEMA,
         scenario: object! {
@@ -80,6 +82,8 @@ pub(super) fn text(
         })),
         invariants [if !outcome.invariants.is_empty()]: &outcome.invariants,
         checkers_off [if !outcome.invariants.is_empty()]: &pool.excuses,
+        undecided [if !pool.undecided.is_empty()]: &pool.undecided,
+        observers_sampled [if sample.is_some()]: sample,
         over_seeds: over_seeds(pool),
         model: model(&facts),
         totals: total(results),
@@ -143,7 +147,9 @@ fn run(pool: &PoolSummary<'_>, index: usize) -> impl Serialize {
             observer: &it.observer,
             subject: &it.subject,
         })),
-        events: Vec::from_iter(result.events.iter().map(event)),
+        events: Vec::from_iter(result.events.iter().enumerate().map(|(at, it)| {
+            event(it, pool.memberships[index].reachable.get(at).and_then(Option::as_ref))
+        })),
         queries [if !result.queries.is_empty()]: Vec::from_iter(result.queries.iter().map(query)),
         departures: Vec::from_iter(result.departures.iter().map(departure)),
         coordinates [if !result.coordinates.is_empty()]: result.coordinates.last().map(rtt_errors),
@@ -175,7 +181,7 @@ fn model(facts: &Facts) -> Option<impl Serialize> {
     })
 }
 
-fn event(event: &EventSpread) -> impl Serialize {
+fn event(event: &EventSpread, reachable: Option<&Replies>) -> impl Serialize {
     let time = |permille| reached(&event.delays, event.audience, permille).map(seconds);
     object! {
         name: &event.name,
@@ -183,6 +189,11 @@ fn event(event: &EventSpread) -> impl Serialize {
         sent_at_s: seconds(event.sent_at),
         audience: event.audience,
         delivered: event.delays.len(),
+        reachable [if reachable.is_some()]: reachable.map(|it| object! {
+            audience: it.audience,
+            delivered: it.delays.len(),
+            t100_s: reached(&it.delays, it.audience, 1_000).map(seconds),
+        }),
         by_push_pull: event.by_push_pull,
         packets_per_node: event.packets_per_node,
         t50_s: time(500),

@@ -2,7 +2,8 @@
 
 mod clients;
 
-use uwasa_sim_base::{counted, grouped, nanos_text, percent, real_time};
+use uwasa_core::collections::Order as _;
+use uwasa_sim_base::{counted, grouped, nanos_text, percent, reached, real_time, seconds};
 use uwasa_sim_engine::results::metric_table::{BYTE_RATE, LAST_FAULT, Metric, RECOVERY, walk};
 use uwasa_sim_engine::results::metrics::{FalseFailure, SeedResult};
 use uwasa_sim_engine::results::outcome::{
@@ -85,13 +86,14 @@ fn invariants(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
         return Vec::new();
     }
     let names = |wanted: fn(&&InvariantOutcome) -> bool| -> Vec<&str> {
-        all.iter().filter(wanted).map(|it| it.name).collect()
+        let decided = all.iter().filter(|it| it.fail > 0 || !pool.undecided.contains_key(it.name));
+        decided.filter(wanted).map(|it| it.name).collect()
     };
-    let held = names(|it| it.fail == 0 && it.pass > 0).len();
+    let held = all.iter().filter(|it| pool.has_held(it)).count();
     let mut text = format!("{held} of {} held", counted(all.len(), "invariant"));
     for (what, which) in [
         ("violated", names(|it| it.fail > 0)),
-        ("not exercised", names(|it| it.pass + it.fail == 0 && !it.unchecked && !it.too_large)),
+        ("not exercised", names(|it| it.pass + it.fail == 0 && !it.unchecked)),
     ] {
         if !which.is_empty() {
             text.push_str(&format!("; {what}: {}", which.join(", ")));
@@ -103,7 +105,9 @@ fn invariants(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
         (false, _) => "PASS",
     };
     let mut lines = vec![format!("  {word}  {text}")];
-    lines.extend(super::invariants::off_lines(excuses).iter().map(|it| format!("        {it}")));
+    let remarks =
+        [super::invariants::caveats(pool), super::invariants::off_lines(excuses)].concat();
+    lines.extend(remarks.iter().map(|it| format!("        {it}")));
     for broken in all {
         let Some(first) = &broken.first else { continue };
         let at = nanos_text(first.at);
@@ -192,7 +196,10 @@ fn expectation(expect: &ExpectOutcome, outcome: &Outcome, sets: &[String]) -> Ve
 fn key_figures(pool: &PoolSummary<'_>) -> Vec<String> {
     let (outcome, over) = (&pool.outcome, median(pool));
     let mut lines = [clients::by_zone(pool), clients::cluster(pool)].concat();
-    lines.extend(outcome.events.iter().take(ROWS_SHOWN).map(|it| event(it) + over));
+    for it in outcome.events.iter().take(ROWS_SHOWN) {
+        lines.push(event(it) + over);
+        lines.extend(coverage(pool, it.index).map(|text| row("", text + over)));
+    }
     lines.extend(outcome.departures.iter().take(ROWS_SHOWN).map(|it| departure(it) + over));
     let more = outcome.events.len().saturating_sub(ROWS_SHOWN)
         + outcome.departures.len().saturating_sub(ROWS_SHOWN);
@@ -225,7 +232,12 @@ fn value(pool: &PoolSummary<'_>, metric: &Metric) -> Option<String> {
 }
 
 fn other_metrics(pool: &PoolSummary<'_>) -> impl Iterator<Item = String> {
-    walk(&[]).into_iter().filter_map(|it| Some(row(it.label, value(pool, it)? + median(pool))))
+    walk(&[]).into_iter().filter_map(|it| {
+        // The column of labels is narrow.
+        let (label, rest) =
+            it.label.strip_suffix(" per node").map_or((it.label, ""), |it| (it, " per node"));
+        Some(row(label, value(pool, it)? + rest + median(pool)))
+    })
 }
 
 fn speed(Outcome { timing, .. }: &Outcome) -> String {
@@ -266,6 +278,30 @@ fn recovery(pool: &PoolSummary<'_>) -> Option<String> {
 fn event(EventFigures { name, t50, t95, t99, t100, .. }: &EventFigures) -> String {
     let [t50, t95, t99, t100] = [t50, t95, t99, t100].map(|it| figure(it.median, 3, " s"));
     row(&format!("event {name}"), format!("t50 {t50}, t95 {t95}, t99 {t99}, t100 {t100}"))
+}
+
+/// How many of the live and of the reachable nodes an event came to, unless it came to all and all were reachable.
+fn coverage(pool: &PoolSummary<'_>, index: usize) -> Option<String> {
+    let seeds = pool.results.iter().zip(&pool.memberships);
+    let seeds = seeds.filter_map(|(result, it)| {
+        let event = result.events.get(index)?;
+        let (live, reachable) =
+            ((&event.delays, event.audience), it.reachable.get(index)?.as_ref());
+        Some([live, reachable.map_or(live, |it| (&it.delays, it.audience))])
+    });
+    let mut seeds = Vec::from_iter(seeds);
+    seeds
+        .order_by_key(|[live, reachable]| (live.0.len(), reached(reachable.0, reachable.1, 1_000)));
+    let &[(delays, live), (within, reachable)] = seeds.get(seeds.len() / 2)?;
+    let share = |delays: &[u64], of: u32| {
+        format!("{} of {}", grouped(delays.len() as u64), grouped(of.into()))
+    };
+    let mut text = format!("reached {} live nodes", share(delays, live));
+    if reachable < live {
+        let time = figure(reached(within, reachable, 1_000).map(seconds), 3, " s");
+        text += &format!("; {} reachable when it was sent, t100 {time}", share(within, reachable));
+    }
+    (reachable < live || delays.len() < live as usize).then_some(text)
 }
 
 fn departure(it: &DepartureFigures) -> String {

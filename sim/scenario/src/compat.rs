@@ -48,6 +48,30 @@ impl Scenario {
         self.federation().into_iter().flat_map(|it| it.datacenters).map(|it| it.scenario).collect()
     }
 
+    /// With the keys of its listing that a `Scenario` has no field for, as far as its hosts and expectations are still those.
+    fn with_later_keys(&self) -> Datacenter {
+        let (Listing { datacenter, sets, text }, plain) =
+            (Listing::of(self), Datacenter::plain(self.clone()));
+        let may_have = ["legacy_joins", "reachable", "[node]", "node =", "node="]
+            .iter()
+            .any(|it| self.text.contains(it));
+        let spec = may_have.then(|| Spec::parse(text, &self.file, &sets).ok()).flatten();
+        let parsed = spec
+            .as_ref()
+            .and_then(|it| datacenter.map_or(Some(it.root()), |at| it.datacenters.get(at)));
+        match parsed.filter(|it| {
+            (it.nodes.len(), it.expects.len()) == (self.nodes.len(), self.expects.len())
+        }) {
+            Some(it) => Datacenter {
+                legacy_joins: it.legacy_joins,
+                arrivals: it.arrivals.clone(),
+                of_reachable: it.of_reachable.clone(),
+                ..plain
+            },
+            None => plain,
+        }
+    }
+
     fn federation(&self) -> Option<Spec> {
         let Listing { datacenter, sets, text } = Listing::of(self);
         if datacenter.is_some() || !self.text.contains("datacenter") {
@@ -70,7 +94,7 @@ impl Scenario {
             servers: servers.map(Into::into),
             fault_variants,
             is_wan: federation.is_some(),
-            ..Datacenter::plain(self.clone())
+            ..self.with_later_keys()
         };
         match federation {
             Some(spec) => Spec { wan: Some(root), ..spec },

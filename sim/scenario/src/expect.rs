@@ -52,22 +52,26 @@ pub(super) struct Around<'a> {
     pub(super) complete: bool,
 }
 
-/// Reads all `[[expect]]` blocks, in order of the file.
+/// Reads all `[[expect]]` blocks, in order of the file. Also returns the positions of those with `of = "reachable"`.
 pub(super) fn read(
     root: &mut Table<'_>,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
-) -> Vec<Expect> {
-    let Some(field) = root.field("expect") else { return Vec::new() };
-    let mut expects = Vec::new();
+) -> (Vec<Expect>, Vec<usize>) {
+    let Some(field) = root.field("expect") else { return Default::default() };
+    let (mut expects, mut of_reachable) = (Vec::new(), Vec::new());
     for field in field.list("[[expect]] blocks", problems).unwrap_or_default() {
         if is_of_servers(&field) {
             continue;
         }
         let table = field.table("an [[expect]] block", problems);
-        expects.extend(table.and_then(|table| read_one(table, around, problems)));
+        if let Some((expect, is_of_reachable)) = table.and_then(|it| read_one(it, around, problems))
+        {
+            of_reachable.extend(is_of_reachable.then_some(expects.len()));
+            expects.push(expect);
+        }
     }
-    expects
+    (expects, of_reachable)
 }
 
 /// Whether a block expects something of servers, and nothing else: it is read with them.
@@ -80,7 +84,8 @@ fn read_one(
     mut table: Table<'_>,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
-) -> Option<Expect> {
+) -> Option<(Expect, bool)> {
+    let mut of_reachable = false;
     let line = table.place().line();
     let reason = table.field("reason").and_then(|field| field.string("a sentence", problems));
     let seeds_ppm = match table.field("seeds_share") {
@@ -89,7 +94,9 @@ fn read_one(
     };
     let kinds = [&KINDS[..], &servers::EXPECTATIONS, &objective::KEYS].concat();
     let kind = match table.exactly_one(&kinds, problems) {
-        Some(("event_coverage", field)) => event_coverage(&field, around, problems),
+        Some(("event_coverage", field)) => {
+            event_coverage(&field, &mut of_reachable, around, problems)
+        }
         Some(("told_once", field)) => serf::told_once(&field, around, problems),
         Some(("queues", field)) => serf::queues(&field, around, problems),
         Some(("detected", field)) => detected(&field, around, problems),
@@ -104,7 +111,7 @@ fn read_one(
         }
         Some(("whole_again", field)) => whole_again(&field, around, problems),
         Some(("state_at", field)) => state_at(&field, around, problems),
-        Some(("query", field)) => serf::query(&field, around, problems),
+        Some(("query", field)) => serf::query(&field, &mut of_reachable, around, problems),
         Some(("coordinates", field)) => serf::coordinates(&field, around, problems),
         Some(("status", field)) => serf::status(&field, around, problems),
         Some(("tags", field)) => serf::tags(&field, around, problems),
@@ -117,12 +124,8 @@ fn read_one(
         Some(_) | None => None,
     };
     table.finish(&[], problems);
-    Some(Expect {
-        line,
-        reason: reason.unwrap_or_default().into(),
-        seeds_ppm: seeds_ppm?,
-        kind: kind?,
-    })
+    let reason = reason.unwrap_or_default().into();
+    Some((Expect { line, reason, seeds_ppm: seeds_ppm?, kind: kind? }, of_reachable))
 }
 
 /// A time of the run.
@@ -171,8 +174,15 @@ fn coverage(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<u32> {
     }
 }
 
+/// Reads `of`: which nodes a share is of.
+fn is_of_reachable(table: &mut Table<'_>, problems: &mut Problems<'_>) -> bool {
+    let choices = [("live", false), ("reachable", true)];
+    table.field("of").and_then(|field| field.word(&choices, problems)) == Some(true)
+}
+
 fn event_coverage(
     field: &Field<'_>,
+    of_reachable: &mut bool,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
 ) -> Option<ExpectKind> {
@@ -180,6 +190,7 @@ fn event_coverage(
     let mut table = field.table(&format!("a table such as {example}"), problems)?;
     let event = table.required("event", "event = \"deploy\"", problems);
     let coverage_ppm = coverage(&mut table, problems);
+    *of_reachable = is_of_reachable(&mut table, problems);
     let events_ppm = match table.field("events") {
         Some(field) => field.expected_share(problems),
         None => Some(PPM),

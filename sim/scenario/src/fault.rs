@@ -24,6 +24,7 @@ pub use keys::{Variant, Variants};
 pub(super) use kind::last_fault;
 pub use kind::{Cycle, Effect, Fault, FaultKind, Nature, OnDisk};
 pub use network::Transport;
+pub(super) use process::in_turn;
 pub(super) use roles::without_roles;
 
 /// A fault or a piece of work and where it was written.
@@ -33,18 +34,19 @@ pub(super) struct Placed<T> {
     pub(super) value: T,
 }
 
-/// Reads all `[[fault]]` blocks, in order of time. Their lists of nodes may hold placeholders for roles.
+/// Reads all `[[fault]]` blocks, and sorts them with `others` by time. Their lists of nodes may hold placeholders for roles.
 pub(super) fn read(
     root: &mut Table<'_>,
     duration: Option<Nanos>,
     names: &Names,
+    others: Vec<Placed<Fault>>,
     problems: &mut Problems<'_>,
 ) -> (Vec<Placed<Fault>>, Variants) {
-    let Some(field) = root.field("fault") else { return Default::default() };
+    let blocks = root.field("fault").and_then(|field| field.list("[[fault]] blocks", problems));
     let with_roles = root.field("servers").map(|_| names.with_roles());
     let names = with_roles.as_ref().unwrap_or(names);
-    let mut faults = Vec::new();
-    for (block, field) in (0..).zip(field.list("[[fault]] blocks", problems).unwrap_or_default()) {
+    let mut faults = Vec::from_iter(others.into_iter().map(|it| (it, None)));
+    for (block, field) in (0..).zip(blocks.unwrap_or_default()) {
         if is_of_servers(&field) {
             continue;
         }
@@ -113,16 +115,13 @@ fn read_one(
         .exactly_one(&keys, problems)
         .and_then(|(name, field)| Some((Key::named(name)?, field)));
     let reboots = found.as_ref().is_some_and(|(key, _)| key.name == "crash")
-        && table.field("cycle").is_some();
+        && (table.field("cycle").is_some() || ends.iter().any(Option::is_some));
     let on_disk = if reboots { process::on_disk(&mut table, problems) } else { None };
     let lasting = reboots || found.as_ref().is_none_or(|(key, _)| key.lasts);
     let cycle = if lasting { table.field("cycle") } else { None };
     let until = match ends {
         [Some(end), None] | [None, Some(end)] if !lasting => {
-            end.refuse(
-                "does not apply to an instantaneous fault; to bring nodes back, add a [[fault]] with `restart`",
-                problems,
-            );
+            end.refuse("does not apply to an instantaneous fault: leave it out", problems);
             None
         }
         ends => read_end(ends, at, duration, problems),
@@ -132,7 +131,7 @@ fn read_one(
         let (table, ends) = (&mut table, until.is_some() || cycle.is_some());
         kind = (key.kind)(Block { field, table, names, ends }, problems);
         variant = key.variant.and_then(|read| read(Block { field, table, names, ends }, problems));
-        every = if key.name == "restart" { table.field("every") } else { None };
+        every = if matches!(key.name, "restart" | "crash") { table.field("every") } else { None };
     }
     let rhythm = cycle.map(|field| {
         (phases::read(&field, kind.as_ref().map(phases::Named::by).as_ref(), problems), field)
@@ -143,25 +142,29 @@ fn read_one(
     table.field("when").and_then(|_| table.field("delay"));
     table.finish(&HINTS, problems);
     let all = match (rolling, rhythm) {
-        (Some(restarts), _) => restarts?,
+        (Some(_), Some((_, field))) => {
+            field.refuse("conflicts with `every`: give only one of the two", problems);
+            return None;
+        }
+        (Some(in_turn), None) => in_turn?,
         (None, Some((rhythm, field))) => {
-            let phases = rhythm?.apply(fault?, duration?, number, &field, problems)?;
-            if reboots { process::with_reboots(phases, on_disk?, duration?) } else { phases }
+            rhythm?.apply(fault?, duration?, number, &field, problems)?
         }
         (None, None) => vec![fault?],
     };
+    let all = if reboots { process::with_reboots(all, on_disk?, duration?) } else { all };
     Some((all, variant))
 }
 
 const HINTS: [(&str, &str); 10] = [
     ("cycle", "this fault is instantaneous"),
     ("stuck", "it is for `block`"),
-    ("keep_state", "it is for `restart`, `move` and `rekey`"),
-    ("snapshot", "it is for `restart`, `move` and `rekey`"),
+    ("keep_state", "it is for `restart`, `move`, `rekey`, and a `crash` that ends"),
+    ("snapshot", "it is for `restart`, `move`, `rekey`, and a `crash` that ends"),
     ("per_input", "write slow = { nodes = [\"host3\"], per_input = \"20ms\" }"),
     ("drift", "write clock = { nodes = [\"host3\"], drift = 0.01 }"),
     ("jump", "write clock = { nodes = [\"host3\"], jump = \"30s\" }"),
-    ("every", "it is for `restart`, the time between one node and the next"),
+    ("every", "it is for `restart` and `crash`, the time between one node and the next"),
     ("one_way", "it is for `partition`"),
     ("heal", "a fault heals by itself at the end of `for` or `until`"),
 ];

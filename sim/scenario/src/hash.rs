@@ -3,9 +3,11 @@
 use std::fmt::{self, Write};
 
 use uwasa_core::config::{Options, StateRules};
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use crate::{FaultKind, LATER_RULES, RemoteClients, Scenario, Servers, Variant, Variants};
+use crate::{
+    Datacenter, FaultKind, LATER_RULES, RemoteClients, Scenario, Servers, Start, Variant, Variants,
+};
 
 /// Hashes everything that decides how a run goes, in resolved form: defaults filled in, durations in nanoseconds, nodes
 /// by index. Title, comments, spelling, seeds and expectations leave it unchanged.
@@ -24,6 +26,17 @@ pub(super) fn config_hash(
         }
     }
     hasher.0.digest()
+}
+
+/// Adds when and how hosts join to the hash of a datacenter.
+pub(super) fn with_joins(mut datacenter: Datacenter) -> Datacenter {
+    let has_seeds = matches!(datacenter.start, Start::Cold { .. }) && !datacenter.legacy_joins;
+    let mut change = u64::from(datacenter.joins_any_seed) | u64::from(has_seeds) << 1;
+    if !datacenter.arrivals.is_empty() {
+        change ^= xxh3_64(format!("{:?}", datacenter.arrivals).as_bytes());
+    }
+    datacenter.scenario.config_hash ^= change;
+    datacenter
 }
 
 struct Hasher(Xxh3);

@@ -13,8 +13,10 @@ pub struct Definition {
 pub enum Scope {
     /// In every datacenter.
     Gossip,
-    /// The same, up to a number of nodes, because its checker keeps state per pair of them.
+    /// The same, but in a large one on a sample of observers, because its checker keeps state per pair of nodes.
     Pairs,
+    /// With a partition or a cut.
+    Cuts,
     /// With hosts of another cluster.
     Strangers,
     /// With servers.
@@ -102,23 +104,28 @@ pub const INVARIANTS: &[Definition] = &[
         scope: Scope::Strangers,
     },
     Definition {
+        name: "isolation",
+        statement: "No packet, member record or event crosses a partition.",
+        scope: Scope::Cuts,
+    },
+    Definition {
         name: "convergence",
-        statement: "After the last disturbance, every view converges to the true state.",
+        statement: "Each side of the network converges to the true state, and the sides merge after a partition.",
         scope: Scope::Pairs,
     },
     Definition {
         name: "detection",
-        statement: "After the last disturbance, every node detects the members that are down.",
+        statement: "Every node detects the members that are down or cut off.",
         scope: Scope::Pairs,
     },
     Definition {
         name: "dissemination",
-        statement: "Without disturbances, an event reaches every member.",
-        scope: Scope::Pairs,
+        statement: "An event reaches every member on its side, and the others after a partition.",
+        scope: Scope::Gossip,
     },
     Definition {
         name: "calm",
-        statement: "Without disturbances, no probe of a live member fails.",
+        statement: "No probe of a live member on the same side fails without a cause.",
         scope: Scope::Gossip,
     },
     Definition {

@@ -9,6 +9,7 @@
     reason = "an internal crate: `uwasa-sim` offers what users need"
 )]
 
+mod arrivals;
 mod compat;
 pub mod config_files;
 mod document;

@@ -27,7 +27,7 @@ enum Life {
 
 /// Checks `faults` and `workload`, both in order of time. From `unsure` on, only the run shows which agents are down.
 pub(super) fn check(
-    (start, unsure): (&Start, Nanos),
+    (start, arrivals, unsure): (&Start, &BTreeMap<NodeIndex, Nanos>, Nanos),
     specs: &[NodeSpec],
     takers: &[Taker],
     faults: &[Placed<Fault>],
@@ -35,9 +35,10 @@ pub(super) fn check(
     names: &Names,
     problems: &mut Problems<'_>,
 ) {
-    let boot = specs.iter().enumerate().map(|(index, spec)| match (spec.claim, start) {
+    let boot = (0..).zip(specs).map(|(node, spec)| match (spec.claim, start) {
         (Some(claim), _) => claim.boot,
-        (None, Start::Cold { boot, .. }) => boot.get(index).copied().unwrap_or(0),
+        (None, _) if arrivals.contains_key(&node) => arrivals[&node],
+        (None, Start::Cold { boot, .. }) => boot.get(node as usize).copied().unwrap_or(0),
         (None, Start::Warm) => 0,
     });
     let lives = specs.iter().map(|_| Life::NotBooted).collect();

@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use uwasa_core::collections::Order as _;
 use uwasa_core::tags::Tags;
 
+use super::arrivals::{self, Arrivals};
 use super::document::Value;
 use super::fault::refuse_after_end;
 use super::field::{Field, Table};
@@ -33,6 +34,7 @@ pub(super) struct Nodes {
     pub(super) takers: Vec<Taker>,
     /// Names of those that keep to the rules of state of Go's Serf where those of this program are others.
     pub(super) like_serf: Vec<String>,
+    pub(super) arrivals: Arrivals,
 }
 
 /// A node that takes over an address.
@@ -63,9 +65,9 @@ pub(super) fn read(
     }
     let around = Around { names: &names, regions: &regions, duration };
     let mut seen = BTreeSet::new();
-    let (mut claims, mut like_serf) = (Vec::new(), Vec::new());
+    let (mut claims, mut like_serf, mut arrivals) = (Vec::new(), Vec::new(), Arrivals::default());
     for field in blocks.unwrap_or_default() {
-        match block(&field, &mut specs, &around, problems) {
+        match block(&field, &mut specs, &mut arrivals, &around, problems) {
             Some((Block::Nodes(nodes), serf_rules)) => {
                 let ruled = nodes.iter().filter(|_| serf_rules);
                 like_serf.extend(ruled.map(|node| names.name(*node).to_owned()));
@@ -95,7 +97,7 @@ pub(super) fn read(
     if regions_field.is_some() {
         names.add_regions(&regions, &specs);
     }
-    Nodes { specs, names, regions, takers, like_serf }
+    Nodes { specs, names, regions, takers, like_serf, arrivals }
 }
 
 /// Whether a table, or one of the tables in a list, has this key.
@@ -340,6 +342,7 @@ pub(super) fn socket_addr(
 fn block(
     field: &Field<'_>,
     specs: &mut [NodeSpec],
+    arrivals: &mut Arrivals,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
 ) -> Option<(Block, bool)> {
@@ -370,18 +373,17 @@ fn block(
             .map(|spec| NodeSpec { region: region.unwrap_or(0), tags, ..spec })
             .map(|spec| (Block::Claim(peers::with(spec, peers)), serf_rules));
     }
+    let arrival = arrivals::Keys::take(&mut table);
     let nodes = if let Some(group) = table.field("nodes") {
         let hint = "it is for a block about one node, with `name`";
-        table.finish(&["name", "addr", "advertise", "at"].map(|key| (key, hint)), problems);
+        table.finish(&["name", "addr", "advertise"].map(|key| (key, hint)), problems);
         around.names.select(&group, problems)?
     } else {
         let node = one_node(&mut table, specs, around.names, problems);
-        table.finish(
-            &[("at", "it is for a host that `claims` a name or `takes` an address")],
-            problems,
-        );
+        table.finish(&[("boot", "write at = \"20s\"")], problems);
         vec![node?]
     };
+    arrivals.add(arrival, &nodes, around.duration, problems);
     for node in &nodes {
         let Some(spec) = specs.get_mut(*node as usize) else { continue };
         spec.region = region.unwrap_or(spec.region);

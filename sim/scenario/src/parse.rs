@@ -11,6 +11,7 @@ use super::federation::{self, Part};
 use super::field::{Field, Table};
 use super::invariants::INVARIANTS;
 use super::problem::{Problems, ScenarioErrors};
+use super::settings::Settings;
 use super::{expect, hash, lives, network, nodes, servers, settings, start, work};
 use crate::{Datacenter, Nanos, Scenario, Servers, Source, Spec, Start};
 
@@ -89,36 +90,33 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         .and_then(|field| field.positive(problems));
     let series_bucket = series_bucket(&mut table, duration, problems);
     let compare_with_serf = flag(&mut table, "compare_with_serf", problems);
-    let nodes::Nodes { specs, names, regions, takers, like_serf } =
+    let nodes::Nodes { specs, names, regions, takers, like_serf, arrivals } =
         nodes::read(&mut table, duration, problems);
     let mut settings = settings::read(&mut table, problems);
     let network = network::read(&mut table, &regions, problems);
     let start = start::read(&mut table, duration, &names, problems);
-    let (faults, fault_variants) = fault::read(&mut table, duration, &names, problems);
+    let (faults, fault_variants) =
+        fault::read(&mut table, duration, &names, arrivals.crashes, problems);
     let servers =
         servers::read(&mut table, duration, &names, &specs, &faults, federation, problems);
     settings.keep_snapshots(&faults, problems);
     settings.check_rekeys(&faults, problems);
     settings.check_names(&specs, problems);
     let around = work::Around { duration, names: &names, specs: &specs, config: &settings.config };
-    let workload = work::read(&mut table, &around, problems);
+    let workload = work::read(&mut table, &around, arrivals.leaves, problems);
     if let Start::Warm = start {
         let members = specs.partition_point(|spec| spec.claim.is_none());
         settings.check_warm(&specs[..members], problems);
     }
     let unsure = servers.as_ref().map_or(Nanos::MAX, Servers::first_exit);
-    lives::check((&start, unsure), &specs, &takers, &faults, &workload, &names, problems);
+    let boots = (&start, &arrivals.boots, unsure);
+    lives::check(boots, &specs, &takers, &faults, &workload, &names, problems);
     let faults = fault::without_roles(faults);
     let complete = all_read(root, "fault", &faults) && all_read(root, "work", &workload);
-    let around = expect::Around {
-        duration,
-        names: &names,
-        config: &settings.config,
-        faults: &faults,
-        workload: &workload,
-        complete,
-    };
-    let expects = expect::read(&mut table, &around, problems);
+    let (names, config) = (&names, &settings.config);
+    let around =
+        expect::Around { duration, names, config, faults: &faults, workload: &workload, complete };
+    let (expects, of_reachable) = expect::read(&mut table, &around, problems);
     let unchecked = unchecked(&mut table, problems);
     table.finish(&TOP_HINTS, problems);
     settings.let_keep_serf_rules(&like_serf);
@@ -141,12 +139,13 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         unchecked,
         series_bucket: series_bucket?,
     };
+    let Settings { joins_any_seed, legacy_joins, .. } = settings;
     scenario.config_hash = hash::config_hash(&scenario, servers.as_ref(), &fault_variants);
     let has_token_clients = servers.as_ref().is_some_and(|it| !it.tokens.is_empty());
-    let (servers, joins_any_seed) = (servers.map(Into::into), settings.joins_any_seed);
-    scenario.config_hash ^= u64::from(joins_any_seed);
-    let plain = Datacenter { has_token_clients, ..Datacenter::plain(scenario) };
-    Some(Datacenter { servers, fault_variants, joins_any_seed, compare_with_serf, ..plain })
+    let (servers, arrivals) = (servers.map(Into::into), arrivals.boots);
+    let plain = Datacenter { has_token_clients, compare_with_serf, ..Datacenter::plain(scenario) };
+    let joining = Datacenter { joins_any_seed, legacy_joins, arrivals, ..plain };
+    Some(hash::with_joins(Datacenter { servers, fault_variants, of_reachable, ..joining }))
 }
 
 fn flag(table: &mut Table<'_>, key: &'static str, problems: &mut Problems<'_>) -> bool {
@@ -238,9 +237,11 @@ fn series_bucket(
     Some(bucket)
 }
 
-/// Whether every block under `key` could be read. One block may stand for many faults or pieces of work.
+/// Whether every block under `key` could be read. One block may stand for many faults or pieces of work, and so may the
+/// `for` of a `[[node]]` block.
 fn all_read<T>(root: &Item, key: &str, read: &[Placed<T>]) -> bool {
-    let paths: BTreeSet<&str> = read.iter().map(|one| one.path.as_str()).collect_tree();
+    let paths = read.iter().map(|one| one.path.as_str()).filter(|path| !path.ends_with(".for"));
+    let paths: BTreeSet<&str> = paths.collect_tree();
     paths.len() == blocks(root, key)
 }
 

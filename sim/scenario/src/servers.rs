@@ -372,7 +372,7 @@ impl Source<'_> {
         let mut table = part.field().table("a table", &mut problems)?;
         let duration = Some(scenario.duration);
         let (faults, variants) = if needs_faults {
-            fault::read(&mut table, duration, &names, &mut problems)
+            fault::read(&mut table, duration, &names, Vec::new(), &mut problems)
         } else {
             Default::default()
         };

@@ -29,6 +29,7 @@ const HINTS: [(&str, &str); 4] = [
 pub(super) struct Settings {
     pub(super) config: Arc<Config>,
     pub(super) joins_any_seed: bool,
+    pub(super) legacy_joins: bool,
     place: Place,
     places: Vec<(&'static str, Place)>,
 }
@@ -134,12 +135,25 @@ impl Settings {
     }
 }
 
+/// Whether these are the rules of an earlier release, whose runs they are to repeat.
+pub(crate) fn implies_legacy_joins(rules: &StateRules) -> bool {
+    let later = [
+        rules.eager_gossip,
+        rules.ring_gossip,
+        rules.verify_deaths,
+        rules.heal_partitions,
+        rules.pace_events,
+    ];
+    rules.legacy_rules || later == [false; 5] && *rules != StateRules::serf()
+}
+
 /// Reads `config` and `phase`. On problems the LAN preset stands in, so that the rest can be checked.
 pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Settings {
     let phases = [("random", TimerPhase::Random), ("lockstep", TimerPhase::Aligned)];
     let phase = root.field("phase").and_then(|field| field.word(&phases, problems));
     let (mut options, mut rules) = (Options::lan(), StateRules::default());
-    let (mut places, mut joins_any_seed) = (Vec::new(), false);
+    let (mut places, mut joins_any_seed, mut legacy_joins) = (Vec::new(), false, false);
+    let has_servers = root.field("servers").is_some();
     let mut place = root.place();
     let wanted = "a table such as { preset = \"lan\" }";
     if let Some(field) = root.field("config") {
@@ -158,13 +172,23 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
             reader.read(&mut options, &mut rules);
             joins_any_seed =
                 reader.field("mutant").is_some_and(|it| mutant(&it, &mut options, problems));
+            if let Some(field) = table.field("legacy_joins") {
+                legacy_joins = field.boolean(problems) == Some(true);
+                if legacy_joins && has_servers {
+                    field.refuse(
+                        "applies only to a scenario without servers: leave it out",
+                        problems,
+                    );
+                }
+            }
             table.finish(&HINTS, problems);
         }
     }
+    legacy_joins |= implies_legacy_joins(&rules);
     options.timer_phase = phase.unwrap_or_default();
     options.trace = true;
     let config = validated(options, place, &places, problems).with_rules(rules);
-    Settings { config: Arc::new(config), joins_any_seed, place, places }
+    Settings { config: Arc::new(config), joins_any_seed, legacy_joins, place, places }
 }
 
 fn validated(

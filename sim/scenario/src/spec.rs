@@ -1,11 +1,13 @@
 //! A parsed scenario file: its datacenters, and the WAN pool between them.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
 use uwasa_core::config::{Config, StateRules};
 
-use super::{Scenario, Servers, Variants};
+use super::settings::implies_legacy_joins;
+use super::{FaultKind, Nanos, NodeIndex, Scenario, Servers, Variants};
 
 /// Everything that a scenario file and its `--set` values describe.
 #[derive(Clone, Debug)]
@@ -25,6 +27,12 @@ pub struct Datacenter {
     pub is_wan: bool,
     /// The planted bug `retired_seed_reused`: agents join their seeds again without asking who is there.
     pub joins_any_seed: bool,
+    /// Processes join as in the capsules of releases up to 0.1.3.
+    pub legacy_joins: bool,
+    /// The members that boot later than the start plan says, with their times.
+    pub arrivals: BTreeMap<NodeIndex, Nanos>,
+    /// The positions in `expects` of those that count only the nodes which the sender can reach.
+    pub of_reachable: Vec<usize>,
     /// For the WAN pool: in any datacenter.
     pub has_token_clients: bool,
     /// Whether the report also shows the run under Serf's rules.
@@ -88,6 +96,9 @@ impl Datacenter {
     /// A LAN pool with nothing beyond what a [`Scenario`] holds.
     pub fn plain(scenario: Scenario) -> Self {
         Self {
+            legacy_joins: implies_legacy_joins(scenario.config.rules()),
+            arrivals: BTreeMap::new(),
+            of_reachable: Vec::new(),
             scenario,
             servers: None,
             fault_variants: Variants::new(),
@@ -101,6 +112,22 @@ impl Datacenter {
     /// Whether `unchecked` does not name this invariant.
     pub fn checks(&self, invariant: &str) -> bool {
         !self.unchecked.iter().any(|it| it == invariant)
+    }
+
+    /// What its faults do, including those that name roles.
+    pub fn fault_kinds(&self) -> impl Iterator<Item = &FaultKind> {
+        let of_roles = self.servers().into_iter().flat_map(|it| &it.role_faults).map(|it| &it.kind);
+        self.faults.iter().map(|it| &it.kind).chain(of_roles)
+    }
+
+    /// Whether a fault cuts links.
+    pub fn has_cuts(&self) -> bool {
+        self.fault_kinds().any(|kind| {
+            matches!(
+                kind,
+                FaultKind::Partition { .. } | FaultKind::Cut { .. } | FaultKind::Ring { .. }
+            )
+        })
     }
 
     /// Its servers and their clients; `None`: it runs only gossip.

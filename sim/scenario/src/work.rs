@@ -25,7 +25,7 @@ const KINDS: [&str; 7] = ["event", "query", "leave", "join", "set_tags", "keys",
 const ALL_KINDS: [&[&str]; 4] =
     [&KINDS, &servers::VERBS, &[servers::TOKENS, servers::API], &servers::OPERATIONS];
 /// How long a process stays up after its leave is done, unless the file says otherwise.
-const EXIT_AFTER: Nanos = 1_000_000_000;
+pub(super) const EXIT_AFTER: Nanos = 1_000_000_000;
 /// Largest Lamport time assumed for the size of an event; a larger number takes more bytes.
 const LTIME_MAX: u64 = 65_535;
 
@@ -41,11 +41,11 @@ pub(super) struct Around<'a> {
 pub(super) fn read(
     root: &mut Table<'_>,
     around: &Around<'_>,
+    mut workload: Vec<Placed<Work>>,
     problems: &mut Problems<'_>,
 ) -> Vec<Placed<Work>> {
-    let Some(field) = root.field("work") else { return Vec::new() };
-    let mut workload = Vec::new();
-    for field in field.list("[[work]] blocks", problems).unwrap_or_default() {
+    let blocks = root.field("work").and_then(|field| field.list("[[work]] blocks", problems));
+    for field in blocks.unwrap_or_default() {
         if is_of_clients(&field) {
             continue;
         }

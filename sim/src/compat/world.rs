@@ -45,7 +45,13 @@ fn run_spec(spec: &Spec, seed: u64, history: Option<usize>, progress: Progress<'
     uwasa_sim_engine::run::run(
         spec,
         seed,
-        &Options { plugin: WHOLE.plugin, unchecked: false, history, progress: Some(&progress) },
+        &Options {
+            plugin: WHOLE.plugin,
+            unchecked: false,
+            history,
+            about: None,
+            progress: Some(&progress),
+        },
     )
 }
 
@@ -134,8 +140,17 @@ impl<'a> World<'a> {
     fn start(scenario: &'a Scenario, seed: u64, extra: Option<Box<dyn Observer + 'a>>) -> Self {
         let datacenter = scenario.to_datacenter();
         // The world must borrow from the caller, not from `datacenter`.
-        let Setup { servers, variants, key, .. } = Setup::new(&datacenter, seed, 0);
-        let setup = Setup { scenario, servers, variants, key, joins_any_seed: false };
+        let Setup { servers, variants, legacy_joins, arrivals, key, .. } =
+            Setup::new(&datacenter, seed, 0);
+        let setup = Setup {
+            scenario,
+            servers,
+            variants,
+            key,
+            joins_any_seed: false,
+            legacy_joins,
+            arrivals,
+        };
         let oracle = Oracle::new(scenario, 0, &mut setup.sample_rng());
         let world = monitor::start(
             &datacenter,

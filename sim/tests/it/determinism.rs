@@ -353,7 +353,7 @@ fn nobody_converges_before_the_last_boot() {
 }
 
 #[test]
-fn an_event_is_owed_to_those_its_sender_knows() {
+fn an_event_is_owed_to_live_nodes_that_its_sender_does_not_know() {
     let mut cluster = scenario(4, 30 * S, cold(4));
     if let Start::Cold { boot, join_after, .. } = &mut cluster.start {
         boot[3] = 10 * S - MS;
@@ -362,7 +362,7 @@ fn an_event_is_owed_to_those_its_sender_knows() {
     let event = WorkKind::Event { from: Some(0), name: "deploy".into(), payload: vec![1] };
     cluster.workload = vec![work(10 * S, event)];
     let result = go(&cluster, 1);
-    assert_eq!((result.events[0].audience, result.events[0].delays.len()), (3, 3));
+    assert_eq!((result.events[0].audience, result.events[0].delays.len()), (4, 3));
 }
 
 #[test]

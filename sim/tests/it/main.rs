@@ -6,6 +6,7 @@ mod acls;
 mod anomalies;
 mod answers;
 mod api_clients;
+mod arrivals;
 mod audit;
 #[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod browser;
@@ -28,6 +29,7 @@ mod play;
 mod processes;
 mod program;
 mod queries;
+mod recount;
 mod regressions;
 mod repeats;
 // Lets its helpers unwrap, as tests may.
@@ -43,6 +45,7 @@ mod server_history;
 #[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod server_mutants;
 mod servers;
+mod splits;
 mod swarm;
 mod swarm_servers;
 mod sweep;

@@ -46,7 +46,10 @@ fn silence_is_no_answer_and_a_silent_network_no_ack() {
     );
     let result = run(&scenario, 1, &mut |_| {});
     assert!(!result.verdicts[0].held);
-    assert_eq!(result.verdicts[0].measured, "of 5 matching nodes 1 acked after 2.000 s");
+    assert_eq!(
+        result.verdicts[0].measured,
+        "of 5 matching nodes 1 acked (1 of 1 reachable nodes) after 2.000 s"
+    );
     assert_eq!(result.totals.query_responses, 0);
 }
 

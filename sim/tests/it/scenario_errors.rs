@@ -37,7 +37,7 @@ error_texts! {
     unknown_nodes_of_few: "title = \"T\"\nnodes = [\"alpha\", \"beta\"]\nduration = \"10s\"\n[[fault]]\nat = \"5s\"\ncrash = \"alpa\"\n";
     selectors: with("[[fault]]\nat = \"5s\"\ncrash = []\n\n[[fault]]\nat = \"6s\"\npause = [\"host9..host3\"]\n\n[[fault]]\nat = \"7s\"\nfor = \"1s\"\npartition = [[\"host1..host5\"], [\"host5..host9\"]]\n\n[[fault]]\nat = \"8s\"\npartition = [0.9, 0.9]\n\n[[fault]]\nat = \"9s\"\npartition = [[\"host1\"]]\n");
     impossible_times: with("[[fault]]\nat = \"61s\"\ncrash = [\"host1\"]\n\n[[fault]]\nat = \"50s\"\nfor = \"20s\"\npause = [\"host2\"]\n\n[[fault]]\nat = \"30s\"\nuntil = \"20s\"\npause = [\"host3\"]\n\n[[work]]\nat = \"2m\"\nevent = \"x\"\n\n[[expect]]\nconverged_by = \"90s\"\n");
-    windows_of_instants: with("[[fault]]\nat = \"1s\"\nfor = \"5s\"\ncrash = [\"host1\"]\n\n[[fault]]\nat = \"1s\"\nfor = \"5s\"\nuntil = \"6s\"\npause = [\"host2\"]\n");
+    windows_of_instants: with("[[fault]]\nat = \"1s\"\nfor = \"5s\"\nrestart = [\"host1\"]\nevery = \"1s\"\n\n[[fault]]\nat = \"1s\"\nfor = \"5s\"\nuntil = \"6s\"\npause = [\"host2\"]\n");
     lives: with("[[fault]]\nat = \"5s\"\nrestart = [\"host1\"]\n\n[[fault]]\nat = \"6s\"\ncrash = [\"host2\"]\n\n[[fault]]\nat = \"9s\"\ncrash = [\"host2\"]\n\n[[work]]\nat = \"7s\"\nevent = \"x\"\nfrom = \"host2\"\n\n[[work]]\nat = \"8s\"\nleave = [\"host2\"]\n");
     not_booted_yet: with("start = { kind = \"cold\", stagger = \"26s\" }\n\n[[fault]]\nat = \"5s\"\ncrash = [\"host52\"]\n");
     events_over_the_limit: with(&format!("[[work]]\nat = \"5s\"\nevent = \"deploy\"\npayload = \"{}\"\n\n[[work]]\nat = \"6s\"\nevent = \"deploy\"\npayload = \"{}\"\n", "x".repeat(600), "x".repeat(490)));

@@ -30,7 +30,7 @@ const ORDERS: [(&str, &str); 6] = [
     ("uwasa_sim_commands", "program search study cli compat"),
     (
         "uwasa_sim_engine::net",
-        "queue topology hazards packets presence link retransmit step backlog event fabric \
+        "cells queue topology hazards packets presence link retransmit step backlog event fabric \
          streams frames echo",
     ),
 ];

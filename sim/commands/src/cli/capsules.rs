@@ -1,4 +1,4 @@
-//! The capsules of the invariants that `sim run` finds violated.
+//! The capsules of the invariants that `sim run` finds violated, and the scenario that `sim why` runs again.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,6 +11,8 @@ use crate::program::Program;
 use crate::search::capsule::Capsule;
 use crate::search::swarm::document::Document;
 use crate::search::swarm::trial::{Failure, Trial, run_text};
+use uwasa_sim_engine::results::{PoolSummary, Summary};
+use uwasa_sim_report::RERUN;
 
 /// Writes a capsule of the first violation of each invariant, and returns the files.
 pub(super) fn write(
@@ -39,6 +41,30 @@ pub(super) fn write(
         files.push(file);
     }
     Ok(files)
+}
+
+/// Writes the scenario beside a history that is incomplete or missing, so that `sim why` can run its seed again.
+pub(super) fn write_rerun(
+    configured: &Configured,
+    summary: &Summary<'_>,
+    out: &Path,
+) -> Result<Option<PathBuf>, String> {
+    let is_complete = |it: &PoolSummary<'_>| {
+        let servers = it.writes.as_ref().and_then(|it| it.recorded());
+        it.history.as_ref().is_some_and(|it| it.omitted.is_empty())
+            && servers.is_none_or(|it| it.omitted.is_empty())
+    };
+    let Some(shown) =
+        summary.root().shown().filter(|_| !summary.datacenters.iter().all(is_complete))
+    else {
+        return Ok(None);
+    };
+    let mut scenario = configured.standalone();
+    scenario.insert("seeds".into(), format!("{0}..{0}", shown.seed).into());
+    let file = out.join(RERUN);
+    std::fs::write(&file, Document(scenario).render())
+        .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    Ok(Some(file))
 }
 
 /// Invariants have plain names, yet a file name must not depend on it.

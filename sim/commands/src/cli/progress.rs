@@ -14,6 +14,7 @@ use uwasa_sim_scenario::Nanos;
 
 const BAR_PERIOD: Duration = Duration::from_millis(100);
 const LINE_PERIOD: Duration = Duration::from_secs(5);
+const ESTIMATE_AFTER: Duration = Duration::from_secs(3);
 
 /// What there is to do.
 pub(super) struct Work {
@@ -96,6 +97,34 @@ impl View<'_> {
         let percent = (u128::from(self.progress.virtual_nanos()) * 100)
             .checked_div(self.todo.total.into())
             .map_or_else(String::new, |percent| format!(", {percent} %"));
-        format!("{done} of {} {}{percent}, {speed}", self.todo.runs, self.todo.noun)
+        let share = match self.todo.total {
+            0 => done as f64 / self.todo.runs as f64,
+            total => seconds(self.progress.virtual_nanos()) / seconds(total),
+        };
+        let left = time_left(share, self.started.elapsed());
+        format!("{done} of {} {}{percent}, {speed}{left}", self.todo.runs, self.todo.noun)
+    }
+}
+
+/// `, about 3 min left`, if the rest goes at the speed so far. Empty at the beginning, when that says little.
+pub(super) fn time_left(share: f64, elapsed: Duration) -> String {
+    let left = elapsed.as_secs_f64() * (1.0 - share) / share;
+    match left {
+        _ if elapsed < ESTIMATE_AFTER || !left.is_finite() || left <= 0.0 => String::new(),
+        ..90.0 => format!(", about {:.0} s left", left.ceil()),
+        90.0..5_400.0 => format!(", about {:.0} min left", left / 60.0),
+        _ => format!(", about {:.1} h left", left / 3_600.0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_left_follows_from_the_share_that_is_done() {
+        let left = |share, elapsed| time_left(share, Duration::from_secs(elapsed));
+        assert_eq!([left(0.25, 10), left(0.25, 60)], [", about 30 s left", ", about 3 min left"]);
+        assert_eq!([left(0.0, 10), left(0.5, 1), left(1.0, 10)], ["", "", ""]);
     }
 }

@@ -219,10 +219,7 @@ fn run_one(
     let (mut files, mut capsules) = (Vec::new(), Vec::new());
     if !args.no_report {
         let out = args.out.join(&scenario.name);
-        let configuration = account.as_ref().map(Account::rows).unwrap_or_default();
-        let saved = report::save(&summary, &configuration, &out).map_err(|error| {
-            format!("the report could not be written to {}: {error}", out.display())
-        });
+        let saved = save(configured, &summary, &out);
         let kept = capsules::write(configured, &summary.root().outcome, program, &out);
         [files, capsules] = [saved, kept].map(|written| {
             written.unwrap_or_else(|error| {
@@ -327,4 +324,18 @@ fn same_name(scenarios: &[Configured]) -> Option<&str> {
     let mut names: Vec<&str> = scenarios.iter().map(|it| it.spec.root().name.as_str()).collect();
     names.order();
     names.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
+}
+
+/// Writes the report, and returns its files.
+fn save(
+    configured: &Configured,
+    summary: &Summary<'_>,
+    out: &Path,
+) -> Result<Vec<PathBuf>, String> {
+    let configuration = configured.account.as_ref().map(Account::rows).unwrap_or_default();
+    let mut files = report::save(summary, &configuration, out).map_err(|error| {
+        format!("the report could not be written to {}: {error}", out.display())
+    })?;
+    files.extend(capsules::write_rerun(configured, summary, out)?);
+    Ok(files)
 }

@@ -1,5 +1,7 @@
 //! `sim swarm`: random scenarios until one breaks an invariant.
 
+mod words;
+
 use std::io::Write;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -8,15 +10,14 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde::Serialize;
-use uwasa_sim_base::{counted, folder, grouped, nanos_text};
-use uwasa_sim_engine::check::Excuse;
+use uwasa_sim_base::{folder, grouped, nanos_text};
 use uwasa_sim_engine::run::memory::Footprint;
-use uwasa_sim_report::invariants::off_lines;
 use uwasa_sim_report::junit::{Suite, Verdict};
 use uwasa_sim_scenario::{Nanos, parse_duration};
 
 use super::capsules::file_name;
 use super::ci::JunitFlag;
+use super::progress::time_left;
 use super::{Console, Exit, Sets, interrupt, load_one, shrink};
 use crate::program::Program;
 use crate::search::capsule::Capsule;
@@ -93,6 +94,9 @@ pub(super) struct SwarmArgs {
     #[cfg(feature = "mutants")]
     #[arg(long, value_name = "NAME", conflicts_with = "scenario")]
     mutant: Option<String>,
+    /// Also print the verdicts of each invariant, when its checker was off, and what the scenarios contained
+    #[arg(long, short, conflicts_with = "json")]
+    verbose: bool,
     /// Do not shrink capsules
     #[arg(long)]
     no_shrink: bool,
@@ -224,9 +228,10 @@ fn search(
         console.error(format!("interrupted: {scenarios}{of} scenarios are finished"));
     }
     if !args.json {
-        for line in words(&outcome.tally, &excuses, started.elapsed()) {
-            console.line(line);
-        }
+        let rate = (started.elapsed(), per_minute(&outcome.tally, started.elapsed()));
+        words::summary(&outcome, &excuses, rate, args.verbose)
+            .into_iter()
+            .for_each(|it| console.line(it));
         console.flush();
     }
     let mut exit = if outcome.broken.is_empty() { Exit::Met } else { Exit::Missed };
@@ -282,7 +287,8 @@ fn keep(
     let file = args.out.join(format!("{name}.capsule.toml"));
     shrink::write(&file, &capsule)?;
     let known = before.iter().any(|it| it.failure.invariant == failure.invariant);
-    if !args.json {
+    let is_shown = !args.json && (!known || args.verbose);
+    if is_shown {
         console.line("");
         console
             .line(format!("FAIL  seed {seed} violates `{}` at {}", failure.invariant, capsule.at));
@@ -298,7 +304,7 @@ fn keep(
         small = Some(path);
     }
     let replay = Capsule::replay_command(small.as_deref().unwrap_or(&file));
-    if !args.json {
+    if is_shown {
         console.line(format!("      replay:  {replay}"));
         console.flush();
     }
@@ -349,15 +355,21 @@ impl Told {
             return;
         }
         self.last = now;
-        let of = match limit {
-            Limit::Count(count) => format!(" of {}", grouped(count)),
-            Limit::Until(_) => String::new(),
+        let elapsed = now.duration_since(self.started);
+        let (of, share) = match limit {
+            Limit::Count(count) => {
+                (format!(" of {}", grouped(count)), outcome.tally.scenarios as f64 / count as f64)
+            }
+            Limit::Until(end) => {
+                (String::new(), elapsed.div_duration_f64(end.duration_since(self.started)))
+            }
         };
         let text = format!(
-            "{}{of} scenarios, {} per minute, {} failed",
+            "{}{of} scenarios, {} per minute, {} failed{}",
             grouped(outcome.tally.scenarios),
-            grouped(per_minute(&outcome.tally, now.duration_since(self.started))),
-            outcome.broken.len()
+            grouped(per_minute(&outcome.tally, elapsed)),
+            outcome.broken.len(),
+            time_left(share, elapsed)
         );
         let (before, after) = if terminal { ("\r\x1b[2K", "") } else { ("", "\n") };
         let mut out = std::io::stderr().lock();
@@ -370,65 +382,4 @@ impl Told {
             let _closed = write!(std::io::stderr().lock(), "\r\x1b[2K");
         }
     }
-}
-
-/// The printed form of a tally key. The keys themselves are part of the `--json` output and cannot change.
-fn label(key: &str) -> &str {
-    match key {
-        "clients that swap" => "clients that compare-and-set",
-        "clients that read at any server" => "clients with consistent reads",
-        "clients that read old tables" => "clients with stale reads",
-        "fault crash at last" => "fault final crash",
-        "work leave at last" => "work final leave",
-        "work event in agreement" => "work event after convergence",
-        "a live member was declared dead" => "a false positive occurred",
-        "all agreed at the end" => "the cluster converged at the end",
-        "a failed member came back soon" => "a member flapped",
-        "a record was erased" => "a member was reaped",
-        "a name was voted about" => "a name conflict was put to a vote",
-        "an answer came again" => "a response was duplicated",
-        "an answer was relayed" => "a response was relayed",
-        "a datagram came twice" => "a datagram was duplicated",
-        other => other,
-    }
-}
-
-/// The tables of a swarm.
-fn words(tally: &Tally, excuses: &[Excuse], elapsed: Duration) -> Vec<String> {
-    let scenarios = usize::try_from(tally.scenarios).unwrap_or(usize::MAX);
-    let mut lines = vec![
-        format!(
-            "{} in {:.1} s, {} per minute",
-            counted(scenarios, "scenario"),
-            elapsed.as_secs_f64(),
-            grouped(per_minute(tally, elapsed))
-        ),
-        String::new(),
-        format!(
-            "  {:<28} {:>8} {:>8} {:>8} {:>12}",
-            "invariant", "pass", "fail", "unknown", "exercised"
-        ),
-    ];
-    for (name, verdicts) in &tally.invariants {
-        lines.push(format!(
-            "  {name:<28} {:>8} {:>8} {:>8} {:>12}",
-            grouped(verdicts.pass),
-            grouped(verdicts.fail),
-            grouped(verdicts.unknown),
-            grouped(verdicts.exercised)
-        ));
-    }
-    lines.extend((!excuses.is_empty()).then(String::new));
-    lines.extend(off_lines(excuses).iter().map(|it| format!("  {it}")));
-    for (title, rows) in
-        [("features generated", &tally.labels), ("events observed", &tally.sometimes)]
-    {
-        lines.push(String::new());
-        lines.push(format!("  {title:<36} scenarios"));
-        for (what, count) in rows {
-            let never = if *count == 0 { "  never" } else { "" };
-            lines.push(format!("  {:<36} {:>9}{never}", label(what), grouped(*count)));
-        }
-    }
-    lines
 }

@@ -19,6 +19,9 @@ use uwasa_sim_scenario::{in_zone, parse_duration};
 
 use super::{Console, Exit, Sets, load_one};
 use crate::program::Program;
+use uwasa_sim_report::RERUN;
+
+const RERUN_RECORDS: usize = 10 * history::LIMIT;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -107,9 +110,10 @@ pub(super) fn why(args: &WhyArgs, program: &Program, console: &mut Console) -> E
             );
             return Exit::Input;
         }
-        report_of(args).map_err(|error| console.error(error)).ok().and_then(|it| read(&it, console))
+        let folder = report_of(args).map_err(|error| console.error(error)).ok();
+        folder.and_then(|it| recall(&it, args, program, console))
     } else {
-        record(args, program, console)
+        record(&args.source, args.seed, args, program, console).map(|(recorded, _)| recorded)
     };
     let Some((document, servers)) = document else { return Exit::Input };
     let at = args.at.map(|nanos| nanos / 1_000);
@@ -259,17 +263,69 @@ fn read(folder: &Path, console: &mut Console) -> Option<Recorded> {
         .ok()
 }
 
-/// Runs one seed of a scenario and records it.
-fn record(args: &WhyArgs, program: &Program, console: &mut Console) -> Option<Recorded> {
-    let spec = load_one(&args.source, &args.sets, program, console)?.spec;
+/// The history in a report folder, or that of another run of its seed if it may lack the answer.
+fn recall(
+    folder: &Path,
+    args: &WhyArgs,
+    program: &Program,
+    console: &mut Console,
+) -> Option<Recorded> {
+    let report = if args.source.is_dir() { Some(&*args.source) } else { args.source.parent() };
+    let Some(scenario) = report.map(|it| it.join(RERUN)).filter(|it| it.exists()) else {
+        return read(folder, console);
+    };
+    let has_history = !folder.is_dir() || folder.join(FILE).exists();
+    let stored = if has_history { Some(read(folder, console)?) } else { None };
+    let is_answerable = |(document, servers): &Recorded| {
+        let mut names = [&args.observer, &args.subject].into_iter().flatten();
+        let is_complete =
+            document.omitted.is_empty() && servers.iter().all(|it| it.omitted.is_empty());
+        is_complete || names.any(|name| number(name, document).is_none())
+    };
+    if stored.as_ref().is_some_and(is_answerable) {
+        return stored;
+    }
+    console.error("the report's history may lack the answer: running its seed again");
+    let seed = stored.as_ref().map(|(document, _)| document.seed);
+    let (mut again, has_keys) = record(&scenario, seed, args, program, console)?;
+    let Some(stored) = stored else {
+        again.0.scenario = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        return Some(again);
+    };
+    // Stand-ins for gossip keys change the hash and nothing else.
+    if again.0.trace_hash != stored.0.trace_hash && !has_keys {
+        console.error("that run differs from the report's, which another version has written: answering from its history");
+        return Some(stored);
+    }
+    again.0.scenario = stored.0.scenario;
+    Some(again)
+}
+
+/// Runs one seed of a scenario and records what the question is about. Also returns whether gossip is encrypted.
+fn record(
+    file: &Path,
+    seed: Option<u64>,
+    args: &WhyArgs,
+    program: &Program,
+    console: &mut Console,
+) -> Option<(Recorded, bool)> {
+    let spec = load_one(file, &args.sets, program, console)?.spec;
     let names = spec.datacenters.iter().filter(|_| spec.wan.is_some()).map(|it| it.name.clone());
-    let index =
-        datacenter(args, &names.collect::<Vec<_>>()).map_err(|it| console.error(it)).ok()?;
-    let seed = args.seed.or_else(|| spec.root().seeds.first().copied()).unwrap_or(1);
+    let index = datacenter(args, &names.collect::<Vec<_>>())
+        .map_err(|it| console.error(it))
+        .ok()?
+        .unwrap_or(0);
+    let seed = seed.or_else(|| spec.root().seeds.first().copied()).unwrap_or(1);
+    let mut members = (0..).zip(spec.datacenters[index].members());
+    let about =
+        members.find(|(_, it)| Some(&it.name) == args.subject.as_ref()).map(|(member, _)| member);
+    // A question about servers needs the records of all members.
+    let limit = if about.is_none() && file != args.source { RERUN_RECORDS } else { args.history };
     let options =
-        Options { plugin: program.plugin, history: Some(args.history), ..Options::default() };
-    let recorded = run(&spec, seed, &options).datacenters.swap_remove(index.unwrap_or(0));
-    Some((recorded.history?, recorded.writes.and_then(|it| it.history)))
+        Options { plugin: program.plugin, history: Some(limit), about, ..Options::unchecked() };
+    let recorded = run(&spec, seed, &options).datacenters.swap_remove(index);
+    let has_keys = spec.pools().any(|it| it.config.keyring.is_enabled());
+    Some(((recorded.history?, recorded.writes.and_then(|it| it.history)), has_keys))
 }
 
 /// The position of `--datacenter` in `names`; `None`: there are no `[[datacenter]]` blocks.

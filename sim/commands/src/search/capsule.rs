@@ -195,6 +195,13 @@ fn with_later_rules(scenario: &str, is_today: bool) -> String {
         config.entry("legacy_rules").or_insert((!is_today).into());
     };
     set(&mut document.0);
+    let is_gossip = ["servers", "datacenter"].iter().all(|key| !document.0.contains_key(*key));
+    if let Some(config) = document.0.get_mut("config").and_then(Value::as_table_mut) {
+        config.extend(
+            (is_gossip && !config.contains_key("legacy_joins"))
+                .then(|| ("legacy_joins".into(), (!is_today).into())),
+        );
+    }
     if document.0.contains_key("datacenter") {
         document.0.entry("wan").or_insert_with(|| Table::new().into()).as_table_mut().map(set);
     }

@@ -11,7 +11,9 @@ use super::Finding;
 
 pub const UNCHECKED: &str = "`unchecked` in the scenario";
 pub const WRONG_CLOCK: &str = "a clock fault on a server";
-pub(super) const TOO_LARGE: &str = "more than 1,000 nodes";
+pub(super) const FORGOTTEN: &str = "members that have forgotten each other";
+/// Why a run does not pass although nothing was violated.
+pub(super) const SPLIT: &str = "the cluster is still split at the end, although the network is not";
 
 /// Virtual time by invariant, summed over gossip pools and runs.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +22,8 @@ pub struct Excuses {
     applied: BTreeMap<&'static str, u128>,
     /// By invariant and reason.
     off: BTreeMap<(&'static str, &'static str), u128>,
+    /// The invariants that some run has left undecided, with the reason.
+    pub undecided: BTreeMap<&'static str, &'static str>,
 }
 
 /// One reason for which one checker was off.
@@ -35,6 +39,7 @@ impl Excuses {
     /// Adds a checker at the end of a run of this length.
     pub fn record(&mut self, name: &'static str, finding: &Finding, length: Nanos) {
         *self.applied.entry(name).or_default() += u128::from(length);
+        self.undecided.extend(finding.undecided.map(|reason| (name, reason)));
         for &(reason, time) in &finding.excused {
             *self.off.entry((name, reason)).or_default() += u128::from(time.min(length));
         }
@@ -48,6 +53,7 @@ impl Excuses {
     }
 
     pub fn add(&mut self, other: &Self) {
+        self.undecided.extend(&other.undecided);
         other.applied.iter().for_each(|(key, time)| *self.applied.entry(key).or_default() += time);
         other.off.iter().for_each(|(key, time)| *self.off.entry(*key).or_default() += time);
     }

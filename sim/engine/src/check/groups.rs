@@ -5,7 +5,7 @@
 use uwasa_core::config::StateRules;
 use uwasa_core::pool::{NodeId, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
-use uwasa_core::trace::MemberStatus;
+use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::phase::{Phase, Process};
@@ -33,35 +33,29 @@ impl Groups {
         let mut firm: Vec<u32> = (0..).take(world.scenario.nodes.len()).collect();
         let mut remembered = Vec::new();
         let calls = !world.scenario.config.reconnect_interval.is_zero();
-        let live = || phase.members().filter(|&one| phase.is_live(one));
-        let mut apart = live().count();
-        for one in live() {
-            let Some(node) = world.nodes[one as usize].as_ref() else { continue };
-            if apart <= 1 {
-                // All live nodes are in one group already.
-                break;
-            }
-            for other in live().filter(|&other| other != one) {
-                let Some(view) = node.member(NodeId(other), world.pool) else { continue };
-                let knows = match view.status {
-                    MemberStatus::Alive | MemberStatus::Leaving => true,
-                    MemberStatus::Failed => calls,
-                    MemberStatus::Left => false,
-                };
-                // A record with a former address, or with that of a duplicate, does not reach the node.
-                if !knows || view.profile.socket_addr() != world.fabric.topology.advertise(other) {
-                    continue;
-                }
-                // A snapshot stores no versions.
-                if view.profile.vsn == Vsn::default() {
-                    remembered.push((one, other));
-                } else if unite(&mut firm, one, other) {
-                    apart -= 1;
+        let sides = phase.sides().map_or(&[][..], |it| &it.all);
+        let mut apart = Vec::from_iter(sides.iter().map(|it| it.len));
+        for &observer in &phase.sample.hosts {
+            // A side whose members are in one group already needs no more links.
+            let Some(side) = phase.side_index(observer).filter(|it| apart[*it] > 1) else {
+                continue;
+            };
+            for peer in
+                phase.members().filter(|&it| it != observer && phase.side_index(it) == Some(side))
+            {
+                let back = (!phase.sample.contains(peer)).then_some((peer, observer));
+                for (one, other) in back.into_iter().chain([(observer, peer)]) {
+                    match knows(one, other, calls, world) {
+                        // A snapshot stores no versions.
+                        Some(vsn) if vsn == Vsn::default() => remembered.push((one, other)),
+                        Some(_) => apart[side] -= u32::from(unite(&mut firm, one, other)),
+                        None => {}
+                    }
                 }
             }
         }
         for &(one, other) in joined {
-            if phase.is_live(one) && phase.is_live(other) {
+            if phase.common_side(one, other).is_some() {
                 unite(&mut firm, one, other);
             }
         }
@@ -73,8 +67,15 @@ impl Groups {
         self.roots[one as usize] == self.roots[other as usize]
     }
 
+    pub(super) fn of(&self, host: NodeIndex) -> u32 {
+        self.roots[host as usize]
+    }
+
     /// Drops the links that this host must no longer follow. Either side may find other peers long after the last disturbance.
     pub(super) fn review(&mut self, moment: Moment, processes: &[Process], world: WorldView<'_>) {
+        if self.remembered.is_empty() {
+            return;
+        }
         let is_restored = |host: NodeIndex| {
             moment.at - processes[host as usize].started_at
                 > RESTORING + duration_nanos(world.scenario.config.tcp_timeout)
@@ -87,6 +88,58 @@ impl Groups {
             self.roots = roots(&self.firm, &self.remembered);
         }
     }
+}
+
+/// The versions in the record by which `one` can reach `other`. `calls`: it reconnects to failed members.
+fn knows(one: NodeIndex, other: NodeIndex, calls: bool, world: WorldView<'_>) -> Option<Vsn> {
+    let view = world.nodes[one as usize].as_ref()?.member(NodeId(other), world.pool)?;
+    let is_kept = match view.status {
+        MemberStatus::Alive | MemberStatus::Leaving => true,
+        MemberStatus::Failed => calls,
+        MemberStatus::Left => false,
+    };
+    // A record with a former address, or with that of a duplicate, does not reach the node.
+    (is_kept && view.profile.socket_addr() == world.fabric.topology.advertise(other))
+        .then_some(view.profile.vsn)
+}
+
+/// The share of the live members that are not in the largest group of their side. `group` gives each one's.
+pub(super) fn strays(phase: &Phase, group: &dyn Fn(NodeIndex) -> Option<u32>) -> f64 {
+    let mut sizes = vec![0_u32; phase.members().len()];
+    let mut largest = vec![0; phase.sides().map_or(0, |it| it.all.len())];
+    for host in phase.members() {
+        let Some((side, group)) = phase.side_index(host).zip(group(host)) else { continue };
+        sizes[group as usize] += 1;
+        largest[side] = sizes[group as usize].max(largest[side]);
+    }
+    let live = phase.members().filter(|it| phase.is_live(*it)).count().max(1);
+    f64::from(sizes.iter().sum::<u32>() - largest.iter().sum::<u32>()) / live as f64
+}
+
+/// Whether some side consists of groups that list nobody of each other as alive. Hosts that started after `old` do not count.
+pub(super) fn is_split(phase: &Phase, old: Nanos, world: WorldView<'_>) -> bool {
+    let sees = |one: NodeIndex, other: NodeIndex| {
+        let state =
+            world.nodes[one as usize].as_ref().and_then(|it| it.member_state(NodeId(other)));
+        state.is_some_and(|it| it <= MemberState::Suspect)
+    };
+    let mut forest: Vec<u32> = phase.members().collect();
+    let mut apart =
+        Vec::from_iter(phase.sides().iter().flat_map(|it| &it.all).map(|it| (it.len, false)));
+    for &observer in &phase.sample.hosts {
+        let Some(side) = phase.side_index(observer).filter(|it| apart[*it].0 > 1) else { continue };
+        apart[side].1 = true;
+        for peer in phase.members().filter(|it| phase.side_index(*it) == Some(side)) {
+            if sees(observer, peer) || sees(peer, observer) {
+                apart[side].0 -= u32::from(unite(&mut forest, observer, peer));
+            }
+        }
+    }
+    let counts = |host| {
+        phase.process(host).started_at <= old
+            && phase.side_index(host).is_some_and(|it| apart[it].1)
+    };
+    strays(phase, &|host| counts(host).then(|| root(&forest, host))) > 0.0
 }
 
 /// Whether `one` cannot tell `other` from a node of another cluster with a reused name and address: docs/protocol.md, "Same cluster".

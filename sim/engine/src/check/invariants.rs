@@ -12,6 +12,7 @@ mod dissemination;
 mod drained;
 mod edges;
 mod incarnation;
+mod isolation;
 mod lamport;
 mod leave;
 mod profile;
@@ -20,11 +21,11 @@ mod resurrection;
 mod self_view;
 mod tombstone;
 
-use uwasa_sim_scenario::Scenario;
+use uwasa_sim_scenario::Datacenter;
 
 use super::GossipChecker;
 
-pub(super) fn checker(name: &str, scenario: &Scenario) -> Box<dyn GossipChecker> {
+pub(super) fn checker(name: &str, scenario: &Datacenter) -> Box<dyn GossipChecker> {
     match name {
         "incarnation" => Box::<incarnation::Checker>::default(),
         "edges" => Box::<edges::Checker>::default(),
@@ -40,6 +41,7 @@ pub(super) fn checker(name: &str, scenario: &Scenario) -> Box<dyn GossipChecker>
         "tombstone" => Box::new(tombstone::Checker::new(scenario)),
         "ack_identity" => Box::new(ack_identity::Checker::new(scenario)),
         "clusters_apart" => Box::new(clusters_apart::Checker::new(scenario)),
+        "isolation" => Box::<isolation::Checker>::default(),
         "convergence" => Box::<convergence::Checker>::default(),
         "detection" => Box::<detection::Checker>::default(),
         "dissemination" => Box::<dissemination::Checker>::default(),

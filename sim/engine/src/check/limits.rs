@@ -11,7 +11,7 @@
 //!   one, and another for who asked some node that had missed it too;
 //! - who takes all others for failed calls one of them within R.
 //!
-//! Under loss, gossip is not relied on at all: `network.rs` gives the number of periods that push/pull needs alone.
+//! Under loss, and on one side of a partition, gossip is not relied on at all: `network.rs` gives the number of periods that push/pull needs alone.
 
 use uwasa_core::math::{push_pull_interval, retransmit_limit, suspicion_timeout};
 use uwasa_sim_scenario::{Nanos, Scenario};
@@ -34,7 +34,8 @@ pub struct Limits {
     push_pull_first: Nanos,
     push_pull: Nanos,
     reconnect: Nanos,
-    is_lossy: bool,
+    /// Gossip and the choice of members to reconnect to are not relied on.
+    pub(super) is_lossy: bool,
     /// The longest time from writing a state to merging it.
     pub(super) exchange: Nanos,
     /// Until push/pull alone has taken news to all members.
@@ -50,6 +51,15 @@ impl Limits {
     /// in.
     #[must_use]
     pub fn of(scenario: &Scenario) -> Option<Self> {
+        Self::on_side(scenario, Quality::of(scenario), None)
+    }
+
+    /// `part` is for a side that lacks some running members: its size, and that of its component.
+    pub(super) fn on_side(
+        scenario: &Scenario,
+        quality: Quality,
+        part: Option<(u32, u32)>,
+    ) -> Option<Self> {
         let config = &scenario.config;
         let nanos = |duration: std::time::Duration| Nanos::try_from(duration.as_nanos()).ok();
         let (probe, gossip) = (nanos(config.probe_interval)?, nanos(config.gossip_interval)?);
@@ -62,21 +72,26 @@ impl Limits {
         let shortest = suspicion_timeout(config.suspicion_mult, members, probe);
         let limit = u64::from(retransmit_limit(config.retransmit_mult, members));
         let doublings = u64::from(usize::BITS - members.leading_zeros());
-        let (quality, timeout) = (Quality::of(scenario), nanos(config.tcp_timeout)?);
+        let timeout = nanos(config.tcp_timeout)?;
+        // Fewer members probe, and partners in push/pull may be of no use.
+        let (probe_rounds, useful) = part.map_or((ROUNDS_MAX, 1.0), |(side, component)| {
+            let useful = f64::from(side.max(2) - 1) / f64::from(component.max(2) - 1);
+            ((ROUNDS_MAX * members as u64).div_ceil(side.into()), useful)
+        });
         let (push_pull, reconnect) =
             (push_pull_interval(base, members), nanos(config.reconnect_interval)?);
         // One more round for the random start of the schedule.
-        let rounds = quality.push_pull_rounds(members) + 1;
+        let rounds = quality.push_pull_rounds(members, useful) + 1;
         Some(Self {
             probe,
-            rounds: ROUNDS_MAX.min((members as u64 * 2).saturating_sub(1).max(1)),
+            rounds: probe_rounds.min((members as u64 * 2).saturating_sub(1).max(1)),
             health: u64::from(config.awareness_max_multiplier).max(1),
             suspicion: shortest.saturating_mul(config.suspicion_max_timeout_mult.into()),
             spread: gossip.saturating_mul(limit + doublings + 2),
             push_pull_first: base,
             push_pull,
             reconnect,
-            is_lossy: quality.is_lossy(),
+            is_lossy: quality.is_lossy() || part.is_some(),
             exchange: timeout.saturating_mul(2),
             repair: push_pull.saturating_add(timeout).saturating_mul(rounds),
             reunion: reconnect.saturating_mul(quality.reconnect_rounds(members)),

@@ -10,6 +10,7 @@
 )]
 
 pub mod excuses;
+mod exemptions;
 mod groups;
 pub mod holders;
 mod invariants;
@@ -20,12 +21,15 @@ mod pairs;
 pub mod phase;
 mod places;
 mod rare;
+mod sample;
+mod sides;
 mod tampering;
 #[cfg(test)]
 mod testing;
 mod verdict;
 mod views;
 
+use uwasa_core::rng::Rng;
 use uwasa_core::trace::Trace;
 use uwasa_sim_scenario::invariants::{Definition, INVARIANTS, Scope};
 use uwasa_sim_scenario::{Datacenter, Nanos};
@@ -34,11 +38,9 @@ use crate::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
 pub use excuses::{Excuse, Excuses};
 use phase::Phase;
 pub use rare::RareStates;
+pub use sample::{PAIRS_NODES_MAX, sample_len};
 use tampering::Topic;
 pub use verdict::{Invariant, Standing, Violation};
-
-/// Nodes above which invariants that keep something per pair of nodes are not checked.
-pub const PAIRS_NODES_MAX: usize = 1_000;
 
 /// What a checker has found so far.
 #[derive(Clone, Debug, Default)]
@@ -51,6 +53,8 @@ pub struct Finding {
     pub first: Option<Violation>,
     /// For how long the checker was off, by reason.
     excused: Vec<(&'static str, Nanos)>,
+    /// Why it does not pass, however often it was exercised.
+    undecided: Option<&'static str>,
 }
 
 impl Finding {
@@ -76,9 +80,20 @@ impl Finding {
         }
     }
 
+    /// The checker was off for a share of the hosts.
+    #[expect(clippy::cast_possible_truncation, reason = "a share of a time")]
+    fn excuse_share(&mut self, reason: &'static str, time: Nanos, share: f64) {
+        self.excuse(reason, (time as f64 * share) as Nanos);
+    }
+
+    const fn leave_undecided(&mut self, reason: &'static str) {
+        self.undecided = Some(reason);
+    }
+
     pub(crate) fn standing(&self) -> Standing {
         match (self.violations, self.exercised) {
             (0, 0) => Standing::Unknown,
+            (0, _) if self.undecided.is_some() => Standing::Unknown,
             (0, _) => Standing::Pass,
             _ => Standing::Fail,
         }
@@ -209,6 +224,11 @@ trait GossipChecker: Send {
     /// The kinds of facts that it observes.
     fn kinds(&self) -> &'static [Kind];
 
+    /// Whether it needs only the facts of the sample's observers.
+    fn is_sampled(&self) -> bool {
+        false
+    }
+
     /// Observes a fact.
     fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding);
 
@@ -242,6 +262,7 @@ pub fn names() -> Vec<&'static str> {
 pub fn names_for(datacenter: &Datacenter) -> Vec<&'static str> {
     let applies = |scope| match scope {
         Scope::Gossip | Scope::Pairs => true,
+        Scope::Cuts => datacenter.has_cuts(),
         Scope::Strangers => datacenter.has_strangers(),
         Scope::Cluster => datacenter.is_wan || datacenter.servers().is_some(),
         Scope::Api => datacenter.servers().is_some_and(|it| !it.api.is_empty()),
@@ -285,8 +306,8 @@ pub fn activate<C: ?Sized>(
 pub struct Invariants {
     gossip: Vec<Active<dyn GossipChecker>>,
     servers: Option<Box<dyn ServerCheckers>>,
-    /// For each kind of fact, the positions of its checkers in `gossip`.
-    by_kind: [Vec<usize>; KINDS],
+    /// For hosts outside the sample and in it, and for each kind of fact: the positions of its checkers in `gossip`.
+    by_kind: [[Vec<usize>; KINDS]; 2],
     phase: Phase,
     /// The invariants that apply and have no checker, with the reason.
     off: Vec<(&'static str, &'static str)>,
@@ -299,9 +320,14 @@ impl std::fmt::Debug for Invariants {
 }
 
 impl Invariants {
-    /// All that apply and that the scenario does not exclude.
-    pub(crate) fn of(datacenter: &Datacenter, servers: Option<Box<dyn ServerCheckers>>) -> Self {
-        Self::only(datacenter, servers, &|name| datacenter.checks(name))
+    /// All that apply and that the scenario does not exclude. The observers of a large world are drawn from `rng`.
+    pub(crate) fn of(
+        datacenter: &Datacenter,
+        servers: Option<Box<dyn ServerCheckers>>,
+        rng: &mut Rng,
+    ) -> Self {
+        let phase = Phase::sampled(datacenter, rng);
+        Self { phase, ..Self::only(datacenter, servers, &|name| datacenter.checks(name)) }
     }
 
     #[doc(hidden)]
@@ -312,25 +338,24 @@ impl Invariants {
     ) -> Self {
         let gossip = activate(wanted, |name, scope| {
             let applies = match scope {
-                Scope::Gossip => true,
-                Scope::Pairs => datacenter.nodes.len() <= PAIRS_NODES_MAX,
+                Scope::Gossip | Scope::Pairs => true,
+                Scope::Cuts => datacenter.has_cuts(),
                 Scope::Strangers => datacenter.has_strangers(),
                 _ => false,
             };
             applies.then(|| invariants::checker(name, datacenter))
         });
-        let mut by_kind: [Vec<usize>; KINDS] = Default::default();
+        let mut by_kind: [[Vec<usize>; KINDS]; 2] = Default::default();
         for (index, it) in gossip.iter().enumerate() {
-            it.checker.kinds().iter().for_each(|kind| by_kind[*kind as usize].push(index));
+            for hosts in &mut by_kind[usize::from(it.checker.is_sampled())..] {
+                it.checker.kinds().iter().for_each(|kind| hosts[*kind as usize].push(index));
+            }
         }
         let names = names_for(datacenter);
         let off = INVARIANTS.iter().filter(|it| names.contains(&it.name)).filter_map(|it| {
-            let is_gossip = matches!(it.scope, Scope::Gossip | Scope::Pairs);
-            if !wanted(it.name) {
-                return (is_gossip || !datacenter.is_wan).then_some((it.name, excuses::UNCHECKED));
-            }
-            let is_missing = is_gossip && gossip.iter().all(|active| active.name != it.name);
-            is_missing.then_some((it.name, excuses::TOO_LARGE))
+            let is_gossip = matches!(it.scope, Scope::Gossip | Scope::Pairs | Scope::Cuts);
+            (!wanted(it.name) && (is_gossip || !datacenter.is_wan))
+                .then_some((it.name, excuses::UNCHECKED))
         });
         Self { off: off.collect(), gossip, servers, by_kind, phase: Phase::new(datacenter) }
     }
@@ -343,7 +368,9 @@ impl Invariants {
         if let Some(servers) = &mut self.servers {
             servers.observe(moment, fact, stage);
         }
-        for &index in &self.by_kind[kind as usize] {
+        for &index in
+            &self.by_kind[usize::from(self.phase.sample.contains(moment.node))][kind as usize]
+        {
             let Active { checker, finding, .. } = &mut self.gossip[index];
             checker.observe(moment, fact, stage, finding);
         }
@@ -368,6 +395,7 @@ impl Invariants {
 
     /// The same, and for how long the checkers were off.
     pub(crate) fn account(&mut self, at: Nanos, world: WorldView<'_>) -> (Vec<Invariant>, Excuses) {
+        self.phase.survey(at, world);
         let stage = Stage { scene: world, phase: &self.phase };
         let judge = |it: &mut Active<dyn GossipChecker>| {
             let mut finding = it.finding.clone();

@@ -1,19 +1,20 @@
-//! How reliable a scenario's network is between faults, and how many attempts the protocol may need on it.
+//! How reliable a scenario's network is, and how many attempts the protocol may need on it.
 
 use uwasa_core::time::duration_nanos;
-use uwasa_sim_scenario::{Latency, Link, Nanos, Scenario};
+use uwasa_sim_scenario::{Degradation, Latency, Link, Nanos, Scenario};
 
 use crate::net::{CONNECT_RTO, DATA_RTO};
 
 /// The accepted chance that a correct protocol misses one deadline. A run with 1,000 deadlines stays below 10^-6.
 const RISK: f64 = 1e-9;
-const LOSS_PPM_MAX: u32 = 200_000;
+const LOSS_PPM_MAX: u32 = 500_000;
 const FAILURE_MAX: f64 = 0.5;
 
-/// The worst of all links.
+/// The worst of some links.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Quality {
     loss_ppm: u32,
+    delay: Nanos,
     /// Every ack that is not lost arrives within the probe timeout.
     pub(super) is_punctual: bool,
     /// An upper bound of the chance that a push/pull takes longer than `tcp_timeout`.
@@ -21,10 +22,44 @@ pub(super) struct Quality {
 }
 
 impl Quality {
+    /// Of the scenario's usable links, between faults.
     pub(super) fn of(scenario: &Scenario) -> Self {
-        let (links, config) = (&scenario.network.links, &scenario.config);
-        let loss_ppm = links.iter().map(|it| it.loss_ppm).max().unwrap_or(0);
-        let delay = links.iter().map(slowest).max().unwrap_or(0);
+        let all = scenario.network.links.iter().map(|it| Self::of_link(it, scenario));
+        let worst = all.filter(|it| it.is_usable());
+        let (loss_ppm, delay) =
+            worst.fold((0, 0), |(l, d), it| (it.loss_ppm.max(l), it.delay.max(d)));
+        Self::new(loss_ppm, delay, scenario)
+    }
+
+    pub(super) fn of_link(link: &Link, scenario: &Scenario) -> Self {
+        let queue = if scenario.network.bandwidth > 0 { queue_max(scenario) } else { 0 };
+        Self::new(link.loss_ppm, slowest(link).saturating_add(queue), scenario)
+    }
+
+    /// With a degradation on top; `None`: the links that it covers are not usable.
+    pub(super) fn degraded(self, by: &Degradation, scenario: &Scenario) -> Option<Self> {
+        let config = &scenario.config;
+        let damaged = by.corrupt_ppm.unwrap_or(0) + by.truncate_ppm.unwrap_or(0);
+        // Authentication turns damage into loss.
+        let is_sealed = config.keyring.is_enabled() && config.verify_incoming;
+        if by.mtu.is_some()
+            || by.burst.is_some()
+            || by.replay_ppm > Some(0)
+            || damaged > 0 && !is_sealed
+        {
+            return None;
+        }
+        let added = scenario.network.links.iter().map(|link| {
+            let mut worse = link.clone();
+            by.worsen(&mut worse);
+            slowest(&worse).saturating_sub(slowest(link))
+        });
+        let delay = self.delay.saturating_add(added.max().unwrap_or(0));
+        let loss_ppm = self.loss_ppm.max(by.loss_ppm.unwrap_or(0)) + damaged;
+        Some(Self::new(loss_ppm, delay, scenario)).filter(|it| it.is_usable())
+    }
+
+    fn new(loss_ppm: u32, delay: Nanos, Scenario { config, .. }: &Scenario) -> Self {
         // SYN, SYN-ACK and the two states get a quarter of the timeout each; k losses cost 2^k - 1 retransmission timeouts.
         let spare = (duration_nanos(config.tcp_timeout) / 4).checked_sub(delay);
         let late = |rto: Nanos| {
@@ -33,6 +68,7 @@ impl Quality {
         };
         Self {
             loss_ppm,
+            delay,
             is_punctual: delay.saturating_mul(2) < duration_nanos(config.probe_timeout),
             failure: 2.0 * (late(CONNECT_RTO) + late(DATA_RTO)),
         }
@@ -43,26 +79,36 @@ impl Quality {
         self.loss_ppm > 0 || !self.is_punctual
     }
 
-    /// Why no deadline can be given.
-    pub(super) fn obstacle(self) -> Option<&'static str> {
-        if self.loss_ppm > LOSS_PPM_MAX {
-            return Some("more than 20 % packet loss");
+    /// Whether deadlines can be given.
+    pub(super) fn is_usable(self) -> bool {
+        self.loss_ppm <= LOSS_PPM_MAX && (!self.is_lossy() || self.failure <= FAILURE_MAX)
+    }
+
+    /// The periods in which push/pull alone takes news from one member to all, if this share of the partners is of use.
+    pub(super) fn push_pull_rounds(self, members: usize, useful: f64) -> u64 {
+        let failure = 1.0 - (1.0 - self.failure.min(FAILURE_MAX)) * useful;
+        if failure <= FAILURE_MAX {
+            return rounds(members, failure);
         }
-        (self.is_lossy() && self.failure > FAILURE_MAX)
-            .then_some("links too slow for `tcp_timeout`")
+        // So many periods together fail no more often than one may.
+        rounds(members, FAILURE_MAX).saturating_mul(attempts_for(FAILURE_MAX, failure))
     }
 
-    /// The periods in which push/pull alone takes news from one member to all.
-    pub(super) fn push_pull_rounds(self, members: usize) -> u64 {
-        rounds(members, self.failure.min(FAILURE_MAX))
+    /// The chance that an attempt to reconnect reaches its member. It sends each SYN only once.
+    pub(super) fn reconnect_success(self) -> f64 {
+        let arrives = 1.0 - f64::from(self.loss_ppm) / 1e6;
+        arrives * arrives * (1.0 - self.failure.min(FAILURE_MAX))
     }
 
-    /// The reconnect intervals in which one node reaches a given failed member. It sends each SYN only once.
+    /// The reconnect intervals in which one node reaches a given failed member.
     pub(super) fn reconnect_rounds(self, members: usize) -> u64 {
-        let arrives = 1.0 - f64::from(self.loss_ppm.min(LOSS_PPM_MAX)) / 1e6;
-        let success = arrives * arrives * (1.0 - self.failure.min(FAILURE_MAX));
-        attempts(1.0 - success / members.clamp(1, super::PAIRS_NODES_MAX) as f64)
+        attempts(1.0 - self.reconnect_success() / members.max(1) as f64)
     }
+}
+
+/// The longest wait for its own line with which a host counts as far from its capacity.
+pub(super) fn queue_max(scenario: &Scenario) -> Nanos {
+    duration_nanos(scenario.config.probe_timeout) / 4
 }
 
 /// The informed members double in each round, unless it stalls. A stall is most likely if one member is left and its exchange
@@ -74,8 +120,12 @@ fn rounds(members: usize, failure: f64) -> u64 {
 
 /// So many independent attempts do not all miss, except with [`RISK`].
 fn attempts(miss: f64) -> u64 {
-    std::iter::successors(Some(1.0), |all| Some(all * miss)).take_while(|all| *all > RISK).count()
-        as u64
+    attempts_for(RISK, miss)
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "the cast saturates")]
+fn attempts_for(risk: f64, miss: f64) -> u64 {
+    (libm::ceil(libm::log(risk) / libm::log(miss)) as u64).max(1)
 }
 
 fn slowest(link: &Link) -> Nanos {

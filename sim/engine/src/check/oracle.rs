@@ -2,6 +2,7 @@
 //!
 //! Every number is kept up to date edge by edge, so that reading one never means walking the cluster.
 
+mod accusations;
 mod coordinates;
 mod degraded;
 mod events;
@@ -10,9 +11,11 @@ pub(crate) mod measurements;
 mod queries;
 mod reach;
 mod recovery;
+mod results;
 mod series;
 mod sight;
 mod size;
+mod splits;
 
 pub use coordinates::{Coordinates, Within};
 pub use events::{Events, Sent};
@@ -20,18 +23,21 @@ pub use matrix::{Matrix, NodeSet};
 pub use queries::{Asked, Queries};
 pub use reach::Reach;
 pub use series::{ByteSeries, Curve};
+pub use splits::groups;
 
 use uwasa_core::node::Node;
+use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
-use uwasa_core::trace::{Cause, MemberState, Trace};
-use uwasa_sim_scenario::{ExpectKind, Fault, Nanos, NodeIndex, Scenario};
+use uwasa_core::trace::{Cause, MemberState, MemberStatus, Trace};
+use uwasa_sim_scenario::{Datacenter, ExpectKind, Fault, Nanos, NodeIndex, Scenario, Start};
 
 use crate::fact::WorldView;
 use crate::net::Fabric;
+use accusations::Accusations;
 use degraded::Degraded;
-use measurements::{Aftermath, Departure, FalseFailure};
 use recovery::Recovery;
 use size::Sizes;
+use splits::Splits;
 
 /// Nodes with a wrong address beyond which their sightings are not kept.
 const WRONG_ADDRESSES_WATCHED: usize = 32;
@@ -86,6 +92,11 @@ pub struct Oracle {
     degraded: Degraded,
     recovery: Recovery,
     sizes: Sizes,
+    accusations: Accusations,
+    /// `None` without partitions and cuts.
+    splits: Option<Splits>,
+    /// The members that arrive later, in order.
+    late: Vec<NodeIndex>,
     /// User events.
     pub events: Events,
     /// Queries.
@@ -118,7 +129,10 @@ impl Oracle {
             shut_downs: Vec::new(),
             degraded: Degraded::new(scenario),
             recovery: Recovery::new(scenario),
-            sizes: Sizes::new(scenario.duration),
+            sizes: Sizes::new(scenario.duration, count),
+            accusations: Accusations::new(count),
+            splits: None,
+            late: Vec::new(),
             events: Events::default(),
             queries: Queries::default(),
             coordinates: Coordinates::new(scenario, rng),
@@ -127,6 +141,17 @@ impl Oracle {
         };
         this.watch_subjects(scenario);
         this
+    }
+
+    pub(crate) fn of(datacenter: &Datacenter, rng: &mut Rng) -> Self {
+        let late = Vec::from_iter(datacenter.arrivals.keys().copied());
+        let boots = match datacenter.start {
+            Start::Cold { .. } => datacenter.members().len() - late.len(),
+            Start::Warm => 0,
+        };
+        let this = Self::new(datacenter, boots, rng);
+        let splits = datacenter.has_cuts().then(|| Splits::new(datacenter, &this.matrix));
+        Self { splits, late, ..this }
     }
 
     fn watch_subjects(&mut self, scenario: &Scenario) {
@@ -201,6 +226,14 @@ impl Oracle {
     /// The warm start: all nodes are live and see each other.
     pub fn start_warm(&mut self) {
         self.matrix.fill();
+        let members = (0..).take(self.away.len());
+        for &node in &self.late {
+            self.matrix.set_live(node, false);
+            self.matrix.clear_row(node);
+            members.clone().for_each(|observer| _ = self.matrix.set(observer, node, false));
+        }
+        members.for_each(|node| self.sizes.on_life(node, &self.matrix));
+        self.splits.iter_mut().for_each(|it| it.recount(&self.matrix));
         self.bytes.set_live(0, self.matrix.live_count());
         self.changed = true;
         self.settle(0);
@@ -212,7 +245,7 @@ impl Oracle {
         if !self.is_member(node) {
             return;
         }
-        if life == 1 {
+        if life == 1 && self.late.binary_search(&node).is_err() {
             self.boots_left = self.boots_left.saturating_sub(1);
         }
         self.away[node as usize] = None;
@@ -238,6 +271,19 @@ impl Oracle {
         });
     }
 
+    /// The nodes that hold a leaving member as failed must learn of its leave too.
+    pub(crate) fn await_leave(&mut self, index: usize, nodes: &[Option<Node>]) {
+        let Gone { node, noticed, state: MemberState::Left, .. } = &mut self.gone[index] else {
+            return;
+        };
+        for (observer, it) in (0..).zip(nodes).take(self.away.len()) {
+            let status = it.as_ref().and_then(|it| it.member_status(NodeId(*node)));
+            if status == Some(MemberStatus::Failed) && self.matrix.live().contains(observer) {
+                noticed.widen(observer);
+            }
+        }
+    }
+
     /// A process is replaced at once, which no node needs to detect.
     pub fn replaced(&mut self, now: Nanos, node: NodeIndex) {
         if self.is_member(node) {
@@ -248,8 +294,13 @@ impl Oracle {
     fn set_live(&mut self, now: Nanos, node: NodeIndex, live: bool) {
         self.recovery.overtaken(self.exact_since, now);
         self.sizes.sample_before(now, &self.matrix);
-        self.matrix.set_live(node, live);
+        if self.matrix.live().contains(node) != live {
+            self.matrix.set_live(node, live);
+            self.sizes.on_life(node, &self.matrix);
+            self.splits.iter_mut().for_each(|it| it.on_life(node, &self.matrix));
+        }
         if !live {
+            self.accusations.on_stopped(node);
             self.events.stopped(node);
             self.queries.stopped(node);
             for gone in &mut self.gone {
@@ -269,6 +320,25 @@ impl Oracle {
         self.curve.disturb(now);
     }
 
+    /// A link is about to change.
+    pub(crate) fn rewired(&mut self, now: Nanos) {
+        self.splits.iter_mut().for_each(|it| _ = it.stale_since.get_or_insert(now));
+    }
+
+    /// The time after which [`Self::sample`] is due.
+    pub(crate) fn next_sample(&self) -> Nanos {
+        self.splits
+            .as_ref()
+            .and_then(|it| it.stale_since)
+            .unwrap_or(Nanos::MAX)
+            .min(self.coordinates.next())
+    }
+
+    pub(crate) fn sample(&mut self, until: Nanos, world: WorldView<'_>) {
+        self.splits.iter_mut().for_each(|it| it.survey(&world.fabric.topology, &self.matrix));
+        self.sample_coordinates(until, world.nodes, world.fabric);
+    }
+
     /// A fault that names roles begins, with its hosts resolved.
     pub fn add_fault(&mut self, fault: &Fault) {
         self.degraded.add(fault);
@@ -286,6 +356,11 @@ impl Oracle {
                     let edge = Edge { observer, subject, incarnation, cause };
                     self.edge(&edge, from, to, world);
                 }
+            }
+            Trace::Status { subject, to: Some(MemberStatus::Left), .. }
+                if self.is_member(subject.0) =>
+            {
+                self.note_departure(observer, subject.0, MemberState::Left, world.fabric.now);
             }
             Trace::EventAccepted { ltime, path } => self.events.accepted(ltime, path),
             Trace::QueryAccepted { .. } | Trace::QueryReplied { .. } => self.queries.trace(trace),
@@ -337,14 +412,26 @@ impl Oracle {
             return;
         }
         self.sizes.sample_before(fabric.now, &self.matrix);
-        self.changed |= self.matrix.set(observer, subject, is_member(to));
+        let is_live = [observer, subject].map(|it| self.matrix.live().contains(it));
+        if self.matrix.set(observer, subject, is_member(to)) && is_live[0] {
+            self.changed = true;
+            self.sizes.on_change(observer, is_member(to));
+            self.splits
+                .iter_mut()
+                .filter(|_| is_live[1])
+                .for_each(|it| it.on_change(observer, subject, is_member(to)));
+        }
+        if to == Some(MemberState::Dead) && is_live[1] {
+            self.accusations.on_failed(observer, subject, edge.incarnation);
+        }
         if is_member(to) && !is_member(from) {
+            self.accusations.on_alive(observer, subject);
             self.note_sighting(edge, fabric.now, true);
         }
         match to {
             Some(MemberState::Suspect) => self.note_suspicion(edge, fabric.now),
             Some(state @ (MemberState::Dead | MemberState::Left)) => {
-                self.note_departure(edge, state, fabric.now);
+                self.note_departure(observer, subject, state, fabric.now);
                 if state == MemberState::Dead {
                     self.note_sighting(edge, fabric.now, false);
                     self.judge_death(edge, world);
@@ -373,11 +460,17 @@ impl Oracle {
         }
     }
 
-    fn note_departure(&mut self, edge: &Edge, state: MemberState, now: Nanos) {
-        if let Some(index) = self.away[edge.subject as usize] {
+    fn note_departure(
+        &mut self,
+        observer: NodeIndex,
+        subject: NodeIndex,
+        state: MemberState,
+        now: Nanos,
+    ) {
+        if let Some(index) = self.away[subject as usize] {
             let gone = &mut self.gone[index as usize];
             if gone.state == state {
-                gone.noticed.hear(edge.observer, now - gone.at);
+                gone.noticed.hear(observer, now - gone.at);
             }
         }
     }
@@ -424,6 +517,8 @@ impl Oracle {
         } else if let Some(since) = self.exact_since.take() {
             self.recovery.broken(since, now);
         }
+        self.sizes.settle();
+        self.splits.iter_mut().for_each(|it| it.settle(now));
         let (pairs, seen) = self.matrix.pairs();
         let share = if pairs == 0 { 1.0 } else { seen as f64 / pairs as f64 };
         self.curve.record(now, share, self.matrix.live_count());
@@ -444,47 +539,6 @@ impl Oracle {
     /// The run ends: what is converged now counts.
     pub fn end(&mut self, now: Nanos) {
         self.recovery.overtaken(self.exact_since, now);
-    }
-
-    /// The recovery after the last fault and the cluster size over time, for the result.
-    #[must_use]
-    pub fn aftermath(&mut self) -> Aftermath {
-        let sizes = std::mem::replace(&mut self.sizes, Sizes::new(0));
-        let told = self.false_failures.iter();
-        Aftermath {
-            whole_again: self.recovery.after(),
-            cluster_size: sizes.finish(&self.matrix),
-            told_by_sick: told.map(|(at, observer, _)| self.degraded.at(*observer, *at)).collect(),
-        }
-    }
-
-    /// Departures, for the result.
-    #[must_use]
-    pub fn departures(&self, name_of: impl Fn(NodeIndex) -> String) -> Vec<Departure> {
-        self.gone
-            .iter()
-            .map(|gone| Departure {
-                node: name_of(gone.node),
-                kind: if gone.state == MemberState::Left { "leave" } else { "crash" },
-                at: gone.at,
-                observers: gone.noticed.audience(),
-                delays: gone.noticed.delays(),
-                first_suspicion: gone.first_suspicion,
-            })
-            .collect()
-    }
-
-    /// False failures, for the result.
-    #[must_use]
-    pub fn false_failures(&self, name_of: impl Fn(NodeIndex) -> String) -> Vec<FalseFailure> {
-        self.false_failures
-            .iter()
-            .map(|&(at, observer, subject)| FalseFailure {
-                at,
-                observer: name_of(observer),
-                subject: name_of(subject),
-            })
-            .collect()
     }
 }
 

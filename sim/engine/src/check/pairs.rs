@@ -16,7 +16,7 @@ struct Page<V> {
     values: [V; PAGE],
 }
 
-/// A matrix whose pages exist while they hold a value. For worlds of up to [`super::PAIRS_NODES_MAX`] nodes.
+/// A matrix whose pages exist while they hold a value. Only the observers of the sample have rows.
 #[derive(Debug)]
 pub(super) struct PairMap<V>(Vec<Vec<Option<Box<Page<V>>>>>);
 

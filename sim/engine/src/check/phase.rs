@@ -1,31 +1,31 @@
-//! Ground truth about processes, and the two phases of a run: *safety* while anything disturbs it, *calm* from the last
-//! disturbance on.
+//! Ground truth about processes, and since when each side of the network has been *calm*.
 //!
-//! A disturbance is: a fault begins or ends; a process starts (not those of a warm start) or ends; the application asks for
-//! a join, a leave, a forced leave, other tags or other keys, or is answered. The world is calm from the last of them on if
-//! no lasting fault is open, no name is contested, and the network has at most moderate loss and no limit of bandwidth. Under
-//! loss, the false death of a member is a disturbance too. User events and queries disturb nobody.
+//! A disturbance is: a fault begins or ends; a process starts (not those of a warm start) or ends; the application asks for a
+//! leave, a forced leave, other tags or other keys, or is answered; members that could not find each other meet. Where probes
+//! can fail, the false death of a member is a disturbance too. User events and queries disturb nobody. Deadlines count from the
+//! last disturbance, for the hosts that [`Sides`] does not exempt.
 
 use std::net::SocketAddr;
 
 use uwasa_core::command::{Command, KeyOp, OpError, Reply};
 use uwasa_core::pool::NodeId;
+use uwasa_core::rng::Rng;
+use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::{MemberState, Trace};
 use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, Start};
 
+use super::exemptions::{Census, Exemptions};
 use super::groups::Groups;
 use super::limits::Limits;
-use super::network::Quality;
+use super::sample::Sample;
+use super::sides::{Side, Sides};
 use super::tampering::Tampering;
-use super::{Finding, Kind, Map, PAIRS_NODES_MAX, Set};
+use super::{Finding, Kind, Map};
 use crate::clock::Clock;
 use crate::fact::{Arrived, End, Fact, GroundTruth, Moment, WorldView};
 
 /// When after a disturbance it is noted who knows whom: after what happened in the same instant is over.
-const SETTLE: Nanos = 1_000_000_000;
-/// The drift of a clock, in millionths, that the slack of the bounds absorbs.
-const DRIFT_PPM_MAX: u32 = 1_000;
-pub(super) const REKEYED: &str = "changed gossip keys";
+pub(super) const SETTLE: Nanos = 1_000_000_000;
 
 /// The state of one host according to the facts.
 #[derive(Clone, Debug, Default)]
@@ -62,73 +62,65 @@ struct Joining {
 #[derive(Debug)]
 pub struct Phase {
     processes: Vec<Process>,
-    /// Or why the scenario has none.
-    limits: Result<Limits, &'static str>,
-    pub(super) quality: Quality,
+    pub(super) exemptions: Exemptions,
+    pub(super) sample: Sample,
     pub(super) tampering: Tampering,
     /// The input that is being handled.
     pub(super) input: Arrived,
     /// Those that a fault has changed.
     clocks: Map<NodeIndex, Clock>,
-    /// Nodes of the WAN pool whose hosts are paused or blocked.
-    stalled: Set<NodeIndex>,
     has_strangers: bool,
+    has_bandwidth: bool,
     /// A host has learnt of a member of another cluster.
     pub(super) is_merged: bool,
-    /// Why the world has not been calm since the last disturbance.
-    unrest: Option<&'static str>,
-    /// The time without calm before that.
-    past_unrest: Finding,
     members: u32,
     /// Members that were started and do not run now.
     dead: usize,
     warm: bool,
     faithful: bool,
-    /// Lasting faults that are open.
-    open: u32,
-    /// Hosts with the name of another that run.
-    contested: u32,
-    /// When keys were first changed: who can read whom is not known here.
-    pub(super) rekeyed_at: Option<Nanos>,
+    /// The running hosts with the name of a member, and that member.
+    claims: Vec<(NodeIndex, NodeIndex)>,
+    /// A message that its receiver cannot decrypt may be under way.
+    pub(super) are_keys_unsettled: bool,
     disturbed_at: Option<Nanos>,
+    /// Only crashes, leaves and the start of clean partitions have happened, which accuse no member on its own side.
+    pub(super) is_unaccused: bool,
     commands: Map<u64, Option<Joining>>,
     joined: Vec<(NodeIndex, NodeIndex)>,
     /// Groups of hosts that know of each other, as of the last disturbance.
-    groups: Option<Groups>,
-    /// Whether there are so few nodes that pairs of them are looked at: only those who judge pairs ask for groups.
-    grouped: bool,
+    pub(super) groups: Option<Groups>,
 }
 
 impl Phase {
     /// Nothing has happened yet.
     #[must_use]
     pub fn new(scenario: &Scenario) -> Self {
-        let quality = Quality::of(scenario);
-        let limits = limits(scenario, quality);
+        Self::sampled(scenario, &mut Rng::from_seed([0; 32]))
+    }
+
+    /// The observers of a large world are drawn from `rng`.
+    pub(super) fn sampled(scenario: &Scenario, rng: &mut Rng) -> Self {
         Self {
             processes: vec![Process::default(); scenario.nodes.len()],
-            limits,
-            quality,
+            exemptions: Exemptions::new(scenario),
+            sample: Sample::draw(scenario, rng),
             tampering: Tampering::default(),
             input: Arrived::Timeout,
             clocks: Map::default(),
-            stalled: Set::default(),
             has_strangers: scenario.has_strangers(),
+            has_bandwidth: scenario.network.bandwidth > 0,
             is_merged: false,
-            unrest: limits.err(),
-            past_unrest: Finding::default(),
             members: scenario.members_len(),
             dead: 0,
             warm: matches!(scenario.start, Start::Warm),
             faithful: scenario.faults.iter().all(|fault| fault.kind.nature().faithful),
-            open: 0,
-            contested: 0,
-            rekeyed_at: None,
+            claims: Vec::new(),
+            are_keys_unsettled: false,
             disturbed_at: None,
+            is_unaccused: true,
             commands: Map::default(),
             joined: Vec::new(),
             groups: None,
-            grouped: scenario.nodes.len() <= PAIRS_NODES_MAX,
         }
     }
 
@@ -156,28 +148,61 @@ impl Phase {
         self.dead
     }
 
-    /// Since when nothing disturbs the world, with the bounds that hold from then on; `None`: something does.
+    /// Since when nothing disturbs the world, with the bounds that hold from then on; `None`: it is split, or a host is exempt.
     #[must_use]
     pub fn calm(&self) -> Option<(Nanos, &Limits)> {
-        let limits = self.limits.as_ref().ok().filter(|_| self.unrest.is_none())?;
-        Some((self.disturbed_at.unwrap_or(0), limits))
+        let sides = self.sides().filter(|it| it.exempt.is_empty())?;
+        let [only] = &sides.all[..] else { return None };
+        Some((self.since(), &only.limits))
     }
 
-    /// Reports the time until `at` in which the world was not calm.
+    /// The time of the last disturbance.
+    pub(super) fn since(&self) -> Nanos {
+        self.disturbed_at.unwrap_or(0)
+    }
+
+    /// `None` for a moment after a change.
+    pub(super) fn sides(&self) -> Option<&Sides> {
+        self.exemptions.sides()
+    }
+
+    /// The position of a live member's side; `None`: nothing is demanded of that host.
+    pub(super) fn side_index(&self, host: NodeIndex) -> Option<usize> {
+        self.sides().filter(|_| host < self.members && self.is_live(host))?.side(host)
+    }
+
+    pub(super) fn side(&self, host: NodeIndex) -> Option<&Side> {
+        Some(&self.sides()?.all[self.side_index(host)?])
+    }
+
+    /// The side of two live members, if they are on the same.
+    pub(super) fn common_side(&self, one: NodeIndex, other: NodeIndex) -> Option<&Side> {
+        self.side(one).filter(|_| self.side_index(one) == self.side_index(other))
+    }
+
+    /// Whether a member was started and does not run, and no other host runs under its name.
+    pub(super) fn is_down(&self, member: NodeIndex) -> bool {
+        let process = self.process(member);
+        process.life > 0 && !process.up && !self.is_claimed(member)
+    }
+
+    /// Whether nothing can travel between two running hosts.
+    pub(super) fn are_cut_off(&self, one: NodeIndex, other: NodeIndex) -> bool {
+        let component = |host| self.sides().filter(|_| self.process(host).up)?.component(host);
+        component(one).zip(component(other)).is_some_and(|(one, other)| one != other)
+    }
+
+    pub(super) fn is_claimed(&self, member: NodeIndex) -> bool {
+        self.claims.iter().any(|(_, owner)| *owner == member)
+    }
+
+    /// Reports the node time until `at` that was exempt.
     pub(super) fn excuse_unrest(&self, at: Nanos, finding: &mut Finding) {
-        let current = self.unrest.map(|reason| (reason, at - self.disturbed_at.unwrap_or(0)));
-        for (reason, time) in self.past_unrest.excused.iter().copied().chain(current) {
-            finding.excuse(reason, time);
-        }
+        self.exemptions.excuse(at, finding);
     }
 
     pub(super) fn has_open_fault(&self) -> bool {
-        self.open > 0 || !self.stalled.is_empty()
-    }
-
-    /// Whether [`Self::connected`] has been worked out since the last disturbance.
-    pub(super) const fn is_grouped(&self) -> bool {
-        self.groups.is_some()
+        self.exemptions.has_open_fault()
     }
 
     /// What the clock of the host shows at the present moment.
@@ -195,6 +220,12 @@ impl Phase {
         }
     }
 
+    /// A time before `peer` wrote the state that a node of its side has just merged; `None`: a fault may have delayed it.
+    pub(super) fn written_at(&self, Moment { at, node }: Moment, peer: NodeIndex) -> Option<Nanos> {
+        let written = at.checked_sub(self.common_side(node, peer)?.limits.exchange)?;
+        [node, peer].iter().all(|it| self.exemptions.steady_since(*it) < written).then_some(written)
+    }
+
     /// Whether nothing has ever disturbed the world.
     #[must_use]
     pub fn is_untouched(&self) -> bool {
@@ -207,8 +238,8 @@ impl Phase {
         self.faithful
     }
 
-    /// Whether two hosts can find each other: since the last disturbance one knows of the other, or of some node who does.
-    /// Never in a world of more than [`PAIRS_NODES_MAX`] nodes, where it is not looked at.
+    /// Whether two hosts on one side can find each other: since the last disturbance one knows of the other, or of some node
+    /// who does.
     #[must_use]
     pub fn connected(&self, one: NodeIndex, other: NodeIndex) -> bool {
         self.groups.as_ref().is_some_and(|groups| groups.connected(one, other))
@@ -224,31 +255,67 @@ impl Phase {
         if !self.faithful {
             self.tampering.observe(moment, fact, world);
         }
-        match kind {
-            Kind::Input => {
-                if let Fact::Input(input) = fact {
-                    self.input = *input;
-                }
-                let settled = self.disturbed_at.is_none_or(|at| moment.at >= at + SETTLE);
-                if self.groups.is_none() && self.grouped && settled {
-                    self.groups = Some(Groups::new(self, &self.joined, world));
-                }
-                if let Some(groups) = &mut self.groups {
-                    groups.review(moment, &self.processes, world);
-                }
-            }
-            Kind::Process => self.observe_process(moment, fact, world),
-            Kind::Command => self.observe_command(moment, fact, world),
-            Kind::Fault => self.observe_fault(moment.at, fact, world.scenario),
-            Kind::Record => self.observe_record(moment, fact, world),
-            Kind::Probe
-            | Kind::Status
-            | Kind::Message
-            | Kind::Other
-            | Kind::Event
-            | Kind::Sent
-            | Kind::Dropped => {}
+        if self.has_bandwidth
+            && matches!(kind, Kind::Input | Kind::Sent)
+            && self.exemptions.watch_line(moment, world)
+        {
+            self.accuse(moment.at);
         }
+        match (kind, fact) {
+            (_, Fact::Input(input)) => {
+                self.input = *input;
+                self.on_input(moment, world);
+            }
+            (Kind::Process, _) => self.observe_process(moment, fact, world),
+            (Kind::Command, _) => self.observe_command(moment, fact, world),
+            (Kind::Fault, _) => {
+                // No node may have had an input since the last change.
+                if self.exemptions.changed_at < moment.at
+                    && self.exemptions.is_survey_due(moment.at)
+                {
+                    self.survey(moment.at, world);
+                }
+                self.observe_fault(moment.at, fact, world.scenario);
+            }
+            (Kind::Record, _) => self.observe_record(moment, fact, world),
+            (_, Fact::Trace(Trace::KeyringChanged { .. })) => self.on_keys(moment.at),
+            _ => {}
+        }
+    }
+
+    fn on_input(&mut self, moment: Moment, world: WorldView<'_>) {
+        if self.exemptions.is_survey_due(moment.at) {
+            self.survey(moment.at, world);
+        }
+        let calm_for = moment.at - self.since();
+        if self.groups.is_none()
+            && (self.is_untouched() || calm_for >= SETTLE)
+            && self.sides().is_some()
+        {
+            self.groups = Some(Groups::new(self, &self.joined, world));
+        }
+        if let Some(groups) = &mut self.groups {
+            groups.review(moment, &self.processes, world);
+        }
+        // A replay can bring a message under an old key at any time.
+        if self.are_keys_unsettled && self.faithful && !self.has_open_fault() {
+            self.are_keys_unsettled = calm_for
+                < 2 * duration_nanos(world.scenario.config.tcp_timeout)
+                || !self.sides().is_some_and(|it| it.have_keys_in_common);
+        }
+    }
+
+    /// Brings the sides up to date.
+    pub(super) fn survey(&mut self, at: Nanos, world: WorldView<'_>) {
+        let (processes, members) = (&self.processes, self.members);
+        let census = Census {
+            is_up: &|host| processes[host as usize].up,
+            is_live: &|host| host < members && !processes[host as usize].leaving,
+            down: self.dead,
+            is_merged: self.is_merged,
+        };
+        self.exemptions.survey(at, &census, world);
+        self.is_unaccused &= self.sides().is_some_and(|it| it.exempt.is_empty());
     }
 
     pub(super) fn observe_truth(&mut self, at: Nanos, fact: &GroundTruth<'_>) {
@@ -256,13 +323,11 @@ impl Phase {
             GroundTruth::ClockChanged { node, ref clock } => {
                 self.clocks.insert(node, clock.clone());
             }
-            GroundTruth::Stalled { node, is_stalled } => {
-                let is_news =
-                    if is_stalled { self.stalled.insert(node) } else { self.stalled.remove(&node) };
-                if is_news {
-                    self.silence();
-                    self.disturb(at);
-                }
+            GroundTruth::Stalled { node, is_stalled }
+                if self.exemptions.set_stalled(node, is_stalled, at) =>
+            {
+                self.silence();
+                self.accuse(at);
             }
             _ => {}
         }
@@ -272,10 +337,18 @@ impl Phase {
         match *fact {
             // It can split the cluster. `causes` and `calm` check that lost packets explain it.
             Fact::Trace(&Trace::Edge { subject, to: Some(MemberState::Dead), .. })
-                if self.quality.is_lossy() && self.is_live(subject.0) =>
+                if self.common_side(moment.node, subject.0).is_some_and(|it| it.is_lossy) =>
             {
                 self.joined.clear();
                 self.disturb(moment.at);
+            }
+            // Members that had forgotten each other meet, as through their seeds.
+            Fact::Trace(&Trace::Edge { subject, from: None, .. })
+                if self.groups.is_some()
+                    && self.common_side(moment.node, subject.0).is_some()
+                    && !self.connected(moment.node, subject.0) =>
+            {
+                self.accuse(moment.at);
             }
             Fact::Trace(&Trace::Record { subject, .. })
                 if self.has_strangers && !self.is_merged =>
@@ -290,7 +363,8 @@ impl Phase {
                     })
                 };
                 if self.is_merged {
-                    self.disturb(moment.at);
+                    self.exemptions.touch_network(moment.at);
+                    self.accuse(moment.at);
                 }
             }
             _ => {}
@@ -298,24 +372,28 @@ impl Phase {
     }
 
     fn disturb(&mut self, at: Nanos) {
-        if let Some(reason) = self.unrest {
-            self.past_unrest.excuse(reason, at - self.disturbed_at.unwrap_or(0));
-        }
-        let reasons = [
-            (self.has_open_fault(), "an open fault"),
-            (self.contested > 0, "a name conflict"),
-            (self.rekeyed_at.is_some(), REKEYED),
-            (self.is_merged, "merged clusters"),
-        ];
-        self.unrest = self.limits.err().or(reasons.iter().find(|it| it.0).map(|it| it.1));
         self.disturbed_at = Some(at);
         self.groups = None;
     }
 
+    /// A disturbance after which live members may be accused.
+    fn accuse(&mut self, at: Nanos) {
+        self.is_unaccused = false;
+        self.disturb(at);
+    }
+
+    fn on_keys(&mut self, at: Nanos) {
+        (self.exemptions.has_rekeyed, self.are_keys_unsettled) = (true, true);
+        self.exemptions.touch_network(at);
+        self.accuse(at);
+    }
+
     fn observe_process(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
-        let process = &mut self.processes[moment.node as usize];
-        let member = moment.node < self.members;
-        let claim = !member && !world.scenario.is_stranger(moment.node);
+        let Moment { at, node } = moment;
+        let process = &mut self.processes[node as usize];
+        let member = node < self.members;
+        let claim = world.scenario.nodes[node as usize].claim;
+        let owner = claim.filter(|_| !world.scenario.is_stranger(node)).map(|it| it.owner);
         match *fact {
             Fact::Started { life, .. } => {
                 let old = std::mem::take(process);
@@ -326,35 +404,39 @@ impl Phase {
                 *process = Process {
                     life,
                     up: true,
-                    started_at: moment.at,
+                    started_at: at,
                     forced,
                     pruned,
                     ..Process::default()
                 };
-                self.contested += u32::from(claim);
-                if self.warm && member && moment.at == 0 {
-                    return;
+                self.claims.extend(owner.map(|owner| (node, owner)));
+                // It may come back with the keys of its configuration.
+                self.are_keys_unsettled |= self.exemptions.has_rekeyed;
+                if self.warm && member && at == 0 {
+                    return self.exemptions.touch(node, at);
                 }
+                self.is_unaccused = false;
             }
             Fact::Ended(end) => {
                 self.dead += usize::from(member && process.up);
                 process.up = false;
                 process.end = Some(end);
-                self.contested -= u32::from(claim);
-                self.joined.retain(|&(one, other)| one != moment.node && other != moment.node);
+                self.claims.retain(|(host, _)| *host != node);
+                self.joined.retain(|&(one, other)| one != node && other != node);
             }
             _ => {
                 process.leaving = true;
-                self.processes[moment.node as usize].told = self.audience(moment.node, world);
+                self.processes[node as usize].told = self.audience(node, world);
             }
         }
-        self.disturb(moment.at);
+        owner.into_iter().chain([node]).for_each(|host| self.exemptions.touch(host, at));
+        self.disturb(at);
     }
 
-    /// Whom what a node gossips now reaches, if nothing happens to it on the way.
+    /// The observers that what a node gossips now reaches, if nothing happens to it on the way.
     fn audience(&self, node: NodeIndex, world: WorldView<'_>) -> Vec<(NodeIndex, u32)> {
         let Some(teller) = world.nodes[node as usize].as_ref() else { return Vec::new() };
-        if self.unrest.is_some() || self.quality.is_lossy() {
+        if self.has_open_fault() || !self.exemptions.was_whole() {
             return Vec::new();
         }
         let hears = |&other: &NodeIndex| {
@@ -362,7 +444,8 @@ impl Phase {
                 && self.is_live(other)
                 && teller.member_state(NodeId(other)) == Some(MemberState::Alive)
         };
-        self.members().filter(hears).map(|other| (other, self.process(other).life)).collect()
+        let hearers = self.sample.hosts.iter().copied().filter(hears);
+        hearers.map(|other| (other, self.process(other).life)).collect()
     }
 
     /// Whether the leave of `subject` could reach the process that still runs on `host`.
@@ -373,22 +456,23 @@ impl Phase {
 
     fn observe_fault(&mut self, at: Nanos, fact: &Fact<'_>, scenario: &Scenario) {
         let (Fact::FaultBegan(index) | Fact::FaultEnded(index)) = *fact else { return };
-        let kind = &scenario.faults[index as usize].kind;
-        let lasting = kind.nature().lasts();
-        // After a jump, a clock measures intervals correctly again.
-        let is_steady = matches!(kind, FaultKind::Clock { drift_ppm, .. } if drift_ppm.unsigned_abs() <= DRIFT_PPM_MAX);
-        if let Fact::FaultBegan(_) = fact {
+        let (kind, begins) =
+            (&scenario.faults[index as usize].kind, matches!(fact, Fact::FaultBegan(_)));
+        self.exemptions.on_fault(index, kind, begins, at);
+        if begins {
             if let FaultKind::Rekey { .. } = kind {
-                self.rekeyed_at.get_or_insert(at);
+                self.on_keys(at);
             }
-            self.open += u32::from(lasting && !is_steady);
             self.joined.clear();
-            if lasting {
+            if kind.nature().lasts() {
                 self.silence();
             }
-        } else {
-            self.open -= u32::from(lasting && !is_steady);
         }
+        self.is_unaccused &= begins
+            && matches!(
+                kind,
+                FaultKind::Crash { .. } | FaultKind::Partition { one_way: false, .. }
+            );
         self.disturb(at);
     }
 
@@ -400,11 +484,13 @@ impl Phase {
     }
 
     fn observe_command(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
+        let Moment { at, node } = moment;
         match *fact {
             Fact::Asked { op, command } => {
-                let joining = match command {
+                match command {
                     Command::Join { seeds, .. } => {
-                        Some(Joining { node: moment.node, seeds: seeds.clone() })
+                        self.commands.insert(op, Some(Joining { node, seeds: seeds.clone() }));
+                        return;
                     }
                     Command::ForceLeave { name, prune } => {
                         let named = world.pool.find(name).map(|id| id.index());
@@ -412,65 +498,55 @@ impl Phase {
                             process.forced = true;
                             process.pruned |= *prune;
                         }
-                        None
+                        self.is_unaccused = false;
                     }
-                    Command::Keys { op, .. } => {
-                        if !matches!(op, KeyOp::List) {
-                            self.rekeyed_at.get_or_insert(moment.at);
-                        }
-                        None
-                    }
-                    Command::Leave | Command::SetTags(_) => None,
+                    Command::Keys { op: KeyOp::List, .. }
+                    | Command::Leave
+                    | Command::SetTags(_) => {}
+                    Command::Keys { .. } => self.on_keys(at),
                     Command::UserEvent { .. }
                     | Command::Query(_)
                     | Command::Respond { .. }
                     | Command::KeyringStored { .. } => return,
-                };
-                self.commands.insert(op, joining);
-                self.disturb(moment.at);
+                }
+                self.commands.insert(op, None);
+                self.disturb(at);
             }
-            Fact::Done { op, result } => {
-                let Some(joining) = self.commands.remove(&op) else { return };
-                self.answered(moment.node, joining, result, world);
-                self.disturb(moment.at);
-            }
+            Fact::Done { op, result } => match self.commands.remove(&op) {
+                Some(Some(joining)) => self.on_joined(at, joining, result, world),
+                Some(None) => {
+                    if let Ok(Reply::Left) = result {
+                        let state = world.nodes[node as usize].as_ref();
+                        let own = state.and_then(|it| it.member(it.id(), world.pool));
+                        self.processes[node as usize].left = own.map(|it| it.status_ltime);
+                    }
+                    self.disturb(at);
+                }
+                None => {}
+            },
             _ => {}
         }
     }
 
-    fn answered(
+    /// A join that fails, or that reaches only members which could find each other anyway, restarts no deadline.
+    fn on_joined(
         &mut self,
-        node: NodeIndex,
-        joining: Option<Joining>,
+        at: Nanos,
+        Joining { node, seeds }: Joining,
         result: &Result<Reply, OpError>,
         world: WorldView<'_>,
     ) {
-        match (result, joining) {
-            (Ok(Reply::Left), _) => {
-                let state = world.nodes[node as usize].as_ref();
-                let own = state.and_then(|it| it.member(it.id(), world.pool));
-                self.processes[node as usize].left = own.map(|it| it.status_ltime);
-            }
-            (Ok(Reply::Joined { contacted }), Some(Joining { node, seeds }))
-                if *contacted as usize == seeds.len() && !self.has_open_fault() =>
-            {
-                let at = |addr: SocketAddr| world.fabric.topology.resolve(node, addr);
-                let found = seeds.into_iter().filter_map(at).map(|other| (node, other.node));
-                self.joined.extend(found);
-            }
-            _ => {}
+        let Ok(Reply::Joined { contacted }) = result else { return };
+        let hosts = seeds.iter().filter_map(|addr| world.fabric.topology.resolve(node, *addr));
+        let hosts = Vec::from_iter(hosts.map(|it| it.node));
+        if *contacted as usize == seeds.len() && !self.has_open_fault() {
+            self.joined.extend(hosts.iter().map(|other| (node, *other)));
+        }
+        let is_new = |other: &NodeIndex| {
+            self.common_side(node, *other).is_some() && !self.connected(node, *other)
+        };
+        if self.groups.is_none() || hosts.iter().any(is_new) {
+            self.accuse(at);
         }
     }
-}
-
-fn limits(scenario: &Scenario, quality: Quality) -> Result<Limits, &'static str> {
-    if scenario.network.bandwidth > 0 {
-        return Err("a bandwidth limit");
-    }
-    if scenario.nodes.iter().any(|spec| spec.addr != spec.advertise) {
-        return Err("a wrong advertised address");
-    }
-    quality
-        .obstacle()
-        .map_or_else(|| Limits::of(scenario).ok_or("settings that restrict gossip"), Err)
 }

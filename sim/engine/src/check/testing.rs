@@ -71,6 +71,7 @@ impl Stand {
     pub(super) fn after(name: &str, rest: &str, (until, end): (u64, u64)) -> Self {
         let mut world = start(scenario(3, end, rest), &Options::unchecked());
         world.run_until(until * 1_000_000_000);
+        world.fabric.topology.heal(0);
         Self::of(name, world, scenario(3, 10_000, ""))
     }
 

@@ -21,49 +21,50 @@ impl Wrong {
     }
 }
 
-/// The nodes that live, with their hosts.
-pub(super) fn live<'a>(stage: Stage<'a>) -> impl Iterator<Item = (NodeIndex, &'a Node)> {
+/// The members that liveness is demanded of, with their nodes.
+pub(super) fn checked<'a>(stage: Stage<'a>) -> impl Iterator<Item = (NodeIndex, &'a Node)> {
+    with_nodes(stage.phase.members(), stage)
+}
+
+/// Those of them that are in the sample.
+pub(super) fn observers<'a>(stage: Stage<'a>) -> impl Iterator<Item = (NodeIndex, &'a Node)> {
+    with_nodes(stage.phase.sample.hosts.iter().copied(), stage)
+}
+
+fn with_nodes<'a>(
+    hosts: impl Iterator<Item = NodeIndex>,
+    stage: Stage<'a>,
+) -> impl Iterator<Item = (NodeIndex, &'a Node)> {
     let running = move |host: NodeIndex| Some((host, stage.scene.nodes[host as usize].as_ref()?));
-    stage.phase.members().filter(move |&host| stage.phase.is_live(host)).filter_map(running)
+    hosts.filter(move |&host| stage.phase.side_index(host).is_some()).filter_map(running)
 }
 
-/// Each live observer with a member that is down, and that it holds as alive or suspect.
-pub(super) fn unnoticed(
-    stage: Stage<'_>,
-) -> impl Iterator<Item = (NodeIndex, NodeIndex, MemberState)> {
-    let away = move |&subject: &NodeIndex| {
-        let process = stage.phase.process(subject);
-        process.life > 0 && !process.up
-    };
-    stage.phase.members().filter(away).flat_map(move |subject| {
-        live(stage).filter_map(move |(observer, node)| {
-            let state = node.member_state(NodeId(subject))?;
-            (state <= MemberState::Suspect).then_some((observer, subject, state))
-        })
-    })
-}
-
-/// Whether all views are known to equal the truth.
+/// Whether all views are known to equal the truth, within each side.
 pub(super) fn are_true(stage: Stage<'_>) -> bool {
-    stage.phase.is_grouped() && first_difference(stage, |_| true).is_none()
+    stage.phase.groups.is_some()
+        && observers(stage).next().is_some()
+        && first_difference(stage, &|_, _| true).is_none()
 }
 
-/// The first record of a live node that differs from the truth, among those about members that are due.
+/// The first record of an observer that differs from the truth, among those that are due: by its side and its subject.
 pub(super) fn first_difference(
     stage: Stage<'_>,
-    is_due: impl Fn(NodeIndex) -> bool,
+    is_due: &dyn Fn(usize, NodeIndex) -> bool,
 ) -> Option<Wrong> {
-    for subject in stage.phase.members().filter(|it| is_due(*it)) {
-        let process = stage.phase.process(subject);
-        if process.pruned {
-            continue;
-        }
-        for (observer, node) in live(stage) {
-            let what = if stage.phase.is_live(subject) {
-                let apart = !stage.phase.connected(observer, subject);
-                if apart { None } else { about_living(node, subject, stage) }
-            } else if process.life > 0 && !process.up {
+    let phase = stage.phase;
+    let observers =
+        observers(stage).filter_map(|(host, node)| Some((host, node, phase.side_index(host)?)));
+    let observers = Vec::from_iter(observers);
+    for subject in phase.members().filter(|it| !phase.process(*it).pruned) {
+        let (is_down, own_side) = (phase.is_down(subject), phase.side_index(subject));
+        for &(observer, node, side) in &observers {
+            let what = if is_down && is_due(side, subject) {
                 about_gone(observer, node, subject, stage)
+            } else if own_side == Some(side)
+                && phase.connected(observer, subject)
+                && is_due(side, subject)
+            {
+                about_living(node, subject, stage)
             } else {
                 None
             };
@@ -125,10 +126,12 @@ fn about_gone(
 /// Whether some node whom the observer is connected to must know of the leave of this Lamport time: it shows the member as
 /// left by it, or was told of it in calm and has kept the record. Push/pull then tells the observer.
 fn holds_leave(observer: NodeIndex, subject: NodeIndex, ltime: u64, stage: Stage<'_>) -> bool {
-    live(stage).filter(|&(other, _)| stage.phase.connected(observer, other)).any(|(other, node)| {
-        node.member(NodeId(subject), stage.scene.pool).is_some_and(|view| {
-            let shown = view.status == MemberStatus::Left && view.status_ltime >= ltime;
-            shown || stage.phase.was_told(other, subject)
-        })
-    })
+    observers(stage).filter(|&(other, _)| stage.phase.connected(observer, other)).any(
+        |(other, node)| {
+            node.member(NodeId(subject), stage.scene.pool).is_some_and(|view| {
+                let shown = view.status == MemberStatus::Left && view.status_ltime >= ltime;
+                shown || stage.phase.was_told(other, subject)
+            })
+        },
+    )
 }

@@ -29,6 +29,8 @@ pub enum GroundTruth<'a> {
     ShutDown(NodeIndex),
     /// A fault begins or ends, or a node is made to leave.
     Disturbed,
+    /// A partition or a cut is about to begin or end.
+    Rewired,
     /// The clock of a host has jumped, or changed its rate.
     ClockChanged {
         node: NodeIndex,
@@ -41,7 +43,7 @@ pub enum GroundTruth<'a> {
     },
     /// The roles in this fault were replaced by hosts.
     FaultResolved(u32),
-    /// A node changes the state of a member, accepts an event or a query, or gets a reply.
+    /// A node changes the state of a member, shows one as left, accepts an event or a query, or gets a reply.
     Trace {
         node: NodeIndex,
         trace: &'a Trace,

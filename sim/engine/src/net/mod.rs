@@ -4,6 +4,7 @@
 //! many packets another one sends.
 
 mod backlog;
+pub(crate) mod cells;
 pub mod echo;
 mod event;
 mod fabric;

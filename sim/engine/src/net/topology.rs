@@ -8,9 +8,10 @@ use std::net::{IpAddr, SocketAddr};
 
 use uwasa_core::collections::Order as _;
 
-use uwasa_sim_base::prefetch;
+use uwasa_sim_base::{NodeSet, prefetch};
 use uwasa_sim_scenario::{Degradation, Link, NodeIndex, Scenario, Transport};
 
+use super::cells::Cells;
 use degraded::Degraded;
 use masks::{Cut, Masks};
 
@@ -167,6 +168,43 @@ impl Topology {
     #[must_use]
     pub fn is_stream_blocked(&self, from: NodeIndex, to: NodeIndex) -> bool {
         self.masks.is_stream_blocked(from as usize, to as usize)
+    }
+
+    pub(crate) const fn has_cuts(&self) -> bool {
+        !self.masks.is_empty()
+    }
+
+    pub(crate) fn has_ring(&self) -> bool {
+        self.masks.has_ring()
+    }
+
+    /// Whether datagrams, and whether streams, are stopped between the [`Self::cells`] of two hosts.
+    pub(crate) fn cuts(&self, from: NodeIndex, to: NodeIndex) -> [bool; 2] {
+        self.masks.cuts(from as usize, to as usize)
+    }
+
+    /// The classes of hosts that partitions and cuts treat alike. Rings are left out: they connect all hosts.
+    pub(crate) fn cells(&self) -> Cells {
+        self.masks.cells()
+    }
+
+    /// The `live` hosts among the first `members` to which datagrams or streams can travel from `from`, also through others.
+    pub(crate) fn reachable(&self, from: NodeIndex, live: &NodeSet, members: u32) -> NodeSet {
+        let mut set = live.clone();
+        if !self.has_cuts() {
+            return set;
+        }
+        let mut cells = self.cells();
+        cells.refine(&|host| u32::from(host == from));
+        let sizes = cells.count((0..members).filter(|host| live.contains(*host)));
+        let mut is_reached = vec![false; sizes.len()];
+        for cell in cells.reached(cells.of(from), &sizes, &|a, b| self.cuts(a, b) != [true; 2]) {
+            is_reached[cell] = true;
+        }
+        (0..members)
+            .filter(|host| !is_reached[cells.of(*host)])
+            .for_each(|it| _ = set.set(it, false));
+        set
     }
 
     /// Whether each of the two reaches the other with datagrams at the address it announces. Streams do not count, nor do

@@ -64,7 +64,7 @@ impl Availability {
         let faults = scenario.faults.iter().map(|fault| fault.at);
         let first_fault = faults.chain(plan.actions.iter().map(|action| action.at)).min();
         Self {
-            leaders: Outages::default(),
+            leaders: Outages::new(plan.election),
             connections: plan.connections(),
             watches: Watches::new(plan, zone_of.len()),
             instances: Instances::new(plan),

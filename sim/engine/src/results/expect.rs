@@ -4,6 +4,7 @@ mod objectives;
 mod serf;
 mod writes;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use uwasa_core::collections::Order as _;
@@ -15,7 +16,7 @@ use crate::check::oracle::{Asked, Gone, NodeSet, Oracle, Reach, Sent};
 use crate::results::metrics::Verdict;
 use crate::results::outcome::state_word;
 use uwasa_sim_base::{PPM, nanos_text, quota};
-use uwasa_sim_scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
+use uwasa_sim_scenario::{Datacenter, ExpectKind, Nanos, NodeIndex, Scenario};
 
 pub use writes::judge_servers;
 
@@ -67,6 +68,8 @@ pub struct Checks {
     /// Of each expectation, how many of its events or departures met it.
     met: Vec<u32>,
     missed: Vec<Missed>,
+    /// The expectations that count only the nodes which the sender could reach.
+    of_reachable: Vec<usize>,
 }
 
 /// An event or departure that missed its expectation. The verdict still says when it reached the required share.
@@ -89,6 +92,7 @@ impl Checks {
             times: vec![Vec::new(); scenario.expects.len()],
             met: vec![0; scenario.expects.len()],
             missed: Vec::new(),
+            of_reachable: Vec::new(),
         };
         for (expect, spec) in scenario.expects.iter().enumerate() {
             let at = match spec.kind {
@@ -111,6 +115,10 @@ impl Checks {
             this.add(Due { at, expect, item: 0 });
         }
         this
+    }
+
+    pub(crate) fn of(datacenter: &Datacenter) -> Self {
+        Self { of_reachable: datacenter.of_reachable.clone(), ..Self::new(datacenter) }
     }
 
     /// The next moment at which something is judged. What happens at that moment itself still counts.
@@ -174,11 +182,12 @@ impl Checks {
     pub fn judge_until(&mut self, until: Nanos, evidence: Evidence<'_>) {
         while let Some(due) = self.dues.first().copied().filter(|due| due.at <= until) {
             self.dues.remove(&due);
-            let verdict = judge(due, evidence);
+            let of_reachable = self.of_reachable.contains(&due.expect);
+            let verdict = judge(due, of_reachable, evidence);
             self.met[due.expect] += u32::from(verdict.held);
             match reaches_of(due.expect, due.item, evidence).first() {
                 Some((reach, _)) if !verdict.held => {
-                    let counted = reach.steady().clone();
+                    let counted = counted(reach, of_reachable).steady().clone();
                     self.missed.push(Missed { expect: due.expect, item: due.item, counted });
                 }
                 _ => self.times[due.expect].push(verdict.at),
@@ -298,11 +307,26 @@ fn unexercised(kind: &ExpectKind, evidence: Evidence<'_>) -> Verdict {
     Verdict { held: false, measured, at: None }
 }
 
-fn judge(due: Due, evidence: Evidence<'_>) -> Verdict {
+/// The nodes that an expectation counts.
+fn counted(reach: &Reach, of_reachable: bool) -> Cow<'_, Reach> {
+    of_reachable.then(|| reach.of_reachable()).flatten().map_or(Cow::Borrowed(reach), Cow::Owned)
+}
+
+/// The share of the reachable nodes beside that of the live ones, or the other way round; empty if they are the same nodes.
+fn other_share(reach: &Reach, of_reachable: bool) -> String {
+    let Some(part) = reach.of_reachable() else { return String::new() };
+    let (other, which) = if of_reachable { (reach, "live") } else { (&part, "reachable") };
+    format!(" ({} of {} {which} nodes)", other.steady_heard(), other.steady().len())
+}
+
+fn judge(due: Due, of_reachable: bool, evidence: Evidence<'_>) -> Verdict {
     match &evidence.scenario.expects[due.expect].kind {
-        &ExpectKind::EventCoverage { coverage_ppm, within, .. } => {
-            judge_coverage(&evidence.oracle.events.sent()[due.item], coverage_ppm, within)
-        }
+        &ExpectKind::EventCoverage { coverage_ppm, within, .. } => judge_coverage(
+            &evidence.oracle.events.sent()[due.item],
+            of_reachable,
+            coverage_ppm,
+            within,
+        ),
         &ExpectKind::Detected { coverage_ppm, within, .. } => {
             judge_detection(&evidence.oracle.gone()[due.item], coverage_ppm, within, evidence)
         }
@@ -316,6 +340,7 @@ fn judge(due: Due, evidence: Evidence<'_>) -> Verdict {
         }
         &ExpectKind::Query { acks_ppm, responses_ppm, .. } => serf::judge_query(
             &evidence.oracle.queries.asked()[due.item],
+            of_reachable,
             acks_ppm,
             responses_ppm,
             due.at,
@@ -342,19 +367,18 @@ fn needed(total: u32, ppm: u32) -> u32 {
     quota(total, ppm).max(1)
 }
 
-fn judge_coverage(sent: &Sent, ppm: u32, within: Nanos) -> Verdict {
-    let (audience, reached) = (sent.reach.steady().len(), sent.reach.steady_heard());
+fn judge_coverage(sent: &Sent, of_reachable: bool, ppm: u32, within: Nanos) -> Verdict {
+    let (reach, other) =
+        (counted(&sent.reach, of_reachable), other_share(&sent.reach, of_reachable));
+    let (audience, reached) = (reach.steady().len(), reach.steady_heard());
     let needed = needed(audience, ppm);
-    let at = sent.reach.time_of(sent.reach.steady(), needed);
-    let mut measured = format!("{reached} of {audience} nodes after {}", nanos_text(within));
+    let at = reach.time_of(reach.steady(), needed);
+    let mut measured = format!("{reached} of {audience} nodes after {}{other}", nanos_text(within));
     if let Some(at) = at {
         measured += &format!("; the {} needed after {}", nodes(needed), nanos_text(at));
     }
     // The figure also counts nodes that stopped after they had the event, so that it does not depend on `within`.
-    let all = sent
-        .reach
-        .times()
-        .get((self::needed(sent.reach.audience(), ppm) as usize).saturating_sub(1));
+    let all = reach.times().get((self::needed(reach.audience(), ppm) as usize).saturating_sub(1));
     Verdict { held: at.is_some(), measured, at: at.and(all).map(|(delay, _)| *delay) }
 }
 

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::fact::{KvOperation, Moment, ServerFact};
+use crate::fact::{HostState, KvOperation, Moment, ServerFact};
 use crate::results::metrics::Writes;
 
 /// Counts, and looks how long nobody could write.
 ///
 /// A leader is lost when its process ends or stands still. One that is cut off, or gives up, is lost for clients at the last
-/// write that was acknowledged before another one led.
+/// write that was acknowledged before another one led. A pause below the election timeout after which it still leads is no loss.
 #[derive(Debug, Default)]
 pub struct Outages {
     writes: Writes,
@@ -22,22 +22,36 @@ pub struct Outages {
     last_write: Nanos,
     /// Since when there has been no leader whom clients can write to, and who it was.
     lost: Option<(Nanos, NodeIndex)>,
+    /// That leader is only paused, and still in its term.
+    is_paused: bool,
+    election: Nanos,
 }
 
 impl Outages {
+    pub(crate) fn new(election: Nanos) -> Self {
+        Self { election, ..Self::default() }
+    }
+
     /// Something happened at a server.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only leaders and answers count")]
     pub(crate) fn observe(&mut self, moment: Moment, fact: &ServerFact) {
         let Moment { at, node } = moment;
         match fact {
             ServerFact::Leads { term } => {
+                self.is_paused = false;
                 self.terms.insert((self.clusters.get(&node).copied(), *term));
                 if let Some(before) = self.leader.replace(node).filter(|before| *before != node) {
                     self.lose(self.last_write, before);
                 }
             }
             ServerFact::Ended | ServerFact::Paused if self.leader == Some(node) => {
+                let is_first = self.lost.is_none() || self.is_paused;
                 self.lose(at, node);
+                self.is_paused = is_first && matches!(fact, ServerFact::Paused);
+            }
+            ServerFact::Host(HostState::Up) if self.is_paused && self.leader == Some(node) => {
+                self.lost.take_if(|(since, _)| at - *since < self.election);
+                self.is_paused = false;
             }
             ServerFact::Follows if self.leader == Some(node) => self.lose(self.last_write, node),
             ServerFact::Answered(answered) => match answered.deed {
@@ -63,6 +77,7 @@ impl Outages {
     }
 
     fn lose(&mut self, at: Nanos, leader: NodeIndex) {
+        self.is_paused = false;
         // Nobody misses a leader to whom nobody has written yet.
         if self.writes.acknowledged > 0 {
             self.lost.get_or_insert((at, leader));
@@ -84,7 +99,7 @@ mod tests {
     use crate::fact::Answered;
 
     fn go(story: &[(Nanos, NodeIndex, ServerFact)]) -> Writes {
-        let mut outages = Outages::default();
+        let mut outages = Outages::new(30);
         for (at, node, fact) in story {
             outages.observe(Moment { at: *at, node: *node }, fact);
         }
@@ -118,5 +133,15 @@ mod tests {
         assert_eq!(go(&cut).again, [Some(42)]);
         assert_eq!(go(&cut[..3]).again, [None], "nobody wrote again");
         assert_eq!(go(&cut[..2]).again, []);
+    }
+
+    #[test]
+    fn a_short_pause_of_the_leader_is_no_failover() {
+        let after = |pause: Nanos| {
+            let (leads, resumed) = (ServerFact::Leads { term: 2 }, ServerFact::Host(HostState::Up));
+            let paused = [(10, 0, leads), (15, 3, write(14)), (20, 0, ServerFact::Paused)];
+            go(&[&paused[..], &[(20 + pause, 0, resumed), (90, 3, write(85))]].concat()).again
+        };
+        assert_eq!([after(5), after(60)], [vec![], vec![Some(70)]]);
     }
 }

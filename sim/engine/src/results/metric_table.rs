@@ -13,6 +13,7 @@ use uwasa_sim_base::{count, seconds};
 use uwasa_sim_scenario::{Datacenter, Measure, Scale};
 
 use super::PoolRun;
+use super::metrics::{QuerySpread, Replies, Split};
 use crate::observer::Protocol;
 
 /// Declares a constant for each entry, and the list of all.
@@ -52,6 +53,19 @@ metrics! {
         |_, run| Some(run.result.totals.suspicions as f64)).placed();
     REFUTATIONS = metric("refutations", "Refutations", Unit::Count,
         |_, run| Some(run.result.totals.refutations as f64)).placed();
+    FLAPS = metric("flaps", "flaps", Unit::Count, |_, run| Some(run.membership.flaps as f64));
+    MEMBER_EVENTS = metric("member_events_per_node", "member events per node", Unit::Mean,
+        |pool, run| Some(run.membership.member_events as f64 / count(pool.members().len())));
+    QUERY_ACKS = metric("query_acks", "query acks", Unit::Percent,
+        |_, run| replied(run, |it| it.acks.as_ref())).optional();
+    QUERY_RESPONSES = metric("query_responses", "query responses", Unit::Percent,
+        |_, run| replied(run, |it| it.responses.as_ref())).optional();
+    SPLIT_DETECTED = metric("split_detected", "split detected", Unit::Seconds,
+        |_, run| splits(run).iter().filter_map(|it| it.detected).max().map(seconds)).optional();
+    SPLIT_HEALED = metric("split_healed", "End of the last split", Unit::Seconds,
+        |pool, run| splits(run).last()?.healed.filter(|at| *at < pool.duration).map(seconds)).optional().placed();
+    SPLIT_MERGED = metric("split_merged", "split merged", Unit::Seconds,
+        slowest_merge).optional().only_with(SPLIT_HEALED);
     GOSSIP_RATE = metric("gossip_bytes_per_second", "gossip traffic", Unit::BytesPerSecond,
         |pool, run| Some(rate(pool, run.traffic.as_ref()?.bytes(Protocol::Gossip)))).optional();
     RAFT_RATE = metric("raft_bytes_per_second", "Raft traffic", Unit::BytesPerSecond,
@@ -68,6 +82,27 @@ metrics! {
 
 fn rate(pool: &Datacenter, bytes: u64) -> f64 {
     bytes as f64 / seconds(pool.duration)
+}
+
+/// The replies to all queries, in percent of those that the matching live nodes owe.
+fn replied(run: &PoolRun, kind: fn(&QuerySpread) -> Option<&Replies>) -> Option<f64> {
+    let all = run.result.queries.iter().filter_map(kind);
+    let (came, owed) = all
+        .fold((0, 0.0), |(came, owed), it| (came + it.delays.len(), owed + f64::from(it.audience)));
+    (owed > 0.0).then(|| 100.0 * count(came) / owed)
+}
+
+fn splits(run: &PoolRun) -> &[Split] {
+    run.membership.splits.as_ref().map_or(&[], |it| &it.splits)
+}
+
+/// A split that the next one has overtaken does not count, and neither does one that lasts to the end.
+fn slowest_merge(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
+    let last = splits(run).last()?;
+    if last.merged.is_none() && last.healed.is_some_and(|at| at < pool.duration) {
+        return None;
+    }
+    splits(run).iter().filter_map(|it| it.merged).max().map(seconds)
 }
 
 fn falsely_failed_nodes(_: &Datacenter, run: &PoolRun) -> Option<f64> {
@@ -110,7 +145,7 @@ impl Metric {
         Self { is_placed: true, ..self }
     }
 
-    /// Leaves it out of runs in which it has no value.
+    /// Leaves it out of runs in which it has no value, unless the metric of [`Self::only_with`] has one.
     const fn optional(self) -> Self {
         Self { is_optional: true, ..self }
     }
@@ -186,7 +221,8 @@ impl Values {
     /// Reads every metric.
     pub fn of(pool: &Datacenter, run: &PoolRun) -> Self {
         let all = ALL.iter().map(|it| (*it, (it.read)(pool, run)));
-        Self(all.filter(|(it, value)| value.is_some() || !it.is_optional).collect())
+        let is_due = |it: &Metric| it.only_with.is_some_and(|it| (it.read)(pool, run).is_some());
+        Self(all.filter(|(it, value)| value.is_some() || !it.is_optional || is_due(it)).collect())
     }
 
     /// Those of `metrics`, in their order.
@@ -196,7 +232,9 @@ impl Values {
 
     /// `None`: the metric was not stored, or does not apply. `Some(None)`: it never happened.
     pub fn sample(&self, metric: &Metric) -> Option<Option<f64>> {
-        self.find(metric).filter(|_| metric.only_with.is_none_or(|it| self.get(it).is_some()))
+        self.find(metric).filter(|_| {
+            metric.is_optional || metric.only_with.is_none_or(|it| self.get(it).is_some())
+        })
     }
 
     pub fn get(&self, metric: &Metric) -> Option<f64> {

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use uwasa_sim_base::{PPM, count, quantile_among, seconds, shell_word, sorted};
-use uwasa_sim_scenario::{Datacenter, Expect, ExpectKind, Nanos, Scenario};
+use uwasa_sim_scenario::{Datacenter, Expect, ExpectKind, Nanos};
 
 use crate::results::metric_table::{BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, Values};
 use crate::results::metrics::SeedResult;
@@ -309,15 +309,20 @@ pub fn misses_allowed(seeds: usize, seeds_ppm: u32) -> usize {
 }
 
 fn judge_expect(
-    scenario: &Scenario,
+    scenario: &Datacenter,
     results: &[SeedResult],
     index: usize,
     expect: &Expect,
 ) -> ExpectOutcome {
+    let counted = if scenario.of_reachable.contains(&index) {
+        ", of those that the sender can reach"
+    } else {
+        ""
+    };
     let figures = measure(results, index, &expect.kind);
     ExpectOutcome {
         place: scenario.place(expect.line),
-        expected: expectation_in_words(scenario, &expect.kind),
+        expected: expectation_in_words(scenario, &expect.kind) + counted,
         reason: expect.reason.clone(),
         measured: measured_in_words(results, index, figures.as_ref(), &expect.kind),
         figures,

@@ -1,7 +1,7 @@
 //! The result of one seed.
 
 use super::history::Document;
-use super::metrics::{Aftermath, Route, SeedResult, Writes};
+use super::metrics::{Aftermath, Membership, Route, SeedResult, Writes};
 use super::traffic::Traffic;
 use crate::check::oracle::Scalars;
 use crate::check::{Excuses, RareStates};
@@ -26,6 +26,7 @@ pub struct PoolRun {
     pub rare: Option<RareStates>,
     pub(crate) scalars: Scalars,
     pub recovery: Aftermath,
+    pub membership: Membership,
     /// `None` without servers.
     pub writes: Option<Writes>,
     /// `None` without servers.
@@ -36,9 +37,18 @@ pub struct PoolRun {
 
 impl From<SeedResult> for PoolRun {
     fn from(result: SeedResult) -> Self {
-        let (excuses, scalars, recovery, writes, history) = Default::default();
-        let mut run =
-            Self { result, excuses, rare: None, scalars, recovery, writes, traffic: None, history };
+        let (excuses, scalars, recovery, membership, writes, history) = Default::default();
+        let mut run = Self {
+            result,
+            excuses,
+            rare: None,
+            scalars,
+            recovery,
+            membership,
+            writes,
+            traffic: None,
+            history,
+        };
         run.scalars.converged_at = run.result.converged_at;
         run
     }

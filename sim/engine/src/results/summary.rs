@@ -7,8 +7,10 @@ use uwasa_sim_scenario::{Datacenter, Objective, Spec};
 use super::history::Document;
 use super::metric_table::{BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values};
 use super::metrics::impact::LostLock;
-use super::metrics::{Aftermath, SeedResult};
-use super::outcome::{Outcome, Quantiles, RouteFigures, SizeFigures, Timing, WriteFigures};
+use super::metrics::{Aftermath, Membership, SeedResult};
+use super::outcome::{
+    InvariantOutcome, Outcome, Quantiles, RouteFigures, SizeFigures, Timing, WriteFigures,
+};
 use super::{PoolRun, Run};
 use crate::check::{Excuse, Excuses};
 
@@ -29,9 +31,12 @@ pub struct PoolSummary<'a> {
     pub outcome: Outcome,
     /// Which checkers were off, over all seeds.
     pub excuses: Vec<Excuse>,
+    /// The invariants that do not count as held although no seed violates them, with the reason.
+    pub undecided: BTreeMap<&'static str, &'static str>,
     /// The metrics of each seed.
     pub values: Vec<Values>,
     pub recoveries: Vec<Aftermath>,
+    pub memberships: Vec<Membership>,
     /// `None`: it was not sampled.
     pub cluster_size: Option<Vec<SizeFigures>>,
     /// `None` without servers.
@@ -102,6 +107,7 @@ impl<'a> PoolSummary<'a> {
         runs.iter().for_each(|run| excuses.add(&run.excuses));
         let history = runs.iter_mut().find_map(|it| it.history.take());
         let writes: Vec<_> = runs.iter_mut().filter_map(|it| it.writes.take()).collect();
+        let memberships = runs.iter_mut().map(|it| std::mem::take(&mut it.membership)).collect();
         let (results, recoveries): (Vec<_>, Vec<_>) =
             runs.into_iter().map(|it| (it.result, it.recovery)).unzip();
         let counts = |_, objective: &Objective| {
@@ -117,8 +123,10 @@ impl<'a> PoolSummary<'a> {
             under_serf,
             outcome,
             excuses: excuses.shares(),
+            undecided: excuses.undecided,
             values,
             recoveries,
+            memberships,
             cluster_size,
             writes,
             history,
@@ -143,6 +151,17 @@ impl<'a> PoolSummary<'a> {
             .or_else(|| tolerated.map(|it| it.seed).map(shown("the first with a tolerated miss")))
             .or_else(|| worst().map(shown("the worst for clients")))
             .or_else(|| results.first().map(|it| it.seed).map(shown("the first")))
+    }
+
+    /// Whether an invariant was exercised, and no seed has violated it or left it undecided.
+    pub fn has_held(&self, it: &InvariantOutcome) -> bool {
+        it.fail == 0 && it.pass > 0 && !self.undecided.contains_key(it.name)
+    }
+
+    /// The seed that a report shows in detail, and what it measured.
+    pub fn shown_membership(&self) -> Option<(u64, &Membership)> {
+        let seed = self.history.as_ref().map(|it| it.seed).or_else(|| Some(self.shown()?.seed))?;
+        Some((seed, self.memberships.get(self.results.iter().position(|it| it.seed == seed)?)?))
     }
 
     /// The first seed that missed the first unmet expectation.

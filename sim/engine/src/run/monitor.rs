@@ -3,10 +3,10 @@
 use std::any::Any;
 use std::fmt;
 
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Start};
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
 
 use super::Options;
-use crate::check::oracle::Oracle;
+use crate::check::oracle::{NodeSet, Oracle};
 use crate::check::{Invariants, RareStates};
 use crate::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
 use crate::observer::{Monitor, Observer, Observers, Sent};
@@ -43,14 +43,10 @@ pub fn start<'a>(
     options: &Options<'_>,
     extra: Option<Box<dyn Observer + 'a>>,
 ) -> World<'a> {
-    let boots = match datacenter.start {
-        Start::Cold { .. } => datacenter.members().len(),
-        Start::Warm => 0,
-    };
     let monitor = PoolMonitor {
         rare: datacenter.servers().map(|_| RareStates::default()),
-        oracle: Oracle::new(datacenter, boots, &mut setup.sample_rng()),
-        expectations: Checks::new(datacenter),
+        oracle: Oracle::of(datacenter, &mut setup.sample_rng()),
+        expectations: Checks::of(datacenter),
         availability: datacenter.servers().map(|plan| Availability::new(datacenter, plan)),
         traffic: Traffic::of(datacenter),
         invariants: (!options.unchecked).then(|| {
@@ -58,9 +54,12 @@ pub fn start<'a>(
             Invariants::of(
                 datacenter,
                 options.plugin.and_then(|it| it.checkers(datacenter, &wanted)),
+                &mut setup.sample_rng(),
             )
         }),
-        history: options.history.map(|limit| History::of(datacenter, limit)),
+        history: options.history.map(|limit| {
+            options.about.into_iter().fold(History::of(datacenter, limit), History::only_about)
+        }),
     };
     let application = options.plugin.and_then(|it| it.application(&setup));
     World::new(setup, application, Observers::new(Box::new(monitor), extra))
@@ -68,6 +67,7 @@ pub fn start<'a>(
 
 /// Ends a world that [`start`] has built, and judges it.
 pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
+    let member_events = world.member_events;
     let FinalState { monitor, scenario, nodes, pool, fabric, mut notes, trace_hash } =
         world.finish();
     let PoolMonitor {
@@ -81,7 +81,7 @@ pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
     } = *(monitor as Box<dyn Any>).downcast().expect("`start` has built the world");
     let world = WorldView { scenario: &scenario, nodes: &nodes, pool: &pool, fabric: &fabric };
     let now = fabric.now;
-    oracle.sample_coordinates(now, &nodes, &fabric);
+    oracle.sample(now, world);
     oracle.end(now);
     notes::add(&oracle, world, &mut notes);
     let mut verdicts = expectations.finish(evidence(&oracle, world));
@@ -96,6 +96,7 @@ pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
     });
     let name_of = |node: NodeIndex| datacenter.node_name(node).to_owned();
     let (scalars, recovery) = (oracle.scalars(), oracle.aftermath());
+    let membership = oracle.membership(member_events);
     let (invariants, excuses) = invariants.map(|mut it| it.account(now, world)).unwrap_or_default();
     let result = SeedResult {
         seed,
@@ -116,7 +117,12 @@ pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
     // A large world and its document need not fit into memory together.
     drop((nodes, pool));
     let history = history.map(|it| it.to_document(datacenter, seed, trace_hash));
-    PoolRun { result, excuses, rare, scalars, recovery, writes, traffic, history }
+    PoolRun { result, excuses, rare, scalars, recovery, membership, writes, traffic, history }
+}
+
+/// The live members to which a path leads from `from`.
+fn reachable(from: NodeIndex, oracle: &Oracle, world: WorldView<'_>) -> NodeSet {
+    world.fabric.topology.reachable(from, oracle.matrix().live(), world.scenario.members_len())
 }
 
 const fn evidence<'a>(oracle: &'a Oracle, world: WorldView<'a>) -> Evidence<'a> {
@@ -125,7 +131,7 @@ const fn evidence<'a>(oracle: &'a Oracle, world: WorldView<'a>) -> Evidence<'a> 
 
 impl PoolMonitor {
     fn next_sample(&self) -> Nanos {
-        self.oracle.coordinates.next().min(self.expectations.next())
+        self.oracle.next_sample().min(self.expectations.next())
     }
 }
 
@@ -172,21 +178,24 @@ impl Monitor for PoolMonitor {
             GroundTruth::Departed { node, state } => {
                 let index = oracle.gone().len();
                 oracle.departed(now, node, state);
-                if let Some(gone) = oracle.gone().get(index) {
-                    expectations.departed(scenario, index, gone);
+                if index < oracle.gone().len() {
+                    oracle.await_leave(index, world.nodes);
+                    expectations.departed(scenario, index, &oracle.gone()[index]);
                 }
             }
             GroundTruth::Killed(node) => oracle.replaced(now, node),
             GroundTruth::ShutDown(node) => oracle.shut_down(now, node),
             GroundTruth::Disturbed => oracle.disturbed(now),
+            GroundTruth::Rewired => oracle.rewired(now),
             GroundTruth::ClockChanged { .. } | GroundTruth::Stalled { .. } => {
                 invariants.iter_mut().for_each(|it| it.observe_truth(now, &fact));
             }
             GroundTruth::FaultResolved(index) => oracle.add_fault(&scenario.faults[index as usize]),
             GroundTruth::Trace { node, trace } => oracle.trace(node, trace, world),
             GroundTruth::EventIssued { from, name } => {
-                let audience = oracle.matrix().seen_by(from);
+                let audience = oracle.matrix().live().clone();
                 let index = oracle.events.begin(now, from, name, audience, packets) as usize;
+                oracle.events.set_reachable(index, reachable(from, oracle, world));
                 oracle.curve.disturb(now);
                 expectations.event_sent(scenario, index, &oracle.events.sent()[index]);
             }
@@ -199,6 +208,7 @@ impl Monitor for PoolMonitor {
             }
             GroundTruth::QueryIssued { from, work, name, audience } => {
                 let index = oracle.queries.begin(now, from, (work, name), audience) as usize;
+                oracle.queries.set_reachable(index, reachable(from, oracle, world));
                 expectations.query_sent(scenario, index, &oracle.queries.asked()[index]);
             }
             GroundTruth::QuerySubmitted { query, op } => oracle.queries.sending(query, op),
@@ -218,7 +228,7 @@ impl Monitor for PoolMonitor {
     }
 
     fn sample(&mut self, until: Nanos, world: WorldView<'_>) -> Nanos {
-        self.oracle.sample_coordinates(until, world.nodes, world.fabric);
+        self.oracle.sample(until, world);
         self.expectations.judge_until(until, evidence(&self.oracle, world));
         self.next_sample()
     }

@@ -1,6 +1,6 @@
 //! One seed from start to end, with one datacenter or several.
 
-use uwasa_sim_scenario::{Nanos, Spec};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Spec};
 
 use super::monitor;
 use super::plugin::{Federated, Plugin};
@@ -21,6 +21,8 @@ pub struct Options<'a> {
     pub unchecked: bool,
     /// The maximum of records in each datacenter's history; `None`: no history.
     pub history: Option<usize>,
+    /// The history keeps only the records about this member.
+    pub about: Option<NodeIndex>,
     /// Called with the virtual time as the run advances.
     pub progress: Option<&'a dyn Fn(Nanos)>,
 }

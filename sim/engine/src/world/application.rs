@@ -47,7 +47,10 @@ pub trait Application: Any + Debug + Send {
     /// The gossip node of a process reports members.
     fn on_members(&mut self, process: ProcessId, event: &MemberEvent, pool: &Pool);
 
-    /// A gossip join of this host has ended.
+    /// Whether the process on this host has lost its cluster, and so joins its seeds again.
+    fn is_lost(&self, host: NodeIndex, now: Instant) -> bool;
+
+    /// A gossip join of this host has ended, or is not needed.
     fn on_join_done(&mut self, host: NodeIndex);
 
     /// The scenario asks a host to leave. Returns whether the application does that, by [`Effect::LeaveGossip`] and

@@ -42,6 +42,7 @@ impl<'a> World<'a> {
             }
             FaultKind::Pause { .. } | FaultKind::Block { .. } => self.begin_phase(index, true),
             FaultKind::Partition { groups, one_way } => {
+                self.emit_truth(GroundTruth::Rewired);
                 self.fabric.topology.partition(index, groups, *one_way);
             }
             FaultKind::Slow { nodes, per_input } => {
@@ -70,6 +71,7 @@ impl<'a> World<'a> {
                 self.fabric.topology.ring(index, self.scenario.members_len(), *reach);
             }
             FaultKind::Cut { from, to, transport } => {
+                self.emit_truth(GroundTruth::Rewired);
                 let ends = [from.as_deref(), to.as_deref()];
                 self.fabric.topology.cut(index, ends, *transport);
             }
@@ -93,6 +95,7 @@ impl<'a> World<'a> {
     fn revert(&mut self, index: u32, kind: &FaultKind) {
         match kind {
             FaultKind::Partition { .. } | FaultKind::Ring { .. } | FaultKind::Cut { .. } => {
+                self.emit_truth(GroundTruth::Rewired);
                 self.fabric.topology.heal(index);
             }
             FaultKind::Degrade(_) => {

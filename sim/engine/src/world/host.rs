@@ -35,6 +35,8 @@ pub struct Host {
     pub(crate) keyring: Keyring,
     /// The keyring that its processes are configured with.
     pub(crate) configured: Keyring,
+    /// It arrives later than the start plan says.
+    pub is_late: bool,
     /// When its process joins again.
     pub(crate) joiner: Option<Box<Joiner>>,
 }

@@ -1,63 +1,64 @@
-//! How a process joins by the start plan, and joins again as the agents do.
+//! Drives the joins of each process. The agents' own state machines decide: [`JoinLoop`] for `serf`, [`PoolJoins`] for `consul`.
+
+mod legacy;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use uwasa_core::command::Command;
+use uwasa_core::config::StateRules;
 use uwasa_core::io::{Cx, OpId};
-use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
-use uwasa_core::retry::{Check, JoinRetry};
-use uwasa_core::time::duration_nanos;
+use uwasa_core::retry::{JoinLoop, JoinRetry, Step};
+use uwasa_core::time::{Instant, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_core::why::Source;
-use uwasa_server_types::JoinSchedule;
+use uwasa_server_types::{JoinSchedule, JoinStatus, PoolJoins};
 use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, Start};
 
 use super::World;
 use super::workload::{Operation, OperationKind};
 use crate::fact::{Arrived, Fact};
 use crate::net::{EngineEvent, Power};
+use legacy::{AnySeed, LegacyJoins};
 
 /// A node that restarts in a world without a start plan joins this many nodes of those that are up.
 const REJOIN_LIMIT: u32 = 3;
 /// And tries again after this long if nobody answered.
 const REJOIN_RETRY: Nanos = 5_000_000_000;
 
-/// The join schedule of a process with `heal_partitions`. Without that rule it repeats only its first join, as Serf does.
+/// The joins of one process. A process under Serf's rules has none: it repeats only its first join.
 #[derive(Debug)]
 pub(crate) struct Joiner {
-    schedule: Schedule,
-    has_joined: bool,
-    /// Its node was given the seeds.
-    knows_seeds: bool,
-    /// With `joins_any_seed`: the seeds that are not members and are being joined.
-    strangers: Option<Vec<SocketAddr>>,
+    policy: Policy,
+    started: Instant,
+    any_seed: AnySeed,
 }
 
 #[derive(Debug)]
-enum Schedule {
-    Serf(JoinRetry),
-    Consul(JoinSchedule),
+enum Policy {
+    Serf(JoinLoop),
+    Consul(PoolJoins),
+    Legacy(LegacyJoins),
 }
 
 impl World<'_> {
-    /// Starts a process. It rejoins whom it remembers, which is looked after; or it joins by the start plan.
+    /// Starts a process, which joins by the start plan.
     pub(crate) fn bring_up(&mut self, node: NodeIndex) {
-        let rejoins = self.start_node(node);
+        let remembers = self.start_node(node);
         if self.scenario.is_stranger(node) {
             if self.scenario.seed_of_peer(node).is_some() {
                 self.plan_join(node);
             }
             return;
         }
-        self.hosts[node as usize].joiner = self.new_joiner(node);
-        if !rejoins {
-            self.plan_join(node);
-            return;
-        }
+        // After a warm start no seeds are configured, so the snapshot comes first.
+        let waits = remembers && (self.legacy_joins || matches!(self.scenario.start, Start::Warm));
+        self.hosts[node as usize].joiner = self.new_joiner(node, waits);
         let (retry, life) = (self.retry_pause(), self.fabric.presence(node).life);
-        if retry > 0 {
+        if !waits {
+            self.plan_join(node);
+        } else if retry > 0 {
             self.fabric.queue.push(self.fabric.now + retry, EngineEvent::Lonely { node, life });
         }
     }
@@ -72,17 +73,118 @@ impl World<'_> {
         self.fabric.queue.push(self.fabric.now + wait, EngineEvent::Join { node, life });
     }
 
-    /// A node joins by the start plan.
+    /// The pause before a step has ended.
     pub(crate) fn on_join(&mut self, node: NodeIndex, life: u32) {
         let presence = self.fabric.presence(node);
         if presence.life != life || !presence.is_up() {
             return;
         }
+        if self.hosts[node as usize].joiner.is_some() {
+            self.take_step(node, life, false);
+        } else {
+            self.join_planned(node, life);
+        }
+    }
+
+    /// A process has had time to rejoin from its snapshot.
+    pub(crate) fn on_lonely(&mut self, node: NodeIndex, life: u32) {
+        let Some(state) = self.node(node).filter(|_| self.fabric.presence(node).life == life)
+        else {
+            return;
+        };
+        let is_due = match self.hosts[node as usize].joiner {
+            Some(_) => self.legacy_joins || self.is_alone(node),
+            None => !(0..self.scenario.members_len()).map(NodeId).any(|id| {
+                id != state.id()
+                    && state.member_state(id).is_some_and(|it| it <= MemberState::Suspect)
+            }),
+        };
+        if is_due {
+            self.on_join(node, life);
+        } else {
+            self.application.iter_mut().for_each(|it| it.on_join_done(node));
+        }
+    }
+
+    /// An attempt has ended, or there was no seed for it.
+    pub(super) fn on_join_done(&mut self, node: NodeIndex, life: u32, is_answered: bool) {
+        self.application.iter_mut().for_each(|it| it.on_join_done(node));
+        if self.hosts[node as usize].joiner.is_some() {
+            self.take_step(node, life, is_answered);
+        } else if !is_answered && self.retry_pause() > 0 {
+            let at = self.fabric.now + self.retry_pause();
+            self.fabric.queue.push(at, EngineEvent::Join { node, life });
+        }
+    }
+
+    fn take_step(&mut self, node: NodeIndex, life: u32, is_answered: bool) {
+        let (now, is_alone, is_lost) =
+            (self.local_now(node), self.is_alone(node), self.is_lost(node));
+        let Some(joiner) = &mut self.hosts[node as usize].joiner else { return };
+        joiner.any_seed.on_step(now, is_answered);
+        let (step, has_joined) = match &mut joiner.policy {
+            Policy::Serf(it) => (it.next(now, is_alone, is_answered), it.has_joined()),
+            Policy::Legacy(it) => (it.next(now, is_alone, is_answered), it.has_joined),
+            Policy::Consul(it) => {
+                let elapsed = now - joiner.started;
+                (it.next(JoinStatus { elapsed, is_alone, is_lost, is_answered }), it.has_joined())
+            }
+        };
+        if has_joined {
+            // An agent that has company makes no attempt.
+            self.application.iter_mut().for_each(|it| it.on_join_done(node));
+        }
+        match step {
+            // There are no configured seeds to come back to.
+            _ if has_joined && matches!(self.scenario.start, Start::Warm) => {}
+            Step::Join => self.join_planned(node, life),
+            Step::Rejoin => self.rejoin(node, life, is_alone),
+            Step::Wait(pause) => {
+                let at = self.fabric.now + duration_nanos(pause);
+                self.fabric.queue.push(at, EngineEvent::Join { node, life });
+            }
+            Step::GiveUp => unreachable!("scenarios have no limit of attempts"),
+        }
+    }
+
+    fn join_planned(&mut self, node: NodeIndex, life: u32) {
         let seeds = self.planned_seeds(node);
         if seeds.is_empty() {
             self.on_join_done(node, life, false);
         } else {
             self.issue_join(node, seeds, OperationKind::Join);
+        }
+    }
+
+    fn rejoin(&mut self, node: NodeIndex, life: u32, is_alone: bool) {
+        match &self.scenario.start {
+            _ if self.runs_consul() => self.join_planned(node, life),
+            Start::Cold { join: JoinPlan::Seeds(seeds), .. } if !self.joins_any_seed => {
+                if self.fabric.presence(node).takes_input() {
+                    self.rejoin_seeds(node, life, seeds);
+                } else {
+                    self.on_join_done(node, life, true);
+                }
+            }
+            _ if is_alone => self.join_planned(node, life),
+            Start::Warm | Start::Cold { .. } => self.join_strangers(node, life),
+        }
+    }
+
+    fn rejoin_seeds(&mut self, node: NodeIndex, life: u32, seeds: &[NodeIndex]) {
+        let (op, seeds, now) = (self.next_operation, self.addrs(node, seeds), self.local_now(node));
+        self.next_operation += 1;
+        self.operations
+            .insert(op, Operation { node, life, kind: OperationKind::Join, command: None });
+        self.emit(node, &Fact::Input(Arrived::Command { op }));
+        if let Some(state) = &mut self.nodes[node as usize] {
+            state.rejoin_seeds(
+                OpId(op),
+                &seeds,
+                false,
+                &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox },
+            );
+            self.after_input(node, Source::Own);
         }
     }
 
@@ -133,142 +235,49 @@ impl World<'_> {
         }
     }
 
-    /// A join by the start plan has ended, or there was no seed for it.
-    pub(super) fn on_join_done(&mut self, node: NodeIndex, life: u32, is_answered: bool) {
-        self.application.iter_mut().for_each(|it| it.on_join_done(node));
-        let (now, is_lost) = (self.local_now(node), self.is_lost(node));
-        let Some(joiner) = &mut self.hosts[node as usize].joiner else {
-            if !is_answered && self.retry_pause() > 0 {
-                self.fabric
-                    .queue
-                    .push(self.fabric.now + self.retry_pause(), EngineEvent::Join { node, life });
-            }
-            return;
-        };
-        joiner.has_joined |= is_answered;
-        let pause = match &mut joiner.schedule {
-            Schedule::Serf(retry) if joiner.has_joined => {
-                if let Some(strangers) = joiner.strangers.take() {
-                    retry.strangers_tried(now, strangers, is_answered);
-                }
-                Some(retry.after_check(is_lost))
-            }
-            Schedule::Serf(retry) => retry.after_failure(),
-            Schedule::Consul(schedule) if joiner.has_joined => Some(schedule.after_check(is_lost)),
-            Schedule::Consul(schedule) => schedule.after_failure(Duration::ZERO),
-        };
-        let next = match (joiner.has_joined, &self.scenario.start) {
-            (false, _) => EngineEvent::Join { node, life },
-            (true, Start::Cold { .. }) => EngineEvent::Lonely { node, life },
-            // Its processes have no configured seeds to come back to.
-            (true, Start::Warm) => return,
-        };
-        if let Some(pause) = pause {
-            self.fabric.queue.push(self.fabric.now + duration_nanos(pause), next);
-        }
+    const fn runs_consul(&self) -> bool {
+        self.application.is_some() || self.changed_views.is_some()
     }
 
-    /// The check of a process that has joined, or was to rejoin from its snapshot.
-    pub(crate) fn on_lonely(&mut self, node: NodeIndex, life: u32) {
-        if self.fabric.presence(node).life != life || self.nodes[node as usize].is_none() {
-            return;
-        }
-        let (now, is_lost, strangers) =
-            (self.local_now(node), self.is_lost(node), self.strangers(node));
-        let Some(joiner) = &mut self.hosts[node as usize].joiner else {
-            let has_peer = |state: &Node| {
-                let is_alive = |id| {
-                    id != state.id()
-                        && state.member_state(id).is_some_and(|it| it <= MemberState::Suspect)
-                };
-                (0..self.scenario.members_len()).map(NodeId).any(is_alive)
-            };
-            if !self.nodes[node as usize].as_ref().is_some_and(has_peer) {
-                self.on_join(node, life);
-            }
-            return;
-        };
-        joiner.has_joined |= !is_lost;
-        if let Schedule::Serf(retry) = &mut joiner.schedule
-            && joiner.has_joined
-            && !self.joins_any_seed
-            && let Start::Cold { join: JoinPlan::Seeds(seeds), .. } = &self.scenario.start
-        {
-            let is_due = retry.check(now, is_lost) != Check::Idle;
-            if (!std::mem::replace(&mut joiner.knows_seeds, true) || is_due)
-                && self.fabric.presence(node).takes_input()
-            {
-                self.rejoin_seeds(node, life, seeds);
-            } else {
-                self.on_join_done(node, life, true);
-            }
-        } else if let Schedule::Serf(retry) = &mut joiner.schedule
-            && retry.check(now, is_lost) == Check::FindStrangers
-            && retry.wants_strangers(now, &strangers)
-        {
-            joiner.strangers = Some(strangers.clone());
-            self.issue_join(node, strangers, OperationKind::Join);
-        } else if is_lost {
-            self.on_join(node, life);
-        } else {
-            self.on_join_done(node, life, true);
-        }
-    }
-
-    fn rejoin_seeds(&mut self, node: NodeIndex, life: u32, seeds: &[NodeIndex]) {
-        let (op, seeds, now) = (self.next_operation, self.addrs(node, seeds), self.local_now(node));
-        self.next_operation += 1;
-        self.operations
-            .insert(op, Operation { node, life, kind: OperationKind::Join, command: None });
-        self.emit(node, &Fact::Input(Arrived::Command { op }));
-        if let Some(state) = &mut self.nodes[node as usize] {
-            state.rejoin_seeds(
-                OpId(op),
-                &seeds,
-                false,
-                &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox },
-            );
-            self.after_input(node, Source::Own);
-        }
-    }
-
-    fn new_joiner(&self, node: NodeIndex) -> Option<Box<Joiner>> {
+    fn new_joiner(&self, node: NodeIndex, is_restored: bool) -> Option<Box<Joiner>> {
         let rules = self.scenario.config.rules_of(&self.scenario.nodes[node as usize].name);
         let interval = Duration::from_nanos(self.retry_pause());
-        let schedule = if self.application.is_some() || self.changed_views.is_some() {
-            Schedule::Consul(JoinSchedule::new(interval, 0))
+        let retry = JoinRetry::new(interval, 0);
+        let policy = if self.runs_consul() {
+            let is_wan = self.application.is_none();
+            Policy::Consul(PoolJoins::new(JoinSchedule::new(interval, 0), is_wan, false))
+        } else if self.legacy_joins {
+            Policy::Legacy(LegacyJoins::new(retry, is_restored, self.joins_any_seed))
         } else {
-            Schedule::Serf(JoinRetry::new(interval, 0))
+            Policy::Serf(JoinLoop::new(retry, false))
         };
-        (rules.heal_partitions && !interval.is_zero()).then(|| {
-            Box::new(Joiner { schedule, has_joined: false, knows_seeds: false, strangers: None })
+        let has_seeds = !self.legacy_joins && matches!(self.scenario.start, Start::Cold { .. });
+        let is_uwasa = rules.heal_partitions || has_seeds && rules != StateRules::serf();
+        (is_uwasa && !interval.is_zero()).then(|| {
+            Box::new(Joiner { policy, started: self.local_now(node), any_seed: AnySeed::default() })
         })
     }
 
     /// Whether a process that has not left sees no other member alive.
-    fn is_lost(&self, node: NodeIndex) -> bool {
-        self.nodes[node as usize].as_ref().is_some_and(|state| {
+    fn is_alone(&self, node: NodeIndex) -> bool {
+        self.node(node).is_some_and(|state| {
             state.alive_len() <= 1 && state.member_status(state.id()) == Some(MemberStatus::Alive)
         })
     }
 
-    /// The configured seeds of `node` at whose address it has no member, or one that has left.
-    fn strangers(&self, node: NodeIndex) -> Vec<SocketAddr> {
-        let (Start::Cold { join: JoinPlan::Seeds(seeds), .. }, Some(state)) =
-            (&self.scenario.start, &self.nodes[node as usize])
-        else {
-            return Vec::new();
+    /// Whether a `consul` agent that has not left has lost the servers, or in the WAN pool the other datacenters.
+    fn is_lost(&self, node: NodeIndex) -> bool {
+        let Some(state) = self.node(node).filter(|_| self.live.contains(node)) else {
+            return false;
         };
-        let is_at = |seed: NodeIndex| {
-            let member = self
-                .pool
-                .find(self.scenario.protocol_name(seed))
-                .and_then(|id| state.member(id, &self.pool));
-            member.is_some_and(|it| {
-                it.status != MemberStatus::Left
-                    && it.profile.socket_addr() == self.fabric.topology.addr(seed)
-            })
-        };
-        self.addrs(node, &seeds.iter().copied().filter(|seed| !is_at(*seed)).collect::<Vec<_>>())
+        if let Some(application) = &self.application {
+            return application.is_lost(node, self.local_now(node));
+        }
+        // The regions of the WAN pool are the datacenters.
+        let region = self.scenario.nodes[node as usize].region;
+        let mut abroad = (0..).zip(self.scenario.members()).filter(|(_, it)| it.region != region);
+        self.runs_consul()
+            && !abroad
+                .any(|(other, _)| state.member_status(NodeId(other)) == Some(MemberStatus::Alive))
     }
 }

@@ -73,6 +73,9 @@ pub struct Setup<'a> {
     pub servers: Option<Arc<Servers>>,
     pub variants: Variants,
     pub joins_any_seed: bool,
+    pub legacy_joins: bool,
+    /// The hosts that boot later than the start plan says, with their times.
+    pub arrivals: BTreeMap<NodeIndex, Nanos>,
     /// The key of all its random streams.
     pub key: [u8; 32],
 }
@@ -84,8 +87,17 @@ impl<'a> Setup<'a> {
         key[..8].copy_from_slice(&seed.to_le_bytes());
         key[8] ^= salt;
         let (servers, variants) = (datacenter.servers.clone(), datacenter.fault_variants.clone());
-        let joins_any_seed = datacenter.joins_any_seed;
-        Self { scenario: datacenter, servers, variants, joins_any_seed, key }
+        let Datacenter { joins_any_seed, legacy_joins, .. } = *datacenter;
+        let arrivals = datacenter.arrivals.clone();
+        Self {
+            scenario: datacenter,
+            servers,
+            variants,
+            joins_any_seed,
+            legacy_joins,
+            arrivals,
+            key,
+        }
     }
 
     /// A stream for the samples of observers, which the world does not use.
@@ -111,10 +123,13 @@ pub struct World<'a> {
     /// The nodes that run and have not begun to leave.
     live: NodeSet,
     events_issued: u32,
+    /// The changes of members that nodes have reported to their applications.
+    pub(crate) member_events: u64,
     queries: Queries,
     variants: Variants,
     /// Agents join their seeds again without asking who is there: by `legacy_rules`, or as a planted bug.
     joins_any_seed: bool,
+    legacy_joins: bool,
     pub(crate) fault_rng: Rng,
     pub(crate) workload_rng: Rng,
     /// Commands under way, by their number.
@@ -148,7 +163,8 @@ impl<'a> World<'a> {
         application: Option<Box<dyn Application>>,
         observers: Observers<'a>,
     ) -> Self {
-        let Setup { scenario, servers, variants, joins_any_seed, key } = setup;
+        let Setup { scenario, servers, variants, joins_any_seed, legacy_joins, arrivals, key } =
+            setup;
         let mut pool = Pool::new(Rng::from_seed_stream(key, 0).next_u64());
         // Interned in order, so that a node's id is its index.
         for spec in scenario.members() {
@@ -170,9 +186,11 @@ impl<'a> World<'a> {
             streams: Streams::new(count),
             live: NodeSet::new(count),
             events_issued: 0,
+            member_events: 0,
             queries: Queries::default(),
             variants,
             joins_any_seed: joins_any_seed || scenario.config.rules().legacy_rules,
+            legacy_joins,
             fault_rng: Rng::from_seed_stream(key, FAULT_STREAM),
             workload_rng: Rng::from_seed_stream(key, WORKLOAD_STREAM),
             operations: BTreeMap::new(),
@@ -189,7 +207,7 @@ impl<'a> World<'a> {
             changed_views: None,
             evidence: Vec::new(),
         };
-        world.plan_scenario();
+        world.plan_scenario(&arrivals);
         world.settle_application(true);
         world
     }
@@ -202,15 +220,20 @@ impl<'a> World<'a> {
         self.observers.emit_truth(fact, view!(self));
     }
 
-    fn plan_scenario(&mut self) {
+    fn plan_scenario(&mut self, arrivals: &BTreeMap<NodeIndex, Nanos>) {
         let scenario = self.scenario;
         match &scenario.start {
-            Start::Warm => self.start_warm(),
+            Start::Warm => self.start_warm(arrivals),
             Start::Cold { boot, .. } => {
-                for (node, &at) in (0..).zip(boot) {
+                for (node, &at) in (0..).zip(boot).filter(|(node, _)| !arrivals.contains_key(node))
+                {
                     self.fabric.queue.push(at, EngineEvent::Boot(node));
                 }
             }
+        }
+        for (&node, &at) in arrivals {
+            self.hosts[node as usize].is_late = true;
+            self.fabric.queue.push(at, EngineEvent::Boot(node));
         }
         for (node, spec) in (0..).zip(&scenario.nodes) {
             if let Some(claim) = spec.claim {

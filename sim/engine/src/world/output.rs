@@ -3,7 +3,7 @@
 use uwasa_core::event::Event;
 use uwasa_core::io::Output;
 use uwasa_core::node::Node;
-use uwasa_core::trace::Trace;
+use uwasa_core::trace::{MemberStatus, Trace};
 use uwasa_core::why::Source;
 use uwasa_core::wire::stream::abridged_len;
 use uwasa_sim_base::{Nanos, NodeIndex};
@@ -52,6 +52,9 @@ impl World<'_> {
                 && let Some(fact) = as_fact(&effect)
             {
                 self.observers.emit(node, &fact, view!(self));
+            }
+            if let Output::Event(Event::Members(event)) = &effect {
+                self.member_events += event.members.len() as u64;
             }
             match effect {
                 Output::Datagram { to, bytes } if blocked => {
@@ -134,8 +137,9 @@ impl World<'_> {
 
 /// Whether a trace is a [`GroundTruth::Trace`].
 const fn is_measured(trace: &Trace) -> bool {
-    use Trace::{Edge, EventAccepted, QueryAccepted, QueryReplied};
+    use Trace::{Edge, EventAccepted, QueryAccepted, QueryReplied, Status};
     matches!(trace, Edge { .. } | EventAccepted { .. } | QueryAccepted { .. } | QueryReplied { .. })
+        || matches!(trace, Status { to: Some(MemberStatus::Left), .. })
 }
 
 const fn as_fact<'a>(output: &'a Output<'_>) -> Option<Fact<'a>> {

@@ -1,5 +1,6 @@
 //! Processes: how the node on a host starts, and how it ends.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use uwasa_core::config::{Config, Identity, Options};
@@ -14,7 +15,7 @@ use uwasa_core::trace::MemberState;
 use uwasa_core::why::Source;
 use uwasa_core::wire;
 use uwasa_sim_base::nanos_text;
-use uwasa_sim_scenario::NodeIndex;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::World;
 use super::host::Alarm;
@@ -31,23 +32,24 @@ const NODE_STREAMS: u64 = 1 << 32;
 const DISK_STREAMS: u64 = 3 << 32;
 
 impl World<'_> {
-    /// Builds every member in the middle of a cluster that has been there for long.
-    pub(crate) fn start_warm(&mut self) {
+    /// Builds every member that does not arrive later, in the middle of a cluster that has been there for long.
+    pub(crate) fn start_warm(&mut self, arrivals: &BTreeMap<NodeIndex, Nanos>) {
         let count = self.scenario.members_len();
-        let identities: Vec<_> = (0..count).map(|node| self.identity(node)).collect();
+        let present = Vec::from_iter((0..count).filter(|node| !arrivals.contains_key(node)));
+        let identities: Vec<_> = present.iter().map(|&node| self.identity(node)).collect();
         let view = WarmView::new(&self.scenario.config, &identities, &mut self.pool);
         if count > FULL_STATES_MAX {
             self.outbox.abridge_states(&view, &self.pool);
         }
         self.emit_truth(GroundTruth::StartedWarm);
-        for node in 0..count {
+        for (&node, identity) in present.iter().zip(&identities) {
             self.live.set(node, true);
             self.fabric.presence[node as usize] = Presence::running(1);
-            self.fill_disk(node);
+            self.fill_disk(node, &present);
             let seed = self.node_seed(node, 1);
             let config = self.config_of(node);
             let mut cx = Cx { now: Instant::ZERO, pool: &mut self.pool, out: &mut self.outbox };
-            let built = Node::warm(config, &identities[node as usize], seed, &view, &mut cx);
+            let built = Node::warm(config, identity, seed, &view, &mut cx);
             self.nodes[node as usize] = Some(built);
             self.emit(node, &Fact::Started { life: 1, restored: None });
             self.after_input(node, Source::Own);
@@ -55,9 +57,9 @@ impl World<'_> {
     }
 
     /// The snapshot of a long-running process lists all members.
-    fn fill_disk(&mut self, node: NodeIndex) {
+    fn fill_disk(&mut self, node: NodeIndex, present: &[NodeIndex]) {
         if let Some(disk) = &mut self.hosts[node as usize].disk {
-            let members = self.scenario.members().iter();
+            let members = present.iter().map(|it| &self.scenario.nodes[*it as usize]);
             disk.fill(members.map(|spec| (spec.name.as_str(), spec.advertise)));
             disk.open(self.scenario.config.rejoin_after_leave);
         }

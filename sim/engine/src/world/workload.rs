@@ -64,6 +64,9 @@ impl World<'_> {
         if let Some(Claim { owner, what: Claimed::Address, .. }) = claim {
             self.fabric.topology.take_over(node, owner);
         }
+        if self.hosts[node as usize].is_late {
+            self.emit_truth(GroundTruth::Disturbed);
+        }
         self.bring_up(node);
     }
 

@@ -4,12 +4,14 @@ use uwasa_sim_base::count;
 
 use super::{
     AXIS, Chart, EDGE, FLAG_ROW, GRID, INK, LABEL_LINE_ALONE, LEGEND_ROW, Layout, PAPER, TEXT,
-    VERMILLION, draw_flags,
+    VERMILLION, dashes, draw_flags,
 };
 use crate::canvas::{Align, Brush, Color, DrawError, Size};
 
 /// Widest part of the picture for names of rows.
 const NAMES: f64 = 0.24;
+/// The same beside areas, whose names are sentences.
+const SENTENCES: f64 = 0.36;
 /// Height of a row, and of the bar in it, if there is room.
 const ROW: f64 = 54.0;
 const BAR: f64 = 0.74;
@@ -51,10 +53,21 @@ pub(crate) struct Lane {
     pub(crate) bars: Vec<Bar>,
 }
 
+/// Shares over time in one row, from 0 at its bottom to 1 at its top.
+#[derive(Clone, Debug)]
+pub(crate) struct Area {
+    pub(crate) row: usize,
+    pub(crate) fill: Fill,
+    pub(crate) shares: Vec<(f64, f64)>,
+    /// Others, as a dashed line.
+    pub(crate) outline: Vec<(f64, f64)>,
+}
+
 /// Rows, and what belongs to all of them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lanes {
     pub(crate) rows: Vec<Lane>,
+    pub(crate) areas: Vec<Area>,
     /// Times that stand out in all rows.
     pub(crate) shades: Vec<(f64, f64)>,
     /// Names of places on the horizontal axis, if it does not show numbers.
@@ -86,7 +99,8 @@ impl Chart {
             x.end = end;
         }
         let names = self.lanes.rows.iter().map(|row| brush.face.width(&row.label, TEXT));
-        let names = names.fold(0.0, f64::max).min(NAMES * width);
+        let most = if self.lanes.areas.is_empty() { NAMES } else { SENTENCES };
+        let names = names.fold(0.0, f64::max).min(most * width);
         let left = EDGE + names + 14.0;
         let (flags, rows) = self.flag_rows(brush, left);
         let legend = self.legend_places(brush);
@@ -117,6 +131,10 @@ impl Chart {
                 let next = row.bars.get(next).map_or(layout.x.end, |next| next.from);
                 draw_bar(brush, &layout, (middle, step * BAR), (bar, next))?;
             }
+        }
+        for area in &self.lanes.areas {
+            let middle = layout.top + (count(area.row) + 0.5) * step;
+            draw_area(brush, &layout, (middle, step * BAR), area)?;
         }
         let top = layout.bottom + 74.0;
         for ((fill, words), (x, line)) in self.lanes.legend.iter().zip(&legend) {
@@ -167,6 +185,23 @@ impl Chart {
         }
         places
     }
+}
+
+fn draw_area(
+    brush: &mut Brush<'_>,
+    layout: &Layout,
+    (middle, height): (f64, f64),
+    area: &Area,
+) -> Result<(), DrawError> {
+    let place =
+        |&(x, share): &(f64, f64)| (layout.place((x, 0.0)).0, middle + (0.5 - share) * height);
+    let (left, right) = (place(&(0.0, 0.0)), place(&(layout.x.end, 0.0)));
+    brush.rectangle(place(&(0.0, 1.0)), right, PAPER, 1.0)?;
+    brush.line(&[left, right], GRID, 1.0)?;
+    let corners = Vec::from_iter(area.shares.iter().map(place).chain([right, left]));
+    brush.area(&corners, area.fill.0, area.fill.1)?;
+    let outline = Vec::from_iter(area.outline.iter().map(place));
+    dashes(&outline, 7.0, 5.0).iter().try_for_each(|dash| brush.line(dash, INK, 1.8))
 }
 
 /// Draws a bar; what stands behind it must end before `next`, where another one begins.

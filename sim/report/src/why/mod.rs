@@ -70,7 +70,11 @@ impl<'a> Why<'a> {
     #[must_use]
     pub fn changes(&self, observer: u32, subject: u32) -> Vec<Change> {
         let (rows, members) = (&self.document.rows, self.document.members);
-        let warm = self.document.warm && observer < members && subject < members;
+        let is_early = |host: u32| {
+            host < members
+                && self.document.lives.iter().find(|it| it.0 == host).is_none_or(|it| it.1 == 0)
+        };
+        let warm = self.document.warm && is_early(observer) && is_early(subject);
         let start = if warm { view::ALIVE } else { view::NONE };
         let mut changes = vec![Change { at: 0, view: start, row: None }];
         for (index, (node, view)) in rows.node.iter().zip(&rows.view).enumerate() {

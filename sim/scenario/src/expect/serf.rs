@@ -23,6 +23,7 @@ fn by(table: &mut Table<'_>, around: &Around<'_>, problems: &mut Problems<'_>) -
 
 pub(super) fn query(
     field: &Field<'_>,
+    of_reachable: &mut bool,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
 ) -> Option<ExpectKind> {
@@ -40,6 +41,7 @@ pub(super) fn query(
         ("share", "write `acks`, `responses` or both"),
         ("query", "write name = \"uptime\""),
     ];
+    *of_reachable = super::is_of_reachable(&mut table, problems);
     table.finish(&hints, problems);
     let (acks, responses) = (acks?, responses?);
     if acks.is_none() && responses.is_none() {

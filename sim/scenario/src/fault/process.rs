@@ -141,7 +141,7 @@ pub(super) fn restart(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Opti
     Some(FaultKind::Restart { nodes, snapshot: snapshot?, running })
 }
 
-/// Turns each phase of a `crash` with `cycle` into a crash and a restart.
+/// Turns each `crash` that ends into a crash and a restart.
 pub(super) fn with_reboots(phases: Vec<Fault>, snapshot: OnDisk, duration: Nanos) -> Vec<Fault> {
     let mut faults = Vec::new();
     for Fault { at, until, kind } in phases {
@@ -157,35 +157,50 @@ pub(super) fn with_reboots(phases: Vec<Fault>, snapshot: OnDisk, duration: Nanos
     faults
 }
 
-/// Splits a restart with `every` into one for each node, whether it runs or not.
+/// Splits a restart or a crash with `every` into one for each node. A restart applies whether the node runs or not, and each
+/// crash lasts as long as the first.
 pub(super) fn rolling(
-    restart: Option<Fault>,
+    fault: Option<Fault>,
     every: &Field<'_>,
     duration: Option<Nanos>,
     problems: &mut Problems<'_>,
 ) -> Option<Vec<Fault>> {
-    let step = every.positive(problems)?;
-    let Fault { at, kind: FaultKind::Restart { nodes, snapshot, .. }, .. } = restart? else {
-        return None;
+    let Fault { at, until, kind } = fault?;
+    let nodes = kind.nature().nodes?;
+    let one = |(&node, start): (&NodeIndex, Nanos)| Fault {
+        at: start,
+        until: until.map(|until| start.saturating_add(until.saturating_sub(at))),
+        kind: if let FaultKind::Restart { snapshot, .. } = kind {
+            FaultKind::Restart { nodes: vec![node], snapshot, running: true }
+        } else {
+            FaultKind::Crash { nodes: vec![node] }
+        },
     };
-    let last = at.saturating_add(step.saturating_mul(nodes.len() as u64 - 1));
-    if let Some(duration) = duration.filter(|duration| last > *duration) {
+    Some(nodes.iter().zip(in_turn(at, nodes.len(), every, duration, problems)?).map(one).collect())
+}
+
+/// The times of `count` nodes that take turns from `at` on.
+pub(crate) fn in_turn(
+    at: Nanos,
+    count: usize,
+    every: &Field<'_>,
+    duration: Option<Nanos>,
+    problems: &mut Problems<'_>,
+) -> Option<Vec<Nanos>> {
+    let step = every.positive(problems)?;
+    let times =
+        Vec::from_iter((0..count as u64).map(|it| at.saturating_add(step.saturating_mul(it))));
+    if let Some((&last, duration)) = times.last().zip(duration).filter(|(last, end)| *last > end) {
         every.refuse(
             format!(
-                "puts the last of {} nodes at {}, after the end of the run at {}: shorten it, or make `duration` longer",
-                nodes.len(),
+                "puts the last of {count} nodes at {}, after the end of the run at {}: shorten it, or make `duration` longer",
                 format_duration(last),
                 format_duration(duration)
             ),
             problems,
         );
     }
-    let times = (0..).map(|index: u64| at.saturating_add(step.saturating_mul(index)));
-    let one = |(node, at)| {
-        let kind = FaultKind::Restart { nodes: vec![node], snapshot, running: true };
-        Fault { at, until: None, kind }
-    };
-    Some(nodes.into_iter().zip(times).map(one).collect())
+    Some(times)
 }
 
 /// `move = { node = "host3", to = "10.9.0.3:7946" }`.

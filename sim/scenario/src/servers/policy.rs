@@ -33,10 +33,14 @@ pub(super) fn autopilot(field: &Field<'_>, problems: &mut Problems<'_>) -> Optio
     config.min_quorum = number("min_quorum", SERVERS_MAX).unwrap_or(config.min_quorum);
     config.max_trailing_logs =
         number("max_trailing_logs", u32::MAX.into()).unwrap_or(config.max_trailing_logs);
-    if let Some(time) =
-        table.field("server_stabilization_time").and_then(|it| it.duration(problems))
-    {
-        config.server_stabilization_time = Duration::from_nanos(time);
+    for (key, time) in [
+        ("server_stabilization_time", &mut config.server_stabilization_time),
+        ("last_contact_threshold", &mut config.last_contact_threshold),
+    ] {
+        *time = table
+            .field(key)
+            .and_then(|it| it.duration(problems))
+            .map_or(*time, Duration::from_nanos);
     }
     table.finish(&[], problems);
     Some(config)

@@ -71,7 +71,10 @@ impl Checkers {
     fn count_obstacles(&mut self, at: Nanos, elapsed: Nanos) {
         let hosts = self.truth.hosts.len();
         for Active { checker, finding, .. } in &mut self.all {
-            let reasons = (0..).take(hosts).filter_map(|it| checker.obstacle(at, it, &self.truth));
+            let reasons = (0..).take(hosts).filter_map(|host| {
+                let reason = checker.obstacle(at, host, &self.truth)?;
+                Some(if reason == NO_QUORUM { self.truth.why_unserved(host) } else { reason })
+            });
             reasons.for_each(|reason| finding.excuse(reason, elapsed / hosts as u64));
         }
     }

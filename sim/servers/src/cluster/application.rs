@@ -13,6 +13,7 @@ use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Role, Scenario, Variant, f
 
 use super::Cluster;
 use super::host::Task;
+use uwasa_core::time::Instant;
 
 impl Cluster {
     /// Acts, and then runs the agents that got tasks.
@@ -88,6 +89,11 @@ impl Application for Cluster {
 
     fn on_members(&mut self, process: ProcessId, event: &MemberEvent, pool: &Pool) {
         self.on_gossip(process, event, pool);
+    }
+
+    fn is_lost(&self, host: NodeIndex, now: Instant) -> bool {
+        let agent = self.hosts.get(host as usize).and_then(|it| it.agent());
+        agent.is_some_and(|it| !it.is_connected(now))
     }
 
     fn on_join_done(&mut self, host: NodeIndex) {

@@ -104,8 +104,10 @@ fn definition(service: &str, index: usize, check: &Check, is_warm: bool) -> Loca
 }
 
 /// Whether the checks in the files of a host begin as passing.
-fn is_warm(it: &Host, context: &Context<'_>) -> bool {
-    it.life == 1 && matches!(context.scenario.start, Start::Warm)
+fn is_warm(host: NodeIndex, it: &Host, context: &Context<'_>) -> bool {
+    it.life == 1
+        && matches!(context.scenario.start, Start::Warm)
+        && !context.hosts.get(host as usize).is_some_and(|it| it.is_late)
 }
 
 /// Reads the configuration files of a host. The result loads them into a local state.
@@ -115,7 +117,7 @@ pub(super) fn files(
     plan: &Servers,
     context: &Context<'_>,
 ) -> impl FnOnce(&mut Local) + use<> {
-    let (now, is_warm) = (context.local(host), is_warm(it, context));
+    let (now, is_warm) = (context.local(host), is_warm(host, it, context));
     let definitions = |service: &str, checks: &[Check]| -> Vec<_> {
         let checks = checks.iter().enumerate();
         checks.map(|(index, check)| definition(service, index, check, is_warm)).collect()
@@ -225,7 +227,7 @@ impl Cluster {
     /// Reports the checks whose status has changed in the local state of an agent.
     pub(super) fn observe_checks(&mut self, host: NodeIndex, context: &Context<'_>) {
         let it = &mut self.hosts[host as usize];
-        let initial = if is_warm(it, context) { Health::Passing } else { Health::Critical };
+        let initial = if is_warm(host, it, context) { Health::Passing } else { Health::Critical };
         let Some(process) = &mut it.process else { return };
         let mut emit = |step| {
             self.facts.emit(host, ServerFact::Local { clock: context.local(host).as_nanos(), step })

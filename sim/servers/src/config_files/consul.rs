@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Map, Value as Json, json};
 use uwasa_config::consul::declare::key;
 use uwasa_config::consul::keys::{
-    AgentConfig, DnsConfig, GossipConfig, HttpConfig, LimitsConfig, RaftConfig,
+    AgentConfig, AutopilotKeys, DnsConfig, GossipConfig, HttpConfig, LimitsConfig, RaftConfig,
 };
 use uwasa_config::consul::{RawConfig, file, values};
 use uwasa_config::serf::Gossip;
@@ -107,6 +107,16 @@ fn set_servers(
 ) -> Result<(), ConfigError> {
     const SERVERS: (&str, &str) = ("servers", "count");
     changes.set_in(SERVERS, "election", &duration(RaftConfig::read(raw).election()));
+    if let Some(it) = AutopilotKeys::read(raw).config() {
+        let autopilot = json!({
+            "cleanup_dead_servers": it.cleanup_dead_servers,
+            "min_quorum": it.min_quorum,
+            "max_trailing_logs": it.max_trailing_logs,
+            "server_stabilization_time": duration(it.server_stabilization_time),
+            "last_contact_threshold": duration(it.last_contact_threshold),
+        });
+        changes.set_in(SERVERS, "autopilot", &autopilot);
+    }
     let expect = AgentConfig::read(raw).bootstrap_expect as u64;
     if let Some(servers) = changes.servers().filter(|servers| *servers < expect) {
         return Err(ConfigError::TooFewServers { files: account.file_names(), expect, servers });

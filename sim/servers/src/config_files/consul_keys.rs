@@ -47,7 +47,7 @@ const MEANINGS: [(Meaning, &[&str]); 19] = [
         ],
     ),
     (Join, &["retry_interval"]),
-    (Nothing("autopilot runs with its defaults"), &["autopilot.*"]),
+    (Cluster, &["autopilot.*"]),
     (Nothing("all simulated gossip is encrypted, or none"), &["encrypt_verify_*"]),
     (Nothing(ROLES), &["server", "bootstrap"]),
     (

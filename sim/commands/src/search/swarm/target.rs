@@ -42,6 +42,12 @@ impl Target {
             remove_blocks(part, "work", &OPERATIONS);
             remove_blocks(part, "work", &["leave", "force_leave"]);
             remove_blocks(part, "node", &["claims", "takes"]);
+            // A drawn fault may hit any host at any time, so all are there from the start.
+            let mut nodes = Vec::from_iter(part.blocks("node").cloned());
+            nodes
+                .iter_mut()
+                .for_each(|it| it.retain(|key, _| !["at", "every", "for", "exit"].contains(&key)));
+            part.set_blocks("node", nodes);
         });
         let spec = Spec::parse(&document.render(), &configured.spec.root().file, &[])?;
         Ok(Self { document, spec })

@@ -321,9 +321,12 @@ impl Checked {
     }
 }
 
+/// Raise it when a figure of the same run changes, which no trace hash shows.
+const FIGURES: u64 = 1;
+
 /// The combined trace hash of the canaries. A sweep without servers can be resumed by a program whose servers differ.
 fn behaviour(plugin: Option<&dyn Plugin>) -> String {
-    let mut hash = 0;
+    let mut hash = FIGURES;
     for canary in [CANARY].into_iter().chain(plugin.map(|_| SERVER_CANARY)) {
         match Spec::parse(canary, Path::new("canary.toml"), &[]) {
             Ok(spec) => {

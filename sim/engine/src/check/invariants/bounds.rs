@@ -2,14 +2,13 @@
 //! no node receives anything malformed.
 //!
 //! docs/protocol.md, "Room" (with five bytes of checksum in front), "Broadcast queue" and "Queries". Memory and streams
-//! are bounded by the core's own tests. Excused: what a node drops of a damaged datagram; what it cannot read after keys
-//! were changed.
+//! are bounded by the core's own tests. Excused: what a node drops of a damaged datagram; what it cannot read while keys
+//! change or differ.
 
 use uwasa_core::stats::DropReason;
 use uwasa_core::trace::Trace;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
-use crate::check::phase::REKEYED;
 use crate::check::tampering::Tamper;
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
 use crate::fact::{Arrived, Fact, Moment};
@@ -36,7 +35,8 @@ pub(super) struct Checker {
     bytes_max: usize,
     looked: u64,
     is_faithful: bool,
-    is_rekeyed: bool,
+    /// Since when keys are unsettled, and for how long they were before.
+    rekeyed: (Option<Nanos>, Nanos),
     /// The host that is handling a damaged datagram, and its drops before.
     reading: Option<(NodeIndex, Drops)>,
     /// What the process on each host has dropped of damaged datagrams.
@@ -66,17 +66,29 @@ impl Checker {
             bytes_max: config.packet_bytes_max.max(largest) + CHECKSUM_BYTES,
             looked: 0,
             is_faithful: scenario.faults.iter().all(|it| it.kind.nature().faithful),
-            is_rekeyed: false,
+            rekeyed: (None, 0),
             reading: None,
             allowed: Map::default(),
         }
     }
 
-    /// Runs at the first change of keys, or else at the end.
+    fn follow_keys(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
+        match self.rekeyed.0 {
+            None => {
+                self.judge_drops(at, stage, finding);
+                self.rekeyed.0 = Some(at);
+            }
+            Some(since) => {
+                self.rekeyed = (None, self.rekeyed.1 + (at - since));
+                self.allowed =
+                    (0..).take(stage.scene.nodes.len()).map(|it| (it, drops(it, stage))).collect();
+            }
+        }
+    }
+
+    /// Runs when keys begin to change, and at the end.
     fn judge_drops(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
-        if std::mem::replace(&mut self.is_rekeyed, stage.phase.rekeyed_at.is_some())
-            || is_encryption_optional(stage)
-        {
+        if self.rekeyed.0.is_some() || is_encryption_optional(stage) {
             return;
         }
         self.end_input(stage);
@@ -110,7 +122,7 @@ impl Checker {
 impl GossipChecker for Checker {
     fn kinds(&self) -> &'static [Kind] {
         if self.is_faithful {
-            &[Kind::Fault, Kind::Sent, Kind::Other]
+            &[Kind::Fault, Kind::Sent, Kind::Other, Kind::Process]
         } else {
             &[Kind::Fault, Kind::Sent, Kind::Other, Kind::Input, Kind::Process]
         }
@@ -123,8 +135,8 @@ impl GossipChecker for Checker {
         stage: Stage<'_>,
         finding: &mut Finding,
     ) {
-        if stage.phase.rekeyed_at.is_some() {
-            self.judge_drops(moment.at, stage, finding);
+        if stage.phase.are_keys_unsettled != self.rekeyed.0.is_some() {
+            self.follow_keys(moment.at, stage, finding);
         }
         let Some(node) = stage.scene.nodes[moment.node as usize].as_ref() else { return };
         let config = &stage.scene.scenario.config;
@@ -173,10 +185,10 @@ impl GossipChecker for Checker {
 
     fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
         self.judge_drops(at, stage, finding);
-        match stage.phase.rekeyed_at {
+        match self.rekeyed.1 + self.rekeyed.0.map_or(0, |since| at - since) {
             _ if is_encryption_optional(stage) => finding.excuse("optional encryption", at),
-            Some(since) => finding.excuse(REKEYED, at - since),
-            None => Tamper::Damaged.excuse(stage, finding),
+            0 => Tamper::Damaged.excuse(stage, finding),
+            time => finding.excuse("changing gossip keys", time),
         }
     }
 }

@@ -1,21 +1,21 @@
-//! `calm`: in a calm world no probe of a live member fails, and nobody declares a live member dead.
+//! `calm`: between two members on one side no probe fails, and neither declares the other dead.
 //!
-//! Source: SWIM 3 (accuracy) and the definition of calm: every answer that is not lost comes in time. Probes are
-//! judged one longest round after the last disturbance, deaths once all views must agree: until then an old suspicion
-//! may still run out, or go round by push/pull. A world that nothing has disturbed is judged from its first moment on.
-//! Excused: probes to an address at which the member was not any more when they began, or during which a datagram
-//! between the two was lost.
+//! Source: SWIM 3 (accuracy): every answer that is not lost comes in time. Probes are judged one longest round after the last
+//! fault on either host or on the network. Deaths are judged once all views must agree: until then an old suspicion may still run
+//! out, or go round by push/pull. If only crashes and clean partitions have happened, there is none. Excused: probes to an address
+//! at which the member was not any more when they began, or during which a datagram between the two was lost.
 
 use std::collections::BTreeSet;
 
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, ProbeOutcome, Trace};
-use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
+use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, NodeIndex};
 
 use crate::check::network::Quality;
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
 use crate::fact::{Fact, Moment};
 use crate::net::Fate;
+use crate::net::hazards::Damage;
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
@@ -29,14 +29,10 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    pub(super) fn new(scenario: &Scenario) -> Self {
-        Self { is_lossy: Quality::of(scenario).is_lossy(), ..Self::default() }
+    pub(super) fn new(scenario: &Datacenter) -> Self {
+        let degrades = scenario.fault_kinds().any(|it| matches!(it, FaultKind::Degrade(_)));
+        Self { is_lossy: Quality::of(scenario).is_lossy() || degrades, ..Self::default() }
     }
-}
-
-/// Whether the world has been calm for a while before `at`; how long, is counted from `since`.
-fn is_due(at: Nanos, since: Nanos, bound: Nanos, stage: Stage<'_>) -> bool {
-    stage.phase.is_untouched() || at >= since.saturating_add(bound)
 }
 
 /// Whether a node has another address of a member than the one at which that is.
@@ -49,7 +45,11 @@ fn has_moved(node: NodeIndex, target: NodeId, stage: Stage<'_>) -> bool {
 
 impl GossipChecker for Checker {
     fn kinds(&self) -> &'static [Kind] {
-        if self.is_lossy { &[Kind::Probe, Kind::Sent] } else { &[Kind::Record, Kind::Probe] }
+        if self.is_lossy {
+            &[Kind::Record, Kind::Probe, Kind::Sent]
+        } else {
+            &[Kind::Record, Kind::Probe]
+        }
     }
 
     fn observe(
@@ -59,12 +59,11 @@ impl GossipChecker for Checker {
         stage: Stage<'_>,
         finding: &mut Finding,
     ) {
-        let Some((since, limits)) = stage.phase.calm().filter(|_| stage.phase.quality.is_punctual)
-        else {
-            return;
-        };
+        let phase = stage.phase;
         match *fact {
-            Fact::Sent { to: Some(to), fate: Fate::Lost, .. } => {
+            Fact::Sent { to: Some(to), fate, damage, .. }
+                if fate == Fate::Lost || damage != Damage::default() =>
+            {
                 self.lost = Some((moment.node, to, moment.at));
                 for (prober, target) in [(moment.node, to), (to, moment.node)] {
                     let probe = self.probing.get(&prober).filter(|it| it.0 == target);
@@ -81,15 +80,22 @@ impl GossipChecker for Checker {
             }
             Fact::Trace(&Trace::ProbeEnded { target, seq_no, outcome }) => {
                 let astray = self.astray.remove(&(moment.node, seq_no));
-                if !is_due(moment.at, since, limits.window(), stage)
-                    || !stage.phase.members().contains(&target.0)
-                {
+                let is_punctual = phase.sides().is_some_and(|it| it.quality.is_punctual);
+                let Some(side) = phase.common_side(moment.node, target.0).filter(|_| is_punctual)
+                else {
+                    return;
+                };
+                let since = phase
+                    .exemptions
+                    .steady_since(moment.node)
+                    .max(phase.exemptions.steady_since(target.0));
+                if !phase.is_untouched() && moment.at < since.saturating_add(side.limits.window()) {
                     return;
                 }
                 finding.exercise();
                 let ProbeOutcome::Failed { .. } = outcome else { return };
                 let astray = astray || has_moved(moment.node, target, stage);
-                if stage.phase.is_live(target.0) && !astray {
+                if !astray {
                     finding.violate(moment.at, || {
                         let (host, member) = (stage.host(moment.node), stage.member(target));
                         format!(
@@ -99,12 +105,14 @@ impl GossipChecker for Checker {
                 }
             }
             Fact::Trace(&Trace::Edge { subject, to: Some(MemberState::Dead), .. }) => {
-                let bound = limits.convergence(stage.phase.dead_len());
-                if !is_due(moment.at, since, bound, stage) {
+                let Some(side) = phase.side(moment.node).filter(|it| !it.is_lossy) else { return };
+                if !phase.is_unaccused
+                    && moment.at - phase.since() < side.limits.convergence(side.away)
+                {
                     return;
                 }
                 finding.exercise();
-                if stage.phase.members().contains(&subject.0) && stage.phase.is_live(subject.0) {
+                if phase.common_side(moment.node, subject.0).is_some() {
                     finding.violate(moment.at, || {
                         let (host, member) = (stage.host(moment.node), stage.member(subject));
                         format!("{host} declared {member} dead, although it is alive")
@@ -116,7 +124,7 @@ impl GossipChecker for Checker {
     }
 
     fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
-        if stage.phase.quality.is_punctual {
+        if Quality::of(stage.scene.scenario).is_punctual {
             stage.phase.excuse_unrest(at, finding);
         } else {
             finding.excuse("round trips above `probe_timeout`", at);

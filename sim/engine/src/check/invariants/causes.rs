@@ -43,11 +43,18 @@ impl Checker {
                 self.accused.insert(what);
                 self.failed.get(&moment.node) == Some(&(subject, seq_no))
             }
+            // What others only pass on is judged at the observers.
+            (_, Cause::Gossip { .. } | Cause::PushPull)
+                if !stage.phase.sample.contains(moment.node) =>
+            {
+                true
+            }
             (MemberState::Suspect, _) => self.accused.contains(&what),
             (MemberState::Dead, Cause::SuspicionTimer) => {
                 self.expired.insert(what);
                 let due = self.timers.remove(&(moment.node, subject));
                 due.is_some_and(|due| due <= stage.phase.local(moment))
+                    || !stage.phase.sample.contains(moment.node)
             }
             (MemberState::Dead, _) => self.expired.contains(&what),
             (MemberState::Left, Cause::Local) => {
@@ -89,7 +96,9 @@ impl GossipChecker for Checker {
             }) if stage.own_id(moment.node).is_none_or(|own| own == subject) => {
                 self.left.insert((subject, accused));
             }
-            Fact::Trace(&Trace::Suspicion { subject, deadline, .. }) => {
+            Fact::Trace(&Trace::Suspicion { subject, deadline, .. })
+                if stage.phase.sample.contains(moment.node) =>
+            {
                 self.timers.insert((moment.node, subject), deadline.as_nanos());
             }
             Fact::Trace(&Trace::Edge { subject, to: Some(to), incarnation, cause, .. })

@@ -8,7 +8,7 @@ use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
-use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, Scenario, Start, WorkKind};
+use uwasa_sim_scenario::{Datacenter, JoinPlan, Nanos, NodeIndex, Start, WorkKind};
 
 use crate::check::{Finding, GossipChecker, Kind, Set, Stage};
 use crate::fact::{Arrived, Fact, Moment};
@@ -23,12 +23,14 @@ pub(super) struct Checker {
     exposed_until: Vec<Nanos>,
     /// The hosts whose process has completed a join.
     joined: Set<NodeIndex>,
+    /// The agents are those of `consul`, which join their seeds whenever they lack servers.
+    is_consul: bool,
     looked_at: Nanos,
     is_merged: bool,
 }
 
 impl Checker {
-    pub(super) fn new(scenario: &Scenario) -> Self {
+    pub(super) fn new(scenario: &Datacenter) -> Self {
         let claims =
             (0..).zip(&scenario.nodes).filter_map(|(host, it)| Some((host, it.claim?.owner)));
         let takers: Vec<_> =
@@ -38,6 +40,7 @@ impl Checker {
             takers,
             exposed_until: vec![0; scenario.nodes.len()],
             joined: Set::default(),
+            is_consul: scenario.is_wan || scenario.servers.is_some(),
             looked_at: 0,
             is_merged: false,
         }
@@ -135,7 +138,8 @@ impl Checker {
             }
             _ => false,
         };
-        !self.joined.contains(&node)
+        self.is_consul
+            || !self.joined.contains(&node)
             || stage.scene.nodes[node as usize].as_ref().is_some_and(|it| it.alive_len() <= 1)
             || scenario.workload.iter().any(|it| it.at <= at && is_ordered(&it.kind))
     }

@@ -1,5 +1,5 @@
-//! `convergence`: once the world has been calm for the bound of convergence, every live node sees every live node that it
-//! can find as alive, with the incarnation, tags and address that it has, and those who are away as failed or left: as left
+//! `convergence`: once the world has been calm for the bound of convergence, every live node sees every live node on its side
+//! that it can find as alive, with the incarnation, tags and address that it has, and those who are away as failed or left: as left
 //! those who left in good order.
 //!
 //! Source: SWIM 4.2 (suspicion is refuted); docs/protocol.md, "Push/pull", "Reconnecting" and "Members". Excused:
@@ -11,72 +11,156 @@
 //! holds the leave.
 //!
 //! Long before that bound, each push/pull must give a node the newer records of its peer. Under loss, false suspicions
-//! come at any time, so each member has its own deadline, from the last change of a view of it.
+//! come at any time, so each member has its own deadline, from the last change of a view of it. After a
+//! partition, the attempts to reconnect that the sides owe must bring some member back. A run that ends split does not pass.
 
-use uwasa_core::pool::NodeId;
-use uwasa_core::time::SECOND;
+use uwasa_core::pool::{NodeId, Vsn};
+use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::check::limits::Limits;
-use crate::check::{Finding, GossipChecker, Kind, Map, Stage, views};
+use crate::check::excuses::{FORGOTTEN, SPLIT};
+use crate::check::phase::SETTLE;
+use crate::check::sides::Sides;
+use crate::check::{Finding, GossipChecker, Kind, Stage, groups, seconds, views};
 use crate::fact::{Fact, Moment};
+
+/// The longest pause between two looks while the views have not been seen to be true.
+const LOOK_MAX: Nanos = 10 * SECOND;
+/// The slowest schedule of reconnects makes one attempt in this time, or in two intervals.
+const ATTEMPT_MIN: Nanos = 60 * SECOND;
+/// Of so many attempts that are expected to arrive, fewer than three do with a chance below 10^-9.
+const ARRIVALS: f64 = 30.0;
 
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     /// The start of the calm that was looked at last, and the time of its next look.
     next_look: (Nanos, Nanos),
-    /// When some view of each member last changed.
-    changed_at: Map<NodeId, Nanos>,
+    /// When some view of each member last changed, if ever.
+    changed_at: Vec<Option<Nanos>>,
     /// When a failed member last came back in some view.
     reunited_at: Nanos,
     /// The start of the calm in which a member had to wait for a random reconnect.
     left_to_chance: Option<Nanos>,
+    /// The last change of the network after which the views were seen to be true.
+    agreed: Option<Nanos>,
+    /// Attempts to reconnect that were due without any reunion, from when to when.
+    attempts: (f64, Nanos, Nanos),
+    /// The share of the members that cannot find their side, since when, and the time before that.
+    strays: (f64, Nanos, Finding),
 }
 
 impl Checker {
     fn changed_at(&self, member: NodeIndex) -> Nanos {
-        self.changed_at.get(&NodeId(member)).copied().unwrap_or(0)
+        self.changed_at.get(member as usize).copied().flatten().unwrap_or(0)
+    }
+
+    fn change(&mut self, subject: NodeId, at: Nanos, stage: Stage<'_>) {
+        if stage.phase.members().contains(&subject.0) {
+            self.changed_at.resize(stage.phase.members().len(), None);
+            self.changed_at[subject.index()] = Some(at);
+        }
     }
 
     /// Returns the time of the next look. A look visits all pairs, so there are few.
     fn judge(
         &mut self,
         at: Nanos,
-        since: Nanos,
-        limits: &Limits,
+        sides: &Sides,
         stage: Stage<'_>,
         finding: &mut Finding,
     ) -> Nanos {
-        let mut bound = limits.convergence(stage.phase.dead_len());
-        let due = since.saturating_add(bound);
-        if stage.phase.is_untouched() && self.changed_at.is_empty() {
+        let (phase, since) = (stage.phase, stage.phase.since());
+        let Some(groups) = &phase.groups else { return at.max(since + SETTLE) };
+        if phase.is_untouched() && self.changed_at.is_empty() {
             return at + SECOND;
         }
-        if finding.exercised == 0 && views::are_true(stage) {
-            finding.exercise();
+        self.count_strays(at, groups::strays(phase, &|host| Some(groups.of(host))));
+        let (network_at, mut next) = (phase.exemptions.network_at, Nanos::MAX);
+        if self.agreed != Some(network_at) {
+            if views::are_true(stage) {
+                self.agreed = Some(network_at);
+                finding.exercise();
+            } else {
+                self.await_reunion(at, sides, stage, finding);
+                next = at + (at - since).clamp(SECOND, LOOK_MAX);
+            }
         }
-        if at < due {
-            return due.min(at + SECOND.max(at - since));
+        let mut bounds = Vec::from_iter(sides.all.iter().map(|it| {
+            // Exempt neighbours raise health scores as dead ones do.
+            it.limits.convergence(it.away + 2 * usize::from(it.is_exposed))
+        }));
+        let Some(&shortest) = bounds.iter().min() else { return next };
+        if at < since.saturating_add(shortest) {
+            return next.min(since.saturating_add(shortest));
         }
         if depends_on_draw(stage) {
             self.left_to_chance = Some(since);
         }
-        let is_random = stage.phase.quality.is_lossy() || self.left_to_chance == Some(since);
-        let next = if is_random { at.saturating_add(bound / 8) } else { Nanos::MAX };
-        if is_random && is_split(stage) {
-            bound = bound.saturating_add(limits.reunion);
+        let is_random =
+            self.left_to_chance == Some(since) || sides.all.iter().any(|it| it.limits.is_lossy);
+        if is_random && holds_live_as_failed(stage) {
+            bounds
+                .iter_mut()
+                .zip(&sides.all)
+                .for_each(|(it, side)| *it = it.saturating_add(side.limits.reunion));
         }
-        let is_due = |member| {
-            !is_random || at - self.changed_at(member).max(self.reunited_at).max(since) >= bound
+        let is_due = |side: usize, member| {
+            !is_random
+                || at - self.changed_at(member).max(self.reunited_at).max(since) >= bounds[side]
         };
-        if stage.phase.members().any(is_due) {
+        if phase.members().any(|it| phase.side_index(it).is_some_and(|side| is_due(side, it))) {
             finding.exercise();
         }
-        if let Some(wrong) = views::first_difference(stage, is_due) {
+        if let Some(wrong) = views::first_difference(stage, &is_due) {
             finding.violate(at, || wrong.text(stage));
         }
-        next
+        if is_random { next.min(at.saturating_add(shortest / 8)) } else { next }
+    }
+
+    fn count_strays(&mut self, at: Nanos, now: f64) {
+        let (share, since, past) = &mut self.strays;
+        past.excuse_share(FORGOTTEN, at - *since, *share);
+        (*share, *since) = (now, at);
+    }
+
+    /// Counts the attempts that observers owe to live members of their side which they hold as failed.
+    fn await_reunion(&mut self, at: Nanos, sides: &Sides, stage: Stage<'_>, finding: &mut Finding) {
+        let interval = duration_nanos(stage.scene.scenario.config.reconnect_interval);
+        let start = stage.phase.since().max(self.reunited_at);
+        if self.attempts.1 != start || interval == 0 {
+            self.attempts = (0.0, start, at);
+            return;
+        }
+        let (mut rate, mut wasted, mut first) = (0.0, 0.0, None);
+        for (host, node) in views::observers(stage).filter(|(_, it)| it.info().failed > 0) {
+            let is_target = |&other: &NodeIndex| {
+                stage.phase.common_side(host, other).is_some()
+                    && node.member(NodeId(other), stage.scene.pool).is_some_and(|it| {
+                        it.status == MemberStatus::Failed
+                            && it.profile.vsn != Vsn::default()
+                            && it.profile.socket_addr() == stage.scene.fabric.topology.addr(other)
+                    })
+            };
+            let (targets, failed) =
+                (stage.phase.members().filter(is_target), node.info().failed as f64);
+            first = first.or_else(|| Some((host, targets.clone().next()?)));
+            let targets = targets.count() as f64;
+            rate += targets / failed.max(node.alive_len() as f64);
+            // A node that takes its targets in turn may begin with the others.
+            wasted += if targets > 0.0 { failed - targets } else { 0.0 };
+        }
+        let elapsed = at - std::mem::replace(&mut self.attempts.2, at);
+        self.attempts.0 += rate * elapsed as f64 / ATTEMPT_MIN.max(2 * interval) as f64;
+        if let Some((host, other)) = first
+            && (self.attempts.0 - 2.0 * wasted) * sides.quality.reconnect_success() > ARRIVALS
+        {
+            self.attempts.0 = 0.0;
+            finding.violate(at, || {
+                let (host, other, time) = (stage.host(host), stage.host(other), seconds(at - start));
+                format!("{host} sees {other} as failed, and no failed member has come back for {time}, although the network connects them")
+            });
+        }
     }
 
     /// The first live member that `peer` has held as alive since `written`, and of which `host` has no record or an older one.
@@ -90,13 +174,14 @@ impl Checker {
         let node = |host: NodeIndex| stage.scene.nodes[host as usize].as_ref();
         let (ours, theirs) = (node(host)?, node(peer)?);
         // Members of a warm start whose records never changed are equal everywhere.
-        let settled = self.changed_at.iter().filter(|(id, at)| {
-            **at < written && id.0 != host && stage.phase.members().contains(&id.0)
-        });
+        let settled = (0..)
+            .zip(&self.changed_at)
+            .filter(|&(id, at)| id != host && at.is_some_and(|at| at < written));
         let is_behind = |id: &NodeId| {
             let Some(newer) = theirs.member(*id, stage.scene.pool) else { return false };
             newer.state == Some(MemberState::Alive)
                 && stage.phase.is_live(id.0)
+                && !stage.phase.is_claimed(id.0)
                 && ours.member(*id, stage.scene.pool).map_or(
                     ours.member_state(*id).is_none(),
                     |it| {
@@ -105,26 +190,30 @@ impl Checker {
                     },
                 )
         };
-        settled.map(|(id, _)| *id).filter(is_behind).map(|id| id.0).min()
+        settled.map(|(id, _)| NodeId(id)).find(is_behind).map(|id| id.0)
     }
 }
 
-/// Whether some node holds a live member as failed, so that convergence may have to wait for a reconnect.
-fn is_split(stage: Stage<'_>) -> bool {
-    views::live(stage).any(|(_, node)| {
-        views::live(stage)
-            .any(|(other, _)| node.member_status(NodeId(other)) == Some(MemberStatus::Failed))
-    })
+/// Whether some node holds a live member of its side as failed, so that convergence may have to wait for a reconnect.
+fn holds_live_as_failed(stage: Stage<'_>) -> bool {
+    // Beyond the sample it is not known, so it may.
+    stage.phase.sample.hosts.len() < stage.phase.members().len()
+        || views::observers(stage).any(|(host, node)| {
+            views::checked(stage).any(|(other, _)| {
+                node.member_status(NodeId(other)) == Some(MemberStatus::Failed)
+                    && stage.phase.common_side(host, other).is_some()
+            })
+        })
 }
 
 /// Whether a live member has forgotten a node that holds it as failed and reconnects by Serf's rule. With live peers, that node
 /// tries it only with a chance of 1 / alive in each interval.
 fn depends_on_draw(stage: Stage<'_>) -> bool {
     let scenario = stage.scene.scenario;
-    views::live(stage).any(|(host, node)| {
+    views::observers(stage).any(|(host, node)| {
         !scenario.config.rules_of(&scenario.nodes[host as usize].name).heal_partitions
             && node.alive_len() > 1
-            && views::live(stage).any(|(other, theirs)| {
+            && views::checked(stage).any(|(other, theirs)| {
                 node.member_status(NodeId(other)) == Some(MemberStatus::Failed)
                     && theirs.member_status(NodeId(host)).is_none()
             })
@@ -143,25 +232,30 @@ impl GossipChecker for Checker {
         stage: Stage<'_>,
         finding: &mut Finding,
     ) {
-        let Moment { at, node } = moment;
-        match (fact, stage.phase.calm()) {
-            (Fact::Trace(Trace::Edge { subject, .. } | Trace::Record { subject, .. }), _) => {
-                self.changed_at.insert(*subject, at);
+        let (Moment { at, node }, phase) = (moment, stage.phase);
+        match *fact {
+            Fact::Trace(&(Trace::Edge { subject, .. } | Trace::Record { subject, .. })) => {
+                self.change(subject, at, stage);
             }
-            (Fact::Trace(Trace::Status { subject, from, to, .. }), _) => {
-                self.changed_at.insert(*subject, at);
-                if (*from, *to) == (Some(MemberStatus::Failed), Some(MemberStatus::Alive)) {
+            Fact::Trace(&Trace::Status { subject, from, to, .. }) => {
+                self.change(subject, at, stage);
+                if (from, to) == (Some(MemberStatus::Failed), Some(MemberStatus::Alive))
+                    && phase.common_side(node, subject.0).is_some()
+                {
                     self.reunited_at = at;
                 }
             }
-            (Fact::Input(_), Some((since, limits)))
-                if since != self.next_look.0 || at >= self.next_look.1 =>
-            {
-                self.next_look = (since, self.judge(at, since, limits, stage, finding));
+            Fact::Input(_) if phase.since() != self.next_look.0 || at >= self.next_look.1 => {
+                let Some(sides) = phase.sides() else { return };
+                self.next_look = (phase.since(), self.judge(at, sides, stage, finding));
             }
-            (Fact::Trace(_), Some((since, limits))) if at - since > limits.exchange => {
-                let Some(peer) = stage.phase.merged_from(fact) else { return };
-                if let Some(member) = self.first_unmerged(node, peer, at - limits.exchange, stage) {
+            Fact::Trace(_) => {
+                let Some(peer) = phase.merged_from(fact).filter(|_| phase.sample.contains(node))
+                else {
+                    return;
+                };
+                let Some(written) = phase.written_at(moment, peer) else { return };
+                if let Some(member) = self.first_unmerged(node, peer, written, stage) {
                     finding.violate(at, || {
                         let [host, peer, member] = [node, peer, member].map(|it| stage.host(it));
                         format!(
@@ -176,10 +270,18 @@ impl GossipChecker for Checker {
     }
 
     fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
-        stage.phase.excuse_unrest(at, finding);
+        let phase = stage.phase;
+        phase.excuse_unrest(at, finding);
+        let Some(sides) = phase.sides() else { return };
         // What held at the bound must still hold.
-        if let Some((since, limits)) = stage.phase.calm() {
-            self.judge(at, since, limits, stage, finding);
+        self.judge(at, sides, stage, finding);
+        let grace = 2 * duration_nanos(stage.scene.scenario.config.tcp_timeout);
+        let is_split = at >= phase.exemptions.network_at + SETTLE
+            && groups::is_split(phase, at.saturating_sub(grace), stage.scene);
+        self.count_strays(at, self.strays.0);
+        self.strays.2.excused.iter().for_each(|(reason, time)| finding.excuse(reason, *time));
+        if is_split {
+            finding.leave_undecided(SPLIT);
         }
     }
 }

@@ -1,17 +1,25 @@
-//! `dissemination`: a user event that is sent in a calm and agreed world reaches every node that lives from then on, within
-//! the bound of dissemination: what gossip misses comes with push/pull.
+//! `dissemination`: a user event reaches every process that runs from its sending on: those on its side within the bound of
+//! dissemination, and the others once the sides have merged. What gossip misses comes with push/pull.
 //!
-//! Source: SWIM 4.1; docs/protocol.md, "Merge". An event counts if all views are true when it is sent, or must be, and
-//! the world stays calm until it is due. It is due at once after a push/pull with a node that has it. Excused: members that
-//! cannot find each other, as for `convergence`; more later events than the buffer holds; events that may be coalesced.
+//! Source: SWIM 4.1; docs/protocol.md, "Merge". An event is due at once after a push/pull with a node that has it. Otherwise its
+//! deadline runs while the world is calm and all views are true. Excused: members that cannot find each other, as for
+//! `convergence`; nodes that ignore it as older than their start or join; more later events than the buffer holds; events that may
+//! be coalesced.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::command::{Command, Reply};
 use uwasa_core::event::Event;
 use uwasa_core::time::SECOND;
+use uwasa_core::trace::Trace;
+use uwasa_sim_base::NodeSet;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use crate::check::{Finding, GossipChecker, Kind, Map, Stage, views};
-use crate::fact::{Fact, Moment};
+use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage, views};
+use crate::fact::{Arrived, Fact, Moment};
+
+/// The longest pause between two comparisons of the views with the truth.
+const COMPARISON_MAX: Nanos = 10 * SECOND;
 
 /// The Lamport time and the name of an event.
 type Id = (u64, Box<str>);
@@ -20,107 +28,182 @@ type Id = (u64, Box<str>);
 #[derive(Debug)]
 struct Sent {
     at: Nanos,
-    due: Nanos,
-    id: Id,
-    /// The hosts that lacked it at the last look.
-    missing: Vec<NodeIndex>,
-    /// Each host that has since merged the state of a node that had it, with that node.
-    offered: Vec<(NodeIndex, NodeIndex)>,
+    /// The views had to be true already, so gossip alone is expected to spread it.
+    is_prompt: bool,
+    /// The processes that lack it.
+    missing: NodeSet,
+    /// The others on the side of its sender, until all of them have it.
+    home: Option<NodeSet>,
+    /// The start of the calm in which its deadline has passed.
+    judged: Option<Nanos>,
 }
 
 /// Events under way and who has had what.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     asked: Map<u64, Box<str>>,
-    open: Vec<Sent>,
-    /// When each host delivered each event.
-    had: Map<Id, Map<NodeIndex, Nanos>>,
+    open: BTreeMap<Id, Sent>,
+    /// When each host delivered each event that is still in the buffers.
+    had: BTreeMap<Id, Map<NodeIndex, Nanos>>,
+    /// The event, a host that lacked it, and a node that had it and whose state the host has since merged.
+    offered: Vec<(Id, NodeIndex, NodeIndex)>,
+    /// The Lamport time below which a process may ignore events.
+    floors: Map<NodeIndex, u64>,
+    /// The joins under way, with their hosts.
+    joins: BTreeSet<(NodeIndex, u64)>,
     /// The greatest Lamport time that was delivered.
     newest: u64,
     next_look: Nanos,
-    /// The start of the calm in which all views were seen to be true.
-    agreed: Option<Nanos>,
-    /// Views are compared at most once per second.
+    /// The start of the calm in which all views were seen to be true, and when they were.
+    agreed: Option<(Nanos, Nanos)>,
     next_comparison: Nanos,
 }
 
 impl Checker {
     fn sent(&mut self, Moment { at, node }: Moment, id: Id, stage: Stage<'_>) {
         let phase = stage.phase;
-        let Some((since, limits)) = phase.calm().filter(|_| phase.is_live(node)) else { return };
-        let audience = || views::live(stage).filter(|&(host, _)| phase.connected(node, host));
-        let is_settled =
-            !phase.quality.is_lossy() && at - since >= limits.convergence(phase.dead_len());
-        let bound = if phase.is_untouched() || is_settled {
-            limits.dissemination()
-        } else {
-            if self.agreed != Some(since) && at >= self.next_comparison {
-                self.next_comparison = at + SECOND;
-                self.agreed = views::are_true(stage).then_some(since);
-            }
-            // If the sender's clock is behind, others may take the event for one from before their join or restart.
-            let is_new = audience().all(|(host, it)| host == node || it.info().event_time <= id.0);
-            if self.agreed != Some(since) || !is_new {
-                return;
-            }
-            limits.repair
-        };
-        let missing = audience().map(|(host, _)| host).collect();
-        self.open.push(Sent {
-            at,
-            due: at.saturating_add(bound),
-            id,
-            missing,
-            offered: Vec::new(),
+        if !phase.is_live(node) || !phase.members().contains(&node) {
+            return;
+        }
+        let is_prompt = phase.calm().is_some_and(|(since, limits)| {
+            phase.is_untouched()
+                || !limits.is_lossy && at - since >= limits.convergence(phase.dead_len())
         });
+        let mut missing = NodeSet::new(stage.scene.nodes.len());
+        let mut home = missing.clone();
+        for host in phase.members().filter(|&it| it != node && phase.is_live(it)) {
+            // If the sender's clock is behind, others may take the event for one from before their join or restart.
+            let is_new = self.floors.get(&host).is_none_or(|floor| *floor <= id.0);
+            if is_new || is_prompt && phase.connected(node, host) {
+                missing.set(host, !self.had.get(&id).is_some_and(|it| it.contains_key(&host)));
+                home.set(host, phase.common_side(node, host).is_some());
+            }
+        }
+        let home = Some(home).filter(|it| !it.is_empty() || phase.members().len() == 1);
+        self.open.entry(id).or_insert(Sent { at, is_prompt, missing, home, judged: None });
+    }
+
+    /// From now on a process may ignore the events below its clock.
+    fn raise_floor(&mut self, host: NodeIndex, stage: Stage<'_>) {
+        let floor = stage.scene.nodes[host as usize].as_ref().map_or(0, |it| it.info().event_time);
+        self.floors.insert(host, floor);
+        for (_, sent) in self.open.iter_mut().take_while(|(id, _)| id.0 < floor) {
+            sent.forget(host);
+        }
+    }
+
+    /// When the present process of a host delivered an event.
+    fn had_at(&self, id: &Id, host: NodeIndex, stage: Stage<'_>) -> Option<Nanos> {
+        let at = *self.had.get(id)?.get(&host)?;
+        (at >= stage.phase.process(host).started_at).then_some(at)
     }
 
     fn merged(&mut self, moment: Moment, peer: NodeIndex, stage: Stage<'_>) {
-        let Some((_, limits)) = stage.phase.calm() else { return };
-        let written = moment.at.saturating_sub(limits.exchange);
-        for sent in self.open.iter_mut().filter(|it| it.at < written) {
-            let had_at = self.had.get(&sent.id).and_then(|hosts| hosts.get(&peer));
-            if had_at.is_some_and(|at| (sent.at..written).contains(at)) {
-                sent.offered.push((moment.node, peer));
-            }
-        }
+        let Some(written) = stage.phase.written_at(moment, peer) else { return };
+        let lacked =
+            self.open.iter().filter(|(_, it)| it.at < written && it.missing.contains(moment.node));
+        let offered =
+            lacked.filter(|(id, _)| self.had_at(id, peer, stage).is_some_and(|at| at < written));
+        self.offered.extend(Vec::from_iter(offered.map(|(id, _)| (id.clone(), moment.node, peer))));
     }
 
     fn judge(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
         let buffer = u64::from(stage.scene.scenario.config.event_buffer);
-        self.open.retain_mut(|sent| {
-            if let Some(had) = self.had.get(&sent.id) {
-                sent.missing.retain(|host| !had.contains_key(host));
-            }
-            let Some(&first) = sent.missing.first() else {
-                finding.exercise();
-                return false;
-            };
-            let is_calm = stage
-                .phase
-                .calm()
-                .is_some_and(|(since, _)| since < sent.at || stage.phase.is_untouched());
-            if !is_calm || self.newest + 1 >= sent.id.0 + buffer {
-                return false;
-            }
-            let offered = sent.offered.drain(..).find(|(host, _)| sent.missing.contains(host));
-            if offered.is_none() && at < sent.due {
-                return true;
-            }
-            finding.violate(at, || {
-                let host = stage.host(offered.map_or(first, |it| it.0));
-                let how = offered
-                    .map(|it| format!(", not even by its push/pull with {}", stage.host(it.1)));
-                format!("{host} never received event \"{}\"{}", sent.id.1, how.unwrap_or_default())
-            });
-            false
+        let is_buffered = |id: &Id| self.newest + 1 < id.0.saturating_add(buffer);
+        self.open.retain(|id, sent| {
+            let is_home = sent.home.take_if(|home| home.common(&sent.missing) == 0);
+            let is_done = sent.missing.is_empty();
+            finding.exercised += u64::from(
+                is_home.is_some() || is_done && self.had.get(id).is_some_and(|it| it.len() > 1),
+            );
+            !is_done && is_buffered(id)
         });
+        self.had.retain(|id, _| is_buffered(id));
+        let mut missed = Vec::new();
+        for (id, host, peer) in std::mem::take(&mut self.offered) {
+            if self.open.get(&id).is_some_and(|it| it.missing.contains(host)) {
+                missed.push((
+                    id,
+                    host,
+                    format!(", not even by its push/pull with {}", stage.host(peer)),
+                ));
+            }
+        }
+        missed.extend(
+            self.overdue(at, stage).into_iter().map(|(id, host)| (id, host, String::new())),
+        );
+        for (id, host, how) in missed {
+            if self.open.remove(&id).is_some() {
+                finding.violate(at, || {
+                    format!("{} never received event \"{}\"{how}", stage.host(host), id.1)
+                });
+            }
+        }
+    }
+
+    /// The events whose deadline has passed, each with a host that lacks it.
+    fn overdue(&mut self, at: Nanos, stage: Stage<'_>) -> Vec<(Id, NodeIndex)> {
+        let (phase, since) = (stage.phase, stage.phase.since());
+        let Some(sides) = phase.sides().filter(|_| phase.groups.is_some()) else {
+            return Vec::new();
+        };
+        let is_prompt = |sent: &Sent| sent.is_prompt && (since < sent.at || phase.is_untouched());
+        self.agreed.take_if(|(calm, _)| *calm != since);
+        if self.agreed.is_none() && at >= self.next_comparison && !self.open.values().all(is_prompt)
+        {
+            self.next_comparison = at + (at - since).clamp(SECOND, COMPARISON_MAX);
+            self.agreed = views::are_true(stage).then_some((since, at));
+        }
+        let limits = || sides.all.iter().filter(|it| it.len > 1).map(|it| &it.limits);
+        let (mut due, gossip) = (Vec::new(), limits().map(|it| it.dissemination()).max());
+        let Some((gossip, repair)) = gossip.zip(limits().map(|it| it.repair).max()) else {
+            return Vec::new();
+        };
+        for (id, sent) in self.open.iter_mut().filter(|(_, it)| it.judged != Some(since)) {
+            let (start, bound) = match self.agreed {
+                _ if is_prompt(sent) => (sent.at, gossip),
+                Some((_, agreed)) => (agreed.max(sent.at), repair),
+                None => continue,
+            };
+            if at >= start.saturating_add(bound) {
+                sent.judged = Some(since);
+                due.push((id.clone(), start));
+            }
+        }
+        due.into_iter()
+            .filter_map(|(id, start)| self.first_owed(&id, start, stage).map(|it| (id, it)))
+            .collect()
+    }
+
+    /// A host that lacks an event although a member of its group had it at `start`, and all others there pass it on.
+    fn first_owed(&self, id: &Id, start: Nanos, stage: Stage<'_>) -> Option<NodeIndex> {
+        let (missing, groups) = (&self.open[id].missing, stage.phase.groups.as_ref()?);
+        let (mut holding, mut hindered) = (Set::default(), Set::default());
+        for (host, _) in views::checked(stage).filter(|(host, _)| !missing.contains(*host)) {
+            match self.had_at(id, host, stage) {
+                Some(at) => holding.extend((at <= start).then(|| groups.of(host))),
+                None => _ = hindered.insert(groups.of(host)),
+            }
+        }
+        let is_owed = |host: &NodeIndex| {
+            missing.contains(*host)
+                && holding.contains(&groups.of(*host))
+                && !hindered.contains(&groups.of(*host))
+        };
+        views::checked(stage).map(|(host, _)| host).find(is_owed)
+    }
+}
+
+impl Sent {
+    /// Nothing is demanded of this process any more.
+    fn forget(&mut self, host: NodeIndex) {
+        self.missing.set(host, false);
     }
 }
 
 impl GossipChecker for Checker {
     fn kinds(&self) -> &'static [Kind] {
-        &[Kind::Input, Kind::Command, Kind::Event, Kind::Other]
+        &[Kind::Process, Kind::Input, Kind::Command, Kind::Event, Kind::Other]
     }
 
     fn observe(
@@ -130,34 +213,51 @@ impl GossipChecker for Checker {
         stage: Stage<'_>,
         finding: &mut Finding,
     ) {
+        let Moment { at, node } = moment;
         match fact {
-            Fact::Input(_) if moment.at >= self.next_look => {
-                self.next_look = moment.at + SECOND;
-                self.judge(moment.at, stage, finding);
+            // An agent's own rejoin is no command, so every request counts as a join until it is known.
+            Fact::Input(Arrived::Command { op }) => _ = self.joins.insert((node, *op)),
+            Fact::Input(_) if at >= self.next_look => {
+                self.next_look = at + SECOND;
+                self.judge(at, stage, finding);
             }
-            Fact::Asked { op, command: Command::UserEvent { name, coalesce, .. } }
-                if !coalesce || !is_coalescing(stage) =>
-            {
-                self.asked.insert(*op, name.clone());
+            Fact::Started { restored: Some(_), .. } => self.raise_floor(node, stage),
+            Fact::Ended(_) | Fact::LeaveAsked => {
+                self.floors.remove(&node);
+                self.joins.retain(|(host, _)| *host != node);
+                self.open.values_mut().for_each(|sent| sent.forget(node));
+            }
+            Fact::Asked { command: Command::Join { .. }, .. } => {}
+            Fact::Asked { op, command } => {
+                self.joins.remove(&(node, *op));
+                if let Command::UserEvent { name, coalesce, .. } = command
+                    && (!coalesce || !is_coalescing(stage))
+                {
+                    self.asked.insert(*op, name.clone());
+                }
             }
             Fact::Done { op, result } => {
-                if let Some(name) = self.asked.remove(op)
-                    && let Ok(Reply::EventSent { ltime }) = result
+                if self.joins.remove(&(node, *op)) && result.is_ok() {
+                    self.raise_floor(node, stage);
+                } else if let (Some(name), Ok(Reply::EventSent { ltime })) =
+                    (self.asked.remove(op), result)
                 {
                     self.sent(moment, (*ltime, name), stage);
                 }
             }
             Fact::Event(Event::User(event)) => {
+                let id = (event.ltime, event.name.clone());
                 self.newest = self.newest.max(event.ltime);
-                self.had
-                    .entry((event.ltime, event.name.clone()))
-                    .or_default()
-                    .insert(moment.node, moment.at);
+                self.open.get_mut(&id).into_iter().for_each(|sent| sent.forget(node));
+                self.had.entry(id).or_default().insert(node, at);
             }
-            Fact::Trace(_) => {
-                if let Some(peer) = stage.phase.merged_from(fact) {
-                    self.merged(moment, peer, stage);
+            Fact::Trace(trace) => {
+                let Some(peer) = stage.phase.merged_from(fact) else { return };
+                let is_joining = self.joins.range((node, 0)..=(node, u64::MAX)).next().is_some();
+                if is_joining && matches!(trace, Trace::PushPullEnded { join: true, .. }) {
+                    self.raise_floor(node, stage);
                 }
+                self.merged(moment, peer, stage);
             }
             _ => {}
         }
@@ -177,6 +277,7 @@ fn is_coalescing(stage: Stage<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use uwasa_core::command::{Command, Reply};
+    use uwasa_core::event::{Event, UserEvent};
 
     use crate::check::testing::Stand;
     use crate::fact::Fact;
@@ -188,6 +289,9 @@ mod tests {
         let command =
             Command::UserEvent { name: "deploy".into(), payload: Bytes::new(), coalesce: false };
         stand.observe(0, &Fact::Asked { op: 1, command: &command });
+        let event =
+            UserEvent { ltime: 1, name: "deploy".into(), payload: Bytes::new(), coalesce: false };
+        stand.observe(0, &Fact::Event(&Event::User(event)));
         stand.observe(0, &Fact::Done { op: 1, result: &Ok(Reply::EventSent { ltime: 1 }) });
         stand.wait(1_000_000_000_000);
         assert!(stand.fails_with("never received event \"deploy\""));

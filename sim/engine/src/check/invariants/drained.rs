@@ -5,9 +5,11 @@
 //! to.
 
 use uwasa_core::command::Command;
+use uwasa_core::trace::Trace;
 use uwasa_sim_scenario::Nanos;
 
-use crate::check::{Finding, GossipChecker, Kind, Stage};
+use crate::check::sides::Side;
+use crate::check::{Finding, GossipChecker, Kind, Stage, views};
 use crate::fact::{Fact, Moment};
 
 /// How many queued messages must drain within one bound.
@@ -17,15 +19,20 @@ const BATCH: usize = 128;
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     sent_at: Nanos,
+    /// When a node last accepted an event or a query, which an exempt host may have held back.
+    accepted_at: Nanos,
 }
 
 impl GossipChecker for Checker {
     fn kinds(&self) -> &'static [Kind] {
-        &[Kind::Command, Kind::Record, Kind::Status]
+        &[Kind::Command, Kind::Record, Kind::Status, Kind::Message]
     }
 
     fn observe(&mut self, moment: Moment, fact: &Fact<'_>, _: Stage<'_>, _: &mut Finding) {
         let news = match fact {
+            Fact::Trace(Trace::EventAccepted { .. } | Trace::QueryAccepted { .. }) => {
+                return self.accepted_at = moment.at;
+            }
             Fact::Asked { command: Command::UserEvent { .. } | Command::Query(_), .. } => true,
             Fact::Asked { .. } | Fact::Done { .. } => false,
             // A change of a record, or an intent, is passed on.
@@ -38,14 +45,11 @@ impl GossipChecker for Checker {
 
     fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
         stage.phase.excuse_unrest(at, finding);
-        let Some((since, limits)) = stage.phase.calm() else { return };
-        let quiet = at.saturating_sub(since.max(self.sent_at));
-        if quiet < limits.drain() {
-            return;
-        }
-        for host in stage.phase.members().filter(|&host| stage.phase.is_live(host)) {
-            let Some(node) = stage.scene.nodes[host as usize].as_ref() else { continue };
-            if node.alive_len() < 2 {
+        for (host, node) in views::checked(stage) {
+            let Some(side @ Side { limits, .. }) = stage.phase.side(host) else { continue };
+            let accepted_at = if side.is_exposed { self.accepted_at } else { 0 };
+            let quiet = at.saturating_sub(stage.phase.since().max(self.sent_at).max(accepted_at));
+            if quiet < limits.drain() || node.alive_len() < 2 {
                 continue;
             }
             let info = node.info();

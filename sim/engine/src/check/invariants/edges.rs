@@ -57,6 +57,10 @@ const fn is_legal_status(from: Option<MemberStatus>, to: Option<MemberStatus>) -
 }
 
 impl GossipChecker for Checker {
+    fn is_sampled(&self) -> bool {
+        true
+    }
+
     fn kinds(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record, Kind::Status]
     }

@@ -43,6 +43,9 @@ impl Checker {
         stage: Stage<'_>,
         finding: &mut Finding,
     ) {
+        if !stage.phase.sample.contains(moment.node) {
+            return;
+        }
         let key = (moment.node, subject);
         let old = self.known.get(&key).copied();
         let place = change.1.map(|id| self.places.of(stage.scene.pool.profile(id)));

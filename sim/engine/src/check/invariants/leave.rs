@@ -17,6 +17,10 @@ pub(super) struct Checker {
 }
 
 impl GossipChecker for Checker {
+    fn is_sampled(&self) -> bool {
+        true
+    }
+
     fn kinds(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Status]
     }

@@ -90,6 +90,10 @@ impl Checker {
 }
 
 impl GossipChecker for Checker {
+    fn is_sampled(&self) -> bool {
+        true
+    }
+
     fn kinds(&self) -> &'static [Kind] {
         &[Kind::Process, Kind::Record, Kind::Status]
     }

@@ -20,7 +20,7 @@ pub struct Sent {
     pub from: NodeIndex,
     /// The virtual time.
     pub sent_at: Nanos,
-    /// Whom it has reached, of the live nodes that the sender saw as members when it was sent, itself included.
+    /// Whom it has reached, of the nodes that were live when it was sent, its sender included.
     pub reach: Reach,
     /// When it came to nodes outside the audience: they booted or joined later.
     outside: Vec<(Nanos, NodeIndex)>,
@@ -89,6 +89,10 @@ impl Events {
             packets_until_last: packets,
         });
         event
+    }
+
+    pub(crate) fn set_reachable(&mut self, event: usize, reachable: NodeSet) {
+        self.sent[event].reach.set_reachable(reachable);
     }
 
     /// The input that sends event `event` is being handled until [`Events::end_input`].

@@ -129,11 +129,21 @@ impl Matrix {
         set
     }
 
+    /// How many of a set with `len` nodes `observer` sees.
+    pub(super) fn sees_among(&self, observer: NodeIndex, set: &NodeSet, len: u64) -> u64 {
+        self.sights[observer as usize].counts(set, len, self.nodes).0
+    }
+
+    /// How many members `observer` sees, itself included.
+    pub(super) fn size_seen(&self, observer: NodeIndex) -> u64 {
+        self.sights[observer as usize].size(self.nodes) + 1
+    }
+
     /// How many members each live node sees, itself included.
     #[must_use]
     pub fn sizes_seen(&self) -> Vec<u64> {
         let living = (0..self.nodes).filter(|&node| self.live.contains(node));
-        living.map(|node| self.sights[node as usize].size(self.nodes) + 1).collect()
+        living.map(|node| self.size_seen(node)).collect()
     }
 
     /// Live nodes that see `subject`.

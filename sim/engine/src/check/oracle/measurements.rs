@@ -1,7 +1,7 @@
 //! What the oracle has measured at the end of a run. Plain data.
 
 use serde::Serialize;
-use uwasa_sim_scenario::Nanos;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 /// The recovery after the last fault, and the cluster size over time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,6 +24,54 @@ impl Aftermath {
     }
 }
 
+/// What a run measured beyond its `SeedResult`.
+#[derive(Clone, Debug, Default)]
+pub struct Membership {
+    /// For each event, its spread among the nodes that its sender could reach; `None`: those were all.
+    pub reachable: Vec<Option<Replies>>,
+    /// Each member that was declared failed while it was live, with the number of nodes that did so.
+    pub accused: Vec<(NodeIndex, u32)>,
+    /// How often a live member was declared failed and came back.
+    pub flaps: u64,
+    /// The changes of members that all nodes have reported to their applications.
+    pub member_events: u64,
+    /// `None` without partitions and cuts.
+    pub splits: Option<SplitHistory>,
+}
+
+/// Which groups of nodes saw each other over time, and which could.
+#[derive(Clone, Debug, Default)]
+pub struct SplitHistory {
+    /// For each group, the share of its pairs within the group and the share of those with the other groups, over time.
+    pub rows: Vec<[Vec<SplitPoint>; 2]>,
+    pub splits: Vec<Split>,
+}
+
+/// Shares of ordered pairs of nodes, from one moment on.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct SplitPoint {
+    pub at: Nanos,
+    /// Of the live pairs: the first lists the second as alive.
+    pub seen: f64,
+    /// Datagrams pass in both directions.
+    pub linked: f64,
+}
+
+/// A time in which the network consists of parts with no path between them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Split {
+    pub at: Nanos,
+    pub healed: Option<Nanos>,
+    /// The members of each part at the start, the largest first.
+    pub sizes: Vec<u32>,
+    /// From the start until no live node lists one of another part as alive.
+    pub detected: Option<Nanos>,
+    /// The same until at most 1 % of those pairs do. Gossip misses a few, which then wait for push/pull.
+    pub mostly_detected: Option<Nanos>,
+    /// From the healing until every live node lists all live ones of the other parts as alive, and that is stable.
+    pub merged: Option<Nanos>,
+}
+
 /// How one user event spread.
 #[derive(Clone, Debug, Serialize)]
 pub struct EventSpread {
@@ -33,7 +81,7 @@ pub struct EventSpread {
     pub from: String,
     /// When it was sent.
     pub sent_at: Nanos,
-    /// Live nodes that the sender saw as members when it was sent, itself included; less those that stopped before
+    /// The nodes that were live when it was sent, its sender included; less those that stopped before
     /// they had it.
     pub audience: u32,
     /// Delay after sending of each delivery in the audience, ascending; the sender's own 0 included.
@@ -147,9 +195,9 @@ pub struct ClusterSize {
     pub at: Nanos,
     /// Members that live.
     pub living: u64,
-    /// As many does the living member see that sees the fewest.
+    /// The fewest that a living member has seen since the last sample.
     pub seen_least: u64,
-    /// The median one.
+    /// What the median one sees, or has seen in a dip between this sample and the last.
     pub seen_median: u64,
     /// The one that sees the most.
     pub seen_most: u64,

@@ -80,6 +80,11 @@ impl Queries {
         query
     }
 
+    pub(crate) fn set_reachable(&mut self, query: usize, reachable: NodeSet) {
+        self.asked[query].acks.set_reachable(reachable.clone());
+        self.asked[query].responses.set_reachable(reachable);
+    }
+
     /// The input that sends query `query` by command `op` is being handled until [`Queries::end_input`].
     pub fn sending(&mut self, query: u32, op: u64) {
         self.sending = Some(query);

@@ -15,13 +15,38 @@ pub struct Reach {
     heard: NodeSet,
     /// Delay of each first hearing, ascending.
     times: Vec<(Nanos, NodeIndex)>,
+    /// The nodes to which a path led from the sender at the start; `None`: the whole audience.
+    reachable: Option<NodeSet>,
 }
 
 impl Reach {
     /// No node of `audience` has been reached yet.
     #[must_use]
     pub fn new(audience: NodeSet) -> Self {
-        Self { heard: audience.emptied(), steady: audience.clone(), audience, times: Vec::new() }
+        let (heard, steady) = (audience.emptied(), audience.clone());
+        Self { heard, steady, audience, times: Vec::new(), reachable: None }
+    }
+
+    pub(crate) fn set_reachable(&mut self, reachable: NodeSet) {
+        self.reachable =
+            Some(reachable).filter(|it| it.common(&self.audience) < self.audience.len());
+    }
+
+    /// The same among the nodes that the sender could reach; `None`: those were all.
+    pub(crate) fn of_reachable(&self) -> Option<Self> {
+        let (reachable, mut part) = (self.reachable.as_ref()?, self.clone());
+        [&mut part.audience, &mut part.steady, &mut part.heard]
+            .into_iter()
+            .for_each(|it| it.intersect(reachable));
+        part.times.retain(|(_, node)| reachable.contains(*node));
+        part.reachable = None;
+        Some(part)
+    }
+
+    /// Adds a node to the audience.
+    pub(super) fn widen(&mut self, node: NodeIndex) {
+        self.audience.set(node, true);
+        self.steady.set(node, true);
     }
 
     /// It reaches `node` after `delay`, which must not decrease between calls; false: a duplicate, or not in the audience.

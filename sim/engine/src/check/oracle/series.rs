@@ -27,6 +27,8 @@ pub struct Curve {
     watched_left: u32,
     /// The last change that fell between two samples.
     skipped: Option<ConvergencePoint>,
+    /// The lowest of them.
+    dip: Option<ConvergencePoint>,
 }
 
 impl Curve {
@@ -40,6 +42,7 @@ impl Curve {
             next: 0,
             watched_left: WATCHED,
             skipped: None,
+            dip: None,
         }
     }
 
@@ -62,14 +65,23 @@ impl Curve {
             return;
         }
         if at < self.next {
+            self.dip = self.dip.filter(|it| it.share <= share).or(Some(point));
             self.skipped = Some(point);
             return;
         }
         let step = self.step(at);
         // The plateau before a jump belongs to the curve as well; what changes all the time has none.
-        self.points.extend(self.skipped.take().filter(|before| at - before.at >= step));
+        let plateau = self.skipped.take().filter(|before| at - before.at >= step);
+        self.keep_dip(plateau.unwrap_or(point));
+        self.points.extend(plateau);
         self.points.push(point);
         self.next = at.saturating_add(step);
+    }
+
+    /// Keeps the lowest point before `next` if the curve would pass above it.
+    fn keep_dip(&mut self, next: ConvergencePoint) {
+        let around = self.points.last().map_or(next.share, |last| last.share.min(next.share));
+        self.points.extend(self.dip.take().filter(|it| it.share < around && it.at < next.at));
     }
 
     fn step(&self, at: Nanos) -> Nanos {
@@ -82,7 +94,10 @@ impl Curve {
     /// The points, the last change included.
     #[must_use]
     pub fn finish(mut self) -> Vec<ConvergencePoint> {
-        self.points.extend(self.skipped.take());
+        if let Some(last) = self.skipped {
+            self.keep_dip(last);
+            self.points.push(last);
+        }
         self.points
     }
 }

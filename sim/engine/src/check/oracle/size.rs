@@ -1,6 +1,6 @@
 //! How many members there are over time, and how many the living ones see.
 
-use uwasa_sim_scenario::Nanos;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::Matrix;
 use super::measurements::ClusterSize;
@@ -15,12 +15,78 @@ pub(super) struct Sizes {
     duration: Nanos,
     /// When the next sample is due.
     due: Nanos,
+    lists: Lists,
+    /// Since the last sample: the shortest list, and the lowest median.
+    lowest: (u64, u64),
+}
+
+/// The lengths of the live nodes' lists, kept so that their median costs little after each change.
+#[derive(Debug, Default)]
+struct Lists {
+    /// By node; 0: it is not live.
+    lengths: Vec<usize>,
+    /// By length: how many nodes have it.
+    counts: Vec<usize>,
+    live: usize,
+    /// The last median, and the nodes with a shorter list.
+    median: usize,
+    below: usize,
+}
+
+impl Lists {
+    fn set(&mut self, node: NodeIndex, length: usize) {
+        let old = std::mem::replace(&mut self.lengths[node as usize], length);
+        if old > 0 {
+            self.counts[old] -= 1;
+            (self.live, self.below) = (self.live - 1, self.below - usize::from(old < self.median));
+        }
+        if length > 0 {
+            self.counts[length] += 1;
+            (self.live, self.below) =
+                (self.live + 1, self.below + usize::from(length < self.median));
+        }
+    }
+
+    fn median(&mut self) -> Option<u64> {
+        let rank = self.live.checked_sub(1).map(|_| self.live / 2)?;
+        while self.below > rank {
+            self.median -= 1;
+            self.below -= self.counts[self.median];
+        }
+        while self.below + self.counts[self.median] <= rank {
+            self.below += self.counts[self.median];
+            self.median += 1;
+        }
+        Some(self.median as u64)
+    }
 }
 
 impl Sizes {
     /// No sample yet of a run this long.
-    pub(super) const fn new(duration: Nanos) -> Self {
-        Self { taken: Vec::new(), duration, due: 0 }
+    pub(super) fn new(duration: Nanos, nodes: usize) -> Self {
+        let lists =
+            Lists { lengths: vec![0; nodes], counts: vec![0; nodes + 1], ..Lists::default() };
+        Self { taken: Vec::new(), duration, due: 0, lists, lowest: (u64::MAX, u64::MAX) }
+    }
+
+    /// A node begins or ceases to be live.
+    pub(super) fn on_life(&mut self, node: NodeIndex, matrix: &Matrix) {
+        let length = if matrix.live().contains(node) { matrix.size_seen(node) } else { 0 };
+        self.lists.set(node, usize::try_from(length).expect("a number of nodes"));
+        self.lowest.0 = self.lowest.0.min(if length > 0 { length } else { u64::MAX });
+    }
+
+    /// The list of a live node gains or loses a member.
+    pub(super) fn on_change(&mut self, node: NodeIndex, has_gained: bool) {
+        let length = self.lists.lengths[node as usize];
+        let length = if has_gained { length + 1 } else { length - 1 };
+        self.lists.set(node, length);
+        self.lowest.0 = self.lowest.0.min(length as u64);
+    }
+
+    /// The changes so far form a consistent state.
+    pub(super) fn settle(&mut self) {
+        self.lowest.1 = self.lowest.1.min(self.lists.median().unwrap_or(u64::MAX));
     }
 
     /// The views change at `now`, and were as in `matrix` until then: takes the samples that are due before.
@@ -30,11 +96,19 @@ impl Sizes {
             let mut seen = matrix.sizes_seen();
             seen.sort_unstable();
             let at_rank = |rank: usize| seen.get(rank).copied().unwrap_or(0);
+            let (least, dip) = std::mem::replace(&mut self.lowest, (u64::MAX, u64::MAX));
+            let (is_last, mut median) = (at == self.duration, at_rank(seen.len() / 2));
+            match self.taken.last_mut().filter(|it| dip < median.min(it.seen_median)) {
+                // The last sample tells how the run ends.
+                Some(before) if is_last => before.seen_median = dip,
+                Some(_) => median = dip,
+                None => {}
+            }
             self.taken.push(ClusterSize {
                 at,
                 living: matrix.live_count(),
-                seen_least: at_rank(0),
-                seen_median: at_rank(seen.len() / 2),
+                seen_least: at_rank(0).min(least),
+                seen_median: median,
                 seen_most: at_rank(seen.len().saturating_sub(1)),
             });
             let step = self.taken.len() as u64;
@@ -57,7 +131,7 @@ mod tests {
     #[test]
     fn samples_tell_what_was_true_at_their_moment() {
         let mut matrix = Matrix::new(4);
-        let mut sizes = Sizes::new(300);
+        let mut sizes = Sizes::new(300, 4);
         matrix.fill();
         sizes.sample_before(95, &matrix);
         matrix.set_live(3, false);

@@ -5,6 +5,8 @@
 
 use uwasa_sim_scenario::{NodeIndex, Transport};
 
+use crate::net::cells::Cells;
+
 /// One active cut.
 #[derive(Debug)]
 pub(super) struct Cut {
@@ -122,6 +124,36 @@ impl Masks {
     pub(super) fn is_stream_blocked(&self, from: usize, to: usize) -> bool {
         self.nodes[from].streams & self.nodes[to].own != 0
             || self.wide.iter().any(|&cut| self.cuts[cut].blocks(from, to, true))
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.cuts.is_empty()
+    }
+
+    pub(super) fn has_ring(&self) -> bool {
+        self.cuts.iter().any(|it| it.bits().is_none())
+    }
+
+    /// Whether cuts other than rings stop datagrams, and whether they stop streams.
+    pub(super) fn cuts(&self, from: usize, to: usize) -> [bool; 2] {
+        let cuts = || self.cuts.iter().filter(|it| it.bits().is_some());
+        [false, true].map(|streams| cuts().any(|it| it.blocks(from, to, streams)))
+    }
+
+    pub(super) fn cells(&self) -> Cells {
+        let mut cells = Cells::whole(self.nodes.len());
+        for cut in &self.cuts {
+            match &cut.shape {
+                Shape::Sides { side, .. } => cells.refine(&|it| side[it as usize]),
+                Shape::Between { from, to, .. } => {
+                    cells.refine(&|it| {
+                        u32::from(from[it as usize]) * 2 + u32::from(to[it as usize])
+                    });
+                }
+                Shape::Ring { .. } => {}
+            }
+        }
+        cells
     }
 
     pub(super) fn add(&mut self, cut: Cut) {

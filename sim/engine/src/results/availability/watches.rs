@@ -10,7 +10,7 @@ use uwasa_sim_scenario::{Measure, Nanos, NodeIndex, Servers, Watched};
 
 use super::outages::{Collector, Request, Symptom, Track};
 use super::{SLOW, failure};
-use crate::fact::{CallResult, Moment, ServerFact, Version, Watch};
+use crate::fact::{Moment, ServerFact, Version, Watch};
 
 /// The time for a cut link to break and for a dial to time out.
 const REROUTE: Nanos = 10 * SECOND;
@@ -25,6 +25,8 @@ pub(super) struct Watches {
     quorum: Vec<(bool, Nanos)>,
     /// By host and client.
     tracks: BTreeMap<(NodeIndex, u32), Track>,
+    /// The watchers whose query has failed while they lacked a change, and since when they lack it.
+    behind: BTreeMap<(NodeIndex, u32), Nanos>,
 }
 
 impl Watches {
@@ -34,6 +36,7 @@ impl Watches {
             changes: BTreeMap::new(),
             quorum: vec![(false, 0); hosts],
             tracks: BTreeMap::new(),
+            behind: BTreeMap::new(),
         }
     }
 
@@ -75,13 +78,18 @@ impl Watches {
         let is_delivered = awaited.zip(*version).is_some_and(|((index, _), it)| it.index >= index);
         let new = || Track::new(Measure::WatchesUnavailable, None, node, watch.client);
         let track = self.tracks.entry((node, watch.client)).or_insert_with(new);
-        if *result != CallResult::Interrupted {
-            let took = due.filter(|_| is_delivered).map(|due| at - due);
-            collector.count(
-                track,
-                Measure::WatchLatency,
-                Request { began, took, has_failed: error.is_some() },
-            );
+        // Updates count, not queries: a watcher repeats a failed query many times a second, and a good one lasts minutes.
+        match due {
+            Some(due) if is_delivered => {
+                let behind = self.behind.remove(&(node, watch.client));
+                let (took, has_failed) = (Some(at - behind.unwrap_or(due)), behind.is_some());
+                let request = Request { began: behind.unwrap_or(began), took, has_failed };
+                collector.count(track, Measure::WatchLatency, request);
+            }
+            Some(due) if error.is_some() => {
+                _ = self.behind.entry((node, watch.client)).or_insert(due)
+            }
+            _ => {}
         }
 
         let (reaches, changed) = self.quorum[node as usize];
@@ -106,12 +114,26 @@ impl Watches {
 
     /// The clients on `host` stop.
     pub(super) fn interrupt(&mut self, host: NodeIndex, collector: &mut Collector) {
-        for (_, track) in self.tracks.range_mut((host, 0)..=(host, u32::MAX)) {
+        for (key, track) in self.tracks.range_mut((host, 0)..=(host, u32::MAX)) {
+            count_undelivered(track, self.behind.remove(key), collector);
             collector.interrupt(track);
         }
     }
 
     pub(super) fn finish(self, collector: &mut Collector) {
-        self.tracks.into_values().for_each(|track| collector.abandon(track));
+        for (key, track) in self.tracks {
+            count_undelivered(&track, self.behind.get(&key).copied(), collector);
+            collector.abandon(track);
+        }
+    }
+}
+
+fn count_undelivered(track: &Track, behind: Option<Nanos>, collector: &mut Collector) {
+    if let Some(began) = behind {
+        collector.count(
+            track,
+            Measure::WatchLatency,
+            Request { began, took: None, has_failed: true },
+        );
     }
 }

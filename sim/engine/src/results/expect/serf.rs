@@ -16,20 +16,23 @@ use crate::results::outcome::status_word;
 
 pub(super) fn judge_query(
     asked: &Asked,
+    of_reachable: bool,
     acks_ppm: Option<u32>,
     responses_ppm: Option<u32>,
     now: Nanos,
 ) -> Verdict {
     let after = nanos_text(now.saturating_sub(asked.sent_at));
-    let matching = asked.acks.steady().len();
+    let matching = super::counted(&asked.acks, of_reachable).steady().len();
     let mut parts = Vec::new();
     let mut slowest = Some(0);
     for (reach, ppm, word) in
         [(&asked.acks, acks_ppm, "acked"), (&asked.responses, responses_ppm, "answered")]
     {
         let Some(ppm) = ppm else { continue };
-        let at = time_of_share(reach, ppm);
-        parts.push(format!("{} {word}", reach.steady_heard()));
+        let (other, reach) =
+            (super::other_share(reach, of_reachable), super::counted(reach, of_reachable));
+        let at = time_of_share(&reach, ppm);
+        parts.push(format!("{} {word}{other}", reach.steady_heard()));
         slowest = slowest.zip(at).map(|(before, at)| before.max(at));
     }
     let mut measured =

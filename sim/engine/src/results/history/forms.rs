@@ -86,7 +86,10 @@ impl History {
             document: Document::new(),
             texts: BTreeMap::new(),
             held: BTreeMap::new(),
-            lives: vec![u32::from(self.warm); self.names.len()],
+            lives: (0..)
+                .take(self.names.len())
+                .map(|it| u32::from(self.warm && !self.late.contains_key(&it)))
+                .collect(),
             last: 0,
         };
         writer.text(String::new());
@@ -232,7 +235,10 @@ impl Writer<'_> {
         if record.node == record.subject {
             return view::SAME;
         }
-        let known = self.history.warm && *life == 1 && record.subject < self.history.members;
+        let is_late =
+            [record.node, record.subject].iter().any(|it| self.history.late.contains_key(it));
+        let known =
+            self.history.warm && *life == 1 && !is_late && record.subject < self.history.members;
         let fresh = Held {
             life: *life,
             state: known.then_some(MemberState::Alive),

@@ -63,6 +63,8 @@ pub(crate) struct Topic {
 pub struct History {
     pub limit: usize,
     warm: bool,
+    /// The members that arrive later.
+    late: BTreeMap<u32, Nanos>,
     members: u32,
     records: Vec<Record>,
     contacts: usize,
@@ -98,6 +100,7 @@ impl History {
         Self {
             limit,
             warm: matches!(scenario.start, Start::Warm),
+            late: scenario.arrivals.clone(),
             members: scenario.members_len(),
             records: Vec::new(),
             contacts: 0,

@@ -19,7 +19,7 @@ pub struct InvariantOutcome {
     pub unknown: usize,
     /// The scenario breaks it on purpose: it was not checked.
     pub unchecked: bool,
-    /// The world is too large for it: it was not checked.
+    /// Always false: a large world is checked on a sample of observers.
     pub too_large: bool,
     /// The first seed that broke it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -68,7 +68,6 @@ fn judge_one(name: &'static str, scenario: &Scenario, results: &[SeedResult]) ->
     };
     for result in results {
         let found = result.invariants.iter().find(|invariant| invariant.name == name);
-        outcome.too_large |= found.is_none() && !unchecked;
         let standing = found.map_or(Standing::Unknown, |invariant| invariant.standing);
         match standing {
             Standing::Pass => outcome.pass += 1,

@@ -239,6 +239,19 @@ impl Truth {
         self.servers().filter_map(|(_, host)| host.reached_since).min()
     }
 
+    /// Why liveness is not demanded of a host. The quorum is named only if there is none.
+    pub(super) fn why_unserved(&self, node: NodeIndex) -> &'static str {
+        let host = self.host(node);
+        match host.state {
+            _ if self.quorum_since().is_none() => super::NO_QUORUM,
+            HostState::Off | HostState::Down => "hosts that are down",
+            _ if host.reached_since.is_none() => {
+                "hosts that are impaired or cut off from the quorum"
+            }
+            _ => "an election",
+        }
+    }
+
     /// Since when such a quorum has had the same leader, and who that is.
     pub(crate) fn stable_leader(&self) -> Option<(NodeIndex, Nanos)> {
         let (leader, since) = self.leader?;

@@ -1,0 +1,65 @@
+//! What the oracle hands over at the end of a run.
+
+use uwasa_core::trace::MemberState;
+use uwasa_sim_scenario::NodeIndex;
+
+use super::measurements::{Aftermath, Departure, FalseFailure, Membership, Replies};
+use super::{Oracle, Sent, Sizes, Splits};
+
+impl Oracle {
+    pub(crate) fn membership(&mut self, member_events: u64) -> Membership {
+        let reachable = |sent: &Sent| {
+            sent.reach
+                .of_reachable()
+                .map(|it| Replies { audience: it.audience(), delays: it.delays() })
+        };
+        Membership {
+            reachable: self.events.sent().iter().map(reachable).collect(),
+            accused: self.accusations.accused(),
+            flaps: self.accusations.flaps,
+            member_events,
+            splits: self.splits.take().map(Splits::finish),
+        }
+    }
+
+    /// The recovery after the last fault and the cluster size over time, for the result.
+    #[must_use]
+    pub fn aftermath(&mut self) -> Aftermath {
+        let sizes = std::mem::replace(&mut self.sizes, Sizes::new(0, 0));
+        let told = self.false_failures.iter();
+        Aftermath {
+            whole_again: self.recovery.after(),
+            cluster_size: sizes.finish(&self.matrix),
+            told_by_sick: told.map(|(at, observer, _)| self.degraded.at(*observer, *at)).collect(),
+        }
+    }
+
+    /// Departures, for the result.
+    #[must_use]
+    pub fn departures(&self, name_of: impl Fn(NodeIndex) -> String) -> Vec<Departure> {
+        self.gone
+            .iter()
+            .map(|gone| Departure {
+                node: name_of(gone.node),
+                kind: if gone.state == MemberState::Left { "leave" } else { "crash" },
+                at: gone.at,
+                observers: gone.noticed.audience(),
+                delays: gone.noticed.delays(),
+                first_suspicion: gone.first_suspicion,
+            })
+            .collect()
+    }
+
+    /// False failures, for the result.
+    #[must_use]
+    pub fn false_failures(&self, name_of: impl Fn(NodeIndex) -> String) -> Vec<FalseFailure> {
+        self.false_failures
+            .iter()
+            .map(|&(at, observer, subject)| FalseFailure {
+                at,
+                observer: name_of(observer),
+                subject: name_of(subject),
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,291 @@
+//! Which groups of nodes see each other over time, and how long each split takes to be detected and to merge.
+
+use uwasa_core::collections::Order as _;
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario};
+
+use super::matrix::{Matrix, NodeSet};
+use super::measurements::{Split, SplitHistory, SplitPoint};
+use super::recovery::longest_suspicion;
+use crate::net::cells::Cells;
+use crate::net::topology::Topology;
+
+/// More groups make no readable picture.
+const GROUPS_MAX: usize = 4;
+/// A row has at most two points in each of so many steps of a run.
+const STEPS: u64 = 400;
+
+/// The groups of members that the scenario's partitions and cuts keep together, as far as they are few.
+pub fn groups(scenario: &Scenario) -> Vec<Vec<NodeIndex>> {
+    let members = scenario.members().len();
+    let mut cells = Cells::whole(members);
+    for fault in &scenario.faults {
+        let lists = match &fault.kind {
+            FaultKind::Partition { groups, .. } => groups.iter().collect(),
+            FaultKind::Cut { from, to, .. } => Vec::from_iter(from.iter().chain(to)),
+            _ => continue,
+        };
+        let (mut finer, mut labels) = (cells.clone(), vec![0; scenario.nodes.len()]);
+        for (label, hosts) in (1..).zip(lists) {
+            hosts.iter().for_each(|host| labels[*host as usize] = label);
+        }
+        finer.refine(&|host| labels[host as usize]);
+        if finer.hosts().len() > GROUPS_MAX {
+            break;
+        }
+        cells = finer;
+    }
+    let mut groups = vec![Vec::new(); cells.hosts().len()];
+    (0..scenario.members_len()).for_each(|host| groups[cells.of(host)].push(host));
+    groups
+}
+
+/// Ordered pairs of live nodes in which the first belongs to one class of nodes: within it, and with the other classes.
+#[derive(Debug)]
+struct Pairs {
+    class_of: Vec<usize>,
+    live: Vec<u64>,
+    seen: Vec<[u64; 2]>,
+    /// Of all classes: the live nodes, the pairs across classes, and those of them that are seen.
+    totals: [u64; 3],
+}
+
+impl Pairs {
+    fn count(classes: &[Vec<NodeIndex>], matrix: &Matrix) -> Self {
+        let members = classes.iter().map(Vec::len).sum();
+        let mut this =
+            Self { class_of: vec![0; members], live: Vec::new(), seen: Vec::new(), totals: [0; 3] };
+        for (class, hosts) in classes.iter().enumerate() {
+            let live =
+                Vec::from_iter(hosts.iter().copied().filter(|it| matrix.live().contains(*it)));
+            let (mut set, len, mut seen) = (NodeSet::new(members), live.len() as u64, [0; 2]);
+            hosts.iter().for_each(|host| this.class_of[*host as usize] = class);
+            live.iter().for_each(|host| _ = set.set(*host, true));
+            for &host in &live {
+                let own = matrix.sees_among(host, &set, len);
+                seen[0] += own;
+                seen[1] += matrix.sees_among(host, matrix.live(), matrix.live_count()) - own;
+            }
+            this.live.push(len);
+            this.seen.push(seen);
+            this.totals[1] += len * (matrix.live_count() - len);
+            this.totals[2] += seen[1];
+        }
+        this.totals[0] = matrix.live_count();
+        this
+    }
+
+    fn add(&mut self, observer: NodeIndex, subject: NodeIndex, change: i64) {
+        let class = self.class_of[observer as usize];
+        let is_across = class != self.class_of[subject as usize];
+        let seen = &mut self.seen[class][usize::from(is_across)];
+        *seen = seen.wrapping_add_signed(change);
+        self.totals[2] = self.totals[2].wrapping_add_signed(change * i64::from(is_across));
+    }
+
+    fn on_life(&mut self, node: NodeIndex, matrix: &Matrix) {
+        let change = if matrix.live().contains(node) { 1 } else { -1 };
+        let class = self.class_of[node as usize];
+        for other in
+            (0..).take(self.class_of.len()).filter(|it| *it != node && matrix.live().contains(*it))
+        {
+            self.add(node, other, change * i64::from(matrix.sees(node, other)));
+            self.add(other, node, change * i64::from(matrix.sees(other, node)));
+        }
+        let others = (self.totals[0] - self.live[class]).cast_signed();
+        self.totals[1] = self.totals[1].wrapping_add_signed(2 * others * change);
+        self.live[class] = self.live[class].wrapping_add_signed(change);
+        self.totals[0] = matrix.live_count();
+    }
+
+    fn share(&self, class: usize, is_across: bool) -> f64 {
+        let live = self.live[class];
+        let pairs = live * if is_across { self.totals[0] - live } else { live.saturating_sub(1) };
+        if pairs == 0 {
+            1.0
+        } else {
+            self.seen[class][usize::from(is_across)] as f64 / pairs as f64
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Splits {
+    groups: Vec<Vec<NodeIndex>>,
+    by_group: Pairs,
+    /// The parts of the last split, until it has merged.
+    by_part: Option<Pairs>,
+    /// Since when every pair across them is seen again.
+    merged_since: Option<Nanos>,
+    /// For each group, the shares of linked pairs.
+    linked: Vec<[f64; 2]>,
+    /// When the network may have changed.
+    pub(super) stale_since: Option<Nanos>,
+    step: Nanos,
+    suspicion_max: Nanos,
+    history: SplitHistory,
+}
+
+impl Splits {
+    pub(super) fn new(scenario: &Scenario, matrix: &Matrix) -> Self {
+        let groups = groups(scenario);
+        Self {
+            by_group: Pairs::count(&groups, matrix),
+            by_part: None,
+            merged_since: None,
+            linked: vec![[1.0; 2]; groups.len()],
+            stale_since: None,
+            step: (scenario.duration / STEPS).max(1),
+            suspicion_max: longest_suspicion(scenario),
+            history: SplitHistory {
+                rows: vec![Default::default(); groups.len()],
+                splits: Vec::new(),
+            },
+            groups,
+        }
+    }
+
+    pub(super) fn recount(&mut self, matrix: &Matrix) {
+        self.by_group = Pairs::count(&self.groups, matrix);
+    }
+
+    /// One live node begins or ceases to see another.
+    pub(super) fn on_change(&mut self, observer: NodeIndex, subject: NodeIndex, sees: bool) {
+        let change = if sees { 1 } else { -1 };
+        self.by_part
+            .iter_mut()
+            .chain([&mut self.by_group])
+            .for_each(|it| it.add(observer, subject, change));
+    }
+
+    /// A node has begun or ceased to be live.
+    pub(super) fn on_life(&mut self, node: NodeIndex, matrix: &Matrix) {
+        // What happens to a node after the sides have merged is no part of that.
+        self.end_merge();
+        self.by_part.iter_mut().chain([&mut self.by_group]).for_each(|it| it.on_life(node, matrix));
+    }
+
+    /// Follows the network, if it may have changed.
+    pub(super) fn survey(&mut self, topology: &Topology, matrix: &Matrix) {
+        let Some(at) = self.stale_since.take() else { return };
+        let (mut cells, members) = (topology.cells(), self.by_group.class_of.len());
+        let group_of = |host: NodeIndex| self.by_group.class_of.get(host as usize).copied();
+        cells.refine(&|host| {
+            group_of(host).map_or(0, |it| u32::try_from(it + 1).expect("few groups"))
+        });
+        let sizes = cells.count((0..).take(members));
+        let is_open = |a, b, cut: &dyn Fn([bool; 2]) -> bool| {
+            [topology.cuts(a, b), topology.cuts(b, a)].map(|it| !cut(it))
+        };
+        let mut pairs = vec![[(0.0, 0.0); 2]; self.groups.len()];
+        let occupied = || cells.hosts().iter().zip(&sizes).filter(|(_, size)| **size > 0);
+        for ((&one, &ones), (&other, &others)) in
+            occupied().flat_map(|a| occupied().map(move |b| (a, b)))
+        {
+            let count = f64::from(ones) * f64::from(others - u32::from(one == other));
+            let (linked, all) = &mut pairs[group_of(one).unwrap_or(0)]
+                [usize::from(group_of(one) != group_of(other))];
+            *linked += if is_open(one, other, &|it| it[0]) == [true; 2] { count } else { 0.0 };
+            *all += count;
+        }
+        self.linked = pairs
+            .iter()
+            .map(|it| it.map(|(linked, all)| if all > 0.0 { linked / all } else { 1.0 }))
+            .collect();
+        let (mut part_of, mut parts) = (vec![None; sizes.len()], Vec::new());
+        for host in (0..).take(members) {
+            if part_of[cells.of(host)].is_none() {
+                let found = cells.reached(cells.of(host), &sizes, &|a, b| {
+                    is_open(a, b, &|it| it == [true; 2]) != [false; 2]
+                });
+                found.into_iter().for_each(|cell| part_of[cell] = Some(parts.len()));
+                parts.push(Vec::new());
+            }
+            part_of[cells.of(host)].into_iter().for_each(|part| parts[part].push(host));
+        }
+        self.on_parts(at, &parts, matrix);
+        self.settle(at);
+    }
+
+    fn on_parts(&mut self, at: Nanos, parts: &[Vec<NodeIndex>], matrix: &Matrix) {
+        self.end_merge();
+        let open = self.history.splits.last_mut().filter(|it| it.healed.is_none());
+        match open {
+            Some(split) if parts.len() < 2 => split.healed = Some(at),
+            _ if parts.len() < 2 => {}
+            Some(_) => self.by_part = Some(Pairs::count(parts, matrix)),
+            None => {
+                let mut sizes = Vec::from_iter(
+                    parts.iter().map(|it| u32::try_from(it.len()).expect("members")),
+                );
+                sizes.order_by_key(|size| std::cmp::Reverse(*size));
+                self.history.splits.push(Split {
+                    at,
+                    healed: None,
+                    sizes,
+                    detected: None,
+                    mostly_detected: None,
+                    merged: None,
+                });
+                self.by_part = Some(Pairs::count(parts, matrix));
+            }
+        }
+    }
+
+    /// The sides have merged if they see each other now.
+    fn end_merge(&mut self) {
+        if let (Some(since), Some(split)) =
+            (self.merged_since.take(), self.history.splits.last_mut())
+        {
+            split.merged = split.healed.map(|healed| since - healed);
+            self.by_part = None;
+        }
+    }
+
+    /// The changes so far form a consistent state.
+    pub(super) fn settle(&mut self, now: Nanos) {
+        // A suspicion from the time of the split can undo a merge.
+        if self.merged_since.is_some_and(|since| now - since >= self.suspicion_max) {
+            self.end_merge();
+        }
+        if let (Some(Pairs { totals: [_, pairs, seen], .. }), Some(split)) =
+            (&self.by_part, self.history.splits.last_mut())
+        {
+            match split.healed {
+                None => {
+                    let since = |is_so: bool| is_so.then_some(now - split.at);
+                    split.detected = split.detected.or(since(*seen == 0));
+                    split.mostly_detected = split.mostly_detected.or(since(100 * seen <= *pairs));
+                }
+                Some(_) => {
+                    self.merged_since = (seen == pairs).then(|| self.merged_since.unwrap_or(now))
+                }
+            }
+        }
+        for (group, rows) in self.history.rows.iter_mut().enumerate() {
+            for (across, row) in rows.iter_mut().enumerate() {
+                let (seen, linked) =
+                    (self.by_group.share(group, across == 1), self.linked[group][across]);
+                append(row, SplitPoint { at: now, seen, linked }, self.step);
+            }
+        }
+    }
+
+    pub(super) fn finish(mut self) -> SplitHistory {
+        self.end_merge();
+        self.history
+    }
+}
+
+/// Of the points in one step, the row keeps the lowest and the last.
+fn append(row: &mut Vec<SplitPoint>, point: SplitPoint, step: Nanos) {
+    if row.last().is_some_and(|last| SplitPoint { at: point.at, ..*last } == point) {
+        return;
+    }
+    if let [.., first, last] = &mut row[..]
+        && first.at / step == point.at / step
+    {
+        *first = if (last.seen, last.linked) < (first.seen, first.linked) { *last } else { *first };
+        row.pop();
+    }
+    row.push(point);
+}
