@@ -58,14 +58,16 @@ impl State {
     }
 }
 
+/// The live nodes and the number of stops at the first delivery of an event, and when and by whom it was delivered.
+type Deliveries = (BTreeSet<u32>, usize, Vec<(Nanos, u32)>);
+
 #[derive(Debug, Default)]
 struct Log {
     now: Nanos,
     state: State,
     is_rewired: bool,
     states: Vec<(Nanos, State)>,
-    /// Of each event: when and by whom it was first delivered, and the live nodes then.
-    events: BTreeMap<(u64, String), (BTreeSet<u32>, Vec<(Nanos, u32)>)>,
+    events: BTreeMap<(u64, String), Deliveries>,
     stops: Vec<(Nanos, u32)>,
     /// Subject and observer.
     accusations: Pairs,
@@ -133,11 +135,11 @@ impl Observer for Recorder {
                 }
             }
             Fact::Event(Event::User(event)) => {
-                let live = log.state.live.clone();
+                let (live, stops) = (log.state.live.clone(), log.stops.len());
                 log.events
                     .entry((event.ltime, format!("{}{:?}", event.name, event.payload)))
-                    .or_insert((live, Vec::new()))
-                    .1
+                    .or_insert((live, stops, Vec::new()))
+                    .2
                     .push((at, node));
             }
             _ => {}
@@ -154,16 +156,12 @@ fn compare_events(log: &Log, run: &PoolRun) -> usize {
     let mut compared = 0;
     for (spread, reachable) in run.result.events.iter().zip(&run.membership.reachable) {
         // An event that its sender delivers at once is told from the others by its time.
-        let same = log.events.iter().filter(|(id, (_, times))| {
+        let same = log.events.iter().filter(|(id, (.., times))| {
             id.1.starts_with(&spread.name) && times[0].0 == spread.sent_at
         });
-        let [(_, (live, times))] = Vec::from_iter(same)[..] else { continue };
-        let stop = |node| {
-            log.stops
-                .iter()
-                .find(|it| it.1 == node && it.0 >= spread.sent_at)
-                .map_or(Nanos::MAX, |it| it.0)
-        };
+        let [(_, (live, stops, times))] = Vec::from_iter(same)[..] else { continue };
+        let stop =
+            |node| log.stops[*stops..].iter().find(|it| it.1 == node).map_or(Nanos::MAX, |it| it.0);
         let heard = |node: &u32| {
             times
                 .iter()
@@ -224,16 +222,12 @@ fn compare_views(log: &Log, run: &PoolRun) {
 }
 
 /// Returns how many splits had both times.
-fn compare_splits(log: &Log, run: &PoolRun, members: u32) -> usize {
-    let all = BTreeSet::from_iter(0..members);
+fn compare_splits(log: &Log, run: &PoolRun) -> usize {
     let part = |it: &State, node| {
-        it.reached(node, |a, b| it.open.contains(&(a, b)) || it.open.contains(&(b, a)), &all)
+        it.reached(node, |a, b| it.open.contains(&(a, b)) || it.open.contains(&(b, a)), &it.live)
     };
-    let is_split = |it: &State| part(it, 0).len() < all.len();
-    let changes = log
-        .states
-        .windows(2)
-        .filter(|it| it[0].1.open != it[1].1.open && is_split(&it[0].1) != is_split(&it[1].1));
+    let is_split = |it: &State| it.live.iter().any(|node| part(it, *node).len() < it.live.len());
+    let changes = log.states.windows(2).filter(|it| is_split(&it[0].1) != is_split(&it[1].1));
     let splits = run.membership.splits.iter().flat_map(|it| &it.splits);
     let bounds = splits.clone().flat_map(|it| [Some(it.at), it.healed]).flatten();
     assert_eq!(Vec::from_iter(bounds), Vec::from_iter(changes.map(|it| it[1].0)));
@@ -272,7 +266,7 @@ fn the_figures_equal_a_recount() {
         if spec.has_servers() {
             continue;
         }
-        println!("seed {seed}");
+        println!("swarm seed {seed}");
         let log = Arc::new(Mutex::new(Log::default()));
         let recorder = Box::new(Recorder(Arc::clone(&log)));
         let run = Simulation::observed(&spec, seed, &Options::unchecked(), Some(recorder))
@@ -281,7 +275,7 @@ fn the_figures_equal_a_recount() {
         let log = log.lock().unwrap();
         compare_views(&log, &run);
         events += compare_events(&log, &run);
-        splits += compare_splits(&log, &run, spec.root().members_len());
+        splits += compare_splits(&log, &run);
         flaps += run.membership.flaps;
     }
     assert!(

@@ -12,6 +12,8 @@ use crate::fact::{Moment, WorldView};
 
 /// The drift of a clock, in millionths, that the slack of the bounds absorbs.
 const DRIFT_PPM_MAX: u32 = 1_000;
+/// A shorter fault lets no suspicion time out.
+const SPLIT_MIN: Nanos = 2_000_000_000;
 /// A survey visits every host, so the least time between two grows with their number.
 const PAUSE_PER_HOST: Nanos = 10_000;
 
@@ -25,8 +27,8 @@ pub(super) struct Census<'a> {
 
 #[derive(Debug)]
 pub(super) struct Exemptions {
-    /// The lasting faults that are open.
-    open: BTreeSet<u32>,
+    /// The lasting faults that are open, and since when.
+    open: BTreeMap<u32, Nanos>,
     /// Nodes of the WAN pool whose hosts are paused or blocked.
     stalled: BTreeSet<NodeIndex>,
     /// The hosts whose line has had a queue, and when last.
@@ -35,6 +37,8 @@ pub(super) struct Exemptions {
     /// When a fault or a process last began or ended on each host, and when links or keys last changed.
     touched_at: Vec<Nanos>,
     pub(super) network_at: Nanos,
+    /// When a fault last ended that was long enough to split the cluster.
+    pub(super) healed_at: Nanos,
     /// The latest of all these.
     pub(super) changed_at: Nanos,
     /// Since when `sides` is out of date.
@@ -51,12 +55,13 @@ pub(super) struct Exemptions {
 impl Exemptions {
     pub(super) fn new(scenario: &Scenario) -> Self {
         Self {
-            open: BTreeSet::new(),
+            open: BTreeMap::new(),
             stalled: BTreeSet::new(),
             congested: BTreeMap::new(),
             has_rekeyed: false,
             touched_at: vec![0; scenario.nodes.len()],
             network_at: 0,
+            healed_at: 0,
             changed_at: 0,
             stale_since: Some(0),
             next_survey: 0,
@@ -102,8 +107,10 @@ impl Exemptions {
         let nature = kind.nature();
         // After a jump, a clock measures intervals correctly again.
         let is_steady = matches!(kind, FaultKind::Clock { drift_ppm, .. } if drift_ppm.unsigned_abs() <= DRIFT_PPM_MAX);
-        self.open.remove(&index);
-        self.open.extend((begins && nature.lasts() && !is_steady).then_some(index));
+        if self.open.remove(&index).is_some_and(|since| at - since >= SPLIT_MIN) {
+            self.healed_at = at;
+        }
+        self.open.extend((begins && nature.lasts() && !is_steady).then_some((index, at)));
         match nature.nodes {
             Some(hosts) => hosts.iter().for_each(|host| self.touch(*host, at)),
             None => self.touch_network(at),
@@ -155,7 +162,7 @@ impl Exemptions {
             hosts.iter().for_each(|it| impaired[*it as usize] = Some(why))
         };
         let mut degradations = Vec::new();
-        for kind in self.open.iter().map(|index| &scenario.faults[*index as usize].kind) {
+        for kind in self.open.keys().map(|index| &scenario.faults[*index as usize].kind) {
             match kind {
                 FaultKind::Degrade(degradation) => degradations.push(degradation),
                 FaultKind::Clock { nodes, .. } => exempt(nodes, Exemption::Clock),

@@ -2,6 +2,8 @@
 //!
 //! docs/sim/checkers.md, "Members that have forgotten each other".
 
+use std::collections::BTreeMap;
+
 use uwasa_core::config::StateRules;
 use uwasa_core::pool::{NodeId, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
@@ -105,41 +107,55 @@ fn knows(one: NodeIndex, other: NodeIndex, calls: bool, world: WorldView<'_>) ->
 
 /// The share of the live members that are not in the largest group of their side. `group` gives each one's.
 pub(super) fn strays(phase: &Phase, group: &dyn Fn(NodeIndex) -> Option<u32>) -> f64 {
-    let mut sizes = vec![0_u32; phase.members().len()];
-    let mut largest = vec![0; phase.sides().map_or(0, |it| it.all.len())];
-    for host in phase.members() {
-        let Some((side, group)) = phase.side_index(host).zip(group(host)) else { continue };
-        sizes[group as usize] += 1;
-        largest[side] = sizes[group as usize].max(largest[side]);
-    }
     let live = phase.members().filter(|it| phase.is_live(*it)).count().max(1);
-    f64::from(sizes.iter().sum::<u32>() - largest.iter().sum::<u32>()) / live as f64
+    f64::from(count_strays(phase, &|host| phase.side_index(host), group)) / live as f64
 }
 
-/// Whether some side consists of groups that list nobody of each other as alive. Hosts that started after `old` do not count.
+/// The members that are not in the largest group of their part. Nothing is known of a part without an observer.
+fn count_strays(
+    phase: &Phase,
+    part: &dyn Fn(NodeIndex) -> Option<usize>,
+    group: &dyn Fn(NodeIndex) -> Option<u32>,
+) -> u32 {
+    let mut sizes = vec![0_u32; phase.members().len()];
+    let parts = phase.sample.hosts.iter().filter_map(|it| part(*it));
+    let mut largest = BTreeMap::new();
+    parts.for_each(|it| _ = largest.insert(it, 0));
+    for host in phase.members() {
+        let most = part(host).and_then(|it| largest.get_mut(&it));
+        let Some((most, group)) = most.zip(group(host)) else { continue };
+        sizes[group as usize] += 1;
+        *most = sizes[group as usize].max(*most);
+    }
+    sizes.iter().sum::<u32>() - largest.values().sum::<u32>()
+}
+
+/// Whether hosts with a path between them form groups that list nobody of each other as alive. Exempt hosts count too; those
+/// that started after `old` do not.
 pub(super) fn is_split(phase: &Phase, old: Nanos, world: WorldView<'_>) -> bool {
     let sees = |one: NodeIndex, other: NodeIndex| {
         let state =
             world.nodes[one as usize].as_ref().and_then(|it| it.member_state(NodeId(other)));
         state.is_some_and(|it| it <= MemberState::Suspect)
     };
+    let part = |host| phase.sides().filter(|_| phase.is_live(host))?.component(host);
+    let parts = Vec::from_iter(phase.members().map(part));
     let mut forest: Vec<u32> = phase.members().collect();
-    let mut apart =
-        Vec::from_iter(phase.sides().iter().flat_map(|it| &it.all).map(|it| (it.len, false)));
+    let mut apart = BTreeMap::new();
+    parts.iter().flatten().for_each(|it| *apart.entry(*it).or_insert(0) += 1);
     for &observer in &phase.sample.hosts {
-        let Some(side) = phase.side_index(observer).filter(|it| apart[*it].0 > 1) else { continue };
-        apart[side].1 = true;
-        for peer in phase.members().filter(|it| phase.side_index(*it) == Some(side)) {
+        let own = parts[observer as usize];
+        let Some(apart) = own.and_then(|it| apart.get_mut(&it)).filter(|it| **it > 1) else {
+            continue;
+        };
+        for peer in phase.members().filter(|it| parts[*it as usize] == own) {
             if sees(observer, peer) || sees(peer, observer) {
-                apart[side].0 -= u32::from(unite(&mut forest, observer, peer));
+                *apart -= u32::from(unite(&mut forest, observer, peer));
             }
         }
     }
-    let counts = |host| {
-        phase.process(host).started_at <= old
-            && phase.side_index(host).is_some_and(|it| apart[it].1)
-    };
-    strays(phase, &|host| counts(host).then(|| root(&forest, host))) > 0.0
+    let group = |host| (phase.process(host).started_at <= old).then(|| root(&forest, host));
+    count_strays(phase, &part, &group) > 0
 }
 
 /// Whether `one` cannot tell `other` from a node of another cluster with a reused name and address: docs/protocol.md, "Same cluster".
@@ -206,6 +222,19 @@ fault = [
     fn standing(text: &str) -> Standing {
         let all = run(&Spec::of(text), 1, &Options::default()).into_root().result.invariants;
         all.iter().find(|it| it.name == "convergence").expect("it applies").standing
+    }
+
+    #[test]
+    fn neither_an_exemption_nor_a_late_fault_hides_a_lasting_split() {
+        let split = "title = 't'\nnodes = 6\nduration = '4m'\nconfig.reconnect_interval = '0s'
+fault = [{ at = '1s', for = '2m', partition = 'host1..host2' },";
+        for other in [
+            "{ at = '5s', clock = { nodes = 'host1..host2', drift = 0.002 } }",
+            "{ at = '239.5s', degrade = { from = 'host1', loss = 0.01 } }",
+            "{ at = '239s', for = '500ms', partition = 'host6' }",
+        ] {
+            assert_ne!(standing(&format!("{split}{other}]")), Standing::Pass, "{other}");
+        }
     }
 
     #[test]

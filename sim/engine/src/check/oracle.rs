@@ -297,7 +297,7 @@ impl Oracle {
         if self.matrix.live().contains(node) != live {
             self.matrix.set_live(node, live);
             self.sizes.on_life(node, &self.matrix);
-            self.splits.iter_mut().for_each(|it| it.on_life(node, &self.matrix));
+            self.splits.iter_mut().for_each(|it| it.on_life(now, node, &self.matrix));
         }
         if !live {
             self.accusations.on_stopped(node);

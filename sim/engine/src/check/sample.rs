@@ -1,8 +1,11 @@
 //! The observers whose records the checkers follow pair by pair.
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
 use uwasa_sim_base::NodeSet;
 use uwasa_sim_scenario::{NodeIndex, Scenario};
+
+use super::oracle::groups;
 
 /// Nodes above which invariants that keep something per pair of nodes are checked on a sample of observers.
 pub const PAIRS_NODES_MAX: usize = 1_000;
@@ -25,23 +28,50 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    /// One observer from each of equal runs of members, so that every region and every range of names has its share.
+    /// One observer from each of equal runs of members, so that every region and every range of names has its share. A small
+    /// group of a partition takes one from the group that has most.
     pub(super) fn draw(scenario: &Scenario, rng: &mut Rng) -> Self {
         let members = scenario.members().len();
         let Some(len) = sample_len(scenario) else {
             return Self { hosts: (0..scenario.members_len()).collect(), set: None };
         };
-        let (mut hosts, mut set) = (Vec::new(), NodeSet::new(scenario.nodes.len()));
-        for run in 0..len {
+        let draw = |run| {
             let (first, end) = (run * members / len, (run + 1) * members / len);
-            let host = u32::try_from(first + rng.index(end - first)).expect("a member");
-            hosts.push(host);
-            set.set(host, true);
+            u32::try_from(first + rng.index(end - first)).expect("a member")
+        };
+        let mut hosts = Vec::from_iter((0..len).map(draw));
+        let groups = groups(scenario);
+        let largest = groups.iter().max_by_key(|it| it.len()).expect("members");
+        for group in &groups {
+            let has = |group: &[NodeIndex], host: &NodeIndex| group.binary_search(host).is_ok();
+            if !hosts.iter().any(|it| has(group, it))
+                && let Some(spare) = hosts.iter_mut().find(|it| has(largest, it))
+            {
+                *spare = group[rng.index(group.len())];
+            }
         }
+        hosts.order();
+        let mut set = NodeSet::new(scenario.nodes.len());
+        hosts.iter().for_each(|host| _ = set.set(*host, true));
         Self { hosts, set: Some(set) }
     }
 
     pub(super) fn contains(&self, host: NodeIndex) -> bool {
         self.set.as_ref().is_none_or(|it| it.contains(host))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uwasa_sim_scenario::Spec;
+
+    use super::*;
+
+    #[test]
+    fn a_small_side_has_an_observer() {
+        let text = "title = 't'\nnodes = 5000\nduration = '1m'
+fault = [{ at = '1s', partition = 'host7..host8' }]";
+        let hosts = Sample::draw(Spec::of(text).root(), &mut Rng::from_seed([1; 32])).hosts;
+        assert_eq!((hosts.len(), hosts.iter().filter(|it| (6..8).contains(*it)).count()), (40, 1));
     }
 }

@@ -21,6 +21,8 @@ pub use degraded::Hazards;
 const NONE: u32 = u32::MAX;
 /// An address range is looked up by index if it has at most this many slots per node.
 const FLAT_SLOTS_PER_NODE: u64 = 16;
+/// Paths through a ring cost the square of its hosts.
+const RING_HOSTS_MAX: usize = 2_000;
 
 /// Where a packet ends up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -188,17 +190,41 @@ impl Topology {
         self.masks.cells()
     }
 
+    /// Like [`Self::cells`], but in a ring each host is a class of its own. A ring that is too large for that is left out.
+    pub(crate) fn exact_cells(&self) -> Cells {
+        let mut cells = self.cells();
+        if self.has_small_ring() {
+            cells.refine(&|host| host);
+        }
+        cells
+    }
+
+    /// The same as [`Self::cuts`] between those cells.
+    pub(crate) fn exact_cuts(&self, from: NodeIndex, to: NodeIndex) -> [bool; 2] {
+        if self.has_small_ring() {
+            [self.is_blocked(from, to), self.is_stream_blocked(from, to)]
+        } else {
+            self.cuts(from, to)
+        }
+    }
+
+    fn has_small_ring(&self) -> bool {
+        self.places.len() <= RING_HOSTS_MAX && self.has_ring()
+    }
+
     /// The `live` hosts among the first `members` to which datagrams or streams can travel from `from`, also through others.
     pub(crate) fn reachable(&self, from: NodeIndex, live: &NodeSet, members: u32) -> NodeSet {
         let mut set = live.clone();
         if !self.has_cuts() {
             return set;
         }
-        let mut cells = self.cells();
+        let mut cells = self.exact_cells();
         cells.refine(&|host| u32::from(host == from));
         let sizes = cells.count((0..members).filter(|host| live.contains(*host)));
         let mut is_reached = vec![false; sizes.len()];
-        for cell in cells.reached(cells.of(from), &sizes, &|a, b| self.cuts(a, b) != [true; 2]) {
+        for cell in
+            cells.reached(cells.of(from), &sizes, &|a, b| self.exact_cuts(a, b) != [true; 2])
+        {
             is_reached[cell] = true;
         }
         (0..members)

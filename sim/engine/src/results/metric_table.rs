@@ -60,8 +60,10 @@ metrics! {
         |_, run| replied(run, |it| it.acks.as_ref())).optional();
     QUERY_RESPONSES = metric("query_responses", "query responses", Unit::Percent,
         |_, run| replied(run, |it| it.responses.as_ref())).optional();
+    SPLIT_BEGAN = metric("split_began", "Start of a lasting split", Unit::Seconds,
+        |_, run| splits(run).iter().find(|it| it.detected.is_some() || it.healed.is_none()).map(|it| seconds(it.at))).optional().placed();
     SPLIT_DETECTED = metric("split_detected", "split detected", Unit::Seconds,
-        |_, run| splits(run).iter().filter_map(|it| it.detected).max().map(seconds)).optional();
+        slowest_detection).optional().only_with(SPLIT_BEGAN);
     SPLIT_HEALED = metric("split_healed", "End of the last split", Unit::Seconds,
         |pool, run| splits(run).last()?.healed.filter(|at| *at < pool.duration).map(seconds)).optional().placed();
     SPLIT_MERGED = metric("split_merged", "split merged", Unit::Seconds,
@@ -94,6 +96,13 @@ fn replied(run: &PoolRun, kind: fn(&QuerySpread) -> Option<&Replies>) -> Option<
 
 fn splits(run: &PoolRun) -> &[Split] {
     run.membership.splits.as_ref().map_or(&[], |it| &it.splits)
+}
+
+/// `None` also if a split that was not detected is still open, or has lasted longer than that.
+fn slowest_detection(_: &Datacenter, run: &PoolRun) -> Option<f64> {
+    let slowest = splits(run).iter().filter_map(|it| it.detected).max()?;
+    let mut missed = splits(run).iter().filter(|it| it.detected.is_none());
+    missed.all(|it| it.healed.is_some_and(|at| at - it.at <= slowest)).then(|| seconds(slowest))
 }
 
 /// A split that the next one has overtaken does not count, and neither does one that lasts to the end.

@@ -68,6 +68,7 @@ impl<'a> World<'a> {
                 }
             }
             FaultKind::Ring { reach } => {
+                self.emit_truth(GroundTruth::Rewired);
                 self.fabric.topology.ring(index, self.scenario.members_len(), *reach);
             }
             FaultKind::Cut { from, to, transport } => {

@@ -167,6 +167,10 @@ pub(super) fn rolling(
 ) -> Option<Vec<Fault>> {
     let Fault { at, until, kind } = fault?;
     let nodes = kind.nature().nodes?;
+    if matches!(kind, FaultKind::Crash { .. }) && nodes.contains(&Role::Followers.placeholder()) {
+        every.refuse("cannot take \"followers\" in turn: name the hosts", problems);
+        return None;
+    }
     let one = |(&node, start): (&NodeIndex, Nanos)| Fault {
         at: start,
         until: until.map(|until| start.saturating_add(until.saturating_sub(at))),

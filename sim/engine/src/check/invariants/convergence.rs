@@ -276,11 +276,11 @@ impl GossipChecker for Checker {
         // What held at the bound must still hold.
         self.judge(at, sides, stage, finding);
         let grace = 2 * duration_nanos(stage.scene.scenario.config.tcp_timeout);
-        let is_split = at >= phase.exemptions.network_at + SETTLE
+        let is_split = at >= phase.exemptions.healed_at + SETTLE
             && groups::is_split(phase, at.saturating_sub(grace), stage.scene);
         self.count_strays(at, self.strays.0);
         self.strays.2.excused.iter().for_each(|(reason, time)| finding.excuse(reason, *time));
-        if is_split {
+        if is_split && finding.first.is_none() {
             finding.leave_undecided(SPLIT);
         }
     }
@@ -344,7 +344,7 @@ mod tests {
         stand.leave(0);
         stand.wait(2_000_000_000);
         stand.observe(1, &Fact::Input(Arrived::Timeout));
-        stand.wait(2_000_000_000_000);
+        stand.wait(600_000_000_000);
         assert!(stand.fails_with("host3 sees host1 as failed, although it left"));
     }
 

@@ -158,7 +158,11 @@ impl Splits {
     }
 
     /// A node has begun or ceased to be live.
-    pub(super) fn on_life(&mut self, node: NodeIndex, matrix: &Matrix) {
+    pub(super) fn on_life(&mut self, now: Nanos, node: NodeIndex, matrix: &Matrix) {
+        // It may be the only path between others, or the last of its part.
+        if self.linked.iter().flatten().any(|share| *share < 1.0) {
+            self.stale_since.get_or_insert(now);
+        }
         // What happens to a node after the sides have merged is no part of that.
         self.end_merge();
         self.by_part.iter_mut().chain([&mut self.by_group]).for_each(|it| it.on_life(node, matrix));
@@ -167,14 +171,14 @@ impl Splits {
     /// Follows the network, if it may have changed.
     pub(super) fn survey(&mut self, topology: &Topology, matrix: &Matrix) {
         let Some(at) = self.stale_since.take() else { return };
-        let (mut cells, members) = (topology.cells(), self.by_group.class_of.len());
+        let (mut cells, members) = (topology.exact_cells(), self.by_group.class_of.len());
         let group_of = |host: NodeIndex| self.by_group.class_of.get(host as usize).copied();
         cells.refine(&|host| {
             group_of(host).map_or(0, |it| u32::try_from(it + 1).expect("few groups"))
         });
         let sizes = cells.count((0..).take(members));
         let is_open = |a, b, cut: &dyn Fn([bool; 2]) -> bool| {
-            [topology.cuts(a, b), topology.cuts(b, a)].map(|it| !cut(it))
+            [topology.exact_cuts(a, b), topology.exact_cuts(b, a)].map(|it| !cut(it))
         };
         let mut pairs = vec![[(0.0, 0.0); 2]; self.groups.len()];
         let occupied = || cells.hosts().iter().zip(&sizes).filter(|(_, size)| **size > 0);
@@ -191,17 +195,8 @@ impl Splits {
             .iter()
             .map(|it| it.map(|(linked, all)| if all > 0.0 { linked / all } else { 1.0 }))
             .collect();
-        let (mut part_of, mut parts) = (vec![None; sizes.len()], Vec::new());
-        for host in (0..).take(members) {
-            if part_of[cells.of(host)].is_none() {
-                let found = cells.reached(cells.of(host), &sizes, &|a, b| {
-                    is_open(a, b, &|it| it == [true; 2]) != [false; 2]
-                });
-                found.into_iter().for_each(|cell| part_of[cell] = Some(parts.len()));
-                parts.push(Vec::new());
-            }
-            part_of[cells.of(host)].into_iter().for_each(|part| parts[part].push(host));
-        }
+        let is_linked = |a, b| is_open(a, b, &|it| it == [true; 2]) != [false; 2];
+        let parts = parts(&cells, members, matrix.live(), &is_linked);
         self.on_parts(at, &parts, matrix);
         self.settle(at);
     }
@@ -210,13 +205,20 @@ impl Splits {
         self.end_merge();
         let open = self.history.splits.last_mut().filter(|it| it.healed.is_none());
         match open {
-            Some(split) if parts.len() < 2 => split.healed = Some(at),
+            Some(split) if parts.len() < 2 => {
+                // That the last node of a part has stopped is no detection.
+                let earlier = |time: Option<Nanos>| time.filter(|it| split.at + it < at);
+                (split.detected, split.mostly_detected) =
+                    (earlier(split.detected), earlier(split.mostly_detected));
+                split.healed = Some(at);
+            }
             _ if parts.len() < 2 => {}
             Some(_) => self.by_part = Some(Pairs::count(parts, matrix)),
             None => {
-                let mut sizes = Vec::from_iter(
-                    parts.iter().map(|it| u32::try_from(it.len()).expect("members")),
-                );
+                let live = |part: &Vec<NodeIndex>| {
+                    part.iter().map(|it| u32::from(matrix.live().contains(*it))).sum()
+                };
+                let mut sizes: Vec<u32> = parts.iter().map(live).collect();
                 sizes.order_by_key(|size| std::cmp::Reverse(*size));
                 self.history.splits.push(Split {
                     at,
@@ -274,6 +276,27 @@ impl Splits {
         self.end_merge();
         self.history
     }
+}
+
+/// The members by the parts between which no path leads over live nodes. A member that is not live goes with its cell, or with
+/// the first part.
+fn parts(
+    cells: &Cells,
+    members: usize,
+    live: &NodeSet,
+    is_linked: &dyn Fn(NodeIndex, NodeIndex) -> bool,
+) -> Vec<Vec<NodeIndex>> {
+    let sizes = cells.count((0..).take(members).filter(|it| live.contains(*it)));
+    let (mut part_of, mut len) = (vec![None; sizes.len()], 0);
+    for cell in (0..sizes.len()).filter(|cell| sizes[*cell] > 0) {
+        if part_of[cell].is_none() {
+            cells.reached(cell, &sizes, is_linked).iter().for_each(|it| part_of[*it] = Some(len));
+            len += 1;
+        }
+    }
+    let mut parts = vec![Vec::new(); len.max(1)];
+    (0..).take(members).for_each(|host| parts[part_of[cells.of(host)].unwrap_or(0)].push(host));
+    parts
 }
 
 /// Of the points in one step, the row keeps the lowest and the last.

@@ -61,8 +61,13 @@ pub fn size_in_words(sizes: &[SizeFigures]) -> Option<String> {
     }
     if parts.len() > CHANGES {
         let least = sizes.iter().min_by_key(|it| it.seen_median)?;
+        let most = sizes.iter().max_by_key(|it| it.seen_median)?;
         parts.truncate(1);
-        parts.push(format!("fewest {} at {:.0} s", least.seen_median, least.at_s));
+        for (word, size) in [("fewest", least), ("most", most)] {
+            if size.seen_median != sizes[0].seen_median {
+                parts.push(format!("{word} {} at {:.0} s", size.seen_median, size.at_s));
+            }
+        }
         parts.push(format!("{last} at the end"));
     }
     Some(parts.join(", "))
@@ -89,5 +94,7 @@ mod tests {
         assert_eq!(words(&[]), None);
         let restless = words(&[9, 8, 9, 7, 9, 8, 9, 8, 9]);
         assert_eq!(restless.as_deref(), Some("9, fewest 7 at 30 s, 9 at the end"));
+        let churn = words(&[5, 6, 7, 8, 7, 6, 5]);
+        assert_eq!(churn.as_deref(), Some("5, most 8 at 30 s, 5 at the end"));
     }
 }
