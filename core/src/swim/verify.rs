@@ -58,6 +58,13 @@ impl Swim {
         else {
             return;
         };
+        // The suspect has answered the last check, and a confirmation or a pause has left no time for the next.
+        if suspicion.deadline() <= cx.now
+            && suspicion.check.as_ref().is_some_and(|check| check.sent.is_none())
+            && !cx.config.rules().legacy_rules
+        {
+            return self.send_check(node, member, self.health() == 0, cx);
+        }
         let is_due = |check: &&mut Check| check.due.is_some_and(|due| due <= cx.now);
         let Some(check) = suspicion.check.as_mut().filter(is_due) else { return };
         if !core::mem::take(&mut check.is_answered) {

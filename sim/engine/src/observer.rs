@@ -3,6 +3,8 @@
 use std::any::Any;
 use std::fmt::Debug;
 
+use uwasa_core::io::{Input, Output};
+use uwasa_core::snapshot::Clocks;
 use uwasa_sim_base::{Nanos, NodeIndex};
 
 use super::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
@@ -29,6 +31,35 @@ pub trait Monitor: Observer + Any {
     fn sample(&mut self, until: Nanos, world: WorldView<'_>) -> Nanos;
 
     fn count_bytes(&mut self, now: Nanos, sent: Sent);
+
+    /// The hosts whose [`Io`] it needs.
+    fn tapped_hosts(&self) -> &[NodeIndex];
+
+    fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>);
+}
+
+/// What passes between a node and its driver. Times are those of the host's clock.
+#[derive(Clone, Copy, Debug)]
+pub enum Io<'a> {
+    /// The node has been built. `restored`: the clocks of its snapshot.
+    Started {
+        now: Nanos,
+        restored: Option<Clocks>,
+        is_warm: bool,
+    },
+    Input {
+        now: Nanos,
+        input: &'a Input<'a>,
+    },
+    RejoinSeeds {
+        now: Nanos,
+        op: u64,
+    },
+    Output(&'a Output<'a>),
+    /// The outputs of a call are complete.
+    Drained,
+    /// The node's sends block from now on.
+    Stuck,
 }
 
 /// A payload that a host hands to the network.
@@ -59,6 +90,7 @@ pub struct Observers<'a> {
     /// Unlike the monitor, it may borrow from the caller.
     extra: Option<Box<dyn Observer + 'a>>,
     pub(super) wants_facts: bool,
+    tapped: Vec<NodeIndex>,
     pub(super) next_sample: Nanos,
     /// Ground truth has changed since the last [`GroundTruth::Settled`].
     pub(super) is_unsettled: bool,
@@ -67,7 +99,8 @@ pub struct Observers<'a> {
 impl<'a> Observers<'a> {
     pub(crate) fn new(monitor: Box<dyn Monitor>, extra: Option<Box<dyn Observer + 'a>>) -> Self {
         let wants_facts = monitor.wants_facts() || extra.is_some();
-        Self { monitor, extra, wants_facts, next_sample: 0, is_unsettled: false }
+        let tapped = monitor.tapped_hosts().to_vec();
+        Self { monitor, extra, wants_facts, tapped, next_sample: 0, is_unsettled: false }
     }
 
     #[inline]
@@ -82,6 +115,12 @@ impl<'a> Observers<'a> {
     pub(super) fn emit(&mut self, node: NodeIndex, fact: &Fact<'_>, world: WorldView<'_>) {
         if self.wants_facts {
             self.each(|it| it.observe(Moment { at: world.fabric.now, node }, fact, world));
+        }
+    }
+
+    pub(super) fn emit_io(&mut self, node: NodeIndex, io: Io<'_>, world: WorldView<'_>) {
+        if self.tapped.contains(&node) {
+            self.monitor.observe_io(Moment { at: world.fabric.now, node }, io, world);
         }
     }
 

@@ -134,6 +134,11 @@ pub const INVARIANTS: &[Definition] = &[
         scope: Scope::Gossip,
     },
     Definition {
+        name: "protocol",
+        statement: "After each input, a node has the state and has sent what a model of the protocol predicts.",
+        scope: Scope::Gossip,
+    },
+    Definition {
         name: "one_leader",
         statement: "Each term has at most one leader.",
         scope: Scope::Cluster,

@@ -23,7 +23,7 @@ mod tombstone;
 
 use uwasa_sim_scenario::Datacenter;
 
-use super::GossipChecker;
+use super::{GossipChecker, model};
 
 pub(super) fn checker(name: &str, scenario: &Datacenter) -> Box<dyn GossipChecker> {
     match name {
@@ -47,6 +47,7 @@ pub(super) fn checker(name: &str, scenario: &Datacenter) -> Box<dyn GossipChecke
         "dissemination" => Box::<dissemination::Checker>::default(),
         "calm" => Box::new(calm::Checker::new(scenario)),
         "drained" => Box::<drained::Checker>::default(),
+        "protocol" => Box::<model::Checker>::default(),
         _ => unreachable!("the invariant {name} has no checker"),
     }
 }

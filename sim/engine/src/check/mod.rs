@@ -15,6 +15,7 @@ mod groups;
 pub mod holders;
 mod invariants;
 pub mod limits;
+mod model;
 mod network;
 pub mod oracle;
 mod pairs;
@@ -32,9 +33,10 @@ mod views;
 use uwasa_core::rng::Rng;
 use uwasa_core::trace::Trace;
 use uwasa_sim_scenario::invariants::{Definition, INVARIANTS, Scope};
-use uwasa_sim_scenario::{Datacenter, Nanos};
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
 
 use crate::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
+use crate::observer::Io;
 pub use excuses::{Excuse, Excuses};
 use phase::Phase;
 pub use rare::RareStates;
@@ -232,6 +234,16 @@ trait GossipChecker: Send {
     /// Observes a fact.
     fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding);
 
+    /// Observes what passes between a node and its driver. Only the model gets that.
+    fn observe_io(
+        &mut self,
+        _moment: Moment,
+        _io: Io<'_>,
+        _stage: Stage<'_>,
+        _finding: &mut Finding,
+    ) {
+    }
+
     /// The run is over, at this time.
     fn finish(&mut self, _at: Nanos, _stage: Stage<'_>, _finding: &mut Finding) {}
 }
@@ -309,6 +321,8 @@ pub struct Invariants {
     /// For hosts outside the sample and in it, and for each kind of fact: the positions of its checkers in `gossip`.
     by_kind: [[Vec<usize>; KINDS]; 2],
     phase: Phase,
+    /// The hosts that the model follows. It is the last of `gossip`.
+    modelled: Vec<NodeIndex>,
     /// The invariants that apply and have no checker, with the reason.
     off: Vec<(&'static str, &'static str)>,
 }
@@ -327,7 +341,9 @@ impl Invariants {
         rng: &mut Rng,
     ) -> Self {
         let phase = Phase::sampled(datacenter, rng);
-        Self { phase, ..Self::only(datacenter, servers, &|name| datacenter.checks(name)) }
+        let modelled =
+            if datacenter.checks("protocol") { model::hosts(datacenter, rng) } else { Vec::new() };
+        Self { phase, modelled, ..Self::only(datacenter, servers, &|name| datacenter.checks(name)) }
     }
 
     #[doc(hidden)]
@@ -357,7 +373,18 @@ impl Invariants {
             (!wanted(it.name) && (is_gossip || !datacenter.is_wan))
                 .then_some((it.name, excuses::UNCHECKED))
         });
-        Self { off: off.collect(), gossip, servers, by_kind, phase: Phase::new(datacenter) }
+        let phase = Phase::new(datacenter);
+        Self { off: off.collect(), gossip, servers, by_kind, phase, modelled: Vec::new() }
+    }
+
+    pub(crate) fn modelled(&self) -> &[NodeIndex] {
+        &self.modelled
+    }
+
+    pub(crate) fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>) {
+        if let Some(Active { checker, finding, .. }) = self.gossip.last_mut() {
+            checker.observe_io(moment, io, Stage { scene: world, phase: &self.phase }, finding);
+        }
     }
 
     #[doc(hidden)]

@@ -9,7 +9,7 @@ use super::Options;
 use crate::check::oracle::{NodeSet, Oracle};
 use crate::check::{Invariants, RareStates};
 use crate::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
-use crate::observer::{Monitor, Observer, Observers, Sent};
+use crate::observer::{Io, Monitor, Observer, Observers, Sent};
 use crate::results::availability::Availability;
 use crate::results::expect::{Checks, Evidence, judge_servers};
 use crate::results::history::History;
@@ -231,6 +231,14 @@ impl Monitor for PoolMonitor {
         self.oracle.sample(until, world);
         self.expectations.judge_until(until, evidence(&self.oracle, world));
         self.next_sample()
+    }
+
+    fn tapped_hosts(&self) -> &[NodeIndex] {
+        self.invariants.as_ref().map_or(&[], Invariants::modelled)
+    }
+
+    fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>) {
+        self.invariants.iter_mut().for_each(|it| it.observe_io(moment, io, world));
     }
 
     fn count_bytes(&mut self, now: Nanos, sent: Sent) {

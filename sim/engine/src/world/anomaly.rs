@@ -11,6 +11,7 @@ use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex};
 use super::World;
 use crate::fact::Fact;
 use crate::net::{EngineEvent, Power, Presence, Sending, Waiting};
+use crate::observer::Io;
 use crate::observer::Sent;
 
 /// Something that a blocked process believes to have sent.
@@ -132,6 +133,7 @@ impl World<'_> {
             host.stuck |= stuck;
             if let Some(state) = self.nodes[node as usize].as_mut().filter(|_| stuck) {
                 state.set_sends_block(true, local);
+                self.observers.emit_io(node, Io::Stuck, view!(self));
             }
         }
     }

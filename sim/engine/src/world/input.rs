@@ -9,6 +9,7 @@ use super::World;
 use crate::fact::{Arrived, Fact, Refusal};
 use crate::net::streams::{Delivered, Delivery, Step};
 use crate::net::{EngineEvent, Power, Waiting};
+use crate::observer::Io;
 
 impl World<'_> {
     pub(super) fn on_wake(&mut self, node: NodeIndex) {
@@ -81,10 +82,10 @@ impl World<'_> {
         };
         self.emit(to, &Fact::Input(arrived));
         let now = self.local_now(to);
-        let packet = self.fabric.packets.get(index);
+        let input = Input::Datagram { from, bytes: &self.fabric.packets.get(index).bytes };
+        self.observers.emit_io(to, Io::Input { now: now.as_nanos(), input: &input }, view!(self));
         if let Some(node) = self.nodes[to as usize].as_mut() {
-            let mut cx = Cx { now, pool: &mut self.pool, out: &mut self.outbox };
-            node.handle(Input::Datagram { from, bytes: &packet.bytes }, &mut cx);
+            node.handle(input, &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox });
         }
         self.fabric.packets.release(index);
         self.after_input(to, Source::Datagram(from));
@@ -150,6 +151,7 @@ impl World<'_> {
             Source::Own
         };
         let now = self.local_now(node);
+        self.observers.emit_io(node, Io::Input { now: now.as_nanos(), input: &input }, view!(self));
         if let Some(state) = self.nodes[node as usize].as_mut() {
             state.handle(input, &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox });
             self.after_input(node, source);

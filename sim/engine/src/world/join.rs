@@ -20,6 +20,7 @@ use super::World;
 use super::workload::{Operation, OperationKind};
 use crate::fact::{Arrived, Fact};
 use crate::net::{EngineEvent, Power};
+use crate::observer::Io;
 use legacy::{AnySeed, LegacyJoins};
 
 /// A node that restarts in a world without a start plan joins this many nodes of those that are up.
@@ -177,6 +178,7 @@ impl World<'_> {
         self.operations
             .insert(op, Operation { node, life, kind: OperationKind::Join, command: None });
         self.emit(node, &Fact::Input(Arrived::Command { op }));
+        self.observers.emit_io(node, Io::RejoinSeeds { now: now.as_nanos(), op }, view!(self));
         if let Some(state) = &mut self.nodes[node as usize] {
             state.rejoin_seeds(
                 OpId(op),

@@ -12,7 +12,7 @@ use super::World;
 use super::anomaly::Held;
 use crate::fact::{Fact, GroundTruth};
 use crate::net::{EngineEvent, Sending};
-use crate::observer::Sent;
+use crate::observer::{Io, Sent};
 
 impl World<'_> {
     pub(crate) fn after_input(&mut self, node: NodeIndex, source: Source) {
@@ -48,6 +48,7 @@ impl World<'_> {
         let mut events = Vec::new();
         while let Some(effect) = self.outbox.pop() {
             self.digest.add(now, node, &effect);
+            self.observers.emit_io(node, Io::Output(&effect), view!(self));
             if self.observers.wants_facts
                 && let Some(fact) = as_fact(&effect)
             {
@@ -101,6 +102,7 @@ impl World<'_> {
                 }
             }
         }
+        self.observers.emit_io(node, Io::Drained, view!(self));
         for event in events {
             self.on_event(node, event);
         }

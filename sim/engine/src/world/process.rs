@@ -22,6 +22,7 @@ use super::host::Alarm;
 use crate::fact::{End, Fact, GroundTruth, Refusal};
 use crate::net::streams::Delivered;
 use crate::net::{Power, Presence, Waiting};
+use crate::observer::Io;
 use crate::totals::Totals;
 
 /// Larger warm worlds abridge their push/pulls. That changes only the trace hash, which smaller ones keep for their capsules.
@@ -52,6 +53,11 @@ impl World<'_> {
             let built = Node::warm(config, identity, seed, &view, &mut cx);
             self.nodes[node as usize] = Some(built);
             self.emit(node, &Fact::Started { life: 1, restored: None });
+            self.observers.emit_io(
+                node,
+                Io::Started { now: 0, restored: None, is_warm: true },
+                view!(self),
+            );
             self.after_input(node, Source::Own);
         }
     }
@@ -91,6 +97,8 @@ impl World<'_> {
         self.nodes[node as usize] = Some(built);
         let clocks = restored.as_ref().map(|it| it.clocks);
         self.emit(node, &Fact::Started { life, restored: clocks });
+        let started = Io::Started { now: now.as_nanos(), restored: clocks, is_warm: false };
+        self.observers.emit_io(node, started, view!(self));
         self.after_input(node, Source::Own);
         let own_name = self.scenario.protocol_name(node);
         restored.is_some_and(|it| it.seeds(own_name).next().is_some())

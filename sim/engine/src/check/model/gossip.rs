@@ -1,0 +1,336 @@
+//! The broadcast queues, and the rounds that empty them: docs/protocol.md, "Gossip".
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use uwasa_core::config::Config;
+use uwasa_core::msg::serf::{QueryMessage, SerfMessageType, UserEventMessage};
+use uwasa_core::msg::swim::MessageType;
+use uwasa_core::pool::NodeId;
+use uwasa_core::time::duration_nanos;
+use uwasa_core::trace::MemberState;
+use uwasa_sim_scenario::Nanos;
+
+use super::process::{Duty, Process};
+use super::step::{Datagram, Step};
+use super::table::{Row, digits};
+use super::wire::Message;
+use super::{Stop, Verdict};
+
+/// In the order in which they fill a packet.
+const QUEUES: [&str; 4] = ["facts", "intents", "queries", "user events"];
+/// The model's cost per input grows with the queues.
+const ENTRIES_MAX: usize = 1_024;
+/// The length of a message in a compound.
+const OVERHEAD: usize = 2;
+const PARTS_MAX: usize = 120;
+
+#[derive(Default)]
+struct Entry {
+    /// Its position in [`QUEUES`].
+    queue: usize,
+    subject: Option<NodeId>,
+    sent: u32,
+    /// It was queued during this call, or replaced. Either may have happened before or after a packet was filled.
+    is_new: bool,
+    is_replaced: bool,
+    /// The node may have dropped it, or hold up to this many copies.
+    doubtful: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Queues {
+    entries: BTreeMap<Bytes, Entry>,
+    /// The transmit limits of facts and of the other queues: the lower and the higher of those before and after this call.
+    limits: [[u32; 2]; 2],
+    /// When something was last queued at the end of a call.
+    busy_at: Option<Nanos>,
+    round_by: Option<Nanos>,
+    /// A leave asks for a round at once.
+    pub(super) is_urgent: bool,
+}
+
+impl Queues {
+    pub(super) fn push_fact(&mut self, subject: NodeId, message: Bytes) {
+        self.entries.values_mut().for_each(|it| it.is_replaced |= it.subject == Some(subject));
+        let doubtful = usize::from(self.entries.contains_key(&message));
+        self.entries.insert(
+            message,
+            Entry { subject: Some(subject), is_new: true, doubtful, ..Entry::default() },
+        );
+    }
+
+    pub(super) fn fact_about(&self, subject: NodeId) -> Option<Bytes> {
+        self.entries
+            .iter()
+            .find(|(_, it)| it.subject == Some(subject) && !it.is_replaced)
+            .map(|it| it.0.clone())
+    }
+
+    pub(super) fn has_events(&self) -> bool {
+        self.entries.values().any(|it| it.queue == 3)
+    }
+
+    /// `None`: it may be.
+    pub(super) fn is_queued(&self, message: &Bytes) -> Option<bool> {
+        self.entries.get(message).map_or(Some(false), |it| (it.doubtful == 0).then_some(true))
+    }
+
+    pub(super) fn duties(&self, duty: &mut Duty) {
+        self.round_by.iter().for_each(|at| duty.add(*at, "gossip"));
+    }
+
+    /// Whether a message is sure to be sent in the next packet that has room. The last transmissions wait for the late round.
+    fn is_sendable(&self, entry: &Entry, step: &Step<'_>) -> bool {
+        let is_early = |limit: &u32| {
+            let late = if step.rules.eager_gossip && !step.rules.legacy_rules {
+                step.config.gossip_nodes.min(limit / 4)
+            } else {
+                0
+            };
+            entry.sent + late < *limit
+        };
+        entry.doubtful == 0
+            && !entry.is_replaced
+            && self.limits[entry.queue.min(1)].iter().all(is_early)
+    }
+
+    /// Whether a packet has all that it should, before its messages are counted.
+    fn check_filling(&self, datagram: &Datagram, step: &Step<'_>) -> Verdict {
+        let size = |messages: &mut dyn Iterator<Item = &Bytes>| {
+            messages.map(|it| it.len() + OVERHEAD).sum::<usize>()
+        };
+        let room = room(step.config)
+            .saturating_sub(size(&mut datagram.messages[..datagram.explained].iter()) + 8);
+        let all_fit = self.entries.len() < PARTS_MAX && size(&mut self.entries.keys()) <= room;
+        let taken = &datagram.messages[datagram.explained..];
+        for (message, entry) in
+            self.entries.iter().filter(|(_, it)| !it.is_new && self.is_sendable(it, step))
+        {
+            if taken.contains(message) {
+                continue;
+            }
+            let outranks = |other: &Bytes| {
+                let is_behind = |it: &Entry| {
+                    it.doubtful == 0 && (entry.queue, entry.sent) < (it.queue, it.sent)
+                };
+                entry.queue < 2
+                    && message.len() <= other.len()
+                    && self.entries.get(other).is_some_and(is_behind)
+            };
+            ensure!(
+                !all_fit && !taken.iter().any(outranks),
+                "leaves out of a packet {}, although it is its turn",
+                Message::describe(message)
+            );
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, datagram: &Datagram, step: &Step<'_>) -> Verdict {
+        let mut last = [u64::MAX; 4];
+        for message in &datagram.messages[datagram.explained..] {
+            let Some(entry) = self.entries.get_mut(message) else {
+                return Err(Stop::Broken(format!(
+                    "sends {} to {} without a reason",
+                    Message::describe(message),
+                    datagram.to
+                )));
+            };
+            if let Some(
+                Message::Event(UserEventMessage { ltime, .. })
+                | Message::Query(QueryMessage { ltime, .. }),
+            ) = (entry.queue >= 2 && step.rules.ordered_events)
+                .then(|| Message::read(message))
+                .flatten()
+            {
+                let is_ordered = std::mem::replace(&mut last[entry.queue], ltime) >= ltime;
+                ensure!(is_ordered, "does not write the greatest Lamport time first");
+            }
+            entry.sent += 1;
+            let [low, high] = self.limits[entry.queue.min(1)];
+            if entry.sent >= high && entry.doubtful == 0 {
+                self.entries.remove(message);
+            } else if entry.sent >= low {
+                entry.doubtful = entry.doubtful.max(1);
+            }
+        }
+        Ok(())
+    }
+
+    fn compare(&mut self, step: &Step<'_>) -> Verdict {
+        let info = step.node.info();
+        let found = [step.node.facts_len(), info.intent_queue, info.query_queue, info.event_queue];
+        let mut bounds = [(0, 0); 4];
+        self.entries.retain(|_, it| {
+            it.is_new = false;
+            let stays = !it.is_replaced && (it.doubtful == 0 || found[it.queue] > 0);
+            bounds[it.queue].0 += usize::from(stays && it.doubtful == 0);
+            bounds[it.queue].1 += usize::from(stays) * it.doubtful.max(1);
+            stays
+        });
+        for ((name, found), (least, most)) in QUEUES.iter().zip(found).zip(bounds) {
+            ensure!(
+                (least..=most).contains(&found),
+                "has {found} {name} in its queue instead of {least}"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// The bytes of a gossip packet that messages can take.
+pub(super) fn room(config: &Config) -> usize {
+    let label = if config.label.is_empty() { 0 } else { config.label.len() + 2 };
+    let encryption = match (config.keyring.is_enabled(), config.protocol_version) {
+        (false, _) => 0,
+        (true, 1) => 45,
+        (true, _) => 29,
+    };
+    config.packet_bytes_max.saturating_sub(2 + label + encryption)
+}
+
+impl Process {
+    /// Queues a message of Serf, if it `is_news`.
+    pub(super) fn pass_on(&mut self, is_news: bool, message: &Bytes, step: &Step<'_>) {
+        if !is_news || message.len() + OVERHEAD > room(step.config) {
+            return;
+        }
+        let queue = match SerfMessageType::from_byte(message[1]) {
+            Some(SerfMessageType::Query) => 2,
+            Some(SerfMessageType::UserEvent) => 3,
+            _ => 1,
+        };
+        let entry = self.queues.entries.entry(message.clone());
+        entry.and_modify(|it| it.doubtful = it.doubtful.max(1) + 1).or_insert(Entry {
+            queue,
+            is_new: true,
+            ..Entry::default()
+        });
+    }
+
+    fn transmit_limits(&self, config: &Config) -> [u32; 2] {
+        [self.table.len(), self.table.count(|it| it.status.is_some())]
+            .map(|it| config.retransmit_mult * digits(it))
+    }
+
+    pub(super) fn begin_transmissions(&mut self, step: &Step<'_>) {
+        self.queues.limits = self.transmit_limits(step.config).map(|it| [it; 2]);
+    }
+
+    fn hears_gossip(&self, row: &Row, step: &Step<'_>) -> bool {
+        let is_recent = step.now - row.changed_at <= duration_nanos(step.config.gossip_to_the_dead);
+        row.profile.node != self.me
+            && (row.is_live() || row.state == Some(MemberState::Dead) && is_recent)
+    }
+
+    pub(super) fn check_gossip_target(&self, to: SocketAddr, step: &Step<'_>) -> Verdict {
+        ensure!(
+            self.table.iter().any(|it| it.addr() == to && self.hears_gossip(it, step)),
+            "gossips to {to}, where it knows no live or recently dead member"
+        );
+        Ok(())
+    }
+
+    /// Accounts for all messages that nothing else has explained.
+    pub(super) fn check_transmissions(&mut self, step: &Step<'_>) -> Verdict {
+        if self.queues.entries.len() > ENTRIES_MAX {
+            return Err(Stop::Undecided("more than 1,024 queued messages"));
+        }
+        let after = self.transmit_limits(step.config);
+        for (limits, after) in self.queues.limits.iter_mut().zip(after) {
+            *limits = [limits[0].min(after), limits[1].max(after)];
+        }
+        self.doubt_overflow(step.config);
+        let has_news = self.queues.entries.values().any(|it| it.is_new);
+        let mut packets = 0;
+        for datagram in &step.outputs.datagrams {
+            let is_gossip = datagram.explained == 0;
+            if is_gossip
+                || datagram.explained == 1 && datagram.messages[0][0] != MessageType::User as u8
+            {
+                self.queues.check_filling(datagram, step)?;
+            }
+            self.queues.count(datagram, step)?;
+            ensure!(step.is_timeout || !is_gossip, "gossips between its rounds");
+            packets += usize::from(is_gossip);
+        }
+        self.check_round(packets, has_news, step)?;
+        self.queues.limits = after.map(|it| [it; 2]);
+        self.queues.compare(step)?;
+        self.plan_round(packets > 0, has_news, step);
+        Ok(())
+    }
+
+    /// Which messages a full queue drops is left open.
+    fn doubt_overflow(&mut self, config: &Config) {
+        let limit = if config.queue_depth_min > 0 {
+            config.queue_depth_min
+        } else {
+            config.queue_depth_max
+        };
+        for queue in 1..QUEUES.len() {
+            if self.queues.entries.len() > limit
+                && self.queues.entries.values().filter(|it| it.queue == queue).count() > limit
+            {
+                self.queues
+                    .entries
+                    .values_mut()
+                    .filter(|it| it.queue == queue)
+                    .for_each(|it| it.doubtful = it.doubtful.max(1));
+            }
+        }
+    }
+
+    /// The members that a round is sure to reach. One target may be a neighbor in the ring, which leaves a smaller random choice.
+    fn sure_targets(&self, step: &Step<'_>) -> usize {
+        let (fanout, eligible) =
+            (step.config.gossip_nodes as usize, self.table.count(|it| self.hears_gossip(it, step)));
+        let sure = self.table.sure_choice(fanout, eligible);
+        let has_neighbor = step.rules.ring_gossip && fanout > 1;
+        if has_neighbor {
+            sure.min(1 + self.table.sure_choice(fanout - 1, eligible.saturating_sub(1)))
+        } else {
+            sure
+        }
+    }
+
+    fn check_round(&self, packets: usize, has_news: bool, step: &Step<'_>) -> Verdict {
+        if packets == 0 || self.table.changed_at == step.now {
+            return Ok(());
+        }
+        let is_left = self.queues.entries.iter().any(|(bytes, it)| {
+            !it.is_new && self.queues.is_sendable(it, step) && bytes.len() + 8 < room(step.config)
+        });
+        let least = if is_left { self.sure_targets(step) } else { 0 };
+        let most = step.config.gossip_nodes as usize * if has_news { 3 } else { 1 };
+        ensure!((least..=most).contains(&packets), "gossips to {packets} members in one round");
+        Ok(())
+    }
+
+    fn plan_round(&mut self, has_gossiped: bool, has_news: bool, step: &Step<'_>) {
+        let (interval, now) = (duration_nanos(step.config.gossip_interval), step.now);
+        let is_urgent = std::mem::take(&mut self.queues.is_urgent);
+        let was_idle = self.queues.busy_at.is_none_or(|at| at.saturating_add(2 * interval) < now);
+        if !self.queues.entries.is_empty() {
+            self.queues.busy_at = Some(Nanos::MAX);
+        } else if has_news || self.queues.busy_at == Some(Nanos::MAX) {
+            self.queues.busy_at = Some(now);
+        }
+        let is_due = |(bytes, it): (&Bytes, &Entry)| {
+            self.queues.is_sendable(it, step) && bytes.len() + 8 < room(step.config)
+        };
+        let has_work = interval > 0
+            && self.queues.entries.iter().any(is_due)
+            && self.has_peers()
+            && self.sure_targets(step) > 0;
+        let is_eager = step.rules.eager_gossip && has_news && was_idle && !step.has_answered_join;
+        let next = now + interval * if step.rules.eager_gossip { 2 } else { 1 };
+        self.queues.round_by = has_work.then(|| match self.queues.round_by {
+            _ if has_gossiped => next,
+            _ if is_eager || is_urgent => now,
+            planned => planned.unwrap_or(next),
+        });
+    }
+}

@@ -1,0 +1,194 @@
+//! `protocol`: a model of one node, written from docs/protocol.md, which runs beside the real one.
+//!
+//! It gets the same commands, datagrams and stream data. From them it works out the member table, the clocks, the queues, the
+//! messages and events that are owed, and the deadlines; after each input the node must agree. Where the protocol leaves a choice,
+//! such as the target of a probe, the model takes it from the node's trace and checks that it was allowed. docs/internals/model.md
+//! lists the rules.
+
+/// Returns a violation unless the condition holds. The text continues a sentence that begins with the name of the host.
+macro_rules! ensure {
+    ($holds:expr, $($text:tt)+) => {
+        if !$holds {
+            return Err($crate::check::model::Stop::Broken(format!($($text)+)));
+        }
+    };
+}
+
+mod commands;
+mod coordinates;
+mod events;
+mod gossip;
+mod keys;
+mod members;
+mod pipeline;
+mod probe;
+mod process;
+mod queries;
+mod requests;
+mod step;
+mod streams;
+mod suspicion;
+mod table;
+mod wire;
+
+use uwasa_core::rng::Rng;
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
+
+use super::{Finding, GossipChecker, Kind, Map, PAIRS_NODES_MAX, Stage};
+use crate::fact::{Fact, Moment};
+use crate::observer::Io;
+use process::Process;
+use step::Recording;
+
+/// Above this many hosts, the model follows only [`SAMPLE`] of them.
+const ALL_HOSTS_MAX: usize = 16;
+const SAMPLE: usize = 2;
+
+/// Why the model of a process ends.
+enum Stop {
+    Broken(String),
+    /// The protocol allows more than the model can follow.
+    Undecided(&'static str),
+}
+
+const FORGED: Stop = Stop::Undecided("messages forged by bit flips");
+
+type Verdict<T = ()> = Result<T, Stop>;
+
+/// The hosts that the model follows.
+pub(super) fn hosts(scenario: &Scenario, rng: &mut Rng) -> Vec<NodeIndex> {
+    let mut all = Vec::from_iter((0..).take(scenario.nodes.len()));
+    if scenario.members().len() > PAIRS_NODES_MAX {
+        // Their push/pulls are abridged.
+        all.clear();
+    } else if all.len() > ALL_HOSTS_MAX {
+        rng.shuffle(&mut all);
+        all.truncate(SAMPLE);
+    }
+    all
+}
+
+#[derive(Default)]
+pub(super) struct Checker {
+    /// For each host that has run: its model, or why and since when it has none.
+    processes: Map<NodeIndex, Result<Box<Process>, (&'static str, Nanos)>>,
+    /// The call that is under way.
+    recording: Recording,
+}
+
+impl Checker {
+    fn excuse(&self, host: NodeIndex, at: Nanos, finding: &mut Finding) {
+        if let Some(&Err((reason, since))) = self.processes.get(&host) {
+            finding.excuse(reason, (at - since) / self.processes.len() as u64);
+        }
+    }
+
+    fn stop(
+        &mut self,
+        Moment { at, node }: Moment,
+        stop: Stop,
+        stage: Stage<'_>,
+        to: &mut Finding,
+    ) {
+        match stop {
+            Stop::Broken(text) => {
+                self.processes.remove(&node);
+                to.violate(at, || format!("{} {text}", stage.host(node)));
+            }
+            Stop::Undecided(reason) => _ = self.processes.insert(node, Err((reason, at))),
+        }
+    }
+}
+
+impl GossipChecker for Checker {
+    fn kinds(&self) -> &'static [Kind] {
+        &[Kind::Process]
+    }
+
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, _: Stage<'_>, finding: &mut Finding) {
+        if let Fact::Ended(_) = fact
+            && self.processes.contains_key(&moment.node)
+        {
+            self.excuse(moment.node, moment.at, finding);
+            self.processes.remove(&moment.node);
+        }
+    }
+
+    fn observe_io(&mut self, moment: Moment, io: Io<'_>, stage: Stage<'_>, finding: &mut Finding) {
+        let process = self.processes.get_mut(&moment.node).and_then(|it| it.as_mut().ok());
+        let outcome = match (io, process) {
+            (Io::Started { now, restored, is_warm }, _) => {
+                let started = Process::start(moment.node, now, restored, is_warm, stage.scene);
+                self.recording.begin(now, None);
+                started.map(|it| _ = self.processes.insert(moment.node, Ok(Box::new(it))))
+            }
+            (_, None) => return,
+            (Io::Stuck, _) => Err(Stop::Undecided("loops that are stuck in a send")),
+            (Io::Input { now, input }, _) => return self.recording.begin(now, Some(input)),
+            (Io::RejoinSeeds { now, op }, _) => return self.recording.begin_rejoin(now, op),
+            (Io::Output(output), _) => return self.recording.add(output),
+            (Io::Drained, Some(process)) => {
+                let Some(call) = self.recording.end() else { return };
+                finding.exercise();
+                process.step(moment.node, call, stage.scene)
+            }
+        };
+        if let Err(stop) = outcome {
+            self.recording.end();
+            self.stop(moment, stop, stage, finding);
+        }
+    }
+
+    fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
+        (0..).take(stage.scene.nodes.len()).for_each(|host| self.excuse(host, at, finding));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uwasa_sim_scenario::Spec;
+
+    use crate::run::{Options, run};
+
+    const SCENARIO: &str = "
+title = 't'
+nodes = 5
+duration = '90s'
+fault = [
+  { at = '2s', for = '10s', partition = 'host1' },
+  { at = '30s', crash = 'host5' },
+]
+work = [
+  { at = '5s', event = 'deploy', from = 'host2' },
+  { at = '20s', query = 'load', from = 'host2', nodes = ['host3'] },
+  { at = '22s', set_tags = { role = 'db' }, nodes = ['host3'] },
+  { at = '25s', leave = ['host4'] },
+]
+";
+
+    fn violation(config: &str) -> Option<String> {
+        let spec = Spec::of(&format!("{config}{SCENARIO}"));
+        let all = run(&spec, 1, &Options::default()).into_root().result.invariants;
+        let it = all.into_iter().find(|it| it.name == "protocol").expect("it applies");
+        assert!(it.exercised > 0);
+        it.first.map(|it| it.text)
+    }
+
+    #[test]
+    fn it_names_what_a_planted_bug_does_wrong() {
+        assert_eq!(violation(""), None);
+        for (mutant, words) in [
+            ("event_forwarded_changed", "without a reason"),
+            ("event_delivered_twice", "without a reason"),
+            ("filter_ignored", "delivers the query"),
+            ("stale_profile_kept", "Update of host3"),
+            ("suspicion_never_expires", "does not declare a suspect dead"),
+            ("transmit_limit_ignored", "in its queue"),
+            ("probe_skips_last", "has not probed"),
+            ("reaps_too_early", "too early"),
+        ] {
+            let text = violation(&format!("config.mutant = '{mutant}'")).unwrap_or_default();
+            assert!(text.contains(words), "{mutant}: {text}");
+        }
+    }
+}

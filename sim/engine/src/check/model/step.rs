@@ -1,0 +1,181 @@
+//! One call of a node: its input, and its outputs, for each of which the model must find a reason.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use uwasa_core::command::{Command, OpError, Reply};
+use uwasa_core::config::{Config, StateRules};
+use uwasa_core::event::Event;
+use uwasa_core::io::{Input, Output, StreamAction, StreamId, StreamInput};
+use uwasa_core::node::Node;
+use uwasa_core::pool::{NodeId, Pool};
+use uwasa_core::snapshot::Record;
+use uwasa_core::trace::Trace;
+use uwasa_sim_scenario::Nanos;
+
+use super::pipeline::Told;
+use super::wire::Message;
+
+pub(super) enum Cause {
+    Start,
+    Timeout,
+    Datagram(SocketAddr, Bytes),
+    Accepted(StreamId),
+    Connected(StreamId),
+    Data(StreamId, Bytes),
+    Closed(StreamId),
+    Command(u64, Command),
+    RejoinSeeds(u64),
+}
+
+pub(super) enum Effect {
+    /// Its position in [`Outputs::datagrams`].
+    Datagram(usize),
+    Dial(StreamId, SocketAddr),
+    Send(StreamId, Bytes),
+    Finish(StreamId),
+    Reset(StreamId),
+    Event(Event),
+    Done(u64, Result<Reply, OpError>),
+    Trace(Trace),
+}
+
+pub(super) struct Datagram {
+    pub(super) to: SocketAddr,
+    pub(super) bytes: Bytes,
+    pub(super) messages: Vec<Bytes>,
+    /// How many of the first messages the model has a reason for. The others must be broadcasts.
+    pub(super) explained: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Outputs {
+    /// In order. `None`: the model has dealt with it.
+    pub(super) effects: Vec<Option<Effect>>,
+    pub(super) datagrams: Vec<Datagram>,
+    pub(super) dials: Vec<SocketAddr>,
+    pub(super) lines: Vec<Record>,
+}
+
+pub(super) struct Call {
+    pub(super) now: Nanos,
+    pub(super) cause: Cause,
+    pub(super) outputs: Outputs,
+}
+
+#[derive(Default)]
+pub(super) struct Recording(Option<Call>);
+
+impl Recording {
+    /// `None`: the process starts.
+    pub(super) fn begin(&mut self, now: Nanos, input: Option<&Input<'_>>) {
+        let cause = match input {
+            None => Cause::Start,
+            Some(Input::Timeout) => Cause::Timeout,
+            Some(Input::Datagram { from, bytes }) => {
+                Cause::Datagram(*from, Bytes::copy_from_slice(bytes))
+            }
+            Some(Input::Command { op, command }) => Cause::Command(op.0, command.clone()),
+            Some(Input::Stream { id, event }) => match event {
+                StreamInput::Accepted { .. } => Cause::Accepted(*id),
+                StreamInput::Connected => Cause::Connected(*id),
+                StreamInput::Data(bytes) => Cause::Data(*id, Bytes::copy_from_slice(bytes)),
+                StreamInput::Finished | StreamInput::Failed(_) => Cause::Closed(*id),
+            },
+        };
+        self.0 = Some(Call { now, cause, outputs: Outputs::default() });
+    }
+
+    pub(super) fn begin_rejoin(&mut self, now: Nanos, op: u64) {
+        self.0 = Some(Call { now, cause: Cause::RejoinSeeds(op), outputs: Outputs::default() });
+    }
+
+    pub(super) fn add(&mut self, output: &Output<'_>) {
+        let Some(Call { outputs, .. }) = &mut self.0 else { return };
+        let effect = match *output {
+            Output::Datagram { to, bytes } => {
+                let bytes = Bytes::copy_from_slice(bytes);
+                outputs.datagrams.push(Datagram { to, bytes, messages: Vec::new(), explained: 0 });
+                Effect::Datagram(outputs.datagrams.len() - 1)
+            }
+            Output::Stream { id, ref action } => match *action {
+                StreamAction::Dial { to } => {
+                    outputs.dials.push(to);
+                    Effect::Dial(id, to)
+                }
+                StreamAction::Send(bytes) => Effect::Send(id, Bytes::copy_from_slice(bytes)),
+                StreamAction::Finish => Effect::Finish(id),
+                StreamAction::Reset => Effect::Reset(id),
+            },
+            Output::Event(ref event) => Effect::Event(event.clone()),
+            Output::Done { op, ref result } => Effect::Done(op.0, result.clone()),
+            Output::Persist(ref record) => return outputs.lines.push(record.clone()),
+            Output::Trace(ref trace) => Effect::Trace(trace.clone()),
+        };
+        outputs.effects.push(Some(effect));
+    }
+
+    pub(super) const fn end(&mut self) -> Option<Call> {
+        self.0.take()
+    }
+}
+
+/// A call while the model follows it.
+pub(super) struct Step<'a> {
+    /// On the clock of the host.
+    pub(super) now: Nanos,
+    pub(super) is_timeout: bool,
+    pub(super) config: &'a Config,
+    pub(super) rules: StateRules,
+    pub(super) pool: &'a Pool,
+    /// As it is after the call.
+    pub(super) node: &'a Node,
+    pub(super) outputs: Outputs,
+    /// What the application must get.
+    pub(super) told: Vec<Told>,
+    /// The node has answered a join, and so must not gossip at once.
+    pub(super) has_answered_join: bool,
+}
+
+impl<'a> Step<'a> {
+    pub(super) fn name(&self, id: NodeId) -> &'a str {
+        self.pool.name(id)
+    }
+
+    /// Explains the first unexplained datagram to `to` whose first message `reads` accepts.
+    pub(super) fn take_datagram<T>(
+        &mut self,
+        to: Option<SocketAddr>,
+        reads: impl Fn(Message<'_>) -> Option<T>,
+    ) -> Option<(T, &mut Datagram)> {
+        let open = self.outputs.datagrams.iter_mut().filter(|it| it.explained == 0);
+        let mut open = open.filter(|it| to.is_none_or(|to| it.to == to));
+        let (found, datagram) =
+            open.find_map(|it| Some((reads(Message::read(it.messages.first()?)?)?, it)))?;
+        datagram.explained = 1;
+        Some((found, datagram))
+    }
+
+    /// Takes the first effect that `is_it` accepts.
+    pub(super) fn take(&mut self, is_it: &dyn Fn(&Effect) -> bool) -> Option<Effect> {
+        self.outputs.effects.iter_mut().find_map(|it| it.take_if(|it| is_it(it)))
+    }
+
+    pub(super) fn take_trace(&mut self, is_it: &dyn Fn(&Trace) -> bool) -> Option<Trace> {
+        match self.take(&|it| matches!(it, Effect::Trace(trace) if is_it(trace)))? {
+            Effect::Trace(trace) => Some(trace),
+            _ => None,
+        }
+    }
+
+    pub(super) fn take_done(&mut self, op: u64) -> Option<Result<Reply, OpError>> {
+        match self.take(&|it| matches!(it, Effect::Done(done, _) if *done == op))? {
+            Effect::Done(_, result) => Some(result),
+            _ => None,
+        }
+    }
+
+    pub(super) fn has(&self, is_it: &dyn Fn(&Effect) -> bool) -> bool {
+        self.outputs.effects.iter().flatten().any(is_it)
+    }
+}

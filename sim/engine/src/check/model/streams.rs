@@ -1,0 +1,385 @@
+//! docs/protocol.md, "Streams" and "Push/pull".
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use uwasa_core::collections::{CollectTree as _, Order as _};
+use uwasa_core::io::StreamId;
+use uwasa_core::msg::serf::{LeaveIntent, UserEventMessage};
+use uwasa_core::msg::swim::{Alive, MessageType, PushPullNode};
+use uwasa_core::pool::{Profile, Vsn};
+use uwasa_core::time::duration_nanos;
+use uwasa_core::trace::{MemberState, MemberStatus, Trace};
+use uwasa_core::wire::serf::{State, decode_state};
+use uwasa_core::wire::stream::{StreamMessage, StreamReader};
+use uwasa_core::wire::swim::{self, PushPull};
+use uwasa_sim_scenario::Nanos;
+
+use super::process::{Duty, Process, witness};
+use super::step::{Effect, Step};
+use super::table::CONFLICT;
+use super::{Stop, Verdict};
+
+/// How far ahead of its clock a node refutes an intent that it finds in a state.
+const UNHEARD_LEAVES: u64 = 64;
+/// A node may refuse streams when it has so many.
+const CROWD: usize = 127;
+
+#[derive(Clone, Copy)]
+enum Role {
+    Inbound,
+    Dialed,
+    Ping(u32),
+    PushPull {
+        is_join: bool,
+    },
+    /// Its message has been handled.
+    Over,
+}
+
+struct Stream {
+    role: Role,
+    reader: StreamReader,
+    deadline: Nanos,
+}
+
+#[derive(Default)]
+pub(super) struct Streams {
+    open: BTreeMap<StreamId, Stream>,
+    /// When one that this node has dialed last made progress.
+    pub(super) active_at: Nanos,
+}
+
+impl Streams {
+    fn renew(&mut self, id: StreamId, role: Role, step: &Step<'_>) {
+        if let Some(it) = self.open.get_mut(&id) {
+            (it.role, it.deadline) =
+                (role, it.deadline.max(step.now + duration_nanos(step.config.tcp_timeout)));
+        }
+    }
+}
+
+const fn is_dialed(id: StreamId) -> bool {
+    id.0.is_multiple_of(2)
+}
+
+fn serf_state<'a>(state: &PushPull<'a>) -> Option<State<'a>> {
+    decode_state(state.user_state().get(1..)?).ok()
+}
+
+impl Process {
+    pub(super) fn on_accepted(&mut self, id: StreamId, step: &Step<'_>) -> Verdict {
+        if self.streams.open.len() >= CROWD {
+            return Err(Stop::Undecided("more than 127 streams"));
+        }
+        let is_refused = step.has(&|it| matches!(it, Effect::Reset(it) if *it == id));
+        ensure!(
+            !is_refused || self.streams.open.len() >= step.config.streams_max,
+            "refuses a stream"
+        );
+        self.streams.open.insert(
+            id,
+            Stream { role: Role::Inbound, reader: StreamReader::inbound(), deadline: 0 },
+        );
+        self.streams.renew(id, Role::Inbound, step);
+        Ok(())
+    }
+
+    pub(super) fn on_dial(&mut self, id: StreamId, to: SocketAddr, step: &Step<'_>) {
+        let stream = Stream {
+            role: Role::Dialed,
+            reader: StreamReader::outbound(),
+            deadline: self.probes.window_end(),
+        };
+        self.streams.open.insert(id, stream);
+        self.streams.renew(id, Role::Dialed, step);
+        self.streams.active_at = step.now;
+        self.fetch_refutation(to, step.now);
+        if !self.commands.on_dial(to, step.now) {
+            self.commands.on_other_dial(to);
+        } else if self.commands.has_join(true)[0] {
+            self.events.on_join_attempt(step.now);
+        }
+    }
+
+    pub(super) fn on_finish(&mut self, id: StreamId, step: &Step<'_>) -> Verdict {
+        self.streams.renew(id, Role::Over, step);
+        if is_dialed(id) { self.on_closed(id, step) } else { Ok(()) }
+    }
+
+    pub(super) fn on_closed(&mut self, id: StreamId, step: &Step<'_>) -> Verdict {
+        if self.streams.open.remove(&id).is_some() && is_dialed(id) {
+            self.streams.active_at = step.now;
+        }
+        Ok(())
+    }
+
+    /// The message that the node has sent on a stream.
+    fn take_sent(&self, id: StreamId, step: &mut Step<'_>) -> Option<StreamMessage> {
+        let Some(Effect::Send(_, bytes)) =
+            step.take(&|it| matches!(it, Effect::Send(it, _) if *it == id))
+        else {
+            return None;
+        };
+        let mut reader =
+            if is_dialed(id) { StreamReader::inbound() } else { StreamReader::outbound() };
+        self.codec.read(&mut reader, &bytes, true, step.config).ok()?
+    }
+
+    pub(super) fn on_connected(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
+        if !self.streams.open.contains_key(&id) {
+            return Ok(());
+        }
+        let sent = self.take_sent(id, step);
+        let ping = sent
+            .as_ref()
+            .filter(|it| it.kind() == MessageType::Ping)
+            .and_then(|it| swim::decode_ping(it.body()).ok());
+        let role = match ping {
+            Some(ping) => Role::Ping(ping.seq_no),
+            None => Role::PushPull { is_join: self.check_state(sent.as_ref(), step)? },
+        };
+        self.streams.renew(id, role, step);
+        self.streams.active_at = step.now;
+        Ok(())
+    }
+
+    pub(super) fn on_data(&mut self, id: StreamId, bytes: &[u8], step: &mut Step<'_>) -> Verdict {
+        let Some(stream) =
+            self.streams.open.get_mut(&id).filter(|it| !matches!(it.role, Role::Over))
+        else {
+            return Ok(());
+        };
+        let Some(read) = self.codec.read(&mut stream.reader, bytes, false, step.config).transpose()
+        else {
+            return Ok(());
+        };
+        let role = std::mem::replace(&mut stream.role, Role::Over);
+        ensure!(
+            step.has(&|it| matches!(it, Effect::Finish(it) | Effect::Reset(it) if *it == id)),
+            "keeps a stream open after its message"
+        );
+        let reply = self.take_sent(id, step);
+        let Ok(message) = read else {
+            ensure!(
+                reply.is_none_or(|it| it.kind() == MessageType::Err),
+                "answers a stream that it should not be able to read"
+            );
+            return Ok(());
+        };
+        match (role, message.kind()) {
+            (Role::Inbound, MessageType::Ping) => {
+                let ping = swim::decode_ping(message.body())
+                    .ok()
+                    .filter(|it| it.node.is_empty() || it.node == step.name(self.me));
+                let acked = reply.and_then(|it| Some(swim::decode_ack(it.body()).ok()?.seq_no));
+                ensure!(
+                    acked == ping.map(|it| it.seq_no),
+                    "does not answer exactly the TCP pings for its name"
+                );
+            }
+            (Role::Ping(seq_no), MessageType::Ack)
+                if swim::decode_ack(message.body()).is_ok_and(|it| it.seq_no == seq_no) =>
+            {
+                self.probes.on_tcp_ack(seq_no);
+            }
+            (Role::Inbound, MessageType::PushPull) => {
+                let Ok(state) = swim::decode_push_pull(message.body()) else { return Ok(()) };
+                self.check_state(reply.as_ref(), step)?;
+                if self.merge(&state, state.header.join, step)? {
+                    step.has_answered_join = state.header.join;
+                    if !self.commands.has_join(true)[1] {
+                        self.settle_in(step)?;
+                    }
+                }
+            }
+            (Role::PushPull { is_join }, MessageType::PushPull) => {
+                let Ok(state) = swim::decode_push_pull(message.body()) else { return Ok(()) };
+                if self.merge(&state, is_join, step)? {
+                    self.settle_in(step)?;
+                    self.commands.on_join_answered();
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn read_entry(
+        &self,
+        entry: &PushPullNode<'_>,
+        step: &Step<'_>,
+    ) -> Option<(Profile, MemberState)> {
+        let &PushPullNode { name, addr, port, meta, incarnation, state, vsn } = entry;
+        self.read_claim(&Alive { incarnation, node: name, addr, port, meta, vsn }, step)
+            .zip(MemberState::from_wire(state))
+    }
+
+    /// Compares the state that the node has sent with the model. Returns whether it is that of a join.
+    fn check_state(&self, sent: Option<&StreamMessage>, step: &Step<'_>) -> Verdict<bool> {
+        let state = sent
+            .filter(|it| it.kind() == MessageType::PushPull)
+            .and_then(|it| swim::decode_push_pull(it.body()).ok());
+        let Some((serf, state)) = state.as_ref().and_then(serf_state).zip(state.as_ref()) else {
+            return Err(Stop::Broken("does not send its state in a push/pull".into()));
+        };
+        let is_true = |entry: &PushPullNode<'_>| {
+            let Some((profile, state)) = self.read_entry(entry, step) else { return false };
+            self.table.get(profile.node).is_some_and(|it| {
+                (&it.profile, it.state, it.incarnation)
+                    == (&profile, Some(state), entry.incarnation)
+            })
+        };
+        let count = |status: Option<MemberStatus>| {
+            self.table.count(|it| it.status.is_some() && status.is_none_or(|_| it.status == status))
+        };
+        let times = serf
+            .status_ltimes()
+            .flatten()
+            .filter(|(name, ltime)| self.record(name, step).is_some_and(|it| it.2 == *ltime));
+        let left = serf.left_members().flatten().map(|name| self.record(name, step).map(|it| it.1));
+        let events = serf.events().flatten().filter(|it| it.0 >= self.events.oldest(step.config));
+        let mut events = Vec::from_iter(
+            events.map(|(ltime, name, payload)| (ltime, name, payload.unwrap_or_default())),
+        );
+        events.order();
+        let seen = self.events.seen.iter().filter(|it| it.0 >= self.events.oldest(step.config));
+        let clocks = [serf.clocks.member, serf.clocks.event, serf.clocks.query];
+        for (is_right, what) in [
+            (
+                state.nodes().flatten().filter(is_true).count() == self.table.len()
+                    && state.header.nodes as usize == self.table.len(),
+                "members",
+            ),
+            (times.count() == count(None), "intent times"),
+            (
+                left.eq(vec![Some(MemberStatus::Left); count(Some(MemberStatus::Left))]),
+                "left members",
+            ),
+            (seen.map(|it| (it.0, &*it.1, &*it.2)).eq(events), "events"),
+            (clocks == [self.members.clock, self.events.clock, self.queries.clock], "clocks"),
+        ] {
+            ensure!(is_right, "sends wrong {what} in a push/pull");
+        }
+        Ok(state.header.join)
+    }
+
+    fn understands(&self, state: &PushPull<'_>) -> bool {
+        let theirs = state
+            .nodes()
+            .flatten()
+            .map(|it| (it.vsn.and_then(|it| it.try_into().ok()).map(Vsn), it.state == 0));
+        let ours = self
+            .table
+            .iter()
+            .filter_map(|it| Some((Some(it.profile.vsn), it.state? == MemberState::Alive)));
+        let all: BTreeSet<_> = theirs
+            .chain(ours)
+            .map(|(vsn, is_alive)| (vsn.unwrap_or_default().0, is_alive && vsn.is_some()))
+            .collect_tree();
+        all.iter().filter(|it| it.1).all(|(range, _)| {
+            all.iter().all(|(it, _)| {
+                (range[0]..=range[1]).contains(&it[2]) && (range[3]..=range[4]).contains(&it[5])
+            })
+        })
+    }
+
+    /// Returns whether the versions allow it.
+    fn merge(&mut self, state: &PushPull<'_>, is_join: bool, step: &mut Step<'_>) -> Verdict<bool> {
+        if !self.understands(state) {
+            return Ok(false);
+        }
+        for entry in state.nodes().flatten() {
+            let Some((profile, claimed)) = self.read_entry(&entry, step) else { continue };
+            let (id, own) = (profile.node, self.own());
+            let has_namesake =
+                id == self.me && own.is_live() && profile.socket_addr() != own.addr();
+            match claimed {
+                MemberState::Alive => self.on_alive(profile, entry.incarnation, step)?,
+                MemberState::Left => {
+                    self.on_dead(id, entry.incarnation, entry.name, false, step)?
+                }
+                MemberState::Suspect if has_namesake && step.rules.name_conflict_looks => {
+                    return Err(CONFLICT);
+                }
+                MemberState::Suspect | MemberState::Dead => {
+                    self.on_suspect(id, entry.incarnation, step.name(self.me), step)?
+                }
+            }
+        }
+        self.report_changes(step)?;
+        serf_state(state).map_or(Ok(()), |it| self.merge_serf(&it, is_join, step)).map(|()| true)
+    }
+
+    fn merge_serf(&mut self, state: &State<'_>, is_join: bool, step: &mut Step<'_>) -> Verdict {
+        let clocks = [&mut self.members.clock, &mut self.events.clock, &mut self.queries.clock];
+        for (clock, next) in
+            clocks.into_iter().zip([state.clocks.member, state.clocks.event, state.clocks.query])
+        {
+            witness(clock, next.saturating_sub(1))?;
+        }
+        let left: BTreeSet<&str> = state.left_members().flatten().collect_tree();
+        for &node in &left {
+            let ltime =
+                state.status_ltimes().flatten().find(|it| it.0 == node).map_or(0, |it| it.1);
+            self.on_leave_intent(&LeaveIntent { ltime: ltime + 1, node, prune: false }, step)?;
+        }
+        let mut is_unheard = false;
+        for (name, ltime) in state.status_ltimes().flatten().filter(|it| !left.contains(it.0)) {
+            is_unheard |= self.on_join_intent(name, ltime, step)? && name == step.name(self.me);
+        }
+        let [joins, may_join] = self.commands.has_join(false);
+        let has_refuted =
+            || step.has(&|it| matches!(it, Effect::Trace(Trace::IntentRefuted { .. })));
+        if is_unheard
+            && self.commands.is_alive()
+            && step.rules.refute_unheard_leaves
+            && !joins
+            && (!may_join || has_refuted())
+        {
+            self.members.clock += if is_join { 0 } else { UNHEARD_LEAVES };
+            self.announce_join(step)?;
+        }
+        let (ignores, is_newcomer) = (self.commands.has_join(true), self.events.is_newcomer());
+        self.events.ignore_before(
+            state.clocks.event,
+            [0, 1].map(|it| ignores[it] && (is_join || is_newcomer[it])),
+        );
+        let mut news = Vec::new();
+        for (ltime, name, payload) in state.events().flatten() {
+            news.extend(
+                self.events
+                    .accept(&UserEventMessage { ltime, name, payload, coalesce: false }, step)?,
+            );
+        }
+        if step.rules.ordered_events {
+            news.order_by_key(|it| it.ltime);
+        }
+        news.into_iter().try_for_each(|event| self.tell_event(event, step))
+    }
+
+    pub(super) fn stream_duties(&self, duty: &mut Duty, step: &Step<'_>) {
+        self.streams.open.values().for_each(|it| duty.add(it.deadline, "reset a stream"));
+        let doublings = self.table.len_max.div_ceil(32).next_power_of_two().ilog2();
+        let period = duration_nanos(step.config.push_pull_interval) * u64::from(doublings + 1);
+        let peers = self
+            .table
+            .count(|it| it.state == Some(MemberState::Alive) && it.profile.node != self.me);
+        // A small table may yield no peer at a tick, though hardly ever twelve times in a row.
+        let ticks = if self.table.sure_choice(1, peers) > 0 { 2 } else { 12 };
+        // The push/pulls that follow a merge take the place of the periodic one.
+        let merging = if step.rules.heal_partitions {
+            2 * duration_nanos(step.config.reconnect_interval)
+        } else {
+            0
+        };
+        if period > 0 && peers > 0 && !self.streams.open.keys().any(|it| is_dialed(*it)) {
+            duty.add(
+                self.streams.active_at.max(self.table.changed_at).max(self.late_at)
+                    + ticks * period
+                    + merging,
+                "start a push/pull",
+            );
+        }
+    }
+}

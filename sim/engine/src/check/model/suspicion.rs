@@ -1,0 +1,221 @@
+//! docs/protocol.md, "Suspicion" and "Verified deaths".
+
+use std::net::SocketAddr;
+
+use uwasa_core::pool::NodeId;
+use uwasa_core::time::{MILLISECOND, duration_nanos};
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_scenario::Nanos;
+
+use super::process::{Duty, Process};
+use super::step::Step;
+use super::wire::Message;
+use super::{Stop, Verdict};
+
+struct Ping {
+    at: Nanos,
+    seq_no: u32,
+    /// The node's own link seemed to work.
+    is_trusted: bool,
+}
+
+pub(super) struct Suspicion {
+    began_at: Nanos,
+    shortest: Nanos,
+    /// The first accuser, and those that have confirmed.
+    accusers: Vec<Box<str>>,
+    /// The confirmations that bring the shortest timeout.
+    wanted: usize,
+    deadline: Nanos,
+    /// Confirmations do not move the deadline before this time.
+    not_before: Nanos,
+    /// The last ping, while it is unanswered.
+    ping: Option<Ping>,
+    first_ping_at: Option<Nanos>,
+    /// When the refutation of a suspect that has answered is fetched.
+    fetch_at: Option<Nanos>,
+}
+
+impl Suspicion {
+    /// How long before a deadline the suspect is pinged.
+    fn lead(&self, step: &Step<'_>) -> Nanos {
+        (2 * duration_nanos(step.config.probe_timeout)).min(self.shortest)
+    }
+
+    /// When the unanswered ping was sent, if it is recent and counts.
+    fn recent_ping(&self, now: Nanos) -> Option<Nanos> {
+        self.ping
+            .as_ref()
+            .filter(|it| it.is_trusted && now - it.at <= self.shortest)
+            .map(|it| it.at)
+    }
+
+    pub(super) fn duties(&self, duty: &mut Duty) {
+        duty.add(self.deadline, "declare a suspect dead");
+        self.first_ping_at.iter().for_each(|at| duty.add(*at, "ping a suspect"));
+        self.fetch_at.iter().for_each(|at| duty.add(*at, "fetch a refutation"));
+    }
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "the formulas round down")]
+fn floor(value: f64) -> u64 {
+    value as u64
+}
+
+impl Process {
+    fn suspicion(&mut self, id: NodeId) -> Option<&mut Suspicion> {
+        self.table.get_mut(id)?.suspicion.as_deref_mut()
+    }
+
+    pub(super) fn begin_suspicion(
+        &mut self,
+        id: NodeId,
+        from: &str,
+        step: &mut Step<'_>,
+    ) -> Verdict {
+        let (config, members) = (step.config, self.table.len());
+        let thousandths = floor(libm::log10(members as f64).max(1.0) * 1_000.0);
+        let shortest =
+            u64::from(config.suspicion_mult) * thousandths * duration_nanos(config.probe_interval)
+                / 1_000;
+        let wanted =
+            config.lifeguard.confirmations.unwrap_or(config.suspicion_mult.saturating_sub(2))
+                as usize;
+        let wanted =
+            if config.lifeguard.suspicion_shrink && members >= wanted + 2 { wanted } else { 0 };
+        let factor = if wanted == 0 { 1 } else { config.suspicion_max_timeout_mult.into() };
+        let mut suspicion = Suspicion {
+            began_at: step.now,
+            shortest,
+            accusers: vec![from.into()],
+            wanted,
+            deadline: step.now + shortest * factor,
+            not_before: 0,
+            ping: None,
+            first_ping_at: None,
+            fetch_at: None,
+        };
+        suspicion.first_ping_at =
+            step.rules.verify_deaths.then(|| step.now + shortest - suspicion.lead(step));
+        let row = self.table.row(id);
+        row.suspicion = Some(Box::new(suspicion));
+        if row.has_new_address(step.now) { self.hasten_suspicion(id, step) } else { Ok(()) }
+    }
+
+    /// Returns whether the accuser counts.
+    pub(super) fn confirm_suspicion(
+        &mut self,
+        id: NodeId,
+        from: &str,
+        step: &mut Step<'_>,
+    ) -> Verdict<bool> {
+        let counts = |it: &&mut Suspicion| {
+            it.accusers.len() <= it.wanted && it.accusers.iter().all(|it| **it != *from)
+        };
+        let Some(it) = self.suspicion(id).filter(counts) else { return Ok(false) };
+        it.accusers.push(from.into());
+        let longest = it.shortest * u64::from(step.config.suspicion_max_timeout_mult);
+        let [shortest, longest] = [it.shortest, longest].map(|it| it as f64 / 1e9);
+        let share = libm::log(it.accusers.len() as f64) / libm::log(it.wanted as f64 + 1.0);
+        let timeout = floor((longest - share * (longest - shortest)) * 1_000.0) * MILLISECOND;
+        self.shorten_suspicion(id, timeout, step).map(|()| true)
+    }
+
+    /// No more confirmations will come.
+    pub(super) fn hasten_suspicion(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict {
+        let Some(it) = self.suspicion(id).filter(|it| it.accusers.len() <= it.wanted) else {
+            return Ok(());
+        };
+        it.wanted = 0;
+        self.shorten_suspicion(id, 0, step)
+    }
+
+    fn shorten_suspicion(&mut self, id: NodeId, timeout: Nanos, step: &mut Step<'_>) -> Verdict {
+        let Some(it) = self.suspicion(id) else { return Ok(()) };
+        it.deadline = (it.began_at + timeout.max(it.shortest)).max(it.not_before).min(it.deadline);
+        let is_stale = it.ping.is_some() && it.recent_ping(step.now).is_none();
+        if is_stale && it.deadline <= step.now + it.lead(step) {
+            self.verify(id, true, step)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// A `dead` message has come. Returns whether it must wait for a ping.
+    pub(super) fn defers_death(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict<bool> {
+        let recent = self.suspicion(id).and_then(|it| it.recent_ping(step.now));
+        let answer_by = recent.unwrap_or(step.now) + duration_nanos(step.config.probe_timeout);
+        if recent.is_none() {
+            self.verify(id, true, step)?;
+        }
+        self.suspicion(id).into_iter().for_each(|it| it.deadline = it.deadline.min(answer_by));
+        Ok(answer_by > step.now)
+    }
+
+    /// The node pings a suspect.
+    fn verify(&mut self, id: NodeId, is_trusted: bool, step: &mut Step<'_>) -> Verdict {
+        let seq_no = self.take_ping(id, None, true, step)?;
+        if let Some(it) = self.suspicion(id) {
+            let answer_by = step.now + duration_nanos(step.config.probe_timeout);
+            (it.not_before, it.deadline) =
+                (it.not_before.max(answer_by), it.deadline.max(answer_by));
+            (it.ping, it.first_ping_at, it.fetch_at) =
+                (Some(Ping { at: step.now, seq_no, is_trusted }), None, None);
+        }
+        Ok(())
+    }
+
+    /// A datagram that a timer has caused: a ping that belongs to no probe verifies a suspicion.
+    pub(super) fn follow_datagram(&mut self, index: usize, step: &mut Step<'_>) -> Verdict {
+        let datagram = &step.outputs.datagrams[index];
+        let pinged = match Message::read(&datagram.messages[0]) {
+            _ if datagram.explained > 0 => return Ok(()),
+            Some(Message::Ping(it)) => step.pool.find(it.node),
+            Some(Message::Response(_) | Message::Relay(..)) => return Ok(()),
+            _ => return self.check_gossip_target(datagram.to, step),
+        };
+        match pinged.filter(|id| step.rules.verify_deaths && self.suspicion(*id).is_some()) {
+            Some(id) => self.verify(id, self.probes.health == 0, step),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn on_suspect_ack(&mut self, seq_no: u32, step: &Step<'_>) {
+        let timeout = duration_nanos(step.config.probe_timeout);
+        for it in self.table.iter_mut().filter_map(|it| it.suspicion.as_mut()) {
+            if it.ping.take_if(|it| it.seq_no == seq_no).is_some() {
+                it.not_before = step.now + it.shortest.max(3 * timeout);
+                (it.deadline, it.fetch_at) =
+                    (it.deadline.max(it.not_before), Some(step.now + timeout));
+            }
+        }
+    }
+
+    /// The node has dialed an address.
+    pub(super) fn fetch_refutation(&mut self, from: SocketAddr, now: Nanos) {
+        let rows = self.table.iter_mut().filter(|it| it.addr() == from);
+        rows.filter_map(|it| it.suspicion.as_mut())
+            .for_each(|it| _ = it.fetch_at.take_if(|at| *at <= now));
+    }
+
+    pub(super) fn expire_suspicion(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict {
+        let name = step.name(id);
+        let Some(it) = self.suspicion(id) else {
+            return Err(Stop::Broken(format!("declares {name} dead without a suspicion")));
+        };
+        ensure!(
+            step.now >= it.deadline,
+            "declares {name} dead {} early",
+            nanos_text(it.deadline - step.now)
+        );
+        let age_max = it.shortest + it.lead(step) + duration_nanos(step.config.probe_timeout);
+        ensure!(
+            !step.rules.verify_deaths
+                || step.rules.legacy_rules
+                || it.ping.as_ref().is_some_and(|ping| it.deadline <= ping.at + age_max),
+            "declares {name} dead without a recent ping that went unanswered"
+        );
+        let incarnation = self.table.row(id).incarnation;
+        self.on_dead(id, incarnation, step.name(self.me), false, step)
+    }
+}
