@@ -101,7 +101,7 @@ struct Recorder(Arc<Mutex<Log>>);
 impl Observer for Recorder {
     #[expect(clippy::wildcard_enum_match_arm, reason = "few facts count")]
     fn observe(&mut self, Moment { at, node }: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
-        let (mut log, members) = (self.0.lock().unwrap(), world.scenario.members_len());
+        let (mut log, members) = (self.0.lock().expect("no panic"), world.scenario.members_len());
         if at > log.now {
             log.close_instant(world);
             log.now = at;
@@ -147,7 +147,7 @@ impl Observer for Recorder {
     }
 
     fn observe_end(&mut self, world: WorldView<'_>) {
-        self.0.lock().unwrap().close_instant(world);
+        self.0.lock().expect("no panic").close_instant(world);
     }
 }
 
@@ -266,13 +266,12 @@ fn the_figures_equal_a_recount() {
         if spec.has_servers() {
             continue;
         }
-        println!("swarm seed {seed}");
         let log = Arc::new(Mutex::new(Log::default()));
         let recorder = Box::new(Recorder(Arc::clone(&log)));
         let run = Simulation::observed(&spec, seed, &Options::unchecked(), Some(recorder))
             .finish()
             .into_root();
-        let log = log.lock().unwrap();
+        let log = log.lock().expect("no panic");
         compare_views(&log, &run);
         events += compare_events(&log, &run);
         splits += compare_splits(&log, &run);

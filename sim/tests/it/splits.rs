@@ -130,11 +130,16 @@ fn report(
     flags: &[&str],
 ) -> (std::path::PathBuf, Option<i32>, String, Value) {
     let dir = folder(name);
-    std::fs::write(dir.join("s.toml"), format!("title = 't'\n{scenario}")).unwrap();
+    std::fs::write(dir.join("s.toml"), format!("title = 't'\n{scenario}")).expect("a scratch file");
     let output = sim(&dir, &[&["run", "s.toml", "--out", "out"], flags].concat());
     let summary = std::fs::read(dir.join("out/s/summary.json"))
         .unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
-    (dir, output.status.code(), text(&output.stdout), serde_json::from_slice(&summary).unwrap())
+    (
+        dir,
+        output.status.code(),
+        text(&output.stdout),
+        serde_json::from_slice(&summary).expect("a scratch file"),
+    )
 }
 
 #[test]

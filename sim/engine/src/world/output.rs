@@ -54,9 +54,7 @@ impl World<'_> {
             {
                 self.observers.emit(node, &fact, view!(self));
             }
-            if let Output::Event(Event::Members(event)) = &effect {
-                self.member_events += event.members.len() as u64;
-            }
+            self.member_events += member_events(&effect);
             match effect {
                 Output::Datagram { to, bytes } if blocked => {
                     self.hosts[node as usize].held.push(Held::datagram(to, bytes));
@@ -135,6 +133,10 @@ impl World<'_> {
             self.fabric.queue.push(due, EngineEvent::Wake(node));
         }
     }
+}
+
+fn member_events(output: &Output<'_>) -> u64 {
+    if let Output::Event(Event::Members(event)) = output { event.members.len() as u64 } else { 0 }
 }
 
 /// Whether a trace is a [`GroundTruth::Trace`].

@@ -1,4 +1,4 @@
-//! `protocol`: a model of one node, written from docs/protocol.md, which runs beside the real one.
+//! `protocol`: a model of one node, which runs beside the real one and follows the rules of the manual.
 //!
 //! It gets the same commands, datagrams and stream data. From them it works out the member table, the clocks, the queues, the
 //! messages and events that are owed, and the deadlines; after each input the node must agree. Where the protocol leaves a choice,
@@ -7,11 +7,12 @@
 
 /// Returns a violation unless the condition holds. The text continues a sentence that begins with the name of the host.
 macro_rules! ensure {
-    ($holds:expr, $($text:tt)+) => {
-        if !$holds {
+    ($holds:expr, $($text:tt)+) => {{
+        let holds: bool = $holds;
+        if !holds {
             return Err($crate::check::model::Stop::Broken(format!($($text)+)));
         }
-    };
+    }};
 }
 
 mod commands;

@@ -110,7 +110,7 @@ impl Recording {
             Output::Event(ref event) => Effect::Event(event.clone()),
             Output::Done { op, ref result } => Effect::Done(op.0, result.clone()),
             Output::Persist(ref record) => return outputs.lines.push(record.clone()),
-            Output::Trace(ref trace) => Effect::Trace(trace.clone()),
+            Output::Trace(ref trace) => Effect::Trace(*trace),
         };
         outputs.effects.push(Some(effect));
     }
