@@ -3,7 +3,7 @@
 //! A disturbance is: a fault begins or ends; a process starts (not those of a warm start) or ends; the application asks for a
 //! leave, a forced leave, other tags or other keys, or is answered; members that could not find each other meet. Where probes
 //! can fail, the false death of a member is a disturbance too. User events and queries disturb nobody. Deadlines count from the
-//! last disturbance, for the hosts that [`Sides`] does not exempt.
+//! last disturbance, for the hosts that `Sides` does not exempt.
 
 use std::net::SocketAddr;
 

@@ -41,7 +41,8 @@ use crate::observer::Io;
 use process::Process;
 use step::Recording;
 
-/// Above this many hosts, the model follows only [`SAMPLE`] of them.
+/// Above this many hosts, the model follows only [`SAMPLE`] of them. Its cost per input grows with the cluster, so in a large
+/// one it follows a single host.
 const ALL_HOSTS_MAX: usize = 16;
 const SAMPLE: usize = 2;
 
@@ -59,12 +60,9 @@ type Verdict<T = ()> = Result<T, Stop>;
 /// The hosts that the model follows.
 pub(super) fn hosts(scenario: &Scenario, rng: &mut Rng) -> Vec<NodeIndex> {
     let mut all = Vec::from_iter((0..).take(scenario.nodes.len()));
-    if scenario.members().len() > PAIRS_NODES_MAX {
-        // Their push/pulls are abridged.
-        all.clear();
-    } else if all.len() > ALL_HOSTS_MAX {
+    if all.len() > ALL_HOSTS_MAX {
         rng.shuffle(&mut all);
-        all.truncate(SAMPLE);
+        all.truncate(if all.len() > PAIRS_NODES_MAX { 1 } else { SAMPLE });
     }
     all
 }

@@ -8,6 +8,7 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::snapshot::Clocks;
 use uwasa_core::time::{MILLISECOND, duration_nanos};
 use uwasa_core::trace::{self, EventPath, IntentKind, MemberState, MemberStatus, Trace};
+use uwasa_core::wire::stream::abridged_len;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
@@ -137,6 +138,11 @@ impl Process {
         };
         if matches!(cause, Cause::Start) && node.deadline().is_none() {
             return Err(Stop::Undecided("a node without timers"));
+        }
+        let is_abridged =
+            |it: &Effect| matches!(it, Effect::Send(_, bytes) if abridged_len(bytes).is_some());
+        if step.has(&is_abridged) {
+            return Err(Stop::Undecided("abridged push/pulls"));
         }
         let rekeyed = self.open_datagrams(step)?;
         self.begin_transmissions(step);
