@@ -177,7 +177,7 @@ work = [
     fn it_names_what_a_planted_bug_does_wrong() {
         assert_eq!(violation(""), None);
         for (mutant, words) in [
-            ("event_forwarded_changed", "without a reason"),
+            ("event_forwarded_changed", "leaves out of a packet the event"),
             ("event_delivered_twice", "without a reason"),
             ("filter_ignored", "delivers the query"),
             ("stale_profile_kept", "Update of host3"),
