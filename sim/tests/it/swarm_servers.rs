@@ -68,6 +68,16 @@ fn the_bugs_that_the_swarm_has_found_stay_fixed() {
     }
 }
 
+/// docs/sim/swarm.md, "Known failure". Once it passes, the capsule belongs with the fixed ones.
+#[test]
+fn a_follower_still_lags_on_a_limited_line() {
+    let text = include_str!("../known-failures/follower_lags_on_a_limited_line.toml");
+    let capsule = Capsule::parse(text).expect("a capsule");
+    let trial =
+        run_text(&capsule.scenario, capsule.seed, &capsule.invariant).expect("a valid scenario");
+    assert_ne!(trial.failures, []);
+}
+
 #[test]
 fn a_fault_that_is_longer_than_the_time_before_the_calm_still_ends_within_the_run() {
     let text = generate_cluster(5_163, &Bounds::default()).document.render();
