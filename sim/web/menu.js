@@ -16,7 +16,7 @@ const GROUPS = [
 export function menuGroups(library) {
   const groups = new Map(["Start here", ...GROUPS.map(([label]) => label).reverse()].map(label => [label, h("optgroup", { label })]));
   const rank = (/** @type {string} */ name) => (FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length);
-  for (const [name, text] of [...library].sort(([one], [other]) => rank(one) - rank(other))) {
+  for (const [name, text] of library.slice().sort(([one], [other]) => rank(one) - rank(other))) {
     const [label] = FIRST.includes(name) ? ["Start here"] : (GROUPS.find(([, it]) => it.test(name) || it.test(text)) ?? GROUPS[0]);
     const title = /^title = "(.*)"/m.exec(text)?.[1];
     groups.get(label)?.append(new Option(title ? `${title} (${name})` : name, name));

@@ -68,7 +68,7 @@ fn the_bugs_that_the_swarm_has_found_stay_fixed() {
     }
 }
 
-/// docs/sim/swarm.md, "Known failure". Once it passes, the capsule belongs with the fixed ones.
+/// docs/sim/swarm.md, "Known failures". Once it passes, the capsule belongs with the fixed ones.
 #[test]
 fn a_follower_still_lags_on_a_limited_line() {
     let text = include_str!("../known-failures/follower_lags_on_a_limited_line.toml");
