@@ -80,7 +80,8 @@ impl Agent {
     }
 
     /// Joins the seeds that are not members, if they belong to this cluster. Returns how many it has joined.
-    pub(crate) async fn rejoin(&self, words: &[String], replay: bool) -> u32 {
+    #[doc(hidden)]
+    pub async fn rejoin(&self, words: &[String], replay: bool) -> u32 {
         let seeds = self.resolve(words).await.into_iter().collect();
         self.driver.rejoin_seeds(seeds, replay).await.contacted
     }

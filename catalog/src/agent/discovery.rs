@@ -9,6 +9,7 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::{Instant, MILLISECOND};
 
 use super::cluster_pin::ClusterPin;
+use super::join::Contact;
 use super::known_servers::KnownServers;
 use super::links::{ELECTION_GRACE, Link, Open, PROBE_TIMEOUT};
 use super::timers::Timer;
@@ -71,6 +72,23 @@ impl Agent {
         let status = &self.view.status;
         status.leader.is_some()
             && status.servers.voters().all(|id| id == status.id || self.links.to(id).is_some())
+    }
+
+    /// Decides how this agent looks for its seeds. It has lost the cluster if gossip shows no other live server, or too few
+    /// servers to bootstrap.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn contact(&self, now: Instant) -> Contact {
+        let is_waiting = self.view.status.servers.voters().next().is_none()
+            && self.discovery.servers.len() < self.hello.expect;
+        let is_own = |(name, _): (&String, _)| *name == self.settings.context.node;
+        if self.is_connected(now) {
+            Contact::Full
+        } else if is_waiting || self.discovery.living().all(is_own) {
+            Contact::Lost
+        } else {
+            Contact::Partial
+        }
     }
 
     /// Follows a change of the servers in gossip.

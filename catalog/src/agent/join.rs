@@ -2,4 +2,4 @@
 
 pub use uwasa_server_types::JoinSchedule;
 #[doc(hidden)]
-pub use uwasa_server_types::{JoinStatus, PoolJoins};
+pub use uwasa_server_types::{Contact, JoinStatus, PoolJoins};

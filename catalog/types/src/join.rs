@@ -1,5 +1,8 @@
 //! When an agent tries to join a gossip pool: `retry_join` until it has company, and again whenever it has lost the
 //! cluster, since the names of its seeds may then resolve to new servers.
+//!
+//! New servers cannot be told from another cluster, so an agent without servers joins whoever answers ([`Step::Join`]). One
+//! that still sees a server joins only seeds of its own cluster ([`Step::Rejoin`]).
 
 use core::time::Duration;
 
@@ -13,6 +16,17 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// The shortest time between two warnings about failed attempts.
 const WARNING_INTERVAL: Duration = Duration::from_secs(20);
 
+/// An agent's contact with the servers, or on the WAN with the other datacenters.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Contact {
+    Full,
+    /// It lacks a leader or a link, but gossip shows servers of its cluster.
+    Partial,
+    /// Clients that still see each other may have lost them all.
+    Lost,
+}
+
 /// What an agent knows when a [`Step`] has ended.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
@@ -21,8 +35,7 @@ pub struct JoinStatus {
     pub elapsed: Duration,
     /// It sees no other member of the pool.
     pub is_alone: bool,
-    /// It has lost the servers, or on the WAN the other datacenters. Clients that still see each other may have.
-    pub is_lost: bool,
+    pub contact: Contact,
     /// The step was an attempt that reached a seed.
     pub is_answered: bool,
 }
@@ -69,14 +82,14 @@ impl PoolJoins {
 
     /// Call this at the start, and whenever a step has ended.
     pub fn next(&mut self, status: JoinStatus) -> Step {
-        let JoinStatus { elapsed, is_alone, is_lost, is_answered } = status;
+        let JoinStatus { elapsed, is_alone, contact, is_answered } = status;
         let has_attempted = core::mem::take(&mut self.is_attempting);
         if self.has_joined {
             self.has_failed = has_attempted;
             let is_check = core::mem::replace(&mut self.has_waited, true) && !has_attempted;
-            self.is_attempting = is_check && is_lost;
+            self.is_attempting = is_check && contact != Contact::Full;
             if self.is_attempting {
-                return Step::Rejoin;
+                return if contact == Contact::Lost { Step::Join } else { Step::Rejoin };
             }
             return Step::Wait(self.schedule.after_check(has_attempted));
         }
@@ -93,7 +106,7 @@ impl PoolJoins {
             if let Some(pause) = self.schedule.after_failure(elapsed) {
                 return Step::Wait(pause);
             }
-            if !self.is_wan || is_lost {
+            if !self.is_wan || contact == Contact::Lost {
                 return Step::GiveUp;
             }
             self.has_joined = true;
@@ -193,17 +206,18 @@ mod tests {
     #[test]
     fn an_agent_joins_until_it_has_company_and_again_when_it_has_lost_the_servers() {
         let mut joins = PoolJoins::new(JoinSchedule::new(INTERVAL, 0), false, false);
-        for (is_alone, is_lost, step) in [
-            (true, true, Step::Join),
+        for (is_alone, contact, step) in [
+            (true, Contact::Lost, Step::Join),
             // It has answered itself.
-            (true, true, Step::Wait(FIRST_PAUSE)),
-            (false, true, Step::Wait(CHECK_INTERVAL)),
-            (false, true, Step::Rejoin),
-            (false, true, Step::Wait(CHECK_INTERVAL * 3 / 2)),
-            (false, false, Step::Wait(CHECK_INTERVAL)),
+            (true, Contact::Lost, Step::Wait(FIRST_PAUSE)),
+            (false, Contact::Lost, Step::Wait(CHECK_INTERVAL)),
+            (false, Contact::Lost, Step::Join),
+            (false, Contact::Lost, Step::Wait(CHECK_INTERVAL * 3 / 2)),
+            (false, Contact::Full, Step::Wait(CHECK_INTERVAL)),
+            (false, Contact::Partial, Step::Rejoin),
         ] {
             let status =
-                JoinStatus { elapsed: Duration::ZERO, is_alone, is_lost, is_answered: true };
+                JoinStatus { elapsed: Duration::ZERO, is_alone, contact, is_answered: true };
             assert_eq!(joins.next(status), step);
         }
     }

@@ -14,7 +14,7 @@ pub use acl::{DefaultPolicy, DownPolicy};
 pub use autopilot::AutopilotConfig;
 pub use election::{Ballot, LogId, Vote};
 pub use item::Item;
-pub use join::{JoinSchedule, JoinStatus, PoolJoins};
+pub use join::{Contact, JoinSchedule, JoinStatus, PoolJoins};
 pub use mutant::Mutant;
 pub use session::SessionEnd;
 

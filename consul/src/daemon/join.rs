@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use tokio::sync::mpsc;
 use uwasa_agent::agent::{AgentError, Joined};
 use uwasa_agent::task;
-use uwasa_catalog::agent::join::{JoinSchedule, JoinStatus, PoolJoins};
+use uwasa_catalog::agent::join::{Contact, JoinSchedule, JoinStatus, PoolJoins};
 use uwasa_core::retry::Step;
 
 use super::DaemonError;
@@ -70,9 +70,11 @@ impl Joiner {
         if self.is_wan { self.agent.gossip.wan() } else { Some(self.agent.gossip.lan.clone()) }
     }
 
-    fn is_lost(&self) -> bool {
-        !self.agent.driver.with(|agent, now| {
-            if self.is_wan { agent.is_federated() } else { agent.is_connected(now) }
+    fn contact(&self) -> Contact {
+        self.agent.driver.with(|agent, now| match self.is_wan {
+            true if agent.is_federated() => Contact::Full,
+            true => Contact::Lost,
+            false => agent.contact(now),
         })
     }
 
@@ -86,16 +88,22 @@ impl Joiner {
                 _ => false,
             };
             let is_answered = attempt.as_ref().is_none_or(|(.., joined)| joined.contacted > 0);
-            let (elapsed, is_lost) = (self.started.elapsed(), self.is_lost());
-            let step = joins.next(JoinStatus { elapsed, is_alone, is_lost, is_answered });
+            let (elapsed, contact) = (self.started.elapsed(), self.contact());
+            let step = joins.next(JoinStatus { elapsed, is_alone, contact, is_answered });
             if let Some((pool, seeds, joined)) = attempt.take()
                 && joins.should_warn(elapsed)
             {
                 self.warn(pool, seeds, joined.error);
             }
             let seeds = match step {
+                Step::Join if joins.has_joined() => all,
                 Step::Join => first,
-                Step::Rejoin => all,
+                Step::Rejoin => {
+                    if let Some(pool) = pool {
+                        pool.rejoin(all, false).await;
+                    }
+                    continue;
+                }
                 Step::Wait(pause) => {
                     tokio::time::sleep(pause).await;
                     continue;

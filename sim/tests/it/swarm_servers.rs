@@ -68,6 +68,24 @@ fn the_bugs_that_the_swarm_has_found_stay_fixed() {
     }
 }
 
+#[test]
+fn a_server_that_lacks_a_voter_does_not_join_a_stranger_at_its_address() {
+    let text = "title = 't'
+        duration = '120s'
+        nodes = 4
+        servers = 3
+        start = { join = ['host1', 'host2'], kind = 'cold', retry = '5s' }
+        node = [{ at = '80s', name = 'stranger', peers = 1, takes = 'host1' }]
+        fault = [{ at = '10s', crash = 'host1' }]";
+    let broken = |text: &str| {
+        let failures = run_text(text, 1, "clusters_apart").expect("a valid scenario").failures;
+        Vec::from_iter(failures.into_iter().map(|it| it.invariant))
+    };
+    assert_eq!(broken(text), [""; 0]);
+    let blind = format!("config.mutant = 'retired_seed_reused'\n{text}");
+    assert_eq!(broken(&blind), ["clusters_apart"]);
+}
+
 /// docs/sim/swarm.md, "Known failures". Once it passes, the capsule belongs with the fixed ones.
 #[test]
 fn a_follower_still_lags_on_a_limited_line() {

@@ -55,6 +55,22 @@ fn all_servers_come_back_at_other_addresses() {
     assert_eq!(list_keys(&cluster.agents[4], "before/"), keys);
 }
 
+#[test]
+fn servers_that_lack_a_voter_do_not_join_another_cluster_at_a_seed_address() {
+    let (mut one, spare) = with_spare_addresses(0);
+    let mut other = Cluster::prepared(1, 0);
+    other.agents[0].move_to(spare[0]);
+    other.agents[0].config["node_name"] = json!("stranger");
+    other.agents[0].config["node_id"] = json!("");
+    other.agents[0].config["retry_join"] = json!([]);
+    other.start();
+    one.kill(&[0]);
+    for server in &one.agents[1..] {
+        logs(server, &[&format!("Not joining {}", spare[0])]);
+    }
+    assert_eq!(other.agents[0].get("/v1/agent/members").as_array().map(Vec::len), Some(1));
+}
+
 /// `UWASA_HEAVY=1`: fifty clients.
 #[test]
 fn clients_find_replacement_servers_and_register_their_services_again() {

@@ -17,6 +17,7 @@ use crate::digest::Digest;
 use crate::fact::WorldView;
 use crate::net::Fabric;
 use crate::observer::Observers;
+use uwasa_server_types::Contact;
 
 /// The application of one world, on all its hosts.
 ///
@@ -47,8 +48,8 @@ pub trait Application: Any + Debug + Send {
     /// The gossip node of a process reports members.
     fn on_members(&mut self, process: ProcessId, event: &MemberEvent, pool: &Pool);
 
-    /// Whether the process on this host has lost its cluster, and so joins its seeds again.
-    fn is_lost(&self, host: NodeIndex, now: Instant) -> bool;
+    /// The contact of the process on this host with its cluster, which decides whether it joins its seeds again.
+    fn contact(&self, host: NodeIndex, now: Instant) -> Contact;
 
     /// A gossip join of this host has ended, or is not needed.
     fn on_join_done(&mut self, host: NodeIndex);

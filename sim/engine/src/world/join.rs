@@ -13,7 +13,7 @@ use uwasa_core::retry::{JoinLoop, JoinRetry, Step};
 use uwasa_core::time::{Instant, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_core::why::Source;
-use uwasa_server_types::{JoinSchedule, JoinStatus, PoolJoins};
+use uwasa_server_types::{Contact, JoinSchedule, JoinStatus, PoolJoins};
 use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, Start};
 
 use super::World;
@@ -119,8 +119,8 @@ impl World<'_> {
     }
 
     fn take_step(&mut self, node: NodeIndex, life: u32, is_answered: bool) {
-        let (now, is_alone, is_lost) =
-            (self.local_now(node), self.is_alone(node), self.is_lost(node));
+        let (now, is_alone, contact) =
+            (self.local_now(node), self.is_alone(node), self.contact(node));
         let Some(joiner) = &mut self.hosts[node as usize].joiner else { return };
         joiner.any_seed.on_step(now, is_answered);
         let (step, has_joined) = match &mut joiner.policy {
@@ -128,7 +128,7 @@ impl World<'_> {
             Policy::Legacy(it) => (it.next(now, is_alone, is_answered), it.has_joined),
             Policy::Consul(it) => {
                 let elapsed = now - joiner.started;
-                (it.next(JoinStatus { elapsed, is_alone, is_lost, is_answered }), it.has_joined())
+                (it.next(JoinStatus { elapsed, is_alone, contact, is_answered }), it.has_joined())
             }
         };
         if has_joined {
@@ -159,7 +159,6 @@ impl World<'_> {
 
     fn rejoin(&mut self, node: NodeIndex, life: u32, is_alone: bool) {
         match &self.scenario.start {
-            _ if self.runs_consul() => self.join_planned(node, life),
             Start::Cold { join: JoinPlan::Seeds(seeds), .. } if !self.joins_any_seed => {
                 if self.fabric.presence(node).takes_input() {
                     self.rejoin_seeds(node, life, seeds);
@@ -167,7 +166,7 @@ impl World<'_> {
                     self.on_join_done(node, life, true);
                 }
             }
-            _ if is_alone => self.join_planned(node, life),
+            _ if is_alone || self.runs_consul() => self.join_planned(node, life),
             Start::Warm | Start::Cold { .. } => self.join_strangers(node, life),
         }
     }
@@ -267,19 +266,18 @@ impl World<'_> {
         })
     }
 
-    /// Whether a `consul` agent that has not left has lost the servers, or in the WAN pool the other datacenters.
-    fn is_lost(&self, node: NodeIndex) -> bool {
+    /// The contact of a `consul` agent with the servers, or in the WAN pool with the other datacenters.
+    fn contact(&self, node: NodeIndex) -> Contact {
         let Some(state) = self.node(node).filter(|_| self.live.contains(node)) else {
-            return false;
+            return Contact::Full;
         };
         if let Some(application) = &self.application {
-            return application.is_lost(node, self.local_now(node));
+            return application.contact(node, self.local_now(node));
         }
         // The regions of the WAN pool are the datacenters.
         let region = self.scenario.nodes[node as usize].region;
         let mut abroad = (0..).zip(self.scenario.members()).filter(|(_, it)| it.region != region);
-        self.runs_consul()
-            && !abroad
-                .any(|(other, _)| state.member_status(NodeId(other)) == Some(MemberStatus::Alive))
+        let is_alive = |(other, _)| state.member_status(NodeId(other)) == Some(MemberStatus::Alive);
+        if !self.runs_consul() || abroad.any(is_alive) { Contact::Full } else { Contact::Lost }
     }
 }

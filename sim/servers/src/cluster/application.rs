@@ -13,6 +13,7 @@ use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Role, Scenario, Variant, f
 
 use super::Cluster;
 use super::host::Task;
+use uwasa_catalog::agent::join::Contact;
 use uwasa_core::time::Instant;
 
 impl Cluster {
@@ -91,9 +92,9 @@ impl Application for Cluster {
         self.on_gossip(process, event, pool);
     }
 
-    fn is_lost(&self, host: NodeIndex, now: Instant) -> bool {
+    fn contact(&self, host: NodeIndex, now: Instant) -> Contact {
         let agent = self.hosts.get(host as usize).and_then(|it| it.agent());
-        agent.is_some_and(|it| !it.is_connected(now))
+        agent.map_or(Contact::Full, |it| it.contact(now))
     }
 
     fn on_join_done(&mut self, host: NodeIndex) {

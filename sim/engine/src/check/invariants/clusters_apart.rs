@@ -3,12 +3,16 @@
 //! docs/protocol.md, "Same cluster". Gossip, push/pull and joins do not name their receiver, so a member is excused while it is
 //! *exposed*: while the protocol lets it send these to that address, and until what it sent has arrived.
 
+use std::sync::Arc;
+
 use uwasa_core::command::{Command, Reply};
 use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
-use uwasa_sim_scenario::{Datacenter, JoinPlan, Nanos, NodeIndex, Start, WorkKind};
+use uwasa_sim_scenario::{
+    Datacenter, JoinPlan, Nanos, NodeIndex, Scenario, Servers, Start, WorkKind,
+};
 
 use crate::check::{Finding, GossipChecker, Kind, Set, Stage};
 use crate::fact::{Arrived, Fact, Moment};
@@ -23,8 +27,8 @@ pub(super) struct Checker {
     exposed_until: Vec<Nanos>,
     /// The hosts whose process has completed a join.
     joined: Set<NodeIndex>,
-    /// The agents are those of `consul`, which join their seeds whenever they lack servers.
-    is_consul: bool,
+    servers: Option<Arc<Servers>>,
+    is_wan: bool,
     looked_at: Nanos,
     is_merged: bool,
 }
@@ -40,7 +44,8 @@ impl Checker {
             takers,
             exposed_until: vec![0; scenario.nodes.len()],
             joined: Set::default(),
-            is_consul: scenario.is_wan || scenario.servers.is_some(),
+            servers: scenario.servers.clone(),
+            is_wan: scenario.is_wan,
             looked_at: 0,
             is_merged: false,
         }
@@ -125,6 +130,22 @@ impl Checker {
         }
     }
 
+    /// Whether a node sees nobody, or a `consul` agent no other server, too few to bootstrap, or on the WAN no other datacenter.
+    /// Replacements at its seeds' addresses then look like another cluster, and must be joined.
+    fn is_lost(&self, node: &Node, scenario: &Scenario) -> bool {
+        let me = node.id().0;
+        let status = |host| node.member_status(NodeId(host));
+        let is_other = |host| host != me && status(host) == Some(MemberStatus::Alive);
+        if let Some(servers) = &self.servers {
+            let known = (0..servers.count).filter_map(status).count();
+            let is_waiting = me < servers.hosts() && known < servers.bootstrap_expect as usize;
+            return is_waiting || !(0..servers.count).any(is_other);
+        }
+        let region = |host: NodeIndex| scenario.nodes[host as usize].region;
+        let is_abroad = |host| is_other(host) && region(host) != region(me);
+        node.alive_len() <= 1 || self.is_wan && !(0..scenario.members_len()).any(is_abroad)
+    }
+
     /// A first join, that of an agent that has lost the cluster, and that of an operator take whoever answers.
     fn is_blind_join(&self, Moment { at, node }: Moment, stage: Stage<'_>) -> bool {
         let scenario = stage.scene.scenario;
@@ -138,9 +159,10 @@ impl Checker {
             }
             _ => false,
         };
-        self.is_consul
-            || !self.joined.contains(&node)
-            || stage.scene.nodes[node as usize].as_ref().is_some_and(|it| it.alive_len() <= 1)
+        !self.joined.contains(&node)
+            || stage.scene.nodes[node as usize]
+                .as_ref()
+                .is_some_and(|it| self.is_lost(it, scenario))
             || scenario.workload.iter().any(|it| it.at <= at && is_ordered(&it.kind))
     }
 }
