@@ -105,7 +105,14 @@ impl Serf {
     pub(crate) fn on_forced_timer(&mut self, id: NodeId, swim: &mut Swim, cx: &mut SwimCx<'_>) {
         let due = self.departed.forced.0.remove(&id);
         let status = swim.record(id).map(|record| record.status);
+        let rules = cx.config.rules();
         match (due, status) {
+            // Only a member that SWIM has given up gets a new record when it returns.
+            (Some(Due { prune: true, .. }), Some(MemberStatus::Leaving))
+                if rules.refute_unheard_leaves && !rules.legacy_rules =>
+            {
+                self.look_later(id, true, cx);
+            }
             (Some(Due { prune: true, .. }), Some(MemberStatus::Leaving | MemberStatus::Left)) => {
                 self.erase(id, swim, cx);
             }

@@ -2,9 +2,9 @@
 
 use std::any::Any;
 use std::fmt::Debug;
+use std::net::SocketAddr;
 
 use uwasa_core::io::{Input, Output};
-use uwasa_core::snapshot::Clocks;
 use uwasa_sim_base::{Nanos, NodeIndex};
 
 use super::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
@@ -36,15 +36,18 @@ pub trait Monitor: Observer + Any {
     fn tapped_hosts(&self) -> &[NodeIndex];
 
     fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>);
+
+    /// Whether a liveness checker still waits for an outcome.
+    fn is_waiting(&self, world: WorldView<'_>) -> bool;
 }
 
 /// What passes between a node and its driver. Times are those of the host's clock.
 #[derive(Clone, Copy, Debug)]
 pub enum Io<'a> {
-    /// The node has been built. `restored`: the clocks of its snapshot.
+    /// The node has been built. `file`: its snapshot, which is empty if it has none.
     Started {
         now: Nanos,
-        restored: Option<Clocks>,
+        file: &'a [u8],
         is_warm: bool,
     },
     Input {
@@ -54,6 +57,12 @@ pub enum Io<'a> {
     RejoinSeeds {
         now: Nanos,
         op: u64,
+        seeds: &'a [SocketAddr],
+    },
+    /// The process is killed, and leaves this snapshot. If it has closed the file, `now` is [`Nanos::MAX`].
+    Stopped {
+        now: Nanos,
+        file: &'a [u8],
     },
     Output(&'a Output<'a>),
     /// The outputs of a call are complete.

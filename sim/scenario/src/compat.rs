@@ -52,7 +52,7 @@ impl Scenario {
     fn with_later_keys(&self) -> Datacenter {
         let (Listing { datacenter, sets, text }, plain) =
             (Listing::of(self), Datacenter::plain(self.clone()));
-        let may_have = ["legacy_joins", "reachable", "[node]", "node =", "node="]
+        let may_have = ["legacy_joins", "buggify", "reachable", "[node]", "node =", "node="]
             .iter()
             .any(|it| self.text.contains(it));
         let spec = may_have.then(|| Spec::parse(text, &self.file, &sets).ok()).flatten();
@@ -64,6 +64,7 @@ impl Scenario {
         }) {
             Some(it) => Datacenter {
                 legacy_joins: it.legacy_joins,
+                buggify: it.buggify,
                 arrivals: it.arrivals.clone(),
                 of_reachable: it.of_reachable.clone(),
                 ..plain

@@ -30,6 +30,7 @@ pub(super) struct Settings {
     pub(super) config: Arc<Config>,
     pub(super) joins_any_seed: bool,
     pub(super) legacy_joins: bool,
+    pub(super) buggify: bool,
     place: Place,
     places: Vec<(&'static str, Place)>,
 }
@@ -153,6 +154,7 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
     let phase = root.field("phase").and_then(|field| field.word(&phases, problems));
     let (mut options, mut rules) = (Options::lan(), StateRules::default());
     let (mut places, mut joins_any_seed, mut legacy_joins) = (Vec::new(), false, false);
+    let mut buggify = false;
     let has_servers = root.field("servers").is_some();
     let mut place = root.place();
     let wanted = "a table such as { preset = \"lan\" }";
@@ -181,6 +183,7 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
                     );
                 }
             }
+            buggify = table.field("buggify").and_then(|it| it.boolean(problems)) == Some(true);
             table.finish(&HINTS, problems);
         }
     }
@@ -188,7 +191,7 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
     options.timer_phase = phase.unwrap_or_default();
     options.trace = true;
     let config = validated(options, place, &places, problems).with_rules(rules);
-    Settings { config: Arc::new(config), joins_any_seed, legacy_joins, place, places }
+    Settings { config: Arc::new(config), joins_any_seed, legacy_joins, buggify, place, places }
 }
 
 fn validated(

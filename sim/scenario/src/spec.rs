@@ -29,6 +29,8 @@ pub struct Datacenter {
     pub joins_any_seed: bool,
     /// Processes join as in the capsules of releases up to 0.1.3.
     pub legacy_joins: bool,
+    /// Applications and disks do what is legal but rare.
+    pub buggify: bool,
     /// The members that boot later than the start plan says, with their times.
     pub arrivals: BTreeMap<NodeIndex, Nanos>,
     /// The positions in `expects` of those that count only the nodes which the sender can reach.
@@ -105,6 +107,7 @@ impl Datacenter {
             is_wan: false,
             has_token_clients: false,
             joins_any_seed: false,
+            buggify: false,
             compare_with_serf: false,
         }
     }

@@ -59,7 +59,7 @@ impl<'a> Federated<'a> for Wan<'a> {
 
     /// The result of the WAN pool gets the trace hash, the verdicts and the invariants of the whole run.
     fn finish(self: Box<Self>, seed: u64) -> Run {
-        let spec = self.spec;
+        let (spec, now) = (self.spec, self.federation.wan.now());
         let worlds = self.federation.datacenters.into_iter().zip(&spec.datacenters);
         let mut datacenters: Vec<PoolRun> =
             worlds.map(|(site, it)| monitor::finish(site.world, it, seed)).collect();
@@ -79,7 +79,7 @@ impl<'a> Federated<'a> for Wan<'a> {
         hash.update(&wan.result.trace_hash.to_le_bytes());
         wan.result.trace_hash = hash.digest();
         if let Some(checkers) = self.checkers {
-            wan.excuses.add(&checkers.excuses(spec.root().duration));
+            wan.excuses.add(&checkers.excuses(now));
             invariants.push(&wan.result.invariants);
             wan.result.invariants = checkers.verdicts(&invariants);
         }

@@ -244,6 +244,11 @@ trait GossipChecker: Send {
     ) {
     }
 
+    /// Whether it waits for an outcome whose deadline has not passed.
+    fn is_waiting(&self, _stage: Stage<'_>) -> bool {
+        false
+    }
+
     /// The run is over, at this time.
     fn finish(&mut self, _at: Nanos, _stage: Stage<'_>, _finding: &mut Finding) {}
 }
@@ -255,6 +260,9 @@ pub trait ServerCheckers: std::fmt::Debug + Send {
 
     /// Observes a fact of a server, an agent or a client.
     fn observe_server(&mut self, moment: Moment, fact: &ServerFact);
+
+    /// Whether one of them waits for an outcome whose deadline has not passed.
+    fn is_waiting(&self, at: Nanos) -> bool;
 
     /// The findings if the run ends at this time, by the names of their invariants.
     fn findings(&mut self, at: Nanos) -> Vec<(&'static str, Finding)>;
@@ -412,6 +420,13 @@ impl Invariants {
 
     pub(crate) fn observe_truth(&mut self, at: Nanos, fact: &GroundTruth<'_>) {
         self.phase.observe_truth(at, fact);
+    }
+
+    /// Whether a longer run could decide something that is open now.
+    pub(crate) fn is_waiting(&self, world: WorldView<'_>) -> bool {
+        let stage = Stage { scene: world, phase: &self.phase };
+        self.gossip.iter().any(|it| it.finding.first.is_none() && it.checker.is_waiting(stage))
+            || self.servers.as_ref().is_some_and(|it| it.is_waiting(world.fabric.now))
     }
 
     /// The verdicts if the run ends at this time.

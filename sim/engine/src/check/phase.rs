@@ -69,6 +69,8 @@ pub struct Phase {
     pub(super) input: Arrived,
     /// Those that a fault has changed.
     clocks: Map<NodeIndex, Clock>,
+    /// All nodes follow the rules by which Uwasa recovers where Serf does not.
+    pub has_own_rules: bool,
     has_strangers: bool,
     has_bandwidth: bool,
     /// A host has learnt of a member of another cluster.
@@ -107,6 +109,14 @@ impl Phase {
             tampering: Tampering::default(),
             input: Arrived::Timeout,
             clocks: Map::default(),
+            has_own_rules: scenario.nodes.iter().all(|node| {
+                let it = scenario.config.rules_of(&node.name);
+                it.heal_partitions
+                    && it.refute_unheard_leaves
+                    && it.dead_names_move
+                    && it.name_conflict_looks
+                    && !it.legacy_rules
+            }),
             has_strangers: scenario.has_strangers(),
             has_bandwidth: scenario.network.bandwidth > 0,
             is_merged: false,

@@ -55,7 +55,8 @@ pub(super) fn first_difference(
     let observers =
         observers(stage).filter_map(|(host, node)| Some((host, node, phase.side_index(host)?)));
     let observers = Vec::from_iter(observers);
-    for subject in phase.members().filter(|it| !phase.process(*it).pruned) {
+    // Under Serf's rules a pruned member that lives can stay unlisted.
+    for subject in phase.members().filter(|it| !phase.process(*it).pruned || phase.has_own_rules) {
         let (is_down, own_side) = (phase.is_down(subject), phase.side_index(subject));
         for &(observer, node, side) in &observers {
             let what = if is_down && is_due(side, subject) {

@@ -241,6 +241,10 @@ impl Monitor for PoolMonitor {
         self.invariants.iter_mut().for_each(|it| it.observe_io(moment, io, world));
     }
 
+    fn is_waiting(&self, world: WorldView<'_>) -> bool {
+        self.invariants.as_ref().is_some_and(|it| it.is_waiting(world))
+    }
+
     fn count_bytes(&mut self, now: Nanos, sent: Sent) {
         self.oracle.bytes.add(now, sent.bytes);
         if let Some(traffic) = &mut self.traffic {

@@ -166,15 +166,26 @@ impl<'a> Simulation<'a> {
         has_arrived
     }
 
+    /// Whether a liveness checker still waits for an outcome.
+    pub fn is_waiting(&self) -> bool {
+        self.worlds().any(World::is_waiting)
+    }
+
     /// Runs to the end of the scenario, and judges.
     pub fn finish(mut self) -> Run {
-        let Self { spec, seed, progress, .. } = self;
+        let Self { spec, progress, .. } = self;
         let duration = spec.root().duration;
         let step = (duration / PROGRESS_STEPS).max(1);
         while self.now() < duration {
             self.run_until(self.now().saturating_add(step).min(duration));
             progress.into_iter().for_each(|report| report(self.now()));
         }
+        self.stop()
+    }
+
+    /// Ends the run now, and judges.
+    pub fn stop(self) -> Run {
+        let Self { spec, seed, .. } = self;
         match self.worlds {
             Worlds::Single(world) => {
                 let only = monitor::finish(*world, spec.root(), seed);

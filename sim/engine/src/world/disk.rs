@@ -19,6 +19,8 @@ pub struct Disk {
     synced: usize,
     journal: Option<Journal>,
     actions: Vec<DiskAction>,
+    /// In place of the agents' threshold.
+    pub(super) compact_bytes_min: Option<u64>,
 }
 
 impl Disk {
@@ -34,7 +36,8 @@ impl Disk {
     /// A process starts and reads the file; from now on it writes it.
     pub fn open(&mut self, rejoin_after_leave: bool) -> Restored {
         let restored = Restored::read(&self.file, rejoin_after_leave);
-        let options = JournalOptions { rejoin_after_leave, compact_bytes_min: COMPACT_BYTES_MIN };
+        let compact_bytes_min = self.compact_bytes_min.unwrap_or(COMPACT_BYTES_MIN);
+        let options = JournalOptions { rejoin_after_leave, compact_bytes_min };
         self.journal = Some(Journal::open(&restored, options, &mut self.actions));
         self.carry_out();
         restored
@@ -117,7 +120,7 @@ impl Disk {
 
     /// Somebody deletes the file.
     pub fn erase(&mut self) {
-        *self = Self::default();
+        *self = Self { compact_bytes_min: self.compact_bytes_min, ..Self::default() };
     }
 
     /// The content of the file.

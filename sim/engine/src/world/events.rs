@@ -24,7 +24,8 @@ impl World<'_> {
                 self.fabric.totals.key_changes += 1;
                 self.hosts[node as usize].keyring = keyring;
                 if let Some(query) = answers {
-                    let command = Command::KeyringStored { query, error: None };
+                    let error = self.buggifies(10).then(|| "no space left on device".into());
+                    let command = Command::KeyringStored { query, error };
                     self.requests.push((OperationKind::Stored, command));
                 }
             }

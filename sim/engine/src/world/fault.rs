@@ -8,6 +8,7 @@ use uwasa_sim_scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk, Variant};
 use super::World;
 use crate::fact::{End, Fact, GroundTruth};
 use crate::net::Power;
+use crate::observer::Io;
 
 impl<'a> World<'a> {
     /// Fault number `index`, with its roles resolved if it has begun.
@@ -163,15 +164,16 @@ impl<'a> World<'a> {
 
     /// The process is killed, if there is one.
     pub fn kill(&mut self, node: NodeIndex) {
+        let now = self.local_now(node);
+        if let Some(disk) = &mut self.hosts[node as usize].disk {
+            disk.kill_at(now);
+            self.show_file(node, &|file| Io::Stopped { now: now.as_nanos(), file });
+        }
         if self.fabric.presence(node).is_up() {
             self.streams.stop(node, &mut self.fabric);
             self.live.set(node, false);
             self.emit_truth(GroundTruth::Killed(node));
             self.end_node(node, Power::Down, End::Killed);
-        }
-        let now = self.local_now(node);
-        if let Some(disk) = &mut self.hosts[node as usize].disk {
-            disk.kill_at(now);
         }
     }
 

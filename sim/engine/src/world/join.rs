@@ -177,7 +177,8 @@ impl World<'_> {
         self.operations
             .insert(op, Operation { node, life, kind: OperationKind::Join, command: None });
         self.emit(node, &Fact::Input(Arrived::Command { op }));
-        self.observers.emit_io(node, Io::RejoinSeeds { now: now.as_nanos(), op }, view!(self));
+        let io = Io::RejoinSeeds { now: now.as_nanos(), op, seeds: &seeds };
+        self.observers.emit_io(node, io, view!(self));
         if let Some(state) = &mut self.nodes[node as usize] {
             state.rejoin_seeds(
                 OpId(op),
@@ -226,7 +227,8 @@ impl World<'_> {
         seeds: Vec<SocketAddr>,
         kind: OperationKind,
     ) {
-        self.issue(node, kind, Command::Join { seeds, replay_events: false });
+        let replay_events = self.buggifies(30);
+        self.issue(node, kind, Command::Join { seeds, replay_events });
     }
 
     fn retry_pause(&self) -> Nanos {

@@ -17,6 +17,7 @@ macro_rules! view {
 
 mod anomaly;
 pub mod application;
+mod buggify;
 pub mod disk;
 mod effects;
 mod events;
@@ -63,6 +64,7 @@ pub(crate) use finish::FinalState;
 const FAULT_STREAM: u64 = 1;
 const WORKLOAD_STREAM: u64 = 2;
 const SAMPLE_STREAM: u64 = 3;
+const BUGGIFY_STREAM: u64 = 4;
 /// The size of the cache of compressed messages: a few full states, which grow with the cluster.
 const CACHED_BYTES_PER_NODE: usize = 2_048;
 const CACHED_BYTES_MIN: usize = 4 * 1_024 * 1_024;
@@ -74,6 +76,7 @@ pub struct Setup<'a> {
     pub variants: Variants,
     pub joins_any_seed: bool,
     pub legacy_joins: bool,
+    pub buggify: bool,
     /// The hosts that boot later than the start plan says, with their times.
     pub arrivals: BTreeMap<NodeIndex, Nanos>,
     /// The key of all its random streams.
@@ -87,7 +90,7 @@ impl<'a> Setup<'a> {
         key[..8].copy_from_slice(&seed.to_le_bytes());
         key[8] ^= salt;
         let (servers, variants) = (datacenter.servers.clone(), datacenter.fault_variants.clone());
-        let Datacenter { joins_any_seed, legacy_joins, .. } = *datacenter;
+        let Datacenter { joins_any_seed, legacy_joins, buggify, .. } = *datacenter;
         let arrivals = datacenter.arrivals.clone();
         Self {
             scenario: datacenter,
@@ -95,6 +98,7 @@ impl<'a> Setup<'a> {
             variants,
             joins_any_seed,
             legacy_joins,
+            buggify,
             arrivals,
             key,
         }
@@ -132,6 +136,7 @@ pub struct World<'a> {
     legacy_joins: bool,
     pub(crate) fault_rng: Rng,
     pub(crate) workload_rng: Rng,
+    buggify_rng: Option<Box<Rng>>,
     /// Commands under way, by their number.
     pub(crate) operations: BTreeMap<u64, Operation>,
     pub(crate) next_operation: u64,
@@ -163,8 +168,16 @@ impl<'a> World<'a> {
         application: Option<Box<dyn Application>>,
         observers: Observers<'a>,
     ) -> Self {
-        let Setup { scenario, servers, variants, joins_any_seed, legacy_joins, arrivals, key } =
-            setup;
+        let Setup {
+            scenario,
+            servers,
+            variants,
+            joins_any_seed,
+            legacy_joins,
+            buggify,
+            arrivals,
+            key,
+        } = setup;
         let mut pool = Pool::new(Rng::from_seed_stream(key, 0).next_u64());
         // Interned in order, so that a node's id is its index.
         for spec in scenario.members() {
@@ -193,6 +206,7 @@ impl<'a> World<'a> {
             legacy_joins,
             fault_rng: Rng::from_seed_stream(key, FAULT_STREAM),
             workload_rng: Rng::from_seed_stream(key, WORKLOAD_STREAM),
+            buggify_rng: buggify.then(|| Rng::from_seed_stream(key, BUGGIFY_STREAM).into()),
             operations: BTreeMap::new(),
             next_operation: 0,
             answers: Vec::new(),
@@ -207,9 +221,16 @@ impl<'a> World<'a> {
             changed_views: None,
             evidence: Vec::new(),
         };
+        for disk in world.hosts.iter_mut().filter_map(|it| it.disk.as_mut()) {
+            disk.compact_bytes_min = buggify.then_some(buggify::COMPACT_BYTES_MIN);
+        }
         world.plan_scenario(&arrivals);
         world.settle_application(true);
         world
+    }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.observers.monitor.is_waiting(view!(self))
     }
 
     fn emit(&mut self, node: NodeIndex, fact: &Fact<'_>) {

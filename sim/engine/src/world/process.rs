@@ -18,6 +18,7 @@ use uwasa_sim_base::nanos_text;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::World;
+use super::disk::Disk;
 use super::host::Alarm;
 use crate::fact::{End, Fact, GroundTruth, Refusal};
 use crate::net::streams::Delivered;
@@ -53,13 +54,14 @@ impl World<'_> {
             let built = Node::warm(config, identity, seed, &view, &mut cx);
             self.nodes[node as usize] = Some(built);
             self.emit(node, &Fact::Started { life: 1, restored: None });
-            self.observers.emit_io(
-                node,
-                Io::Started { now: 0, restored: None, is_warm: true },
-                view!(self),
-            );
+            self.show_file(node, &|file| Io::Started { now: 0, file, is_warm: true });
             self.after_input(node, Source::Own);
         }
+    }
+
+    pub(super) fn show_file(&mut self, node: NodeIndex, io: &dyn Fn(&[u8]) -> Io<'_>) {
+        let file = self.hosts[node as usize].disk.as_ref().map_or(&[][..], Disk::file);
+        self.observers.emit_io(node, io(file), view!(self));
     }
 
     /// The snapshot of a long-running process lists all members.
@@ -97,8 +99,7 @@ impl World<'_> {
         self.nodes[node as usize] = Some(built);
         let clocks = restored.as_ref().map(|it| it.clocks);
         self.emit(node, &Fact::Started { life, restored: clocks });
-        let started = Io::Started { now: now.as_nanos(), restored: clocks, is_warm: false };
-        self.observers.emit_io(node, started, view!(self));
+        self.show_file(node, &|file| Io::Started { now: now.as_nanos(), file, is_warm: false });
         self.after_input(node, Source::Own);
         let own_name = self.scenario.protocol_name(node);
         restored.is_some_and(|it| it.seeds(own_name).next().is_some())
@@ -131,6 +132,7 @@ impl World<'_> {
         self.streams.stop(node, &mut self.fabric);
         if let Some(disk) = &mut self.hosts[node as usize].disk {
             disk.close();
+            self.show_file(node, &|file| Io::Stopped { now: Nanos::MAX, file });
         }
         self.end_node(node, Power::Down, how);
     }

@@ -94,12 +94,13 @@ impl World<'_> {
         let Some(&work) = self.queries.by_id.get(&(event.id.ltime, event.id.id)) else { return };
         let WorkKind::Query(query) = &self.scenario.workload[work as usize].kind else { return };
         let answer = match &query.answer {
-            Answer::Silence => return,
+            Answer::Silence => return self.respond_oddly(event),
             Answer::Name => self.scenario.node_name(node),
             Answer::Text(text) => text,
         };
         let payload = Bytes::copy_from_slice(answer.as_bytes());
         self.requests.push((OperationKind::Answer, Command::Respond { query: event.id, payload }));
+        self.respond_oddly(event);
     }
 
     /// Who carries out a piece of work: the node that is named, or a drawn one. A note says so if there is none.

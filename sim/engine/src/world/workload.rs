@@ -205,6 +205,7 @@ impl World<'_> {
 
     /// A piece of workload is due.
     pub(crate) fn on_work(&mut self, index: u32) {
+        self.give_odd_command();
         let work = &self.scenario.workload[index as usize];
         match &work.kind {
             WorkKind::Event { from, name, payload } => self.send_event(*from, name, payload),
@@ -264,7 +265,7 @@ impl World<'_> {
         let command = Command::UserEvent {
             name: name.into(),
             payload: Bytes::copy_from_slice(payload),
-            coalesce: false,
+            coalesce: self.buggifies(40),
         };
         self.issue(from, OperationKind::Event { event }, command);
     }
@@ -294,6 +295,7 @@ impl World<'_> {
             self.depart(node, MemberState::Left);
             self.emit(node, &Fact::LeaveAsked);
             self.issue(node, kind, Command::Leave);
+            self.ask_leaver(node);
         }
     }
 

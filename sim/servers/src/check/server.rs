@@ -22,6 +22,9 @@ pub(super) use truth::Truth;
 /// The time between two looks at the network and at the deadlines of liveness properties.
 const TICK: Nanos = SECOND;
 
+/// What clients have changed more recently is on its way, and keeps no run going.
+pub(super) const IN_FLIGHT: Nanos = 2 * SECOND;
+
 /// Reasons for which several checkers are off.
 pub(super) const NO_QUORUM: &str = "no stable quorum in reach";
 pub(super) const TWO_CLUSTERS: &str = "two clusters";
@@ -40,6 +43,11 @@ pub(super) trait ClusterChecker: std::fmt::Debug + Send {
     /// Why it cannot judge this host at present, for the account of excuses.
     fn obstacle(&self, _at: Nanos, _node: NodeIndex, _truth: &Truth) -> Option<&'static str> {
         None
+    }
+
+    /// Whether it waits for an outcome whose deadline has not passed.
+    fn is_waiting(&self, _at: Nanos, _truth: &Truth) -> bool {
+        false
     }
 
     /// The run is over, at this time.
@@ -116,6 +124,12 @@ impl ServerCheckers for Checkers {
             }
             checker.observe(moment, fact, &self.truth, finding);
         }
+    }
+
+    fn is_waiting(&self, at: Nanos) -> bool {
+        self.all
+            .iter()
+            .any(|it| it.finding.first.is_none() && it.checker.is_waiting(at, &self.truth))
     }
 
     fn findings(&mut self, at: Nanos) -> Vec<(&'static str, Finding)> {

@@ -7,8 +7,10 @@ use std::time::Instant;
 use uwasa_sim_base::parallel;
 use uwasa_sim_engine::check::Excuses;
 use uwasa_sim_engine::run::plugin::Plugin;
-use uwasa_sim_scenario::{ScenarioErrors, Spec};
+use uwasa_sim_scenario::{Nanos, ScenarioErrors, Spec};
 
+use super::document::{Document, span};
+use super::draw::SECOND;
 use super::trial::{Coverage, Trial};
 use super::{Bounds, Generated, Tally};
 
@@ -16,6 +18,9 @@ use super::{Bounds, Generated, Tally};
 const BATCH: u64 = 32;
 /// Every so many seeds a scenario is run twice.
 const TWICE_EVERY: u64 = 50;
+
+/// How long a run goes on after its scenario while a checker waits for an outcome.
+const OVERTIME_MAX: Nanos = 900 * SECOND;
 
 /// When a swarm ends.
 #[derive(Clone, Copy, Debug)]
@@ -116,6 +121,33 @@ fn one(
 ) -> Result<(Generated, (Trial, Coverage)), ScenarioErrors> {
     let seed = generated.seed;
     let name = format!("swarm-{seed}.toml");
-    let spec = Spec::parse(&generated.document.render(), Path::new(&name), &[])?;
-    Ok((generated, Trial::with_coverage(&spec, plugin, seed, is_twice(seed))))
+    let parse = |it: &Document| Spec::parse(&it.render(), Path::new(&name), &[]);
+    let spec = parse(&generated.document)?;
+    let (end, twice) = (spec.root().duration, is_twice(seed));
+    let Ok(longest) = parse(&lengthened(&generated.document, end, end + OVERTIME_MAX)) else {
+        return Ok((generated, Trial::with_coverage(&spec, plugin, seed, twice, end)));
+    };
+    let (trial, coverage) = Trial::with_coverage(&longest, plugin, seed, twice, end);
+    let Some(last) = trial.failures.last() else { return Ok((generated, (trial, coverage))) };
+    // A capsule runs for its whole duration, and has the trace hash of that.
+    let later = (last.at + 1).next_multiple_of(SECOND).clamp(end, end + OVERTIME_MAX);
+    let document = lengthened(&generated.document, end, later);
+    let again = Trial::of(&parse(&document)?, plugin, seed, twice);
+    if again.failures.is_empty() {
+        let document = lengthened(&generated.document, end, end + OVERTIME_MAX);
+        return Ok((Generated { document, ..generated }, (trial, coverage)));
+    }
+    Ok((Generated { document, ..generated }, (again, coverage)))
+}
+
+/// The scenario with a later end. The clients that worked until the end go on.
+fn lengthened(document: &Document, end: Nanos, later: Nanos) -> Document {
+    let mut longer = document.with_parts(|_, part| {
+        let mut works = Vec::from_iter(part.blocks("work").cloned());
+        let ends = works.iter_mut().filter_map(|it| it.get_mut("until"));
+        ends.filter(|it| **it == span(end)).for_each(|it| *it = span(later));
+        part.set_blocks("work", works);
+    });
+    longer.0.insert("duration".into(), span(later));
+    longer
 }

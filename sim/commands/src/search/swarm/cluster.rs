@@ -70,6 +70,7 @@ pub(super) fn generate_with(seed: u64, corners: u32, bounds: &Bounds) -> Generat
     let mut shape = Shape::plain(u32::try_from(size.nodes).unwrap_or(u32::MAX));
     (shape.begin, shape.rough, shape.pace) = (3 * SECOND, times.time(8 * SECOND, 20 * SECOND), 3);
     settings(&mut draws.of(SETTINGS), size, bounds, &mut shape.top, &mut labels);
+    super::tuning::draw_for_servers(&draws, &mut shape.top, &mut labels);
     shape::network(&mut draws.of(NETWORK), &mut shape, &mut labels);
     let mut start = draws.of(START);
     if start.percent(40) && incident.is_none() {

@@ -16,6 +16,7 @@ mod draw;
 mod faults;
 mod federation;
 mod last;
+mod procedures;
 mod repeats;
 mod reuse;
 mod servers;
@@ -23,6 +24,7 @@ mod shape;
 mod tally;
 pub(crate) mod target;
 pub mod trial;
+mod tuning;
 mod views;
 mod work;
 
@@ -110,8 +112,10 @@ fn generate_gossip(seed: u64, with_servers: u32, bounds: &Bounds) -> Generated {
     let mut labels = BTreeSet::new();
     let mut shape = shape::draw(&draws, bounds, &mut labels);
     let mut draft = Draft::new(&shape, labels);
+    procedures::draw_outages(&draws, &shape, &mut draft);
     faults::draw(&draws, &shape, &mut draft);
     work::draw(&draws, &shape, &mut draft);
+    procedures::draw_work(&draws, &shape, &mut draft);
     last::draw(&draws, &shape, &mut draft);
     let services = servers::draw(&draws, with_servers, &mut shape, &mut draft);
     reuse::draw(&draws, &shape, &mut draft);

@@ -72,6 +72,7 @@ pub(super) fn draw(draws: &Draws, bounds: &Bounds, labels: &mut BTreeSet<&'stati
     let mut times = draws.of(TIMES);
     let mut shape = Shape::plain(nodes);
     let mut config = config(draws, &mut shape, labels);
+    super::tuning::draw_for_gossip(draws, &mut config, &mut shape, labels);
     shape.rough = times.time(60 * SECOND, 120 * SECOND) * shape.pace / 10;
     if let Some(mutant) = &bounds.mutant {
         config.insert("mutant".into(), Value::String(mutant.clone()));
@@ -82,6 +83,7 @@ pub(super) fn draw(draws: &Draws, bounds: &Bounds, labels: &mut BTreeSet<&'stati
     network(&mut draws.of(NETWORK), &mut shape, labels);
     start(&mut draws.of(START), &mut shape, labels);
     tags(&mut draws.of(TAGS), &mut shape, labels);
+    super::tuning::draw_peers(draws, &mut shape, labels);
     shape
 }
 

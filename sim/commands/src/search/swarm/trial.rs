@@ -11,13 +11,16 @@ use uwasa_sim_engine::check::{Excuses, RareStates, Standing};
 use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::plugin::Plugin;
-use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_scenario::{Nanos, Spec};
 
 /// Invariant that a world never panics.
 pub const PANIC: &str = "panic";
 /// Invariant that a run repeated gives the same trace hash.
 pub const REPLAY: &str = "replay";
+
+/// How often a run notes its time, and looks whether it may end.
+const STEP: Nanos = uwasa_core::time::SECOND;
 
 /// What was wrong with a run.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -49,22 +52,31 @@ pub(super) struct Coverage {
 impl Trial {
     /// Runs a seed. With `twice` it runs again without checkers, and another trace hash violates `replay`.
     pub fn of(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, twice: bool) -> Self {
-        Self::with_coverage(spec, plugin, seed, twice).0
+        Self::with_coverage(spec, plugin, seed, twice, spec.root().duration).0
     }
 
-    /// The same, with what it has covered.
+    /// The same, with what it has covered. From `earliest_end` on, the run ends as soon as no checker waits for an outcome.
     pub(super) fn with_coverage(
         spec: &Spec,
         plugin: Option<&dyn Plugin>,
         seed: u64,
         twice: bool,
+        earliest_end: Nanos,
     ) -> (Self, Coverage) {
         let reached = Cell::new(0);
-        let progress = |now| reached.set(now);
         let once = |unchecked| {
-            let options =
-                Options { plugin, unchecked, progress: Some(&progress), ..Options::default() };
-            caught(|| run(spec, seed, &options).into_root())
+            // The second run has no checkers, and ends where the first one did.
+            let (end, duration) = (reached.replace(0).max(earliest_end), spec.root().duration);
+            caught(|| {
+                let options = Options { plugin, unchecked, ..Options::default() };
+                let mut run = Simulation::new(spec, seed, &options);
+                while run.now() < end || run.now() < duration && run.is_waiting() {
+                    let limit = if run.now() < end { end } else { duration };
+                    run.run_until(limit.min(run.now() + STEP));
+                    reached.set(run.now());
+                }
+                run.stop().into_root()
+            })
         };
         let PoolRun { result, excuses, rare, .. } = match once(false) {
             Ok(run) => run,

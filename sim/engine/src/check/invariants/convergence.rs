@@ -269,6 +269,10 @@ impl GossipChecker for Checker {
         }
     }
 
+    fn is_waiting(&self, stage: Stage<'_>) -> bool {
+        stage.phase.groups.is_none() || views::first_difference(stage, &|_, _| true).is_some()
+    }
+
     fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
         let phase = stage.phase;
         phase.excuse_unrest(at, finding);

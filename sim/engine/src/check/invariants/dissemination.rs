@@ -263,6 +263,12 @@ impl GossipChecker for Checker {
         }
     }
 
+    fn is_waiting(&self, stage: Stage<'_>) -> bool {
+        let (since, now) = (Some(stage.phase.since()), stage.scene.fabric.now);
+        let mut open = self.open.iter().filter(|(_, it)| it.judged != since);
+        open.any(|(id, _)| self.first_owed(id, now, stage).is_some())
+    }
+
     fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
         stage.phase.excuse_unrest(at, finding);
         self.judge(at, stage, finding);

@@ -34,8 +34,8 @@ enum Life {
 
 #[derive(Default)]
 struct Join {
-    /// Those that have not been dialed, last first. `None`: the node chooses among its seeds, and may join none.
-    seeds: Option<Vec<SocketAddr>>,
+    /// Those that have not been dialed, last first.
+    seeds: Vec<SocketAddr>,
     all: Vec<SocketAddr>,
     /// It has too many seeds to try them at a steady pace, or its dials cannot be told from others.
     is_loose: bool,
@@ -43,6 +43,14 @@ struct Join {
     replays: bool,
     /// The joins of any origin that have been answered meanwhile.
     merges: u32,
+}
+
+/// The pings before a node joins its seeds again.
+struct SeedCheck {
+    /// Those that are yet to be dialed, and how many have not ended.
+    undialed: Vec<SocketAddr>,
+    open: usize,
+    trusted: Vec<SocketAddr>,
 }
 
 /// A command that waits until its message has been sent.
@@ -59,6 +67,7 @@ pub(super) struct Commands {
     /// The first step of the leave, if it has ended in this call.
     intent: Option<(Option<Bytes>, Nanos)>,
     joins: BTreeMap<u64, Join>,
+    checks: BTreeMap<u64, SeedCheck>,
     waits: Vec<Wait>,
 }
 
@@ -75,15 +84,21 @@ impl Commands {
         self.joins.contains_key(&op)
     }
 
-    /// Whether a join is under way, or one without replay: surely, and perhaps.
-    pub(super) fn has_join(&self, without_replay: bool) -> [bool; 2] {
-        let mut joins = self.joins.values().filter(|it| !(without_replay && it.replays));
-        [joins.clone().any(|it| it.seeds.is_some()), joins.next().is_some()]
+    /// Whether a join is under way, or one without replay.
+    pub(super) fn has_join(&self, without_replay: bool) -> bool {
+        self.joins.values().any(|it| !(without_replay && it.replays))
+    }
+
+    /// The check of seeds that is to ping this address.
+    pub(super) fn take_seed(&mut self, to: SocketAddr) -> Option<u64> {
+        let (op, check) = self.checks.iter_mut().find(|it| it.1.undialed.contains(&to))?;
+        check.undialed.retain(|it| *it != to);
+        Some(*op)
     }
 
     /// Returns whether the address is the next seed of a join.
     pub(super) fn on_dial(&mut self, to: SocketAddr, now: Nanos) -> bool {
-        let is_next = |it: &&mut Join| it.seeds.as_ref().is_some_and(|it| it.last() == Some(&to));
+        let is_next = |it: &&mut Join| it.seeds.last() == Some(&to);
         let mut joins = Vec::from_iter(self.joins.values_mut().filter(is_next));
         if joins.iter().any(|it| it.dialed_at.is_none()) {
             joins.retain(|it| it.dialed_at.is_none());
@@ -91,14 +106,16 @@ impl Commands {
         let is_shared = joins.len() > 1;
         joins.iter_mut().for_each(|it| it.is_loose |= is_shared);
         let Some(join) = joins.first_mut() else { return false };
-        join.seeds.iter_mut().for_each(|it| _ = it.pop());
+        join.seeds.pop();
         join.dialed_at = Some(now);
         true
     }
 
     /// The node has dialed a seed of a join out of turn, so for another reason, and the model may have confused two such dials.
-    pub(super) fn on_other_dial(&mut self, to: SocketAddr) {
+    /// Returns whether it is such a seed.
+    pub(super) fn on_other_dial(&mut self, to: SocketAddr) -> bool {
         self.joins.values_mut().for_each(|it| it.is_loose |= it.all.contains(&to));
+        self.joins.values().any(|it| it.all.contains(&to))
     }
 
     pub(super) fn on_join_answered(&mut self) {
@@ -112,12 +129,10 @@ impl Commands {
         }
         self.waits.iter().for_each(|it| duty.add(it.deadline, "complete a command"));
         for join in self.joins.values() {
-            match &join.seeds {
-                Some(seeds) if !seeds.is_empty() && !join.is_loose => {
-                    duty.add(join.dialed_at.unwrap_or(0) + NEXT_SEED_AFTER, "try its next seed")
-                }
-                Some(_) => duty.add(streams_end + NEXT_SEED_AFTER, "complete a join"),
-                None => {}
+            if join.seeds.is_empty() || join.is_loose {
+                duty.add(streams_end + NEXT_SEED_AFTER, "complete a join");
+            } else {
+                duty.add(join.dialed_at.unwrap_or(0) + NEXT_SEED_AFTER, "try its next seed");
             }
         }
     }
@@ -148,7 +163,7 @@ impl Process {
                 let join = Join {
                     is_loose: seeds.len() > SEEDS_AT_ONCE,
                     all: seeds.clone(),
-                    seeds: Some(seeds),
+                    seeds,
                     replays: replay_events,
                     ..Join::default()
                 };
@@ -164,7 +179,7 @@ impl Process {
             Command::UserEvent { name, payload, coalesce } => {
                 self.on_event_command(op, UserEvent { ltime: 0, name, payload, coalesce }, step)
             }
-            Command::Query(params) => self.ask(op, &params, None, step),
+            Command::Query(params) => self.ask(Some(op), &params, None, step).map(drop),
             Command::Respond { query, payload } => self.respond(op, query, &payload, step),
             Command::Keys { op: operation, relay_factor } => {
                 self.on_key_command(op, operation, relay_factor, step)
@@ -175,9 +190,41 @@ impl Process {
         }
     }
 
-    pub(super) fn on_rejoin_seeds(&mut self, op: u64) -> Verdict {
-        self.commands.joins.insert(op, Join::default());
-        self.events.on_seed_check()
+    pub(super) fn on_rejoin_seeds(
+        &mut self,
+        op: u64,
+        listed: &[SocketAddr],
+        step: &mut Step<'_>,
+    ) -> Verdict {
+        let undialed = self.vacant_seeds(listed, step.now);
+        ensure!(
+            step.outputs.dials == undialed,
+            "asks the seeds {:?} for their standing instead of {undialed:?}",
+            step.outputs.dials
+        );
+        if undialed.is_empty() {
+            return expect(op, &Err(OpError::NoSeeds), step);
+        }
+        let check = SeedCheck { open: undialed.len(), undialed, trusted: Vec::new() };
+        self.commands.checks.insert(op, check);
+        Ok(())
+    }
+
+    /// The ping of a seed has ended. `trusted`: its address, if it is to be joined.
+    pub(super) fn end_seed_ping(
+        &mut self,
+        op: u64,
+        trusted: Option<SocketAddr>,
+        step: &mut Step<'_>,
+    ) -> Verdict {
+        let mut check = self.commands.checks.remove(&op).expect("it is under way");
+        check.trusted.extend(trusted);
+        check.open -= 1;
+        if check.open > 0 {
+            self.commands.checks.insert(op, check);
+            return Ok(());
+        }
+        self.on_command(op, Command::Join { seeds: check.trusted, replay_events: false }, step)
     }
 
     pub(super) fn end_join(
@@ -187,7 +234,7 @@ impl Process {
         step: &Step<'_>,
     ) -> Verdict {
         let join = self.commands.joins.remove(&op).expect("it is under way");
-        let is_over = join.is_loose || join.seeds.is_none_or(|it| it.is_empty());
+        let is_over = join.is_loose || join.seeds.is_empty();
         ensure!(is_over || !self.commands.is_alive(), "ends a join before it has tried all seeds");
         let Ok(Reply::Joined { contacted }) = result else { return Ok(()) };
         ensure!(
@@ -243,6 +290,7 @@ impl Process {
             _ => return expect(op, &Err(OpError::LeaveInProgress), step),
         }
         self.pipeline.record_leave();
+        self.contest.take_if(|_| step.rules.name_conflict_looks);
         (self.commands.life, self.commands.leave) = (Life::Intent(None, step.now), op);
         if let Some(message) = self.announce_leave(step.name(self.me), false, step)? {
             self.commands.life = Life::Intent(

@@ -8,10 +8,10 @@ use uwasa_core::config::Config;
 use uwasa_core::event::UserEvent;
 use uwasa_core::msg::serf::UserEventMessage;
 use uwasa_core::time::SECOND;
-use uwasa_core::trace::Trace;
 use uwasa_core::wire::serf;
 use uwasa_sim_scenario::Nanos;
 
+use super::gossip::{queue_depth, room};
 use super::process::{Duty, Process, witness};
 use super::step::{Effect, Step};
 use super::wire::{Message, user_message};
@@ -21,62 +21,70 @@ use super::{Stop, Verdict};
 const HOLD_AFTER_START: Nanos = SECOND;
 const HOLD_AFTER_JOIN: Nanos = 10 * SECOND;
 const HELD_MAX: usize = 512;
-const UNSURE: Stop = Stop::Undecided("events for a newcomer that checks its seeds");
+/// A flood is over after so long without an event that waits. Even then one event is sent per `PACE_MIN`.
+const FLOOD_PAUSE: Nanos = 5 * SECOND;
+const PACE_MIN: Nanos = SECOND;
 
 struct Newcomer {
     holds_until: Nanos,
     held: BTreeSet<(u64, Bytes)>,
-    /// It may have begun to join by itself.
-    is_unsure: bool,
 }
 
 pub(super) struct Events {
     pub(super) clock: u64,
-    /// Earlier events predate a join or a restart: surely, and perhaps.
-    floor: [u64; 2],
+    /// Earlier events predate a join or a restart.
+    floor: u64,
     /// The time, name and payload of the events in the buffer.
     pub(super) seen: BTreeSet<(u64, Box<str>, Bytes)>,
     newcomer: Option<Newcomer>,
     /// The commands that have not got their Lamport time.
     waiting: VecDeque<(u64, UserEvent)>,
+    /// The own events from the oldest one that may be queued on, and when the last was sent.
+    sent: VecDeque<Bytes>,
+    sent_at: Nanos,
+    waited_at: Option<Nanos>,
 }
 
 impl Events {
     /// `started_at`: unless the process starts as a member.
     pub(super) fn new(clock: u64, started_at: Option<Nanos>, config: &Config) -> Self {
-        let newcomer = started_at.filter(|_| clock == 1).map(|at| Newcomer {
-            holds_until: at + HOLD_AFTER_START,
-            held: BTreeSet::new(),
-            is_unsure: false,
-        });
-        let floor = [if config.snapshot { clock } else { 0 }; 2];
-        Self { clock, floor, seen: BTreeSet::new(), newcomer, waiting: VecDeque::new() }
+        let newcomer = started_at
+            .filter(|_| clock == 1)
+            .map(|at| Newcomer { holds_until: at + HOLD_AFTER_START, held: BTreeSet::new() });
+        let floor = if config.snapshot { clock } else { 0 };
+        Self {
+            clock,
+            floor,
+            seen: BTreeSet::new(),
+            newcomer,
+            waiting: VecDeque::new(),
+            sent: VecDeque::new(),
+            sent_at: 0,
+            waited_at: None,
+        }
     }
 
     pub(super) fn is_waiting(&self, op: u64) -> bool {
         self.waiting.iter().any(|it| it.0 == op)
     }
 
-    /// Whether the node has merged no state yet: surely, and perhaps.
-    pub(super) fn is_newcomer(&self) -> [bool; 2] {
-        [self.newcomer.as_ref().is_some_and(|it| !it.is_unsure), self.newcomer.is_some()]
+    /// Whether the node has merged no state yet.
+    pub(super) const fn is_newcomer(&self) -> bool {
+        self.newcomer.is_some()
     }
 
     pub(super) fn on_join_attempt(&mut self, now: Nanos) {
         self.newcomer.iter_mut().for_each(|it| it.holds_until = now + HOLD_AFTER_JOIN);
     }
 
-    pub(super) fn on_seed_check(&mut self) -> Verdict {
-        let Some(newcomer) = &mut self.newcomer else { return Ok(()) };
-        newcomer.is_unsure = true;
-        if newcomer.held.is_empty() { Ok(()) } else { Err(UNSURE) }
+    pub(super) fn note_wait(&mut self, now: Nanos) {
+        if !self.waiting.is_empty() {
+            self.waited_at = Some(now);
+        }
     }
 
-    /// `ignores`: surely, and perhaps.
-    pub(super) fn ignore_before(&mut self, ltime: u64, ignores: [bool; 2]) {
-        for (floor, _) in self.floor.iter_mut().zip(ignores).filter(|it| it.1) {
-            *floor = ltime.max(*floor);
-        }
+    pub(super) fn ignore_before(&mut self, ltime: u64) {
+        self.floor = ltime.max(self.floor);
     }
 
     /// The oldest time that the buffer has room for.
@@ -99,11 +107,7 @@ impl Events {
         let payload = payload.unwrap_or_default();
         let mut same =
             self.seen.range((ltime, Box::default(), Bytes::new())..).take_while(|it| it.0 == ltime);
-        let is_taken = |it: &Effect| matches!(it, Effect::Trace(Trace::EventAccepted { ltime: it, .. }) if *it == ltime);
-        if ltime < oldest.max(self.floor[0])
-            || same.any(|it| *it.1 == *name && it.2 == payload)
-            || ltime < self.floor[1] && !step.has(&is_taken)
-        {
+        if ltime < oldest.max(self.floor) || same.any(|it| *it.1 == *name && it.2 == payload) {
             return Ok(None);
         }
         let payload = Bytes::copy_from_slice(payload);
@@ -125,7 +129,7 @@ impl Process {
         step: &mut Step<'_>,
     ) -> Verdict {
         match &mut self.events.newcomer {
-            Some(it) if it.is_unsure || it.held.len() >= HELD_MAX => Err(UNSURE),
+            Some(it) if it.held.len() >= HELD_MAX => Err(Stop::Undecided("512 held events")),
             Some(it) if step.now < it.holds_until => {
                 it.held.insert((event.ltime, bytes.clone()));
                 witness(&mut self.events.clock, event.ltime)
@@ -177,14 +181,51 @@ impl Process {
         event: UserEvent,
         step: &Step<'_>,
     ) -> Verdict {
-        let may_wait =
-            step.rules.pace_events && (self.queues.has_events() || !self.events.waiting.is_empty());
+        let (events, config, queues) = (&mut self.events, step.config, &self.queues);
+        while events.sent.pop_front_if(|it| queues.is_queued(it) == Some(false)).is_some() {}
+        let is_done = step.has(&|it| matches!(it, Effect::Done(done, _) if *done == op));
+        let is_sent = step.has(&|it| matches!(it, Effect::Done(done, Ok(_)) if *done == op));
+        let window = (config.event_buffer as usize).min(queue_depth(config));
+        let is_flood = events.waited_at.is_some_and(|at| step.now <= at + FLOOD_PAUSE);
+        let may_wait = !events.waiting.is_empty()
+            || queues.has_events()
+                && (is_flood || step.rules.legacy_rules || events.sent.len() >= window);
         ensure!(
-            may_wait || step.has(&|it| matches!(it, Effect::Done(done, _) if *done == op)),
-            "holds back the event {:?}, although none is queued",
+            is_done || step.rules.pace_events && may_wait,
+            "holds back the event {:?}, although its burst fits `event_buffer`",
+            event.name
+        );
+        let queued = events.sent.iter().position(|it| queues.is_queued(it) == Some(true));
+        let is_full = queued
+            .is_some_and(|it| events.sent.len() - it >= config.event_buffer as usize)
+            && step.now < events.sent_at + PACE_MIN
+            && events.sent_at > self.table.changed_at;
+        ensure!(
+            !is_sent || !is_full || !self.is_paced(step),
+            "sends the event {:?} at once, although its burst exceeds `event_buffer`",
             event.name
         );
         self.events.waiting.push_back((op, event));
+        Ok(())
+    }
+
+    fn is_paced(&self, step: &Step<'_>) -> bool {
+        step.rules.pace_events
+            && !step.rules.legacy_rules
+            && self.has_peers()
+            && self.commands.is_alive()
+            && step.config.gossip_nodes > 0
+            && !step.config.gossip_interval.is_zero()
+    }
+
+    /// Events that wait are sent one per second at least.
+    pub(super) fn check_pace(&self, step: &Step<'_>) -> Verdict {
+        ensure!(
+            self.events.waiting.is_empty()
+                || !step.is_timeout
+                || step.now < self.events.sent_at + PACE_MIN,
+            "holds back its events for more than a second"
+        );
         Ok(())
     }
 
@@ -216,6 +257,13 @@ impl Process {
             event.name
         );
         self.events.clock += 1;
+        self.events.sent_at = step.now;
+        if self.is_paced(step) && bytes.len() + 2 <= room(step.config) {
+            self.events.sent.push_back(bytes.clone());
+            self.events
+                .sent
+                .drain(..usize::from(self.events.sent.len() > step.config.event_buffer as usize));
+        }
         self.events.seen.insert((ltime, event.name.clone(), event.payload.clone()));
         self.pass_on(true, &bytes, step);
         self.tell_event(UserEvent { ltime, ..event }, step)

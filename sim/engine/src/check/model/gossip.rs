@@ -180,6 +180,11 @@ impl Queues {
     }
 }
 
+/// How many messages a queue of Serf holds at least.
+pub(super) fn queue_depth(config: &Config) -> usize {
+    if config.queue_depth_min > 0 { config.queue_depth_min } else { config.queue_depth_max }
+}
+
 /// The bytes of a gossip packet that messages can take.
 pub(super) fn room(config: &Config) -> usize {
     let label = if config.label.is_empty() { 0 } else { config.label.len() + 2 };
@@ -248,7 +253,9 @@ impl Process {
         for datagram in &step.outputs.datagrams {
             let is_gossip = datagram.explained == 0;
             if is_gossip
-                || datagram.explained == 1 && datagram.messages[0][0] != MessageType::User as u8
+                || datagram.explained == 1
+                    && !datagram.is_bare
+                    && datagram.messages[0][0] != MessageType::User as u8
             {
                 self.queues.check_filling(datagram, step)?;
             }
@@ -258,6 +265,11 @@ impl Process {
         }
         self.check_round(packets, has_news, step)?;
         self.queues.limits = after.map(|it| [it; 2]);
+        // A probe in the same instant may have emptied the queue before the round.
+        let is_old = |it: &Entry| !it.is_new && self.queues.is_sendable(it, step);
+        if step.is_timeout && !self.queues.entries.values().any(is_old) {
+            self.queues.round_by.take_if(|at| *at <= step.now);
+        }
         self.queues.compare(step)?;
         self.plan_round(packets > 0, has_news, step);
         Ok(())
@@ -265,11 +277,7 @@ impl Process {
 
     /// Which messages a full queue drops is left open.
     fn doubt_overflow(&mut self, config: &Config) {
-        let limit = if config.queue_depth_min > 0 {
-            config.queue_depth_min
-        } else {
-            config.queue_depth_max
-        };
+        let limit = queue_depth(config);
         for queue in 1..QUEUES.len() {
             if self.queues.entries.len() > limit
                 && self.queues.entries.values().filter(|it| it.queue == queue).count() > limit

@@ -26,7 +26,7 @@ const NAMES: [(KeyQuery, &str); 4] = [
 const KEYS_MAX: usize = 256;
 const WAITING_MAX: usize = 64;
 /// Under a lower limit a response may not fit.
-const RESPONSE_BYTES: usize = 512;
+pub(super) const RESPONSE_BYTES: usize = 512;
 
 pub(super) fn kind(query: &str) -> Option<KeyQuery> {
     NAMES.iter().find(|it| it.1 == query).map(|it| it.0)
@@ -71,8 +71,8 @@ pub(super) struct Keys {
     /// The primary key comes first.
     ring: Vec<Bytes>,
     waiting: VecDeque<(u64, KeyOp, u8)>,
-    /// The changes whose response waits for the keyring file.
-    unstored: Vec<Asked>,
+    /// The changes whose response waits for the keyring file, each with the keys before it.
+    unstored: Vec<(Asked, Vec<Bytes>)>,
 }
 
 impl Keys {
@@ -148,7 +148,7 @@ impl Process {
                 members: self.table.count(Row::is_live),
                 ..Tally::default()
             };
-            self.ask(op, &params, Some(tally), step)?;
+            self.ask(Some(op), &params, Some(tally), step)?;
         }
         Ok(())
     }
@@ -159,9 +159,10 @@ impl Process {
             return Err(Stop::Broken("handles a key query twice or without a reason".into()));
         };
         let asked = self.take_query(place, step)?;
+        let before = self.keys.ring.clone();
         let succeeds = self.keys.apply(query, &asked.payload);
         if succeeds && query != KeyQuery::List && step.config.keyring_file {
-            self.keys.unstored.push(asked);
+            self.keys.unstored.push((asked, before));
             return Ok(());
         }
         self.check_key_response(&asked, succeeds, step)
@@ -174,13 +175,16 @@ impl Process {
         has_failed: bool,
         step: &mut Step<'_>,
     ) -> Verdict {
-        let place = self.keys.unstored.iter().position(|it| it.id == id).filter(|_| !has_failed);
-        let Some(place) = place else {
-            return Err(Stop::Undecided("a keyring that could not be stored"));
+        let place = self.keys.unstored.iter().position(|it| it.0.id == id);
+        let Some(place) = place.filter(|_| !has_failed || self.keys.unstored.len() == 1) else {
+            return Err(Stop::Undecided("several changes of a keyring that could not be stored"));
         };
         ensure!(step.take_done(op).is_some(), "does not confirm that its keyring is stored");
-        let asked = self.keys.unstored.remove(place);
-        self.check_key_response(&asked, true, step)
+        let (asked, before) = self.keys.unstored.remove(place);
+        if has_failed {
+            self.keys.ring = before;
+        }
+        self.check_key_response(&asked, !has_failed, step)
     }
 
     fn check_key_response(&self, asked: &Asked, succeeds: bool, step: &mut Step<'_>) -> Verdict {

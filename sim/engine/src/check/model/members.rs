@@ -11,20 +11,20 @@ use uwasa_core::trace::MemberStatus::{self, Alive, Failed, Leaving, Left};
 use uwasa_core::wire::serf;
 use uwasa_sim_scenario::Nanos;
 
+use super::conflict::Rival;
 use super::process::{Duty, Process, witness};
+use super::snapshot::SILENT_FOR;
 use super::step::Step;
 use super::table::{Row, TEXT_MAX};
 use super::wire::user_message;
 use super::{Stop, Verdict};
-
-/// So long after a restart, the silent members of the snapshot count as failed.
-const SILENT_FOR: Nanos = 15 * SECOND;
 
 /// What SWIM reports to Serf.
 pub(super) enum Change {
     Joined,
     Departed,
     Updated,
+    Contested(Rival),
 }
 
 /// When a leaving member is erased, or the forced leave is repeated.
@@ -106,7 +106,12 @@ impl Process {
         for (id, change) in std::mem::take(&mut self.members.changes) {
             let row = self.table.row(id);
             let (status, ltime, kind) = match (change, row.status) {
+                (Change::Contested(rival), _) => {
+                    self.on_conflict(rival, step)?;
+                    continue;
+                }
                 (Change::Joined, None) => {
+                    self.healing.forget(id);
                     let (ltime, is_leave) =
                         self.members.buffered(step.name(id))?.unwrap_or_default();
                     (if is_leave { Leaving } else { Alive }, ltime, MemberEventKind::Join)
@@ -153,6 +158,7 @@ impl Process {
         let &LeaveIntent { ltime, node, prune } = intent;
         witness(&mut self.members.clock, ltime)?;
         let Some((id, before, known)) = self.record(node, step) else {
+            step.pool.find(node).into_iter().for_each(|id| self.healing.forget(id));
             return self.members.buffer(node, ltime, true, step.now);
         };
         if id == self.me && self.commands.is_alive() {
@@ -205,8 +211,7 @@ impl Process {
     }
 
     fn force(&mut self, id: NodeId, prunes: bool, step: &Step<'_>) {
-        let wait =
-            duration_nanos(step.config.broadcast_timeout + step.config.leave_propagate_delay);
+        let wait = forced_wait(step);
         let forced = &mut self.table.row(id).forced;
         if forced.is_none_or(|it| prunes && !it.prunes) {
             *forced = Some(Forced {
@@ -227,6 +232,13 @@ impl Process {
     pub(super) fn end_forced_leaves(&mut self, step: &Step<'_>) {
         let is_alive = self.commands.is_alive();
         for row in self.table.iter_mut().filter(|_| step.is_timeout) {
+            let was_leaving = row.status == Some(Leaving) || row.status_at == step.now;
+            if let Some(it) = row.forced.as_mut().filter(|it| it.prunes && it.at <= step.now)
+                && was_leaving
+                && awaits_death(step)
+            {
+                it.at = step.now + forced_wait(step);
+            }
             let is_over = forced_duty(row, is_alive).is_none();
             row.forced.take_if(|it| is_over && it.at <= step.now);
         }
@@ -244,9 +256,14 @@ impl Process {
     pub(super) fn reap(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict {
         let is_due = |row: &Row| {
             forced_duty(row, false).is_some_and(|at| at <= step.now)
+                && !(row.status == Some(Leaving) && awaits_death(step))
                 || kept_until(row, step).is_some_and(|at| at < step.now)
         };
         ensure!(self.table.get(id).is_some_and(is_due), "erases {} too early", step.name(id));
+        let row = self.table.row(id);
+        if row.status == Some(Failed) && step.rules.heal_partitions {
+            self.healing.remember(id, row.addr());
+        }
         self.erase(id, step)
     }
 
@@ -254,8 +271,10 @@ impl Process {
     pub(super) fn miss(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict {
         let (name, buffered) = (step.name(id), self.members.buffered(step.name(id))?);
         let (ltime, is_leave) = buffered.unwrap_or_default();
-        let is_due = self.has_snapshot && step.now >= self.started_at + SILENT_FOR && !is_leave;
-        let Some(view) = step.node.member(id, step.pool).filter(|_| is_due) else {
+        let is_due = step.now >= self.started_at + SILENT_FOR && !is_leave;
+        let addr = self.restart.addr_of(name).filter(|_| is_due);
+        let view = step.node.member(id, step.pool);
+        let Some(view) = view.filter(|it| Some(it.profile.socket_addr()) == addr) else {
             return Err(Stop::Broken(format!("lists {name} as failed without a reason")));
         };
         self.table.entry(view.profile).profile = view.profile.clone();
@@ -284,6 +303,15 @@ impl Process {
             );
         }
     }
+}
+
+fn forced_wait(step: &Step<'_>) -> Nanos {
+    duration_nanos(step.config.broadcast_timeout + step.config.leave_propagate_delay)
+}
+
+/// Whether a pruned member keeps its record while it is live.
+const fn awaits_death(step: &Step<'_>) -> bool {
+    step.rules.refute_unheard_leaves && !step.rules.legacy_rules
 }
 
 fn forced_duty(row: &Row, repeats: bool) -> Option<Nanos> {

@@ -16,9 +16,11 @@ macro_rules! ensure {
 }
 
 mod commands;
+mod conflict;
 mod coordinates;
 mod events;
 mod gossip;
+mod healing;
 mod keys;
 mod members;
 mod pipeline;
@@ -26,12 +28,14 @@ mod probe;
 mod process;
 mod queries;
 mod requests;
+mod snapshot;
 mod step;
 mod streams;
 mod suspicion;
 mod table;
 mod wire;
 
+use uwasa_core::io::Output;
 use uwasa_core::rng::Rng;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
@@ -51,6 +55,8 @@ enum Stop {
     Broken(String),
     /// The protocol allows more than the model can follow.
     Undecided(&'static str),
+    /// The node has shut itself down, as it should.
+    Ended,
 }
 
 const FORGED: Stop = Stop::Undecided("messages forged by bit flips");
@@ -94,6 +100,7 @@ impl Checker {
                 self.processes.remove(&node);
                 to.violate(at, || format!("{} {text}", stage.host(node)));
             }
+            Stop::Ended => drop(self.processes.remove(&node)),
             Stop::Undecided(reason) => _ = self.processes.insert(node, Err((reason, at))),
         }
     }
@@ -116,15 +123,22 @@ impl GossipChecker for Checker {
     fn observe_io(&mut self, moment: Moment, io: Io<'_>, stage: Stage<'_>, finding: &mut Finding) {
         let process = self.processes.get_mut(&moment.node).and_then(|it| it.as_mut().ok());
         let outcome = match (io, process) {
-            (Io::Started { now, restored, is_warm }, _) => {
-                let started = Process::start(moment.node, now, restored, is_warm, stage.scene);
+            (Io::Started { now, file, is_warm }, _) => {
+                let started = Process::start(moment.node, now, file, is_warm, stage.scene);
                 self.recording.begin(now, None);
                 started.map(|it| _ = self.processes.insert(moment.node, Ok(Box::new(it))))
             }
             (_, None) => return,
             (Io::Stuck, _) => Err(Stop::Undecided("loops that are stuck in a send")),
             (Io::Input { now, input }, _) => return self.recording.begin(now, Some(input)),
-            (Io::RejoinSeeds { now, op }, _) => return self.recording.begin_rejoin(now, op),
+            (Io::RejoinSeeds { now, op, seeds }, _) => {
+                return self.recording.begin_rejoin(now, op, seeds);
+            }
+            (Io::Stopped { now, file }, Some(process)) => process.journal.check(file, now),
+            // A node that stops writes its member clock.
+            (Io::Output(Output::Persist(line)), Some(it)) if !self.recording.is_active() => {
+                return it.journal.append(line, it.now);
+            }
             (Io::Output(output), _) => return self.recording.add(output),
             (Io::Drained, Some(process)) => {
                 let Some(call) = self.recording.end() else { return };

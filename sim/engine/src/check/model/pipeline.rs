@@ -222,7 +222,9 @@ impl Process {
                     found.push(Told::Reply(op.0, from, Some(payload)))
                 }
                 Event::ShutDown(_) => {
-                    return Err(Stop::Broken("shuts down without a name conflict".into()));
+                    return Err(Stop::Broken(
+                        "shuts down without having lost a name conflict".into(),
+                    ));
                 }
                 Event::Query(_) | Event::KeyringChanged { .. } => {}
             }
@@ -253,6 +255,7 @@ impl Process {
             return Ok(());
         }
         for line in &step.outputs.lines {
+            self.journal.append(line, step.now);
             let (recorded, ltime, clock) = match *line {
                 Record::Clock(ltime) => (&mut pipeline.recorded.member, ltime, self.members.clock),
                 Record::EventClock(ltime) => {
@@ -263,7 +266,10 @@ impl Process {
                 }
                 _ if expected.next_if_eq(line).is_some() => continue,
                 // A silent member of the snapshot whose leave intent is buffered.
-                Record::NotAlive { .. } if self.has_snapshot && step.is_timeout => continue,
+                Record::NotAlive { ref name } if self.restart.addr_of(name).is_some() => {
+                    self.restart.forget(name);
+                    continue;
+                }
                 _ => {
                     return Err(Stop::Broken(format!(
                         "writes {line:?} to its snapshot without a reason"

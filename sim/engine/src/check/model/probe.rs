@@ -6,7 +6,7 @@ use uwasa_core::config::Config;
 use uwasa_core::msg::swim::{Ack, IndirectPing, Ping, Source};
 use uwasa_core::pool::{NodeId, Profile};
 use uwasa_core::time::{SECOND, duration_nanos};
-use uwasa_core::trace::{MemberState, MemberStatus, Trace};
+use uwasa_core::trace::{MemberState, Trace};
 use uwasa_sim_scenario::Nanos;
 
 use super::process::{Duty, Process};
@@ -60,6 +60,10 @@ impl Probes {
 
     pub(super) fn window_end(&self) -> Nanos {
         self.running.as_ref().map_or(0, |it| it.ends_at)
+    }
+
+    pub(super) fn target(&self) -> Option<SocketAddr> {
+        self.running.as_ref().map(|it| it.target.socket_addr())
     }
 
     pub(super) fn on_tcp_ack(&mut self, seq_no: u32) {
@@ -162,7 +166,8 @@ impl Process {
         let mut asked = Vec::new();
         for datagram in 0..step.outputs.datagrams.len() {
             let datagram = &step.outputs.datagrams[datagram];
-            let Some(Message::IndirectPing(it)) = Message::read(&datagram.messages[0]) else {
+            let first = Message::read(&datagram.messages[0]).filter(|_| datagram.explained == 0);
+            let Some(Message::IndirectPing(it)) = first else {
                 continue;
             };
             let is_right = (it.seq_no, it.node) == (probe.seq_no, name)
@@ -226,7 +231,9 @@ impl Process {
         ping: &Ping<'_>,
         step: &mut Step<'_>,
     ) -> Verdict {
-        if !ping.node.is_empty() && ping.node != step.name(self.me) {
+        if !ping.node.is_empty() && ping.node != step.name(self.me)
+            || self.ignores(&ping.source, step)
+        {
             return Ok(());
         }
         let to = requester(&ping.source, from);
@@ -238,17 +245,17 @@ impl Process {
         self.report_changes(step)
     }
 
-    /// A ping from a failed member starts an attempt to reach it, at most once a second.
+    /// A ping from a failed or reaped member starts an attempt to reach it, at most once a second.
     fn check_healing(&self, name: &str, step: &Step<'_>) -> Verdict {
-        let Some((id, MemberStatus::Failed, _)) = self.record(name, step) else { return Ok(()) };
-        let heals = step.rules.heal_partitions
-            && !step.config.reconnect_interval.is_zero()
-            && self.commands.is_alive();
+        let Some(to) = step.pool.find(name).and_then(|it| self.absent_at(it)) else {
+            return Ok(());
+        };
+        let heals = step.rules.heal_partitions && !step.config.reconnect_interval.is_zero();
         ensure!(
             !heals
                 || step.now < self.streams.active_at + SECOND
-                || self.table.get(id).is_some_and(|it| step.outputs.dials.contains(&it.addr())),
-            "does not dial the failed member {name} when that pings it"
+                || step.outputs.dials.contains(&to),
+            "does not dial the absent member {name} when that pings it"
         );
         Ok(())
     }
@@ -287,6 +294,7 @@ impl Process {
 
     pub(super) fn on_ack(&mut self, ack: &Ack<'_>, step: &mut Step<'_>) -> Verdict {
         let seq_no = ack.seq_no;
+        self.contest.iter_mut().for_each(|it| it.on_ack(seq_no));
         if let Some(probe) = self.probes.running.take_if(|it| it.seq_no == seq_no) {
             if let (Some(_), Some(start), Some(found)) =
                 (probe.widens_at, self.probes.starts[2], step.node.coordinate(self.me))

@@ -13,15 +13,18 @@ use uwasa_sim_base::nanos_text;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::commands::Commands;
+use super::conflict::Contest;
 use super::coordinates::Coordinates;
 use super::events::Events;
 use super::gossip::Queues;
+use super::healing::Healing;
 use super::keys::Keys;
 use super::members::Members;
 use super::pipeline::Pipeline;
 use super::probe::Probes;
 use super::queries::Queries;
 use super::requests::Requests;
+use super::snapshot::{Journal, Restart, Saved};
 use super::step::{Call, Cause, Effect, Step};
 use super::streams::Streams;
 use super::table::Table;
@@ -37,8 +40,7 @@ const LTIME_PLAUSIBLE: u64 = 1 << 55;
 pub(super) struct Process {
     pub(super) me: NodeId,
     pub(super) started_at: Nanos,
-    pub(super) has_snapshot: bool,
-    now: Nanos,
+    pub(super) now: Nanos,
     /// The node's next timer, and when one last fired late, so that periodic ones lost their rhythm.
     timer: Nanos,
     pub(super) late_at: Nanos,
@@ -55,6 +57,10 @@ pub(super) struct Process {
     pub(super) commands: Commands,
     pub(super) streams: Streams,
     pub(super) pipeline: Pipeline,
+    pub(super) contest: Option<Contest>,
+    pub(super) healing: Healing,
+    pub(super) journal: Journal,
+    pub(super) restart: Restart,
 }
 
 /// Advances a Lamport clock past a time.
@@ -81,7 +87,7 @@ impl Process {
     pub(super) fn start(
         host: NodeIndex,
         now: Nanos,
-        restored: Option<Clocks>,
+        file: &[u8],
         is_warm: bool,
         world: WorldView<'_>,
     ) -> Verdict<Self> {
@@ -90,14 +96,16 @@ impl Process {
         if config.members_max < MEMBERS_MAX_MIN {
             return Err(Stop::Undecided("a low `members_max`"));
         }
-        let (clocks, mut next) = (restored.filter(|_| config.snapshot).unwrap_or_default(), [1; 3]);
-        for (clock, last) in next.iter_mut().zip([clocks.member, clocks.event, clocks.query]) {
+        let (saved, none) = (Saved::read(file, config.rejoin_after_leave), Saved::default());
+        let (restored, mut next) = (if is_warm { &none } else { &saved }, [1; 3]);
+        for (clock, last) in next.iter_mut().zip(restored.clocks) {
             witness(clock, last)?;
         }
+        let [member, event, query] = restored.clocks;
+        let own = world.fabric.topology.advertise(host);
         Ok(Self {
             me: node.id(),
             started_at: now,
-            has_snapshot: restored.is_some(),
             now,
             timer: Nanos::MAX,
             late_at: now,
@@ -113,7 +121,11 @@ impl Process {
             keys: Keys::new(node.keyring()),
             commands: Commands::default(),
             streams: Streams::default(),
-            pipeline: Pipeline::new(clocks, is_warm),
+            pipeline: Pipeline::new(Clocks { member, event, query }, is_warm),
+            contest: None,
+            healing: Healing::default(),
+            restart: Restart::new(restored, world.pool.name(node.id()), own),
+            journal: Journal::new(saved, config.rejoin_after_leave),
         })
     }
 
@@ -136,9 +148,6 @@ impl Process {
             told: Vec::new(),
             has_answered_join: false,
         };
-        if matches!(cause, Cause::Start) && node.deadline().is_none() {
-            return Err(Stop::Undecided("a node without timers"));
-        }
         let is_abridged =
             |it: &Effect| matches!(it, Effect::Send(_, bytes) if abridged_len(bytes).is_some());
         if step.has(&is_abridged) {
@@ -146,6 +155,7 @@ impl Process {
         }
         let rekeyed = self.open_datagrams(step)?;
         self.begin_transmissions(step);
+        self.events.note_wait(step.now);
         self.on_input(cause, step)?;
         self.report_changes(step)?;
         for index in 0..step.outputs.effects.len() {
@@ -158,6 +168,9 @@ impl Process {
         self.check_waits(step)?;
         self.check_pipeline(step)?;
         self.compare(step)?;
+        self.check_pace(step)?;
+        self.check_restart(step)?;
+        self.check_attempts(step)?;
         rekeyed.into_iter().for_each(|codec| self.codec = codec);
         self.check_duties(step)
     }
@@ -187,7 +200,8 @@ impl Process {
                 self.expire_relays(step)?;
                 self.expire_intents(step);
                 self.flush_coalescers(step);
-                self.release_events_if_due(step)
+                self.release_events_if_due(step)?;
+                self.advance_contest(step)
             }
             Cause::Datagram(from, bytes) => self.on_datagram(from, &bytes, step),
             Cause::Accepted(id) => self.on_accepted(id, step),
@@ -195,7 +209,7 @@ impl Process {
             Cause::Data(id, bytes) => self.on_data(id, &bytes, step),
             Cause::Closed(id) => self.on_closed(id, step),
             Cause::Command(op, command) => self.on_command(op, command, step),
-            Cause::RejoinSeeds(op) => self.on_rejoin_seeds(op),
+            Cause::RejoinSeeds(op, seeds) => self.on_rejoin_seeds(op, &seeds, step),
         }
     }
 
@@ -264,10 +278,7 @@ impl Process {
         match step.outputs.effects[index].take_if(is_choice) {
             Some(Effect::Trace(trace)) => self.follow_trace(&trace, step),
             Some(Effect::Datagram(index)) if step.is_timeout => self.follow_datagram(index, step),
-            Some(Effect::Dial(id, to)) => {
-                self.on_dial(id, to, step);
-                Ok(())
-            }
+            Some(Effect::Dial(id, to)) => self.on_dial(id, to, step),
             Some(Effect::Send(..)) => {
                 Err(Stop::Broken("sends on a stream without a reason".into()))
             }
@@ -340,6 +351,8 @@ impl Process {
         self.table_duties(&mut duty, step);
         self.probe_duties(&mut duty, step);
         self.stream_duties(&mut duty, step);
+        self.restart_duties(&mut duty, step);
+        self.contest.iter().for_each(|it| it.duties(&mut duty));
         self.queues.duties(&mut duty);
         self.events.duties(&mut duty);
         self.queries.duties(&mut duty);

@@ -17,6 +17,8 @@ use uwasa_core::trace::MemberStatus;
 use uwasa_core::wire::{serf, tags};
 use uwasa_sim_scenario::Nanos;
 
+use super::conflict::{VOTE, read_vote};
+use super::keys::RESPONSE_BYTES;
 use super::process::{Duty, Process, witness};
 use super::step::Step;
 use super::table::{Row, digits};
@@ -222,12 +224,32 @@ impl Process {
     pub(super) fn allow_internal_replies(&mut self, step: &mut Step<'_>) -> Verdict {
         for mut asked in std::mem::take(&mut self.queries.internal) {
             asked.wants_ack = asked.wants_ack && self.take_reply(&asked, true, step)?.is_none();
-            asked.is_answered =
-                asked.is_answered || self.take_reply(&asked, false, step)?.is_some();
+            let response =
+                if asked.is_answered { None } else { self.take_reply(&asked, false, step)? };
+            asked.is_answered |= response.is_some();
+            if *asked.name == *VOTE {
+                self.check_vote(&asked, response, step)?;
+            }
             if !step.is_timeout || step.now <= asked.deadline {
                 self.queries.internal.push(asked);
             }
         }
+        Ok(())
+    }
+
+    /// Every member but the contenders says at which address it has the name.
+    fn check_vote(&self, asked: &Asked, response: Option<Bytes>, step: &Step<'_>) -> Verdict {
+        let id = str::from_utf8(&asked.payload).ok().and_then(|it| step.pool.find(it));
+        let row = id.and_then(|it| self.table.get(it)).filter(|it| it.status.is_some());
+        let is_owed = id != Some(self.me)
+            && step.config.query_response_bytes_max >= RESPONSE_BYTES
+            && step.is_timeout
+            && asked.deliver_by.is_some_and(|at| (at..=asked.deadline).contains(&step.now));
+        let is_right = response.map_or(asked.is_answered || !is_owed, |it| {
+            id != Some(self.me)
+                && (read_vote(&it) == Some(row.map(Row::addr)) || self.table.changed_at == step.now)
+        });
+        ensure!(is_right, "does not vote as it should in a name conflict");
         Ok(())
     }
 

@@ -26,7 +26,8 @@ use super::{Stop, Verdict};
 const QUERIES: u8 = 4;
 
 struct Request {
-    op: u64,
+    /// `None`: a vote about the own name.
+    op: Option<u64>,
     id: u32,
     deadline: Nanos,
     wants_acks: bool,
@@ -58,13 +59,14 @@ fn filters(params: &QueryParams) -> Vec<Bytes> {
 }
 
 impl Process {
+    /// Returns whether the query is sent.
     pub(super) fn ask(
         &mut self,
-        op: u64,
+        op: Option<u64>,
         params: &QueryParams,
         tally: Option<Tally>,
         step: &mut Step<'_>,
-    ) -> Verdict {
+    ) -> Verdict<bool> {
         let (config, ltime, own) = (step.config, self.queries.clock, self.own().profile.clone());
         let default = duration_nanos(config.gossip_interval)
             * u64::from(config.query_timeout_mult * digits(self.table.count(Row::is_live)));
@@ -94,14 +96,14 @@ impl Process {
             && bytes.len() <= (config.query_bytes_max + 1).min(room(config) - 2)
             && params.filter_tags.iter().all(|it| TagPattern::new(&it.expr).is_ok());
         let Some(id) = id else {
-            let result = step.take_done(op);
+            let result = op.and_then(|it| step.take_done(it));
             let is_full = matches!(result, Some(Err(OpError::QueriesFull { .. })));
             ensure!(
-                is_full || !is_allowed && matches!(result, Some(Err(_))),
+                is_full || !is_allowed && (op.is_none() || matches!(result, Some(Err(_)))),
                 "does not send the query {:?}: {result:?}",
                 params.name
             );
-            return Ok(());
+            return Ok(false);
         };
         ensure!(is_allowed, "sends the query {:?}, which it should refuse", params.name);
         let request = Request {
@@ -117,7 +119,7 @@ impl Process {
         // A node does not stagger its own query.
         let own = self.queries.open.pop_if(|it| (it.id.ltime, it.id.id) == (ltime, id));
         own.into_iter().for_each(|it| self.queries.open.insert(0, it));
-        Ok(())
+        Ok(true)
     }
 
     pub(super) fn on_reply(&mut self, reply: &QueryResponse<'_>, step: &mut Step<'_>) -> Verdict {
@@ -132,16 +134,17 @@ impl Process {
             return Ok(());
         }
         let payload = reply.payload.unwrap_or_default();
-        match &mut request.tally {
-            Some(tally) => {
+        match (request.op, &mut request.tally) {
+            (None, _) => self.count_vote(reply.ltime, payload),
+            (_, Some(tally)) => {
                 return if tally.count(payload) {
                     self.end_request(reply.ltime, step)
                 } else {
                     Ok(())
                 };
             }
-            None => step.told.push(Told::Reply(
-                request.op,
+            (Some(op), None) => step.told.push(Told::Reply(
+                op,
                 reply.from.into(),
                 (!is_ack).then(|| Bytes::copy_from_slice(payload)),
             )),
@@ -160,7 +163,8 @@ impl Process {
     fn end_request(&mut self, ltime: u64, step: &mut Step<'_>) -> Verdict {
         let request = self.requests.0.remove(&ltime).expect("it is open");
         let acks = request.replies.iter().filter(|it| it.0).count();
-        let result = step.take_done(request.op);
+        let Some(op) = request.op else { return self.end_vote(ltime, step) };
+        let result = step.take_done(op);
         let is_right = match (&result, &request.tally) {
             (Some(Ok(Reply::QueryDone(it))), None) => {
                 [it.acks, it.responses].map(|it| it as usize)

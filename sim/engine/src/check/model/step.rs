@@ -25,7 +25,7 @@ pub(super) enum Cause {
     Data(StreamId, Bytes),
     Closed(StreamId),
     Command(u64, Command),
-    RejoinSeeds(u64),
+    RejoinSeeds(u64, Vec<SocketAddr>),
 }
 
 pub(super) enum Effect {
@@ -46,6 +46,8 @@ pub(super) struct Datagram {
     pub(super) messages: Vec<Bytes>,
     /// How many of the first messages the model has a reason for. The others must be broadcasts.
     pub(super) explained: usize,
+    /// It is of a kind that carries no broadcasts.
+    pub(super) is_bare: bool,
 }
 
 #[derive(Default)]
@@ -86,8 +88,9 @@ impl Recording {
         self.0 = Some(Call { now, cause, outputs: Outputs::default() });
     }
 
-    pub(super) fn begin_rejoin(&mut self, now: Nanos, op: u64) {
-        self.0 = Some(Call { now, cause: Cause::RejoinSeeds(op), outputs: Outputs::default() });
+    pub(super) fn begin_rejoin(&mut self, now: Nanos, op: u64, seeds: &[SocketAddr]) {
+        let cause = Cause::RejoinSeeds(op, seeds.to_vec());
+        self.0 = Some(Call { now, cause, outputs: Outputs::default() });
     }
 
     pub(super) fn add(&mut self, output: &Output<'_>) {
@@ -95,7 +98,13 @@ impl Recording {
         let effect = match *output {
             Output::Datagram { to, bytes } => {
                 let bytes = Bytes::copy_from_slice(bytes);
-                outputs.datagrams.push(Datagram { to, bytes, messages: Vec::new(), explained: 0 });
+                outputs.datagrams.push(Datagram {
+                    to,
+                    bytes,
+                    messages: Vec::new(),
+                    explained: 0,
+                    is_bare: false,
+                });
                 Effect::Datagram(outputs.datagrams.len() - 1)
             }
             Output::Stream { id, ref action } => match *action {
@@ -113,6 +122,10 @@ impl Recording {
             Output::Trace(ref trace) => Effect::Trace(*trace),
         };
         outputs.effects.push(Some(effect));
+    }
+
+    pub(super) const fn is_active(&self) -> bool {
+        self.0.is_some()
     }
 
     pub(super) const fn end(&mut self) -> Option<Call> {

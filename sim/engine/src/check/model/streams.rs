@@ -7,17 +7,19 @@ use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_core::io::StreamId;
 use uwasa_core::msg::serf::{LeaveIntent, UserEventMessage};
 use uwasa_core::msg::swim::{Alive, MessageType, PushPullNode};
-use uwasa_core::pool::{Profile, Vsn};
-use uwasa_core::time::duration_nanos;
-use uwasa_core::trace::{MemberState, MemberStatus, Trace};
+use uwasa_core::pool::{NodeId, Profile, Vsn};
+use uwasa_core::time::{SECOND, duration_nanos};
+use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_core::wire::serf::{State, decode_state};
 use uwasa_core::wire::stream::{StreamMessage, StreamReader};
 use uwasa_core::wire::swim::{self, PushPull};
 use uwasa_sim_scenario::Nanos;
 
+use super::conflict::Rival;
+use super::healing::STANDING;
+use super::members::Change;
 use super::process::{Duty, Process, witness};
 use super::step::{Effect, Step};
-use super::table::CONFLICT;
 use super::{Stop, Verdict};
 
 /// How far ahead of its clock a node refutes an intent that it finds in a state.
@@ -30,6 +32,8 @@ enum Role {
     Inbound,
     Dialed,
     Ping(u32),
+    /// A ping by name that asks for the standing.
+    Attempt(NodeId),
     PushPull {
         is_join: bool,
     },
@@ -41,6 +45,11 @@ struct Stream {
     role: Role,
     reader: StreamReader,
     deadline: Nanos,
+    to: Option<SocketAddr>,
+    /// The check of seeds that waits for it.
+    check: Option<u64>,
+    /// The absent member whose answer it follows.
+    found: Option<NodeId>,
 }
 
 #[derive(Default)]
@@ -48,9 +57,25 @@ pub(super) struct Streams {
     open: BTreeMap<StreamId, Stream>,
     /// When one that this node has dialed last made progress.
     pub(super) active_at: Nanos,
+    /// The absent member that has answered in this call.
+    found: Option<NodeId>,
+}
+
+impl Stream {
+    const fn new(role: Role, reader: StreamReader, deadline: Nanos) -> Self {
+        Self { role, reader, deadline, to: None, check: None, found: None }
+    }
 }
 
 impl Streams {
+    pub(super) fn has_dialed(&self) -> bool {
+        self.open.keys().any(|it| is_dialed(*it))
+    }
+
+    pub(super) fn is_open_to(&self, addr: SocketAddr) -> bool {
+        self.open.values().any(|it| it.to == Some(addr))
+    }
+
     fn renew(&mut self, id: StreamId, role: Role, step: &Step<'_>) {
         if let Some(it) = self.open.get_mut(&id) {
             (it.role, it.deadline) =
@@ -73,43 +98,102 @@ impl Process {
             return Err(Stop::Undecided("more than 127 streams"));
         }
         let is_refused = step.has(&|it| matches!(it, Effect::Reset(it) if *it == id));
+        let inbound = self.streams.open.keys().filter(|it| !is_dialed(**it)).count();
         ensure!(
-            !is_refused || self.streams.open.len() >= step.config.streams_max,
-            "refuses a stream"
+            is_refused == (inbound >= step.config.streams_max),
+            "{} a stream while peers hold {inbound} open",
+            if is_refused { "refuses" } else { "accepts" }
         );
-        self.streams.open.insert(
-            id,
-            Stream { role: Role::Inbound, reader: StreamReader::inbound(), deadline: 0 },
-        );
+        self.streams.open.insert(id, Stream::new(Role::Inbound, StreamReader::inbound(), 0));
         self.streams.renew(id, Role::Inbound, step);
         Ok(())
     }
 
-    pub(super) fn on_dial(&mut self, id: StreamId, to: SocketAddr, step: &Step<'_>) {
+    pub(super) fn on_dial(&mut self, id: StreamId, to: SocketAddr, step: &Step<'_>) -> Verdict {
+        // The pings of absent members and of namesakes have limits of their own.
+        let pinged_by = step.now + 2 * duration_nanos(step.config.probe_timeout).max(SECOND);
         let stream = Stream {
-            role: Role::Dialed,
-            reader: StreamReader::outbound(),
-            deadline: self.probes.window_end(),
+            to: Some(to),
+            check: self.commands.take_seed(to),
+            found: self.streams.found.take(),
+            ..Stream::new(
+                Role::Dialed,
+                StreamReader::outbound(),
+                self.probes.window_end().max(pinged_by),
+            )
         };
+        let is_check = stream.check.is_some();
         self.streams.open.insert(id, stream);
         self.streams.renew(id, Role::Dialed, step);
         self.streams.active_at = step.now;
         self.fetch_refutation(to, step.now);
-        if !self.commands.on_dial(to, step.now) {
-            self.commands.on_other_dial(to);
-        } else if self.commands.has_join(true)[0] {
+        if is_check {
+            return Ok(());
+        }
+        let is_seed = self.commands.on_dial(to, step.now);
+        if is_seed && self.commands.has_join(true) {
             self.events.on_join_attempt(step.now);
         }
+        let reasons = [
+            is_seed || self.commands.on_other_dial(to),
+            self.count_attempt(to),
+            self.try_remembered(to, step.now),
+            self.table.iter().any(|it| it.is_live() && it.addr() == to),
+            [self.probes.target(), self.contest.as_ref().map(|it| it.rival())].contains(&Some(to)),
+            self.table.changed_at == step.now,
+        ];
+        ensure!(reasons.contains(&true), "dials {to}, where it expects no member");
+        Ok(())
     }
 
-    pub(super) fn on_finish(&mut self, id: StreamId, step: &Step<'_>) -> Verdict {
+    pub(super) fn on_finish(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
         self.streams.renew(id, Role::Over, step);
         if is_dialed(id) { self.on_closed(id, step) } else { Ok(()) }
     }
 
-    pub(super) fn on_closed(&mut self, id: StreamId, step: &Step<'_>) -> Verdict {
-        if self.streams.open.remove(&id).is_some() && is_dialed(id) {
-            self.streams.active_at = step.now;
+    pub(super) fn on_closed(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
+        let Some(stream) = self.streams.open.remove(&id).filter(|_| is_dialed(id)) else {
+            return Ok(());
+        };
+        self.streams.active_at = step.now;
+        stream.to.iter().for_each(|to| _ = self.try_remembered(*to, step.now));
+        stream.check.map_or(Ok(()), |op| self.end_seed_ping(op, None, step))
+    }
+
+    /// An ack on a stream that this node has dialed.
+    fn on_stream_ack(
+        &mut self,
+        id: StreamId,
+        role: Role,
+        body: &[u8],
+        step: &mut Step<'_>,
+    ) -> Verdict {
+        let (Ok(ack), Some(stream)) = (swim::decode_ack(body), self.streams.open.get_mut(&id))
+        else {
+            return Ok(());
+        };
+        match (role, stream.check.take().zip(stream.to)) {
+            (_, Some((op, to))) => {
+                let trusted = self.trusts(to, ack.payload, step).then_some(to);
+                self.end_seed_ping(op, trusted, step)?;
+            }
+            (Role::Ping(seq_no), _) if seq_no == ack.seq_no => {
+                self.probes.on_tcp_ack(seq_no);
+                self.contest.iter_mut().for_each(|it| it.on_ack(seq_no));
+            }
+            (Role::Attempt(member), _) => {
+                let (has_dialed, name) = (!step.outputs.dials.is_empty(), step.name(member));
+                let joins = self.on_found(member, ack.payload, step);
+                ensure!(
+                    joins.is_none_or(|it| it == has_dialed),
+                    "{} {name}, which has answered with the standing {:?}",
+                    if has_dialed { "joins" } else { "does not join" },
+                    ack.payload.and_then(<[u8]>::first)
+                );
+                // The retry of a member of the snapshot has ended before that counts as failed.
+                self.streams.found = self.absent_at(member).filter(|_| has_dialed).map(|_| member);
+            }
+            _ => {}
         }
         Ok(())
     }
@@ -136,7 +220,9 @@ impl Process {
             .filter(|it| it.kind() == MessageType::Ping)
             .and_then(|it| swim::decode_ping(it.body()).ok());
         let role = match ping {
-            Some(ping) => Role::Ping(ping.seq_no),
+            Some(ping) => (step.pool.find(ping.node))
+                .filter(|_| ping.seq_no == STANDING)
+                .map_or(Role::Ping(ping.seq_no), Role::Attempt),
             None => Role::PushPull { is_join: self.check_state(sent.as_ref(), step)? },
         };
         self.streams.renew(id, role, step);
@@ -154,7 +240,7 @@ impl Process {
         else {
             return Ok(());
         };
-        let role = std::mem::replace(&mut stream.role, Role::Over);
+        let (role, found) = (std::mem::replace(&mut stream.role, Role::Over), stream.found);
         ensure!(
             step.has(&|it| matches!(it, Effect::Finish(it) | Effect::Reset(it) if *it == id)),
             "keeps a stream open after its message"
@@ -169,26 +255,17 @@ impl Process {
         };
         match (role, message.kind()) {
             (Role::Inbound, MessageType::Ping) => {
-                let ping = swim::decode_ping(message.body())
-                    .ok()
-                    .filter(|it| it.node.is_empty() || it.node == step.name(self.me));
-                let acked = reply.and_then(|it| Some(swim::decode_ack(it.body()).ok()?.seq_no));
-                ensure!(
-                    acked == ping.map(|it| it.seq_no),
-                    "does not answer exactly the TCP pings for its name"
-                );
+                self.on_stream_ping(message.body(), reply.as_ref(), step)?
             }
-            (Role::Ping(seq_no), MessageType::Ack)
-                if swim::decode_ack(message.body()).is_ok_and(|it| it.seq_no == seq_no) =>
-            {
-                self.probes.on_tcp_ack(seq_no);
+            (Role::Ping(_) | Role::Attempt(_), MessageType::Ack) => {
+                self.on_stream_ack(id, role, message.body(), step)?
             }
             (Role::Inbound, MessageType::PushPull) => {
                 let Ok(state) = swim::decode_push_pull(message.body()) else { return Ok(()) };
                 self.check_state(reply.as_ref(), step)?;
                 if self.merge(&state, state.header.join, step)? {
                     step.has_answered_join = state.header.join;
-                    if !self.commands.has_join(true)[1] {
+                    if !self.commands.has_join(true) {
                         self.settle_in(step)?;
                     }
                 }
@@ -198,11 +275,34 @@ impl Process {
                 if self.merge(&state, is_join, step)? {
                     self.settle_in(step)?;
                     self.commands.on_join_answered();
+                    self.restart.on_answer();
+                    let absent = found.and_then(|it| self.absent_at(it));
+                    ensure!(
+                        absent.is_none_or(|to| step.outputs.dials.contains(&to)),
+                        "does not fetch the refutation of a member that it has found again"
+                    );
                 }
             }
             _ => {}
         }
         Ok(())
+    }
+
+    fn on_stream_ping(
+        &self,
+        body: &[u8],
+        reply: Option<&StreamMessage>,
+        step: &Step<'_>,
+    ) -> Verdict {
+        let ping = swim::decode_ping(body).ok().filter(|it| {
+            (it.node.is_empty() || it.node == step.name(self.me)) && !self.ignores(&it.source, step)
+        });
+        let ack = reply.and_then(|it| swim::decode_ack(it.body()).ok());
+        ensure!(
+            ack.as_ref().map(|it| it.seq_no) == ping.as_ref().map(|it| it.seq_no),
+            "does not answer exactly the TCP pings for its name"
+        );
+        ping.zip(ack).map_or(Ok(()), |(ping, ack)| self.check_standing(&ping, ack.payload, step))
     }
 
     fn read_entry(
@@ -299,10 +399,13 @@ impl Process {
                 MemberState::Left => {
                     self.on_dead(id, entry.incarnation, entry.name, false, step)?
                 }
-                MemberState::Suspect if has_namesake && step.rules.name_conflict_looks => {
-                    return Err(CONFLICT);
-                }
                 MemberState::Suspect | MemberState::Dead => {
+                    let looks = step.rules.name_conflict_looks && claimed == MemberState::Suspect;
+                    let rival =
+                        Rival { addr: profile.socket_addr(), incarnation: entry.incarnation };
+                    let contested =
+                        (has_namesake && looks).then_some((id, Change::Contested(rival)));
+                    self.members.changes.extend(contested);
                     self.on_suspect(id, entry.incarnation, step.name(self.me), step)?
                 }
             }
@@ -328,23 +431,17 @@ impl Process {
         for (name, ltime) in state.status_ltimes().flatten().filter(|it| !left.contains(it.0)) {
             is_unheard |= self.on_join_intent(name, ltime, step)? && name == step.name(self.me);
         }
-        let [joins, may_join] = self.commands.has_join(false);
-        let has_refuted =
-            || step.has(&|it| matches!(it, Effect::Trace(Trace::IntentRefuted { .. })));
         if is_unheard
             && self.commands.is_alive()
             && step.rules.refute_unheard_leaves
-            && !joins
-            && (!may_join || has_refuted())
+            && !self.commands.has_join(false)
         {
             self.members.clock += if is_join { 0 } else { UNHEARD_LEAVES };
             self.announce_join(step)?;
         }
-        let (ignores, is_newcomer) = (self.commands.has_join(true), self.events.is_newcomer());
-        self.events.ignore_before(
-            state.clocks.event,
-            [0, 1].map(|it| ignores[it] && (is_join || is_newcomer[it])),
-        );
+        if self.commands.has_join(true) && (is_join || self.events.is_newcomer()) {
+            self.events.ignore_before(state.clocks.event);
+        }
         let mut news = Vec::new();
         for (ltime, name, payload) in state.events().flatten() {
             news.extend(
@@ -373,7 +470,7 @@ impl Process {
         } else {
             0
         };
-        if period > 0 && peers > 0 && !self.streams.open.keys().any(|it| is_dialed(*it)) {
+        if period > 0 && peers > 0 && !self.streams.has_dialed() {
             duty.add(
                 self.streams.active_at.max(self.table.changed_at).max(self.late_at)
                     + ticks * period

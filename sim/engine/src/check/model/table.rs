@@ -12,18 +12,18 @@ use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_core::wire::swim;
 use uwasa_sim_scenario::Nanos;
 
+use super::Verdict;
+use super::conflict::Rival;
 use super::members::{Change, Forced};
 use super::process::{Duty, Process};
 use super::step::Step;
 use super::suspicion::Suspicion;
 use super::wire::encoded;
-use super::{Stop, Verdict};
 
 /// Bytes of a name, and of metadata.
 pub(super) const TEXT_MAX: usize = 1_024;
 /// For so many probe intervals a rejected address is kept.
 const NEW_ADDRESS_PROBES: u64 = 30;
-pub(super) const CONFLICT: Stop = Stop::Undecided("a name conflict");
 
 pub(super) struct Row {
     pub(super) profile: Profile,
@@ -230,11 +230,9 @@ impl Process {
         let is_accepted = match row.state {
             Some(MemberState::Left) if id == self.me => false,
             _ if id == self.me && !is_there => {
-                return step
-                    .config
-                    .name_conflict_resolution
-                    .then_some(CONFLICT)
-                    .map_or(Ok(()), Err);
+                let rival = Rival { addr: profile.socket_addr(), incarnation };
+                self.members.changes.push((id, Change::Contested(rival)));
+                false
             }
             _ if id == self.me => {
                 let differs = incarnation == row.incarnation && profile != row.profile;

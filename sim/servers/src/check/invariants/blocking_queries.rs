@@ -9,6 +9,7 @@ use uwasa_sim_engine::check::{Finding, Map};
 use uwasa_sim_engine::fact::{CallResult, Moment, ServerFact, Watch};
 use uwasa_sim_scenario::{Nanos, NodeIndex, Watched};
 
+use crate::check::server::IN_FLIGHT;
 use crate::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 /// The time for an answer over fast links that have settled. Two election timeouts are added.
@@ -90,6 +91,13 @@ impl Checker {
 }
 
 impl ClusterChecker for Checker {
+    fn is_waiting(&self, at: Nanos, truth: &Truth) -> bool {
+        let is_old = |it: &Pending| {
+            it.restored_at.or(it.outdated_since).is_some_and(|it| it + IN_FLIGHT < at)
+        };
+        self.pending.values().any(|it| is_old(it) && self.deadline(it, truth).is_some())
+    }
+
     fn obstacle(&self, at: Nanos, node: NodeIndex, truth: &Truth) -> Option<&'static str> {
         let host = truth.host(node);
         let frozen = (host.misled_at == at).then_some("gossip has yet to notice a frozen server");

@@ -242,6 +242,12 @@ impl ClusterChecker for Checker {
         self.nodes.values_mut().for_each(|node| node.drifted = Some(self.last_tick + SECOND));
     }
 
+    fn is_waiting(&self, _: Nanos, truth: &Truth) -> bool {
+        let is_led = truth.leader.is_some_and(|it| truth.led_since(it.0).is_some());
+        is_led && self.members.values().any(|it| it.wanted.is_some())
+            || self.nodes.iter().any(|(host, it)| !it.agrees() && truth.led_since(*host).is_some())
+    }
+
     fn obstacle(&self, _: Nanos, node: NodeIndex, truth: &Truth) -> Option<&'static str> {
         truth.led_since(node).is_none().then_some(NO_QUORUM)
     }

@@ -77,6 +77,22 @@ impl ClusterChecker for Checker {
                 format!("a stable quorum has had no leader for {}", seconds(waited))
             });
         }
+        let is_overdue =
+            |(since, repair): (Nanos, Nanos)| at - since > repair + truth.deadline(ELECTIONS);
+        let stranded = truth.hosts.iter().find(|it| it.stranded_since.is_some_and(is_overdue));
+        if let Some(host) = stranded.filter(|_| finding.first.is_none()) {
+            let time = seconds(host.stranded_since.map_or(0, |it| at - it.0));
+            let why = truth.unseen.map_or("a server does not run on its data".into(), |it| {
+                let status = it.2.map_or("unknown or at another address", |it| it.as_str());
+                format!("{} sees {} as {status}", truth.name(it.0), truth.name(it.1))
+            });
+            finding.violate(at, || {
+                format!(
+                    "{} is still exempt from liveness {time} after its world has healed: {why}",
+                    host.name
+                )
+            });
+        }
         for (node, since) in &mut self.leaders {
             let host = truth.host(*node);
             let is_fit =
@@ -96,6 +112,11 @@ impl ClusterChecker for Checker {
                 });
             }
         }
+    }
+
+    fn is_waiting(&self, _: Nanos, truth: &Truth) -> bool {
+        truth.quorum_since().is_some() && (truth.leader.is_none() || self.leaders.len() > 1)
+            || truth.hosts.iter().any(|it| it.stranded_since.is_some())
     }
 
     fn obstacle(&self, _: Nanos, _: NodeIndex, truth: &Truth) -> Option<&'static str> {

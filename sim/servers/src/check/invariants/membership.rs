@@ -109,6 +109,10 @@ impl ClusterChecker for Checker {
         }
     }
 
+    fn is_waiting(&self, _: Nanos, truth: &Truth) -> bool {
+        self.wrong.is_some() && truth.stable_leader().is_some()
+    }
+
     fn obstacle(&self, _: Nanos, _: NodeIndex, truth: &Truth) -> Option<&'static str> {
         truth.stable_leader().is_none().then_some(NO_QUORUM)
     }

@@ -20,6 +20,7 @@ const FAILURES: u32 = 3;
 struct Streak {
     began: Nanos,
     failures: u32,
+    failed_at: Nanos,
 }
 
 #[derive(Debug, Default)]
@@ -29,6 +30,11 @@ pub(super) struct Checker {
 }
 
 impl ClusterChecker for Checker {
+    fn is_waiting(&self, at: Nanos, truth: &Truth) -> bool {
+        // A client that has stopped keeps its failures.
+        self.streaks.values().any(|it| at < it.failed_at + truth.deadline(0))
+    }
+
     fn obstacle(&self, _: Nanos, node: NodeIndex, truth: &Truth) -> Option<&'static str> {
         truth.host(node).reached_since.is_none().then_some(NO_QUORUM)
     }
@@ -70,13 +76,13 @@ impl ClusterChecker for Checker {
                 (at - began) / truth.hosts.len() as u64,
             );
         }
-        let fresh = Streak { began: *began, failures: 0 };
+        let fresh = Streak { began: *began, failures: 0, failed_at: at };
         let streak = self.streaks.entry(*client).or_insert(fresh);
         if streak.began < served {
             *streak = fresh;
         }
-        streak.failures += 1;
-        let Streak { began: first, failures } = *streak;
+        (streak.failures, streak.failed_at) = (streak.failures + 1, at);
+        let Streak { began: first, failures, .. } = *streak;
         if failures >= FAILURES && *began > first.saturating_add(truth.deadline(ELECTIONS)) {
             self.streaks.remove(client);
             finding.violate(at, || {

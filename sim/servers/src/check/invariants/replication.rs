@@ -4,6 +4,7 @@ use uwasa_sim_engine::check::{Finding, Map};
 use uwasa_sim_engine::fact::{Moment, ServerFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
+use crate::check::server::IN_FLIGHT;
 use crate::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
 /// Enough for a stalled snapshot transfer to time out, and for the next one.
@@ -39,6 +40,17 @@ impl ClusterChecker for Checker {
 
     fn reset(&mut self) {
         self.wanted.clear();
+    }
+
+    fn is_waiting(&self, at: Nanos, truth: &Truth) -> bool {
+        let lags = |(node, (index, since)): (&NodeIndex, &(u64, Nanos))| {
+            let host = truth.host(*node);
+            host.linked_since.is_some()
+                && host.applied < *index
+                && since + IN_FLIGHT < at
+                && truth.membership.votes(*node)
+        };
+        truth.stable_leader().is_some() && self.wanted.iter().any(lags)
     }
 
     fn obstacle(&self, _: Nanos, _: NodeIndex, truth: &Truth) -> Option<&'static str> {

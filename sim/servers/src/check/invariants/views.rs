@@ -6,6 +6,7 @@ use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::fact::{Moment, ServerFact, ViewFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
+use crate::check::server::IN_FLIGHT;
 use crate::check::server::{ClusterChecker, Truth, seconds};
 
 #[derive(Debug, Default)]
@@ -21,6 +22,11 @@ fn deadline(node: NodeIndex, since: Nanos, truth: &Truth) -> Option<Nanos> {
 }
 
 impl ClusterChecker for Checker {
+    fn is_waiting(&self, at: Nanos, truth: &Truth) -> bool {
+        let mut old = self.behind.iter().filter(|(_, since)| **since + IN_FLIGHT < at);
+        old.any(|(view, since)| deadline(view.0, *since, truth).is_some())
+    }
+
     fn observe(
         &mut self,
         Moment { at, node }: Moment,

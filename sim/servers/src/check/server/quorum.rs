@@ -8,7 +8,7 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::trace::MemberStatus;
 use uwasa_sim_engine::check::Stage;
 use uwasa_sim_engine::fact::HostState;
-use uwasa_sim_scenario::{Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Start};
 
 use super::truth::{Truth, typical};
 
@@ -27,7 +27,7 @@ pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
     let current = truth.servers().filter(|(node, _)| truth.is_current(*node));
     let highest = current.map(|(_, host)| host.applied).max().unwrap_or(0);
     truth.membership.settle(highest);
-    let fast = Survey { truth, stage, step_max: step_max(truth), is_strict: true };
+    let fast = Survey { truth, stage, step_max: step_max(truth), is_strict: true, is_ideal: false };
     let slow = Survey { step_max: truth.election_min / ELECTION_PART, is_strict: false, ..fast };
     let (fast_quorum, quorum) = (fast.quorum(), slow.quorum());
     let leader = truth.leader.map(|(node, _)| node).filter(|node| quorum.contains(node));
@@ -38,7 +38,22 @@ pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
         (states, slow.is_misled(node), leader.and_then(|it| slow.status(it, node)))
     };
     let hosts: Vec<_> = stage.phase.members().map(of_host).collect();
-    (truth.step, truth.is_lossy) = slow.pace(&quorum);
+    let is_unreached = |node: &NodeIndex| !hosts[*node as usize].0[1];
+    let stranded =
+        Survey { is_ideal: true, ..slow }.served(stage.phase.members().filter(is_unreached));
+    let unseen = stranded.iter().find_map(|it| slow.unseen(*it));
+    ((truth.step, truth.is_lossy), truth.unseen) = (slow.pace(&quorum), unseen);
+    // A fault that lasts may keep gossip from converging, and so may Serf's rules.
+    let repair = stage
+        .phase
+        .calm()
+        .filter(|_| stage.phase.has_own_rules)
+        .map(|(since, it)| (since, it.convergence(truth.hosts.len())));
+    for (node, host) in (0..).zip(&mut truth.hosts) {
+        let since = host.stranded_since.map_or(at, |it| it.0);
+        let repair = repair.filter(|_| stranded.contains(&node));
+        host.stranded_since = repair.map(|(calm, time)| (since.max(calm), time));
+    }
     for (host, (states, is_misled, gossip)) in truth.hosts.iter_mut().zip(hosts) {
         let times = [&mut host.served_since, &mut host.reached_since, &mut host.linked_since];
         for (since, holds) in times.into_iter().zip(states) {
@@ -62,9 +77,24 @@ struct Survey<'a> {
     step_max: Nanos,
     /// Disks and links must be fast enough for the timeouts of all clients.
     is_strict: bool,
+    /// Counts as if gossip had converged and each server had started on its data. Then no bug changes the outcome.
+    is_ideal: bool,
 }
 
 impl Survey<'_> {
+    fn served(&self, hosts: impl Iterator<Item = NodeIndex>) -> Vec<NodeIndex> {
+        let mut quorum = None;
+        hosts
+            .filter(|it| self.is_served(*it, quorum.get_or_insert_with(|| self.quorum())))
+            .collect()
+    }
+
+    fn unseen(&self, by: NodeIndex) -> Option<(NodeIndex, NodeIndex, Option<MemberStatus>)> {
+        let servers = self.truth.servers().filter(|it| it.1.is_server && self.is_healthy(it.0));
+        let mut statuses = servers.map(|(node, _)| (by, node, self.status(by, node)));
+        statuses.find(|it| it.2 != Some(MemberStatus::Alive))
+    }
+
     /// The servers of the stable quorum; empty if there is none.
     fn quorum(&self) -> Vec<NodeIndex> {
         let truth = self.truth;
@@ -82,7 +112,8 @@ impl Survey<'_> {
         }
         let can_vote = |node: &NodeIndex| {
             let host = truth.host(*node);
-            host.has_replica && host.applied >= host.lost_until && self.is_sound(*node)
+            let has_data = host.has_replica || self.is_ideal && truth.is_current(*node);
+            has_data && host.applied >= host.lost_until && self.is_sound(*node)
         };
         let sound: Vec<NodeIndex> = servers.iter().copied().filter(can_vote).collect();
         let around = |one: &NodeIndex| -> Vec<NodeIndex> {
@@ -226,7 +257,12 @@ impl Survey<'_> {
     }
 
     fn sees_alive(&self, observer: NodeIndex, subject: NodeIndex) -> bool {
-        self.status(observer, subject) == Some(MemberStatus::Alive)
+        // After a warm start no seeds are configured, so members that have lost their records cannot meet.
+        let can_meet = || {
+            !matches!(self.stage.scene.scenario.start, Start::Warm)
+                || self.stage.phase.connected(observer, subject)
+        };
+        self.is_ideal && can_meet() || self.status(observer, subject) == Some(MemberStatus::Alive)
     }
 
     /// The status of a member in another's gossip; `None` if it is unknown, or known at another address.

@@ -56,6 +56,8 @@ pub(crate) struct Host {
     pub(crate) reached_since: Option<Nanos>,
     /// Since when its server has been fit to follow such a quorum, whatever data it has.
     pub(crate) linked_since: Option<Nanos>,
+    /// Since when only the state of the agents has kept it from being reached, and how long gossip may take to repair that.
+    pub(crate) stranded_since: Option<(Nanos, Nanos)>,
     /// When its gossip last showed a frozen server as alive. A request that waits there does not move.
     pub(crate) misled_at: Nanos,
     /// When its clock was last wrong or its CPU slow; [`Nanos::MAX`] while that lasts.
@@ -74,6 +76,7 @@ pub(crate) struct Host {
 impl Host {
     const fn restart_deadlines(&mut self) {
         (self.served_since, self.reached_since, self.linked_since) = (None, None, None);
+        self.stranded_since = None;
     }
 }
 
@@ -109,6 +112,8 @@ pub(crate) struct Truth {
     pub(crate) step: Nanos,
     /// Whether a link between servers loses so much that heartbeats may miss an election timeout.
     pub(crate) is_lossy: bool,
+    /// While a host is stranded: an observer that does not see a healthy server as alive, that server, and its status there.
+    pub(crate) unseen: Option<(NodeIndex, NodeIndex, Option<MemberStatus>)>,
     /// A secondary datacenter cannot check tokens, so it owes its clients no answer.
     pub(crate) lacks_tokens: bool,
     /// The position in `plan.clients` of the group of each client that uses keys.
@@ -147,6 +152,7 @@ impl Truth {
             disk_slow: 0,
             reached_since: None,
             linked_since: None,
+            stranded_since: None,
             misled_at: 0,
             late_until: 0,
             has_retired: false,
@@ -164,6 +170,7 @@ impl Truth {
             term: 0,
             replaced_at: None,
             is_restored: false,
+            unseen: None,
             lacks_tokens: false,
             is_split: false,
             election_min,

@@ -1,0 +1,226 @@
+//! Whom a node dials and joins by itself: docs/protocol.md, "Reconnecting", "Healing" and "Same cluster".
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use uwasa_core::config::StateRules;
+use uwasa_core::msg::swim::Ping;
+use uwasa_core::pool::{NodeId, Vsn};
+use uwasa_core::time::{SECOND, duration_nanos};
+use uwasa_core::trace::MemberStatus::{self, Alive, Failed, Leaving, Left};
+use uwasa_sim_scenario::Nanos;
+
+use super::Verdict;
+use super::process::Process;
+use super::step::Step;
+use super::table::Row;
+use super::wire::address;
+
+/// The sequence number of a ping that asks for the standing, and the flags of that.
+pub(super) const STANDING: u32 = u32::MAX;
+const KNOWS_CALLER: u8 = 1;
+const IS_FRESH: u8 = 2;
+const KNOWS_NAME: u8 = 4;
+const REAPED_MAX: usize = 128;
+const FRESH_FOR: Nanos = 5 * SECOND;
+const REFUSED_FOR: Nanos = 600 * SECOND;
+const NEW_FOR: Nanos = 3_600 * SECOND;
+/// That a node makes no attempt while it owes this many has a chance of e^-25.
+const OWED_MAX: f64 = 25.0;
+
+#[derive(Default)]
+struct Seed {
+    /// The member that had this address.
+    member: Option<NodeId>,
+    new_until: Nanos,
+    fresh_since: Option<Nanos>,
+    refused_until: Nanos,
+    /// No live member was there at the last check.
+    is_vacant: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Healing {
+    /// The members that were reaped as failed, oldest first.
+    reaped: Vec<(NodeId, SocketAddr)>,
+    seeds: BTreeMap<SocketAddr, Seed>,
+    has_met: bool,
+    /// The attempts that it owes to failed members, and to reaped ones, and until when they are counted.
+    owed: [f64; 2],
+    counted_at: Nanos,
+}
+
+impl Healing {
+    pub(super) fn remember(&mut self, id: NodeId, addr: SocketAddr) {
+        self.reaped.drain(..usize::from(self.reaped.len() == REAPED_MAX));
+        self.reaped.push((id, addr));
+    }
+
+    pub(super) fn forget(&mut self, id: NodeId) {
+        self.reaped.retain(|it| it.0 != id);
+    }
+}
+
+/// The flags and the name in an ack.
+fn standing(payload: Option<&[u8]>) -> Option<(u8, &str)> {
+    let (flags, name) = payload?.split_first()?;
+    Some((*flags, str::from_utf8(name).ok()?))
+}
+
+impl Process {
+    fn status(&self, id: Option<NodeId>) -> Option<MemberStatus> {
+        self.table.get(id?)?.status
+    }
+
+    fn is_fresh(&self) -> bool {
+        self.table.count(|it| it.status.is_some()) <= 1 && self.healing.reaped.is_empty()
+    }
+
+    /// The address of a member that is to be found again.
+    pub(super) fn absent_at(&self, id: NodeId) -> Option<SocketAddr> {
+        let failed = self.table.get(id).filter(|it| it.status == Some(Failed)).map(Row::addr);
+        let reaped = || self.healing.reaped.iter().find(|it| it.0 == id).map(|it| it.1);
+        failed.or_else(reaped).filter(|_| self.commands.is_alive())
+    }
+
+    /// Checks the payload of the node's ack to a ping on a stream.
+    pub(super) fn check_standing(
+        &self,
+        ping: &Ping<'_>,
+        payload: Option<&[u8]>,
+        step: &Step<'_>,
+    ) -> Verdict {
+        if ping.seq_no != STANDING || step.rules == StateRules::serf() {
+            ensure!(payload.is_none(), "sends a standing that it should not");
+            return Ok(());
+        }
+        let (name, addr) = (ping.source.node, address(ping.source.addr, ping.source.port));
+        let id = step.pool.find(name);
+        let row = id.and_then(|it| self.table.get(it)).filter(|it| it.status.is_some());
+        let knows_caller = row.is_some_and(|it| it.status != Some(Left) && Some(it.addr()) == addr)
+            || id.zip(addr).is_some_and(|it| self.healing.reaped.contains(&it))
+            || addr.and_then(|it| self.healing.seeds.get(&it)).is_some_and(|it| it.is_vacant);
+        let knows_name = row.is_some() || self.restart.addr_of(name).is_some();
+        let flags = u8::from(knows_caller) * KNOWS_CALLER
+            + u8::from(self.is_fresh()) * IS_FRESH
+            + u8::from(knows_name) * KNOWS_NAME;
+        let open = u8::from(self.restart.may_remember(name)) * KNOWS_NAME;
+        let found = standing(payload).filter(|it| it.1 == step.name(self.me)).map(|it| it.0);
+        ensure!(
+            !self.commands.is_alive() || found == Some(flags) || found == Some(flags | open),
+            "tells {name} the standing {found:?} instead of {flags}"
+        );
+        Ok(())
+    }
+
+    /// An agent has answered to the name of an absent member. Returns whether the node must join it; `None`: it may.
+    pub(super) fn on_found(
+        &mut self,
+        id: NodeId,
+        payload: Option<&[u8]>,
+        step: &Step<'_>,
+    ) -> Option<bool> {
+        let flags = standing(payload).map(|it| it.0);
+        let row = self.table.get(id).filter(|it| it.status.is_some());
+        if self.absent_at(id).is_none() {
+            // The retry of a member of the snapshot, if it began before the node heard of it.
+            let is_retry = self.restart.may_remember(step.name(id));
+            let is_unknown = self.restart.addr_of(step.name(id)).is_some();
+            return (!is_retry || is_unknown).then_some(is_retry && flags != Some(0));
+        }
+        let joins = match row {
+            None => flags.is_some_and(|it| it & KNOWS_CALLER != 0),
+            Some(it) if it.profile.vsn == Vsn::default() => !self.has_peers() || flags != Some(0),
+            Some(_) => true,
+        };
+        if !joins {
+            self.healing.forget(id);
+        }
+        Some(joins)
+    }
+
+    /// Returns the seeds that the node must ping.
+    pub(super) fn vacant_seeds(&mut self, listed: &[SocketAddr], now: Nanos) -> Vec<SocketAddr> {
+        self.healing.has_met |= !self.is_fresh();
+        let (seeds, mut pinged) = (&mut self.healing.seeds, Vec::new());
+        let new_until = if seeds.is_empty() { 0 } else { now + NEW_FOR };
+        seeds.values_mut().for_each(|it| it.is_vacant = false);
+        for addr in listed {
+            let seed = seeds.entry(*addr).or_insert_with(|| Seed { new_until, ..Seed::default() });
+            let there = self.table.iter().filter(|it| it.status.is_some() && it.addr() == *addr);
+            if let Some(row) = there.max_by_key(|it| it.status == Some(Alive)) {
+                let before = seed.member.replace(row.profile.node);
+                if matches!(row.status, Some(Alive | Leaving)) {
+                    *seed = Seed { member: seed.member, ..Seed::default() };
+                    continue;
+                } else if before.is_none() && row.status == Some(Failed) {
+                    seed.refused_until = 0;
+                }
+            }
+            let is_first = !std::mem::replace(&mut seed.is_vacant, true);
+            pinged.extend((is_first && seed.refused_until <= now).then_some(*addr));
+        }
+        pinged
+    }
+
+    /// An agent has answered at a seed's address. Returns whether the node must join it.
+    pub(super) fn trusts(&mut self, to: SocketAddr, ack: Option<&[u8]>, step: &Step<'_>) -> bool {
+        let (flags, name) = standing(ack).unwrap_or_default();
+        let (peer, member) = (step.pool.find(name), self.healing.seeds[&to].member);
+        let (is_failed, is_live) =
+            (self.status(member) == Some(Failed), self.status(peer) == Some(Alive));
+        let is_same = member.is_some() && peer == member;
+        let seed = self.healing.seeds.entry(to).or_default();
+        seed.fresh_since = (flags & IS_FRESH != 0).then(|| seed.fresh_since.unwrap_or(step.now));
+        let is_known = flags & KNOWS_CALLER != 0
+            || is_failed && is_same
+            || step.now < seed.new_until
+            || !self.healing.has_met;
+        let restarted_at = seed.fresh_since.filter(|_| is_same || is_failed);
+        if !is_known && restarted_at.is_some_and(|at| step.now - at < FRESH_FOR) {
+            return false;
+        }
+        let joins = (is_known || restarted_at.is_some()) && peer != Some(self.me);
+        if !joins || is_live {
+            seed.refused_until = step.now + REFUSED_FOR;
+        }
+        joins
+    }
+
+    /// The node has dialed an address. Returns whether an absent member has it.
+    pub(super) fn count_attempt(&mut self, to: SocketAddr) -> bool {
+        let is_failed = self.table.iter().any(|it| it.status == Some(Failed) && it.addr() == to);
+        let is_reaped = self.healing.reaped.iter().any(|it| it.1 == to);
+        for (owed, is_paid) in self.healing.owed.iter_mut().zip([is_failed, is_reaped]) {
+            *owed = if is_paid { 0.0 } else { *owed };
+        }
+        is_failed || is_reaped
+    }
+
+    /// The attempts are random, so a node is wrong only once it is far behind. They are counted once per `reconnect_interval`.
+    pub(super) fn check_attempts(&mut self, step: &Step<'_>) -> Verdict {
+        let (interval, rules) = (duration_nanos(step.config.reconnect_interval), step.rules);
+        let since = self.healing.counted_at.max(self.table.changed_at).max(self.late_at);
+        if interval == 0 || rules.legacy_rules || step.now < since + interval {
+            return Ok(());
+        }
+        self.healing.counted_at = step.now;
+        let (failed, reaped) =
+            (self.table.count(|it| it.status == Some(Failed)), self.healing.reaped.len());
+        let others = self.table.count(|it| it.status.is_some() && it.status != Some(Failed));
+        let live = self.table.count(Row::is_live).max(others);
+        let ticks = match (failed, reaped) {
+            _ if !self.commands.is_alive() || rules.heal_in_turns && live == 1 => [0.0; 2],
+            _ if !rules.heal_partitions => [1.0, 0.0],
+            (_, 0) => [4.0, 0.0],
+            (0, _) => [0.0, 2.0],
+            _ => [3.0, 1.0],
+        };
+        for (kind, (count, word)) in [(failed, "failed"), (reaped, "reaped")].iter().enumerate() {
+            let miss = 1.0 - (*count as f64 / live.max(1) as f64).min(0.99);
+            self.healing.owed[kind] -= ticks[kind] * libm::log(miss);
+            ensure!(self.healing.owed[kind] < OWED_MAX, "does not dial its {word} members");
+        }
+        Ok(())
+    }
+}
