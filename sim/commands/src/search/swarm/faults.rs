@@ -295,6 +295,14 @@ fn anomaly(dice: &mut Dice, shape: &Shape, draft: &mut Draft, key: &str) -> bool
     } else {
         draft.lasting(at, until, [(key, who)]);
     }
+    let variant = dice.number(0, 7);
+    let stay_up = chosen.iter().all(|node| draft.is_free(*node, at, until));
+    if let Some((_, fault)) = draft.faults.last_mut() {
+        fault.extend((key == "block" && variant == 0).then(|| ("stuck".into(), true.into())));
+        if let Some(Value::Table(cycle)) = fault.get_mut("cycle").filter(|_| variant >= 5 && stay_up) {
+            cycle.insert("each".into(), true.into());
+        }
+    }
     true
 }
 

@@ -13,6 +13,8 @@ mod discovery;
 pub mod document;
 mod draft;
 mod draw;
+#[cfg(test)]
+mod drawn;
 mod faults;
 mod federation;
 mod last;

@@ -64,6 +64,9 @@ const OF_GOSSIP: [Knob; 35] = [
     ("legacy_rules", 6, Switch(true)),
 ];
 
+const OF_COLD_START: [Knob; 2] =
+    [("start.join_after", 20, Millis(0, 3_000)), ("start.discover_limit", 20, Number(1, 3))];
+
 /// The knobs of scenarios about servers. A new one goes to the end.
 const OF_SERVERS: [Knob; 5] = [
     ("servers.autopilot.max_trailing_logs", 20, Number(5, 100)),
@@ -117,6 +120,19 @@ pub(super) fn draw_for_gossip(
     if dice.percent(15) {
         config.extend(table([("probe_interval", span(interval)), ("probe_timeout", timeout)]));
     }
+    for (period, silence) in
+        [("coalesce_period", "quiescent_period"), ("user_coalesce_period", "user_quiescent_period")]
+    {
+        let [long, short] =
+            [3_000, 1_000].map(|it| span(dice.time(100 * MILLISECOND, it * MILLISECOND)));
+        if dice.percent(25) {
+            config.extend(table([(period, long), (silence, short)]));
+        }
+    }
+    // The rule applies only to three members.
+    if dice.percent(50) && shape.nodes == 3 {
+        config.insert("heal_in_turns".into(), true.into());
+    }
     let is_plain_sent = dice.percent(50);
     if dice.percent(15) && !shape.keys.is_empty() {
         let outgoing = ("verify_outgoing", (!is_plain_sent).into());
@@ -128,7 +144,7 @@ pub(super) fn draw_for_gossip(
     }
 }
 
-/// What depends on the start: nodes with Serf's rules, and limits on who is let in.
+/// What depends on the start: nodes with Serf's rules, late ones, and limits on who is let in.
 pub(super) fn draw_peers(draws: &Draws, shape: &mut Shape, labels: &mut BTreeSet<&'static str>) {
     let mut dice = draws.of(PEERS);
     let (count, is_cold) = (shape.boots.len(), shape.top.contains_key("start"));
@@ -144,6 +160,24 @@ pub(super) fn draw_peers(draws: &Draws, shape: &mut Shape, labels: &mut BTreeSet
     if dice.percent(3) {
         labels.insert("config cidrs_allowed");
         insert(&mut shape.top, "config.cidrs_allowed", texts(["10.0.0.0/16"]));
+    }
+    if is_cold && !shape.seeded {
+        turn(&mut dice, &OF_COLD_START, &mut shape.top);
+    }
+    let (last, at) =
+        (("name", name(count - 1).into()), shape.begin + dice.time(0, shape.rough / 2));
+    match dice.number(0, 99) {
+        _ if !shape.blocks.is_empty() => {}
+        0..15 => {
+            labels.insert("node arrives late");
+            shape.boots[count - 1] = at;
+            shape.blocks.push(table([last, ("at", span(at))]));
+        }
+        15..20 if is_cold => {
+            labels.insert("node advertises a wrong address");
+            shape.blocks.push(table([last, ("advertise", "10.0.9.9:7946".into())]));
+        }
+        _ => {}
     }
 }
 
