@@ -9,7 +9,7 @@ use uwasa_sim::shrink::{Limits, shrink};
 use uwasa_sim::swarm::campaign::{Campaign, Limit};
 use uwasa_sim::swarm::document::Document;
 use uwasa_sim::swarm::trial::{Failure, run_text};
-use uwasa_sim::swarm::{Bounds, generate, generate_cluster};
+use uwasa_sim::swarm::{Bounds, Generated, generate, generate_cluster};
 
 #[test]
 fn the_parser_takes_every_generated_scenario() {
@@ -63,6 +63,27 @@ fn the_shipped_core_breaks_nothing_and_everything_is_put_to_the_test() {
         outcome.tally.invariants.iter().filter(|(name, it)| it.exercised == 0 && *name != "views");
     let never: Vec<_> = never.map(|(name, _)| name).collect();
     assert!(never.is_empty(), "no scenario puts these to the test: {never:?}");
+}
+
+#[test]
+fn a_run_goes_on_while_a_checker_waits() {
+    fn short(seed: u64, bounds: &Bounds) -> Generated {
+        let text =
+            "title = 't'\nnodes = 3\nduration = '2s'\nconfig.mutant = 'suspicion_never_expires'
+            fault = [{ at = '1s', crash = 'host1' }]";
+        Generated { document: Document::parse(text).expect("TOML"), ..generate(seed, bounds) }
+    }
+    let bounds = Bounds::default();
+    let failures = |it: &Generated| {
+        run_text(&it.document.render(), it.seed, "detection").expect("a valid scenario").failures
+    };
+    assert_eq!(failures(&short(1, &bounds)), []);
+    let outcome = Campaign { seed: 1, limit: Limit::Count(1), keep_going: true, bounds }
+        .run_with(short, &AtomicBool::new(false), &mut |_| ())
+        .expect("a valid scenario");
+    let broken = &outcome.broken[0];
+    assert!(broken.trial.failure("detection").is_some());
+    assert_eq!(failures(&broken.generated), broken.trial.failures);
 }
 
 #[test]

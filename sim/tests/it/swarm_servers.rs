@@ -86,6 +86,19 @@ fn a_server_that_lacks_a_voter_does_not_join_a_stranger_at_its_address() {
     assert_eq!(broken(&blind), ["clusters_apart"]);
 }
 
+#[test]
+fn a_bug_in_gossip_does_not_switch_off_the_checkers_of_servers() {
+    let text = "title = 't'
+        duration = '200s'
+        nodes = 2
+        servers = 2
+        config = { push_pull_interval = '2s', reconnect_interval = '2s', mutant = 'reconnect_never' }
+        fault = [{ at = '5s', for = '45s', partition = 'host1' }]";
+    let trial = run_text(text, 1, "leadership").expect("a valid scenario");
+    let text = &trial.failure("leadership").expect("the hosts stay exempt").text;
+    assert!(text.contains("still exempt") && text.ends_with("as failed"), "{text}");
+}
+
 /// docs/sim/swarm.md, "Known failures". Once it passes, the capsule belongs with the fixed ones.
 #[test]
 fn a_follower_still_lags_on_a_limited_line() {

@@ -83,6 +83,27 @@ fn a_prune_erases_the_record_everywhere() {
 }
 
 #[test]
+fn a_member_that_is_pruned_before_its_death_is_listed_after_a_restart() {
+    let mut wire = cluster(Options { suspicion_mult: 30, ..Options::lan() }, 3);
+    wire.crash(2);
+    force_leave(&mut wire, 0, 2, true);
+    wire.run(seconds(10));
+    wire.start(2, 2);
+    wire.join(2, &[0]);
+    wire.run(seconds(10));
+    assert!(wire.everybody_shows(2, Some(MemberStatus::Alive)));
+}
+
+#[test]
+fn a_member_that_is_pruned_before_its_death_is_erased_after_it() {
+    let mut wire = cluster(Options::lan(), 3);
+    wire.crash(2);
+    force_leave(&mut wire, 0, 2, true);
+    wire.run(seconds(20));
+    assert!(wire.everybody_shows(2, None));
+}
+
+#[test]
 fn who_is_alive_refutes_a_forced_leave() {
     let mut wire = cluster(Options::lan(), 5);
     force_leave(&mut wire, 1, 4, false);

@@ -57,7 +57,8 @@ impl Model {
         use MemberEventKind as Kind;
         use MemberStatus::{Alive, Failed, Leaving, Left};
         match (step, self.record) {
-            (Step::Wait, Some((Leaving | Left, _))) if self.pruned => {
+            (Step::Wait, Some((Leaving, _))) if self.pruned => vec![],
+            (Step::Wait, Some((Left, _))) if self.pruned => {
                 (self.record, self.pruned) = (None, false);
                 vec![Kind::Reap]
             }

@@ -1,6 +1,6 @@
 //! Which live members can find each other, and so must converge.
 //!
-//! docs/sim/checkers.md, "Members that have forgotten each other".
+//! docs/internals/invariants.md, "Members that have forgotten each other".
 
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 //!
 //! A checker observes the kinds of [`Fact`] it names and says at the end whether the invariant held, was broken, or was never
 //! put to the test. It must not trust what it judges: what it needs to know about nodes it keeps from the facts itself, or
-//! takes from [`Phase`], which does the same for all of them. The table of checkers is docs/sim/checkers.md.
+//! takes from [`Phase`], which does the same for all of them. The table of checkers is docs/internals/invariants.md.
 
 #![allow(
     clippy::wildcard_enum_match_arm,

@@ -198,7 +198,15 @@ fn claim(dice: &mut Dice, _shape: &Shape, draft: &mut Draft) -> bool {
     if draft.len() < 4 || !draft.hosts.is_empty() {
         return false;
     }
-    let owner = name(usize::try_from(owner).unwrap_or(0));
+    let owner = usize::try_from(owner).unwrap_or(0);
+    // The winner may stop while the loser waits to give way.
+    let (gone, back) = (at + dice.time(2 * SECOND, 8 * SECOND), at + 19 * SECOND);
+    if dice.percent(40) && draft.is_free(owner, at, back) {
+        draft.take(&[owner], gone, back);
+        draft.fault(gone, [("crash", name(owner).into())]);
+        draft.fault(back, [("restart", name(owner).into())]);
+    }
+    let owner = name(owner);
     draft.hosts.push(table([
         ("name", "copy".into()),
         ("claims", Value::String(owner)),
@@ -299,7 +307,9 @@ fn anomaly(dice: &mut Dice, shape: &Shape, draft: &mut Draft, key: &str) -> bool
     let stay_up = chosen.iter().all(|node| draft.is_free(*node, at, until));
     if let Some((_, fault)) = draft.faults.last_mut() {
         fault.extend((key == "block" && variant == 0).then(|| ("stuck".into(), true.into())));
-        if let Some(Value::Table(cycle)) = fault.get_mut("cycle").filter(|_| variant >= 5 && stay_up) {
+        if let Some(Value::Table(cycle)) =
+            fault.get_mut("cycle").filter(|_| variant >= 5 && stay_up)
+        {
             cycle.insert("each".into(), true.into());
         }
     }

@@ -26,6 +26,8 @@ pub(super) struct Coordinates {
     round_trips: BTreeMap<NodeId, Vec<Nanos>>,
     /// By how much the last round-trip times have exceeded the raw distance.
     excess: Vec<f64>,
+    /// The coordinate of the peer in the last sample.
+    pub(super) last_heard: Option<Coordinate>,
 }
 
 fn apart(one: &Coordinate, other: &Coordinate) -> f64 {
@@ -77,6 +79,7 @@ impl Coordinates {
         if size > GRAVITY || !(0.0..=ERROR_MAX).contains(&other.error) {
             return Err(FORGED);
         }
+        self.last_heard = Some(other);
         let times = self.round_trips.entry(peer).or_default();
         times.push(round_trip);
         times.drain(..times.len().saturating_sub(3));

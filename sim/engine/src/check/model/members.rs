@@ -104,6 +104,8 @@ impl Process {
 
     pub(super) fn report_changes(&mut self, step: &mut Step<'_>) -> Verdict {
         for (id, change) in std::mem::take(&mut self.members.changes) {
+            let is_back = matches!(change, Change::Joined) && self.absent_at(id).is_some();
+            self.streams.returns += usize::from(is_back);
             let row = self.table.row(id);
             let (status, ltime, kind) = match (change, row.status) {
                 (Change::Contested(rival), _) => {

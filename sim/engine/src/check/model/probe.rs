@@ -305,6 +305,12 @@ impl Process {
                     ack.payload.unwrap_or_default(),
                     found,
                 )?;
+                let (peer, kept) = (probe.target.node, step.node.coordinate(probe.target.node));
+                ensure!(
+                    self.coordinates.last_heard.take().is_none_or(|it| kept == Some(it)),
+                    "does not keep the coordinate in the last ack of {}",
+                    step.name(peer)
+                );
             }
             self.probes.change_health(-1, step.config);
             self.probes.free_at = self.probes.free_at.max(step.now);

@@ -26,6 +26,8 @@ use super::{Stop, Verdict};
 const UNHEARD_LEAVES: u64 = 64;
 /// A node may refuse streams when it has so many.
 const CROWD: usize = 127;
+/// After so many returns of absent members, a push/pull may come early.
+const MERGE_RETURNS: usize = 16;
 
 #[derive(Clone, Copy)]
 enum Role {
@@ -50,6 +52,8 @@ struct Stream {
     check: Option<u64>,
     /// The absent member whose answer it follows.
     found: Option<NodeId>,
+    /// It was dialed before the next periodic push/pull was due, and not to fetch a refutation.
+    is_early: bool,
 }
 
 #[derive(Default)]
@@ -59,11 +63,15 @@ pub(super) struct Streams {
     pub(super) active_at: Nanos,
     /// The absent member that has answered in this call.
     found: Option<NodeId>,
+    /// The end of the period that began with the end of the last push/pull.
+    period_end: Nanos,
+    /// How many absent members have returned.
+    pub(super) returns: usize,
 }
 
 impl Stream {
     const fn new(role: Role, reader: StreamReader, deadline: Nanos) -> Self {
-        Self { role, reader, deadline, to: None, check: None, found: None }
+        Self { role, reader, deadline, to: None, check: None, found: None, is_early: false }
     }
 }
 
@@ -86,6 +94,12 @@ impl Streams {
 
 const fn is_dialed(id: StreamId) -> bool {
     id.0.is_multiple_of(2)
+}
+
+/// The time between two push/pulls in a cluster of this size.
+fn period(members: usize, step: &Step<'_>) -> Nanos {
+    let doublings = members.div_ceil(32).next_power_of_two().ilog2();
+    duration_nanos(step.config.push_pull_interval) * u64::from(doublings + 1)
 }
 
 fn serf_state<'a>(state: &PushPull<'a>) -> Option<State<'a>> {
@@ -116,6 +130,10 @@ impl Process {
             to: Some(to),
             check: self.commands.take_seed(to),
             found: self.streams.found.take(),
+            is_early: step.now < self.streams.period_end
+                && self.streams.returns < MERGE_RETURNS
+                && self.table.changed_at < step.now
+                && !self.table.iter().any(|it| it.suspicion.is_some() && it.addr() == to),
             ..Stream::new(
                 Role::Dialed,
                 StreamReader::outbound(),
@@ -225,6 +243,10 @@ impl Process {
                 .map_or(Role::Ping(ping.seq_no), Role::Attempt),
             None => Role::PushPull { is_join: self.check_state(sent.as_ref(), step)? },
         };
+        ensure!(
+            !matches!(role, Role::PushPull { is_join: false }) || !self.streams.open[&id].is_early,
+            "starts a push/pull before its period has passed"
+        );
         self.streams.renew(id, role, step);
         self.streams.active_at = step.now;
         Ok(())
@@ -276,6 +298,9 @@ impl Process {
                     self.settle_in(step)?;
                     self.commands.on_join_answered();
                     self.restart.on_answer();
+                    if !is_join {
+                        self.streams.period_end = step.now + period(self.table.len(), step);
+                    }
                     let absent = found.and_then(|it| self.absent_at(it));
                     ensure!(
                         absent.is_none_or(|to| step.outputs.dials.contains(&to)),
@@ -457,8 +482,7 @@ impl Process {
 
     pub(super) fn stream_duties(&self, duty: &mut Duty, step: &Step<'_>) {
         self.streams.open.values().for_each(|it| duty.add(it.deadline, "reset a stream"));
-        let doublings = self.table.len_max.div_ceil(32).next_power_of_two().ilog2();
-        let period = duration_nanos(step.config.push_pull_interval) * u64::from(doublings + 1);
+        let period = period(self.table.len_max, step);
         let peers = self
             .table
             .count(|it| it.state == Some(MemberState::Alive) && it.profile.node != self.me);
