@@ -74,13 +74,12 @@ impl Agent {
             && status.servers.voters().all(|id| id == status.id || self.links.to(id).is_some())
     }
 
-    /// Decides how this agent looks for its seeds. It has lost the cluster if gossip shows no other live server, or too few
-    /// servers to bootstrap.
+    /// Decides how this agent looks for its seeds. It has lost the cluster if gossip shows no other live server, and a server
+    /// has none until it is a member of one.
     #[doc(hidden)]
     #[must_use]
     pub fn contact(&self, now: Instant) -> Contact {
-        let is_waiting = self.view.status.servers.voters().next().is_none()
-            && self.discovery.servers.len() < self.hello.expect;
+        let is_waiting = self.is_server() && self.view.status.servers.voters().next().is_none();
         let is_own = |(name, _): (&String, _)| *name == self.settings.context.node;
         if self.is_connected(now) {
             Contact::Full

@@ -80,20 +80,22 @@ impl Joiner {
 
     /// Joins `first` until that works, and `all` whenever the cluster is lost. Returns if `joins` gives up.
     async fn keep_joined(&self, first: &[String], all: &[String], mut joins: PoolJoins) {
-        let mut attempt: Option<(GossipPool, &[String], Joined)> = None;
+        // Without a result, it has joined only the seeds of its own cluster.
+        let mut attempt: Option<(GossipPool, &[String], Option<Joined>)> = None;
         loop {
             let pool = self.pool();
             let is_alone = match &pool {
                 Some(pool) if !joins.has_joined() => pool.is_alone().await,
                 _ => false,
             };
-            let is_answered = attempt.as_ref().is_none_or(|(.., joined)| joined.contacted > 0);
+            let is_answered =
+                attempt.as_ref().and_then(|it| it.2.as_ref()).is_none_or(|it| it.contacted > 0);
             let (elapsed, contact) = (self.started.elapsed(), self.contact());
             let step = joins.next(JoinStatus { elapsed, is_alone, contact, is_answered });
             if let Some((pool, seeds, joined)) = attempt.take()
                 && joins.should_warn(elapsed)
             {
-                self.warn(pool, seeds, joined.error);
+                self.warn(pool, seeds, joined);
             }
             let seeds = match step {
                 Step::Join if joins.has_joined() => all,
@@ -101,6 +103,7 @@ impl Joiner {
                 Step::Rejoin => {
                     if let Some(pool) = pool {
                         pool.rejoin(all, false).await;
+                        attempt = Some((pool, all, None));
                     }
                     continue;
                 }
@@ -112,23 +115,42 @@ impl Joiner {
             };
             if let Some(pool) = pool {
                 let joined = pool.try_join(seeds, false).await;
-                attempt = Some((pool, seeds, joined));
+                attempt = Some((pool, seeds, Some(joined)));
             }
         }
     }
 
     /// Logs which seeds have failed and why.
-    fn warn(&self, pool: GossipPool, seeds: &[String], error: Option<AgentError>) {
+    fn warn(&self, pool: GossipPool, seeds: &[String], joined: Option<Joined>) {
         let (name, key) =
             if self.is_wan { ("WAN", "retry_join_wan") } else { ("LAN", "retry_join") };
         let seeds = seeds.to_vec();
         // A silent seed must not delay the next attempt.
         task::spawn(async move {
-            let errors = match error {
-                Some(error) => vec![error],
-                None => hidden_errors(&pool, &seeds).await,
+            let text: String = match joined.map(|it| it.error) {
+                Some(Some(error)) => error.to_string(),
+                Some(None) => hidden_errors(&pool, &seeds)
+                    .await
+                    .iter()
+                    .map(|it| {
+                        format!(
+                            "{it}
+"
+                        )
+                    })
+                    .collect(),
+                None => {
+                    let absent = pool.strangers(&seeds).await.into_iter();
+                    absent
+                        .map(|it| {
+                            format!(
+                                "no member of this cluster answers at {it}
+"
+                            )
+                        })
+                        .collect()
+                }
             };
-            let text: String = errors.iter().map(|error| format!("{error}\n")).collect();
             let causes =
                 text.lines().filter(|line| !line.is_empty() && !line.ends_with("occurred:"));
             let causes: Vec<_> = causes.map(|line| line.trim_start_matches("\t* ")).collect();

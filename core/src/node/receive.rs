@@ -124,8 +124,9 @@ impl Node {
             let payload = payload.unwrap_or_default();
             coordinates.on_ping_complete(node, rtt, payload, &mut self.rng, &mut self.stats);
         }
-        if Serf::keeps_contacts(&self.swim) {
-            let (serf, swim, cx) = self.serf(turn);
+        let (serf, swim, mut cx) = self.serf(turn);
+        serf.remind_leaver(node, swim, &mut cx);
+        if Serf::keeps_contacts(swim) {
             serf.on_contact(node, swim, &cx);
         }
     }

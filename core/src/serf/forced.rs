@@ -10,14 +10,17 @@ use serde::{Deserialize, Serialize};
 use crate::command::{OpError, Reply};
 use crate::idmap::IdMap;
 use crate::ids::OpId;
-use crate::layer::SwimCx;
+use crate::layer::{Send, SwimCx, UserSend};
+use crate::msg::serf::LeaveIntent;
 use crate::pool::NodeId;
 use crate::serf::leave::{Broadcast, done};
 use crate::serf::{Life, Serf};
 use crate::swim::Swim;
 use crate::time::Instant;
 use crate::timers::TimerKind;
-use crate::trace::MemberStatus;
+use crate::trace::{MemberStatus, QueueKind};
+
+use crate::wire::serf::encode_leave_intent;
 
 /// Shortest wait before a leave is told again, whatever the settings say.
 const AGAIN_MIN: Duration = Duration::from_secs(1);
@@ -33,6 +36,11 @@ struct Due {
 /// Members that were forced out while they counted as alive, and those to be erased.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Forced(IdMap<Due>);
+
+/// How long a departure takes to reach all members.
+fn spread(cx: &SwimCx<'_>) -> Duration {
+    cx.config.broadcast_timeout + cx.config.leave_propagate_delay
+}
 
 impl Serf {
     /// Forces a failed member out; whoever is alive after all will refute.
@@ -88,10 +96,32 @@ impl Serf {
             return;
         }
         self.spare(id, cx);
-        let spread = cx.config.broadcast_timeout + cx.config.leave_propagate_delay;
-        let at = cx.now + if prune { spread } else { spread.max(AGAIN_MIN) };
-        self.departed.forced.0.insert(id, Due { at, prune });
-        cx.timers.add(at, TimerKind::Prune(id));
+        let at = cx.now + if prune { spread(cx) } else { spread(cx).max(AGAIN_MIN) };
+        self.look_at(id, Due { at, prune }, cx);
+    }
+
+    fn look_at(&mut self, id: NodeId, due: Due, cx: &mut SwimCx<'_>) {
+        self.departed.forced.0.insert(id, due);
+        cx.timers.add(due.at, TimerKind::Prune(id));
+    }
+
+    /// A member has answered a probe. If it is still leaving after its leave has spread, a new process may have joined at the
+    /// Lamport time of that leave. A push/pull cannot tell it, so it gets the leave itself, and refutes it.
+    pub(crate) fn remind_leaver(&self, id: NodeId, swim: &Swim, cx: &mut SwimCx<'_>) {
+        let Some(record) = swim.record(id).filter(|it| it.status == MemberStatus::Leaving) else {
+            return;
+        };
+        let rules = cx.config.rules();
+        if !rules.refute_unheard_leaves
+            || rules.legacy_rules
+            || self.outgoing.len(QueueKind::Intent) > 0
+        {
+            return;
+        }
+        let (mut message, node) = (Vec::new(), cx.pool.name(id));
+        encode_leave_intent(&LeaveIntent { ltime: record.ltime, node, prune: false }, &mut message);
+        let (to, member) = (cx.pool.profile(record.profile).socket_addr(), Some(record.profile));
+        cx.send(Send::User(Box::new(UserSend { to, member, message: message.into() })));
     }
 
     /// A member came back: it is not looked at any more.
@@ -111,7 +141,7 @@ impl Serf {
             (Some(Due { prune: true, .. }), Some(MemberStatus::Leaving))
                 if rules.refute_unheard_leaves && !rules.legacy_rules =>
             {
-                self.look_later(id, true, cx);
+                self.look_at(id, Due { at: cx.now + spread(cx).max(AGAIN_MIN), prune: true }, cx);
             }
             (Some(Due { prune: true, .. }), Some(MemberStatus::Leaving | MemberStatus::Left)) => {
                 self.erase(id, swim, cx);

@@ -99,6 +99,23 @@ fn a_bug_in_gossip_does_not_switch_off_the_checkers_of_servers() {
     assert!(text.contains("still exempt") && text.ends_with("as failed"), "{text}");
 }
 
+#[test]
+fn new_servers_that_meet_each_other_first_still_join_the_cluster() {
+    let text = "title = 't'
+        duration = '60s'
+        nodes = 5
+        servers = { count = 5, bootstrap_expect = 3 }
+        start = { kind = 'cold', join = ['*'] }
+        fault = [
+          { at = '0s', for = '15s', partition = 'host4..host5' },
+          { at = '1s', reconfigure = 'host4', bootstrap_expect = 0 },
+          { at = '1s', reconfigure = 'host5', bootstrap_expect = 0 },
+        ]";
+    let trial = run_text(text, 1, "leadership").expect("a valid scenario");
+    let last = trial.result.and_then(|it| it.convergence.last().map(|it| it.share));
+    assert_eq!((trial.failures, last), (vec![], Some(1.0)));
+}
+
 /// docs/sim/swarm.md, "Known failures". Once it passes, the capsule belongs with the fixed ones.
 #[test]
 fn a_follower_still_lags_on_a_limited_line() {

@@ -104,6 +104,17 @@ fn a_member_that_is_pruned_before_its_death_is_erased_after_it() {
 }
 
 #[test]
+fn a_prune_that_waits_for_a_death_does_not_spin() {
+    let [broadcast_timeout, leave_propagate_delay] = [1, 0].map(Duration::from_nanos);
+    let mut wire =
+        cluster(Options { broadcast_timeout, leave_propagate_delay, ..Options::lan() }, 3);
+    wire.crash(2);
+    force_leave(&mut wire, 0, 2, true);
+    wire.run(seconds(20));
+    assert!(wire.everybody_shows(2, None));
+}
+
+#[test]
 fn who_is_alive_refutes_a_forced_leave() {
     let mut wire = cluster(Options::lan(), 5);
     force_leave(&mut wire, 1, 4, false);

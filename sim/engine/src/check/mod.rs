@@ -413,6 +413,9 @@ impl Invariants {
 
     #[doc(hidden)]
     pub fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
+        if let ServerFact::Reached { index: 1.. } = fact {
+            self.phase.applied_since.entry(moment.node).or_insert(moment.at);
+        }
         if let Some(servers) = &mut self.servers {
             servers.observe_server(moment, fact);
         }

@@ -71,6 +71,8 @@ pub struct Phase {
     clocks: Map<NodeIndex, Clock>,
     /// All nodes follow the rules by which Uwasa recovers where Serf does not.
     pub has_own_rules: bool,
+    /// The processes that have applied an entry of a Raft log, and since when.
+    pub(super) applied_since: Map<NodeIndex, Nanos>,
     has_strangers: bool,
     has_bandwidth: bool,
     /// A host has learnt of a member of another cluster.
@@ -117,6 +119,7 @@ impl Phase {
                     && it.name_conflict_looks
                     && !it.legacy_rules
             }),
+            applied_since: Map::default(),
             has_strangers: scenario.has_strangers(),
             has_bandwidth: scenario.network.bandwidth > 0,
             is_merged: false,
@@ -311,7 +314,9 @@ impl Phase {
         if self.are_keys_unsettled && self.faithful && !self.has_open_fault() {
             self.are_keys_unsettled = calm_for
                 < 2 * duration_nanos(world.scenario.config.tcp_timeout)
-                || !self.sides().is_some_and(|it| it.have_keys_in_common);
+                || !self.sides().is_some_and(|it| it.have_keys_in_common)
+                // Another cluster keeps the keys of the scenario.
+                || self.has_strangers;
         }
     }
 
@@ -432,6 +437,7 @@ impl Phase {
                 process.up = false;
                 process.end = Some(end);
                 self.claims.retain(|(host, _)| *host != node);
+                self.applied_since.remove(&node);
                 self.joined.retain(|&(one, other)| one != node && other != node);
             }
             _ => {

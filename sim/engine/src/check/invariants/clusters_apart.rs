@@ -10,9 +10,7 @@ use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
-use uwasa_sim_scenario::{
-    Datacenter, JoinPlan, Nanos, NodeIndex, Scenario, Servers, Start, WorkKind,
-};
+use uwasa_sim_scenario::{Datacenter, JoinPlan, Nanos, NodeIndex, Servers, Start, WorkKind};
 
 use crate::check::{Finding, GossipChecker, Kind, Set, Stage};
 use crate::fact::{Arrived, Fact, Moment};
@@ -130,15 +128,16 @@ impl Checker {
         }
     }
 
-    /// Whether a node sees nobody, or a `consul` agent no other server, too few to bootstrap, or on the WAN no other datacenter.
-    /// Replacements at its seeds' addresses then look like another cluster, and must be joined.
-    fn is_lost(&self, node: &Node, scenario: &Scenario) -> bool {
+    /// Whether a node sees nobody, or a `consul` agent no other server or on the WAN no other datacenter, or a server has no cluster.
+    /// New servers at its seeds' addresses then look like another cluster, and must be joined.
+    fn is_lost(&self, node: &Node, at: Nanos, stage: Stage<'_>) -> bool {
+        let scenario = stage.scene.scenario;
         let me = node.id().0;
         let status = |host| node.member_status(NodeId(host));
         let is_other = |host| host != me && status(host) == Some(MemberStatus::Alive);
         if let Some(servers) = &self.servers {
-            let known = (0..servers.count).filter_map(status).count();
-            let is_waiting = me < servers.hosts() && known < servers.bootstrap_expect as usize;
+            let is_waiting = me < servers.hosts()
+                && stage.phase.applied_since.get(&me).is_none_or(|it| at < it + SECOND);
             return is_waiting || !(0..servers.count).any(is_other);
         }
         let region = |host: NodeIndex| scenario.nodes[host as usize].region;
@@ -162,7 +161,7 @@ impl Checker {
         !self.joined.contains(&node)
             || stage.scene.nodes[node as usize]
                 .as_ref()
-                .is_some_and(|it| self.is_lost(it, scenario))
+                .is_some_and(|it| self.is_lost(it, at, stage))
             || scenario.workload.iter().any(|it| it.at <= at && is_ordered(&it.kind))
     }
 }

@@ -20,6 +20,8 @@ use super::{Stop, Verdict};
 /// How long a newcomer holds events after its start, and after an attempt to join.
 const HOLD_AFTER_START: Nanos = SECOND;
 const HOLD_AFTER_JOIN: Nanos = 10 * SECOND;
+/// Events of one Lamport time.
+const SAME_TIME_MAX: usize = 256;
 const HELD_MAX: usize = 512;
 /// A flood is over after so long without an event that waits. Even then one event is sent per `PACE_MIN`.
 const FLOOD_PAUSE: Nanos = 5 * SECOND;
@@ -107,7 +109,10 @@ impl Events {
         let payload = payload.unwrap_or_default();
         let mut same =
             self.seen.range((ltime, Box::default(), Bytes::new())..).take_while(|it| it.0 == ltime);
-        if ltime < oldest.max(self.floor) || same.any(|it| *it.1 == *name && it.2 == payload) {
+        if ltime < oldest.max(self.floor)
+            || same.clone().count() >= SAME_TIME_MAX
+            || same.any(|it| *it.1 == *name && it.2 == payload)
+        {
             return Ok(None);
         }
         let payload = Bytes::copy_from_slice(payload);

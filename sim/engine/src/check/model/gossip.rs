@@ -68,6 +68,10 @@ impl Queues {
             .map(|it| it.0.clone())
     }
 
+    pub(super) fn has_intents(&self) -> bool {
+        self.entries.values().any(|it| it.queue == 1)
+    }
+
     pub(super) fn has_events(&self) -> bool {
         self.entries.values().any(|it| it.queue == 3)
     }

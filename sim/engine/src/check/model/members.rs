@@ -16,7 +16,7 @@ use super::process::{Duty, Process, witness};
 use super::snapshot::SILENT_FOR;
 use super::step::Step;
 use super::table::{Row, TEXT_MAX};
-use super::wire::user_message;
+use super::wire::{Message, user_message};
 use super::{Stop, Verdict};
 
 /// What SWIM reports to Serf.
@@ -230,6 +230,23 @@ impl Process {
         self.announce_leave(step.name(id), false, step).map(drop)
     }
 
+    /// A leaving member that answers a probe gets its leave again, once no intent is queued.
+    pub(super) fn remind_leaver(&self, id: NodeId, step: &mut Step<'_>) -> Verdict {
+        let Some((_, Leaving, ltime)) = self.record(step.name(id), step) else { return Ok(()) };
+        if !has_own_leaves(step) {
+            return Ok(());
+        }
+        let leave = LeaveIntent { ltime, node: step.name(id), prune: false };
+        let is_it = |it: Message<'_>| matches!(it, Message::Leave(it) if it == leave).then_some(());
+        let is_sent = step.take_datagram(self.table.get(id).map(Row::addr), is_it).is_some();
+        ensure!(
+            is_sent || self.queues.has_intents(),
+            "does not remind {} of its leave",
+            leave.node
+        );
+        Ok(())
+    }
+
     /// Forgets the forced leaves that were due and needed nothing more.
     pub(super) fn end_forced_leaves(&mut self, step: &Step<'_>) {
         let is_alive = self.commands.is_alive();
@@ -237,9 +254,9 @@ impl Process {
             let was_leaving = row.status == Some(Leaving) || row.status_at == step.now;
             if let Some(it) = row.forced.as_mut().filter(|it| it.prunes && it.at <= step.now)
                 && was_leaving
-                && awaits_death(step)
+                && has_own_leaves(step)
             {
-                it.at = step.now + forced_wait(step);
+                it.at = step.now + forced_wait(step).max(SECOND);
             }
             let is_over = forced_duty(row, is_alive).is_none();
             row.forced.take_if(|it| is_over && it.at <= step.now);
@@ -258,7 +275,7 @@ impl Process {
     pub(super) fn reap(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict {
         let is_due = |row: &Row| {
             forced_duty(row, false).is_some_and(|at| at <= step.now)
-                && !(row.status == Some(Leaving) && awaits_death(step))
+                && !(row.status == Some(Leaving) && has_own_leaves(step))
                 || kept_until(row, step).is_some_and(|at| at < step.now)
         };
         ensure!(self.table.get(id).is_some_and(is_due), "erases {} too early", step.name(id));
@@ -311,8 +328,8 @@ fn forced_wait(step: &Step<'_>) -> Nanos {
     duration_nanos(step.config.broadcast_timeout + step.config.leave_propagate_delay)
 }
 
-/// Whether a pruned member keeps its record while it is live.
-const fn awaits_death(step: &Step<'_>) -> bool {
+/// Whether a pruned member keeps its record while it is live, and a leaving one is reminded.
+const fn has_own_leaves(step: &Step<'_>) -> bool {
     step.rules.refute_unheard_leaves && !step.rules.legacy_rules
 }
 

@@ -312,6 +312,9 @@ impl Process {
                     step.name(peer)
                 );
             }
+            if probe.widens_at.is_some() {
+                self.remind_leaver(probe.target.node, step)?;
+            }
             self.probes.change_health(-1, step.config);
             self.probes.free_at = self.probes.free_at.max(step.now);
             // The probe of a missed tick starts before the rest of the datagram is read.

@@ -114,8 +114,8 @@ struct Remembered {
 /// The members of the snapshot that the node has not heard of.
 pub(super) struct Restart {
     unknown: Vec<Remembered>,
-    /// The node may still count these names as remembered.
-    names: Vec<String>,
+    /// The node may still count these as remembered.
+    all: Vec<(String, SocketAddr)>,
     /// Nobody has answered, and the retries have not begun.
     is_searching: bool,
 }
@@ -127,12 +127,12 @@ impl Restart {
             Some(Remembered { name: name.clone(), addr, is_tried: false, is_retried: false })
         };
         let unknown = Vec::from_iter(saved.members.iter().filter_map(member));
-        let names = unknown.iter().map(|it| it.name.clone()).collect();
-        Self { unknown, names, is_searching: true }
+        let all = unknown.iter().map(|it| (it.name.clone(), it.addr)).collect();
+        Self { unknown, all, is_searching: true }
     }
 
     pub(super) fn may_remember(&self, name: &str) -> bool {
-        self.names.iter().any(|it| it == name)
+        self.all.iter().any(|it| it.0 == name)
     }
 
     /// The address of a member that is still unknown.
@@ -152,12 +152,11 @@ impl Restart {
 impl Process {
     /// The node has dialed an address, or has a stream to it. Returns whether the snapshot has it.
     pub(super) fn try_remembered(&mut self, to: SocketAddr, now: Nanos) -> bool {
-        let mut is_remembered = false;
         for it in self.restart.unknown.iter_mut().filter(|it| it.addr == to) {
-            (it.is_tried, is_remembered) = (true, true);
+            it.is_tried = true;
             it.is_retried |= now >= self.started_at + RETRY_AFTER;
         }
-        is_remembered
+        self.restart.all.iter().any(|it| it.1 == to)
     }
 
     pub(super) fn check_restart(&mut self, step: &Step<'_>) -> Verdict {
@@ -174,7 +173,7 @@ impl Process {
                 || self.streams.has_dialed(),
             "does not try the next member of its snapshot"
         );
-        let retries = RETRY_EVERY * (self.restart.names.len() as u64 + 1);
+        let retries = RETRY_EVERY * (self.restart.all.len() as u64 + 1);
         let retried_by = self.late_at.max(self.started_at + RETRY_AFTER) + retries;
         for it in &mut unknown {
             // An address at which another member is known needs no attempt.
@@ -192,7 +191,7 @@ impl Process {
 
     pub(super) fn restart_duties(&self, duty: &mut Duty, step: &Step<'_>) {
         if !self.restart.unknown.is_empty() {
-            let retries = RETRY_EVERY * self.restart.names.len() as u64;
+            let retries = RETRY_EVERY * self.restart.all.len() as u64;
             let since = self.late_at.max(self.started_at + SILENT_FOR) + retries;
             // A ping and a join, each with a dial.
             let attempt = 4 * duration_nanos(step.config.tcp_timeout) + SECOND;

@@ -38,9 +38,15 @@ pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
         (states, slow.is_misled(node), leader.and_then(|it| slow.status(it, node)))
     };
     let hosts: Vec<_> = stage.phase.members().map(of_host).collect();
-    let is_unreached = |node: &NodeIndex| !hosts[*node as usize].0[1];
-    let stranded =
-        Survey { is_ideal: true, ..slow }.served(stage.phase.members().filter(is_unreached));
+    let (ideal, mut ideal_quorum) = (Survey { is_ideal: true, ..slow }, None);
+    let is_stranded = |node: &NodeIndex| {
+        let [_, is_reached, can_follow] = hosts[*node as usize].0;
+        !is_reached && {
+            let quorum = ideal_quorum.get_or_insert_with(|| ideal.quorum());
+            ideal.is_served(*node, quorum) || !can_follow && ideal.can_follow(*node, quorum)
+        }
+    };
+    let stranded = Vec::from_iter(stage.phase.members().filter(is_stranded));
     let unseen = stranded.iter().find_map(|it| slow.unseen(*it));
     ((truth.step, truth.is_lossy), truth.unseen) = (slow.pace(&quorum), unseen);
     // A fault that lasts may keep gossip from converging, and so may Serf's rules.
@@ -82,13 +88,6 @@ struct Survey<'a> {
 }
 
 impl Survey<'_> {
-    fn served(&self, hosts: impl Iterator<Item = NodeIndex>) -> Vec<NodeIndex> {
-        let mut quorum = None;
-        hosts
-            .filter(|it| self.is_served(*it, quorum.get_or_insert_with(|| self.quorum())))
-            .collect()
-    }
-
     fn unseen(&self, by: NodeIndex) -> Option<(NodeIndex, NodeIndex, Option<MemberStatus>)> {
         let servers = self.truth.servers().filter(|it| it.1.is_server && self.is_healthy(it.0));
         let mut statuses = servers.map(|(node, _)| (by, node, self.status(by, node)));
