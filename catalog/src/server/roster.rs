@@ -167,9 +167,13 @@ impl Roster {
             let server = unheard().find(|(_, peer)| peer.name == member.name)?;
             Some(listed(server, member.health))
         });
-        // A server counts as failed when its node has returned with another server id.
+        // A server counts as failed when its node has returned with another server id, and leaves with that node.
+        let has_left =
+            |name: &str| self.members.iter().any(|it| it.name == name && it.health == Health::Left);
         let replaced = unheard().filter(|(_, peer)| self.met.contains_key(&peer.name));
-        let replaced = replaced.map(|server| listed(server, Health::Failed));
+        let replaced = replaced.map(|server| {
+            listed(server, if has_left(&server.1.name) { Health::Left } else { Health::Failed })
+        });
         let all: Vec<GossipMember> = living.chain(replaced).collect();
         (all != self.told).then(|| {
             self.told.clone_from(&all);
@@ -205,6 +209,13 @@ mod tests {
         roster.meet(hello(8, "a", None));
         let expected = [(8, Health::Alive), (7, Health::Failed)];
         assert_eq!(told(&mut roster, &only(7, "a")), expected);
+    }
+
+    #[test]
+    fn a_former_id_leaves_with_its_node() {
+        let mut roster = roster(&[("a", Health::Left)]);
+        roster.meet(hello(8, "a", None));
+        assert_eq!(told(&mut roster, &only(7, "a")), [(8, Health::Left), (7, Health::Left)]);
     }
 
     fn only(id: ServerId, name: &str) -> Membership {

@@ -37,6 +37,12 @@ struct Due {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Forced(IdMap<Due>);
 
+/// Whether a prune waits for the member's death, and a leaver is reminded. The rules of earlier releases do neither.
+fn mends_leaves(cx: &SwimCx<'_>) -> bool {
+    let rules = cx.config.rules();
+    rules.refute_unheard_leaves && rules.heal_partitions && !rules.legacy_rules
+}
+
 /// How long a departure takes to reach all members.
 fn spread(cx: &SwimCx<'_>) -> Duration {
     cx.config.broadcast_timeout + cx.config.leave_propagate_delay
@@ -111,11 +117,7 @@ impl Serf {
         let Some(record) = swim.record(id).filter(|it| it.status == MemberStatus::Leaving) else {
             return;
         };
-        let rules = cx.config.rules();
-        if !rules.refute_unheard_leaves
-            || rules.legacy_rules
-            || self.outgoing.len(QueueKind::Intent) > 0
-        {
+        if !mends_leaves(cx) || self.outgoing.len(QueueKind::Intent) > 0 {
             return;
         }
         let (mut message, node) = (Vec::new(), cx.pool.name(id));
@@ -135,12 +137,9 @@ impl Serf {
     pub(crate) fn on_forced_timer(&mut self, id: NodeId, swim: &mut Swim, cx: &mut SwimCx<'_>) {
         let due = self.departed.forced.0.remove(&id);
         let status = swim.record(id).map(|record| record.status);
-        let rules = cx.config.rules();
         match (due, status) {
             // Only a member that SWIM has given up gets a new record when it returns.
-            (Some(Due { prune: true, .. }), Some(MemberStatus::Leaving))
-                if rules.refute_unheard_leaves && !rules.legacy_rules =>
-            {
+            (Some(Due { prune: true, .. }), Some(MemberStatus::Leaving)) if mends_leaves(cx) => {
                 self.look_at(id, Due { at: cx.now + spread(cx).max(AGAIN_MIN), prune: true }, cx);
             }
             (Some(Due { prune: true, .. }), Some(MemberStatus::Leaving | MemberStatus::Left)) => {

@@ -74,6 +74,18 @@ impl<'a> Reader<'a> {
         self.rest
     }
 
+    /// Skips up to `most` nils, and returns how many. Most slots of an event buffer are empty.
+    pub(crate) fn skip_nils(&mut self, most: u32) -> u32 {
+        let mut count = 0;
+        while most - count >= 8 && self.literal(&[0xc0; 8]) {
+            count += 8;
+        }
+        while count < most && self.literal(&[0xc0]) {
+            count += 1;
+        }
+        count
+    }
+
     /// What lies between this position and a `later` one of the same input.
     pub(crate) fn before(&self, later: &Self) -> &'a [u8] {
         let len = self.rest.len().saturating_sub(later.rest.len());

@@ -160,6 +160,14 @@ fn compare_events(log: &Log, run: &PoolRun) -> usize {
             id.1.starts_with(&spread.name) && times[0].0 == spread.sent_at
         });
         let [(_, (live, stops, times))] = Vec::from_iter(same)[..] else { continue };
+        let twins = run
+            .result
+            .events
+            .iter()
+            .filter(|it| (&it.name, it.sent_at) == (&spread.name, spread.sent_at));
+        if twins.count() > 1 {
+            continue;
+        }
         let stop =
             |node| log.stops[*stops..].iter().find(|it| it.1 == node).map_or(Nanos::MAX, |it| it.0);
         let heard = |node: &u32| {

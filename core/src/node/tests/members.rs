@@ -127,8 +127,8 @@ fn who_is_alive_refutes_a_forced_leave() {
 
 #[test]
 fn a_forced_leave_that_got_lost_is_told_again() {
-    let options = Options { push_pull_interval: Duration::ZERO, ..Options::lan() };
-    let mut wire = cluster(options, 2);
+    let [push_pull_interval, probe_interval] = [Duration::ZERO; 2];
+    let mut wire = cluster(Options { push_pull_interval, probe_interval, ..Options::lan() }, 2);
     force_leave(&mut wire, 0, 1, false);
     for _ in 0..2_000 {
         wire.run(Duration::from_nanos(DELAY / 2));
@@ -142,6 +142,18 @@ fn a_forced_leave_that_got_lost_is_told_again() {
     // That is all: nobody is told once more.
     wire.run(seconds(30));
     assert_eq!(wire.node(1).stats().intents_refuted, 1);
+}
+
+#[test]
+fn a_leaving_member_that_answers_a_probe_is_told_of_its_leave() {
+    let mut wire = cluster(Options { push_pull_interval: Duration::ZERO, ..Options::lan() }, 2);
+    force_leave(&mut wire, 0, 1, false);
+    for _ in 0..2_000 {
+        wire.run(Duration::from_nanos(DELAY / 2));
+        wire.in_flight.clear();
+    }
+    wire.run(seconds(4));
+    assert_eq!(wire.status(0, 1), Some(MemberStatus::Alive), "before the leave is repeated");
 }
 
 #[test]

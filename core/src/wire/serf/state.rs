@@ -247,10 +247,11 @@ impl Default for Items<'_> {
 impl<'a> Items<'a> {
     /// The elements of the array that comes next; steps over it.
     fn array(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
-        let left = reader.array()?;
+        let mut left = reader.array()?;
         let items = Self { reader: reader.clone(), left };
-        for _ in 0..left {
+        while let Some(rest) = (left - reader.skip_nils(left)).checked_sub(1) {
             reader.skip()?;
+            left = rest;
         }
         Ok(items)
     }
@@ -306,6 +307,7 @@ impl<'a> Iterator for StateEvents<'a> {
             if let Some(event) = self.events.next_with(1, read_event) {
                 return Some(event.map(|(name, payload)| (self.ltime, name, payload)));
             }
+            self.slots.left -= self.slots.reader.skip_nils(self.slots.left);
             match self.slots.next_with(1, read_slot)? {
                 Ok((ltime, events)) => (self.ltime, self.events) = (ltime, events),
                 Err(error) => return Some(Err(error)),

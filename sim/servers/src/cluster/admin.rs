@@ -72,7 +72,7 @@ impl Cluster {
         let it = &mut self.hosts[host as usize];
         it.overrides = overrides.or(it.overrides);
         if let Some(is_server) = overrides.server.filter(|role| *role != it.is_server) {
-            (it.is_server, it.is_renewed) = (is_server, true);
+            (it.is_server, it.renewals) = (is_server, it.renewals + 1);
             it.members.clear();
             self.facts.emit(host, ServerFact::Configured { is_server });
         }

@@ -121,8 +121,10 @@ impl Application for Cluster {
 
     /// It tells the others that the agent of this host is a new one.
     fn id_tag(&self, host: NodeIndex) -> Option<String> {
-        let it = self.hosts.get(host as usize).filter(|it| it.is_renewed)?;
-        Some(format!("{}{}", it.generation, if it.is_server { "" } else { "c" }))
+        let it = self.hosts.get(host as usize).filter(|it| it.renewals > 0)?;
+        // Agents read the role from the host and not from the tag, so a tag that comes back would hide a change.
+        let again = if it.renewals > 2 { format!(".{}", it.renewals) } else { String::new() };
+        Some(format!("{}{}{again}", it.generation, if it.is_server { "" } else { "c" }))
     }
 
     fn defers_fault(&mut self, fault: u32) -> bool {

@@ -131,8 +131,8 @@ pub(super) struct Host {
     pub(super) is_server: bool,
     /// How often its data directory was deleted; the node id depends on it.
     pub(super) generation: u32,
-    /// Its agent is not the one that the cluster first knew.
-    pub(super) is_renewed: bool,
+    /// How often its agent has got another role or node id.
+    pub(super) renewals: u32,
     /// Its server is new, and has not tried its join list yet.
     pub(super) has_seeds: bool,
     pub(super) overrides: Overrides,
@@ -179,7 +179,7 @@ impl Host {
             process: None,
             is_server,
             generation: 0,
-            is_renewed: false,
+            renewals: 0,
             has_seeds: false,
             overrides: Overrides::default(),
             impairments: Vec::new(),

@@ -229,7 +229,7 @@ impl Cluster {
         else {
             return;
         };
-        (it.is_server, it.is_renewed, it.has_seeds) = (true, true, true);
+        (it.is_server, it.renewals, it.has_seeds) = (true, it.renewals + 1, true);
         if wiped {
             it.disk.wipe_before_start();
             it.generation += 1;

@@ -4,7 +4,7 @@ use toml::Value;
 
 use super::document::{Document, table, texts};
 
-/// Allows a second cluster if the scenario recovers one, or empties enough servers to bootstrap one.
+/// Allows a second cluster if the scenario recovers one, or empties or cuts off enough servers to bootstrap one.
 pub(super) fn declare(document: &mut Document) {
     let Some(servers) = document.0.get("servers") else { return };
     let mut servers =
@@ -21,7 +21,9 @@ pub(super) fn declare(document: &mut Document) {
         document.blocks("fault").filter_map(|it| it.get(key)).map(hosts).sum()
     };
     let (wiped, added) = (count("replace_server"), count("add_server"));
-    if (wiped > 0 && wiped + added >= expect)
+    // New servers that are wholly cut off cannot find the cluster.
+    let is_cut = document.blocks("fault").any(|it| it.contains_key("partition"));
+    if ((wiped > 0 || is_cut && added >= 3) && wiped + added >= expect)
         || document.blocks("work").any(|it| it.contains_key("recover"))
     {
         servers.insert("allow".into(), texts(["data_loss", "split_brain"]));

@@ -23,9 +23,12 @@ const NOT_DRAWN: [(&str, &[&str]); 7] = [
     ("it repeats the runs of earlier releases", &["legacy_joins"]),
     ("a correct cluster fails under it", &["strict"]),
     ("it saves time in large runs by skipping work", &["share_answers"]),
-    ("it is short for `move` at the start, or for a `leave` or `crash`", &["addr", "exit"]),
     (
-        "the order of the datacenters is random, and the first is the primary",
+        "they are other ways to write `move`, `leave` or `crash`, and `[[service]]`",
+        &["addr", "exit", "services"],
+    ),
+    (
+        "all datacenters are drawn alike, so the first may as well be the primary",
         &["primary_datacenter"],
     ),
 ];

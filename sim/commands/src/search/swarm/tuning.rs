@@ -190,5 +190,9 @@ pub(super) fn draw_for_servers(
     if dice.percent(50) {
         labels.insert("config tuned");
         turn(&mut dice, &OF_SERVERS, top);
+        // Three of five are a majority, so only one cluster can form.
+        if top["servers"].get("count") == Some(&whole(5)) && dice.percent(40) {
+            insert(top, "servers.bootstrap_expect", whole(3));
+        }
     }
 }

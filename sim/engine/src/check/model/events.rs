@@ -187,7 +187,9 @@ impl Process {
         step: &Step<'_>,
     ) -> Verdict {
         let (events, config, queues) = (&mut self.events, step.config, &self.queues);
-        while events.sent.pop_front_if(|it| queues.is_queued(it) == Some(false)).is_some() {}
+        while events.sent.front().is_some_and(|it| queues.is_queued(it) == Some(false)) {
+            events.sent.pop_front();
+        }
         let is_done = step.has(&|it| matches!(it, Effect::Done(done, _) if *done == op));
         let is_sent = step.has(&|it| matches!(it, Effect::Done(done, Ok(_)) if *done == op));
         let window = (config.event_buffer as usize).min(queue_depth(config));

@@ -330,7 +330,7 @@ fn forced_wait(step: &Step<'_>) -> Nanos {
 
 /// Whether a pruned member keeps its record while it is live, and a leaving one is reminded.
 const fn has_own_leaves(step: &Step<'_>) -> bool {
-    step.rules.refute_unheard_leaves && !step.rules.legacy_rules
+    step.rules.refute_unheard_leaves && step.rules.heal_partitions && !step.rules.legacy_rules
 }
 
 fn forced_duty(row: &Row, repeats: bool) -> Option<Nanos> {

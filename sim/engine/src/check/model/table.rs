@@ -402,9 +402,15 @@ impl Process {
                 words(state),
                 words(row.state)
             );
-            let [found, expected] = [view.as_ref().map(|it| it.status), row.status]
-                .map(|it| it.map_or("erased", MemberStatus::as_str));
-            ensure!(found == expected, "lists {} as {found} instead of {expected}", name());
+            let status = view.as_ref().map(|it| it.status);
+            let word = |it: Option<MemberStatus>| it.map_or("erased", MemberStatus::as_str);
+            ensure!(
+                status == row.status,
+                "lists {} as {} instead of {}",
+                name(),
+                word(status),
+                word(row.status)
+            );
             let Some(view) = view else { continue };
             ensure!(
                 *view.profile == row.profile,

@@ -114,9 +114,12 @@ impl ClusterChecker for Checker {
                 }
                 agent.step(moment, *clock, step, truth);
             }
-            // These concern only the WAL.
+            // These concern only the files of Raft.
             ServerFact::DiskDamaged(
-                DiskDamage::Zeroed | DiskDamage::Truncated | DiskDamage::Torn,
+                DiskDamage::Zeroed
+                | DiskDamage::Truncated
+                | DiskDamage::Torn
+                | DiskDamage::BitFlipped,
             ) => {}
             ServerFact::DiskDamaged(_) => self.agents.entry(moment.node).or_default().model.wipe(),
             _ => {}
