@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use uwasa_core::event::Event;
+use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, Trace};
 use uwasa_sim::swarm::{Bounds, generate};
 use uwasa_sim_engine::fact::{Fact, Moment, WorldView};
 use uwasa_sim_engine::observer::Observer;
 use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::run::{Options, Simulation};
-use uwasa_sim_scenario::{Nanos, Spec, Start};
+use uwasa_sim_scenario::{Nanos, Spec};
 
 type Pairs = BTreeSet<(u32, u32)>;
 
@@ -113,10 +114,10 @@ impl Observer for Recorder {
             Fact::Started { .. } => {
                 log.state.live.insert(node);
                 log.state.sees.retain(|it| it.0 != node);
-                let is_warm = at == 0 && matches!(world.scenario.start, Start::Warm);
-                log.state
-                    .sees
-                    .extend((0..members).filter(|it| is_warm && *it != node).map(|it| (node, it)));
+                // After a warm start a node knows those that do not arrive later.
+                let own = world.nodes[node as usize].as_ref().expect("it has started");
+                let knows = |it: &u32| *it != node && own.member_state(NodeId(*it)).is_some();
+                log.state.sees.extend((0..members).filter(knows).map(|it| (node, it)));
             }
             Fact::Ended(_) | Fact::LeaveAsked if log.state.live.remove(&node) => {
                 log.stops.push((at, node))

@@ -66,13 +66,8 @@ fn servers_that_lack_a_voter_do_not_join_another_cluster_at_a_seed_address() {
     other.start();
     one.kill(&[0]);
     for server in &one.agents[1..] {
-        logs(
-            server,
-            &[
-                &format!("Not joining {}", spare[0]),
-                &format!("no member of this cluster answers at {}", spare[1]),
-            ],
-        );
+        logs(server, &[&format!("Not joining {}", spare[0])]);
+        logs(server, &[&format!("no member of this cluster answers at {}", spare[1])]);
     }
     assert_eq!(other.agents[0].get("/v1/agent/members").as_array().map(Vec::len), Some(1));
 }
