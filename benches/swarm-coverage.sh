@@ -5,6 +5,10 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 count=${1:-2000} jobs=$(nproc) out=$PWD/target/swarm-coverage
+if ! [[ $count =~ ^[1-9][0-9]*$ ]] || ((count < jobs)); then
+  echo "usage: $0 [SCENARIOS], a number of at least $jobs; got '$count'" >&2
+  exit 2
+fi
 llvm=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
 command -v "llvm-cov-$llvm" > /dev/null || { echo "llvm-cov-$llvm is missing: install llvm-$llvm" >&2; exit 2; }
 

@@ -1,7 +1,7 @@
 //! When an agent tries to join a gossip pool: `retry_join` until it has company, and again whenever it has lost the
 //! cluster, since the names of its seeds may then resolve to new servers.
 //!
-//! New servers cannot be told from another cluster, so an agent without servers joins whoever answers ([`Step::Join`]). One
+//! New servers cannot be told from another cluster, so an agent without servers joins any seed that answers ([`Step::Join`]). One
 //! that still sees a server joins only seeds of its own cluster ([`Step::Rejoin`]).
 
 use core::time::Duration;

@@ -129,25 +129,13 @@ impl Joiner {
         task::spawn(async move {
             let text: String = match joined.map(|it| it.error) {
                 Some(Some(error)) => error.to_string(),
-                Some(None) => hidden_errors(&pool, &seeds)
-                    .await
-                    .iter()
-                    .map(|it| {
-                        format!(
-                            "{it}
-"
-                        )
-                    })
-                    .collect(),
+                Some(None) => {
+                    hidden_errors(&pool, &seeds).await.iter().map(|it| format!("{it}\n")).collect()
+                }
                 None => {
                     let absent = pool.strangers(&seeds).await.into_iter();
                     absent
-                        .map(|it| {
-                            format!(
-                                "no member of this cluster answers at {it}
-"
-                            )
-                        })
+                        .map(|it| format!("no member of this cluster answers at {it}\n"))
                         .collect()
                 }
             };
