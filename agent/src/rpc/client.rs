@@ -31,8 +31,9 @@ const WRITE_TIME_MAX: Duration = Duration::from_secs(10);
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// Commands whose answers wait for other members, as long as the agent's settings allow.
-const PATIENT: [&str; 9] = [
+const PATIENT: [&str; 10] = [
     "test-paths",
+    "event",
     "force-leave",
     "install-key",
     "join",

@@ -62,3 +62,13 @@ async fn what_waits_for_other_members_and_what_streams_may_take_long() {
     let ((), _theirs) = tokio::join!(asking, agent);
     assert!(start.elapsed() >= 2 * hour);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_event_under_back_pressure_does_not_time_out() {
+    let (mut client, mut theirs) = connected().await;
+    let agent = async {
+        sleep(3 * SILENCE_MAX).await;
+        theirs.write_all(b"\x82\xa5Error\xa0\xa3Seq\x02").await.expect("room");
+    };
+    tokio::join!(client.event("deploy", None, false), agent).0.expect("it is sent");
+}

@@ -154,8 +154,10 @@ fn a_flood_stays_within_the_lamport_window_of_serf() {
     let peer = world.agent(Peer, "peer").recording().joining(&sender).start();
     sender.sees("peer", "alive");
     let words = ["event", "-coalesce=false", "flood"];
-    let mut commands: Vec<_> = (0..EVENTS).map(|_| sender.start_command(Ours, &words)).collect();
-    assert!(commands.iter_mut().all(|command| command.wait().code() == Some(0)));
+    let commands: Vec<_> = (0..EVENTS).map(|_| sender.start_command(Ours, &words)).collect();
+    for command in commands {
+        assert_eq!(command.wait().code(), Some(0), "{}", command.stdout());
+    }
     peer.hears("flood", EVENTS);
     assert_eq!(event_clock(&peer), event_clock(&sender));
     assert_no_complaint(&peer);
