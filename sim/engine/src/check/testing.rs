@@ -40,6 +40,18 @@ impl Stand {
         Self::of(name, start(scenario, &Options::unchecked()), scenario)
     }
 
+    /// Two nodes that have booted, and whose seed is the first.
+    pub(super) fn unjoined(name: &str, retry: &str) -> Self {
+        let text = format!(
+            "title = 't'\nnodes = 2\nduration = '1h'
+            start = {{ kind = 'cold', join = ['host1'], join_after = '9s', retry = '{retry}' }}"
+        );
+        let scenario = Box::leak(Box::new(Spec::of(&text))).root();
+        let mut world = start(scenario, &Options::unchecked());
+        world.run_until(5_000_000_000);
+        Self::of(name, world, scenario)
+    }
+
     fn of(name: &str, world: World<'static>, scenario: &'static Datacenter) -> Self {
         let invariants = Some(Invariants::only(scenario, None, &|it| it == name));
         let mut stand = Self { world, scenario, invariants, verdict: None, at: 0 };

@@ -14,6 +14,8 @@
 //! come at any time, so each member has its own deadline, from the last change of a view of it. After a
 //! partition, the attempts to reconnect that the sides owe must bring some member back. A run that ends split does not pass.
 
+mod stranded;
+
 use uwasa_core::pool::{NodeId, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
@@ -48,6 +50,7 @@ pub(super) struct Checker {
     attempts: (f64, Nanos, Nanos),
     /// The share of the members that cannot find their side, since when, and the time before that.
     strays: (f64, Nanos, Finding),
+    stranded: stranded::Stranded,
 }
 
 impl Checker {
@@ -233,6 +236,7 @@ impl GossipChecker for Checker {
         finding: &mut Finding,
     ) {
         let (Moment { at, node }, phase) = (moment, stage.phase);
+        self.stranded.observe(moment, fact, stage, finding);
         match *fact {
             Fact::Trace(&(Trace::Edge { subject, .. } | Trace::Record { subject, .. })) => {
                 self.change(subject, at, stage);
@@ -270,7 +274,9 @@ impl GossipChecker for Checker {
     }
 
     fn is_waiting(&self, stage: Stage<'_>) -> bool {
-        stage.phase.groups.is_none() || views::first_difference(stage, &|_, _| true).is_some()
+        self.stranded.is_waiting
+            || stage.phase.groups.is_none()
+            || views::first_difference(stage, &|_, _| true).is_some()
     }
 
     fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
