@@ -126,6 +126,8 @@ pub(crate) struct RaftNode {
     lost: Option<LogId>,
     /// The highest commit index that a leader has announced. This server's log may end before it.
     leader_commit: u64,
+    /// The followers whose probe was repeated in the last heartbeat interval, and when.
+    reprobed: Vec<(ServerId, Instant)>,
     mutant: Planted,
 }
 
@@ -171,6 +173,7 @@ impl RaftNode {
             has_transferred: 0,
             lost,
             leader_commit: 0,
+            reprobed: Vec::new(),
             mutant,
         };
         if raft.is_sole_voter() {

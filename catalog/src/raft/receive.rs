@@ -48,10 +48,33 @@ impl RaftNode {
             }
             _ => {}
         }
+        let progress = self.raw.raft.prs().get(from);
+        let repeats_probe = message.get_msg_type() == MessageType::MsgHeartbeatResponse
+            && progress.is_some_and(|it| it.state == ProgressState::Probe && it.paused);
+        let queued = self.raw.raft.msgs.len();
         // The errors need no handling: the peer is unknown, or a proposal was dropped.
         let _ = self.raw.step(message);
+        if repeats_probe {
+            self.limit_probe(queued, now);
+        }
         self.reset_timeout();
         Ok(())
+    }
+
+    /// The crate repeats a probe, with up to a megabyte of entries, for each heartbeat response. On a slow link the heartbeats
+    /// pile up behind the first probe, and their responses overtake its fsync. So a repetition has one entry, and a burst gets one.
+    fn limit_probe(&mut self, position: usize, now: Instant) {
+        let (messages, interval) =
+            (&mut self.raw.raft.msgs, self.ticker.time(ticker::HEARTBEAT as u64));
+        let probe = messages.get_mut(position).filter(|it| !it.entries.is_empty());
+        let Some(probe) = probe else { return };
+        self.reprobed.retain(|(_, at)| now.nanos_since(*at) < interval);
+        if self.reprobed.iter().any(|(to, _)| *to == probe.to) {
+            messages.remove(position);
+        } else {
+            self.reprobed.push((probe.to, now));
+            probe.entries.truncate(1);
+        }
     }
 
     /// The crate never lowers a follower's match index, so it would not resend what the follower has lost. After a

@@ -76,3 +76,29 @@ fn a_membership_change_that_waits_for_the_disk_is_not_applied_over_a_snapshot() 
     assert_eq!(node.step_snapshot(2, 2, LogId { index: 9, term: 2 }, &voters(4), START), Ok(true));
     assert_eq!(node.stored(commit).committed, []);
 }
+
+#[test]
+fn a_learner_forgets_a_silent_leader() {
+    let (past, rng) = (RecoveredState::new(None), Rng::from_seed([1; 32]));
+    let (mut node, ..) =
+        RaftNode::open((1, Peer::default()), past, Duration::from_secs(1), rng, START).unwrap();
+    node.step(2, message(MsgHeartbeat, 2, |_| ()), START).unwrap();
+    let token = node.ready().unwrap().save.unwrap().token.unwrap();
+    node.stored(token);
+    assert_eq!(node.leader(), Some(2));
+    node.timeout(node.deadline().unwrap());
+    assert_eq!((node.leader(), node.deadline()), (None, None));
+}
+
+#[test]
+fn a_burst_of_heartbeat_responses_repeats_one_entry_of_a_probe() {
+    let mut node = follower();
+    node.raw.raft.become_candidate();
+    node.raw.raft.become_leader();
+    (0..9).for_each(|_| node.raw.propose(Vec::new(), vec![1]).unwrap());
+    node.raw.raft.msgs.clear();
+    for _ in 0..40 {
+        node.step(2, message(MessageType::MsgHeartbeatResponse, 2, |_| ()), START).unwrap();
+    }
+    assert!(node.raw.raft.msgs.iter().map(|it| it.entries.len()).eq([1]));
+}

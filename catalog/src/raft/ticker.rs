@@ -88,6 +88,10 @@ impl Ticker {
             if has_acted && !led {
                 self.timed_out = self.asked;
             }
+            // The crate forgets a silent leader only by starting an election, which a learner never does.
+            if !led && !raw.raft.promotable() && raw.raft.pass_election_timeout() {
+                raw.raft.leader_id = 0;
+            }
             self.set(raw, has_acted && !led);
         }
         if is_syncing && raw.raft.state == StateRole::Candidate {
@@ -128,7 +132,7 @@ impl Ticker {
         let raft = &raw.raft;
         let left = match raft.state {
             StateRole::Leader => HEARTBEAT - raft.heartbeat_elapsed().min(HEARTBEAT - 1),
-            _ if !raft.promotable() => return None,
+            _ if !raft.promotable() && raft.leader_id == 0 => return None,
             _ => self.pre_vote_retry_in(raw).unwrap_or_else(|| {
                 self.election_timeout.saturating_sub(raft.election_elapsed).max(1)
             }),
