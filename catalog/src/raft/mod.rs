@@ -57,8 +57,11 @@ pub(crate) enum Content {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Refused(pub &'static str);
 
-/// Largest append message, unless a single entry is larger.
-const MESSAGE_BYTES: u64 = 1 << 20;
+/// Largest append message, unless a single entry is larger. Heartbeats wait behind it, so on a slow link it must still arrive
+/// within an election timeout.
+const MESSAGE_BYTES: u64 = 64 << 10;
+/// Most bytes of entries that are applied in one step.
+const APPLIED_BYTES: u64 = 16 << 20;
 /// Most append messages in flight to one follower.
 const MESSAGES_MAX: usize = 64;
 /// Most bytes of uncommitted entries. Further proposals are refused.
@@ -152,7 +155,7 @@ impl RaftNode {
             check_quorum: true,
             pre_vote: true,
             max_uncommitted_size: PROPOSED_BYTES,
-            max_committed_size_per_ready: 16 * MESSAGE_BYTES,
+            max_committed_size_per_ready: APPLIED_BYTES,
             ..Config::default()
         };
         let stored = (log.hard.term, log.hard.vote);

@@ -61,7 +61,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// The crate repeats a probe, with up to a megabyte of entries, for each heartbeat response. On a slow link the heartbeats
+    /// The crate repeats a probe, with all its entries, for each heartbeat response. On a slow link the heartbeats
     /// pile up behind the first probe, and their responses overtake its fsync. So a repetition has one entry, and a burst gets one.
     fn limit_probe(&mut self, position: usize, now: Instant) {
         let (messages, interval) =

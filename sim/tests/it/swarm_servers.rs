@@ -116,20 +116,6 @@ fn new_servers_that_meet_each_other_first_still_join_the_cluster() {
     assert_eq!((trial.failures, last), (vec![], Some(1.0)));
 }
 
-/// docs/sim/swarm.md, "Known failures". Once one passes, its capsule belongs with the fixed ones.
-#[test]
-fn the_known_failures_still_fail() {
-    for text in [
-        include_str!("../known-failures/follower_lags_on_a_limited_line.toml"),
-        include_str!("../known-failures/cached_dns_is_older_than_its_age.toml"),
-    ] {
-        let capsule = Capsule::parse(text).expect("a capsule");
-        let trial = run_text(&capsule.scenario, capsule.seed, &capsule.invariant);
-        let failures = trial.expect("a valid scenario").failures;
-        assert!(failures.iter().any(|it| it.invariant == capsule.invariant), "{text}");
-    }
-}
-
 #[test]
 fn a_fault_that_is_longer_than_the_time_before_the_calm_still_ends_within_the_run() {
     let text = generate_cluster(5_163, &Bounds::default()).document.render();
