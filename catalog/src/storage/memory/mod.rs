@@ -29,6 +29,7 @@ struct Disk {
     earlier_names: Vec<Names>,
     inodes: BTreeMap<u64, Inode>,
     next_inode: u64,
+    directory_id: u64,
     capacity: Option<u64>,
     process: Process,
 }
@@ -161,6 +162,12 @@ impl MemoryFiles {
         numbered.find(is_unsynced).map(|(name, _)| name.clone())
     }
 
+    /// Makes these files a copy of themselves, as after a move to another volume.
+    #[doc(hidden)]
+    pub fn mark_copied(&self) {
+        self.disk().directory_id += 1;
+    }
+
     /// Removes all files, as when the disk is replaced.
     pub fn wipe(&self) {
         let mut disk = self.disk();
@@ -191,6 +198,10 @@ impl Files for MemoryFiles {
     fn path(&self, name: &str) -> PathBuf {
         // Errors with this path travel between simulated agents, so it has the same separator on every system.
         format!("data/{name}").trim_end_matches('/').into()
+    }
+
+    fn directory_id(&self, _: &str) -> u64 {
+        self.disk().directory_id
     }
 
     fn exists(&self, name: &str) -> bool {

@@ -298,6 +298,15 @@ pub enum ServerFact {
     /// This server has applied a restore, or installed a snapshot with one. It need not be the first.
     #[doc(hidden)]
     RestoreArrived,
+    /// This host gets the data directory of another, which keeps none.
+    #[doc(hidden)]
+    DiskMoved { from: NodeIndex },
+    /// This server keeps its log under a new Raft id, which has no vote yet.
+    #[doc(hidden)]
+    NewRaftId,
+    /// This server starts after a rollback of all servers. Until [`Self::Began`], its state may be of the abandoned history.
+    #[doc(hidden)]
+    Rewound,
     /// The state store has refused a step of a restore as superseded.
     #[doc(hidden)]
     RestoreRefused,

@@ -11,7 +11,7 @@ use crate::select::Names;
 use crate::{Fault, Nanos, NodeIndex, format_duration};
 
 /// The `[[fault]]` keys that become actions.
-pub(crate) const FAULTS: [&str; 17] = [
+pub(crate) const FAULTS: [&str; 19] = [
     "hang_disk",
     "fill_disk",
     "zero_disk",
@@ -24,6 +24,8 @@ pub(crate) const FAULTS: [&str; 17] = [
     "delay_raft",
     "firewall",
     "clone_disk",
+    "copy_disk",
+    "move_disk",
     "roll_back_disk",
     "corrupt_snapshot",
     "reconfigure",
@@ -136,7 +138,11 @@ fn action(
         };
         let hosts = hosts(&field, around.names, problems)?;
         let is_one = hosts.len() == 1 && hosts != [Role::Followers.placeholder()];
-        if matches!(kind, ActionKind::CloneDisk(_) | ActionKind::TransferLeader) && !is_one {
+        if matches!(
+            kind,
+            ActionKind::CloneDisk(_) | ActionKind::MoveDisk(_) | ActionKind::TransferLeader
+        ) && !is_one
+        {
             field.refuse("takes one server: name a host, or a role such as \"follower\"", problems);
         }
         if matches!(kind, ActionKind::Reconfigure(it) if it.server == Some(true))

@@ -86,6 +86,8 @@ pub(super) fn read(
         "corrupt_snapshot" => ActionKind::CorruptSnapshot,
         "firewall" => ActionKind::Firewall,
         "clone_disk" => ActionKind::CloneDisk(spare(table, around, problems)?),
+        "copy_disk" => ActionKind::CopyDisk,
+        "move_disk" => ActionKind::MoveDisk(spare(table, around, problems)?),
         "roll_back_disk" => {
             if table.field("for").or(table.field("until")).is_none() {
                 field.refuse("needs the age of the copy that returns: add for = \"5s\"", problems);

@@ -255,6 +255,12 @@ pub enum ActionKind {
     /// `register`, `deregister`, `reload`, `maintenance` or `drift_catalog`.
     #[doc(hidden)]
     Edit(Edit),
+    /// `copy_disk`: the server next starts on a copy of its data directory.
+    #[doc(hidden)]
+    CopyDisk,
+    /// `move_disk`: this spare host starts as a server, on the data directory of a stopped one.
+    #[doc(hidden)]
+    MoveDisk(NodeIndex),
 }
 
 impl ActionKind {

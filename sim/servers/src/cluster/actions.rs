@@ -136,6 +136,11 @@ impl Cluster {
                 self.impair(host, index, begins)
             }
             ActionKind::CloneDisk(clone) => self.clone_disk(host, clone),
+            ActionKind::CopyDisk => {
+                it.disk.files.mark_copied();
+                it.disk.has_moved = true;
+            }
+            ActionKind::MoveDisk(to) => self.move_disk(host, to),
             ActionKind::RollBackDisk => self.roll_back_disk(host, index, begins),
             ActionKind::Reconfigure(overrides) => self.reconfigure(host, overrides),
             ActionKind::TransferLeader => self.transfer_leader(host),

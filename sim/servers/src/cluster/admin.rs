@@ -6,7 +6,7 @@ use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
 use uwasa_catalog::storage::{Files as _, MemoryFiles, RECOVER, StorageError, last_entry};
 use uwasa_sim_engine::fact::{DiskDamage, ServerFact};
 use uwasa_sim_engine::world::application::Effect;
-use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex, Overrides, Trigger};
+use uwasa_sim_scenario::{ActionKind, Damage, Nanos, NodeIndex, Overrides, Trigger};
 
 use super::Cluster;
 use super::host::{Caller, Task};
@@ -28,11 +28,19 @@ impl Cluster {
         let it = &self.hosts[host as usize];
         let needs_data = matches!(
             kind,
-            ActionKind::Recover | ActionKind::RollBackDisk | ActionKind::CloneDisk(_)
+            ActionKind::Recover
+                | ActionKind::RollBackDisk
+                | ActionKind::CloneDisk(_)
+                | ActionKind::CopyDisk
+                | ActionKind::MoveDisk(_)
         );
         let is_empty = || matches!(last_entry(&it.disk.files), Err(StorageError::Empty(_)));
         if kind == ActionKind::CloneDisk(host) {
             Some("is the target too")
+        } else if matches!(kind, ActionKind::MoveDisk(_)) && it.process.is_some() {
+            Some("still runs")
+        } else if matches!(kind, ActionKind::MoveDisk(to) if self.hosts[to as usize].is_server) {
+            Some("would replace the disk of a server")
         } else if needs_data && (!it.is_server || is_empty()) {
             Some("has no data of a server")
         } else if kind != ActionKind::TransferLeader {
@@ -52,6 +60,18 @@ impl Cluster {
         self.effects.push(Effect::Restart(clone));
     }
 
+    pub(super) fn move_disk(&mut self, from: NodeIndex, to: NodeIndex) {
+        let old = &mut self.hosts[from as usize];
+        let (files, node) = (std::mem::take(&mut old.disk.files), old.node(from));
+        self.make_new_server(to, false);
+        let new = &mut self.hosts[to as usize];
+        (new.disk.files, new.disk.has_moved, new.moved_node) = (files, true, Some(node));
+        self.ledger.move_servers(from, to);
+        self.facts.emit(to, ServerFact::Configured { is_server: true });
+        self.facts.emit(to, ServerFact::DiskMoved { from });
+        self.effects.push(Effect::Restart(to));
+    }
+
     pub(super) fn roll_back_disk(&mut self, host: NodeIndex, action: u32, begins: bool) {
         let it = &mut self.hosts[host as usize];
         if begins {
@@ -59,12 +79,21 @@ impl Cluster {
         } else if let Some(image) = self.images.remove(&(action, host)).filter(|_| it.is_server) {
             it.disk.new_files = image;
             self.damage_disk(host, DiskDamage::RolledBack);
+            let mut servers = self.hosts.iter().filter(|it| it.is_server);
+            if servers.all(|it| it.process.is_none() && it.disk.awaits_rollback())
+                && self.plan.allowed.contains(&Damage::DataLoss)
+            {
+                self.ledger.rewind();
+                self.hosts.iter_mut().for_each(|it| it.disk.is_rewound = it.is_server);
+            }
         }
     }
 
     /// The manual's recovery from a lost quorum. It also starts a server that is down.
     pub(super) fn recover(&mut self, host: NodeIndex) {
-        self.hosts[host as usize].disk.new_files.push((RECOVER.into(), Vec::new()));
+        let disk = &mut self.hosts[host as usize].disk;
+        disk.new_files.push((RECOVER.into(), Vec::new()));
+        (disk.has_moved, disk.is_rewound) = (false, false);
         self.effects.push(Effect::Restart(host));
     }
 

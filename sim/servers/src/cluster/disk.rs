@@ -42,6 +42,10 @@ pub(super) struct Disk {
     damage: Vec<DiskDamage>,
     /// It has lost something that was written since a server last began.
     has_lost: bool,
+    /// It was moved and left no original, so a cluster that begins on it continues the history.
+    pub(super) has_moved: bool,
+    /// It was rolled back with all others, and its server has not applied a new entry since.
+    pub(super) is_rewound: bool,
 }
 
 /// Snapshots after `entries`. The real thresholds are so high that no simulated run would reach them.
@@ -87,7 +91,12 @@ impl Disk {
         self.tears.extend(is_armed.then_some((action, replacing)));
     }
 
+    pub(super) fn awaits_rollback(&self) -> bool {
+        self.damage.contains(&DiskDamage::RolledBack)
+    }
+
     pub(super) fn wipe_before_start(&mut self) {
+        (self.has_moved, self.is_rewound) = (false, false);
         self.damage.push(DiskDamage::Wiped);
         self.new_files.clear();
     }

@@ -131,6 +131,8 @@ pub(super) struct Host {
     pub(super) is_server: bool,
     /// How often its data directory was deleted; the node id depends on it.
     pub(super) generation: u32,
+    /// The host and generation whose data directory it has got, and with that the node id.
+    pub(super) moved_node: Option<(NodeIndex, u32)>,
     /// How often its agent has got another role or node id.
     pub(super) renewals: u32,
     /// Its server is new, and has not tried its join list yet.
@@ -156,6 +158,11 @@ pub(super) struct Host {
 }
 
 impl Host {
+    /// What the node id of this host is made of.
+    pub(super) fn node(&self, host: NodeIndex) -> (NodeIndex, u32) {
+        self.moved_node.unwrap_or((host, self.generation))
+    }
+
     pub(super) fn new(name: &str, is_server: bool, plan: &Servers, rng: Rng) -> Self {
         const BODY_BYTES: usize = 512 * 1_024;
         let context = RequestContext {
@@ -179,6 +186,7 @@ impl Host {
             process: None,
             is_server,
             generation: 0,
+            moved_node: None,
             renewals: 0,
             has_seeds: false,
             overrides: Overrides::default(),

@@ -43,6 +43,10 @@ pub(super) struct Ledger {
     servers: BTreeMap<ServerId, NodeIndex>,
     /// The clusters in order of their bootstrap. The ledger follows the last.
     clusters: Vec<ClusterId>,
+    /// The entry of `clusters` for each cluster id. A sole voter that moves changes the id, and a rollback the history.
+    histories: BTreeMap<ClusterId, ClusterId>,
+    /// The servers whose host is not that of their name.
+    moved: BTreeSet<ServerId>,
     /// The last entry that any of its servers has applied.
     index: u64,
     /// The hash of each entry and the value that it writes, by index; it spares other servers the decoding.
@@ -174,6 +178,28 @@ impl Ledger {
         self.values.remove(&value).unwrap_or(0)
     }
 
+    /// The history that the servers of a cluster write. `continues`: if the id is new, it is the current one.
+    pub(super) fn history_of(&mut self, cluster: ClusterId, continues: bool) -> ClusterId {
+        let current = self.clusters.last().copied().filter(|_| continues);
+        *self.histories.entry(cluster).or_insert(current.unwrap_or(cluster))
+    }
+
+    /// All servers were rolled back, so they begin another history.
+    pub(super) fn rewind(&mut self) {
+        self.histories.values_mut().for_each(|it| *it = it.wrapping_add(1));
+    }
+
+    pub(super) fn move_servers(&mut self, from: NodeIndex, to: NodeIndex) {
+        for (id, host) in self.servers.iter_mut().filter(|it| *it.1 == from) {
+            self.moved.insert(*id);
+            *host = to;
+        }
+    }
+
+    pub(super) fn has_met(&self, server: ServerId) -> bool {
+        self.servers.contains_key(&server)
+    }
+
     /// A server with this id begins in a cluster. Returns whether that is new.
     pub(super) fn meet(&mut self, host: NodeIndex, server: ServerId, cluster: ClusterId) -> bool {
         self.servers.insert(server, host);
@@ -296,8 +322,15 @@ impl Ledger {
             self.has_new_voters = true;
             let hosts = |votes: bool| {
                 let peers = self.membership.all().filter(|(_, peer)| peer.votes == votes);
-                let mut hosts: Vec<_> =
-                    peers.filter_map(|(_, it)| self.host_named(&it.name)).collect();
+                let mut hosts: Vec<_> = peers
+                    .filter_map(|(id, it)| {
+                        if self.moved.contains(&id) {
+                            self.host_of(id)
+                        } else {
+                            self.host_named(&it.name)
+                        }
+                    })
+                    .collect();
                 hosts.order();
                 hosts
             };
@@ -307,7 +340,8 @@ impl Ledger {
             );
         }
         let reported = facts.list.len();
-        let touched = self.touched.replace(BTreeSet::new());
+        // A registration under a new name also removes the former one.
+        let touched = self.touched.replace(BTreeSet::new()).filter(|_| self.moved.is_empty());
         for host in touched.unwrap_or_else(|| (0..).take(self.listings.len()).collect_tree()) {
             self.apply_host(server, host, store, plan, facts);
         }

@@ -22,7 +22,7 @@ use uwasa_sim_scenario::NodeIndex;
 use super::host::{Process, Task};
 use super::{Cluster, Context, SEED_STREAMS};
 
-fn node_id(host: NodeIndex, generation: u32) -> String {
+fn node_id((host, generation): (NodeIndex, u32)) -> String {
     let bits = (u128::from(host) + 1) << 96 | u128::from(generation);
     Builder::from_random_bytes(bits.to_be_bytes()).into_uuid().to_string()
 }
@@ -130,7 +130,7 @@ impl Cluster {
 
     fn settings(&self, host: NodeIndex, context: &Context<'_>) -> agent::Settings {
         let (it, plan) = (&self.hosts[host as usize], &self.plan);
-        let (id, addr) = (node_id(host, it.generation), context.fabric.topology.advertise(host));
+        let (id, addr) = (node_id(it.node(host)), context.fabric.topology.advertise(host));
         let mut settings = agent::Settings::new(it.context.clone(), id.clone(), addr.ip());
         // A host has one port in the simulated network.
         settings.server_port = addr.port();
@@ -190,7 +190,7 @@ impl Cluster {
         if let Some((.., member)) = it.members.iter().find(|it| (it.0, it.1) == (status, addr)) {
             return Arc::clone(member);
         }
-        let (id, port) = (node_id(subject, it.generation), it.is_server.then_some(addr.port()));
+        let (id, port) = (node_id(it.node(subject)), it.is_server.then_some(addr.port()));
         let member = Member::new(&it.context.node, addr.ip(), status, &id, port);
         let member = Arc::new(match it.wan_addr.filter(|_| it.is_server) {
             Some(addr) => member.with_wan_addr(addr),
@@ -232,7 +232,7 @@ impl Cluster {
         (it.is_server, it.renewals, it.has_seeds) = (true, it.renewals + 1, true);
         if wiped {
             it.disk.wipe_before_start();
-            it.generation += 1;
+            (it.generation, it.moved_node) = (it.generation + 1, None);
         }
         it.members.clear();
     }

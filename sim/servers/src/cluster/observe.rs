@@ -23,6 +23,8 @@ pub(super) struct Reported {
     written: LogId,
     reached: u64,
     restored_at: Option<u64>,
+    /// The index at which it has started after a rollback of all servers.
+    rewound_at: Option<u64>,
 }
 
 impl Reported {
@@ -61,7 +63,7 @@ impl Cluster {
             self.facts.emit(host, ServerFact::AssertionFailed(assertion));
         }
         let before = self.facts.list.len();
-        let is_first = self.observe_replica(host);
+        let is_first = self.observe_origin(host) && self.observe_replica(host);
         for position in before..self.facts.list.len() {
             let fact = &self.facts.list[position].1;
             if let ServerFact::Leads { term } = *fact {
@@ -88,6 +90,37 @@ impl Cluster {
         }
     }
 
+    /// Reports what a moved or rolled-back server starts from. Returns whether its state must be part of its history by now.
+    fn observe_origin(&mut self, host: NodeIndex) -> bool {
+        let it = &mut self.hosts[host as usize];
+        let process = it.process.as_mut().filter(|it| it.reported.cluster.is_none());
+        let Some(process) = process else { return true };
+        let (hello, replica) =
+            (process.agent.hello(), process.agent.server().and_then(|it| it.replica()));
+        let Some((replica, cluster)) = replica.zip(hello.cluster) else { return true };
+        let votes = replica.servers().voters().any(|id| id == hello.id);
+        if it.disk.has_moved && !votes && !self.ledger.has_met(hello.id) {
+            self.facts.emit(host, ServerFact::NewRaftId);
+        }
+        if !it.disk.is_rewound {
+            return true;
+        }
+        let (applied, LogId { index, term }) = (replica.store().index(), replica.last());
+        let began = *process.reported.rewound_at.get_or_insert_with(|| {
+            let history = self.ledger.history_of(cluster, false);
+            self.ledger.meet(host, hello.id, history);
+            self.facts.emit(host, ServerFact::InCluster(history));
+            self.facts.emit(host, ServerFact::Rewound);
+            self.facts.emit(host, ServerFact::Synced { index, term });
+            applied
+        });
+        let follows = applied != began
+            && replica.leader().is_some()
+            && replica.entry(applied).is_none_or(|(its, _)| its == term);
+        it.disk.is_rewound = !follows && !replica.is_leader();
+        !it.disk.is_rewound
+    }
+
     fn observe_replica(&mut self, host: NodeIndex) -> bool {
         let it = &mut self.hosts[host as usize];
         let Some(process) = &mut it.process else { return false };
@@ -99,7 +132,8 @@ impl Cluster {
             return false;
         };
         let (store, index) = (replica.store(), replica.store().index());
-        let mut applied = reported.reached;
+        let (cluster, mut applied) =
+            (self.ledger.history_of(cluster, it.disk.has_moved), reported.reached);
         if reported.cluster.replace(cluster) != Some(cluster) {
             // A recovery adds one entry to the log, and replaces it by a snapshot. A bootstrap begins at index 1.
             let snapshot = agent.view().last_snapshot.index;
@@ -167,7 +201,7 @@ impl Cluster {
     pub(super) fn observe_end(&mut self) {
         let replicas = (0..).zip(&self.hosts).filter_map(|(host, it)| {
             let agent = it.server()?;
-            Some((host, agent.hello().cluster?, agent.server()?.replica()?))
+            Some((host, it.process.as_ref()?.reported.cluster?, agent.server()?.replica()?))
         });
         let replicas: Vec<(NodeIndex, ClusterId, &Replica)> = replicas.collect();
         for (host, _, replica) in &replicas {

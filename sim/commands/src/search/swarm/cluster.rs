@@ -4,6 +4,7 @@ mod corners;
 mod faults;
 mod hazards;
 mod incidents;
+mod operations;
 
 use std::collections::BTreeSet;
 
@@ -24,6 +25,7 @@ const START: u64 = 5_004;
 const TIMES: u64 = 5_005;
 const INCIDENT: u64 = 9_002;
 const CORNER: u64 = 9_015;
+const OPERATIONS: u64 = 9_016;
 /// The label of a draft whose faults need snapshots.
 pub(super) const FREQUENT_SNAPSHOTS: &str = "servers with constant snapshots";
 /// The chance of each kind of fault that gossip scenarios have too, in percent.
@@ -53,7 +55,7 @@ pub fn generate_cluster(seed: u64, bounds: &Bounds) -> Generated {
     generate_with(seed, 11, bounds)
 }
 
-/// `corners`: the chance of one of [`corners::ALL`] where there is no other incident, in percent.
+/// `corners`: the chance of one of [`corners::ALL`] where there is no other incident, and then that of operations, in percent.
 pub(super) fn generate_with(seed: u64, corners: u32, bounds: &Bounds) -> Generated {
     let draws = Draws::new(seed);
     let mut labels = BTreeSet::from(["servers"]);
@@ -64,7 +66,9 @@ pub(super) fn generate_with(seed: u64, corners: u32, bounds: &Bounds) -> Generat
         fate = draws.of(CORNER);
         fate.percent(corners).then(|| fate.weighted(&corners::ALL))
     };
-    let incident = incident.or_else(corner).filter(fits);
+    let mut operator = draws.of(OPERATIONS);
+    let operations = || operator.percent(corners).then_some(operations::SEQUENCE);
+    let incident = incident.or_else(corner).or_else(operations).filter(fits);
     let size = size(&mut draws.of(SIZE), incident, bounds, &mut labels);
     let mut times = draws.of(TIMES);
     let mut shape = Shape::plain(u32::try_from(size.nodes).unwrap_or(u32::MAX));
@@ -88,6 +92,10 @@ pub(super) fn generate_with(seed: u64, corners: u32, bounds: &Bounds) -> Generat
     {
         servers.insert("snapshot_every".into(), whole(10));
     }
+    let is_operated = draft.labels.contains(operations::LABEL);
+    if is_operated {
+        operations::configure(&mut operator, &draft, &mut shape.top);
+    }
     let end = (draft.calm + calm(&mut times, &mut draft.labels)).max(draft.last);
     super::api::draw(&draws, end, &mut draft);
     clients::draw(&draws, (0, end), !services.is_empty(), &mut draft);
@@ -106,7 +114,9 @@ pub(super) fn generate_with(seed: u64, corners: u32, bounds: &Bounds) -> Generat
     document.set_blocks("service", services);
     document.set_blocks("fault", in_time(draft.faults));
     document.set_blocks("work", in_time(draft.works));
-    super::damage::declare(&mut document);
+    if !is_operated {
+        super::damage::declare(&mut document);
+    }
     Generated { seed, document, labels: draft.labels }
 }
 

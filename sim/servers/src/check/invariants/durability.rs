@@ -88,6 +88,10 @@ impl ClusterChecker for Checker {
                     (index.max(before.0), term.max(before.1)),
                 );
             }
+            ServerFact::DiskMoved { from } => {
+                self.synced.insert((truth.host(node).cluster, node), synced(from));
+                self.commit.iter_mut().for_each(|it| it.2 |= (it.2 >> from & 1) << node);
+            }
             ServerFact::Unsynced(ref file) => finding.violate(at, || {
                 format!(
                     "{} takes a WAL write for durable, but has not synced {file} or its directory",

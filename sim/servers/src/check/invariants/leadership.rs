@@ -82,7 +82,12 @@ impl ClusterChecker for Checker {
         let stranded = truth.hosts.iter().find(|it| it.stranded_since.is_some_and(is_overdue));
         if let Some(host) = stranded.filter(|_| finding.first.is_none()) {
             let time = seconds(host.stranded_since.map_or(0, |it| at - it.0));
-            let why = truth.unseen.map_or("a server does not run on its data".into(), |it| {
+            let cause = if host.is_rewound {
+                "it has taken no entry since the rollback"
+            } else {
+                "a server does not run on its data"
+            };
+            let why = truth.unseen.map_or(cause.into(), |it| {
                 let status = it.2.map_or("unknown or at another address", |it| it.as_str());
                 format!("{} sees {} as {status}", truth.name(it.0), truth.name(it.1))
             });

@@ -6,7 +6,7 @@ use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::MemberStatus;
 use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::fact::{Moment, ServerFact};
-use uwasa_sim_scenario::{Nanos, NodeIndex};
+use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex};
 
 use crate::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
 
@@ -25,8 +25,16 @@ pub(super) struct Checker {
 /// The fewest voters that autopilot keeps. `pick` decides between servers with different settings.
 fn voters_min(truth: &Truth, pick: fn(u32, u32) -> u32) -> u64 {
     let (plan, config) = (&truth.plan, truth.plan.autopilot.unwrap_or_default());
-    let expect =
-        plan.overrides().filter_map(|it| it.bootstrap_expect).fold(plan.bootstrap_expect, pick);
+    let has_failed = |host: &NodeIndex| {
+        truth.hosts.get(*host as usize).is_some_and(|it| it.gossip == Some(MemberStatus::Failed))
+    };
+    let expect = plan.actions.iter().filter_map(|action| {
+        let ActionKind::Reconfigure(it) = action.kind else { return None };
+        // A failed server does not raise the minimum.
+        it.bootstrap_expect
+            .filter(|it| *it < plan.bootstrap_expect || !action.hosts.iter().all(has_failed))
+    });
+    let expect = expect.fold(plan.bootstrap_expect, pick);
     if config.cleanup_dead_servers {
         VOTERS_MIN.max(expect.into()).max(config.min_quorum)
     } else {
@@ -85,6 +93,12 @@ impl ClusterChecker for Checker {
     }
 
     fn tick(&mut self, at: Nanos, truth: &Truth, finding: &mut Finding) {
+        if let Some((voter, other)) = truth.abandoned.filter(|_| finding.first.is_none()) {
+            let [voter, other] = [voter, other].map(|it| truth.name(it));
+            finding.violate(at, || {
+                format!("the only voter {voter} has left without handing over to {other}")
+            });
+        }
         let Some(((leader, led), voters)) =
             truth.stable_leader().zip(truth.membership.history().next())
         else {

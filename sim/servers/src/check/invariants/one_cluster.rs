@@ -73,7 +73,7 @@ impl ClusterChecker for Checker {
                 self.begin_cluster(at, truth.name(node), truth, finding);
             }
             ServerFact::Began { .. }
-                if !truth.has_one_history()
+                if truth.servers().any(|(it, host)| host.has_replica && !truth.is_current(it))
                     && !truth.plan.allowed.contains(&Damage::SplitBrain) =>
             {
                 let old =

@@ -42,6 +42,10 @@ impl ClusterChecker for Checker {
                     format!("{name} still holds its lease while a new leader serves")
                 });
             }
+            ServerFact::DiskMoved { from } => {
+                let vote = self.votes.remove(from);
+                self.votes.extend(vote.map(|term| (node, term)));
+            }
             ServerFact::Recovered { .. } => drop(self.votes.remove(&node)),
             ServerFact::Votes { vote, .. } if !vote.trial && vote.says != Ballot::Refuses => {
                 self.votes.insert(node, vote.term);

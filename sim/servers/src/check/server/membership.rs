@@ -51,6 +51,12 @@ impl Membership {
         self.voting.retain(|it| *it != node);
     }
 
+    /// A data directory has moved to another host, with its vote.
+    pub(crate) fn relocate(&mut self, from: NodeIndex, to: NodeIndex) {
+        let listed = self.configurations.iter_mut().flat_map(|it| &mut it.voters);
+        listed.chain(&mut self.voting).filter(|it| **it == from).for_each(|it| *it = to);
+    }
+
     /// Notes that the configurations so far lie at or before this log index.
     pub(crate) fn settle(&mut self, highest: u64) {
         for configuration in &mut self.configurations {

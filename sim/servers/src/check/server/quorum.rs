@@ -41,6 +41,9 @@ pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
     let (ideal, mut ideal_quorum) = (Survey { is_ideal: true, ..slow }, None);
     let is_stranded = |node: &NodeIndex| {
         let [_, is_reached, can_follow] = hosts[*node as usize].0;
+        if truth.host(*node).is_rewound {
+            return truth.servers().all(|(node, it)| !it.is_server || slow.is_sound(node));
+        }
         !is_reached && {
             let quorum = ideal_quorum.get_or_insert_with(|| ideal.quorum());
             ideal.is_served(*node, quorum) || !can_follow && ideal.can_follow(*node, quorum)
@@ -67,6 +70,7 @@ pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
         }
         host.misled_at = if is_misled { at } else { host.misled_at };
         host.gossip = gossip;
+        host.linked_ticks = host.linked_since.map_or(0, |_| host.linked_ticks.saturating_add(1));
     }
 }
 

@@ -27,6 +27,10 @@ pub(crate) struct Host {
     pub(crate) cluster: Option<u64>,
     /// Whether its server runs as a member of that cluster.
     pub(crate) has_replica: bool,
+    /// After a rollback of all servers, it runs on a state that the new history may lack.
+    pub(crate) is_rewound: bool,
+    /// At how many ticks in a row it was fit to follow the quorum.
+    pub(super) linked_ticks: u32,
     /// The last log entry that it has applied.
     pub(crate) applied: u64,
     /// Its current term, and that of the last entry in its log.
@@ -114,6 +118,8 @@ pub(crate) struct Truth {
     pub(crate) is_lossy: bool,
     /// While a host is stranded: an observer that does not see a healthy server as alive, that server, and its status there.
     pub(crate) unseen: Option<(NodeIndex, NodeIndex, Option<MemberStatus>)>,
+    /// The only voter has left, although the second of these hosts could have taken over.
+    pub(crate) abandoned: Option<(NodeIndex, NodeIndex)>,
     /// A secondary datacenter cannot check tokens, so it owes its clients no answer.
     pub(crate) lacks_tokens: bool,
     /// The position in `plan.clients` of the group of each client that uses keys.
@@ -135,6 +141,8 @@ impl Truth {
             is_server: node < plan.count,
             cluster: None,
             has_replica: false,
+            is_rewound: false,
+            linked_ticks: 0,
             applied: 0,
             term: 0,
             log_term: 0,
@@ -171,6 +179,7 @@ impl Truth {
             replaced_at: None,
             is_restored: false,
             unseen: None,
+            abandoned: None,
             lacks_tokens: false,
             is_split: false,
             election_min,
@@ -331,8 +340,9 @@ impl Truth {
     }
 
     fn look_for_split(&mut self) {
-        let is_split =
-            self.servers().any(|(node, host)| host.has_replica && !self.is_current(node));
+        let is_split = self
+            .servers()
+            .any(|(node, host)| host.is_rewound || host.has_replica && !self.is_current(node));
         self.is_split = is_split;
     }
 
@@ -349,7 +359,19 @@ impl Truth {
                 self.leader.take_if(|(leader, _)| *leader == node);
                 return;
             }
+            ServerFact::Rewound => (host.is_rewound, host.applied, host.lost_until) = (true, 0, 0),
+            ServerFact::NewRaftId => self.membership.forget(node),
+            ServerFact::DiskMoved { from } => {
+                let old = &mut self.hosts[from as usize];
+                let disk = (old.cluster.take(), std::mem::take(&mut old.applied), old.lost_until);
+                let has_retired = old.has_retired;
+                let new = &mut self.hosts[node as usize];
+                (new.cluster, new.applied, new.lost_until) = disk;
+                new.has_retired |= has_retired;
+                self.membership.relocate(from, node);
+            }
             ServerFact::Began { index, .. } => {
+                host.is_rewound = false;
                 (host.has_replica, host.applied, host.started_at) = (true, index, at)
             }
             ServerFact::CutOff(ref others) => {
@@ -357,7 +379,7 @@ impl Truth {
                     (others.len() + 1 == self.plan.hosts() as usize).then_some(at);
             }
             ServerFact::Ended => {
-                host.has_replica = false;
+                (host.has_replica, host.is_rewound) = (false, false);
                 self.leader.take_if(|(leader, _)| *leader == node);
             }
             ServerFact::Host(state) => host.state = state,
@@ -472,6 +494,12 @@ impl Truth {
             let named = self.hosts.iter_mut().filter(|host| *host.name == **name);
             named.for_each(|host| host.has_retired = true);
         }
+        if matches!(fact, Fact::LeaveAsked) && self.membership.history().next() == Some(&[node]) {
+            let fit = self
+                .servers()
+                .find(|(other, it)| *other != node && it.has_replica && it.linked_ticks > 2);
+            self.abandoned = fit.map(|it| (node, it.0));
+        }
         let Some(host) = self.hosts.get_mut(node as usize) else { return };
         if let Fact::Event(Event::Members(event)) = fact {
             host.gone_at = at;
@@ -483,7 +511,7 @@ impl Truth {
             }
         }
         match fact {
-            Fact::LeaveAsked => host.has_retired = true,
+            Fact::LeaveAsked => (host.has_retired, host.linked_ticks) = (true, 0),
             Fact::Started { .. } => (host.saw_leave, host.gone) = Default::default(),
             Fact::Event(Event::Members(event))
                 if host.is_server && event.kind != MemberEventKind::Reap =>
