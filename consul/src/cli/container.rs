@@ -1,13 +1,13 @@
 //! The entry point of the container image. It takes the arguments and variables of Consul's image, and needs no shell.
 
-use std::convert::Infallible;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, ExitCode};
 use std::{env, fs, io};
 
 use uwasa_agent::config::interface::Interfaces;
 use uwasa_agent::go::errors::os_text;
 use uwasa_platform::fs::{owner, set_link_owner};
+use uwasa_platform_runtime::container::{self, Account};
 use uwasa_platform_runtime::process;
 
 use super::table;
@@ -16,6 +16,8 @@ pub(super) const NAME: &str = "container-entrypoint";
 /// The user and group `consul` of Consul's image, and the user of Uwasa's first image.
 const CONSUL: (u32, u32) = (100, 1_000);
 const NOBODY: (u32, u32) = (65_534, 65_534);
+/// Uwasa's first image took flags alone, and needed one of these to start. Such a command keeps its meaning.
+const SELF_CONTAINED: &[&str] = &["dev", "data-dir", "config-file", "config-dir", "hcl"];
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ContainerError {
@@ -62,13 +64,24 @@ fn hand_over(path: &Path) {
     }
 }
 
-/// Replaces this process. It returns only why it cannot.
-pub(super) fn run(args: &[String]) -> ContainerError {
-    let Err(error) = exec(args);
-    error
+/// Whether an argument is one of these flags, with or without a value.
+fn is_flag(arg: &str, names: &[&str]) -> bool {
+    let name = arg.split_once('=').map_or(arg, |(name, _)| name);
+    name.starts_with('-') && names.contains(&name.trim_start_matches('-'))
 }
 
-fn exec(args: &[String]) -> Result<Infallible, ContainerError> {
+/// The arguments for an agent with the image's directories, which this prepares.
+fn agent_args(is_root: bool) -> Result<Vec<String>, ContainerError> {
+    let [data, config] = prepare(is_root)?;
+    let mut args =
+        vec!["agent".to_owned(), format!("-data-dir={data}"), format!("-config-dir={config}")];
+    args.extend(address_flag("CONSUL_BIND_INTERFACE", "bind")?);
+    args.extend(address_flag("CONSUL_CLIENT_INTERFACE", "client")?);
+    Ok(args)
+}
+
+/// Runs the container's command.
+pub(super) fn run(args: &[String]) -> Result<ExitCode, ContainerError> {
     if !process::CAN_EXEC {
         return Err(ContainerError::Platform);
     }
@@ -76,20 +89,17 @@ fn exec(args: &[String]) -> Result<Infallible, ContainerError> {
     let own = env::current_exe().unwrap_or_else(|_| "consul".into());
     let mut command = Command::new(&own);
     let user = match args {
-        [flag, ..]
-            if flag.starts_with('-')
-                && !matches!(flag.trim_start_matches('-'), "v" | "version" | "h" | "help") =>
-        {
-            command.arg("agent").args(args);
-            Some(NOBODY)
+        [flag, ..] if flag.starts_with('-') && !is_flag(flag, &["v", "version", "h", "help"]) => {
+            if args.iter().any(|arg| is_flag(arg, SELF_CONTAINED)) {
+                command.arg("agent").args(args);
+                Some(NOBODY)
+            } else {
+                command.args(agent_args(is_root)?).args(args);
+                Some(CONSUL)
+            }
         }
         [first, rest @ ..] if first == "agent" => {
-            let [data, config] = prepare(is_root)?;
-            command.args(["agent", &format!("-data-dir={data}"), &format!("-config-dir={config}")]);
-            command
-                .args(address_flag("CONSUL_BIND_INTERFACE", "bind")?)
-                .args(address_flag("CONSUL_CLIENT_INTERFACE", "client")?);
-            command.args(rest);
+            command.args(agent_args(is_root)?).args(rest);
             Some(CONSUL)
         }
         [first, rest @ ..] if first == "consul" => {
@@ -112,8 +122,10 @@ fn exec(args: &[String]) -> Result<Infallible, ContainerError> {
         }
     };
     let user = user.filter(|_| is_root && variable("CONSUL_DISABLE_PERM_MGMT").is_none());
-    let error = process::exec(&mut command, user);
-    Err(failed("run", Path::new(command.get_program()))(error))
+    // The manual of Consul's image sets it to the empty string.
+    let privileged_ports = env::var_os("CONSUL_ALLOW_PRIVILEGED_PORTS").is_some();
+    let status = container::run(&mut command, user.map(|ids| Account { ids, privileged_ports }));
+    status.map(ExitCode::from).map_err(failed("run", Path::new(command.get_program())))
 }
 
 /// Creates the data and configuration directories, and returns them.

@@ -66,7 +66,7 @@ pub(crate) fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
             say(&table::overview(""));
             ExitCode::SUCCESS
         }
-        container::NAME => fail(&container::run(&args[1..])),
+        container::NAME => container::run(&args[1..]).unwrap_or_else(|error| fail(&error)),
         _ => match table::find(&args) {
             Some((command, rest)) => run(command, rest),
             None => unknown(&args),

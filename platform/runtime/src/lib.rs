@@ -1,5 +1,6 @@
 //! The part of the platform layer that only the agents need. It is internal, and may change in any release.
 
+pub mod container;
 pub mod errors;
 pub mod files;
 pub mod host;
