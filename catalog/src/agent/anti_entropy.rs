@@ -192,6 +192,10 @@ impl Agent {
         match self.own_registration_if_needed() {
             Ok(Some(change)) => self.submit_own(Purpose::RegisterSelf, RpcRequest::Apply(change)),
             Ok(None) => self.on_registered(Ok(())),
+            // Without a leader the catalog is old, and the rival may be this node before its move.
+            Err(_) if self.is_server() && self.view.status.leader.is_none() => {
+                self.fail_sync(&self.unavailable())
+            }
             Err(conflict) => self.fail_sync(&conflict),
         }
     }

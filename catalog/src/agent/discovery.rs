@@ -24,6 +24,9 @@ use crate::storage::Files;
 /// The pause before a failed link is dialled again.
 const REDIAL_INTERVAL: u64 = 250 * MILLISECOND;
 
+/// How often a client probes a server that has failed in gossip, and how long it waits for the answer.
+const FAILED_TIMEOUT: u64 = 1_000 * MILLISECOND;
+
 pub(super) struct Discovery {
     /// The servers of this datacenter, by name.
     servers: BTreeMap<String, (SocketAddr, Health)>,
@@ -58,9 +61,11 @@ impl Discovery {
 }
 
 impl Agent {
-    /// Whether this agent is a server, or gossip knows a live one.
+    /// Whether this agent is a server, is connected to one, or gossip knows a live one.
     pub(super) fn knows_servers(&self) -> bool {
-        self.is_server() || self.discovery.living().next().is_some()
+        self.is_server()
+            || self.discovery.living().next().is_some()
+            || self.links.all_open().next().is_some()
     }
 
     /// Whether a server knows its leader and is connected to all voters, or a client is connected to a responsive server.
@@ -81,7 +86,8 @@ impl Agent {
     pub fn contact(&self, now: Instant) -> Contact {
         let is_waiting = self.is_server() && self.view.status.servers.voters().next().is_none();
         let is_own = |(name, _): (&String, _)| *name == self.settings.context.node;
-        if self.is_connected(now) {
+        if self.is_connected(now) && (self.is_server() || self.discovery.living().next().is_some())
+        {
             Contact::Full
         } else if is_waiting || self.discovery.living().all(is_own) {
             Contact::Lost
@@ -114,7 +120,8 @@ impl Agent {
         }
         let is_wanted = |link: &Link| {
             self.discovery.servers.get(&link.name).is_some_and(|(addr, health)| {
-                *addr == link.addr && (*health == Health::Alive || is_server)
+                let may_work = *health == Health::Failed && link.open.is_some();
+                *addr == link.addr && (*health == Health::Alive || is_server || may_work)
             })
         };
         let gone = self.links.dialled.iter().filter(|(_, link)| !is_wanted(link));
@@ -123,7 +130,7 @@ impl Agent {
             self.after_link_loss(id);
         }
         if !is_server {
-            return self.choose_server();
+            return self.probe_failed_servers();
         }
         let peers = self.view.status.servers.all().map(|(_, peer)| peer);
         self.discovery.retired = peers
@@ -146,6 +153,28 @@ impl Agent {
         self.flood_join();
         self.remember_servers();
         self.review_seeds();
+        self.review_leave();
+    }
+
+    /// Gossip may be blocked where the server port is not. So a client keeps the link to a failed server while that answers,
+    /// unless it is connected to a live one too.
+    pub(super) fn probe_failed_servers(&mut self) {
+        let is_alive = |link: &Link| self.discovery.is_alive(&link.name);
+        let is_led = |link: &Link| link.open.as_ref().is_some_and(|it| it.leaderless.is_none());
+        let has_better = self.links.dialled.values().any(|it| is_alive(it) && is_led(it));
+        let failed = self.links.dialled.iter().filter(|(_, link)| !is_alive(link));
+        for id in failed.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let answers =
+                |it: &Open| it.probed.is_none_or(|at| self.now.nanos_since(at) < FAILED_TIMEOUT);
+            if !has_better && self.links.open(id).is_some_and(answers) {
+                self.probe(id);
+                self.timers.advance(Timer::FailedServers, self.now.plus_nanos(FAILED_TIMEOUT));
+            } else {
+                self.close_dialled(id);
+                self.after_link_loss(id);
+            }
+        }
+        self.choose_server();
     }
 
     /// Whether a server of the Raft configuration has left, or runs as a client now.
@@ -161,6 +190,9 @@ impl Agent {
 
     /// Passes on the greeting of a server that has dialled this one, unless gossip gives its name to another server.
     pub(super) fn meet_caller(&mut self, hello: Hello) {
+        if let Some(open) = self.links.to(hello.id).and_then(|link| self.links.open_mut(link)) {
+            open.waits.clone_from(&hello.waits);
+        }
         let mut namesakes = self.links.dialled.values().filter(|link| link.name == hello.name);
         if namesakes.all(|link| link.open.as_ref().is_none_or(|open| open.server == hello.id)) {
             self.tell_server(server::Input::Hello(hello));
@@ -246,6 +278,7 @@ impl Agent {
             leaderless: None,
             led_at: None,
             pinged: None,
+            waits: None,
         });
         if *sent != self.hello {
             self.send(link, Message::Hello(self.hello.clone()));
@@ -257,6 +290,9 @@ impl Agent {
 
     /// Handles a greeting on a dialled link.
     fn meet(&mut self, link: LinkId, hello: Hello) {
+        if let Some(open) = self.links.open_mut(link) {
+            open.waits.clone_from(&hello.waits);
+        }
         if self.is_server() {
             return self.tell_server(server::Input::Hello(hello));
         }

@@ -99,6 +99,10 @@ pub enum ClusterError {
     #[doc(hidden)]
     #[error("{0}")]
     Full(String),
+    /// [`Self::NoLeader`], with the reason for which a server waits.
+    #[doc(hidden)]
+    #[error("{NO_LEADER}: {0}")]
+    ServerWaits(String),
 }
 
 impl From<&ClusterError> for api::Reply {
@@ -115,7 +119,7 @@ impl ClusterError {
     /// Whether no leader or server was available.
     #[must_use]
     pub fn is_unavailable(&self) -> bool {
-        matches!(self, Self::NoLeader | Self::NoServer)
+        matches!(self, Self::NoLeader | Self::NoServer | Self::ServerWaits(_))
     }
 
     /// Whether the request itself is at fault, so that repeating it is of no use. Any other error may pass.
@@ -130,6 +134,7 @@ impl ClusterError {
             | Self::Local(Failed::Full { .. })
             | Self::Remote(_) => true,
             Self::NoLeader
+            | Self::ServerWaits(_)
             | Self::Transient(_)
             | Self::NoServer
             | Self::NoPath

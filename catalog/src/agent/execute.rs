@@ -125,6 +125,9 @@ impl Agent {
                 self.finish(task, Ok(RpcResponse::Api(body.into()).into()));
             }
             Operation::Operator(api::Operator::Verify) => self.verify_replicas(task),
+            Operation::Operator(api::Operator::Ready) => {
+                self.report_readiness(task, request.pretty)
+            }
             Operation::Operator(api::Operator::Load) => self.report_load(task),
             Operation::Operator(operator) => {
                 let timestamp = |at| (self.settings.timestamp)(self.wall(at));

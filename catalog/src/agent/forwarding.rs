@@ -44,6 +44,10 @@ impl Agent {
                 operation: Operation::Operator(api::Operator::Load),
                 ..
             }) => self.is_server(),
+            RpcRequest::Api(api::Request {
+                operation: Operation::Operator(api::Operator::Ready),
+                ..
+            }) => true,
             // A server forwards any other API request only if it is for the leader.
             RpcRequest::Api(request) => {
                 let is_ignored = self.settings.mutant.is(Mutant::IgnoresMaxStale);
@@ -93,7 +97,11 @@ impl Agent {
     }
 
     pub(super) fn unavailable(&self) -> ClusterError {
-        if self.knows_servers() { ClusterError::NoLeader } else { ClusterError::NoServer }
+        if self.knows_servers() {
+            self.waiting_servers().next().map_or(ClusterError::NoLeader, ClusterError::ServerWaits)
+        } else {
+            ClusterError::NoServer
+        }
     }
 
     /// Makes another attempt after a pause, if there is time left.

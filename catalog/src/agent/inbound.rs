@@ -258,6 +258,9 @@ impl Agent {
     ) -> RpcResponse {
         let can_fail_over =
             self.links.accepted.get(&link).is_some_and(|caller| caller.can_fail_over);
+        // Agents recognize this error by its exact text, and have the reason from the greeting.
+        let error =
+            if let ClusterError::ServerWaits(_) = error { &ClusterError::NoLeader } else { error };
         let tries_elsewhere = error.is_unavailable() && (task.is_pinned || can_fail_over);
         match &*task.request {
             _ if error.is_outdated() => RpcResponse::Outdated,

@@ -3,13 +3,16 @@
 
 use uwasa_core::time::{MILLISECOND, SECOND};
 
-use super::task::{Origin, Purpose};
+use super::task::Purpose;
 use super::timers::Timer;
 use super::{Agent, ClusterError, Output, Response};
-use crate::api::{self, Operation, Operator};
+use crate::api;
 use crate::rpc::{RpcRequest, Tunnelled};
+use crate::server;
 
 const TRANSFER_TIMEOUT: u64 = 3 * SECOND;
+/// The cluster ends with its last voter, so that waits longer. Kubernetes allows 30 s for the whole leave.
+const PROMOTION_TIMEOUT: u64 = 15 * SECOND;
 const REMOVAL_TIMEOUT: u64 = 5 * SECOND;
 /// The pause between two reads of the Raft configuration.
 const POLL_INTERVAL: u64 = 100 * MILLISECOND;
@@ -36,27 +39,21 @@ impl Agent {
             return;
         }
         self.leave = Leave::Transferring;
-        if self.is_leader() && self.view.status.servers.voters().count() > 1 {
-            self.set_timer(Timer::Leave, TRANSFER_TIMEOUT);
-            let request = api::Request::new(Operation::Operator(Operator::Transfer(None)));
-            let mut task =
-                self.new_task(Origin::Own(Purpose::Transfer), RpcRequest::Api(request).into());
-            task.is_pinned = true;
-            self.begin(task);
-        } else {
-            self.leave_gossip();
-        }
+        let is_last = self.view.status.servers.voters().count() == 1;
+        self.set_timer(Timer::Leave, if is_last { PROMOTION_TIMEOUT } else { TRANSFER_TIMEOUT });
+        self.tell_server(server::Input::Leave);
+        self.review_leave();
     }
 
-    /// The transfer may fail; this server leaves regardless.
-    pub(super) fn on_transfer(&mut self, result: Result<Response, ClusterError>) {
-        if result.is_err() {
-            self.leave_gossip();
-        }
+    /// Whether this server leads, and another one may take over.
+    fn must_hand_over(&self) -> bool {
+        let status = &self.view.status;
+        let mut others = status.servers.all().filter(|(id, _)| *id != status.id);
+        self.is_leader() && others.any(|(_, peer)| self.discovery.is_alive(&peer.name))
     }
 
     pub(super) fn review_leave(&mut self) {
-        if !self.is_leader() {
+        if !self.must_hand_over() {
             self.leave_gossip();
         }
     }
@@ -78,7 +75,7 @@ impl Agent {
     }
 
     fn poll_removal(&mut self) {
-        if !self.is_server() || self.is_leader() {
+        if !self.is_server() || self.is_leader() && !self.must_hand_over() {
             return self.end_leave();
         }
         // Raw, because a leader of any version answers that.

@@ -36,6 +36,8 @@ pub(super) struct Open {
     /// When the last ping was sent that it has answered while it had a leader, and when one that it has not answered yet.
     pub(super) led_at: Option<Instant>,
     pub(super) pinged: Option<Instant>,
+    /// Why the server takes no part in Raft, as it says.
+    pub(super) waits: Option<String>,
 }
 
 impl Open {

@@ -34,6 +34,7 @@ pub mod pools;
 mod push;
 #[cfg(test)]
 mod quota_tests;
+mod readiness;
 mod recent;
 mod response;
 pub mod restore;
@@ -400,6 +401,7 @@ impl Agent {
                 Timer::Redial(link) => self.redial(link),
                 Timer::ChooseServer => self.choose_server(),
                 Timer::Rebalance => self.rebalance(),
+                Timer::FailedServers => self.probe_failed_servers(),
                 Timer::CutOff => self.leave_cut_off_servers(),
                 Timer::Staleness => self.review_tasks(),
                 Timer::Checks => self.run_checks(),
@@ -500,6 +502,10 @@ impl Agent {
 
     fn on_view(&mut self, view: Arc<View>, changes: &[Watched]) {
         let before = std::mem::replace(&mut self.view, view);
+        if self.view.store.index() < before.store.index() {
+            // The log was set aside, so the cursors of subscribers are void.
+            self.process_id = self.rng.next_u64();
+        }
         self.measure_lag();
         self.date_changes(before.store.modify_index());
         self.on_acl_changes(&before.store);

@@ -3,11 +3,14 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use serde_json::json;
 use uwasa_core::time::Instant;
 
 use super::Agent;
+use super::leave::Leave;
+use super::readiness::{self, NotReady};
 use super::task::{Task, Wait};
-use crate::api::{Cluster, Format, ServerInfo};
+use crate::api::{Body, Cluster, Format, ServerInfo};
 use crate::entry::{Peer, ServerId};
 use crate::rpc::{RpcRequest, RpcResponse};
 use crate::server::{self, ROUND_TIMEOUT, Request};
@@ -40,6 +43,30 @@ impl Agent {
         cluster.autopilot = self.view.store.autopilot().unwrap_or(AutopilotRow::initial(initial));
         cluster.verdict = Arc::clone(&self.view.verdict);
         cluster
+    }
+
+    /// What this server and the connected ones say of why they take no part in Raft.
+    pub(super) fn waiting_servers(&self) -> impl Iterator<Item = String> {
+        let others =
+            self.links.dialled.values().filter_map(|it| Some((&it.name, &it.open.as_ref()?.waits)));
+        let all = [(&self.hello.name, &self.hello.waits)].into_iter().chain(others);
+        all.filter_map(|(name, why)| Some(format!("server {name} waits: {}", why.as_ref()?)))
+    }
+
+    pub(super) fn report_readiness(&mut self, task: Box<Task>, pretty: bool) {
+        let is_up =
+            |id, peer: &Peer| self.links.to(id).is_some() && self.discovery.is_alive(&peer.name);
+        let verdict = match &self.settings.server {
+            None => Err(NotReady::Client),
+            Some(_) if self.leave != Leave::NotBegun => Err(NotReady::Leaving),
+            Some(server) => readiness::check(&self.view, server.expect, &is_up),
+        };
+        let reason = verdict.err().map(|it| it.to_string()).unwrap_or_default();
+        let waiting = Vec::from_iter(self.waiting_servers());
+        let report = json!({"Ready": verdict.is_ok(), "Reason": reason, "Waiting": waiting});
+        let report = crate::json::write(&report, pretty).into();
+        let body = if verdict.is_ok() { Body::Json(report) } else { Body::Unhealthy(report) };
+        self.finish(task, Ok(RpcResponse::Api(body.into()).into()));
     }
 
     /// Runs a state check. It may have to wait for a round that has begun before it.

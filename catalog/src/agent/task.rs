@@ -40,7 +40,6 @@ pub(super) enum Purpose {
     Reconcile,
     Coordinate(Coordinate),
     CoordinateBatch,
-    Transfer,
     Removal,
     Lookup(Key),
     Aliases(Box<AliasRead>),
@@ -404,7 +403,6 @@ impl Agent {
             Purpose::Coordinate(sent) => self.on_coordinate_sent(sent, super::outcome(result)),
             // The next reports replace a batch that has failed.
             Purpose::CoordinateBatch => {}
-            Purpose::Transfer => self.on_transfer(result),
             Purpose::Removal => self.on_configuration(result),
             Purpose::Lookup(key) => self.on_lookup(key, result),
             Purpose::Aliases(read) => self.on_alias_read(*read, result),

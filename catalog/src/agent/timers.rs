@@ -12,6 +12,8 @@ pub(super) enum Timer {
     ChooseServer,
     Rebalance,
     CutOff,
+    /// A client probes the servers that it uses although gossip reports them as failed.
+    FailedServers,
     Staleness,
     Checks,
     Reconcile,

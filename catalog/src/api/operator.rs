@@ -48,6 +48,9 @@ pub enum Operator {
     /// Who causes the load on the servers.
     #[doc(hidden)]
     Load,
+    /// Whether the next server may be stopped. It never leaves its agent.
+    #[doc(hidden)]
+    Ready,
 }
 
 /// What a server must do for an [`Operator`] request.
@@ -93,9 +96,11 @@ pub struct Cluster {
 impl Operator {
     pub(super) fn placement(&self) -> Placement {
         match self {
-            Self::Leader | Self::Peers | Self::Load | Self::Configuration { stale: true } => {
-                Placement::Server
-            }
+            Self::Leader
+            | Self::Peers
+            | Self::Load
+            | Self::Ready
+            | Self::Configuration { stale: true } => Placement::Server,
             Self::Configuration { stale: false }
             | Self::RemoveById(_)
             | Self::RemoveByAddress(_)
@@ -117,6 +122,7 @@ impl Operator {
             | Self::Health
             | Self::Verify
             | Self::Load
+            | Self::Ready
             | Self::State => true,
             Self::RemoveById(_)
             | Self::RemoveByAddress(_)
@@ -151,6 +157,7 @@ impl Operator {
             Self::Health => Ok((None, cluster.health_report(version, timestamp, format))),
             Self::Verify => Ok((None, cluster.verdict_report(format))),
             Self::Load => Err(Error::Invalid("only an agent reports its load".to_owned())),
+            Self::Ready => Err(Error::Invalid("only an agent reports its readiness".to_owned())),
             Self::State => report(cluster.autopilot_state(version, timestamp)),
         };
         match decided {

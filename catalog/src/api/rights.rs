@@ -111,7 +111,7 @@ impl Operator {
     /// `None`: anybody may ask.
     const fn access(&self) -> Option<Access> {
         match self {
-            Self::Leader | Self::Peers => None,
+            Self::Leader | Self::Peers | Self::Ready => None,
             Self::Configuration { .. }
             | Self::Autopilot
             | Self::Health

@@ -213,6 +213,17 @@ impl Ask<'_> {
         self.request(Operation::Operator(operator))
     }
 
+    fn readiness(&self) -> Outcome {
+        if let Some(dc) = self.given("dc").filter(|dc| !api::is_local(dc, &self.context.datacenter))
+        {
+            return Err(Response::text(
+                400,
+                format!("A server reports only its own readiness: ask one in {dc:?}"),
+            ));
+        }
+        self.operator(Operator::Ready)
+    }
+
     /// A request to this agent.
     fn agent(&self, request: AgentRequest) -> Outcome {
         Ok(Parsed::Agent { request, pretty: self.pretty() })

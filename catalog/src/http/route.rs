@@ -85,6 +85,7 @@ const ROUTES: &[Route] = &[
     Route("/v1/event/list", GET, agent::events),
     Route("/v1/status/leader", GET, |ask| ask.operator(Operator::Leader)),
     Route("/v1/status/peers", GET, |ask| ask.operator(Operator::Peers)),
+    Route("/v1/status/ready", GET, |ask| ask.readiness()),
     Route("/v1/operator/raft/configuration", GET, |ask| {
         ask.operator(Operator::Configuration { stale: ask.params.has("stale") })
     }),

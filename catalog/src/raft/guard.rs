@@ -41,14 +41,6 @@ pub(super) fn check(
             if message.term == term && role == StateRole::Leader {
                 return Err(Refused("another server leads in the same term"));
             }
-            // Committed entries never change.
-            let committed = |index: u64| index <= log.committed && index >= log.first_index();
-            let contradicts = message.entries.iter().any(|entry| {
-                committed(entry.index) && log.term(entry.index).ok() != Some(entry.term)
-            });
-            if message.index >= log.committed && contradicts {
-                return Err(Refused("it changes what was agreed on"));
-            }
         }
         MessageType::MsgAppendResponse
             if !message.reject && message.term == term && message.index > log.last_index() =>

@@ -7,6 +7,7 @@
 )]
 
 mod batch;
+mod conflict;
 mod guard;
 mod invariants;
 mod log;
@@ -129,6 +130,9 @@ pub(crate) struct RaftNode {
     lost: Option<LogId>,
     /// The highest commit index that a leader has announced. This server's log may end before it.
     leader_commit: u64,
+    /// How many voters do not keep up. The leader counts them, and tells the others in its heartbeats.
+    pub(crate) lagging_voters: u64,
+    conflict: Option<conflict::Conflict>,
     /// The followers whose probe was repeated in the last heartbeat interval, and when.
     reprobed: Vec<(ServerId, Instant)>,
     mutant: Planted,
@@ -176,6 +180,8 @@ impl RaftNode {
             has_transferred: 0,
             lost,
             leader_commit: 0,
+            lagging_voters: 0,
+            conflict: None,
             reprobed: Vec::new(),
             mutant,
         };
@@ -340,6 +346,11 @@ impl RaftNode {
         self.reset_timeout();
     }
 
+    /// Whether a transfer or a membership change is under way.
+    pub(crate) fn is_changing(&self) -> bool {
+        self.raw.raft.lead_transferee.is_some() || self.raw.raft.has_pending_conf()
+    }
+
     /// Whether a transfer began in this term. Its target bypasses the followers' election timeout, so no lease is safe.
     pub(crate) fn has_begun_transfer(&self) -> bool {
         self.has_transferred == self.term()
@@ -449,8 +460,14 @@ impl RaftNode {
     fn address(&mut self, messages: Vec<Message>, ready: &mut Ready) {
         for mut message in batch::join(messages, self.mutant) {
             if message.get_msg_type() == MessageType::MsgHeartbeat {
-                // Its `commit` stops at what the follower has, which hides the lag. The crate does not use this field.
-                message.index = self.committed();
+                // Its `commit` stops at what the follower has, which hides the lag. The crate does not use these fields.
+                (message.index, message.reject_hint) = (self.committed(), self.lagging_voters);
+            }
+            if message.get_msg_type() == MessageType::MsgAppend
+                && let Some(sum) =
+                    self.fingerprint(LogId { index: message.index, term: message.log_term })
+            {
+                message.context = Bytes::copy_from_slice(&sum);
             }
             if message.get_msg_type() == MessageType::MsgRequestPreVote && self.missing().is_some()
             {

@@ -28,9 +28,12 @@ impl RaftNode {
             message.set_msg_type(MessageType::MsgAppend);
             (message.index, message.log_term) = (message.commit, message.term);
             message.clear_entries();
+            message.context.clear();
         }
+        self.probe_at_end(&message);
         let raft = &self.raw.raft;
         guard::check(&message, raft.id, (raft.term, raft.state), &raft.raft_log)?;
+        self.check_history(&message, now)?;
         if self.ignores(&message, now) {
             return Ok(());
         }
@@ -43,6 +46,7 @@ impl RaftNode {
             MessageType::MsgAppendResponse if message.reject => self.forget_lost_entries(&message),
             MessageType::MsgHeartbeat => {
                 self.leader_commit = self.leader_commit.max(message.index);
+                self.lagging_voters = message.reject_hint;
                 // The crate forgets its leader on any message of a higher term, and would then vote during the lease.
                 self.no_vote_until = now.plus_nanos(self.ticker.time(ticker::ELECTION as u64 - 1));
             }
@@ -132,6 +136,7 @@ impl RaftNode {
         if from == me || servers.get(me).is_none() {
             return Err(Refused("the tables are not for this server"));
         }
+        self.check_snapshot((from, term), log_id, now)?;
         let mut snapshot = Snapshot::default();
         let about = snapshot.mut_metadata();
         (about.index, about.term) = (log_id.index, log_id.term);

@@ -119,7 +119,10 @@ impl RecoveredState {
     /// Whether there is no snapshot, entry or hard state.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.log.base.index == 0 && self.log.entries.is_empty() && !self.has_state
+        self.log.base.index == 0
+            && self.log.entries.is_empty()
+            && !self.has_state
+            && self.lost.is_none()
     }
 
     /// The index of the last entry.
@@ -243,8 +246,8 @@ impl RecoveredState {
         self.latest_servers().voters().count()
     }
 
-    /// The state store after the entries that this server knows to be committed.
-    pub(crate) fn committed_state(&self, me: ServerId) -> Store {
+    /// The state store and the membership after the entries that this server knows to be committed.
+    pub(crate) fn committed_state(&self, me: ServerId) -> (Store, Membership) {
         let mut copy = Self {
             store: self.store.clone(),
             servers: self.servers.clone(),
@@ -252,7 +255,7 @@ impl RecoveredState {
             ..*self
         };
         copy.finish(me, Peer::default());
-        copy.store
+        (copy.store, copy.servers)
     }
 
     /// The membership after all changes in the log, committed or not.

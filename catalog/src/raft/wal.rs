@@ -79,6 +79,11 @@ pub struct Watermark {
 }
 
 impl Watermark {
+    /// That of a WAL that was set aside. Its server keeps its vote, and acts in elections as if it had the entry `lost`.
+    pub(crate) fn emptied(vote: (u64, ServerId), lost: LogId) -> Self {
+        Self { vote, lost, ..Self::default() }
+    }
+
     /// These records are synced, and the WAL ends at `end`.
     pub fn wrote(&mut self, records: &[u8], end: Position) {
         for record in record::unchecked(records) {
@@ -244,7 +249,8 @@ impl Recovery {
         let (synced, last) = (synced.unwrap_or_default(), past.last_log_id());
         let promised = if synced.lost.is_after(synced.last) { synced.lost } else { synced.last };
         let lost = promised.is_after(last).then_some(promised);
-        if lost.is_some() && past.voters() < 2 {
+        let is_set_aside = synced.last.index == 0;
+        if lost.is_some() && past.voters() < 2 && !is_set_aside {
             return Err(Corruption::Lost(synced.end));
         }
         let end = ends.last().copied().unwrap_or_default();

@@ -52,12 +52,35 @@ pub(super) fn next(replica: &Replica, now: Instant) -> Option<ServerChange> {
         .or_else(|| pilot.removal())
 }
 
+/// The learner whose former id this change removes.
+pub(super) fn replacement(replica: &Replica, change: &ServerChange) -> Option<ServerId> {
+    let ServerChange::Remove(former) = change else { return None };
+    let former = replica.servers.get(*former).filter(|it| it.votes)?;
+    replica.servers.all().find(|(_, it)| !it.votes && is_same_node(it, former)).map(|it| it.0)
+}
+
+/// The voter to which a leaving leader should hand over now.
+pub(super) fn successor(replica: &Replica, now: Instant) -> Option<ServerId> {
+    (replica.is_leaving && !replica.raft.is_changing()).then_some(())?;
+    let has_left = |id| replica.known.iter().any(|it| it.id == id && it.health == Health::Left);
+    let is_fit = |id: &ServerId| {
+        *id != replica.settings.me && !has_left(*id) && !replica.is_silent(*id, 1, now)
+    };
+    let rank = |id: &ServerId| (replica.raft.progress(*id), replica.contact(*id).map(|it| it.last));
+    replica.servers.voters().filter(is_fit).max_by_key(rank)
+}
+
 struct Autopilot<'a> {
     replica: &'a Replica,
     config: AutopilotConfig,
     /// Failed voters are removed only while there are more than this, their replacement included.
     voters_min: usize,
     now: Instant,
+}
+
+/// A node that has got a new server id never returns with its former one.
+fn is_same_node(one: &Peer, other: &Peer) -> bool {
+    one.name == other.name || one.node_id == other.node_id
 }
 
 impl Autopilot<'_> {
@@ -83,17 +106,23 @@ impl Autopilot<'_> {
     fn has_caught_up(&self, id: ServerId, peer: &Peer) -> bool {
         let Self { replica, config, now, .. } = self;
         // Without any configuration, a learner votes as soon as it has caught up.
-        let wait = replica.autopilot().map_or(0, |it| duration_nanos(it.server_stabilization_time));
-        // A server that has moved under a new name is not new, and the cluster lacks its vote.
+        // Nor can a leaving leader wait: it may be the last voter.
+        let wait = replica
+            .autopilot()
+            .filter(|_| !replica.is_leaving)
+            .map_or(0, |it| duration_nanos(it.server_stabilization_time));
+        // A server that has moved or lost its disk is not new, and the cluster lacks its vote.
         let is_former = |(id, it): (ServerId, &Peer)| {
-            it.node_id == peer.node_id && it.name != peer.name && replica.is_silent(id, 1, *now)
+            it.votes && is_same_node(it, peer) && replica.is_silent(id, 1, *now)
         };
         // A new learner counts as active even if it is dead, so it must also have acknowledged an entry.
         replica.raft.progress(id).is_some_and(|(has, is_active)| {
             is_active
                 && has > 0
                 && has.saturating_add(config.max_trailing_logs) >= replica.raft.committed()
-        }) && (replica.in_contact_for(id, *now) >= wait || replica.servers.all().any(is_former))
+        }) && (replica.in_contact_for(id, *now) >= wait
+            || replica.replacement == Some(id)
+            || replica.servers.all().any(is_former))
     }
 
     /// Promotes a learner, or first removes the dead voter that it replaces: side by side they would raise the quorum.
@@ -120,11 +149,13 @@ impl Autopilot<'_> {
         }
         let voters = servers.voters().count();
         let may_clean_up = self.config.cleanup_dead_servers && voters >= self.voters_min;
-        // The same node never returns with its former id.
-        let is_same_node = |it: &Peer| it.name == peer.name || it.node_id == peer.node_id;
         let replaced = others()
-            .filter(|(id, it)| voters > 2 && is_silent(*id) && (may_clean_up || is_same_node(it)))
-            .max_by_key(|(id, it)| (is_same_node(it), self.health(*id) != Some(Health::Alive)));
+            .filter(|(id, it)| {
+                voters > 2 && is_silent(*id) && (may_clean_up || is_same_node(it, peer))
+            })
+            .max_by_key(|(id, it)| {
+                (is_same_node(it, peer), self.health(*id) != Some(Health::Alive))
+            });
         Some(match replaced {
             Some((dead, _)) => ServerChange::Remove(dead),
             None => ServerChange::Put(id, Peer { votes: true, ..peer.clone() }),

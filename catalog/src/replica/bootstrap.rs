@@ -41,10 +41,12 @@ pub struct Identity {
     pub cluster: Option<ClusterId>,
     promise: Option<Plan>,
     given_up: VecDeque<ClusterId>,
-    /// Where the server first ran under this id. It does not follow routine changes: a clone may get its address in one
-    /// start and its name in the next.
+    /// Where the server ran when it got this id, or when other voters last worked with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) owner: Option<Owner>,
+    /// The clusters that it has continued under a new id, oldest first, each with its last index.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) predecessors: Vec<(ClusterId, u64)>,
 }
 
 /// What tells a server from a copy of its data directory.

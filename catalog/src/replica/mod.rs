@@ -57,6 +57,10 @@ pub struct Replica {
     known: Vec<GossipMember>,
     /// Holds while the state store has no autopilot configuration.
     pub(crate) initial_autopilot: Option<entry::AutopilotConfig>,
+    /// Its agent is about to leave, so it hands over whenever it leads.
+    pub(crate) is_leaving: bool,
+    /// The learner whose former id autopilot has removed last.
+    replacement: Option<ServerId>,
     /// The memory of the process, which bounds the log.
     pub(crate) memory: u64,
     /// The cluster time and the local time when this server became a ready leader; `None` in other roles.
@@ -104,6 +108,8 @@ impl Replica {
             servers,
             known: Vec::new(),
             initial_autopilot: None,
+            is_leaving: false,
+            replacement: None,
             memory: u64::MAX,
             clock: None,
             changes: BTreeMap::new(),
@@ -261,6 +267,15 @@ impl Replica {
     pub(crate) fn capture(&mut self, index: u64) {
         self.capture_at = index;
         self.captured = (self.store.index() == index).then(|| self.store.clone());
+    }
+
+    pub(crate) fn set_cluster(&mut self, cluster: ClusterId) {
+        self.settings.cluster = cluster;
+    }
+
+    /// If this server must give up its log: an entry of the leader that conflicts with it, and the own term and vote.
+    pub(crate) fn lost_conflict(&self) -> Option<(LogId, (u64, ServerId))> {
+        self.raft.lost_conflict()
     }
 
     /// Sets [`Settings::voters_min`].
@@ -522,9 +537,15 @@ impl Replica {
             self.session_timers.last_destruction = self.raft.last();
         }
         if let Some(change) = autopilot::next(self, now) {
+            self.replacement = autopilot::replacement(self, &change).or(self.replacement);
             // If another change is pending, a later input repeats this one.
             self.raft.propose_change(&change);
+        } else if let Some(to) = autopilot::successor(self, now) {
+            // It cannot fail with a target.
+            let _ = self.transfer(Some(to));
         }
+        let lags = |id: &ServerId| *id != self.settings.me && !self.keeps_up(*id, now);
+        self.raft.lagging_voters = self.servers.voters().filter(lags).count() as u64;
     }
 
     fn handle_ready(&mut self, ready: Ready, now: Instant) {

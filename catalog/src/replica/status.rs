@@ -41,7 +41,7 @@ pub struct Follower {
     pub matched: LogId,
     /// `None` if no message of it has arrived.
     pub contact: Option<Contact>,
-    /// It was heard lately and lacks few committed entries, by the autopilot configuration.
+    /// It was heard lately, takes entries, and lacks few committed entries, by the autopilot configuration.
     pub keeps_up: bool,
 }
 
@@ -63,6 +63,8 @@ pub struct RaftStatus {
     pub leader_contact: Option<Instant>,
     /// When its state was last known to be current; `None` if it never was since the start.
     pub(crate) current_at: Option<Instant>,
+    /// How many voters do not keep up, as the leader says.
+    pub(crate) lagging_voters: u64,
     /// On the leader, the other servers.
     pub followers: BTreeMap<ServerId, Follower>,
 }
@@ -72,6 +74,8 @@ pub struct RaftStatus {
 pub(super) struct Contacts {
     servers: BTreeMap<ServerId, Contact>,
     leader: Option<Instant>,
+    /// On the leader: the match index of each, and when that last grew or lacked nothing.
+    advanced: BTreeMap<ServerId, (u64, Instant)>,
 }
 
 impl Replica {
@@ -90,6 +94,10 @@ impl Replica {
                 self.contacts.servers.get(&from).filter(|known| self.is_recent(known, now));
             let since = unbroken.map_or(now, |known| known.since);
             self.contacts.servers.insert(from, Contact { last: now, since });
+            let matched = self.raft.progress(from).map_or(0, |it| it.0);
+            let advanced = self.contacts.advanced.entry(from).or_insert((0, now));
+            let has_advanced = matched > advanced.0 || matched >= self.raft.committed();
+            *advanced = (matched, if has_advanced { now } else { advanced.1 });
         }
     }
 
@@ -126,26 +134,25 @@ impl Replica {
             && self.lag.behind_for(now) >= self.stall_timeout()
     }
 
+    /// On the leader: see [`Follower::keeps_up`].
+    pub(super) fn keeps_up(&self, id: ServerId, now: Instant) -> bool {
+        let config = self.autopilot().unwrap_or_default();
+        let pause_max = self.stall_timeout().max(duration_nanos(config.last_contact_threshold));
+        let matched = self.raft.progress(id).map_or(0, |it| it.0);
+        self.contacts.advanced.get(&id).is_some_and(|it| now.nanos_since(it.1) < pause_max)
+            && matched.saturating_add(config.max_trailing_logs) >= self.raft.committed()
+    }
+
     /// The Raft state of this server.
     #[must_use]
     pub fn status(&self, now: Instant) -> RaftStatus {
         let commit_index = self.raft.committed();
-        let config = self.autopilot().unwrap_or_default();
-        let silence_max = self.stall_timeout().max(duration_nanos(config.last_contact_threshold));
         let follower = |id: ServerId| {
             let (index, _) = self.raft.progress(id)?;
-            let contact = self.contacts.servers.get(&id).copied();
-            let is_heard =
-                contact.is_some_and(|contact| now.nanos_since(contact.last) < silence_max);
             let matched = LogId { index, term: self.raft.term_of(index) };
             Some((
                 id,
-                Follower {
-                    matched,
-                    contact,
-                    keeps_up: is_heard
-                        && index.saturating_add(config.max_trailing_logs) >= commit_index,
-                },
+                Follower { matched, contact: self.contact(id), keeps_up: self.keeps_up(id, now) },
             ))
         };
         let others = self
@@ -165,6 +172,7 @@ impl Replica {
             applied_index: self.store.index(),
             leader_contact: self.contacts.leader,
             current_at: self.lag.current_at,
+            lagging_voters: self.raft.lagging_voters,
             followers: others.filter_map(follower).collect_tree(),
         }
     }

@@ -45,9 +45,20 @@ pub struct Hello {
     /// The other clusters in the sender's gossip pool, each with the name of one of its servers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) other_clusters: BTreeMap<ClusterId, String>,
+    /// The clusters that the sender has continued under a new id as their only voter, each with its last index.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) predecessors: BTreeMap<ClusterId, u64>,
+    /// Why the sender takes no part in Raft, and what an operator can do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) waits: Option<String>,
 }
 
 impl Hello {
+    /// Whether the sender's cluster has the log of this other one up to `index`.
+    pub(crate) fn continues(&self, cluster: ClusterId, index: u64) -> bool {
+        self.predecessors.get(&cluster).is_some_and(|last| index <= *last)
+    }
+
     /// Whether the sender belongs to another datacenter than `own`. Agents below level 3 call only their own.
     #[must_use]
     pub fn is_foreign(&self, own: &str) -> bool {

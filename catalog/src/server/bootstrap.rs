@@ -1,6 +1,8 @@
 //! A server that belongs to no cluster yet: it bootstraps one with others, or joins one that runs.
 
-use uwasa_core::time::Instant;
+use std::sync::Arc;
+
+use uwasa_core::time::{Instant, SECOND};
 
 use super::{Output, Server, Stage, StartError};
 use crate::entry::ServerId;
@@ -9,6 +11,9 @@ use crate::raft::RecoveredState;
 use crate::replica::ClusterId;
 use crate::replica::bootstrap::{BootstrapMessage, Plan, Step};
 use crate::store::Snapshot;
+
+/// The names of the seeds may resolve late, so one failed attempt does not show that this is the first start.
+const SEARCH_TIME: u64 = 5 * SECOND;
 
 pub(super) fn log_failure(done: Result<(), StartError>) {
     if let Err(error) = done {
@@ -54,17 +59,34 @@ impl Server {
             self.join(cluster, now);
         }
         let must_wait = self.must_wait();
+        self.report_bootstrap(must_wait, now);
         let Stage::Bootstrapping(bootstrap) = &mut self.stage else { return };
-        if let Some(warning) =
-            self.bootstrap_warning.check(bootstrap, &self.roster.ungreeted(), now)
-        {
-            tracing::warn!(target: "agent", "{warning}");
-        }
         if must_wait {
             return bootstrap.postpone(now);
         }
         let step = bootstrap.timeout(&self.roster.seekers(self.id, self.settings.expect), now);
         self.execute_step(step, now);
+    }
+
+    /// Says why this server has no cluster yet.
+    fn report_bootstrap(&mut self, must_wait: bool, now: Instant) {
+        let Stage::Bootstrapping(bootstrap) = &self.stage else { return };
+        let ungreeted = self.roster.ungreeted();
+        if let Some(warning) = self.bootstrap_warning.check(bootstrap, &ungreeted, now) {
+            tracing::warn!(target: "agent", "{warning}");
+            self.announce_wait(Some(&warning));
+        } else if ungreeted.is_empty() && bootstrap.awaited().is_empty() {
+            self.announce_wait(None);
+        }
+        let since = &mut self.clusterless_since;
+        let is_first_start = !must_wait
+            && self.settings.expect > 0
+            && now.nanos_since(*since.get_or_insert(now)) >= SEARCH_TIME;
+        if is_first_start != self.view.status.is_first_start {
+            Arc::make_mut(&mut Arc::make_mut(&mut self.view).status).is_first_start =
+                is_first_start;
+            self.outputs.push(Output::Update(Arc::clone(&self.view), Vec::new()));
+        }
     }
 
     /// Enters a running cluster: as a founding member if this server promised so, otherwise as a new server.

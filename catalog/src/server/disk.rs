@@ -96,7 +96,7 @@ impl Server {
             replica.handle(replica::Input::Stored(token), now);
             return true;
         }
-        if !disk.poll_write(replica.is_sole_voter(), now) {
+        if !disk.poll_write(replica.is_sole_voter(), now) || self.rejoin.is_setting_aside {
             return false;
         }
         let Some(writer) = &mut disk.writer else {

@@ -140,6 +140,9 @@ pub enum Input {
     /// The join list was tried, and [`Self::Members`] has named every server that it leads to.
     #[doc(hidden)]
     SeedsTried,
+    /// The agent is about to leave: a leader hands over.
+    #[doc(hidden)]
+    Leave,
 }
 
 /// An effect for the driver to carry out, in order.
@@ -203,4 +206,6 @@ pub struct Status {
     pub servers: Membership,
     /// This server has stalled in applying what its leader has committed.
     pub(crate) is_behind: bool,
+    /// This server has no data, has found no cluster, and waits for others to bootstrap one.
+    pub(crate) is_first_start: bool,
 }

@@ -13,6 +13,7 @@ mod mesh;
 mod moved;
 mod publish;
 mod quota;
+mod rejoin;
 mod roster;
 mod sessions;
 mod state_check;
@@ -24,6 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
 
@@ -69,6 +71,14 @@ pub struct Server {
     state_check: state_check::StateCheck,
     /// See [`Hello::other_clusters`].
     other_clusters: BTreeMap<ClusterId, String>,
+    /// See [`Hello::predecessors`] and [`Hello::waits`].
+    predecessors: BTreeMap<ClusterId, u64>,
+    waits: Option<String>,
+    /// Where this server runs, while its identity names another place.
+    new_owner: Option<Owner>,
+    rejoin: rejoin::Rejoin,
+    /// Since when it has looked for a cluster, and found none.
+    clusterless_since: Option<Instant>,
     /// What was published last.
     view: Arc<View>,
     rng: Rng,
@@ -90,20 +100,20 @@ impl Server {
     /// # Errors
     /// The data directory is damaged, or cannot be read or written.
     pub fn open(
-        settings: Settings,
+        mut settings: Settings,
         files: Option<Arc<dyn Files>>,
         seed: [u8; 32],
         now: Instant,
     ) -> Result<Self, StartError> {
         let mut rng = Rng::from_seed(seed);
-        let Settings { peer, compaction, mutant, .. } = &settings;
         // A restart reads the WAL since the last snapshot into memory.
-        let snapshot_bytes = compaction.snapshot_bytes.min(settings.memory / 16);
-        let compaction = storage::Compaction { snapshot_bytes, ..*compaction };
+        let snapshot_bytes = &mut settings.compaction.snapshot_bytes;
+        *snapshot_bytes = (settings.memory / 16).min(*snapshot_bytes);
+        let Settings { peer, compaction, mutant, .. } = &settings;
         let (writer, past, mut identity) = match files {
             Some(files) => {
                 let (writer, past, identity) =
-                    storage::open(files, peer, compaction, *mutant, &mut rng)?;
+                    storage::open(files, peer, *compaction, *mutant, &mut rng)?;
                 (Some(writer), past, identity)
             }
             None => (None, RecoveredState::new(None), storage::new_identity(&mut rng)),
@@ -119,7 +129,7 @@ impl Server {
         if is_moved && past.is_empty() && identity.promised().is_none() {
             identity = storage::new_identity(&mut rng);
         }
-        identity.owner.get_or_insert_with(|| owner.clone());
+        let is_elsewhere = *identity.owner.get_or_insert_with(|| owner.clone()) != owner;
         let (id, cluster) = (identity.id, identity.cluster);
         let expect = if settings.expect == 0 { usize::MAX } else { settings.expect };
         let bootstrap =
@@ -137,6 +147,11 @@ impl Server {
             transfers: Vec::new(),
             state_check: state_check::StateCheck::default(),
             other_clusters: BTreeMap::new(),
+            predecessors: identity.predecessors.iter().copied().collect_tree(),
+            waits: None,
+            new_owner: is_elsewhere.then(|| owner.clone()),
+            rejoin: rejoin::Rejoin::default(),
+            clusterless_since: None,
             view: Arc::default(),
             rng,
             outputs: Vec::new(),
@@ -230,11 +245,17 @@ impl Server {
             Input::Members(members) => self.roster.set_members(members),
             Input::Disk(done) => self.on_done(done, now),
             Input::SeedsTried => self.settings.has_seeds = false,
+            Input::Leave => {
+                if let Stage::Running(replica) = &mut self.stage {
+                    replica.is_leaving = true;
+                }
+            }
         }
     }
 
     fn advance(&mut self, now: Instant) {
         self.poll_bootstrap(now);
+        self.poll_rejoin(now);
         log_failure(self.poll_moved(now));
         if self.roster.is_changed {
             self.announce_other_clusters();
@@ -255,6 +276,7 @@ impl Server {
         }
         self.poll_transfers(now);
         self.poll_state_check(now);
+        self.forget_accepted_move();
     }
 
     /// Only a working cluster tells its clients to avoid another one: after a recovery, they must follow the new cluster.
@@ -271,7 +293,11 @@ impl Server {
             tracing::error!(target: "agent", "server {} runs on a copy of this server's data directory, as another cluster: start one of the two with an empty data directory", hello.name);
             return;
         }
-        let is_stranger = hello.cluster.zip(self.cluster).is_some_and(|(its, own)| its != own);
+        let is_stranger = hello.cluster.zip(self.cluster).is_some_and(|(its, own)| {
+            its != own
+                && !self.predecessors.contains_key(&its)
+                && !hello.continues(own, self.view.store.index())
+        });
         let name = hello.name.clone();
         let has_steps = self.replica().is_some_and(|replica| replica.store().has_restore_steps());
         let is_outdated = has_steps && !hello.streams_backups();
@@ -352,7 +378,7 @@ impl Server {
 
     /// Handles a Raft frame. A server without a cluster joins the one that the frame names.
     fn on_raft(&mut self, from: ServerId, bytes: Bytes, now: Instant) {
-        if self.disk.is_overloaded() {
+        if self.disk.is_overloaded() || self.rejoin.is_setting_aside {
             return;
         }
         if let Some(payload) = state_check::payload(self.cluster, &bytes) {
@@ -392,10 +418,20 @@ impl Server {
         replica.memory = self.settings.memory;
         replica.initial_autopilot = self.settings.autopilot;
         self.stage = Stage::Running(Box::new(replica));
-        self.cluster = Some(cluster);
+        (self.cluster, self.waits) = (Some(cluster), None);
         self.remove_moved_file();
         self.announce();
         Ok(())
+    }
+
+    /// Tells the other agents why this server takes no part in Raft. Returns whether that is news.
+    fn announce_wait(&mut self, reason: Option<&str>) -> bool {
+        let is_news = self.waits.as_deref() != reason;
+        if is_news {
+            self.waits = reason.map(str::to_owned);
+            self.announce();
+        }
+        is_news
     }
 
     /// Outputs this server's greeting.
@@ -413,6 +449,8 @@ impl Server {
                 None
             },
             other_clusters: self.other_clusters.clone(),
+            predecessors: self.predecessors.clone(),
+            waits: self.waits.clone(),
             ..Hello::default()
         };
         self.roster.meet(hello.clone());

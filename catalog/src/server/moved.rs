@@ -1,22 +1,25 @@
 //! A server whose data directory last ran elsewhere. It may be a copy, and two servers with one Raft id would vote twice.
 //!
-//! So it greets under a new id, and keeps that once a leader adds it. It returns to the stored id only if the cluster
-//! cannot elect a leader without it and all other voters are in sight, as after a move of all servers. A sole voter
-//! begins a new cluster with its data instead, because its original may have grown into a larger one.
+//! So it greets under a new id, and keeps that once a leader adds it. It returns to the stored id if the cluster cannot elect
+//! a leader without it and every voter is in sight exactly once. A sole voter begins a new cluster with its data instead,
+//! because its original may have grown into a larger one. docs/consul/operations.md, "Copied and renamed servers".
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::{Instant, MILLISECOND};
 
 use super::bootstrap_warning::Reminder;
+use super::roster::Roster;
 use super::{Output, Server, Settings, Stage, StartError, Status, View};
 use crate::entry::{Membership, ServerId};
 use crate::raft::RecoveredState;
 use crate::replica::bootstrap::{Identity, Owner};
-use crate::storage;
+use crate::storage::{self, MOVED};
 
-/// An operator creates this file in the data directory to declare that it runs nowhere else.
-const MOVED: &str = "server/moved";
+/// How many moves of a sole voter a stopped server may miss, and still follow it.
+const PREDECESSORS_MAX: usize = 16;
 /// How many election timeouts a leader gets to add this server, before it returns to the stored id.
 const GRACE_TIMEOUTS: u32 = 3;
 const POLL_INTERVAL: u64 = 250 * MILLISECOND;
@@ -26,8 +29,9 @@ pub(super) struct Moved {
     pub(super) identity: Identity,
     past: RecoveredState,
     servers: Membership,
-    /// The files or the node id are new too, which a rename or a new address does not explain.
-    is_copy: bool,
+    /// It has a new node id, or both a new name and new files, as a clone for an additional server has.
+    looks_cloned: bool,
+    started: Instant,
     /// Since when the cluster has needed the stored id.
     needed_since: Option<Instant>,
     reminder: Reminder,
@@ -54,6 +58,57 @@ pub(super) fn is_moved(identity: &Identity, past: &RecoveredState, now: &Owner) 
     }
 }
 
+/// Why a moved server does not use its stored id.
+#[derive(Debug, thiserror::Error)]
+enum Obstacle {
+    #[error("{0} runs on the same data. Stop one of the two")]
+    Twin(String),
+    #[error("the join list has not been tried")]
+    Seeds,
+    #[error("the server port of {0} does not answer")]
+    Ungreeted(String),
+    #[error("not all voters are in sight. Start {0}")]
+    Missing(String),
+    #[error("the other voters have a quorum, and their leader has yet to add it")]
+    NotNeeded,
+    #[error("it looks like a clone, since its node ID, or both its name and its files, are new")]
+    LooksCloned,
+}
+
+impl Obstacle {
+    /// For so long it is no reason to tell an operator. A leader adds a server only when gossip has given up its old address.
+    fn usual_time(&self, grace: Duration) -> Duration {
+        if let Self::NotNeeded | Self::Twin(_) = self { Duration::from_secs(30) } else { grace }
+    }
+}
+
+impl Moved {
+    /// `me` is the id in this server's greeting.
+    fn obstacle(&self, me: ServerId, roster: &Roster, has_seeds: bool) -> Option<Obstacle> {
+        let stored = self.identity.id;
+        let others = || self.servers.all().filter(|(id, it)| it.votes && *id != stored);
+        let missing = others().filter(|(id, it)| !roster.is_in_sight(*id, it));
+        let (missing, ungreeted) =
+            (Vec::from_iter(missing.map(|it| &*it.1.name)), roster.ungreeted());
+        let voting = others().filter(|(id, _)| roster.is_running(*id)).count();
+        if let Some(name) = roster.twin(stored, me) {
+            Some(Obstacle::Twin(name.to_owned()))
+        } else if !missing.is_empty() {
+            Some(Obstacle::Missing(missing.join(", ")))
+        } else if !ungreeted.is_empty() {
+            Some(Obstacle::Ungreeted(ungreeted.join(", ")))
+        } else if has_seeds {
+            Some(Obstacle::Seeds)
+        } else if voting > self.servers.voters().count() / 2 {
+            Some(Obstacle::NotNeeded)
+        } else {
+            // If all have moved, the originals share no voter with them.
+            (self.looks_cloned && !others().all(|(id, _)| roster.has_moved(id)))
+                .then_some(Obstacle::LooksCloned)
+        }
+    }
+}
+
 impl Server {
     /// Starts to wait under a new id. Stale reads and backups work meanwhile.
     pub(super) fn begin_moved(
@@ -63,25 +118,32 @@ impl Server {
         past: RecoveredState,
         now: Instant,
     ) {
-        let (servers, reminder) = (past.latest_servers(), Reminder::default());
-        let is_copy = identity.owner.as_ref().is_some_and(|was| was.directory != owner.directory)
-            || servers.get(identity.id).is_none_or(|was| was.node_id != owner.node_id);
+        let (store, servers) = past.committed_state(identity.id);
+        let is_renamed_copy =
+            |was: &Owner| was.name != owner.name && was.directory != owner.directory;
+        let looks_cloned = identity.owner.as_ref().is_some_and(is_renamed_copy)
+            || past
+                .latest_servers()
+                .get(identity.id)
+                .is_some_and(|was| was.node_id != owner.node_id);
         identity.owner = Some(owner);
+        // The command leaves a text in the file. It was meant for the process that ran then, which may be the original.
+        let declared = self.disk.writer.as_ref().and_then(|it| it.files().read(MOVED).ok());
+        if declared.is_some_and(|it| it == storage::MOVED_NOW) {
+            self.remove_moved_file();
+        }
         let status = Arc::new(Status { servers: servers.clone(), ..Status::default() });
-        self.view = Arc::new(View {
-            store: Arc::new(past.committed_state(identity.id)),
-            status,
-            ..View::default()
-        });
+        self.view = Arc::new(View { store: Arc::new(store), status, ..View::default() });
         self.outputs.push(Output::Update(Arc::clone(&self.view), Vec::new()));
         self.id = storage::new_identity(&mut self.rng).id;
         self.stage = Stage::Moved(Box::new(Moved {
             identity,
             past,
             servers,
-            is_copy,
+            looks_cloned,
+            started: now,
             needed_since: None,
-            reminder,
+            reminder: Reminder::default(),
             next: now,
         }));
     }
@@ -96,14 +158,8 @@ impl Server {
         moved.next = now.plus_nanos(POLL_INTERVAL);
         let stored = moved.identity.id;
         let is_free = !self.roster.is_running(stored);
-        let is_needed = is_free
-            && !self.settings.has_seeds
-            && self.roster.ungreeted().is_empty()
-            && !self.roster.has_other_copy(stored, self.id)
-            && self.roster.lacks_quorum_without(stored, &moved.servers)
-            && (!moved.is_copy
-                || moved.servers.voters().all(|id| id == stored || self.roster.has_moved(id)));
-        moved.needed_since = is_needed.then(|| moved.needed_since.unwrap_or(now));
+        let obstacle = moved.obstacle(self.id, &self.roster, self.settings.has_seeds);
+        moved.needed_since = obstacle.is_none().then(|| moved.needed_since.unwrap_or(now));
         let grace = self.settings.election * GRACE_TIMEOUTS;
         let is_declared = is_free && writer.files().exists(MOVED);
         // A sole voter waits too: without a join list, gossip may yet find the original by the members in its snapshot.
@@ -116,12 +172,16 @@ impl Server {
         if is_declared || has_waited {
             return self.settle_as(stored, now);
         }
-        if moved.reminder.is_due(true, now) {
-            tracing::warn!(
-                target: "agent",
-                "this data directory last ran under another name, node ID or address, and may be a copy: the server does not vote until a leader adds it. If there is no leader, and the original will never run again, create the file {}",
-                writer.files().path(MOVED).display()
-            );
+        let is_due = moved.reminder.is_due(true, now);
+        let reason = obstacle.filter(|it| moved.started + it.usual_time(grace) <= now).map(|obstacle| format!(
+            "its data directory last ran elsewhere and may be a copy, and {obstacle}. If the original will never run again, \
+             run on this server: consul operator raft confirm-move {}",
+            writer.files().path("").display()
+        ));
+        if (self.announce_wait(reason.as_deref()) || is_due)
+            && let Some(reason) = reason
+        {
+            tracing::warn!(target: "agent", "this server does not vote: {reason}");
         }
         Ok(())
     }
@@ -136,7 +196,11 @@ impl Server {
         (*writer, past, identity) =
             storage::open(writer.request_recovery()?, peer, *compaction, *mutant, &mut self.rng)?;
         identity.owner.clone_from(&moved.identity.owner);
+        let earlier = moved.identity.predecessors.iter().rev().take(PREDECESSORS_MAX - 1).rev();
+        identity.predecessors =
+            earlier.copied().chain(self.cluster.zip(Some(moved.past.last()))).collect();
         writer.save_identity(&identity)?;
+        self.predecessors = identity.predecessors.iter().copied().collect_tree();
         self.id = identity.id;
         identity.cluster.map_or(Ok(()), |cluster| self.start_replica(cluster, past, now))
     }
@@ -161,6 +225,20 @@ impl Server {
         let past = std::mem::replace(&mut moved.past, RecoveredState::new(None));
         self.id = id;
         self.start_replica(cluster, past, now)
+    }
+
+    /// Once other voters work with this server, later changes count from here. A sole voter has nobody to tell it from a
+    /// clone that gets its address in one start and its name in the next.
+    pub(super) fn forget_accepted_move(&mut self) {
+        let View { status, raft, .. } = &*self.view;
+        let is_accepted =
+            |_: &mut Owner| raft.current_at.is_some() && status.servers.voters().count() > 1;
+        if let Some((owner, writer)) =
+            self.new_owner.take_if(is_accepted).zip(self.disk.writer.as_ref())
+            && let Err(error) = writer.edit_identity(|it| it.owner = Some(owner))
+        {
+            tracing::warn!(target: "agent", "this server's new name, address or volume is not recorded: {error}");
+        }
     }
 
     /// A later copy of the directory must not find the operator's declaration.

@@ -17,7 +17,8 @@ pub(super) struct Roster {
     members: Vec<Member>,
     /// The greetings, including this server's, by node name: a node that loses its disk returns with a new server id.
     met: BTreeMap<String, Hello>,
-    told: Vec<GossipMember>,
+    /// What the replica knows of them.
+    pub(super) told: Vec<GossipMember>,
     /// Every stored id that a moved server has announced.
     moved: BTreeSet<ServerId>,
     /// Whether [`Self::news`] may have any. Most batches change nothing, and need not ask.
@@ -42,10 +43,10 @@ impl Roster {
         true
     }
 
-    /// The fewest voters that autopilot keeps: the largest `bootstrap_expect` of any server, since later ones may have
+    /// The fewest voters that autopilot keeps: the largest `bootstrap_expect` of any live server, since later ones may have
     /// none.
     pub(super) fn voters_min(&self, servers: &Membership) -> usize {
-        let ours = self.met.values().filter(|hello| servers.get(hello.id).is_some());
+        let ours = self.living().filter(|hello| servers.get(hello.id).is_some());
         ours.map(|hello| hello.expect).fold(VOTERS_MIN, usize::max)
     }
 
@@ -93,29 +94,27 @@ impl Roster {
         self.living().any(|hello| hello.id == id)
     }
 
-    /// Whether a live server other than `me` waits with the data directory of this id.
-    pub(super) fn has_other_copy(&self, id: ServerId, me: ServerId) -> bool {
-        self.living().any(|hello| hello.id != me && hello.stored_id == Some(id))
+    /// A live server other than `me` with the data directory of this id.
+    pub(super) fn twin(&self, id: ServerId, me: ServerId) -> Option<&str> {
+        let mut others = self.living().filter(|it| it.id != me);
+        others.find(|it| it.stored_id.unwrap_or(it.id) == id).map(|it| &*it.name)
     }
 
     pub(super) fn has_moved(&self, id: ServerId) -> bool {
         self.moved.contains(&id)
     }
 
-    /// Whether all voters but `id` are in sight, and yet too few of them vote to elect a leader.
-    pub(super) fn lacks_quorum_without(&self, id: ServerId, servers: &Membership) -> bool {
-        let others = || servers.all().filter(|(other, peer)| peer.votes && *other != id);
-        let is_in_sight = |(id, peer): (ServerId, &Peer)| {
-            self.living().any(|it| {
-                it.id == id
-                    || it.stored_id == Some(id)
-                    || (it.node_id == peer.node_id
-                        && it.cluster.is_some()
-                        && it.stored_id.is_none())
-            })
-        };
-        let voting = others().filter(|(id, _)| self.is_running(*id));
-        others().all(is_in_sight) && voting.count() <= servers.voters().count() / 2
+    /// Whether a server runs with its data: under its id, waiting after a move, or under a new id.
+    pub(super) fn is_in_sight(&self, id: ServerId, peer: &Peer) -> bool {
+        self.living().any(|it| {
+            it.stored_id.unwrap_or(it.id) == id
+                || it.node_id == peer.node_id && it.cluster.is_some()
+        })
+    }
+
+    /// A running cluster that has the log of this one up to `index`.
+    pub(super) fn successor(&self, cluster: ClusterId, index: u64) -> Option<ClusterId> {
+        self.living().find(|it| it.continues(cluster, index))?.cluster
     }
 
     /// One live server of each cluster other than `own`.

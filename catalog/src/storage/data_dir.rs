@@ -12,7 +12,7 @@ use crate::mutant::Planted;
 use crate::raft::{LogId, RecoveredState};
 use crate::replica::bootstrap::Identity;
 
-const IDENTITY: &str = "server/identity";
+pub(super) const IDENTITY: &str = "server/identity";
 /// An operator creates this file in the data directory to declare the other servers permanently lost.
 pub const RECOVER: &str = "server/recover";
 /// Consul's recovery file, which only causes a warning here.
@@ -36,6 +36,7 @@ pub(crate) fn open(
     rng: &mut Rng,
 ) -> Result<(Writer, RecoveredState, Identity), StorageError> {
     let files = &*shared;
+    super::set_aside::complete(files)?;
     if files.exists(RECOVER) {
         recover(files, peer, rng)?;
     } else if files.exists(PEERS) {
@@ -107,7 +108,7 @@ fn damaged_identity(files: &dyn Files, problem: &str) -> StorageError {
     }
 }
 
-fn read_identity(files: &dyn Files) -> Result<Option<Identity>, StorageError> {
+pub(super) fn read_identity(files: &dyn Files) -> Result<Option<Identity>, StorageError> {
     let Some(bytes) = read_optional(files, IDENTITY)? else { return Ok(None) };
     decode_identity(&bytes).map(Some).ok_or_else(|| damaged_identity(files, "is damaged"))
 }

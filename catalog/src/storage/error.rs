@@ -44,5 +44,7 @@ fn remedy(path: &Path, is_salvageable: bool) -> String {
     if !is_salvageable {
         return usual;
     }
-    format!("{usual}. To go on alone with what can still be read, create the file {dir}/recover")
+    format!(
+        "{usual}. To go on alone with what can still be read, create the file {dir}/recover, as `consul operator raft recover` does"
+    )
 }

@@ -9,6 +9,7 @@ mod error;
 mod files;
 mod job;
 mod memory;
+mod set_aside;
 mod snapshots;
 #[cfg(test)]
 mod tests;
@@ -25,3 +26,10 @@ pub use job::{Done, Job, Lane};
 pub use memory::MemoryFiles;
 pub use wal::Compaction;
 pub(crate) use writer::{Finished, Writer};
+
+/// An operator creates this file in the data directory to declare that it runs nowhere else.
+#[doc(hidden)]
+pub const MOVED: &str = "server/moved";
+/// With this content, [`MOVED`] counts only for a server that runs already.
+#[doc(hidden)]
+pub const MOVED_NOW: &[u8] = b"for the running server\n";

@@ -188,7 +188,7 @@ impl Wal {
         sync(files, "")?;
         let (Recovered { past, ends: mut closed, watermark, lost }, snapshot) =
             read(files, mutant)?;
-        if let Some(lost) = lost {
+        if let Some(lost) = lost.filter(|_| past.last() > 0) {
             tracing::warn!(
                 target: "agent",
                 "the WAL in {} ends at entry {}, but entry {} was synced: this server waits for the leader to send the rest, and stands for no election until then. If no leader can be elected, see `consul operator raft inspect`",

@@ -6,9 +6,10 @@ use super::files::failed;
 use super::job::{Outcome, Work};
 use super::snapshots::Saved;
 use super::wal::Wal;
-use super::{Batch, Done, Files, Job, Lane, RECOVER, StorageError, data_dir};
+use super::{Batch, Done, Files, Job, Lane, RECOVER, StorageError, data_dir, set_aside};
 use crate::invariant::Checked;
 use crate::raft::LogId;
+use crate::raft::wal::Watermark;
 use crate::replica::Replica;
 use crate::replica::bootstrap::Identity;
 use crate::store::Snapshot;
@@ -57,6 +58,28 @@ impl Writer {
     pub(crate) fn request_recovery(&self) -> Result<Arc<dyn Files>, StorageError> {
         self.files.replace(RECOVER, b"").map_err(failed(&*self.files, "write", RECOVER))?;
         Ok(Arc::clone(&self.files))
+    }
+
+    /// Makes the next opening of these files set their log aside; `None` while a job uses them.
+    pub(crate) fn request_set_aside(
+        &self,
+        watermark: &Watermark,
+    ) -> Result<Option<Arc<dyn Files>>, StorageError> {
+        if self.is_busy() || self.is_taking_snapshot {
+            return Ok(None);
+        }
+        set_aside::request(&*self.files, watermark).map(|()| Some(Arc::clone(&self.files)))
+    }
+
+    /// Changes the stored identity, on the caller's thread.
+    pub(crate) fn edit_identity(
+        &self,
+        edit: impl FnOnce(&mut Identity),
+    ) -> Result<(), StorageError> {
+        data_dir::read_identity(&*self.files)?.map_or(Ok(()), |mut identity| {
+            edit(&mut identity);
+            self.save_identity(&identity)
+        })
     }
 
     /// Writes the identity, on the caller's thread.

@@ -6,6 +6,7 @@ mod api;
 mod call;
 mod catalog;
 mod container;
+mod data_dir;
 mod debug;
 mod env;
 mod error;

@@ -1,22 +1,20 @@
 //! `operator raft` and `operator autopilot`: the servers.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use uwasa_agent::go::columns;
-use uwasa_core::collections::Order as _;
 
 use super::call::{Call, CommandResult};
 use super::error::{ArgumentError, Context as _};
 use super::{api, say, warn};
 use crate::console::one_line;
-use crate::storage;
 
 const AUTOPILOT: &str = "/v1/operator/autopilot/configuration";
 const VERIFY: &str = "/v1/operator/raft/verify";
+const READY: &str = "/v1/status/ready";
 const STATE: &str = "/v1/operator/autopilot/state";
 
 pub(super) fn peers(call: &Call) -> CommandResult {
@@ -140,28 +138,19 @@ pub(super) fn usage(call: &Call) -> CommandResult {
     Ok(0)
 }
 
-pub(super) fn inspect(call: &Call) -> CommandResult {
-    if call.args.is_empty() {
-        return Err(ArgumentError::NoDataDir.into());
+pub(super) fn ready(call: &Call) -> CommandResult {
+    let response = call.api.runtime.block_on(call.api.send("GET", READY, &[], Bytes::new()));
+    let response =
+        response.and_then(|it| if it.status == 429 { Ok(it) } else { api::successful(it) });
+    let report: Value =
+        response.and_then(|it| api::parse(READY, &it)).context("Error querying readiness")?;
+    if report["Ready"] == true {
+        say("Ready");
+        return Ok(0);
     }
-    let mut found = Vec::new();
-    for dir in &call.args {
-        match storage::last_entry(Path::new(dir)) {
-            Ok(last) => found.push((last.term, last.index, dir)),
-            Err(error) => warn(&format!("Error inspecting {dir}: {error}")),
-        }
-    }
-    found.order_by_key(|(term, index, _)| std::cmp::Reverse((*term, *index)));
-    let Some((_, _, newest)) = found.first() else { return Ok(1) };
-    say(&format!("{:<8}{:<14}Directory", "Term", "Index"));
-    found.iter().for_each(|(term, index, dir)| say(&format!("{term:<7} {index:<13} {dir}")));
-    say(&format!(
-        "\nThe newest data has the highest term, then the highest index: here it is in {newest}.\n\
-         If the quorum is lost for good and no other server has newer data: stop all servers, create the empty file\n\
-         {}, and start that server. Then start the others with empty data directories.",
-        Path::new(newest).join(uwasa_catalog::storage::RECOVER).display()
-    ));
-    Ok(u8::from(found.len() < call.args.len()))
+    warn(&format!("Not ready: {}", plain(&report["Reason"])));
+    report["Waiting"].as_array().into_iter().flatten().for_each(|it| warn(&plain(it)));
+    Ok(1)
 }
 
 pub(super) fn remove(call: &Call) -> CommandResult {
@@ -197,10 +186,15 @@ pub(super) fn verify(call: &Call) -> CommandResult {
         ));
         return Ok(2);
     }
-    if servers().any(|server| server["Status"] == "unchecked") {
+    let (all, compared) = (servers().count(), servers().filter(|it| it["Status"] == "ok").count());
+    if compared < all {
         warn(&"An unchecked server is down, lags behind, or runs another version");
+        say(&format!(
+            "No difference at index {index} among the {compared} of {all} servers that were compared"
+        ));
+    } else {
+        say(&format!("No difference at index {index}"));
     }
-    say(&format!("No difference at index {index}"));
     Ok(0)
 }
 

@@ -29,6 +29,18 @@ async function agentAnswers(signal) {
 }
 
 /**
+ * Empty for another datacenter, of which the agent does not know that.
+ * @param {string} dc
+ * @param {AbortSignal} signal
+ * @returns {Promise<string>}
+ */
+async function whyServersWait(dc, signal) {
+  const options = { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]), accept: 429 };
+  const report = await get("status/ready", { dc }, options).catch(() => undefined);
+  return report?.Waiting.length ? `The ${report.Waiting[0]} –` : "";
+}
+
+/**
  * @param {string} dc
  * @param {AbortSignal} signal
  * @returns {Promise<Connection>}
@@ -36,7 +48,7 @@ async function agentAnswers(signal) {
 async function probe(dc, signal) {
   try {
     const leader = await get("status/leader", { dc }, { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) });
-    return { state: leader ? "live" : "no-leader", leader, detail: "" };
+    return { state: leader ? "live" : "no-leader", leader, detail: leader ? "" : await whyServersWait(dc, signal) };
   } catch (error) {
     const state = (await agentAnswers(signal)) ? "no-servers" : "no-agent";
     return { state, leader: "", detail: state === "no-servers" && error instanceof ApiError ? explain(error) : "" };

@@ -55,7 +55,9 @@ impl Endpoint {
                 Operation::Read(read) => Self::of_query(&read.query),
                 Operation::Write(write) => Self::of_mutation(&write.0),
                 Operation::Renew(_) => Self::Renew,
-                Operation::Operator(Operator::Leader | Operator::Peers) => Self::Status,
+                Operation::Operator(Operator::Leader | Operator::Peers | Operator::Ready) => {
+                    Self::Status
+                }
                 Operation::Operator(_) => Self::Operator,
                 Operation::Changes => Self::Summary,
                 Operation::Acl(_) => Self::AclApply,

@@ -1,10 +1,10 @@
 //! The commands for operating servers: `migrate`, `operator`, `snapshot` and `top`.
 
-use super::Kind::{Duration, List, Number, Text};
+use super::Kind::{Duration, List, Number, Switch, Text};
 use super::{Command, Flag, command, local};
-use crate::cli::{migrate, operator, snapshot, top};
+use crate::cli::{data_dir, migrate, operator, snapshot, top};
 
-pub(super) static COMMANDS: [Command; 14] = [
+pub(super) static COMMANDS: [Command; 17] = [
     command(
         "migrate check",
         "[FILE…]",
@@ -59,13 +59,34 @@ pub(super) static COMMANDS: [Command; 14] = [
         operator::set,
     ),
     local(command(
+        "operator raft confirm-move",
+        "DATA_DIR",
+        "Lets a moved server vote; its original must never run again",
+        &[Flag("cancel", Switch, "Takes back a confirmation that the server has not used")],
+        data_dir::confirm_move,
+    )),
+    local(command(
         "operator raft inspect",
         "DATA_DIR...",
         "Shows which data directory has the newest Raft log, to recover from a lost quorum",
         &[],
-        operator::inspect,
+        data_dir::inspect,
     )),
     command("operator raft list-peers", "", "Lists the Raft peers", &[], operator::peers),
+    command(
+        "operator raft ready",
+        "",
+        "Exits with 0 if this server votes and the next one may be stopped",
+        &[],
+        operator::ready,
+    ),
+    local(command(
+        "operator raft recover",
+        "DATA_DIR",
+        "Makes a server begin a new cluster at its next start, after the quorum is lost for good",
+        &[Flag("cancel", Switch, "Takes back a recovery that has not begun")],
+        data_dir::recover,
+    )),
     command(
         "operator raft remove-peer",
         "",

@@ -7,9 +7,9 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 use uwasa_testkit::wait::wait_for;
 
-use super::keys::{list_keys, some_keys, wait_for_local_keys, write_with_retry};
+use super::keys::{ask, list_keys, some_keys, wait_for_local_keys, write_with_retry};
 use super::{logs, run};
-use crate::support::agent::address;
+use crate::support::agent::{Agent, address, copy_fixture};
 use crate::support::cluster::Cluster;
 
 /// Three servers, and three spare addresses in everyone's `retry_join`, as if behind a DNS name that will move.
@@ -133,4 +133,37 @@ fn two_clusters_whose_gossip_merges_keep_their_data_and_their_clients() {
     assert_eq!(Vec::from_iter(list_keys(&other.agents[1], "of/")), ["of/other"]);
     one.wait_for_voters(&[0, 1, 2]);
     other.wait_for_voters(&[0, 1, 2]);
+}
+
+/// The fixture has a server that has left, and the only voter after a move.
+#[test]
+fn a_server_follows_the_stored_successor_of_its_cluster() {
+    let mut cluster = Cluster::prepared(2, 0);
+    for agent in &cluster.agents {
+        copy_fixture(format!("successor/{}", agent.name()), &agent.dir.path().join("data"));
+    }
+    cluster.start();
+    cluster.wait_for_voters(&[0, 1]);
+    assert_eq!(list_keys(&cluster.agents[1], "release").len(), 1);
+}
+
+#[test]
+fn a_waiting_server_names_the_command_that_lets_it_vote() {
+    let mut cluster = Cluster::new(3, 0);
+    let is_ready = |agent: &Agent| ask(agent, "/v1/status/ready").status == 200;
+    wait_for("it is ready", || is_ready(&cluster.agents[2]));
+    assert_eq!(run(&cluster.agents[2], &["operator", "raft", "ready"]).trim(), "Ready");
+    cluster.kill(&[0, 1]);
+    let moved = &mut cluster.agents[0];
+    moved.config["node_name"] = json!("renamed");
+    moved.move_to(address());
+    let dir = moved.config["data_dir"].as_str().unwrap().to_owned();
+    logs(moved.start(), &["Start srv-2", &format!("consul operator raft confirm-move {dir}")]);
+    for flags in [&[][..], &["-cancel"]] {
+        run(moved, &[&["operator", "raft", "recover"], flags, &[&dir]].concat());
+        assert_eq!(std::fs::exists(format!("{dir}/server/recover")).unwrap(), flags.is_empty());
+    }
+    run(moved, &["operator", "raft", "confirm-move", &dir]);
+    write_with_retry(moved, "after");
+    assert!(!is_ready(moved));
 }

@@ -27,6 +27,8 @@ const CLIENT: usize = 3;
 /// typed requests, restore steps or ACLs.
 const PREVIOUS: &str = "UWASA_PREVIOUS_CONSUL";
 pub(super) const OLDEST: &str = "UWASA_OLDEST_CONSUL";
+/// The last release without mesh fields.
+const OLDER: &str = "UWASA_OLDER_CONSUL";
 
 /// Starts three servers and a client of a release, and returns them with its binary. Returns `None` without that binary.
 pub(super) fn old_cluster(release: &str, adjust: fn(&mut Agent)) -> Option<(Cluster, PathBuf)> {
@@ -127,7 +129,8 @@ fn upgrade_under_writes(release: &str) {
                 make_leader(&cluster, *leader);
                 all_serve(&cluster, &format!("{at}-{leader}"));
                 if *leader == at {
-                    check_states(&cluster.agents[at], at + 1);
+                    // The previous release has the same protocol level.
+                    check_states(&cluster.agents[at], if release == PREVIOUS { 3 } else { at + 1 });
                 }
             }
         }
@@ -147,7 +150,7 @@ fn upgrade_under_writes(release: &str) {
 
 #[test]
 fn tokens_hold_through_an_upgrade_and_mesh_fields_wait_for_the_last_server() {
-    let Some((mut cluster, _)) = old_cluster(PREVIOUS, acl::enable) else { return };
+    let Some((mut cluster, _)) = old_cluster(OLDER, acl::enable) else { return };
     let token = Token::new(&cluster.agents[0], "app", r#"key "a" { policy = "read" }"#);
     let upgrade = |cluster: &mut Cluster, at| {
         restart(cluster, at, &program());
@@ -187,11 +190,21 @@ fn tokens_hold_through_an_upgrade_and_mesh_fields_wait_for_the_last_server() {
 
 #[test]
 fn three_servers_of_release_03299b4_open_with_their_acls() {
+    open_three_servers("release-03299b4");
+}
+
+/// Their identities name other addresses and directories, so all three have moved.
+#[test]
+fn three_servers_of_release_e240127_open_with_their_acls() {
+    open_three_servers("release-e240127");
+}
+
+fn open_three_servers(fixture: &str) {
     let mut cluster = Cluster::prepared(3, 0);
     for agent in &mut cluster.agents {
         agent.config["acl"] = json!({"enabled": true, "default_policy": "deny"});
         agent.token = "root";
-        copy_fixture(format!("release-03299b4/{}", agent.name()), &agent.dir.path().join("data"));
+        copy_fixture(format!("{fixture}/{}", agent.name()), &agent.dir.path().join("data"));
     }
     cluster.start();
     wait_for("a write", || {

@@ -189,3 +189,10 @@ fn format_6_opens_completely() {
         assert_eq!(local["native"]["Connect"]["Native"] == true, local["web1"].is_object());
     });
 }
+
+#[test]
+fn release_e240127_opens_completely() {
+    assert_opens_with_acls("release-e240127", |agent| {
+        assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "e240127");
+    });
+}

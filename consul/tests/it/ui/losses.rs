@@ -9,7 +9,7 @@ use uwasa_testkit::wait::wait_for;
 
 use super::page::Page;
 use super::{filled, register};
-use crate::support::agent::program;
+use crate::support::agent::{call, copy_fixture, program};
 use crate::support::cluster::Cluster;
 
 #[test]
@@ -115,4 +115,16 @@ fn a_diverged_server_shows_in_the_command_the_log_the_metrics_and_the_page() {
     });
     let Some(page) = Page::open(agent) else { return };
     page.sees_all(&["State check", "srv-3", "consul operator raft verify"]);
+}
+
+#[test]
+fn a_server_that_waits_shows_why_and_the_remedy() {
+    let mut cluster = Cluster::prepared(3, 0);
+    let agent = &mut cluster.agents[0];
+    agent.config["ui"] = json!(true);
+    copy_fixture("release-e240127/srv-1", &agent.dir.path().join("data"));
+    agent.start();
+    wait_for("it listens", || call(agent.ip, ("GET", "/v1/status/ready"), &[], None).ok());
+    let Some(page) = Page::open(agent) else { return };
+    page.sees_all(&["No leader", "server srv-1 waits", "consul operator raft confirm-move"]);
 }

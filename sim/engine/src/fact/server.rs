@@ -301,6 +301,9 @@ pub enum ServerFact {
     /// This host gets the data directory of another, which keeps none.
     #[doc(hidden)]
     DiskMoved { from: NodeIndex },
+    /// The data directory of this host is replaced by a copy.
+    #[doc(hidden)]
+    DiskCopied,
     /// This server keeps its log under a new Raft id, which has no vote yet.
     #[doc(hidden)]
     NewRaftId,

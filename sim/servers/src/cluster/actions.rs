@@ -139,6 +139,7 @@ impl Cluster {
             ActionKind::CopyDisk => {
                 it.disk.files.mark_copied();
                 it.disk.has_moved = true;
+                self.facts.emit(host, ServerFact::DiskCopied);
             }
             ActionKind::MoveDisk(to) => self.move_disk(host, to),
             ActionKind::RollBackDisk => self.roll_back_disk(host, index, begins),

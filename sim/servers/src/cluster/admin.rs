@@ -16,7 +16,7 @@ const SERVER_DIR: &str = "server";
 /// A copy of a server's files, by name.
 pub(super) type Image = Vec<(String, Vec<u8>)>;
 
-fn image_of(files: &MemoryFiles) -> Image {
+pub(super) fn image_of(files: &MemoryFiles) -> Image {
     let names = files.list(SERVER_DIR).unwrap_or_default().into_iter();
     let names = names.map(|name| format!("{SERVER_DIR}/{name}"));
     names.filter_map(|name| files.read(&name).ok().map(|bytes| (name, bytes))).collect()

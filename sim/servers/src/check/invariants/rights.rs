@@ -146,7 +146,7 @@ impl ClusterChecker for Checker {
             return;
         }
         self.history.observe(at, fact, replaces, &truth.plan);
-        self.lag.observe(at, fact, replaces, truth);
+        self.lag.observe(moment, fact, replaces, truth);
         if matches!(fact, ServerFact::Host(_)) {
             self.cached.retain(|(host, _), _| *host != node);
         }

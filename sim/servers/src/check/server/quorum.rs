@@ -115,7 +115,13 @@ impl Survey<'_> {
         }
         let can_vote = |node: &NodeIndex| {
             let host = truth.host(*node);
-            let has_data = host.has_replica || self.is_ideal && truth.is_current(*node);
+            // A moved server rightly waits while a voter is down.
+            let may_wait = || {
+                (host.was_copied || host.moved_from.is_some())
+                    && !truth.membership.history().take(1).flatten().all(|it| self.is_healthy(*it))
+            };
+            let has_data =
+                host.has_replica || self.is_ideal && truth.is_current(*node) && !may_wait();
             has_data && host.applied >= host.lost_until && self.is_sound(*node)
         };
         let sound: Vec<NodeIndex> = servers.iter().copied().filter(can_vote).collect();

@@ -29,6 +29,9 @@ pub(crate) struct Host {
     pub(crate) has_replica: bool,
     /// After a rollback of all servers, it runs on a state that the new history may lack.
     pub(crate) is_rewound: bool,
+    /// The host whose data directory and node id it has got.
+    pub(crate) moved_from: Option<NodeIndex>,
+    pub(super) was_copied: bool,
     /// At how many ticks in a row it was fit to follow the quorum.
     pub(super) linked_ticks: u32,
     /// The last log entry that it has applied.
@@ -142,6 +145,8 @@ impl Truth {
             cluster: None,
             has_replica: false,
             is_rewound: false,
+            moved_from: None,
+            was_copied: false,
             linked_ticks: 0,
             applied: 0,
             term: 0,
@@ -360,6 +365,7 @@ impl Truth {
                 return;
             }
             ServerFact::Rewound => (host.is_rewound, host.applied, host.lost_until) = (true, 0, 0),
+            ServerFact::DiskCopied => return host.was_copied = true,
             ServerFact::NewRaftId => self.membership.forget(node),
             ServerFact::DiskMoved { from } => {
                 let old = &mut self.hosts[from as usize];
@@ -367,7 +373,7 @@ impl Truth {
                 let has_retired = old.has_retired;
                 let new = &mut self.hosts[node as usize];
                 (new.cluster, new.applied, new.lost_until) = disk;
-                new.has_retired |= has_retired;
+                (new.has_retired, new.moved_from) = (new.has_retired || has_retired, Some(from));
                 self.membership.relocate(from, node);
             }
             ServerFact::Began { index, .. } => {

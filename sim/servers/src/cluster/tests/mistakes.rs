@@ -9,7 +9,7 @@ use super::runs;
 use super::testbed::{Testbed, node_id};
 
 /// Prepares a server with another name and a copy of this one's data directory.
-fn copy(world: &mut Testbed, original: usize) -> usize {
+pub(super) fn copy(world: &mut Testbed, original: usize) -> usize {
     let clone = world.prepare(Some(3));
     let (from, to) = (world.files(original), world.files(clone));
     to.create_dir("server").unwrap();
@@ -20,7 +20,7 @@ fn copy(world: &mut Testbed, original: usize) -> usize {
     clone
 }
 
-fn wait_for_voters(world: &mut Testbed, voters: &[usize]) {
+pub(super) fn wait_for_voters(world: &mut Testbed, voters: &[usize]) {
     let mut voters = voters.to_vec();
     voters.sort_unstable();
     world.wait_for(30 * SECOND, "the voters", |world| {
@@ -161,6 +161,11 @@ fn a_server_that_is_renamed_beside_a_dead_one_votes_on_the_operators_word() {
     world.pass(30 * SECOND);
     assert_eq!(world.leader(), None);
     assert_eq!(ask(&mut world, new, "GET", "/v1/catalog/nodes?stale", "").0, 200);
+    for agent in [new, 2, CLIENT] {
+        let (_, error) = ask(&mut world, agent, "PUT", "/v1/kv/k", "");
+        assert!(error.starts_with("No cluster leader: server n4 waits: "), "{error}");
+        assert!(error.contains("Start n1") && error.ends_with("confirm-move data"), "{error}");
+    }
     world.files(new).replace("server/moved", b"").unwrap();
     put(&mut world, new, "/v1/kv/k", "");
     assert!(!world.files(new).exists("server/moved"));

@@ -5,6 +5,7 @@
 mod agents;
 mod faults;
 mod mistakes;
+mod operations;
 mod replicas;
 mod routine;
 pub(super) mod script;

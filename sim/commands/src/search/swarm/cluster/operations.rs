@@ -151,6 +151,11 @@ impl Operator<'_> {
             let taken = self.now + self.dice.time(0, 6 * SECOND);
             self.draft.lasting(taken, end + SECOND, [("roll_back_disk", host.into())]);
         }
+        // Then the servers use a term twice, or the newest has the highest.
+        for _ in 0..self.dice.index(3) {
+            let at = self.now + self.dice.time(0, 5 * SECOND);
+            self.draft.work(at, [("transfer_leader", "follower".into())]);
+        }
         self.draft.fault(end, [("crash", texts(&self.hosts))]);
         self.now = end + 2 * SECOND;
         for host in self.hosts.clone() {

@@ -3,7 +3,7 @@
 use uwasa_core::time::SECOND;
 use uwasa_sim_engine::check::Map;
 use uwasa_sim_engine::fact::acl::AclEvent;
-use uwasa_sim_engine::fact::{HostState, ServerFact};
+use uwasa_sim_engine::fact::{HostState, Moment, ServerFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::server::Truth;
@@ -29,12 +29,25 @@ pub(super) struct Lag {
     /// From each time on: the first change that a running server lacks, or [`Nanos::MAX`].
     missing: Vec<(Nanos, Nanos)>,
     contacts: Map<NodeIndex, Contact>,
+    /// The index from which each moved server answers. It may be below what its last process had applied.
+    waiting: Map<NodeIndex, u64>,
 }
 
 impl Lag {
     /// `replaces`: the fact has replaced the state store.
-    pub(super) fn observe(&mut self, at: Nanos, fact: &ServerFact, replaces: bool, truth: &Truth) {
-        use ServerFact::{Began, Host, Reached, Restored};
+    pub(super) fn observe(
+        &mut self,
+        Moment { at, node }: Moment,
+        fact: &ServerFact,
+        replaces: bool,
+        truth: &Truth,
+    ) {
+        use ServerFact::{Began, Ended, Host, Reached, Restored, WaitsWithState};
+        match *fact {
+            WaitsWithState { index } => _ = self.waiting.insert(node, index),
+            Began { .. } | Ended => _ = self.waiting.remove(&node),
+            _ => {}
+        }
         let applied = |node| if truth.is_current(node) { truth.host(node).applied } else { 0 };
         if matches!(fact, Restored { .. })
             || matches!(fact.acl_event(), Some(AclEvent::Written { .. }))
@@ -44,13 +57,17 @@ impl Lag {
                 .push((at, truth.servers().map(|(node, _)| applied(node)).fold(known, u64::max)));
         } else if replaces {
             self.changes.clear();
-        } else if !matches!(fact, Began { .. } | Reached { .. } | Host(_)) {
+        } else if !matches!(fact, Began { .. } | Reached { .. } | Host(_) | WaitsWithState { .. }) {
             return;
         }
         let running = truth.servers().filter(|(_, it)| {
             it.is_server && !matches!(it.state, HostState::Off | HostState::Down)
         });
-        let least = running.map(|(node, _)| applied(node)).min().unwrap_or(u64::MAX);
+        let least = running
+            .map(|(node, _)| applied(node))
+            .chain(self.waiting.values().copied())
+            .min()
+            .unwrap_or(u64::MAX);
         let first = self
             .changes
             .get(self.changes.partition_point(|it| it.1 <= least))

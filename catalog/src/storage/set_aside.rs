@@ -1,0 +1,43 @@
+//! Moves a log that conflicts with the cluster's into a data directory of its own, `conflict-N`.
+
+use super::data_dir::IDENTITY;
+use super::files::{DIR, Files, failed, numbered, numbers, sync};
+use super::{StorageError, snapshots, wal};
+use crate::raft::wal::Watermark;
+
+/// Holds the watermark of the empty WAL, and becomes that file last. So a start after a crash completes the move.
+const MARKER: &str = "server/conflict";
+
+pub(super) fn request(files: &dyn Files, watermark: &Watermark) -> Result<(), StorageError> {
+    files.replace(MARKER, &watermark.encode()).map_err(failed(files, "write", MARKER))
+}
+
+/// Carries out a request, if there is one.
+pub(super) fn complete(files: &dyn Files) -> Result<(), StorageError> {
+    if !files.exists(MARKER) {
+        return Ok(());
+    }
+    // The identity comes last, and marks a directory as complete.
+    let mut names = (1..=u64::MAX).map(|number| format!("conflict-{number}"));
+    let aside = names.find(|it| !files.exists(&format!("{it}/{IDENTITY}"))).unwrap_or_default();
+    let (dir, identity) = (format!("{aside}/{DIR}"), format!("{aside}/{IDENTITY}"));
+    files.create_dir(&dir).map_err(failed(files, "create", &dir))?;
+    ["", &aside].into_iter().try_for_each(|it| sync(files, it))?;
+    for prefix in [snapshots::PREFIX, wal::PREFIX] {
+        for name in numbers(files, prefix)?.into_iter().map(|it| numbered(prefix, it)) {
+            files
+                .rename(&name, &format!("{aside}/{name}"))
+                .map_err(failed(files, "move", &name))?;
+        }
+    }
+    let copied = files.read(IDENTITY).and_then(|bytes| files.replace(&identity, &bytes));
+    copied.map_err(failed(files, "write", &identity))?;
+    [&dir, DIR].into_iter().try_for_each(|it| sync(files, it))?;
+    files.rename(MARKER, wal::WATERMARK).map_err(failed(files, "move", MARKER))?;
+    tracing::error!(
+        target: "agent",
+        "ACKNOWLEDGED WRITES ARE LOST: this server has committed entries that the leader lacks, as after a rollback of the other servers. Its log is set aside in {}, and it follows the leader. See docs/consul/outage-recovery.md to read those writes",
+        files.path(&aside).display()
+    );
+    sync(files, DIR)
+}

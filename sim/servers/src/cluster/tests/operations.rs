@@ -1,0 +1,180 @@
+//! Ordinary operations after which the servers must come back by themselves, and the check that paces them.
+
+use uwasa_catalog::agent::{Input, MemberStatus};
+use uwasa_catalog::storage::{Files as _, MOVED, MOVED_NOW, last_entry};
+use uwasa_core::time::SECOND;
+
+use super::super::admin::{Image, image_of};
+use super::agents::{CLIENT, ask, cluster, get, put};
+use super::mistakes::{copy, wait_for_voters};
+use super::testbed::{Testbed, node_id};
+
+/// Why a server is not ready; empty if it is.
+fn obstacle(world: &mut Testbed, machine: usize) -> String {
+    get(world, machine, "/v1/status/ready")["Reason"].as_str().unwrap().to_owned()
+}
+
+fn roll_back(world: &mut Testbed, machine: usize, image: &Image) {
+    world.unchecked = &["one_leader", "acknowledged", "indexes", "replicas_equal"];
+    world.kill(machine);
+    world.files(machine).wipe();
+    image.iter().for_each(|(name, bytes)| world.files(machine).replace(name, bytes).unwrap());
+}
+
+#[test]
+fn an_accepted_change_does_not_add_up_with_the_next() {
+    let (mut world, _) = cluster(1);
+    let id = world.agent(0).hello().id;
+    world.kill(0);
+    world.files(0).mark_copied();
+    world.boot(0);
+    world.pass(5 * SECOND);
+    world.kill(0);
+    world.machines[0].node_id = node_id(9);
+    world.boot(0);
+    assert_eq!(world.agent(0).hello().id, id);
+}
+
+#[test]
+fn renamed_copies_beside_an_unchanged_voter_wait_as_clones() {
+    let (mut world, _) = cluster(1);
+    for old in [0, 1] {
+        world.lose(old);
+    }
+    for old in [0, 1] {
+        let new = copy(&mut world, old);
+        world.files(new).mark_copied();
+        // A confirmation that was given to the original does not count.
+        world.files(new).replace(MOVED, MOVED_NOW).unwrap();
+        world.machines[new].node_id = node_id(old);
+        world.boot(new);
+    }
+    world.pass(10 * SECOND);
+    assert!(ask(&mut world, 2, "PUT", "/v1/kv/k", "").1.contains("looks like a clone"));
+}
+
+#[test]
+fn servers_that_have_left_follow_the_only_voter_after_its_move() {
+    let (mut world, _) = cluster(1);
+    put(&mut world, 0, "/v1/kv/k", "1");
+    for server in 0..3 {
+        world.input(server, Input::Leave);
+        world.wait_for(10 * SECOND, "the leave", |world| !world.is_up(server));
+    }
+    let new = copy(&mut world, 2);
+    world.boot(new);
+    world.pass(10 * SECOND);
+    world.kill(new);
+    [new, 0, 1].into_iter().for_each(|server| world.boot(server));
+    wait_for_voters(&mut world, &[0, 1, new]);
+    assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw"), 1);
+}
+
+#[test]
+fn the_server_with_the_newest_snapshot_sets_its_log_aside() {
+    // With elections before the last snapshot, its term is the same as the new leader's, or later.
+    for (elections, later_writes) in [(0, 1), (1, 1), (1, 30), (2, 1), (2, 30)] {
+        let (mut world, _) = cluster(1);
+        let images = [0, 1].map(|it| image_of(&world.files(it)));
+        for _ in 0..elections {
+            assert_eq!(ask(&mut world, 0, "POST", "/v1/operator/raft/transfer-leader", "").0, 200);
+        }
+        (0..9).for_each(|_| _ = put(&mut world, 0, "/v1/kv/lost", "1"));
+        world.pass(SECOND);
+        world.kill(2);
+        (0..2).for_each(|it| roll_back(&mut world, it, &images[it]));
+        (0..2).for_each(|it| world.start(it));
+        (0..later_writes).for_each(|_| _ = put(&mut world, 0, "/v1/kv/kept", "1"));
+        world.start(2);
+        let is_aside = |world: &Testbed| world.files(2).exists("conflict-1/server/identity");
+        world.wait_for(20 * SECOND, &format!("the conflict after {elections} elections"), is_aside);
+        world.kill(2);
+        assert!(last_entry(&world.files(2)).is_ok());
+        assert!(
+            world
+                .files(2)
+                .list("conflict-1/server")
+                .unwrap()
+                .iter()
+                .any(|it| it.starts_with("log-"))
+        );
+        world.start(2);
+        world.pass(10 * SECOND);
+        world.kill(0);
+        assert_eq!(get(&mut world, 2, "/v1/kv/?keys"), serde_json::json!(["kept"]));
+    }
+}
+
+#[test]
+fn a_majority_keeps_its_log_beside_a_server_that_is_rolled_back_to_a_sole_voter() {
+    let mut world = Testbed::new(1, 1, 0);
+    let image = image_of(&world.files(0));
+    let voters = [0, world.add(), world.add()];
+    wait_for_voters(&mut world, &voters);
+    put(&mut world, 0, "/v1/kv/k", "1");
+    world.pass(SECOND);
+    roll_back(&mut world, 0, &image);
+    world.start(0);
+    world.pass(60 * SECOND);
+    for server in [1, 2] {
+        assert_eq!(get(&mut world, server, "/v1/kv/k?raw"), 1);
+    }
+}
+
+#[test]
+fn no_server_is_ready_beside_a_voter_that_takes_no_entries() {
+    let (mut world, leader) = cluster(1);
+    let (stalled, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    world.hang(stalled, 5 * SECOND);
+    put(&mut world, leader, "/v1/kv/k", "1");
+    world.pass(3 * SECOND);
+    assert_eq!(get(&mut world, other, "/v1/operator/autopilot/health")["Healthy"], false);
+    assert!(obstacle(&mut world, stalled).contains("lags"));
+    [leader, other]
+        .into_iter()
+        .for_each(|it| assert!(obstacle(&mut world, it).starts_with("2 of 3")));
+    world.pass(3 * SECOND);
+    (0..3).for_each(|it| assert_eq!(obstacle(&mut world, it), ""));
+    assert!(obstacle(&mut world, CLIENT).contains("client"));
+}
+
+#[test]
+fn an_empty_server_is_ready_only_while_it_finds_no_cluster() {
+    let mut world = Testbed::new(1, 1, 0);
+    assert_eq!(obstacle(&mut world, 0), "");
+    let (new, first) = (world.prepare(Some(3)), world.prepare(Some(3)));
+    world.isolate(&[new]);
+    world.start(new);
+    world.machines[0].is_hidden = true;
+    world.start(first);
+    assert_ne!(obstacle(&mut world, first), "");
+    world.pass(7 * SECOND);
+    assert_eq!([new, first].map(|it| obstacle(&mut world, it).is_empty()), [false, true]);
+}
+
+#[test]
+fn a_client_keeps_a_server_that_has_failed_in_gossip_while_it_answers() {
+    let (mut world, _) = cluster(1);
+    (0..3).for_each(|server| world.gossip(server, MemberStatus::Failed));
+    world.pass(10 * SECOND);
+    put(&mut world, CLIENT, "/v1/kv/k", "1");
+    (0..3).for_each(|server| world.pause(server, 10 * SECOND));
+    world.pass(3 * SECOND);
+    assert!(world.peers(CLIENT).is_empty());
+}
+
+#[test]
+fn a_server_that_replaces_its_former_id_does_not_wait_to_stabilize() {
+    let (mut world, _) = cluster(1);
+    put(
+        &mut world,
+        1,
+        "/v1/operator/autopilot/configuration",
+        r#"{"ServerStabilizationTime": "1h"}"#,
+    );
+    world.lose(0);
+    let new = copy(&mut world, 0);
+    world.machines[new].node_id = node_id(0);
+    world.boot(new);
+    wait_for_voters(&mut world, &[1, 2, new]);
+}
