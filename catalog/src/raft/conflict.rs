@@ -7,6 +7,7 @@ use uwasa_core::time::Instant;
 
 use super::{LogId, RaftNode, Refused, ticker, wire};
 use crate::entry::ServerId;
+use crate::mutant::Mutant;
 
 /// For so many election timeouts the own history may elect a leader, before this server gives it up.
 const GRACE_TIMEOUTS: u64 = 4;
@@ -101,8 +102,8 @@ impl RaftNode {
         found: Option<LogId>,
         now: Instant,
     ) -> Result<(), Refused> {
-        // A deposed leader may have any entries.
-        if leader.1 < self.term() {
+        // A deposed leader may have any entries. And this check would hide the planted bug from the checkers.
+        if leader.1 < self.term() || self.mutant.is(Mutant::RaftLateAppend) {
             return Ok(());
         }
         let known = self.conflict.filter(|it| it.leader == leader).map(|it| it.entry);

@@ -107,8 +107,8 @@ impl Server {
     ) -> Result<Self, StartError> {
         let mut rng = Rng::from_seed(seed);
         // A restart reads the WAL since the last snapshot into memory.
-        let snapshot_bytes = &mut settings.compaction.snapshot_bytes;
-        *snapshot_bytes = (settings.memory / 16).min(*snapshot_bytes);
+        let bytes = &mut settings.compaction.snapshot_bytes;
+        *bytes = (settings.memory / 16).min(*bytes);
         let Settings { peer, compaction, mutant, .. } = &settings;
         let (writer, past, mut identity) = match files {
             Some(files) => {
@@ -118,12 +118,7 @@ impl Server {
             }
             None => (None, RecoveredState::new(None), storage::new_identity(&mut rng)),
         };
-        let owner = Owner {
-            name: peer.name.clone(),
-            node_id: peer.node_id.clone(),
-            address: settings.address.clone(),
-            directory: writer.as_ref().map_or(0, |it| it.files().directory_id(storage::DIR)),
-        };
+        let owner = moved::present_owner(&settings, writer.as_ref());
         let is_moved =
             moved::is_moved(&identity, &past, &owner) && !mutant.is(Mutant::ClonedServerDisk);
         if is_moved && past.is_empty() && identity.promised().is_none() {
@@ -169,10 +164,15 @@ impl Server {
         }
         server.handle_all([], now);
         server.run_wal_writes(now);
-        server.outputs.retain(|output| !matches!(output, Output::Hello(_)));
-        server.announce();
-        server.outputs.rotate_right(1);
+        server.announce_first();
         Ok(server)
+    }
+
+    /// Makes the present greeting the first output, and the only greeting.
+    fn announce_first(&mut self) {
+        self.outputs.retain(|output| !matches!(output, Output::Hello(_)));
+        self.announce();
+        self.outputs.rotate_right(1);
     }
 
     /// Runs the WAL writes among the outputs, and those that follow from them. A snapshot is left to the driver, because it

@@ -38,6 +38,15 @@ pub(super) struct Moved {
     pub(super) next: Instant,
 }
 
+pub(super) fn present_owner(settings: &Settings, writer: Option<&storage::Writer>) -> Owner {
+    Owner {
+        name: settings.peer.name.clone(),
+        node_id: settings.peer.node_id.clone(),
+        address: settings.address.clone(),
+        directory: writer.map_or(0, |it| it.files().directory_id(storage::DIR)),
+    }
+}
+
 /// Whether the directory may be a copy. One change is routine: of the node's name and id, its address, or its files.
 pub(super) fn is_moved(identity: &Identity, past: &RecoveredState, now: &Owner) -> bool {
     let is_other = |name: &str, node_id: &str| now.name != name || now.node_id != node_id;

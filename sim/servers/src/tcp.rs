@@ -56,7 +56,7 @@ pub(super) enum Readable {
     /// A peer has connected and greeted.
     Accept(u32, Box<Hello>),
     /// The [`Input::Connected`] of a link that it has dialled.
-    Connected(LinkId, Input),
+    Connected(LinkId, Box<Input>),
     /// Something has arrived at this end of a link; `None`: the link has ended.
     Receive(u32, u8, Option<Message>),
 }
@@ -289,7 +289,10 @@ impl<H: Hosts> Tcp<'_, H> {
             (Segment::Hello(peer), None) => Readable::Accept(link, peer),
             (Segment::Hello(peer), Some(id)) => {
                 let sent = it.greeting.take().unwrap_or_default();
-                Readable::Connected(id, Input::Connected { link: id, sent: *sent, peer: *peer })
+                Readable::Connected(
+                    id,
+                    Box::new(Input::Connected { link: id, sent: *sent, peer: *peer }),
+                )
             }
             (Segment::End, _) => {
                 end.is_open = false;

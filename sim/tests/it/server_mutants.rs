@@ -83,7 +83,7 @@ const FOUND: [(&str, u64, &str, &str); 9] = [
     ("commits_without_quorum", 1, "servers", "acknowledged"),
     ("reads_without_majority", 145, "fault server cut from servers", "linearizable"),
     ("answers_before_sync", 1, "servers", "durability"),
-    ("forgets_vote", 128, "fault aimed at a moment", "one_leader"),
+    ("forgets_vote", 273, "servers", "one_leader"),
     ("gives_lock_twice", 4, "clients that lock", "one_holder"),
     ("torn_after_commit", 1_020, "fault torn write after a cut", "acknowledged"),
     ("zeroed_block", 189, "fault zeroed block", "acknowledged"),

@@ -77,10 +77,13 @@ fn a_diverged_server_shows_in_the_command_the_log_the_metrics_and_the_page() {
     cluster.agents.iter_mut().for_each(|agent| agent.config["ui"] = json!(true));
     cluster.start();
     cluster.settled();
-    wait_for("the key is on srv-3", || {
-        cluster.agents[0].put("/v1/kv/right", &json!(1));
-        cluster.agents[2].get("/v1/kv/right?stale").as_array().map(drop)
-    });
+    // Raft itself would notice a difference in an entry that it sends again.
+    for key in ["/v1/kv/right", "/v1/kv/later", "/v1/kv/last"] {
+        wait_for("the key is on srv-3", || {
+            cluster.agents[0].put(key, &json!(1));
+            cluster.agents[2].get(&format!("{key}?stale")).as_array().map(drop)
+        });
+    }
     cluster.kill(&[2]);
     let files = std::fs::read_dir(cluster.agents[2].dir.path().join("data/server")).unwrap();
     for file in

@@ -120,7 +120,7 @@ impl Cluster {
                 return self.tcp(context.fabric).accept(link, id, sent);
             }
             Readable::Accept(..) => None,
-            Readable::Connected(_, input) => Some(input),
+            Readable::Connected(_, input) => Some(*input),
             Readable::Receive(link, side, Some(message)) => {
                 if !self.plan.tokens.is_empty() {
                     self.ledger.tokens.heard.insert(host, context.fabric.now);

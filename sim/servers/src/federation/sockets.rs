@@ -141,7 +141,7 @@ impl Federation<'_> {
         let Sockets { links, ids, .. } = &mut self.sockets;
         let inbound = match readable {
             Readable::Accept(link, peer) => Some(Inbound::Accept(link, peer)),
-            Readable::Connected(id, input) => Some(Inbound::Link(id, Box::new(input))),
+            Readable::Connected(id, input) => Some(Inbound::Link(id, input)),
             Readable::Receive(link, side, Some(message)) => links
                 .id(link, side)
                 .map(|id| Inbound::Link(id, Box::new(Input::Message(id, message)))),

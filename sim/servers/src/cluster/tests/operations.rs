@@ -144,8 +144,7 @@ fn an_empty_server_is_ready_only_while_it_finds_no_cluster() {
     assert_eq!(obstacle(&mut world, 0), "");
     let (new, first) = (world.prepare(Some(3)), world.prepare(Some(3)));
     world.isolate(&[new]);
-    world.start(new);
-    world.machines[0].is_hidden = true;
+    world.boot(new);
     world.start(first);
     assert_ne!(obstacle(&mut world, first), "");
     world.pass(7 * SECOND);

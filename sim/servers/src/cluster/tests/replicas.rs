@@ -41,6 +41,8 @@ fn a_corrupt_replica_is_reported_within_two_minutes_and_until_it_is_repaired() {
     for bad in 0..3 {
         let (mut world, _) = cluster(1);
         put(&mut world, CLIENT, "/v1/kv/k", "right");
+        // Raft itself would notice a difference in the last entry.
+        put(&mut world, CLIENT, "/v1/kv/later", "");
         assert_eq!(verify(&mut world, CLIENT), ["ok"; 3]);
         corrupt(&mut world, bad);
         world.unchecked = &["acknowledged", "replicas_equal"];
