@@ -6,6 +6,7 @@ use uwasa_core::time::{MILLISECOND, SECOND};
 
 use super::snapshot::OutgoingSnapshot;
 use super::*;
+use crate::entry::Entry;
 use crate::entry::{KeyChange, Peer};
 
 const CLUSTER: ClusterId = 7;
