@@ -367,15 +367,7 @@ impl Truth {
             ServerFact::Rewound => (host.is_rewound, host.applied, host.lost_until) = (true, 0, 0),
             ServerFact::DiskCopied => return host.was_copied = true,
             ServerFact::NewRaftId => self.membership.forget(node),
-            ServerFact::DiskMoved { from } => {
-                let old = &mut self.hosts[from as usize];
-                let disk = (old.cluster.take(), std::mem::take(&mut old.applied), old.lost_until);
-                let has_retired = old.has_retired;
-                let new = &mut self.hosts[node as usize];
-                (new.cluster, new.applied, new.lost_until) = disk;
-                (new.has_retired, new.moved_from) = (new.has_retired || has_retired, Some(from));
-                self.membership.relocate(from, node);
-            }
+            ServerFact::DiskMoved { from } => self.move_disk(from, node),
             ServerFact::Began { index, .. } => {
                 host.is_rewound = false;
                 (host.has_replica, host.applied, host.started_at) = (true, index, at)
@@ -424,6 +416,16 @@ impl Truth {
         }
         self.look_for_split();
         self.disturb(node);
+    }
+
+    fn move_disk(&mut self, from: NodeIndex, to: NodeIndex) {
+        let old = &mut self.hosts[from as usize];
+        let disk = (old.cluster.take(), std::mem::take(&mut old.applied), old.lost_until);
+        let has_retired = old.has_retired;
+        let new = &mut self.hosts[to as usize];
+        (new.cluster, new.applied, new.lost_until) = disk;
+        (new.has_retired, new.moved_from) = (new.has_retired || has_retired, Some(from));
+        self.membership.relocate(from, to);
     }
 
     /// A fault of the scenario begins or ends.
