@@ -302,9 +302,7 @@ impl Agent {
         }
         let datacenter = Arc::clone(&self.datacenter);
         let mut impact = Impact::new([before, &store], changes, &datacenter);
-        let unindexed = store.unindexed_topics(before.modify_index(), changes);
-        let all = (!unindexed.is_empty()).then(|| [changes, &unindexed].concat());
-        for id in self.tasks.watchers.notify(all.as_deref().unwrap_or(changes)) {
+        for id in self.tasks.watchers.notify(changes) {
             let Some((task, Wait::Change { topic, restored, rules, .. })) = self.resume(id) else {
                 continue;
             };

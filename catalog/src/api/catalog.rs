@@ -79,11 +79,6 @@ pub(super) fn instances(
     )
 }
 
-/// Finds a node by name or id.
-fn find_node<'a>(store: &'a Store, name: &str) -> Option<&'a NodeRow> {
-    store.nodes().get(name).or_else(|| store.nodes().with_id(name))
-}
-
 fn services_on<'a>(
     store: &'a Store,
     node: &NodeRow,
@@ -99,7 +94,7 @@ pub(super) fn node(
     selection: &Selection,
     format: Format<'_>,
 ) -> Result<Body, Error> {
-    let Some(node) = find_node(store, name) else { return Ok(format.json(&Value::Null)) };
+    let Some(node) = store.nodes().find(name) else { return Ok(format.json(&Value::Null)) };
     let services = services_on(store, node, selection)?.into_iter();
     let services: BTreeMap<_, _> = services
         .map(|row| (&row.service.id, ServiceShape::new(store, row).translated(format.translate)))
@@ -113,7 +108,7 @@ pub(super) fn node_services(
     selection: &Selection,
     format: Format<'_>,
 ) -> Result<Body, Error> {
-    let Some(node) = find_node(store, name) else {
+    let Some(node) = store.nodes().find(name) else {
         return Ok(format.json(&json!({"Node": null, "Services": null})));
     };
     let services: Vec<_> = services_on(store, node, selection)?

@@ -20,12 +20,15 @@ mod selection;
 mod session;
 pub(crate) mod shape;
 mod shared;
+mod spelling;
 mod subscription;
 mod summary;
 #[cfg(test)]
 mod tests;
 mod txn;
 mod usage;
+#[cfg(test)]
+mod wake_tests;
 mod write;
 
 use serde::{Deserialize, Serialize};

@@ -186,9 +186,7 @@ impl Read {
             Query::Key(key) | Query::Value(key) => Topic::Key(key.clone()),
             Query::Tree(prefix) | Query::Keys { prefix, .. } => Topic::Tree(prefix.clone()),
             Query::Nodes(_) => Topic::Nodes,
-            Query::Services(_) | Query::Proxies | Query::GatewayServices | Query::Usage => {
-                Topic::Services
-            }
+            Query::Services(_) | Query::Proxies | Query::GatewayServices => Topic::Services,
             Query::Instances { service, .. }
             | Query::ServiceChecks { service, .. }
             | Query::Health { service, .. } => Topic::Service(folded(service)),
@@ -205,6 +203,7 @@ impl Read {
             Query::Delta(call) => call.subject.topic(),
             Query::Acl(_) => return Watched::Acls,
             Query::Transaction(_)
+            | Query::Usage
             | Query::NodeSummary
             | Query::ServiceSummary
             | Query::Explain(_)
@@ -216,6 +215,9 @@ impl Read {
     fn data_index(&self, store: &Store) -> u64 {
         match &self.query {
             Query::Summary(summary) => summary.index(store),
+            Query::Usage => {
+                store.topic_index(&Topic::Nodes).max(store.topic_index(&Topic::Services))
+            }
             _ => store.watched_index(&self.watched()),
         }
     }
@@ -223,9 +225,6 @@ impl Read {
     /// Whether a blocking query must return.
     pub(crate) fn must_return(&self, store: &Store) -> bool {
         store.is_newer(self.data_index(store), self.index)
-            || self.delta_call().is_some_and(|call| {
-                call.since.is_some_and(|since| store.has_unindexed_change(&call.subject, since.1))
-            })
     }
 
     /// Answers from a state store.

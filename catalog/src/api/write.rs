@@ -8,7 +8,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::{
-    Body, Error, Format, Reply, RequestContext, Step, check_query, check_ttl, if_set, txn,
+    Body, Error, Format, Reply, RequestContext, Step, check_query, check_ttl, if_set, spelling, txn,
 };
 use crate::acl::{Authorizer, Denied};
 use crate::entry::{
@@ -70,6 +70,8 @@ enum Success {
     /// `true`, or `false` if its condition was not met.
     Condition,
     Created(Uuid),
+    /// Empty. Its precondition is that the row exists.
+    Updated,
     /// With the state before the transaction.
     Transaction(Box<(txn::Context, Store)>),
 }
@@ -100,6 +102,20 @@ fn register<'a>(
             definitions.get(&(folded(&node.name), row.check.id.clone())).and_then(if_set);
     }
     StoreCommand::Register(write)
+}
+
+/// A check that takes the id of another service's check replaces it.
+fn warn_of_displaced_check(store: &Store, write: &NodeWrite<'_>) {
+    let node = &write.node.name;
+    let displaced = write.checks.iter().find_map(|row| {
+        let old = &store.checks().get(node, &row.check.id)?.check;
+        (old.service_id != row.check.service_id).then_some([node, &old.id, &old.service_id])
+    });
+    if let Some([node, check, service]) =
+        displaced.map(|names| names.map(|it| uwasa_core::text::start(it, 200)))
+    {
+        tracing::warn!(target: "agent", "a registration takes check {check:?} on node {node:?} from ServiceID {service:?}, which may count as healthy without it: give each check on a node a CheckID of its own");
+    }
 }
 
 impl Mutation {
@@ -152,6 +168,17 @@ impl Write {
         }
     }
 
+    /// Whether [`Store::enforce_preconditions`] applies to its entry.
+    pub(crate) fn has_preconditions(&self) -> bool {
+        matches!(
+            *self.0,
+            Mutation::Transaction(_)
+                | Mutation::Register(..)
+                | Mutation::RegisterListeners(..)
+                | Mutation::UpdateQuery(..)
+        )
+    }
+
     /// Prepares the log entry on the leader. `id` generates a new UUID.
     ///
     /// Limits that depend on the state are enforced here: once an entry is in the log, servers of every release must
@@ -171,7 +198,8 @@ impl Write {
         format: Format<'_>,
         id: impl FnOnce() -> Uuid,
     ) -> Result<Proposal, Reply> {
-        let proposal = self.propose(store, caller, id)?;
+        let mut proposal = self.propose(store, caller, id)?;
+        proposal.details.has_preconditions = self.has_preconditions();
         // Judged as the servers will decode it.
         let command = StoreCommand::decode(&proposal.change, &proposal.details);
         store.authorize_proposal(&command, caller).map_err(Error::from)?;
@@ -180,6 +208,9 @@ impl Write {
             && let Err(denied @ Rollback::Denied(_)) = store.read_as(ops, caller)
         {
             return Err(proposal.pending.reply(Applied::Transaction(Err(denied.report())), format));
+        }
+        if let StoreCommand::Register(write) = &command {
+            warn_of_displaced_check(store, write);
         }
         Ok(proposal)
     }
@@ -195,7 +226,7 @@ impl Write {
             Proposal { change, details, pending: Pending(success) }
         };
         let conditional = |command| entry(command, Success::Condition);
-        Ok(match &*self.0 {
+        Ok(match &*spelling::mutation(&self.0, store) {
             Mutation::Key { key, change } => conditional(StoreCommand::Key { key, change }),
             Mutation::Transaction(steps) => entry(
                 StoreCommand::Transaction(txn::ops(&txn::admit(steps, store, caller)?, steps)),
@@ -225,7 +256,7 @@ impl Write {
                 entry(StoreCommand::PutQuery(&query, if_set(options)), Success::Created(query.id))
             }
             Mutation::UpdateQuery(query, options) => {
-                entry(StoreCommand::PutQuery(query, if_set(options)), Success::Empty)
+                entry(StoreCommand::PutQuery(query, if_set(options)), Success::Updated)
             }
             Mutation::DeleteQuery(id) => entry(StoreCommand::DeleteQuery(*id), Success::Empty),
         })
@@ -250,7 +281,7 @@ impl Pending {
                 Err(Denied::recognize(&text).map_or(Error::Failed(text), Error::from))
             }
             (_, Applied::Change(Err(error))) => Err(Error::Failed(error.to_string())),
-            (Success::Empty, Applied::Change(Ok(_))) => Ok(Body::Empty),
+            (Success::Empty | Success::Updated, Applied::Change(Ok(_))) => Ok(Body::Empty),
             (Success::Condition, Applied::Change(Ok(done))) => Ok(format.json(&done)),
             (Success::Created(id), Applied::Change(Ok(_))) => {
                 Ok(format.json(&json!({"ID": id.to_string()})))
@@ -258,6 +289,15 @@ impl Pending {
             (Success::Transaction(before), Applied::Transaction(outcome)) => {
                 let (context, store) = *before;
                 Ok(context.reply(&store, &outcome, false, format))
+            }
+            // The leader has replaced a change whose precondition failed.
+            (success, Applied::Transaction(Err(failed))) => {
+                let why = failed.iter().map(|(_, why)| why.to_string()).collect();
+                Err(if matches!(success, Success::Updated) {
+                    Error::NotFound(why)
+                } else {
+                    Error::Failed(why)
+                })
             }
             _ => Err(Error::Failed("the change has no outcome".to_owned())),
         };

@@ -26,9 +26,12 @@ pub struct Details {
     /// Set only when every server is at protocol level 5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) extensions: Option<Box<Extensions>>,
-    /// The timings of a registration's checks, by check id. They change no index, so older servers may skip them.
+    /// The timings of a registration's checks, by check id. They change no row, so older servers may skip them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) timings: Vec<(String, Timing)>,
+    /// Asks the leader to enforce the preconditions of an API write. It never reaches the log.
+    #[serde(skip)]
+    pub(crate) has_preconditions: bool,
 }
 
 /// How an agent runs a check, in nanoseconds. Zero: not set.

@@ -23,15 +23,22 @@ enum Expr {
     Or(Vec<Self>),
     And(Vec<Self>),
     Not(Box<Self>),
-    Match { path: Path, test: Test },
+    /// In a list, one element must pass the test, or with `negated` fail it.
+    Match {
+        path: Path,
+        test: Test,
+        negated: bool,
+    },
 }
 
 /// The path of a field.
 #[derive(Debug)]
 struct Path {
     names: Vec<String>,
-    /// It leads through no map or list, so a field that the answer leaves out has the empty value of its kind.
+    /// It leads through no map, so a field that the answer leaves out has the empty value of its kind.
     has_default: bool,
+    /// If it leads into the elements of a list: how many of the names lead to that list.
+    list: Option<usize>,
 }
 
 /// A condition on a field.
@@ -105,14 +112,30 @@ impl Expr {
             Self::Or(parts) => parts.iter().any(|part| part.holds(element, budget)),
             Self::And(parts) => parts.iter().all(|part| part.holds(element, budget)),
             Self::Not(inner) => !inner.holds(element, budget),
-            Self::Match { path, test } => {
+            Self::Match { path, test, negated } => {
                 budget.spend(1)
+                    && !path.enters_empty_list(element)
                     && element.any(&path.names, &mut |value| match value {
-                        Some(value) => budget.spend(test.cost(value)) && test.holds(value),
-                        None => budget.spend(1) && path.has_default && test.holds(Leaf::Null),
+                        Some(value) => {
+                            budget.spend(test.cost(value)) && test.holds(value) != *negated
+                        }
+                        None => {
+                            budget.spend(1)
+                                && (path.has_default && test.holds(Leaf::Null)) != *negated
+                        }
                     })
             }
         }
+    }
+}
+
+impl Path {
+    /// A list that is `null` or left out must not pass for one element whose fields are left out.
+    fn enters_empty_list(&self, element: &dyn Fields) -> bool {
+        self.list.is_some_and(|end| {
+            !element
+                .any(&self.names[..end], &mut |list| list.is_some_and(|it| !Test::Empty.holds(it)))
+        })
     }
 }
 
@@ -211,6 +234,31 @@ mod tests {
             } else {
                 assert_eq!(passes(text), expected, "{text}");
             }
+        }
+    }
+
+    /// The expected rows are those of Consul 1.8.7.
+    #[test]
+    fn a_negative_operator_applies_to_each_element_of_a_list() {
+        let good = json!({"Status": "passing", "ServiceTags": ["x"]});
+        let bad = json!({"Status": "critical", "ServiceTags": []});
+        let rows = [json!([good]), json!([good, bad]), json!([]), Value::Null];
+        for (text, expected) in [
+            ("Checks.Status != passing", [false, true, false, false]),
+            ("not Checks.Status != passing", [true, false, true, true]),
+            ("not Checks.Status == passing", [false, false, true, true]),
+            ("Checks.Status not matches `^p`", [false, true, false, false]),
+            ("Checks.Status not contains p", [false, true, false, false]),
+            ("x not in Checks.ServiceTags", [false, true, false, false]),
+            ("Checks.ServiceTags is not empty", [true, true, false, false]),
+            ("Checks is not empty", [true, true, false, false]),
+            ("Checks.Notes == ``", [true, true, false, false]),
+            ("Service.Proxy.Upstreams.Datacenter != x", [false; 4]),
+            ("Service.TaggedAddresses.lan.Port != 0 and x not in Service.Meta.a", [true; 4]),
+        ] {
+            let filter = Filter::parse(text, &schema::HEALTH).unwrap();
+            let found = rows.each_ref().map(|checks| filter.passes(&json!({"Checks": checks})));
+            assert_eq!(found, expected, "{text}");
         }
     }
 

@@ -241,14 +241,14 @@ impl Parser<'_> {
             Kind::Bool => Literal::Bool(value.parse().map_err(|_| misfit() + "truth value")?),
             Kind::List(_) | Kind::Map(_) | Kind::Object(_) => return Err(unfit("Equal", selector)),
         };
-        Ok(condition(path, Test::Is(literal), negated))
+        Ok(Expr::Match { path, test: Test::Is(literal), negated })
     }
 
     fn contains(&self, selector: &str, value: String, negated: bool) -> Result<Expr, String> {
         let (path, kind) = self.resolve(selector)?;
         match kind {
             Kind::List(Kind::Text) | Kind::Map(_) | Kind::Text => {
-                Ok(condition(path, Test::Contains(value), negated))
+                Ok(Expr::Match { path, test: Test::Contains(value), negated })
             }
             Kind::List(_) | Kind::Number | Kind::Bool | Kind::Object(_) => {
                 Err(unfit("In", selector))
@@ -259,7 +259,7 @@ impl Parser<'_> {
     fn empty(&self, selector: &str, negated: bool) -> Result<Expr, String> {
         let (path, kind) = self.resolve(selector)?;
         match kind {
-            Kind::List(_) | Kind::Map(_) => Ok(condition(path, Test::Empty, negated)),
+            Kind::List(_) | Kind::Map(_) => Ok(Expr::Match { path, test: Test::Empty, negated }),
             Kind::Text | Kind::Number | Kind::Bool | Kind::Object(_) => {
                 Err(unfit("Is Empty", selector))
             }
@@ -280,19 +280,19 @@ impl Parser<'_> {
         let pattern = Pattern::new(value).map_err(|error| {
             format!("Failed to compile regular expression \"{value}\": {error}")
         })?;
-        Ok(condition(path, Test::Matches(pattern), negated))
+        Ok(Expr::Match { path, test: Test::Matches(pattern), negated })
     }
 
     /// The path of a selector, and the type of its field.
     fn resolve(&self, selector: &str) -> Result<(Path, &Kind), String> {
         let unknown = || format!("Selector \"{selector}\" is not valid");
         let mut kind = self.kind;
-        let mut path = Path { names: Vec::new(), has_default: true };
+        let mut path = Path { names: Vec::new(), has_default: true, list: None };
         for name in names(selector) {
-            path.has_default &= matches!(kind, Kind::Object(_));
             while let Kind::List(element) = kind {
-                kind = element;
+                (kind, path.list) = (element, Some(path.names.len()));
             }
+            path.has_default &= matches!(kind, Kind::Object(_));
             kind = match kind {
                 Kind::Object(fields) => {
                     &fields.iter().find(|(field, _)| *field == name).ok_or_else(unknown)?.1
@@ -304,11 +304,6 @@ impl Parser<'_> {
         }
         Ok((path, kind))
     }
-}
-
-fn condition(path: Path, test: Test, negated: bool) -> Expr {
-    let found = Expr::Match { path, test };
-    if negated { Expr::Not(Box::new(found)) } else { found }
 }
 
 fn unfit(operator: &str, selector: &str) -> String {

@@ -11,6 +11,8 @@ mod autopilot;
 mod body;
 mod catalog;
 mod coordinate;
+#[cfg(test)]
+mod identity_tests;
 mod kv;
 #[cfg(test)]
 mod newer_tests;

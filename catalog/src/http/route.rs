@@ -149,6 +149,22 @@ fn find(path: &[u8]) -> Option<(&'static Route, &[u8])> {
     })
 }
 
+/// Whether a path, still encoded, ends in the id or name of a service or check. That may be any text, such as a URL, so it is not
+/// cleaned. A leading slash and dot segments count as part of it only if they are escaped.
+fn ends_in_id(path: &str) -> bool {
+    const PREFIXES: [&str; 6] = [
+        "/v1/agent/service/",
+        "/v1/agent/check/",
+        "/v1/agent/health/service/",
+        "/v1/catalog/service/",
+        "/v1/health/service/",
+        "/v1/health/checks/",
+    ];
+    PREFIXES.iter().any(|prefix| path.starts_with(prefix))
+        && find(path.as_bytes()).is_some_and(|(_, id)| !id.starts_with(b"/"))
+        && !path.split('/').any(|segment| matches!(segment, "." | ".."))
+}
+
 /// A redirect to another path.
 fn redirect(method: &str, path: &[u8], query: Option<&str>) -> Response {
     let mut location = target::encode(path, false);
@@ -194,15 +210,17 @@ pub(super) fn parse(
     };
     let path: Cow<'_, [u8]> =
         if raw.contains('%') { target::decode(raw).into() } else { raw.as_bytes().into() };
-    if path.iter().any(|byte| *byte < 0x20 || *byte == 0x7f) {
-        return Err(Response::empty(400));
-    }
+    let has_controls = path.iter().any(u8::is_ascii_control);
     let may_change =
         !path.starts_with(b"/") || path.windows(2).any(|pair| matches!(pair, [b'/', b'/' | b'.']));
-    if let Some(cleaned) =
-        may_change.then(|| target::clean(&path)).filter(|cleaned| **cleaned != *path)
-    {
-        return Err(redirect(request.method, &cleaned, query));
+    if (has_controls || may_change) && !ends_in_id(raw) {
+        if has_controls {
+            return Err(Response::empty(400));
+        }
+        let cleaned = target::clean(&path);
+        if *cleaned != *path {
+            return Err(redirect(request.method, &cleaned, query));
+        }
     }
     if *path == *b"/" {
         return Err(redirect(request.method, b"/ui/", None));

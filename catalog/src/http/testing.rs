@@ -49,12 +49,15 @@ fn answer_as(
         Operation::Read(read) => read.answer_as(store, format, QueryMeta::LEADER, caller),
         Operation::Renew(id) => api::renewed(store, *id, format),
         Operation::Write(write) => match write.prepare(store, id) {
-            Ok(Proposal { change, mut details, pending }) => {
+            Ok(Proposal { mut change, mut details, pending }) => {
                 details.guard = entry::Guard::of(caller, &context.datacenter.as_str().into());
                 if let Err(denied) =
                     store.authorize(&StoreCommand::decode(&change, &details), caller)
                 {
                     return denied.into();
+                }
+                if write.has_preconditions() && store.may_fail_precondition(&change) {
+                    store.enforce_preconditions(&mut change, &mut details);
                 }
                 let command = over_the_wire(&Command::new(0, change, details));
                 pending.reply(store.execute(store.index() + 1, &command), format)

@@ -246,8 +246,11 @@ impl Local {
         now: Instant,
     ) -> Result<(), (String, EditError)> {
         let (mut new_services, mut new_checks) = (BTreeMap::new(), BTreeMap::new());
+        let mut displaced = Vec::new();
         for ServiceSpec { service, options, checks } in services {
-            new_checks.extend(checks.into_iter().map(|it| (it.definition.id.clone(), (it, false))));
+            for check in checks {
+                displaced.extend(new_checks.insert(check.definition.id.clone(), (check, false)));
+            }
             new_services.insert(service.id.clone(), (service, options));
         }
         for check in checks {
@@ -255,7 +258,13 @@ impl Local {
             if !service_id.is_empty() && !new_services.contains_key(service_id) {
                 return Err((id.clone(), EditError::CheckWithoutService(service_id.clone())));
             }
-            new_checks.insert(id.clone(), (check, true));
+            displaced.extend(new_checks.insert(id.clone(), (check, true)));
+        }
+        for (CheckSpec { definition: lost, .. }, _) in displaced {
+            let winner = &new_checks[&lost.id].0.definition;
+            if lost != *winner {
+                self.note_displaced(&lost.id, &lost.service_id, &winner.service_id);
+            }
         }
         let is_replaced = |source| source == Source::File || !keep_requests;
         let gone = self.services.iter().filter(|(_, own)| is_replaced(own.source));
@@ -298,7 +307,16 @@ impl Local {
             gone.iter().for_each(|check| _ = self.deregister_check(check));
         }
         self.put_service(service, options, source);
-        checks.into_iter().for_each(|check| self.put_check(check, source, now));
+        let last: BTreeMap<String, usize> =
+            checks.iter().map(|it| it.definition.id.clone()).zip(0..).collect_tree();
+        for (at, check) in checks.into_iter().enumerate() {
+            let LocalCheckDefinition { id, service_id, .. } = &check.definition;
+            if last[id] == at {
+                self.put_check(check, source, now);
+            } else {
+                self.note_displaced(id, service_id, service_id);
+            }
+        }
     }
 
     fn put_service(&mut self, service: Service, options: ServiceOptions, source: Source) {
@@ -335,6 +353,10 @@ impl Local {
         let mut own = LocalCheck::new(spec, source, now, spread);
         if let Some(old) = old {
             own.inherit(old, now);
+            let former = old.check.service_id.clone();
+            if former != own.check.service_id {
+                self.note_displaced(&id, &former, &own.check.service_id);
+            }
         }
         self.checks.insert(own);
         self.changed(Item::Check(id.clone()));

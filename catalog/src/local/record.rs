@@ -209,6 +209,12 @@ impl Local {
                 Item::Service(id) => !self.services.contains_key(id),
                 Item::Check(id) => self.checks.get(id).is_none(),
             };
+            if let Some(lost) = &record.check
+                && let Some(owner) = self.checks.get(&lost.id).map(|it| it.check.service_id.clone())
+                && owner != lost.service_id
+            {
+                self.note_displaced(&lost.id, &lost.service_id, &owner);
+            }
             let is_defined = record.service.is_some() || record.check.is_some();
             if let Some(service) = record.service.filter(|_| is_new) {
                 self.put_service(service, record.service_options, Source::Request);

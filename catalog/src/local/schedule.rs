@@ -48,6 +48,14 @@ pub enum Notice {
         /// The id of the check that was critical.
         check: String,
     },
+    /// A check has replaced another one, because both have the same id.
+    #[doc(hidden)]
+    Displaced {
+        check: String,
+        /// The ids of the services that have lost and taken it; empty for the node.
+        from: String,
+        to: String,
+    },
 }
 
 impl Notice {
@@ -66,6 +74,15 @@ impl fmt::Display for Notice {
             }
             Self::Status { check, status, output } => {
                 write!(f, "check {check:?} is now {status}: {output:?}")
+            }
+            Self::Displaced { check, from, to } => {
+                let [from, to] = [from, to].map(|id| {
+                    if id.is_empty() { "the node".to_owned() } else { format!("service {id:?}") }
+                });
+                write!(
+                    f,
+                    "{from} has lost its check {check:?} to another check of {to}, and may count as healthy without it: give each check on this agent an ID of its own"
+                )
             }
             Self::Reaped { service, check } => write!(
                 f,
@@ -195,7 +212,7 @@ impl Local {
         self.take_result(id, status, output, now, |own, output| own.set(status, output, now));
     }
 
-    /// Applies a result. A new status is synced at once, new output alone after `output_interval`.
+    /// Applies a result. A new status and the first output are synced at once, later output alone after `output_interval`.
     fn take_result(
         &mut self,
         id: &str,
@@ -208,8 +225,11 @@ impl Local {
         let output_due = now.plus_nanos(self.output_interval);
         let outcome = self.checks.update(id, |own| {
             let is_new_output = own.check.output != output;
+            let is_first_output =
+                !output.is_empty() && !std::mem::replace(&mut own.has_had_output, true);
             let changed = apply(own, output);
-            if changed {
+            let is_urgent = changed || is_new_output && is_first_output;
+            if is_urgent {
                 own.output_due = None;
             } else if is_new_output {
                 own.output_due.get_or_insert(output_due);
@@ -222,18 +242,29 @@ impl Local {
                 status: own.check.status.clone(),
                 output: uwasa_core::text::start(own.check.output.trim(), NOTICE_BYTES).to_owned(),
             });
-            (changed, notice)
+            (is_urgent, notice)
         });
-        let Some((changed, notice)) = outcome else { return };
-        if changed {
+        let Some((is_urgent, notice)) = outcome else { return };
+        if is_urgent {
             self.unsynced.insert(Item::Check(id.to_owned()));
         }
         self.notices.extend(notice.map(|notice| (Item::Check(id.to_owned()), notice)));
     }
 
+    /// Warns that a check of the service `from` gives way to one with the same id.
+    pub(super) fn note_displaced(&mut self, check: &str, from: &str, to: &str) {
+        let [check, from, to] = [check, from, to].map(str::to_owned);
+        self.notices.insert(Item::Service(from.clone()), Notice::Displaced { check, from, to });
+    }
+
     /// What is to be logged since the last call: the latest notice of each service and check.
     pub fn take_notices(&mut self) -> Vec<Notice> {
-        std::mem::take(&mut self.notices).into_values().collect()
+        let notices = std::mem::take(&mut self.notices).into_values();
+        // A service that is gone, as after a reload that renames it, misses no check.
+        let is_gone = |id: &String| !id.is_empty() && !self.services.contains_key(id);
+        notices
+            .filter(|it| !matches!(it, Notice::Displaced { from, .. } if is_gone(from)))
+            .collect()
     }
 }
 

@@ -35,6 +35,8 @@ pub(super) struct LocalCheck {
     pub(super) is_redefined: bool,
     /// The status has been logged.
     pub(super) is_announced: bool,
+    /// A result of this definition has had output.
+    pub(super) has_had_output: bool,
     /// Since when the check is critical.
     pub(super) critical_since: Option<Instant>,
     /// When a change of output alone is synced.
@@ -79,6 +81,7 @@ impl LocalCheck {
             running: None,
             is_redefined: false,
             is_announced: false,
+            has_had_output: false,
             critical_since,
             output_due: None,
         }

@@ -263,6 +263,14 @@ impl RaftNode {
         self.raw.store().get(index).map(|entry| (entry.term, wire::content(entry)))
     }
 
+    /// The payload of an entry, committed or not.
+    pub(crate) fn content(&self, index: u64) -> Option<Content> {
+        let log = &self.raw.raft.raft_log;
+        let unstable = log.unstable_entries();
+        let position = unstable.binary_search_by_key(&index, |entry| entry.index).ok();
+        position.map(|at| &unstable[at]).or_else(|| self.raw.store().get(index)).map(wire::decoded)
+    }
+
     /// The last entry that was applied.
     pub(crate) fn last_applied(&self) -> LogId {
         self.raw.store().applied

@@ -8,6 +8,7 @@ mod invariants;
 mod io;
 mod lag;
 mod leader;
+mod lookahead;
 mod read_index;
 mod session_ttl;
 mod slow_disk;
@@ -75,6 +76,7 @@ pub struct Replica {
     catching_up: BTreeMap<ServerId, CatchUp>,
     disk: slow_disk::DiskMonitor,
     lag: lag::Lag,
+    lookahead: lookahead::Lookahead,
     /// The index at which the state check wants a copy of the state store, and that copy.
     capture_at: u64,
     pub(crate) captured: Option<Store>,
@@ -121,6 +123,7 @@ impl Replica {
             catching_up: BTreeMap::new(),
             disk: slow_disk::DiskMonitor::default(),
             lag: lag::Lag::default(),
+            lookahead: lookahead::Lookahead::default(),
             capture_at: 0,
             captured: None,
             incoming: None,
@@ -337,7 +340,17 @@ impl Replica {
     }
 
     /// [`Ask::Change`] for a change with details. The outputs follow with the next [`Self::handle_all`].
-    pub fn propose(&mut self, id: AskId, change: Change, details: Details, now: Instant) {
+    pub fn propose(&mut self, id: AskId, mut change: Change, mut details: Details, now: Instant) {
+        if std::mem::take(&mut details.has_preconditions)
+            && self.store.may_fail_precondition(&change)
+        {
+            self.raft.timeout(now);
+            self.update_role(now);
+            if self.is_leader() {
+                let state = self.lookahead.state(&self.store, &self.raft, self.mutant);
+                state.enforce_preconditions(&mut change, &mut details);
+            }
+        }
         self.submit(id, now, |at| {
             let mut bytes = Vec::new();
             entry::encode(&Command::new(at, change, details), &mut bytes);
@@ -489,6 +502,7 @@ impl Replica {
             self.handle_ready(ready, now);
         }
         self.lag.applied(self.store.index());
+        self.lookahead.release(&self.store, &self.raft);
     }
 
     fn handle_ready(&mut self, ready: Ready, now: Instant) {

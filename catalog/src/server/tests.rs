@@ -5,8 +5,9 @@ use core::time::Duration;
 use uwasa_core::time::SECOND;
 
 use super::*;
-use crate::entry::{KeyChange, Peer};
+use crate::entry::{KeyChange, Node, Operation, Peer, PreparedQuery, RowVerb};
 use crate::storage::{Job, MemoryFiles, RECOVER, StorageError};
+use crate::store::Applied;
 
 fn settings(expect: usize) -> Settings {
     let peer = Peer { node_id: "id".to_owned(), name: "a".to_owned(), votes: true };
@@ -201,4 +202,43 @@ fn the_rows_of_an_abandoned_restore_do_not_stop_writes() {
     }
     assert!(server.view.store.bytes() > server.view.state_limit);
     assert_eq!(settle(&mut server, vec![put(201)], Instant::ZERO), [Ok(())]);
+}
+
+#[test]
+fn a_precondition_sees_the_entries_that_are_not_applied_yet() {
+    let node = Node { name: "n".into(), address: "a".into(), ..Node::default() };
+    let on_node = |verb| Change::Transaction(vec![Operation::Node { verb, node: node.clone() }]);
+    let query = || Change::PutQuery(PreparedQuery::default());
+    for batch_len in [1, 2, 7] {
+        let mut server = open(&MemoryFiles::new(), 1).unwrap();
+        let delete = || on_node(RowVerb::DeleteIf(server.view.store.index() + 1));
+        let changes = [
+            on_node(RowVerb::Set),
+            query(),
+            delete(),
+            delete(),
+            query(),
+            Change::DeleteQuery(uuid::Uuid::nil()),
+            query(),
+        ];
+        let mut inputs = (0..).zip(changes).map(|(id, change)| {
+            let mut details = Details::default();
+            details.has_preconditions = id > 1;
+            Input::Request(id, Request::Propose(change, details))
+        });
+        (0..7).for_each(|_| server.handle_all(inputs.by_ref().take(batch_len), Instant::ZERO));
+        let (mut outputs, mut refused) = (server.take_effects(), Vec::new());
+        while !outputs.is_empty() {
+            match outputs.remove(0) {
+                Output::Disk(job) => server.handle_all([Input::Disk(job.run())], Instant::ZERO),
+                Output::Answer(id, Ok(Answer::Applied(Applied::Transaction(Err(_))))) => {
+                    refused.push(id)
+                }
+                _ => {}
+            }
+            outputs.extend(server.take_effects());
+        }
+        assert_eq!(refused, [3, 6]);
+        assert_eq!(server.view.store.queries().all().count(), 0);
+    }
 }

@@ -129,6 +129,11 @@ impl Checks {
         }
     }
 
+    /// Raises the table's index for a change that its lists show, although no row has changed.
+    pub(super) fn touch_list(&mut self, index: u64) {
+        self.modify_index = index;
+    }
+
     /// Inserts or updates a check. Returns whether anything but its timing changed.
     pub(super) fn put(
         &mut self,

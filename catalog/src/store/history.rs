@@ -1,4 +1,5 @@
-//! Servers of different releases apply the same log, so its meaning must never change: outcomes, rows and indexes.
+//! Servers of different releases apply the same log, so its meaning must never change: outcomes, and rows with their
+//! indexes. The indexes of topics are each server's own.
 
 use std::fmt::Debug;
 
@@ -101,20 +102,25 @@ impl Draw {
     }
 }
 
-/// Adds all that readers can see of a store, and the topics that have changed.
-fn observe(store: &mut Store, sum: &mut crc32fast::Hasher) {
+/// Adds the rows of a store.
+fn observe_rows(store: &Store, sum: &mut crc32fast::Hasher) {
     let mut add = |value: &dyn Debug| sum.update(format!("{value:?}").as_bytes());
-    let topic = |it| if let Watched::Rows(topic) = it { topic } else { panic!("{it:?}") };
-    let mut changed: Vec<_> = store.take_changed().into_iter().map(topic).collect();
-    changed.order();
-    changed.dedup();
-    add(&changed);
     store.keys().all(b"").for_each(|row| add(&row));
     store.sessions().all().for_each(|row| add(&row));
     store.sessions().lock_delays().for_each(|row| add(&row));
     store.nodes().all().for_each(|row| add(&row));
     store.services().all().for_each(|row| add(&row));
     store.checks().all().for_each(|row| add(&row));
+}
+
+/// Adds the indexes of all topics, and the topics that have changed.
+fn observe_topics(store: &mut Store, sum: &mut crc32fast::Hasher) {
+    let mut add = |value: &dyn Debug| sum.update(format!("{value:?}").as_bytes());
+    let topic = |it| if let Watched::Rows(topic) = it { topic } else { panic!("{it:?}") };
+    let mut changed: Vec<_> = store.take_changed().into_iter().map(topic).collect();
+    changed.order();
+    changed.dedup();
+    add(&changed);
     let topics = [
         KEYS.map(|key| [Topic::Key(key.into()), Topic::Tree(key.into())]).concat(),
         NODES.map(|node| [Topic::Node(node.into()), Topic::SessionsOn(node.into())]).concat(),
@@ -124,18 +130,21 @@ fn observe(store: &mut Store, sum: &mut crc32fast::Hasher) {
     topics.iter().flatten().for_each(|topic| add(&store.topic_index(topic)));
 }
 
-/// The checksum is that of the first release.
+/// The checksum of outcomes and rows is that of the first release.
 #[test]
 fn a_log_gives_the_state_and_indexes_that_it_always_gave() {
     let (mut store, mut draw, mut sum) = (Store::default(), Draw(1), crc32fast::Hasher::new());
+    let mut topics = crc32fast::Hasher::new();
     for index in 1..=10_000 {
         let change = draw.change(&store);
         let applied = store.apply(index, &Entry { at: index, change });
         sum.update(format!("{applied:?}").as_bytes());
-        observe(&mut store, &mut sum);
+        observe_rows(&store, &mut sum);
+        observe_topics(&mut store, &mut topics);
         if index % 500 == 0 {
             store = Snapshot::of(&store).store(index);
         }
     }
-    assert_eq!(sum.finalize(), 568_718_869);
+    assert_eq!(sum.finalize(), 702_834_910);
+    assert_eq!(topics.finalize(), 3_507_139_157, "other blocking queries wake");
 }

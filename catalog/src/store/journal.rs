@@ -1,10 +1,8 @@
 //! When each part of the catalog last changed, including removals. Deltas are computed from it, so a server keeps nothing for
 //! a subscriber. It is no part of the replicated state: snapshots leave it out.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::delta::Subject;
 use super::modify_indexes::ModifyIndexes;
 use super::{Store, Topic, Watched};
 use crate::entry::folded;
@@ -49,24 +47,6 @@ impl Store {
             all.chain(one).map(|row| (row.service.name.clone(), row.service.id.clone())).unzip();
         names.iter().zip(&ids).for_each(|(name, id)| self.record_instance(name, node, id));
         names
-    }
-
-    /// The services that may have lost a check in a batch of changes after `since`. That raises no index of theirs.
-    pub(crate) fn unindexed_topics(&self, since: u64, changes: &[Watched]) -> Vec<Watched> {
-        if self.lineage.unindexed <= since {
-            return Vec::new();
-        }
-        let mut nodes = BTreeSet::new();
-        nodes.extend(changes.iter().filter_map(|change| {
-            if let Watched::Rows(Topic::Node(name)) = change { Some(name) } else { None }
-        }));
-        let rows = nodes.into_iter().flat_map(|node| self.services.of_node(node));
-        rows.map(|row| Watched::Rows(Topic::Service(folded(&row.service.name)))).collect()
-    }
-
-    /// Whether a subject has changed after `since` in a way that its index may not show.
-    pub(crate) fn has_unindexed_change(&self, subject: &Subject, since: u64) -> bool {
-        matches!(subject, Subject::Service(name) if self.lineage.unindexed > since && !self.changed_instances(name, since).is_empty())
     }
 
     /// The nodes and ids of the instances of a service that have changed after `since`.

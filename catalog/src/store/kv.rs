@@ -35,6 +35,8 @@ pub struct Keys {
     floor: u64,
     /// Locked keys by session.
     held: OrdSet<(Uuid, Bytes)>,
+    /// The index of the last change to `held`.
+    held_at: u64,
 }
 
 /// What a write does to a lock.
@@ -153,6 +155,7 @@ impl Keys {
             return false;
         }
         if before != session {
+            self.held_at = index;
             before.map(|session| self.held.remove(&(session, key.clone())));
             session.map(|session| self.held.insert((session, key.clone())));
         }
@@ -164,12 +167,20 @@ impl Keys {
     /// Deletes a key. Returns whether it existed.
     pub(super) fn delete(&mut self, index: u64, key: &Bytes) -> bool {
         let Some(row) = self.rows.remove(key) else { return false };
-        row.session.map(|session| self.held.remove(&(session, key.clone())));
+        if let Some(session) = row.session {
+            self.held.remove(&(session, key.clone()));
+            self.held_at = index;
+        }
         if self.deleted.len() >= KEYS_MAX {
             self.loaded_at(index);
         }
         self.deleted.insert(&Bytes::copy_from_slice(key), index);
         true
+    }
+
+    /// The index at which any lock was last acquired or given up.
+    pub(crate) fn locks_index(&self) -> u64 {
+        self.held_at.max(self.floor)
     }
 
     /// The keys that a session holds.

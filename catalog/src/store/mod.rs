@@ -19,6 +19,7 @@ mod kv;
 mod modify_indexes;
 mod nodes;
 mod pattern;
+mod preconditions;
 mod queries;
 mod recent;
 mod registration;
@@ -26,6 +27,7 @@ pub mod restore;
 mod services;
 mod sessions;
 mod snapshot;
+mod spelling;
 pub(crate) mod template;
 #[cfg(test)]
 mod tests;

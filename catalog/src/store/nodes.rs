@@ -43,6 +43,14 @@ impl Nodes {
         self.rows.get(name).filter(|_| found == id)
     }
 
+    /// The node that a read names: by name, or by its id in lower or upper case.
+    pub(crate) fn find(&self, name: &str) -> Option<&NodeRow> {
+        self.get(name)
+            .or_else(|| self.with_id(name))
+            .or_else(|| self.with_id(&folded(name)))
+            .or_else(|| self.with_id(&name.to_ascii_uppercase()))
+    }
+
     /// All nodes, ordered by name.
     pub fn all(&self) -> impl Iterator<Item = &NodeRow> {
         self.rows.values()
@@ -80,9 +88,9 @@ impl Nodes {
         (self.changed, self.modify_index) = (ModifyIndexes::since(index), index);
     }
 
-    /// Raises a node's index. Returns the keys by which it can be watched: its folded name and its id.
+    /// Raises a node's index. Returns the keys by which it can be watched: its name and its id, both folded.
     pub(super) fn touch(&mut self, index: u64, name: &str) -> Vec<String> {
-        let id = self.get(name).map(|row| row.node.id.clone()).filter(|id| !id.is_empty());
+        let id = self.get(name).map(|row| folded(&row.node.id)).filter(|id| !id.is_empty());
         let names: Vec<String> = [Some(folded(name)), id].into_iter().flatten().collect();
         names.iter().for_each(|name| self.changed.note(name.clone(), index));
         names

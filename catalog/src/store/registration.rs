@@ -3,14 +3,15 @@
 use super::journal::Part;
 use super::recent::ChangeKind;
 use super::{ApplyError, CheckRow, NodeRow, Store, Topic, When};
-use crate::entry::{CheckWrite, Deregistration, NodeWrite, ServiceWrite, folded};
+use crate::entry::{CheckWrite, Deregistration, Node, NodeWrite, ServiceWrite, folded};
 
 impl Store {
     /// Raises the indexes of a node and of one service on it, given by id; `None`: of all its services.
     fn touch(&mut self, index: u64, node: &str, service: Option<&str>) {
         let names = self.nodes.touch(index, node);
         self.mark_changed(names.into_iter().map(Topic::Node));
-        let names = self.record_instances(node, service);
+        // The empty id is that of the node's checks, which all its services show.
+        let names = self.record_instances(node, service.filter(|id| !id.is_empty()));
         names.iter().for_each(|name| self.touch_service(index, name));
     }
 
@@ -24,6 +25,44 @@ impl Store {
         self.touch_service(index, name);
         self.record_instance(name, node, id);
         self.record(Part::Service(folded(name)));
+    }
+
+    /// Raises the index of the list of checks, which also shows names and tags from other tables.
+    fn touch_checks(&mut self, index: u64) {
+        self.checks.touch_list(index);
+        self.mark_changed([Topic::Checks]);
+    }
+
+    /// Raises the index of an id by which a node is no longer found.
+    fn touch_former_id(&mut self, index: u64, id: &str) {
+        if !id.is_empty() {
+            let names = self.nodes.touch(index, id);
+            self.mark_changed(names.into_iter().map(Topic::Node));
+        }
+    }
+
+    fn put_node(&mut self, index: u64, node: &Node, create_index: Option<u64>) {
+        let old = self.nodes.get(&node.name).map(|row| &row.node);
+        let former_id = old.filter(|old| old.id != node.id).map(|old| old.id.clone());
+        let affects_checks = old.is_some_and(|old| old.name != node.name || old.meta != node.meta);
+        if !self.nodes.put(index, node, create_index) {
+            return;
+        }
+        if self.nodes.get(&node.name).is_some_and(|row| row.create_index == index) {
+            self.note(ChangeKind::NodeRegistered, &node.name, "");
+        }
+        self.mark_changed([Topic::Nodes]);
+        self.record(Part::Node(folded(&node.name)));
+        self.touch(index, &node.name, None);
+        self.touch_former_id(index, &former_id.unwrap_or_default());
+        if affects_checks && self.checks.of_node(&node.name).next().is_some() {
+            self.touch_checks(index);
+        }
+        // A filter on the list of services may select by any field of the node.
+        if self.services.of_node(&node.name).next().is_some() {
+            self.services.touch_list(index);
+            self.mark_changed([Topic::Services]);
+        }
     }
 
     pub(super) fn register(
@@ -44,14 +83,7 @@ impl Store {
             let former =
                 self.nodes.with_id(&node.id).filter(other).map(|row| row.node.name.clone());
             let made = former.and_then(|name| self.remove_node(when, &name));
-            if self.nodes.put(index, node, made) {
-                if self.nodes.get(&node.name).is_some_and(|row| row.create_index == index) {
-                    self.note(ChangeKind::NodeRegistered, &node.name, "");
-                }
-                self.mark_changed([Topic::Nodes]);
-                self.record(Part::Node(folded(&node.name)));
-                self.touch(index, &node.name, None);
-            }
+            self.put_node(index, node, made);
         }
         if let Some(service) = wanted.service {
             self.put_service(index, &node.name, service)?;
@@ -68,7 +100,14 @@ impl Store {
         if service.name.is_empty() {
             return Err(ApplyError::NoServiceName);
         }
-        let renamed = self.services.get(node, &service.id).map(|row| row.service.name.clone());
+        let old = self.services.get(node, &service.id).map(|row| &row.service);
+        let renamed = old.map(|old| old.name.clone());
+        let is_relabeled = old.map_or(service.id.is_empty(), |old| {
+            old.name != service.name || old.tags != service.tags
+        });
+        if is_relabeled && self.checks.of_service(node, &service.id).next().is_some() {
+            self.touch_checks(index);
+        }
         if self.services.put(index, node, service, listeners) {
             if renamed.is_none() {
                 self.note(ChangeKind::InstanceRegistered, node, &service.name);
@@ -99,13 +138,16 @@ impl Store {
             }
             let old = self.checks.get(node, &check.id);
             let before = old.map(|row| row.check.status.clone());
-            // A new timing raises no index, and a move to another service not that of the former one. Views must still follow.
+            // The check leaves its service, or gets a timing, which is no part of its row.
             let old = old.filter(|row| {
                 row.check.service_id != check.service_id || self.checks.timing(row) != timing
             });
             if let Some(former) = old.map(|row| row.check.service_id.clone()) {
-                self.lineage.unindexed = when.index;
-                self.record_instances(node, Some(&*former).filter(|id| !id.is_empty()));
+                self.touch_checks(when.index);
+                if !is_node_touched {
+                    self.touch(when.index, node, Some(&former));
+                    is_node_touched = former.is_empty();
+                }
             }
             if !self.checks.put(when.index, node, check, definition, timing) {
                 continue;
@@ -177,6 +219,7 @@ impl Store {
         self.record(Part::Node(folded(name)));
         self.mark_changed([Topic::Nodes, Topic::Coordinates]);
         self.touch(when.index, name, None);
+        self.touch_former_id(when.index, &row.node.id);
         self.end_sessions(when, name, None);
         Some(row.create_index)
     }

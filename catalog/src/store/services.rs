@@ -120,6 +120,11 @@ impl Services {
         self.changed.note(folded(name), index);
     }
 
+    /// Raises the table's index for a change that its lists show, although no row has changed.
+    pub(super) fn touch_list(&mut self, index: u64) {
+        self.modify_index = index;
+    }
+
     /// Inserts or updates an instance. Returns whether anything changed.
     pub(super) fn put(
         &mut self,

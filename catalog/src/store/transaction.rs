@@ -97,6 +97,14 @@ impl Store {
         if cannot_fail { run(self) } else { self.atomically(run) }
     }
 
+    /// Applies one operation on the catalog to a copy of the state, to see what the next one will find.
+    pub(crate) fn rehearse(&mut self, step: TxnOp<'_>) {
+        if !matches!(step, TxnOp::Key { .. } | TxnOp::Test { .. }) {
+            // An operation that fails changes nothing, and is reported when the transaction runs.
+            _ = self.step(When { index: self.modify_index() + 1, at: self.at }, step);
+        }
+    }
+
     fn step(&mut self, when: When, step: TxnOp<'_>) -> Result<Vec<Found>, ApplyError> {
         match step {
             TxnOp::Key { key, change } => self.key_step(when, key, change),

@@ -26,8 +26,6 @@ struct Epoch {
 #[derive(Clone, Default, Debug)]
 pub(super) struct Lineage {
     epoch: Arc<Epoch>,
-    /// The modify index of the last change of a check that has not raised the indexes of all topics that show it.
-    pub(super) unindexed: u64,
 }
 
 /// Equal versions of the same topics have equal rows. It keeps no row alive.
@@ -64,14 +62,9 @@ impl Lineage {
 }
 
 impl Store {
-    fn changed_at(&self, topic: &Topic) -> u64 {
-        let shows_checks = matches!(topic, Topic::Service(_) | Topic::Node(_) | Topic::Checks);
-        self.topic_index(topic).max(if shows_checks { self.lineage.unindexed } else { 0 })
-    }
-
     pub(crate) fn version(&self, topics: &[Topic]) -> Version {
         let (epoch, index) =
-            (&self.lineage.epoch, topics.iter().map(|it| self.changed_at(it)).max());
+            (&self.lineage.epoch, topics.iter().map(|it| self.topic_index(it)).max());
         Version {
             epoch: Arc::downgrade(epoch),
             // A key that an older release has restored may be ahead of the log, and would mask later changes.
@@ -82,7 +75,7 @@ impl Store {
 
     /// Whether the delta of a subject after a modify index is certainly empty.
     pub(crate) fn is_unchanged(&self, subject: &Subject, since: u64) -> bool {
-        let last = self.changed_at(&subject.topic()).max(self.journal.floor());
+        let last = self.topic_index(&subject.topic()).max(self.journal.floor());
         (last..=self.modify_index()).contains(&since)
     }
 

@@ -7,7 +7,7 @@ use http_body_util::BodyExt as _;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::api::path;
+use super::api::id_path;
 use super::call::{Call, CommandResult};
 use super::error::{ArgumentError, CliError, Context as _, QUERYING};
 use super::text::write;
@@ -58,7 +58,11 @@ pub(super) fn maint(call: &Call) -> CommandResult {
     let (what, shown, endpoint) = if service.is_empty() {
         ("node", String::new(), "/v1/agent/maintenance".to_owned())
     } else {
-        ("service", format!(" for \"{service}\""), path("/v1/agent/service/maintenance/", service))
+        (
+            "service",
+            format!(" for \"{service}\""),
+            id_path("/v1/agent/service/maintenance/", service),
+        )
     };
     let params = [("enable", if enable { "true" } else { "false" }), ("reason", reason)];
     let changed = call.api.request_blocking("PUT", &endpoint, &params, Bytes::new());

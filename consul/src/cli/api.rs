@@ -352,6 +352,11 @@ pub(super) fn parse<T: DeserializeOwned>(path: &str, response: &Fetched) -> Resu
         .map_err(|error| ApiError::Decode { path: path.to_owned(), error })
 }
 
+/// Appends the ID of a service to a path, as one segment: it may be a URL.
+pub(super) fn id_path(start: &str, id: &str) -> String {
+    format!("{start}{}", encode(id.as_bytes(), true))
+}
+
 /// Appends an encoded name to a path. Slashes are kept, because KV keys contain them.
 pub(super) fn path(start: &str, name: &str) -> String {
     format!("{start}{}", encode(name.as_bytes(), false))

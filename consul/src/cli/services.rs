@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde_json::{Map, Value, json};
 use uwasa_agent::go::address::split_host_port;
 
-use super::api::{ApiError, path};
+use super::api::{ApiError, id_path};
 use super::call::{Call, CommandResult};
 use super::error::CliError;
 use super::{say, warn};
@@ -144,7 +144,7 @@ pub(super) fn deregister(call: &Call) -> CommandResult {
     for id in ids {
         let result = call.api.runtime.block_on(call.api.send(
             "PUT",
-            &path("/v1/agent/service/deregister/", &id),
+            &id_path("/v1/agent/service/deregister/", &id),
             &[],
             Bytes::new(),
         ));

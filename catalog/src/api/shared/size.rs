@@ -78,7 +78,7 @@ pub(crate) fn is_small(store: &Store, topic: &Topic) -> bool {
             .chain(nodes.all().map(node))),
         Topic::Sessions => fit(&mut store.sessions().all().map(session)),
         Topic::SessionsOn(name) => fit(&mut store.sessions().of_node(name).map(session)),
-        Topic::Node(name) => nodes.get(name).or_else(|| nodes.with_id(name)).is_none_or(|row| {
+        Topic::Node(name) => nodes.find(name).is_none_or(|row| {
             let own = services.of_node(&row.node.name).map(service);
             fit(&mut own.chain(checks.of_node(&row.node.name).map(check)).chain([node(row)]))
         }),

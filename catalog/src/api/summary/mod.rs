@@ -113,11 +113,21 @@ impl Summary {
 
     /// The topic whose changes wake it.
     pub(super) fn topic(&self) -> Topic {
-        <[Topic; 1]>::try_from(self.topics()).map_or(Topic::All, |[only]| only)
+        match <[Topic; 1]>::try_from(self.topics()) {
+            // A key is shown with the other locks of its holder.
+            Ok([Topic::Key(_)]) | Err(_) => Topic::All,
+            Ok([only]) => only,
+        }
     }
 
     pub(super) fn index(&self, store: &Store) -> u64 {
-        self.topics().iter().map(|topic| store.topic_index(topic)).max().unwrap_or(1)
+        let shows_locks = match &self.subject {
+            Subject::Node(name) => store.sessions().of_node(name).next().is_some(),
+            Subject::Key(key) => store.keys().get(key).is_some_and(|row| row.session.is_some()),
+            _ => false,
+        };
+        let locks = if shows_locks { store.keys().locks_index() } else { 1 };
+        self.topics().iter().map(|topic| store.topic_index(topic)).fold(locks, u64::max)
     }
 
     pub(super) fn answer(&self, store: &Store) -> Value {

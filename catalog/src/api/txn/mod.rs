@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use super::read::Viewer;
 use super::{Body, Error, Format, RequestContext, if_set, is_default};
 use crate::acl::{Authorizer, Resource};
-use crate::entry::{CheckDefinition, KeyChange, KeyTest, Listeners, Operation, RowVerb, TxnOp};
+use crate::entry::{
+    CheckDefinition, KeyChange, KeyTest, Listeners, Node, Operation, RowVerb, TxnOp,
+};
 use crate::json;
 use crate::store::{Rollback, Store};
 pub(super) use response::Context;
@@ -134,6 +136,7 @@ pub(super) fn read(
     format: Format<'_>,
     (caller, is_filtered): Viewer<'_>,
 ) -> Result<Body, Error> {
+    let steps = &*super::spelling::steps(steps, store);
     let admitted = admit(steps, store, caller)?;
     let outcome = store.read_as(&ops(&admitted, steps), caller).map(|(rows, has_hidden)| {
         *is_filtered |= has_hidden;
@@ -172,10 +175,12 @@ pub(super) fn admit(
                     ROW_BYTES + key.len() + store.keys().get(key).map_or(0, |row| row.value.len()),
                 )?;
             }
-            Operation::Node { verb: RowVerb::Get, node } if node.name.is_empty() => {
+            Operation::Node { verb: RowVerb::Get, node }
+                if node.name.is_empty() || is_found_by_id(node, &steps[..place]) =>
+            {
                 let found = store
                     .nodes()
-                    .with_id(&node.id)
+                    .find(&node.id)
                     .filter(|row| store.shows_node(&row.node.name, caller));
                 node.name = found.map_or(&node.id, |row| &row.node.name).clone();
             }
@@ -184,6 +189,12 @@ pub(super) fn admit(
         take(catalog_bytes(step, store, caller))?;
     }
     Ok(operations)
+}
+
+/// As in Consul, the id counts before the name. A node that an earlier operation writes is not stored yet, so it goes by its name.
+fn is_found_by_id(wanted: &Node, earlier: &[Step]) -> bool {
+    let writes_it = |step: &Step| matches!(&step.operation, Operation::Node { verb: RowVerb::Set | RowVerb::SetIf(_), node } if node.id == wanted.id);
+    !wanted.id.is_empty() && !earlier.iter().any(writes_it)
 }
 
 /// The size of the stored rows that the result of an operation on the catalog copies. A check comes with its service.

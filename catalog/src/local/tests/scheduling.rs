@@ -130,3 +130,48 @@ fn ten_thousand_services_with_aliases_are_loaded_run_and_removed() {
     local.load_files(Vec::new(), Vec::new(), true, at(10)).unwrap();
     assert_eq!((local.checks().count(), local.deadline()), (0, Instant::MAX));
 }
+
+#[test]
+fn a_service_that_loses_its_check_to_another_is_named_in_a_warning() {
+    let service = |name| json!({"Name": name, "Check": {"CheckID": "port", "TTL": "1h"}});
+    let load = |local: &mut Local, names: &[&'static str]| {
+        let services = names.iter().map(|name| spec(service(*name))).collect();
+        local.load_files(services, Vec::new(), true, at(0)).unwrap();
+    };
+    let [mut requested, mut loaded, mut restarted, mut renamed] = [(); 4].map(|()| empty());
+    requested.submit(registration(service("orders")), at(0)).unwrap();
+    let (items, wall) = (requested.take_unsaved(), std::time::Duration::ZERO);
+    let records = requested.records(items, at(0), wall).into_iter();
+    requested.submit(registration(service("billing")), at(0)).unwrap();
+    load(&mut loaded, &["orders", "billing"]);
+    load(&mut restarted, &["billing"]);
+    restarted.restore(records.map(|(item, it)| (item, it.unwrap())).collect(), at(0), wall);
+    for mut local in [requested, loaded, restarted] {
+        let text = notices(&mut local).concat();
+        assert!(text.starts_with(
+            r#"service "orders" has lost its check "port" to another check of service "billing""#
+        ));
+    }
+    load(&mut renamed, &["orders"]);
+    load(&mut renamed, &["billing"]);
+    assert!(notices(&mut renamed).is_empty());
+}
+
+#[test]
+fn only_the_first_output_of_a_check_is_synced_without_delay() {
+    let mut world =
+        World::new(json!({"name": "db", "check": {"id": "c", "ttl": "1h", "status": "passing"}}));
+    world.sync();
+    for (output, writes) in [("", 0), ("first", 1), ("", 0), ("second", 0)] {
+        world.local.report("c", PASSING, output, at(0)).unwrap();
+        assert_eq!(world.sync(), writes, "{output}");
+    }
+}
+
+#[test]
+fn of_two_checks_with_one_id_in_a_service_the_later_inherits_nothing() {
+    let checks = [PASSING, CRITICAL].map(|it| json!({"CheckID": "c", "TTL": "1h", "Status": it}));
+    let mut local = empty();
+    local.submit(registration(json!({"Name": "web", "Checks": checks})), at(0)).unwrap();
+    assert_eq!((notices(&mut local).len(), status(&local, "c")), (1, CRITICAL));
+}

@@ -98,7 +98,7 @@ impl<'a> Filter<'a> {
             Scope::ServiceNames => self.services(store.services.all(), false),
             Scope::Service(name) => self.services(store.services.named(name), true),
             Scope::Node(name) => {
-                let row = store.nodes.get(name).or_else(|| store.nodes.with_id(name));
+                let row = store.nodes.find(name);
                 let name = row.map_or(name, |row| &row.node.name);
                 self.nodes(row);
                 self.services(store.services.of_node(name), true);

@@ -162,6 +162,9 @@ impl<'a> Model<'a> {
             Request::CreateSession(number, session) => {
                 self.set(Id::Session(number), Data::Session(session))
             }
+            Request::PutQuery { number, is_new: false, .. } if !self.has(Id::Query(number)) => {
+                return Reply::Status(404);
+            }
             Request::PutQuery { number, query, .. } => {
                 self.set(Id::Query(number), Data::Query(query))
             }
@@ -190,9 +193,8 @@ impl<'a> Model<'a> {
                 self.remove(id);
                 true
             }
-            Step::DeleteCas(id, index) => {
-                !self.has(id) || (self.has_index(id, index) && self.step(Step::Delete(id)))
-            }
+            Step::DeleteCas(id, _) if !self.has(id) => matches!(id, Id::Key(_)),
+            Step::DeleteCas(id, index) => self.has_index(id, index) && self.step(Step::Delete(id)),
             Step::Lock(key, entry, session) => {
                 self.lock(key, entry, session) && self.show(Id::Key(key), false)
             }
