@@ -1,0 +1,76 @@
+"""The differences from Consul 1.8.7 that docs/compatibility/consul.md lists."""
+
+import json
+import re
+from collections.abc import Callable
+
+from calls import Call, Difference, Json
+
+# Patterns for `Difference.text`, and why such a difference is none to report.
+ACCEPTED: dict[str, str] = {
+    r"node\.consul at \.authority-SOA: .*expected null": "deliberate: NODATA has an SOA",
+    r"node\.consul at status 3/0: .*expected \{\}$": "dns.md: an unknown name is NXDOMAIN for every type",
+    r" at status 40[04]/500": "both refuse; later releases of Consul use 4xx too",
+    r"catalog/node/.*\(reader\) at \.Services": "1.8.7 judges the ID of a service for its name",
+    r"^state .* at \S*\.Service(Tags|Name)\b": "1.8.7 keeps outdated copies in a check",
+    r'ModifyIndex: ours "old", expected "new"': "1.8.7 rewrites rows that have not changed",
+    r"^wake .*matches.* at without a change": "consistency.md: a regular expression wakes",
+    r"^read .*\.consul at .*(server\.node\.consul|host\.example)": "dns.md: host names as addresses",
+    r"^state .* at \.LockIndex: .*expected null": "1.8.7 resets LockIndex at a plain write",
+    r'"Check": \{"Verb": "cas".* at (status 409/200|\.Errors\[\]: .*expected \[\]$)': "1.8.7 hides the failure of a check's cas",
+    r'"Checks": \[\], "NodeChecks": \["': "1.8.7 drops NodeChecks beside empty Checks",
+    r"^read \w+ ANY .* at \.answer-AAAA: .*expected null": "deliberate: ANY has both families",
+    r"agent/health/service.* at \.Service\.\w+: .*expected null": "1.8.7 leaves out fields",
+    r"^write .*agent/service/deregister.* at status 200/500: .*Unknown service": "removing what is gone succeeds",
+    r"^write \w+ DELETE query/.* at status 200/500: .*non-existent": "removing what is gone succeeds",
+    r"^write .* at status 200/500: .*Must be bound to a session": "a query needs neither name nor session",
+    r'(?i) at \S*\.(ID|CheckID|ServiceID|NodeChecks\[\]|Checks\[\]): ours (\[?"\S+), expected \2$': "a row keeps the spelling of its ID",
+    r'(?i) at \S*\.Node: ours ("\w+"), expected \1$': "1.8.7 keeps outdated copies of a node's name",
+    r"^read \w+ GET catalog/services\?node-meta.*\(reader\) at ": "the metadata of a hidden node selects nothing",
+    r'"NodeChecks": \[\].*"Checks": \["': "1.8.7 drops Checks beside empty NodeChecks",
+}
+# Fields that only one of the two releases has, or that name the build.
+SKIPPED_FIELDS = {"ContentHash", "Interval", "Timeout", "What"}
+
+
+def has_twins(ids: Json) -> bool:
+    return len(set(map(str.lower, ids))) < len(ids)
+
+
+def explain(difference: Difference, write: Call, nodes: Json, ask: Callable[[Call], Json]) -> str | None:
+    """The reason for a listed difference. `write` is the last operation, `nodes` are from before it, and `ask` reads ours."""
+
+    def get(path: str) -> Json:
+        return ask(Call("client", "GET", path))
+
+    def shows(pattern: str) -> re.Match[str] | None:
+        return re.search(pattern, difference.text)
+
+    if reason := next((why for pattern, why in ACCEPTED.items() if shows(pattern)), None):
+        return reason
+    sent = json.dumps(write.body)
+    if shows(r"^state server") and any(has_twins(get(f"agent/{it}")) for it in ("services", "checks")):
+        return "an agent's IDs that differ only in case stay apart"
+    if shows(r"^(state server|write \w+ PUT (txn|catalog/register))") and any(
+        re.search(f'"Node": "{it["Node"].swapcase()}", "Address": "[^"]*", "ID": "{it["ID"]}"', sent) for it in nodes
+    ):
+        return "1.8.7 empties a node whose name changes its case"
+    if write.path == "txn" and shows(r" at \S*Service\S*\.TaggedAddresses: .*expected null$"):
+        return "1.8.7 drops the tagged addresses of a service in a transaction"
+    if match := shows(r" at status 200/500: .*Unknown service '(\w+)' for check"):
+        if match[1].lower() in map(str.lower, get("catalog/node/" + write.body["Node"])["Services"]):
+            return "with ACLs, 1.8.7 compares a check's ServiceID exactly"
+    if shows(r"^read \w+ (GET query/|\w+ \S+\.query\.consul)") and any(
+        it["Name"].startswith("Q") and it["Service"]["Service"] == "${name.suffix}" for it in get("query")
+    ):
+        return "a template's name matches in any case"
+    if shows(r"node\.consul at \.\w+-TXT: ours null") and "answer-CNAME" in ask(difference.call):
+        return "no TXT record stands beside a CNAME"
+    if shows(r"^read \w+ SRV .* at \.extra-TXT(: ours null|\[\]: ours \[\])"):
+        if re.search(r"host\.example|server\.node", str(ask(difference.call).get("answer-SRV"))):
+            return "an SRV target that is a host name comes without node metadata"
+    if shows(r" at \.answer-SRV\[\]: .*expected \[\]$"):
+        targets = [it.split(", ")[-1] for it in ask(difference.call)["answer-SRV"]]
+        if all(targets.count(it.split(", ")[-1]) > 1 for it in difference.ours):
+            return "instances with one address and port keep their weights"
+    return None
