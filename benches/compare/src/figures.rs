@@ -148,6 +148,7 @@ pub(crate) const FIGURES: &[Figure] = figures! {
     "catalog.put64" "KV writes, 64 clients" "per s" 0 Goal::Times(3.0), "the same on 64 connections, each with a key of its own";
     "catalog.get" "KV reads, 8 clients" "per s" 0 Goal::Times(3.0), "`GET` of one key of 100 bytes, on 8 connections that stay open";
     "catalog.get_cpu" "CPU time per read" "µs" 1 Goal::None, "of the server";
+    "catalog.get64_cpu" "CPU time per read, 64 clients" "µs" 1 Goal::None, "the same on 64 connections";
     "catalog.names" "DNS answers, 8 clients" "per s" 0 Goal::Times(5.0), "over UDP, for the addresses of a service with three instances";
     "catalog.names_cpu" "CPU time per DNS answer" "µs" 1 Goal::None, "of the server";
     "catalog.full_resident" "resident memory, loaded" "MiB" 1 Goal::None, "with all keys, and all services with a check each, after the quiet time";

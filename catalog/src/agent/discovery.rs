@@ -276,7 +276,6 @@ impl Agent {
             has_acls: peer.acl.is_some(),
             probed: None,
             leaderless: None,
-            led_at: None,
             pinged: None,
             waits: None,
         });
@@ -339,9 +338,11 @@ impl Agent {
                 self.outputs.push_back(Output::Close(link));
                 self.on_closed(link);
             }
+            Message::Progress(report) => self.on_progress(link, &report),
             Message::Pong(_) => {
-                open.led_at =
-                    open.pinged.take().filter(|_| open.leaderless.is_none()).or(open.led_at)
+                if let Some(sent) = open.pinged.take() {
+                    self.confirmations.on_pong(link, sent, open.leaderless.is_none());
+                }
             }
             Message::Invalidate(invalidation) => self.invalidate(&invalidation),
             Message::Leaderless(_) if self.settings.mutant.is(Mutant::ClientOfCutServer) => {}

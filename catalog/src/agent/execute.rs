@@ -32,9 +32,7 @@ impl Agent {
         }
         // A read is judged when it answers.
         match (&*request, task.read()) {
-            (_, Some(read))
-                if read.delta_call().is_some() && !self.settings.serves_subscriptions =>
-            {
+            _ if !self.settings.serves_subscriptions && task.serves_watchers() => {
                 return self.finish(task, Err(Failed::Outdated.into()));
             }
             (RpcRequest::Resolve(call), _) => return self.resolve(task, call),
@@ -273,7 +271,13 @@ impl Agent {
             (self.tasks.watchers.watch(&topic, task.id), self.view.store.restored_at());
         // The search for a leader starts anew when the query wakes.
         task.until = timeout;
-        self.park(task, Wait::Change { topic, watcher, restored, rules }, timeout);
+        let more =
+            task.read().and_then(api::Read::extract_call).into_iter().flat_map(|it| it.topics());
+        let more = more
+            .map(Watched::Rows)
+            .map(|it| (self.tasks.watchers.watch(&it, task.id), it))
+            .collect();
+        self.park(task, Wait::Change { topic, watcher, more, restored, rules }, timeout);
     }
 
     /// A blocking query has seen a change or its timeout. The server must still be current to answer it.
@@ -303,6 +307,10 @@ impl Agent {
         let datacenter = Arc::clone(&self.datacenter);
         let mut impact = Impact::new([before, &store], changes, &datacenter);
         for id in self.tasks.watchers.notify(changes) {
+            // A subscription to several topics may be listed more than once.
+            if self.tasks.get(id).is_none_or(|task| !matches!(task.wait, Wait::Change { .. })) {
+                continue;
+            }
             let Some((task, Wait::Change { topic, restored, rules, .. })) = self.resume(id) else {
                 continue;
             };
@@ -327,12 +335,10 @@ impl Agent {
     fn answer_from_store(&mut self, task: Box<Task>, caller: Authorizer) {
         let is_stale = task.read().is_some_and(|read| read.consistency == Consistency::Stale);
         let meta = if is_stale { self.view.query_meta(self.now) } else { QueryMeta::LEADER };
-        if let Some(call) = task.read().and_then(api::Read::delta_call) {
-            let feed = Box::new(self.feed(call, caller, meta));
-            return self.finish(task, Ok(Content::Feed(feed).into()));
-        }
+        let call = task.read().and_then(api::Read::delta_call);
+        let feed = call.map(|call| Box::new(self.feed(call, caller.clone(), meta)));
         let reading = self.reading(&task, Arc::clone(&self.view.store), meta, caller);
-        self.answer_or_fail_over(task, Box::new(reading));
+        self.answer_or_fail_over(task, Box::new(reading), feed);
     }
 
     pub(super) fn reading(

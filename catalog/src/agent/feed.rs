@@ -6,10 +6,13 @@ use bytes::Bytes;
 use uwasa_core::time::duration_nanos;
 
 use super::Agent;
+use super::extract::{Collected, collect};
+use super::progress::Proof;
 use crate::acl::{Authorizer, RulesId};
-use crate::api::{self, Cursor, DeltaCall, DeltaReply, QueryMeta};
+use crate::api::{self, Cursor, DeltaCall, DeltaReply, ExtractCall, QueryMeta};
 use crate::entry;
 use crate::memo::{Key, Memo, trimmed};
+use crate::query::Failover;
 use crate::rpc::RpcResponse;
 use crate::store::delta::{Subject, checksum};
 use crate::store::{Scope, Store, Topic};
@@ -27,6 +30,8 @@ pub(super) struct Feed {
     /// `None` if its rules are not those of the view.
     caller: Option<Authorizer>,
     reply: DeltaReply,
+    /// What it asks for in place of the subject, and the datacenter that answers.
+    extract: Option<(Box<ExtractCall>, Arc<str>)>,
 }
 
 impl Agent {
@@ -43,6 +48,10 @@ impl Agent {
     }
 
     fn misfits(&self, call: &DeltaCall, caller: &Authorizer) -> Vec<(usize, Option<RulesId>)> {
+        if call.extract.as_ref().is_some_and(|it| it.failover.is_some()) {
+            // The datacenter that stores the query has compared the rules.
+            return Vec::new();
+        }
         let others =
             call.tokens.iter().map(|token| Some(self.rights_without_lookup(token)?.rules_id()));
         let own = (!caller.is_unchecked()).then(|| caller.rules_id());
@@ -56,7 +65,7 @@ impl Agent {
 
     /// Whether a subscriber has nothing to learn before the next change.
     pub(super) fn is_in_step(&self, call: &DeltaCall, caller: &Authorizer) -> bool {
-        call.since.is_some_and(|Cursor(source, _)| source == self.source())
+        call.cursor().is_some_and(|Cursor(source, _)| source == self.source())
             && self.misfits(call, caller).is_empty()
     }
 
@@ -72,7 +81,8 @@ impl Agent {
             checksum: None,
             is_filtered: None,
             meta: (meta != QueryMeta::LEADER).then_some(meta),
-            waits: call.since.is_none_or(|it| it.0 != source).then(|| self.waits()),
+            waits: call.cursor().is_none_or(|it| it.0 != source).then(|| self.waits()),
+            extract: None,
         };
         Feed {
             store,
@@ -81,6 +91,7 @@ impl Agent {
             since: call.since,
             caller,
             reply,
+            extract: call.extract.clone().map(|it| (it, Arc::clone(&self.datacenter))),
         }
     }
 }
@@ -98,17 +109,27 @@ struct Encoded {
 
 impl Feed {
     pub(super) fn origin(&self) -> Option<(super::ViewState, Authorizer)> {
+        self.extract.is_none().then_some(())?;
         let caller = Authorizer { audit: None, ..self.caller.clone()? };
         let (topic, store) = (self.subject.topic(), Arc::clone(&self.store));
         Some((
-            super::ViewState { topic, source: self.reply.source, rules: caller.rules_id(), store },
+            super::ViewState {
+                topic,
+                source: self.reply.source,
+                rules: caller.rules_id(),
+                store,
+                proof: Proof::NONE,
+            },
             caller,
         ))
     }
 
     /// Agents mostly have rules of their own, which hide nothing of the subject.
     fn viewer(&self) -> Option<&Authorizer> {
-        Some(self.caller.as_ref()?.within(&[match &self.subject {
+        let caller = self.caller.as_ref()?;
+        Some(caller.within(&[match &self.subject {
+            _ if caller.borrower.is_some() => return Some(caller),
+            _ if self.extract.is_some() => Scope::Catalog,
             Subject::Tree(prefix) => Scope::Keys(prefix),
             Subject::Node(_) | Subject::Nodes => Scope::Nodes,
             Subject::Service(_) | Subject::Services => Scope::Catalog,
@@ -154,6 +175,10 @@ impl Feed {
 
     pub(super) fn is_quick(&self) -> bool {
         let Some(viewer) = self.viewer() else { return true };
+        if let Some(key) = self.extract_key(viewer) {
+            let ready = self.memo.peek_as::<Option<Collected>>(&key);
+            return ready.flatten().is_some_and(|it| it.rows.len() <= api::QUICK_BYTES);
+        }
         let ready = |since| match since {
             Some(since) if self.store.is_unchanged(&self.subject, since) => {
                 Some(Encoded::default())
@@ -166,7 +191,73 @@ impl Feed {
         })
     }
 
+    /// Whether the caller has the rules of the view, and so gets rows.
+    pub(super) const fn has_rows(&self) -> bool {
+        self.caller.is_some()
+    }
+
+    /// No datacenter has an instance for its prepared query; `answered` is the last that has said so.
+    pub(super) fn note_failover(&mut self, failover: Failover, answered: Arc<str>) {
+        if let Some((call, datacenter)) = &mut self.extract {
+            (call.failover, *datacenter) = (Some(Box::new(failover)), answered);
+        }
+    }
+
+    /// The reply with the extract of the datacenter to which its prepared query has failed over.
+    pub(super) fn relay(&self, found: DeltaReply) -> RpcResponse {
+        let DeltaReply { patches, is_filtered, extract, .. } = found;
+        self.stamped(DeltaReply { patches, is_filtered, extract, ..self.reply.clone() })
+    }
+
+    /// Dates an extract by this state.
+    fn stamped(&self, mut reply: DeltaReply) -> RpcResponse {
+        if let Some(((call, _), found)) = self.extract.as_ref().zip(reply.extract.as_mut()) {
+            found.stamp.cursor = Cursor(reply.source, self.store.modify_index());
+            let topics = call
+                .extract
+                .query()
+                .map_or_else(|| call.extract.root.topics(), |_| vec![Topic::All]);
+            reply.at = reply.at.with_topic_index(
+                topics.iter().map(|it| self.store.topic_index(it)).fold(1, u64::max),
+            );
+        }
+        RpcResponse::Delta(Box::new(reply))
+    }
+
+    fn extract_key(&self, viewer: &Authorizer) -> Option<Key> {
+        let ((call, datacenter), mut name) = (self.extract.as_ref()?, Vec::new());
+        entry::encode(
+            &(&call.extract, &call.failover, &**datacenter, viewer.borrower.is_some()),
+            &mut name,
+        );
+        let topics =
+            [Topic::Nodes, Topic::Services, Topic::Checks, Topic::Coordinates, Topic::Queries];
+        Some(Key::new("extract", self.store.version(&topics)).and(&name).seen_by(viewer))
+    }
+
+    fn render_extract(&self) -> Option<RpcResponse> {
+        let ((call, datacenter), viewer) = (self.extract.as_ref()?, self.viewer()?);
+        let found = self.memo.get_as(&self.extract_key(viewer)?, viewer, |viewer| {
+            let found = collect(&self.store, call, viewer, datacenter)
+                .filter(|it| it.rows.len() <= BYTES_MAX);
+            let bytes = found.as_ref().map_or(0, |it| it.rows.len());
+            (found, bytes)
+        });
+        let mut reply = self.reply.clone();
+        if let Some(found) = found {
+            if call.known.as_ref().is_none_or(|it| it.checksum != found.reply.stamp.checksum) {
+                reply.patches = found.rows;
+            }
+            (reply.is_filtered, reply.extract) =
+                (Some(found.is_filtered), Some(Box::new(found.reply)));
+        }
+        Some(self.stamped(reply))
+    }
+
     pub(super) fn render(mut self) -> RpcResponse {
+        if let Some(response) = self.render_extract() {
+            return response;
+        }
         if let Some(viewer) = self.viewer() {
             let delta = self.encoded(self.since.map(|it| it.1), viewer);
             let snapshot = self.needs_checksum(&delta).then(|| self.encoded(None, viewer));

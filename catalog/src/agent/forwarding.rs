@@ -178,6 +178,17 @@ impl Agent {
                 self.extend(&mut task, remote, is_late);
                 self.retry(task);
             }
+            // It was admitted where it has waited so far.
+            RpcResponse::Api(api::Reply { result: Err(api::Error::Busy(_)), .. })
+                if task.attempt > 1
+                    && task.read().is_some_and(|it| {
+                        it.index > 0 && self.now.nanos_since(task.began) < it.wait.unsigned_abs()
+                    }) =>
+            {
+                task.until = self.now.plus_nanos(SECOND + task.hold);
+                let at = self.now.plus_nanos(SECOND / 2 + self.rng.below(SECOND / 2));
+                self.park(task, Wait::Retry, at);
+            }
             RpcResponse::Outdated => self.finish(task, Err(Failed::Outdated.into())),
             RpcResponse::Download { .. } => {
                 self.finish(task, Ok(Content::Remote(response, link).into()));

@@ -8,12 +8,14 @@ use uwasa_core::time::{Instant, MILLISECOND};
 
 use super::links::{Caller, ELECTION_GRACE};
 use super::task::{Origin, Task};
-use super::{Agent, ClusterError, LinkId, Output, claims};
+use super::{Agent, ClusterError, LinkId, Output, claims, progress};
 use crate::api::{self, RequestContext};
 use crate::entry::Change;
 use crate::http::{self, Parsed};
 use crate::mutant::Mutant;
-use crate::rpc::{BackupCall, Credential, Hello, Message, RpcRequest, RpcResponse, Screen};
+use crate::rpc::{
+    BackupCall, Credential, Hello, Message, Progress, RpcRequest, RpcResponse, Screen,
+};
 use crate::server;
 
 /// How often a server of another datacenter is sent a sign of life while its pings wait behind a long frame.
@@ -47,6 +49,7 @@ impl Agent {
                 caches_tokens: peer.id == 0 && peer.knows_acls(),
                 foreign,
                 meter,
+                answered: Vec::new(),
             },
         );
         if *sent != self.hello {
@@ -151,7 +154,17 @@ impl Agent {
                     None => self.begin(task),
                 }
             }
-            Message::Ping(time) => self.send(link, Message::Pong(time)),
+            Message::Ping(time) => {
+                let answered =
+                    self.links.accepted.get_mut(&link).map(|it| std::mem::take(&mut it.answered));
+                let report = progress::report(self, link, answered.unwrap_or_default());
+                if report != Progress::default()
+                    && !self.settings.mutant.is(Mutant::ViewBehindSlowDownloads)
+                {
+                    self.send(link, Message::Progress(Box::new(report)));
+                }
+                self.send(link, Message::Pong(time));
+            }
             Message::Cancel(number) => {
                 if let Some(&id) = self.tasks.inbound.get(&(link, number)) {
                     self.cancel(id);

@@ -33,8 +33,7 @@ pub(super) struct Open {
     pub(super) probed: Option<Instant>,
     /// Since when the server has reported that it reaches no leader.
     pub(super) leaderless: Option<Instant>,
-    /// When the last ping was sent that it has answered while it had a leader, and when one that it has not answered yet.
-    pub(super) led_at: Option<Instant>,
+    /// When a ping was sent that it has not answered yet.
     pub(super) pinged: Option<Instant>,
     /// Why the server takes no part in Raft, as it says.
     pub(super) waits: Option<String>,
@@ -62,6 +61,8 @@ pub(super) struct Caller {
     /// For a server of another datacenter: when it was last sent a sign of life.
     pub(super) foreign: Option<Instant>,
     pub(super) meter: super::Meter,
+    /// Its followed subscriptions that were answered since its last ping.
+    pub(super) answered: Vec<u64>,
 }
 
 #[derive(Default)]

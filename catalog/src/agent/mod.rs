@@ -8,6 +8,7 @@
 mod acl;
 mod anti_entropy;
 mod balance;
+mod cache;
 mod claims;
 mod cluster_pin;
 mod coordinates;
@@ -15,6 +16,7 @@ mod deferral;
 mod discovery;
 mod error;
 mod execute;
+mod extract;
 mod feed;
 mod forwarding;
 mod freshness;
@@ -31,6 +33,7 @@ mod members;
 mod net;
 mod operator;
 pub mod pools;
+mod progress;
 mod push;
 #[cfg(test)]
 mod quota_tests;
@@ -114,6 +117,7 @@ pub struct Agent {
     recent: recent::Recent,
     tasks: Tasks,
     views: views::Views,
+    confirmations: progress::Confirmations,
     members: Members,
     coordinates: coordinates::Reports,
     anti_entropy: AntiEntropy,
@@ -140,12 +144,8 @@ impl Agent {
         let discovery = Discovery::new(files.as_deref());
         let open = |server| {
             let address = SocketAddr::new(settings.address, settings.server_port).to_string();
-            let server = server::Settings {
-                mutant: settings.mutant,
-                address,
-                memory: settings.memory,
-                ..server
-            };
+            let Settings { mutant, memory, .. } = settings;
+            let server = server::Settings { mutant, address, memory, ..server };
             Server::open(server, files, server_seed, now).map(Box::new)
         };
         let server = settings.server.clone().map(open).transpose()?;
@@ -188,6 +188,7 @@ impl Agent {
             recent: recent::Recent::new(),
             tasks: Tasks::default(),
             views: views::Views::default(),
+            confirmations: progress::Confirmations::default(),
             process_id: xxhash_rust::xxh3::xxh3_64(&seed),
             anti_entropy: AntiEntropy::default(),
             coordinates: coordinates::Reports::new(),
@@ -279,7 +280,7 @@ impl Agent {
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         let server = self.server.as_ref().and_then(|server| server.deadline());
-        self.timers.next().into_iter().chain(server).min()
+        self.timers.next().into_iter().chain(server).chain(self.views.deadline()).min()
     }
 
     /// Runs the server on the inputs that wait for it. If it `stays_busy`, further ones wait for the next call.
@@ -309,6 +310,8 @@ impl Agent {
         match input {
             Input::Timeout => {
                 self.load.advance(now);
+                self.confirmations
+                    .retain(|it| self.links.dialled.contains_key(&it) || self.wan.has_link(it));
                 self.fire_timers();
                 // A timer may end a round of anti-entropy whose successor is due at once.
                 self.settle();
@@ -392,6 +395,7 @@ impl Agent {
             server.handle_all([], now);
             self.take_server_outputs();
         }
+        self.with_views(views::Views::on_timeout);
         while let Some(timer) = self.timers.pop(now) {
             match timer {
                 Timer::Task(id) => self.on_task_timeout(id),
@@ -417,7 +421,6 @@ impl Agent {
                 Timer::AclDuties => self.run_acl_duties(),
                 Timer::Replicate => self.replicate(),
                 Timer::RefreshTokens => self.refresh_tokens(),
-                Timer::Views => self.tend_views(),
                 Timer::Aliases => self.read_aliases(),
                 Timer::Leave | Timer::PollRemoval => self.on_leave_timeout(timer),
             }
@@ -459,10 +462,12 @@ impl Agent {
     /// Runs the server, and continues the agent's own work, until neither has anything left to do.
     fn settle(&mut self) {
         loop {
-            if let Some((purpose, result)) = self.tasks.finished.pop_front() {
+            if let Some(effect) = self.views.next_effect() {
+                self.on_view_effect(effect);
+            } else if let Some((purpose, result)) = self.tasks.finished.pop_front() {
                 self.on_own_result(purpose, result);
-            } else if let Some(key) = self.views.unsettled.pop_first() {
-                self.drive_view(&key);
+            } else if self.views.is_unsettled() {
+                self.with_views(views::Views::drive_next);
             } else if let Some(server) =
                 self.server.as_mut().filter(|_| !self.for_server.is_empty() && !self.is_server_busy)
             {

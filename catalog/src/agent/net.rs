@@ -39,6 +39,8 @@ pub(super) struct Net {
     /// All frames from and to the client.
     pub(super) calls: Vec<u8>,
     pub(super) replies: Vec<u8>,
+    /// The server whose deltas never leave its render queue.
+    pub(super) stalled: Option<u8>,
 }
 
 fn address(n: u8) -> IpAddr {
@@ -77,6 +79,7 @@ impl Net {
             done: BTreeMap::new(),
             calls: Vec::new(),
             replies: Vec::new(),
+            stalled: None,
         };
         [PRIMARY, CLIENT, SECONDARY].into_iter().for_each(|n| net.start(n));
         net
@@ -174,6 +177,7 @@ impl Net {
         match self.agents.iter_mut().find_map(|(n, agent)| Some((*n, agent.next_output()?))) {
             Some((n, Output::Dial(link, to))) => self.dial((n, link), to.ip()),
             Some((n, Output::Send(link, message))) => self.transmit((n, link), message),
+            Some((n, Output::Reply(.., it))) if self.stalled == Some(n) && it.is_delta() => {}
             Some((n, Output::Reply(link, call, response))) => {
                 self.transmit((n, link), Message::Reply(call, response.render()))
             }

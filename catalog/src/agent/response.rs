@@ -107,7 +107,7 @@ impl Response {
                 vec![("X-Cache", "HIT".to_owned()), ("Age", seconds.to_string())]
             }
         };
-        if let Content::Viewed(_) = self.content {
+        if matches!(&self.content, Content::Viewed(it) if it.is_streamed) {
             headers.push(("X-Consul-Query-Backend", "streaming".to_owned()));
         }
         headers

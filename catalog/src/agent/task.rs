@@ -75,10 +75,16 @@ pub(super) enum Wait {
     Verdict,
     /// The state to reach this index.
     Index(u64),
-    /// A change of this topic, or a restore.
-    Change { topic: Watched, watcher: u64, restored: Option<u64>, rules: RulesId },
-    /// A fetch or a change of this view.
-    View(Arc<ViewKey>),
+    /// A change of this topic or of `more`, or a restore.
+    Change {
+        topic: Watched,
+        watcher: u64,
+        more: Vec<(u64, Watched)>,
+        restored: Option<u64>,
+        rules: RulesId,
+    },
+    /// The views, which have its reader.
+    View,
     /// The load reports of other servers.
     Load(Box<Gathering>),
 }
@@ -126,6 +132,8 @@ pub(super) struct Task {
     pub(super) was_extended: bool,
     /// Whether a blocking query has done its waiting.
     pub(super) has_blocked: bool,
+    /// A progress report has excepted its current call.
+    pub(super) is_listed: bool,
     /// The failover of its prepared query.
     pub(super) search: Option<Box<Search>>,
     /// It is answered from a view.
@@ -140,7 +148,7 @@ pub(super) struct Task {
 impl Task {
     /// Starts an attempt, and returns its call number.
     pub(super) fn next_number(&mut self) -> u64 {
-        self.attempt = self.attempt.wrapping_add(1);
+        (self.attempt, self.is_listed) = (self.attempt.wrapping_add(1), false);
         self.number()
     }
 
@@ -163,6 +171,16 @@ impl Task {
             RpcRequest::Api(api::Request { operation: Operation::Read(read), .. }) => Some(read),
             _ => None,
         }
+    }
+
+    /// Whether it is a subscription for blocking queries alone.
+    pub(super) fn serves_watchers(&self) -> bool {
+        self.read().and_then(Read::delta_call).is_some_and(|it| !it.is_followed)
+    }
+
+    /// Its subscription, if that serves cached reads.
+    pub(super) fn followed_call(&self) -> Option<&api::DeltaCall> {
+        self.read().and_then(Read::delta_call).filter(|it| it.is_followed)
     }
 
     pub(super) fn is_blocking(&self) -> bool {
@@ -189,6 +207,8 @@ pub(super) struct Tasks {
     pub(super) barriers: BTreeSet<(u64, RequestId)>,
     /// The results of the agent's own requests. They are queued, so that no step calls itself.
     pub(super) finished: VecDeque<(Purpose, Result<Response, ClusterError>)>,
+    /// The tasks of the views' fetches, by round.
+    pub(super) fetches: BTreeMap<u64, RequestId>,
     last: RequestId,
 }
 
@@ -211,11 +231,12 @@ impl Tasks {
         self.waiting.get(&id).map(Box::as_ref)
     }
 
-    /// Lets a waiting task look for a leader at least until then.
-    pub(super) fn extend_hold(&mut self, id: RequestId, until: Instant) {
-        if let Some(task) = self.waiting.get_mut(&id) {
-            task.until = task.until.max(until);
-        }
+    /// Marks the call with this number as excepted by a progress report, and returns who waits for it.
+    pub(super) fn mark_listed(&mut self, number: u64) -> Option<&Origin> {
+        let task =
+            self.waiting.get_mut(&(number >> ATTEMPT_BITS)).filter(|it| it.number() == number)?;
+        task.is_listed = true;
+        Some(&task.origin)
     }
 
     /// The waiting task whose current attempt has this call number.
@@ -302,6 +323,7 @@ impl Agent {
             until: self.now.plus_nanos(self.hold()),
             was_extended: false,
             has_blocked: false,
+            is_listed: false,
             search: None,
             reader: None,
             cache: None,
@@ -313,6 +335,14 @@ impl Agent {
 
     /// Lets a task wait, at most until `timeout`.
     pub(super) fn park(&mut self, mut task: Box<Task>, wait: Wait, timeout: Instant) {
+        if let Origin::Own(Purpose::Fetch(key, round)) = &task.origin {
+            let call = if let Wait::Remote(call) = wait {
+                Ok((call.link, call.sent))
+            } else {
+                Err(task.until)
+            };
+            self.with_views(|views, cx| views.on_route(key, *round, call, cx));
+        }
         task.wait = wait;
         self.timers.set(Timer::Task(task.id), timeout);
         if let Origin::Link(link, number) = task.origin {
@@ -330,8 +360,12 @@ impl Agent {
         }
         let wait = std::mem::replace(&mut task.wait, Wait::Retry);
         match &wait {
-            Wait::Change { topic, watcher, .. } => self.tasks.watchers.unwatch(topic, *watcher),
-            Wait::View(key) => self.views.remove_reader(key, id),
+            Wait::Change { topic, watcher, more, .. } => {
+                self.tasks.watchers.unwatch(topic, *watcher);
+                more.iter()
+                    .for_each(|(watcher, topic)| self.tasks.watchers.unwatch(topic, *watcher));
+            }
+            Wait::View => _ = self.views.take_reader(id),
             Wait::Index(index) => _ = self.tasks.barriers.remove(&(*index, id)),
             _ => {}
         }
@@ -347,10 +381,9 @@ impl Agent {
     pub(super) fn on_task_timeout(&mut self, id: RequestId) {
         let Some((task, wait)) = self.resume(id) else { return };
         match wait {
-            Wait::Retry | Wait::Load(_) => self.attempt(task),
+            Wait::Retry | Wait::Load(_) | Wait::View => self.attempt(task),
             Wait::Remote(remote) => self.watch_call(task, remote),
             Wait::Change { .. } => self.end_blocking(task),
-            Wait::View(_) => self.on_reader_timeout(task),
             Wait::Index(_) => self.on_failure(task, crate::server::Failed::Unavailable),
             Wait::Identity(key) => self.on_lookup_timeout(task, key),
             Wait::Reset(token) => self.bootstrap_again(task, *token, 0),
@@ -369,7 +402,15 @@ impl Agent {
         if let Some(search) = task.search.take() {
             return self.continue_search(task, search, result);
         }
-        if let Origin::Link(link, _) = task.origin {
+        if let Origin::Link(link, number) = task.origin {
+            if let Some(caller) =
+                task.followed_call().and_then(|_| self.links.accepted.get_mut(&link))
+                && caller.server == 0
+                && task.is_blocking()
+                && caller.answered.len() < super::progress::ANSWERED_MAX
+            {
+                caller.answered.push(number);
+            }
             result = result.or_else(|error| Ok(self.error_response(&task, link, &error).into()));
         }
         if let (Ok(response), Some(_)) = (&mut result, &task.raw) {
@@ -406,7 +447,10 @@ impl Agent {
             Purpose::Removal => self.on_configuration(result),
             Purpose::Lookup(key) => self.on_lookup(key, result),
             Purpose::Aliases(read) => self.on_alias_read(*read, result),
-            Purpose::Fetch(key, round) => self.on_fetch(&key, round, result),
+            Purpose::Fetch(key, round) => {
+                self.tasks.fetches.remove(&round);
+                self.with_views(|views, cx| views.on_result(&key, round, result, cx));
+            }
             Purpose::Load(id) => self.on_load_report(id, result),
             Purpose::AclDuty => self.on_acl_duty(super::outcome(result)),
             Purpose::Copy(run) => self.on_copy(run, result),

@@ -33,37 +33,41 @@ pub(super) enum Timer {
     Replicate,
     RefreshTokens,
     Aliases,
-    Views,
     Task(RequestId),
 }
 
 /// Each timer is set at most once.
-#[derive(Default)]
-pub(super) struct Timers {
-    queue: BTreeSet<(Instant, Timer)>,
-    due: BTreeMap<Timer, Instant>,
+pub(super) struct Timers<T = Timer> {
+    queue: BTreeSet<(Instant, T)>,
+    due: BTreeMap<T, Instant>,
 }
 
-impl Timers {
+impl<T> Default for Timers<T> {
+    fn default() -> Self {
+        Self { queue: BTreeSet::new(), due: BTreeMap::new() }
+    }
+}
+
+impl<T: Ord + Clone> Timers<T> {
     /// Sets or moves a timer. [`Instant::MAX`] clears it.
-    pub(super) fn set(&mut self, timer: Timer, at: Instant) {
+    pub(super) fn set(&mut self, timer: T, at: Instant) {
         if at == Instant::MAX {
             return self.clear(timer);
         }
-        if let Some(before) = self.due.insert(timer, at) {
-            self.queue.remove(&(before, timer));
+        if let Some(before) = self.due.insert(timer.clone(), at) {
+            self.queue.remove(&(before, timer.clone()));
         }
         self.queue.insert((at, timer));
     }
 
     /// Sets a timer, unless it fires sooner already.
-    pub(super) fn advance(&mut self, timer: Timer, at: Instant) {
+    pub(super) fn advance(&mut self, timer: T, at: Instant) {
         if self.due.get(&timer).is_none_or(|due| at < *due) {
             self.set(timer, at);
         }
     }
 
-    pub(super) fn clear(&mut self, timer: Timer) {
+    pub(super) fn clear(&mut self, timer: T) {
         if let Some(at) = self.due.remove(&timer) {
             self.queue.remove(&(at, timer));
         }
@@ -74,7 +78,7 @@ impl Timers {
     }
 
     /// Removes and returns a timer that is due.
-    pub(super) fn pop(&mut self, now: Instant) -> Option<Timer> {
+    pub(super) fn pop(&mut self, now: Instant) -> Option<T> {
         self.next().filter(|at| *at <= now)?;
         let (_, timer) = self.queue.pop_first()?;
         self.due.remove(&timer);

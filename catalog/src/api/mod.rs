@@ -7,6 +7,7 @@
 mod acl;
 mod autopilot;
 mod catalog;
+mod extract;
 mod health;
 mod impact;
 mod kv;
@@ -39,6 +40,7 @@ pub(crate) use acl::{
     AclCopy, AclMutation, AclRead, AclReply, Links, Reference, Resolver, TokenDraft,
 };
 pub use autopilot::ClusterHealth;
+pub(crate) use extract::{Extract, ExtractCall, ExtractReply, SETS_MAX, Stamp};
 pub(crate) use impact::Impact;
 pub use operator::{Action, Cluster, Operator, ServerInfo, lists_server};
 pub(crate) use query::{

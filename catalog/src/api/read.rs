@@ -224,6 +224,9 @@ impl Read {
 
     /// Whether a blocking query must return.
     pub(crate) fn must_return(&self, store: &Store) -> bool {
+        if let Some(call) = self.extract_call() {
+            return call.has_changed(store);
+        }
         store.is_newer(self.data_index(store), self.index)
     }
 

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Error, Query, QueryMeta, Read, is_default};
+use super::{Error, ExtractCall, ExtractReply, Query, QueryMeta, Read, SETS_MAX, is_default};
 use crate::acl::{RulesId, Secret};
 use crate::entry::folded;
 use crate::store::delta::{Position, Subject};
@@ -27,10 +27,29 @@ pub(crate) struct DeltaCall {
     /// The tokens of the other readers of the view.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) tokens: Vec<Secret>,
+    /// It serves cached reads, and takes part in [`Progress`](crate::rpc::Progress).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) is_followed: bool,
+    /// All its readers have passed the rate limit with an earlier call.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) is_admitted: bool,
+    /// Asks for this in place of the subject. A server that ignores it answers at once, because `since` is `None`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) extract: Option<Box<ExtractCall>>,
 }
 
 impl DeltaCall {
+    /// What the subscriber has, of its subject or its extract.
+    pub(crate) fn cursor(&self) -> Option<Cursor> {
+        self.extract.as_ref().map_or(self.since, |it| Some(it.known.as_ref()?.cursor))
+    }
+
     pub(super) fn validate(&self) -> Result<(), Error> {
+        if self.extract.iter().flat_map(|it| &it.known).any(|it| it.sets.len() > SETS_MAX) {
+            return Err(Error::TooLarge(format!(
+                "a subscription names more than {SETS_MAX} row sets"
+            )));
+        }
         if self.tokens.len() > TOKENS_MAX {
             return Err(Error::TooLarge(format!(
                 "a subscription names more than {TOKENS_MAX} tokens"
@@ -63,6 +82,9 @@ pub struct DeltaReply {
     /// `default_query_time` and `max_query_time` in nanoseconds, when the source is new.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waits: Option<(u64, u64)>,
+    /// `patches` are the rows of an extract.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) extract: Option<Box<ExtractReply>>,
 }
 
 impl Read {
@@ -72,6 +94,7 @@ impl Read {
         match &self.query {
             Query::Tree(prefix) => Some(Subject::Tree(prefix.clone())),
             Query::Services(selection) if selection.is_all() => Some(Subject::Services),
+            Query::Proxies | Query::GatewayServices => Some(Subject::Services),
             Query::Nodes(selection) if selection.near.is_none() => Some(Subject::Nodes),
             Query::Instances { service, selection }
             | Query::ServiceChecks { service, selection }

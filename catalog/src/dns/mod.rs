@@ -21,7 +21,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 use hickory_proto::rr::{Name, Record, RecordType};
 use serde::{Deserialize, Serialize};
 use uwasa_core::rng::Rng;
@@ -305,10 +304,7 @@ pub(crate) fn answer_in(
     if let Some(code) = rejection(request) {
         return Some(Outcome::Answer(Reply::failed(query, code, false)));
     }
-    let subnet = request.edns.as_ref().and_then(|edns| edns.option(EdnsCode::Subnet));
-    if let Some(EdnsOption::Subnet(subnet)) = subnet {
-        source.ip = Some(subnet.addr());
-    }
+    source.ip = subject::subnet(request).or(source.ip);
     let budget = Budget::new(request, settings, context);
     let (Answerer { store, memo, datacenter, translate, failover, caller }, at) =
         (answerer, context.at);

@@ -47,23 +47,28 @@ impl Bodies {
     }
 }
 
-/// The memory of responses, in all and by caller.
+/// The memory of responses, in all and by caller. Subscribers are counted apart, so that no download holds up a delta.
 #[derive(Default)]
 pub struct Budget {
-    all: Bodies,
+    /// Indexed by [`account`].
+    all: [Bodies; 2],
     callers: BTreeMap<Caller, Bodies>,
+}
+
+fn account(caller: Caller) -> usize {
+    matches!(caller, Caller::Subscriber(_)).into()
 }
 
 impl Budget {
     /// Counts a body until [`Self::release`]. Returns the clone of it that was charged first.
     pub fn charge(&mut self, caller: Caller, body: &Bytes) -> Bytes {
-        self.callers.entry(caller).or_default().add(&self.all.add(body))
+        self.callers.entry(caller).or_default().add(&self.all[account(caller)].add(body))
     }
 
     /// Undoes one charge.
     pub fn release(&mut self, caller: Caller, body: &[u8]) {
         let Some(own) = self.callers.get_mut(&caller) else { return };
-        self.all.remove(body);
+        self.all[account(caller)].remove(body);
         own.remove(body);
         if own.held.is_empty() {
             self.callers.remove(&caller);
@@ -73,31 +78,43 @@ impl Budget {
     /// The clone of a body that was charged first.
     #[must_use]
     pub fn find(&self, body: &[u8]) -> Option<&Bytes> {
-        self.all.held.get(&identity(body)).map(|(first, _)| first)
+        self.all.iter().find_map(|it| it.held.get(&identity(body))).map(|(first, _)| first)
     }
 
     /// The size of all bodies.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.all.held.keys().map(|(_, length)| length).sum()
+        self.all.iter().flat_map(|it| it.held.keys()).map(|(_, length)| length).sum()
     }
 
-    /// Whether no caller has room.
+    /// Whether only subscribers have room.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        self.all.weight >= BUDGET_BYTES
+        self.fill(Caller::Own) > 0
+    }
+
+    /// How many times the budget of this kind of caller is used up.
+    fn fill(&self, caller: Caller) -> usize {
+        self.all[account(caller)].weight / BUDGET_BYTES
+    }
+
+    /// Whether a caller has a part in a budget that is used up.
+    pub(super) fn is_filled_by(&self, caller: Caller) -> bool {
+        self.fill(caller) > 0 && self.callers.contains_key(&caller)
     }
 
     /// Whether bodies that could not wait, such as results of writes, have taken as much again as the budget.
-    pub(super) fn is_overdrawn(&self) -> bool {
-        self.all.weight >= 2 * BUDGET_BYTES
+    pub(super) fn is_overdrawn(&self, caller: Caller) -> bool {
+        self.fill(caller) > 1
     }
 
     pub(super) fn has_room(&self, caller: Caller) -> bool {
-        let caller =
-            if let Caller::Subscriber(link) = caller { Caller::Link(link) } else { caller };
-        let share = if matches!(caller, Caller::Link(_)) { LINK_SHARE } else { ADDRESS_SHARE };
-        !self.is_full() && self.callers.get(&caller).is_none_or(|own| own.weight < share)
+        let share = if matches!(caller, Caller::Link(_) | Caller::Subscriber(_)) {
+            LINK_SHARE
+        } else {
+            ADDRESS_SHARE
+        };
+        self.fill(caller) == 0 && self.callers.get(&caller).is_none_or(|own| own.weight < share)
     }
 
     /// Whether a body needs no room.
@@ -108,7 +125,7 @@ impl Budget {
 
     /// Whether to keep a body that could not wait for room.
     #[must_use]
-    pub fn tolerates(&self, body: &[u8]) -> bool {
-        self.is_free(body) || !self.is_overdrawn()
+    pub fn tolerates(&self, caller: Caller, body: &[u8]) -> bool {
+        self.is_free(body) || !self.is_overdrawn(caller)
     }
 }

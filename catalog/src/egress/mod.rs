@@ -4,6 +4,7 @@
 //! each rendering thread can exceed by one body. A read that finds no room is rendered once on trial: a small or shared result
 //! is sent, and any other is discarded and rendered again when there is room.
 
+mod backlog;
 mod budget;
 mod queue;
 #[cfg(test)]
@@ -11,6 +12,7 @@ mod tests;
 
 use std::net::IpAddr;
 
+pub use backlog::{BEHIND_MAX, Backlog};
 pub use budget::{BUDGET_BYTES, Budget, SMALL_BYTES};
 pub use queue::{FairQueue, HUNG_UP_WAIT_MAX, Ticket};
 
@@ -25,8 +27,16 @@ pub enum Caller {
     Http(IpAddr),
     /// Another agent, by its link.
     Link(u64),
-    /// Its subscriptions, which carry health updates. They have their own turn, and use the room of the link.
+    /// Its subscriptions, which carry health updates. They have their own turn and their own room.
     Subscriber(u64),
+}
+
+impl Caller {
+    /// In whose name a reply to this caller waits and is counted.
+    #[must_use]
+    pub const fn of_reply(self, is_delta: bool) -> Self {
+        if let (Self::Link(link), true) = (self, is_delta) { Self::Subscriber(link) } else { self }
+    }
 }
 
 /// Why a response is not sent.

@@ -64,7 +64,7 @@ impl<J> Lane<J> {
         }
         if !budget.has_room(caller) {
             let waited = now.nanos_since(*self.blocked.get_or_insert(now));
-            (waited >= TRIAL_AFTER && !budget.is_overdrawn()).then_some(())?;
+            (waited >= TRIAL_AFTER && !budget.is_overdrawn(caller)).then_some(())?;
             let serial = self.untried.pop_last()?;
             let (since, job) = self.reads.remove(&serial)?;
             return Some((job, Some(Ticket { caller, serial, since })));
@@ -169,7 +169,7 @@ impl<J> FairQueue<J> {
     /// Whether the bodies of a stalled connection keep others waiting. An address shares its room among its connections.
     #[must_use]
     pub fn is_held_up_by(&self, caller: Caller, budget: &Budget) -> bool {
-        budget.is_full()
+        [caller, caller.of_reply(true)].into_iter().any(|it| budget.is_filled_by(it))
             || (matches!(caller, Caller::Http(_))
                 && !budget.has_room(caller)
                 && self.lanes.contains_key(&caller))

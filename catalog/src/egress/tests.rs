@@ -64,10 +64,10 @@ fn one_huge_body_leaves_room_and_many_leave_it_only_for_small_ones() {
     let mut budget = Budget::default();
     let states = [(); 4].map(|()| {
         budget.charge(HOST, &body(65));
-        (budget.has_room(HOST), budget.tolerates(&body(1)))
+        (budget.has_room(HOST), budget.tolerates(HOST, &body(1)))
     });
     assert_eq!(states, [(true, true), (false, true), (false, true), (false, false)]);
-    assert!(budget.tolerates(b"small"));
+    assert!(budget.tolerates(HOST, b"small"));
 }
 
 #[test]
@@ -99,4 +99,21 @@ fn reads_expire_and_sooner_after_a_hangup() {
     let expired =
         [0, SECOND, WAIT_MAX].map(|at| queue.expire(Instant::from_nanos(at), |job| *job == 1));
     assert_eq!((expired, queue.waiting()), ([vec![], vec![1], vec![0]], 0));
+}
+
+#[test]
+fn downloads_take_no_room_from_deltas_and_a_pause_holds_back_none() {
+    let (mut budget, subscriber) = (Budget::default(), LINK.of_reply(true));
+    [HOST, HOST, LINK, LINK].into_iter().for_each(|it| _ = budget.charge(it, &body(33)));
+    assert_eq!(run(&mut queue_of(&[LINK, subscriber]), &budget, 0), [1]);
+    assert!(budget.tolerates(subscriber, &body(1)));
+    let mut backlog = Backlog::default();
+    for (number, is_delta) in [(1, false), (2, true), (3, true)] {
+        backlog.push(number, (), is_delta).unwrap();
+    }
+    assert_eq!(backlog.pop(), Some((2, ())));
+    backlog.set_paused(true, Instant::ZERO);
+    assert_eq!([backlog.pop(), backlog.pop()], [Some((3, ())), None]);
+    assert_eq!(backlog.deadline(), Some(Instant::from_nanos(5 * SECOND)));
+    assert_eq!((backlog.review(false).len(), backlog.review(true).len()), (0, 1));
 }

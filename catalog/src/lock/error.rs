@@ -21,6 +21,10 @@ pub enum Error<E> {
     Holders { key: String, error: serde_json::Error },
     #[error("semaphore limit conflict (lock: {stored}, local: {local})")]
     LimitConflict { stored: i64, local: i64 },
+    #[error(
+        "a rate limit has refused its query for the TTL of the session: see limits.request_limits and limits.rpc_rate"
+    )]
+    Throttled,
     #[error("failed to make contender entry")]
     Contender,
 }

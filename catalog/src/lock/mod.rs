@@ -21,6 +21,8 @@ pub use session::Session;
 
 /// The pause after a failure, in nanoseconds.
 pub const RETRY_INTERVAL: u64 = SECOND;
+/// The pause after a refusal by a rate limit.
+pub const THROTTLE_INTERVAL: u64 = SECOND / 4;
 /// How long a client tries to clean up before it leaves that to the session's TTL.
 pub const CLEANUP_TIMEOUT: u64 = 10 * SECOND;
 /// The default of `-monitor-retry`.
@@ -107,7 +109,7 @@ pub struct Lock<E> {
     stage: Stage,
     /// The end of [`Settings::timeout`].
     waits_until: Instant,
-    /// When the acquisition or the release is given up.
+    /// When the acquisition or the release is given up, or a lock that a rate limit keeps from being confirmed.
     gives_up: Instant,
     /// When the lock is read again after a pause.
     resumes: Instant,
@@ -115,6 +117,9 @@ pub struct Lock<E> {
     index: u64,
     /// Failures in a row, of the monitor or of the release.
     failures: i64,
+    /// The last request of the main lane, and whether a rate limit has refused it.
+    last: Option<Request>,
+    is_throttled: bool,
     deletes: VecDeque<Request>,
     outputs: VecDeque<Output<E>>,
 }
@@ -133,6 +138,8 @@ impl<E> Lock<E> {
             resumes: Instant::MAX,
             index: 0,
             failures: 0,
+            last: None,
+            is_throttled: false,
             deletes: VecDeque::new(),
             outputs: VecDeque::new(),
         };
@@ -161,6 +168,9 @@ impl<E> Lock<E> {
         if self.has_expired(now) {
             return self.end_session(Loss::NotRenewed);
         }
+        if now >= self.gives_up && self.stage == Stage::Holding {
+            return self.stop(Event::Lost(Loss::MonitorFailed(Error::Throttled)));
+        }
         if now >= self.gives_up {
             let failed = self.renews().then_some(Event::Failed(Error::NotAcquired));
             return self.stop(failed.unwrap_or(Event::ReleaseTimedOut));
@@ -170,7 +180,21 @@ impl<E> Lock<E> {
         }
         if now >= self.resumes {
             self.resumes = Instant::MAX;
-            self.read(self.stage, self.index);
+            match self.last.take().filter(|_| self.is_throttled) {
+                // Index 1 returns at once as 0 does, but a blocking query has priority under a rate limit.
+                Some(_) if self.stage == Stage::Holding => self.read(self.stage, 1),
+                Some(request) => self.send(self.stage, request),
+                None => self.read(self.stage, self.index),
+            }
+        }
+    }
+
+    /// A rate limit has refused the request of the main lane, which had no effect and is repeated. A holder does so for the TTL
+    /// of its session.
+    pub fn on_throttled(&mut self, now: Instant) {
+        (self.is_throttled, self.resumes) = (true, now.plus_nanos(THROTTLE_INTERVAL));
+        if self.stage == Stage::Holding {
+            self.gives_up = self.gives_up.min(now.plus_nanos(self.session.ttl));
         }
     }
 
@@ -223,7 +247,7 @@ impl<E> Lock<E> {
     }
 
     fn send(&mut self, stage: Stage, request: Request) {
-        self.stage = stage;
+        (self.stage, self.last, self.is_throttled) = (stage, Some(request.clone()), false);
         self.outputs.push_back(Output::Send(Lane::Main, request));
     }
 
@@ -274,7 +298,7 @@ impl<E> Lock<E> {
     fn monitor(&mut self, result: Result<Reply, Error<E>>, now: Instant) {
         match result.and_then(|reply| Ok((self.keys().is_held(&reply)?, reply.index))) {
             Ok((true, index)) => {
-                self.failures = 0;
+                (self.failures, self.gives_up) = (0, Instant::MAX);
                 self.read(Stage::Holding, index);
             }
             Ok((false, _)) => self.stop(Event::Lost(Loss::Revoked)),

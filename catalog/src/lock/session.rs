@@ -8,7 +8,7 @@ use super::{RETRY_INTERVAL, Reply, Request};
 #[derive(Clone, Debug)]
 pub struct Session {
     pub(super) id: String,
-    ttl: u64,
+    pub(super) ttl: u64,
     /// When the request was sent that created or last renewed it. The servers count from a later moment.
     renewed: Instant,
     /// When the last renewal was sent.

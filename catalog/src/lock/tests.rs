@@ -125,3 +125,20 @@ fn a_semaphore_gives_away_the_slot_of_a_dead_holder() {
     }
     it.expect("Released");
 }
+
+#[test]
+fn a_rate_limit_delays_each_step_and_ends_a_lock_only_after_a_ttl() {
+    let mut it = Script::new(1, None);
+    it.expect("GET p/.lock index=0").reply(0, &json!([])).expect("PUT p/.lock acquire=s");
+    it.0.on_throttled(at(0));
+    it.wait(0).expect("PUT p/.lock acquire=s").reply(1, &json!(true));
+    it.expect("Acquired; GET p/.lock index=0");
+    for second in 1..7 {
+        it.0.on_throttled(at(second));
+        it.wait(second).expect("GET p/.lock index=1");
+    }
+    it.reply(7, &mutex("s")).expect("GET p/.lock index=9").0.on_throttled(at(7));
+    it.wait(7).expect("GET p/.lock index=1").wait(8).expect("PUT /v1/session/renew/s");
+    it.0.on_reply(Lane::Renewal, Ok(Reply { body: Some("[]".into()), index: 0 }), at(8));
+    it.wait(16).expect("PUT /v1/session/renew/s").wait(23).expect("Lost(MonitorFailed(Throttled))");
+}

@@ -14,7 +14,7 @@ use crate::store::{QueryRow, ServiceRow, Store};
 use crate::store::template;
 pub(crate) use health::{Instance, Selection, select};
 pub use near::Source;
-pub(crate) use near::{distance, sort_by_distance};
+pub(crate) use near::{distance, origin, rtt, sort_by_distance};
 pub(crate) use template::{TemplateError, validate as validate_template};
 
 /// A prepared query that is ready to run: a template has been rendered.

@@ -45,21 +45,26 @@ pub(crate) fn sort_by_distance(
     near: &str,
     source: Source<'_>,
 ) {
-    let origin = match near {
+    let origin = origin(store, near, source);
+    if !origin.is_empty() {
+        instances
+            .sort_by_cached_key(|it| (it.row.node != origin, rtt(store, &origin, &it.row.node)));
+    }
+}
+
+/// The folded name of the node that `near` means; empty if there is none.
+pub(crate) fn origin(store: &Store, near: &str, source: Source<'_>) -> String {
+    folded(match near {
         "_agent" => source.agent,
         "_ip" => source.ip.and_then(|ip| node_at(store, ip.to_canonical())).unwrap_or_default(),
         node => node,
-    };
-    if origin.is_empty() {
-        return;
-    }
-    let origin = folded(origin);
-    let from = store.coordinates().get(&origin);
-    instances.sort_by_cached_key(|instance| {
-        let ends = from.and_then(|from| Some((from, store.coordinates().get(&instance.row.node)?)));
-        let rtt = ends.map_or(i64::MAX, |(from, to)| distance(&from.coordinate, &to.coordinate));
-        (instance.row.node != origin, rtt)
-    });
+    })
+}
+
+/// The distance between two nodes; the greatest if one has no coordinate.
+pub(crate) fn rtt(store: &Store, from: &str, to: &str) -> i64 {
+    let ends = store.coordinates().get(from).zip(store.coordinates().get(to));
+    ends.map_or(i64::MAX, |(from, to)| distance(&from.coordinate, &to.coordinate))
 }
 
 /// The name of the node that has this address.

@@ -25,6 +25,20 @@ impl RpcResponse {
         }
     }
 
+    /// Whether it is the next step of a subscription.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_delta(&self) -> bool {
+        matches!(self, Self::Delta(_))
+    }
+
+    /// Whether it waits in the backlog of its link. The rows that anti-entropy fetches do not: health updates wait for them.
+    #[doc(hidden)]
+    pub fn is_large(&mut self) -> bool {
+        !matches!(self, Self::Nodes(_))
+            && self.body_mut().is_some_and(|it| it.len() > api::QUICK_BYTES)
+    }
+
     /// The error that takes its place.
     #[doc(hidden)]
     #[must_use]

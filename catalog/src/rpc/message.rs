@@ -20,6 +20,7 @@ pub(super) const PING: u8 = 8;
 const PONG: u8 = 9;
 const INVALIDATE: u8 = 10;
 pub(super) const PAUSE: u8 = 12;
+const PROGRESS: u8 = 13;
 
 /// The estimated size of an encoded value, apart from its body.
 const VALUE_BYTES: usize = 128;
@@ -52,6 +53,23 @@ pub enum Message {
     /// To the driver of a server: whether to hold back large replies, because the caller has no memory for them.
     #[doc(hidden)]
     Pause(bool),
+    /// Qualifies the pong that follows it.
+    #[doc(hidden)]
+    Progress(Box<Progress>),
+}
+
+/// A server's report on the followed subscriptions that have reached it before a ping. It has compared each with its state, and
+/// confirms all that it does not list. A report that would be empty is not sent.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+pub struct Progress {
+    /// The age in milliseconds of the server's state, and of what it knows of subscriptions to other datacenters.
+    pub(crate) lag: [u64; 2],
+    /// The calls that were answered since the last report. Their replies may still be on the way.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) answered: Vec<u64>,
+    /// The open calls whose rows or rules may be outdated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unconfirmed: Vec<u64>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -119,6 +137,10 @@ impl Message {
                 out.put_u8(u8::from(*is_paused));
                 PAUSE
             }
+            Self::Progress(progress) => {
+                entry::encode(progress, out);
+                PROGRESS
+            }
             Self::Ping(time) => {
                 out.put_u64_le(*time);
                 PING
@@ -145,6 +167,7 @@ impl Message {
             HELLO => entry::decode(&payload).ok().map(Self::Hello),
             PAUSE => Some(Self::Pause(*payload == [1])),
             LEADERLESS => Some(Self::Leaderless(*payload == [1])),
+            PROGRESS => Some(Self::Progress(entry::decode(&payload)?)),
             INVALIDATE => Some(Self::Invalidate(entry::decode(&payload)?)),
             _ => match (kind, payload.try_get_u64_le()) {
                 (CALL, Ok(number)) => {
@@ -170,6 +193,7 @@ impl Message {
                 Self::Call(_, request, _) => VALUE_BYTES + request.body_bytes(),
                 Self::Reply(_, response) => VALUE_BYTES + response.body_bytes(),
                 Self::Cancel(_) | Self::Ping(_) | Self::Pong(_) => 8,
+                Self::Progress(it) => 8 * (2 + it.answered.len() + it.unconfirmed.len()),
                 Self::Leaderless(_) | Self::Pause(_) => 1,
             }
     }
@@ -190,6 +214,11 @@ mod tests {
             Message::Cancel(9),
             Message::Leaderless(true),
             Message::Pause(true),
+            Message::Progress(Box::new(Progress {
+                lag: [1, 2],
+                answered: vec![3],
+                unconfirmed: vec![4],
+            })),
             Message::Ping(5),
             Message::Pong(5),
             Message::Call(9, RpcRequest::with_token(RpcRequest::Datacenters, &"t".into()), false),

@@ -17,4 +17,6 @@ pub(crate) use hello::ACL_LEVEL;
 pub use hello::{Hello, LEVEL};
 pub use message::Message;
 #[doc(hidden)]
+pub use message::Progress;
+#[doc(hidden)]
 pub use screen::{LargeCall, Screen, Screened};

@@ -9,6 +9,7 @@ mod coordinates;
 pub(crate) mod delta;
 mod error;
 mod excerpt;
+pub(crate) mod extract;
 mod growth;
 mod hash;
 #[cfg(test)]

@@ -64,6 +64,9 @@ pub enum Mutant {
     LosesDelta,
     /// A subscriber applies the previous delta again after each new one.
     RepeatsDelta,
+    /// A delta waits for the memory that downloads hold, and pings alone keep a view's age low.
+    #[doc(hidden)]
+    ViewBehindSlowDownloads,
 }
 
 impl Mutant {
@@ -98,6 +101,7 @@ impl Mutant {
         (Self::RestoreKeepsSessionTimers, "restore_keeps_session_timers"),
         (Self::LosesDelta, "loses_delta"),
         (Self::RepeatsDelta, "repeats_delta"),
+        (Self::ViewBehindSlowDownloads, "view_behind_slow_downloads"),
     ];
 
     /// Those in ACLs.

@@ -62,6 +62,11 @@ fn remedy(error: &http_client::Error) -> &'static str {
 }
 
 impl ApiError {
+    /// Whether a limit has refused the request, which then had no effect.
+    pub(super) const fn is_throttled(&self) -> bool {
+        matches!(self, Self::Status(error) if error.status == 429)
+    }
+
     fn send(method: &str, url: &str, error: http_client::Error) -> Self {
         Self::Send { method: method.to_owned(), url: url.to_owned(), error: Box::new(error) }
     }

@@ -4,7 +4,7 @@ mod driver;
 mod error;
 
 use serde_json::Value;
-use uwasa_catalog::lock::{Error, Event, MONITOR_RETRIES, Settings};
+use uwasa_catalog::lock::{Error, Event, Loss, MONITOR_RETRIES, Settings};
 use uwasa_core::time::duration_nanos;
 use uwasa_platform_runtime::signal::Signal;
 
@@ -113,7 +113,9 @@ async fn holding(
     let stop = async {
         tokio::select! {
             signal = shutdown.next() => return signal,
-            _lost = lock.next() => {}
+            lost = lock.next() => if let Event::Lost(Loss::MonitorFailed(error)) = lost {
+                warn(&format!("The lock cannot be confirmed: {error}"));
+            },
         }
         report(call, "Lock lost, killing child");
         Signal::SIGTERM

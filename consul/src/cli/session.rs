@@ -76,10 +76,18 @@ impl<'a> Session<'a> {
             // The TTL alone ends it: the health of that server says nothing about this command.
             (body["Node"], body["NodeChecks"]) = (node, json!([]));
         }
-        let (sent, body) = (Instant::now(), body.to_string());
-        let path = "/v1/session/create";
-        let created: Created = parse(path, &api.request("PUT", path, &[], body.into()).await?)?;
-        Ok(Self { api, id: created.id, created: sent })
+        let (began, path) = (Instant::now(), "/v1/session/create");
+        loop {
+            let created = Instant::now();
+            match api.request("PUT", path, &[], body.to_string().into()).await {
+                Err(error) if error.is_throttled() && began.elapsed() < TTL => {
+                    tokio::time::sleep(Duration::from_nanos(lock::THROTTLE_INTERVAL)).await;
+                }
+                result => {
+                    return Ok(Self { api, id: parse::<Created>(path, &result?)?.id, created });
+                }
+            }
+        }
     }
 
     pub(super) fn now(&self) -> time::Instant {

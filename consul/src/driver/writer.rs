@@ -1,7 +1,7 @@
 //! Writes the messages of one link. They keep their order, except that replies which are slow to render or large fall behind.
 //! So nothing overtakes an `Invalidate`, and a small message waits for at most the one large reply that has begun.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
@@ -11,9 +11,8 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
 use uwasa_catalog::agent::Response;
-use uwasa_catalog::egress::SMALL_BYTES;
+use uwasa_catalog::egress::{BEHIND_MAX, Backlog};
 use uwasa_catalog::rpc::{Message, RpcResponse};
 
 use crate::egress::Recipient;
@@ -23,12 +22,6 @@ use crate::rpc::frame;
 const BATCH_BYTES: usize = 256 << 10;
 /// The capacity that a connection's write buffer keeps between writes.
 const IDLE_BYTES: usize = 16 << 10;
-/// Most replies in the pool, and most large ones that wait. The pool refuses reads before this is reached.
-const BEHIND_MAX: usize = 32_768;
-/// After a pause of this length, the backlog may be for callers that do not read.
-const LONG_PAUSE: Duration = Duration::from_secs(1);
-/// How long a peer may pause while its replies hold up others. It ends its own stalled connections well before.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 pub(super) enum Outgoing {
     Message(Message),
@@ -46,16 +39,14 @@ pub(super) struct Writer {
     batch: Vec<u8>,
     rendering: FuturesUnordered<BoxFuture<'static, (u64, Option<RpcResponse>)>>,
     cancellers: BTreeMap<u64, AbortHandle>,
-    large: VecDeque<(u64, RpcResponse)>,
-    /// Since when the peer takes no large replies.
-    paused: Option<Instant>,
+    large: Backlog<RpcResponse>,
 }
 
 impl Writer {
     pub(super) fn new(recipient: Recipient, mut is_full: Option<watch::Receiver<bool>>) -> Self {
         is_full.iter_mut().filter(|it| *it.borrow()).for_each(watch::Receiver::mark_changed);
         let (batch, rendering, cancellers, large) = Default::default();
-        Self { recipient, is_full, batch, rendering, cancellers, large, paused: None }
+        Self { recipient, is_full, batch, rendering, cancellers, large }
     }
 
     /// Writes what is queued until the queue closes.
@@ -66,7 +57,7 @@ impl Writer {
     ) -> io::Result<()> {
         while self.wait(&mut outgoing).await.is_some() {
             self.fill_batch(&mut outgoing);
-            let large = self.paused.is_none().then(|| self.large.pop_front()).flatten();
+            let large = self.large.pop();
             let parts: Option<[Bytes; 3]> = large.map(|(number, it)| it.into_frame(number));
             let batch = &self.batch;
             let write = async {
@@ -89,21 +80,23 @@ impl Writer {
 
     /// Waits until there may be something to write. `None`: the queue has closed.
     async fn wait(&mut self, outgoing: &mut mpsc::Receiver<Outgoing>) -> Option<()> {
-        let (is_full, paused) = (self.is_full.as_mut(), self.paused);
+        let (is_full, review, recipient) =
+            (self.is_full.as_mut(), self.large.deadline(), &self.recipient);
         let change = async {
             let is_full = is_full?;
             is_full.changed().await.ok()?;
             Some(*is_full.borrow_and_update())
         };
         let pause = async {
-            if let Some(since) = paused {
-                tokio::time::sleep_until(since + PAUSE_MAX).await;
+            if let Some(due) = review {
+                tokio::time::sleep(Duration::from_nanos(due.nanos_since(recipient.now()))).await;
             }
         };
         tokio::select! {
             biased;
             Some(is_full) = change => Message::Pause(is_full).encode(&mut self.batch),
-            () = pause, if !self.large.is_empty() && !outgoing.is_closed() => self.review_pause(),
+            () = async {}, if self.large.is_ready() && !outgoing.is_closed() => {}
+            () = pause, if review.is_some() && !outgoing.is_closed() => self.review_pause(),
             Some(done) = self.rendering.next(), if !self.rendering.is_empty() => self.on_rendered(done),
             next = outgoing.recv(), if self.rendering.len() < BEHIND_MAX => self.take(next?),
         }
@@ -139,15 +132,9 @@ impl Writer {
             }
             Outgoing::Cancelled(number) => match self.cancellers.remove(&number) {
                 Some(canceller) => canceller.abort(),
-                None => self.large.retain(|(its, _)| *its != number),
+                None => self.large.cancel(number),
             },
-            Outgoing::Paused(is_paused) => {
-                // The newest reply need not outwait the backlog.
-                if self.paused.is_some_and(|since| since.elapsed() >= LONG_PAUSE) {
-                    self.large.rotate_right(self.large.len().min(1));
-                }
-                self.paused = is_paused.then(|| self.paused.unwrap_or_else(Instant::now));
-            }
+            Outgoing::Paused(is_paused) => self.large.set_paused(is_paused, self.recipient.now()),
         }
     }
 
@@ -159,25 +146,17 @@ impl Writer {
     }
 
     fn reply(&mut self, number: u64, mut response: RpcResponse) {
-        // Health updates wait for the rows that anti-entropy fetches.
-        let is_urgent = matches!(response, RpcResponse::Nodes(_));
-        if is_urgent || response.body_mut().is_none_or(|body| body.len() <= SMALL_BYTES) {
+        let is_delta = response.is_delta();
+        if !response.is_large() {
             Message::Reply(number, response).encode(&mut self.batch);
-        } else if self.large.len() < BEHIND_MAX {
-            self.large.push_back((number, response));
-        } else {
+        } else if let Err(response) = self.large.push(number, response, is_delta) {
             self.reply(number, Recipient::shed(response));
         }
     }
 
-    /// Drops the replies of a peer that pauses at the cost of others. The link stays, because it may carry Raft.
     fn review_pause(&mut self) {
-        let Some(since) = &mut self.paused else { return };
-        *since += LONG_PAUSE;
-        if self.recipient.holds_up_others() {
-            for (number, response) in std::mem::take(&mut self.large) {
-                self.reply(number, Recipient::shed(response));
-            }
+        for (number, response) in self.large.review(self.recipient.holds_up_others()) {
+            self.reply(number, Recipient::shed(response));
         }
     }
 }

@@ -34,8 +34,6 @@ pub(super) enum Class {
     Exempt,
     /// A thread, and room in the budget.
     Read,
-    /// The same, in a turn apart from the other reads of its link.
-    Delta,
 }
 
 #[derive(Default)]
@@ -121,16 +119,11 @@ impl RenderPool {
     }
 
     pub(super) fn push(&self, caller: Caller, class: Class, job: Box<dyn Job>) {
-        let caller = if let (Class::Delta, Caller::Link(link)) = (class, caller) {
-            Caller::Subscriber(link)
-        } else {
-            caller
-        };
         let (mut state, now, mut refused) = (self.lock(), self.now(), None);
         match class {
             Class::Urgent => state.urgent.push_exempt(caller, job),
             Class::Exempt => state.queue.push_exempt(caller, job),
-            Class::Read | Class::Delta => refused = state.queue.push_read(caller, job, now).err(),
+            Class::Read => refused = state.queue.push_read(caller, job, now).err(),
         }
         let (is_urgent, was_idle) = (matches!(class, Class::Urgent), state.next_tick.is_none());
         state.next_tick.get_or_insert(now + TICK);

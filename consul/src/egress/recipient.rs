@@ -16,6 +16,9 @@ use super::pool::{Class, Job, RenderPool};
 /// A body up to this size is not counted, and is compressed in place.
 const TINY_BYTES: usize = 8 << 10;
 
+/// Whether the budget takes a body of a caller.
+type Takes = fn(&Budget, Caller, &[u8]) -> bool;
+
 /// A connection that takes responses. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Recipient(Arc<Shared>);
@@ -29,7 +32,7 @@ struct Shared {
 }
 
 /// Owns a body, which counts until its last byte is written or its connection ends.
-struct Charged(Bytes, Arc<Shared>);
+struct Charged(Bytes, Arc<Shared>, Caller);
 
 impl AsRef<[u8]> for Charged {
     fn as_ref(&self) -> &[u8] {
@@ -40,7 +43,7 @@ impl AsRef<[u8]> for Charged {
 impl Drop for Charged {
     fn drop(&mut self) {
         self.1.bodies.fetch_sub(1, Ordering::Relaxed);
-        self.1.pool.account(|budget| budget.release(self.1.caller, &self.0));
+        self.1.pool.account(|budget| budget.release(self.2, &self.0));
     }
 }
 
@@ -85,6 +88,11 @@ impl Recipient {
         Self(Arc::new(Shared { pool: Arc::clone(pool), caller, bodies, hangup }))
     }
 
+    /// The time of the pool.
+    pub(crate) fn now(&self) -> uwasa_core::time::Instant {
+        self.0.pool.now()
+    }
+
     /// The peer sends no more, and has probably gone.
     pub(crate) fn note_hangup(&self) {
         let _ = self.0.hangup.set(());
@@ -104,21 +112,23 @@ impl Recipient {
     }
 
     /// Makes a body count for as long as it lives. `false`: the budget does not take it.
-    fn charge(&self, body: &mut Bytes, takes: fn(&Budget, &[u8]) -> bool) -> bool {
+    fn charge(&self, body: &mut Bytes, is_delta: bool, takes: Takes) -> bool {
         if body.len() <= TINY_BYTES {
             return true;
         }
+        let caller = self.0.caller.of_reply(is_delta);
         let charge =
-            |budget: &mut Budget| takes(budget, body).then(|| budget.charge(self.0.caller, body));
+            |budget: &mut Budget| takes(budget, caller, body).then(|| budget.charge(caller, body));
         let Some(plain) = self.0.pool.account(charge) else { return false };
         self.0.bodies.fetch_add(1, Ordering::Relaxed);
-        *body = Bytes::from_owner(Charged(plain, Arc::clone(&self.0)));
+        *body = Bytes::from_owner(Charged(plain, Arc::clone(&self.0), caller));
         true
     }
 
     /// Counts a response that has not waited for room, or replaces it by an error.
     pub(crate) fn keep(&self, mut response: RpcResponse) -> RpcResponse {
-        if response.body_mut().is_none_or(|body| self.charge(body, Budget::tolerates)) {
+        let is_delta = response.is_delta();
+        if response.body_mut().is_none_or(|body| self.charge(body, is_delta, Budget::tolerates)) {
             return response;
         }
         Self::shed(response)
@@ -134,6 +144,7 @@ impl Recipient {
     fn submit<T, F>(
         &self,
         class: Class,
+        is_delta: bool,
         work: F,
     ) -> impl Future<Output = Result<T, Refusal>> + use<T, F>
     where
@@ -142,7 +153,7 @@ impl Recipient {
     {
         let (sender, result) = oneshot::channel();
         let job = Awaited { recipient: self.clone(), work, result: Some(sender) };
-        self.0.pool.push(self.0.caller, class, Box::new(job));
+        self.0.pool.push(self.0.caller.of_reply(is_delta), class, Box::new(job));
         async { result.await.unwrap_or(Err(Refusal::Failed)) }
     }
 
@@ -155,25 +166,25 @@ impl Recipient {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Refusal> {
         let mut work = Some(work);
-        self.submit(Class::Exempt, move |_, _| Some(work.take()?())).await
+        self.submit(Class::Exempt, false, move |_, _| Some(work.take()?())).await
     }
 
     /// Renders a response in the pool. Dropping the future cancels it.
     pub(crate) fn render(&self, response: Response) -> impl Future<Output = RpcResponse> + use<> {
-        let class = match response.clone_read() {
-            Some(read) if read.is_delta() => Class::Delta,
-            Some(_) => Class::Read,
-            None => Class::Urgent,
-        };
+        let class = if response.clone_read().is_some() { Class::Read } else { Class::Urgent };
+        let is_delta = response.is_delta();
         let (refuse, mut response) = (response.refuser(), Some(response));
-        let result = self.submit(class, move |recipient, is_trial| {
+        let result = self.submit(class, is_delta, move |recipient, is_trial| {
             let Some(read) = response.as_ref()?.clone_read() else {
                 return Some(recipient.keep(response.take()?.render()));
             };
-            let takes: fn(&Budget, &[u8]) -> bool =
-                if is_trial { Budget::is_free } else { |_, _| true };
+            let takes: Takes =
+                if is_trial { |budget, _, body| budget.is_free(body) } else { |_, _, _| true };
             let mut rendered = read.render();
-            rendered.body_mut().is_none_or(|body| recipient.charge(body, takes)).then_some(rendered)
+            rendered
+                .body_mut()
+                .is_none_or(|body| recipient.charge(body, is_delta, takes))
+                .then_some(rendered)
         });
         async { result.await.unwrap_or_else(|refusal| refuse(refusal.into())) }
     }
@@ -181,7 +192,7 @@ impl Recipient {
     /// Renders a response whose size is bounded, such as one of DNS, ahead of all reads.
     pub(crate) async fn render_urgently(&self, response: Response) -> Option<RpcResponse> {
         let mut response = Some(response);
-        self.submit(Class::Urgent, move |_, _| Some(response.take()?.render())).await.ok()
+        self.submit(Class::Urgent, false, move |_, _| Some(response.take()?.render())).await.ok()
     }
 
     /// Whether a body needs [`Self::prepare`].
@@ -194,7 +205,7 @@ impl Recipient {
     /// # Errors
     /// There is no memory for it.
     pub(crate) async fn prepare(&self, mut body: Bytes, gzip: bool) -> Result<Bytes, Refusal> {
-        if !self.charge(&mut body, Budget::tolerates) {
+        if !self.charge(&mut body, false, Budget::tolerates) {
             metrics::counter!("responses.dropped").increment(1);
             return Err(Refusal::Dropped);
         }
@@ -202,7 +213,7 @@ impl Recipient {
             return Ok(body);
         }
         let class = if body.len() <= SMALL_BYTES { Class::Urgent } else { Class::Exempt };
-        self.submit(class, move |recipient, _| {
+        self.submit(class, false, move |recipient, _| {
             let pool = &recipient.0.pool;
             let mut state = pool.lock();
             // Not `body` itself, which would stay charged.
@@ -214,7 +225,7 @@ impl Recipient {
                 compress(&body)
             };
             let mut compressed = slot.get_or_init(compress_once).clone();
-            recipient.charge(&mut compressed, |_, _| true);
+            recipient.charge(&mut compressed, false, |_, _, _| true);
             Some(compressed)
         })
         .await

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
@@ -37,7 +38,7 @@ pub(super) struct Holds {
 }
 
 /// Keeps the request going until it is dropped.
-pub(crate) struct Hold(Holds);
+pub(crate) struct Hold(Arc<Mutex<State>>);
 
 impl Holds {
     pub(super) fn new(activity: Arc<Activity>, recipient: Recipient) -> Self {
@@ -50,7 +51,7 @@ impl Holds {
 
     pub(super) fn hold(&self) -> Hold {
         self.lock().holds += 1;
-        Hold(self.clone())
+        Hold(Arc::clone(&self.state))
     }
 
     /// Delays the exit of the process until the connection has ended.
@@ -71,7 +72,7 @@ impl Holds {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        let mut state = self.0.lock();
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         state.holds -= 1;
         state.reader.take().into_iter().for_each(Waker::wake);
     }
@@ -80,6 +81,8 @@ impl Drop for Hold {
 /// A connection whose end is withheld while it is held, or while an answer is still being written.
 pub(super) struct Held<S> {
     pub(super) stream: S,
+    /// Input that was read ahead.
+    pub(super) unread: Bytes,
     holds: Holds,
     last_read: Instant,
     has_ended: bool,
@@ -88,7 +91,14 @@ pub(super) struct Held<S> {
 
 impl<S> Held<S> {
     pub(super) fn new(stream: S, holds: Holds) -> Self {
-        Self { stream, holds, last_read: Instant::now(), has_ended: false, unflushed: None }
+        Self {
+            stream,
+            unread: Bytes::new(),
+            holds,
+            last_read: Instant::now(),
+            has_ended: false,
+            unflushed: None,
+        }
     }
 
     fn note<T>(&mut self, written: Poll<T>) -> Poll<T> {
@@ -106,6 +116,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for Held<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if !self.unread.is_empty() {
+            let length = self.unread.len().min(buffer.remaining());
+            buffer.put_slice(&self.unread.split_to(length));
+            return Poll::Ready(Ok(()));
+        }
         if self.has_ended {
             return self.holds.poll_released(cx).map(Ok);
         }

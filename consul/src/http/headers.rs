@@ -1,7 +1,5 @@
 //! The headers of requests and responses. A request passes here several times, so these paths avoid allocations.
 
-use std::borrow::Cow;
-
 use hyper::HeaderMap;
 use hyper::header::{self, HeaderName, HeaderValue};
 use uwasa_catalog::acl::DefaultPolicy;
@@ -14,24 +12,48 @@ pub(super) fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     value.to_str().ok()
 }
 
-/// The headers of a response.
-pub(super) fn build(headers: Vec<(&'static str, String)>) -> HeaderMap {
-    let mut map = HeaderMap::with_capacity(headers.len() + 2);
-    for (name, value) in headers {
-        if let Some((name, value)) = header_name(name).zip(header_value(value)) {
-            map.append(name, value);
+/// Visits the headers of a response: its `own`, those of every response, and the configured ones, which replace both. A request
+/// that was not admitted gets no configured ones.
+pub(super) fn visit(
+    own: &[(&str, String)],
+    config: &Config,
+    is_admitted: bool,
+    mut visitor: impl FnMut(&str, &str),
+) {
+    let configured = || {
+        config.http.response_headers.iter().filter(|(name, value)| {
+            is_admitted
+                && HeaderName::from_bytes(name.as_bytes()).is_ok()
+                && HeaderValue::from_str(value).is_ok()
+        })
+    };
+    let mut add = |name: &str, value: &str| {
+        if config.http.response_headers.is_empty()
+            || configured().all(|(other, _)| !other.eq_ignore_ascii_case(name))
+        {
+            visitor(name, value);
         }
+    };
+    // Some contain user-supplied names, so control characters are escaped.
+    own.iter().for_each(|(name, value)| add(name, &uwasa_core::text::shown(value, "")));
+    add("Vary", "Accept-Encoding");
+    if is_admitted && config.addresses.translate_wan_addrs {
+        add("X-Consul-Translate-Addresses", "true");
     }
-    map.append(header::VARY, const { HeaderValue::from_static("Accept-Encoding") });
-    map
+    let allows = config.acl.settings.default_policy == DefaultPolicy::Allow;
+    add("X-Consul-Default-Acl-Policy", if allows { "allow" } else { "deny" });
+    configured().for_each(|(name, value)| visitor(name, value));
 }
 
-/// Adds the agent's `acl.default_policy`, which every response names.
-pub(super) fn add_default_policy(headers: &mut HeaderMap, config: &Config) {
-    let allows = config.acl.settings.default_policy == DefaultPolicy::Allow;
-    headers
-        .entry(const { HeaderName::from_static("x-consul-default-acl-policy") })
-        .or_insert(HeaderValue::from_static(if allows { "allow" } else { "deny" }));
+/// The same for hyper.
+pub(super) fn build(own: &[(&str, String)], config: &Config, is_admitted: bool) -> HeaderMap {
+    let mut map = HeaderMap::with_capacity(own.len() + 2);
+    visit(own, config, is_admitted, |name, value| {
+        if let Some((name, value)) = header_name(name).zip(HeaderValue::from_str(value).ok()) {
+            map.append(name, value);
+        }
+    });
+    map
 }
 
 fn header_name(name: &str) -> Option<HeaderName> {
@@ -40,15 +62,9 @@ fn header_name(name: &str) -> Option<HeaderName> {
         "X-Consul-Index" => const { HeaderName::from_static("x-consul-index") },
         "X-Consul-Knownleader" => const { HeaderName::from_static("x-consul-knownleader") },
         "X-Consul-Lastcontact" => const { HeaderName::from_static("x-consul-lastcontact") },
+        "X-Consul-Default-Acl-Policy" => {
+            const { HeaderName::from_static("x-consul-default-acl-policy") }
+        }
         other => HeaderName::from_bytes(other.as_bytes()).ok()?,
     })
-}
-
-/// Some headers contain user-supplied names, so control characters are escaped.
-fn header_value(value: String) -> Option<HeaderValue> {
-    let escaped = match uwasa_core::text::shown(&value, "") {
-        Cow::Owned(escaped) => escaped,
-        Cow::Borrowed(_) => value,
-    };
-    HeaderValue::try_from(escaped.into_bytes()).ok()
 }

@@ -2,15 +2,17 @@
 
 use std::convert::Infallible;
 use std::future;
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use http_body_util::Either;
+use futures_util::FutureExt as _;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::AsyncRead;
+use tokio::io::{AsyncRead, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -25,7 +27,7 @@ use uwasa_platform_runtime::net::limit_unsent;
 
 use super::access::Caller;
 use super::hangup::{Held, Holds};
-use super::{finish, respond};
+use super::{HEADER_TIMEOUT, Outcome, finish, plain};
 use crate::agent::Agent;
 use crate::config::{Config, ListenAddress};
 use crate::connections::{Full, Limits, ListenError, Pool};
@@ -33,9 +35,6 @@ use crate::egress::{Paced, Recipient};
 use crate::stream::Stream;
 use crate::tls::{self, Peer, Settings, refused};
 
-/// The timeout for request headers, and for an idle connection. It is long because not all clients check that a pooled
-/// connection is still open before they write.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(600);
 /// The pause after a failed accept. The likely cause is a lack of file descriptors, which passes.
 const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -192,7 +191,10 @@ fn admit(agent: &Arc<Agent>, limits: &Limits, stream: Box<dyn Stream>, caller: C
         let _permit = permit;
         let (mut stream, refusal) = (stream, Response::text(429, text));
         let service = service_fn(|_| {
-            future::ready(Ok::<_, Infallible>(finish(refusal.clone().into(), false)))
+            future::ready(Ok::<_, Infallible>(finish(
+                Outcome::refusal(refusal.clone(), false),
+                &agent.config,
+            )))
         });
         let mut server = hyper::server::conn::http1::Builder::new();
         let told = server
@@ -258,22 +260,50 @@ async fn tls_handshake(
 
 /// Answers the requests of a connection.
 async fn answer(agent: &Arc<Agent>, stream: Box<dyn Stream>, caller: Caller, holds: &Holds) {
-    let service = service_fn(|request| async move {
-        holds.activity.note_progress();
-        let mut answer = respond(agent, request, caller, holds).await;
-        super::headers::add_default_policy(answer.headers_mut(), &agent.config);
-        if matches!(answer.body(), Either::Left(_)) {
-            holds.activity.set_waiting(Instant::now());
-        }
-        Ok::<_, Infallible>(answer)
-    });
     let mut stream = Held::new(Paced::new(stream, holds.recipient.clone()), holds.clone());
-    let mut server = hyper::server::conn::http1::Builder::new();
-    server.title_case_headers(true).timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
-    match server.serve_connection(TokioIo::new(&mut stream), service).await {
+    let result = async {
+        while plain::serve(agent, &mut stream, caller, holds).await? {
+            if !Box::pin(answer_any(agent, &mut stream, caller, holds))
+                .await
+                .map_err(io::Error::other)?
+            {
+                return Ok(());
+            }
+        }
+        stream.shutdown().await
+    };
+    match result.await {
         Ok(()) => linger(stream.stream).await,
         Err(error) => {
             tracing::debug!(target: "agent", "HTTP: a connection from {} ended: {error}", caller.ip)
         }
     }
+}
+
+/// Answers requests with hyper. `true`: the next one is a plain blocking query, and is unread again.
+async fn answer_any(
+    agent: &Arc<Agent>,
+    stream: &mut Held<Paced>,
+    caller: Caller,
+    holds: &Holds,
+) -> hyper::Result<bool> {
+    let taken = &OnceLock::new();
+    let service = service_fn(|request| async move {
+        if plain::take_over(&request, &agent.config).is_some_and(|head| taken.set(head).is_ok()) {
+            future::pending::<()>().await;
+        }
+        Ok::<_, Infallible>(super::answer(agent, request, caller, holds).await)
+    });
+    let mut server = hyper::server::conn::http1::Builder::new();
+    server.title_case_headers(true).timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
+    let mut connection = server.serve_connection(TokioIo::new(&mut *stream), service);
+    let next = future::poll_fn(|cx| match (connection.poll_unpin(cx), taken.get()) {
+        // The previous response holds the connection until it is written.
+        (Poll::Pending, head @ Some(_)) => holds.poll_released(cx).map(|()| Ok(head)),
+        (ended, _) => ended.map_ok(|()| None),
+    });
+    let Some(head) = next.await? else { return Ok(false) };
+    let ahead = connection.into_parts().read_buf;
+    stream.unread = [&head[..], &ahead, &stream.unread].concat().into();
+    Ok(true)
 }

@@ -10,6 +10,7 @@ mod host;
 mod listener;
 mod metrics;
 mod monitor;
+mod plain;
 mod ui;
 
 use std::io;
@@ -21,7 +22,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Either, Full, Limited};
 use hyper::body::{Body, Frame, Incoming};
-use hyper::header::{CONNECTION, HeaderName, HeaderValue};
+use hyper::header::{CONNECTION, HeaderValue};
 use tokio::sync::mpsc;
 use uwasa_agent::task;
 use uwasa_catalog::acl::Secret;
@@ -31,6 +32,7 @@ use uwasa_catalog::http::{self, AgentRequest, Parsed, Request, Response};
 
 use crate::agent::Agent;
 use crate::backup::{self, Download};
+use crate::config::Config;
 use crate::connections::{Activity, WaitOnDrop};
 use crate::egress::{self, Recipient};
 use crate::http_client::Fetched;
@@ -40,12 +42,26 @@ pub(crate) use dispatch::tunnelled_backup;
 use hangup::{Hold, Holds};
 pub(crate) use listener::{listen, serve};
 
+/// The timeout for request headers, and for an idle connection. It is long because not all clients check that a pooled
+/// connection is still open before they write.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(600);
 /// The timeout for reading a request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(120);
 /// An upload is not idle while it brings this much each second.
 const PROGRESS_BYTES: usize = 4 << 10;
 
 type Answer = hyper::Response<Either<Full<Bytes>, Stream>>;
+/// The method and the target of a request, and the lookup of its headers.
+type Head<'a> = (&'a hyper::Method, &'a str, &'a (dyn Fn(&str) -> Option<&'a str> + Sync));
+
+/// A response whose body is ready to be sent.
+struct Outcome {
+    reply: Reply,
+    /// The request has passed the agent's access control.
+    is_admitted: bool,
+    /// The connection ends after it.
+    is_last: bool,
+}
 
 /// A streamed response body.
 pub(crate) enum Stream {
@@ -114,10 +130,12 @@ pub(crate) fn body_limit(context: &http::RequestContext) -> usize {
     context.value_bytes_max.max(context.txn_bytes_max).saturating_mul(4).saturating_add(1 << 20)
 }
 
-async fn whole_body(agent: &Agent, body: Incoming, activity: &Activity) -> Result<Bytes, Response> {
-    if body.is_end_stream() {
-        return Ok(Bytes::new());
-    }
+async fn whole_body(
+    agent: &Agent,
+    body: Option<Incoming>,
+    activity: &Activity,
+) -> Result<Bytes, Response> {
+    let Some(body) = body.filter(|it| !it.is_end_stream()) else { return Ok(Bytes::new()) };
     Box::pin(read_body(body, body_limit(&agent.context), activity)).await
 }
 
@@ -203,7 +221,8 @@ fn is_blocking(parsed: &Parsed) -> bool {
     }
 }
 
-async fn respond(
+/// Answers a request that hyper has parsed.
+async fn answer(
     agent: &Arc<Agent>,
     request: hyper::Request<Incoming>,
     caller: Caller,
@@ -211,35 +230,59 @@ async fn respond(
 ) -> Answer {
     let (head, body) = request.into_parts();
     let text = |name: &str| headers::find(&head.headers, name);
-    let compress = text("accept-encoding").is_some_and(|accepted| accepted.contains("gzip"));
     let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
-    let method = head.method.as_str();
+    holds.activity.note_progress();
+    let mut answer = finish(
+        respond(agent, (&head.method, target, &text), Some(body), caller, holds).await,
+        &agent.config,
+    );
+    match answer.body_mut() {
+        Either::Left(_) => holds.activity.set_waiting(Instant::now()),
+        Either::Right(Stream::Backup { _hold: hold, .. }) => {
+            *hold = Some((holds.hold(), WaitOnDrop(Arc::clone(&holds.activity))))
+        }
+        Either::Right(Stream::Log(_)) => {}
+    }
+    answer
+}
+
+async fn respond(
+    agent: &Arc<Agent>,
+    (verb, target, text): Head<'_>,
+    mut body: Option<Incoming>,
+    caller: Caller,
+    holds: &Holds,
+) -> Outcome {
+    let compress = text("accept-encoding").is_some_and(|accepted| accepted.contains("gzip"));
+    let method = verb.as_str();
     // Before the body: a refused request costs no memory.
     if let Some(refusal) = access::refusal(agent, caller, (method, target), text)
         .or_else(|| http::foreign_tenancy(text))
     {
-        return finish(refusal.into(), compress);
+        return Outcome::refusal(refusal, compress);
     }
     let presented = Presented::of(agent, target, text);
     if let Some(refusal) = presented.refusal(agent, method).await {
-        return finish(refusal.into(), compress);
+        return Outcome::refusal(refusal, compress);
     }
     let token = &presented.token;
     if let Some(file) = ui::respond(&agent.config, method, target) {
-        let mut answer = deliver(file.into(), compress, holds).await;
-        add_configured_headers(agent, &mut answer);
-        return answer;
+        let mut reply = file.into();
+        prepare(&mut reply, compress, holds).await;
+        return Outcome { reply, is_admitted: true, is_last: false };
     }
     let began;
     let mut is_last = false;
     // Restores and bodies are boxed to keep this future small: hyper moves it for every request.
-    let mut reply = if let Some(datacenter) = restores_in(agent, method, target) {
+    let mut reply = if let Some(datacenter) = restores_in(agent, method, target)
+        && let Some(body) = body.take()
+    {
         began = Instant::now();
         Box::pin(restore(agent, datacenter, body, token, holds)).await.into()
     } else {
         let body = match whole_body(agent, body, &holds.activity).await {
             Ok(body) => body,
-            Err(refusal) => return finish(refusal.into(), compress),
+            Err(refusal) => return Outcome::refusal(refusal, compress),
         };
         holds.activity.set_busy();
         began = Instant::now();
@@ -261,31 +304,9 @@ async fn respond(
             .await
     };
     presented.explain(agent, &mut reply);
-    let mut answer = deliver(reply, compress, holds).await;
-    if is_last {
-        answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-    }
-    if let Either::Right(Stream::Backup { _hold: hold, .. }) = answer.body_mut() {
-        *hold = Some((holds.hold(), WaitOnDrop(Arc::clone(&holds.activity))));
-    }
-    metrics::record_latency(&head.method, target, began.elapsed());
-    add_configured_headers(agent, &mut answer);
-    answer
-}
-
-fn add_configured_headers(agent: &Agent, answer: &mut Answer) {
-    if agent.config.addresses.translate_wan_addrs {
-        answer
-            .headers_mut()
-            .insert("x-consul-translate-addresses", HeaderValue::from_static("true"));
-    }
-    for (name, value) in &agent.config.http.response_headers {
-        if let (Ok(name), Ok(value)) =
-            (HeaderName::from_bytes(name.as_bytes()), HeaderValue::from_str(value))
-        {
-            answer.headers_mut().insert(name, value);
-        }
-    }
+    prepare(&mut reply, compress, holds).await;
+    metrics::record_latency(verb, target, began.elapsed());
+    Outcome { reply, is_admitted: true, is_last }
 }
 
 /// Sends a request to this agent's own HTTP API, without a connection.
@@ -329,44 +350,52 @@ fn refused(refusal: Refusal) -> Response {
     api::Error::from(refusal).into()
 }
 
-/// [`finish`] for a body of any size.
-async fn deliver(mut reply: Reply, mut compress: bool, holds: &Holds) -> Answer {
-    if let Reply::Whole(response) = &mut reply
-        && Recipient::counts(&response.body)
-    {
-        // Or hyper would drop the response to a half-closed caller while it is compressed.
-        let _hold = holds.hold();
-        match Box::pin(holds.recipient.prepare(std::mem::take(&mut response.body), compress)).await
-        {
-            Ok(body) => {
-                response.body = body;
-                response.headers.extend(compress.then(|| ("Content-Encoding", "gzip".to_owned())));
-            }
-            Err(refusal) => *response = refused(refusal),
-        }
-        compress = false;
+/// Counts a large body against the budget, and compresses any if `compress`.
+async fn prepare(reply: &mut Reply, compress: bool, holds: &Holds) {
+    let Reply::Whole(response) = reply else { return };
+    if !Recipient::counts(&response.body) {
+        return prepare_small(response, compress);
     }
-    finish(reply, compress)
+    // Or the response to a half-closed caller would be dropped while it is compressed.
+    let _hold = holds.hold();
+    match Box::pin(holds.recipient.prepare(std::mem::take(&mut response.body), compress)).await {
+        Ok(body) => {
+            response.body = body;
+            response.headers.extend(compress.then(|| ("Content-Encoding", "gzip".to_owned())));
+        }
+        Err(refusal) => *response = refused(refusal),
+    }
 }
 
-fn finish(reply: Reply, compress: bool) -> Answer {
-    let (Response { status, mut headers, body }, stream) = match reply {
+fn prepare_small(response: &mut Response, compress: bool) {
+    if compress && !response.body.is_empty() {
+        response.headers.push(("Content-Encoding", "gzip".to_owned()));
+        response.body = egress::compress(&response.body);
+    }
+}
+
+impl Outcome {
+    fn refusal(mut response: Response, compress: bool) -> Self {
+        prepare_small(&mut response, compress);
+        Self { reply: response.into(), is_admitted: false, is_last: false }
+    }
+}
+
+fn finish(Outcome { reply, is_admitted, is_last }: Outcome, config: &Config) -> Answer {
+    let (Response { status, headers, body }, stream) = match reply {
         Reply::Whole(response) => (response, None),
         Reply::Stream(lines) => (Response::empty(200), Some(Stream::Log(lines))),
         Reply::Backup(download) => {
             (download.head(), Some(Stream::Backup { download, _hold: None }))
         }
     };
-    let mut answer = hyper::Response::new(match stream {
-        Some(stream) => Either::Right(stream),
-        None if compress && !body.is_empty() => {
-            headers.push(("Content-Encoding", "gzip".to_owned()));
-            Either::Left(Full::new(egress::compress(&body)))
-        }
-        None => Either::Left(Full::new(body)),
-    });
+    let mut answer =
+        hyper::Response::new(stream.map_or(Either::Left(Full::new(body)), Either::Right));
     *answer.status_mut() =
         hyper::StatusCode::from_u16(status).unwrap_or(hyper::StatusCode::INTERNAL_SERVER_ERROR);
-    *answer.headers_mut() = headers::build(headers);
+    *answer.headers_mut() = headers::build(&headers, config, is_admitted);
+    if is_last {
+        answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
     answer
 }

@@ -43,6 +43,21 @@ pub(crate) fn admit(text: &str, file: &Path) -> Result<Spec, String> {
     at_most(spec.root().duration.div_ceil(1_000_000_000), SECONDS_MAX, "seconds of virtual time")?;
     let acts = spec.pools().map(|it| (it.faults.len() + it.workload.len()) as u64);
     at_most(acts.sum(), REPEATS_MAX, "faults and actions")?;
+    // Defaults and lists of hosts multiply what the text names.
+    let plans = || spec.datacenters.iter().filter_map(|it| it.servers.as_ref());
+    let services = || plans().flat_map(|it| &it.services);
+    at_most(services().map(|it| it.on.len() as u64).sum(), REPEATS_MAX, "instances")?;
+    at_most(
+        services().map(|it| (it.on.len() * it.checks.len()) as u64).sum(),
+        REPEATS_MAX,
+        "checks",
+    )?;
+    at_most(plans().map(|it| it.actions.len() as u64).sum(), REPEATS_MAX, "faults and actions")?;
+    // A `rate` takes a connection for each request in flight.
+    let groups = plans().flat_map(|it| {
+        it.clients.iter().map(|it| &it.on).chain(it.lookups.iter().map(|it| &it.on))
+    });
+    at_most(groups.map(|on| on.len() as u64).sum(), REPEATS_MAX, "connections of clients")?;
     Ok(spec)
 }
 

@@ -142,6 +142,9 @@ fn action_words(
         }
         ActionKind::CorruptSnapshot => (format!("snapshot of {who} corrupt"), "", "corruptions"),
         ActionKind::Firewall => (format!("firewall around {who}"), "firewall opens", "firewalls"),
+        ActionKind::SlowDownload => {
+            (format!("slow downloads from {who}"), "downloads end", "slow downloads")
+        }
         ActionKind::CloneDisk(_) => (format!("disk of {who} cloned"), "", "cloned disks"),
         ActionKind::CopyDisk => (format!("new volume for {who}"), "", "new volumes"),
         ActionKind::MoveDisk(_) => (format!("disk of {who} moved"), "", "moved disks"),

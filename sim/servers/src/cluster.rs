@@ -10,6 +10,7 @@ mod app;
 mod application;
 mod direct;
 mod disk;
+mod egress;
 pub(super) mod gateway;
 mod holders;
 mod host;
@@ -97,6 +98,8 @@ enum Event {
         life: u32,
         frame: u32,
     },
+    /// An agent reviews its waiting replies.
+    Egress(NodeIndex),
     /// A busy Raft thread runs.
     Batch {
         host: NodeIndex,
@@ -231,6 +234,7 @@ impl Cluster {
             Event::Heartbeat { host, instance, check } => self.heartbeat(host, instance, check),
             Event::Tcp(event) => self.tcp(context.fabric).handle(event),
             Event::LateFrame { host, life, frame } => self.deliver_frame(host, life, frame),
+            Event::Egress(host) => self.give(host, host::Task::Egress),
             Event::Batch { host, action } => self.run_batch(host, action),
             Event::Strike { fault, host } => self.begin_aimed(fault, host),
             Event::Client(client, timer) => self.ring(client, timer),

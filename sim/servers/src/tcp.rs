@@ -395,6 +395,11 @@ impl Links {
         self.end(link, side).is_some_and(|end| end.is_open)
     }
 
+    /// Whether the dialler has the greeting of the listener.
+    pub(super) fn is_greeted(&self, link: u32) -> bool {
+        self.open.get(&link).is_some_and(|it| it.greeting.is_none())
+    }
+
     /// The agent's name for this end.
     pub(super) fn id(&self, link: u32, side: u8) -> Option<LinkId> {
         self.end(link, side)?.id

@@ -45,3 +45,25 @@ fn the_cache_outlives_the_servers_and_drops_a_node_that_fails() {
     assert!(!held(&OUTAGE.replace("use_cache = true", "use_cache = false"))[0]);
     assert!(!held(&OUTAGE.replace("11s", "0s"))[3]);
 }
+
+#[test]
+fn deltas_pass_slow_downloads_on_every_hop() {
+    for hosts in ["leader", "followers", "host4..host9"] {
+        let failure = |mutant: &str| {
+            let text = format!(
+                r#"title = "An instance fails during slow downloads"
+nodes = 9
+servers = {{ count = 3{mutant} }}
+duration = "50s"
+service = [{{ name = "web", check = false }}]
+work = [{{ at = "12s", health = "web", cached = true, clients = 6, from = "host4..host9" }}]
+fault = [{{ at = "15s", slow_download = "{hosts}" }}, {{ at = "17s", maintenance = "host5", service = "web" }}]
+"#
+            );
+            format!("{:?}", run_text(&text, 1, "views").expect("a valid scenario").failures)
+        };
+        assert_eq!(failure(""), "[]", "{hosts}");
+        let planted = failure(r#", mutant = "view_behind_slow_downloads""#);
+        assert!(planted.contains("reports an age of"), "{hosts}: {planted}");
+    }
+}

@@ -143,6 +143,8 @@ fn reads(
     let (answers, cpu) = gets(server, READERS, time, &request("GET", "/v1/kv/put/0", b""))?;
     values.set("catalog.get", answers);
     values.set("catalog.get_cpu", cpu);
+    let (_, cpu) = gets(server, WRITERS, time, &request("GET", "/v1/kv/put/0", b""))?;
+    values.set("catalog.get64_cpu", cpu);
     for number in 1..=3 {
         let body = format!(
             r#"{{"Node": "web{number}", "Address": "10.0.0.{number}", "Service": {{"Service": "web", "Port": 80}}}}"#

@@ -115,7 +115,7 @@ impl Agent {
         self.local.expect_hidden_rows();
         if self.acl.servers_policy < Some(policy) {
             // They were filtered by a laxer default.
-            self.views.discard_contents();
+            self.views.discard_rows();
         }
         if self.acl.servers_policy.replace(policy).is_none() && !self.acl.gate.settings.is_enabled {
             tracing::warn!(target: "agent", "the servers have ACLs on, and this agent has them off: its own endpoints are open to anybody; set acl.enabled");

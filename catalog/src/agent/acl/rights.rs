@@ -71,7 +71,7 @@ impl Agent {
     }
 
     /// The token of the prepared query that a request runs, which replaces the caller's.
-    fn token_of_query(&self, request: &RpcRequest) -> Option<Secret> {
+    pub(in crate::agent) fn token_of_query(&self, request: &RpcRequest) -> Option<Secret> {
         let token = match crate::agent::wan::prepared(request)? {
             (_, Some(failover)) => failover.options.token.clone(),
             (name, None) => api::resolve_query(&self.view.store, name).ok()?.options.token,

@@ -37,11 +37,14 @@ impl Bucket {
         Self { key, rate, burst: burst.max(1), full_at: Instant::ZERO, next_warning: Instant::ZERO }
     }
 
-    /// `full_at` after one more request; `None` if that exceeds the limit.
-    fn after_request(&self, now: Instant) -> Option<Instant> {
+    /// `full_at` after one more request; `None` if that exceeds the limit. One with priority may borrow a second burst, which
+    /// the others then wait for.
+    fn after_request(&self, has_priority: bool, now: Instant) -> Option<Instant> {
         let interval = (1_000 * SECOND).checked_div(self.rate)?;
         let full_at = self.full_at.max(now).plus_nanos(interval);
-        (full_at.nanos_since(now) <= interval.saturating_mul(self.burst)).then_some(full_at)
+        (full_at.nanos_since(now)
+            <= interval.saturating_mul(self.burst).saturating_mul(1 + u64::from(has_priority)))
+        .then_some(full_at)
     }
 }
 
@@ -83,20 +86,21 @@ impl Limiter {
         !self.is_permissive
             && self.buckets[0]
                 .as_ref()
-                .is_some_and(|it| it.after_request(now.max(self.latest)).is_none())
+                .is_some_and(|it| it.after_request(false, now.max(self.latest)).is_none())
     }
 
     /// Charges a request that is not exempt. If it exceeds the limit, this returns the text of its refusal.
     pub(super) fn charge(
         &mut self,
         endpoint: Endpoint,
+        has_priority: bool,
         caller: &str,
         now: Instant,
     ) -> Option<String> {
         self.latest = self.latest.max(now);
         let bucket = self.buckets[usize::from(self.is_server && endpoint.class() == Class::Write)]
             .as_mut()?;
-        if let Some(full_at) = bucket.after_request(self.latest) {
+        if let Some(full_at) = bucket.after_request(has_priority, self.latest) {
             bucket.full_at = full_at;
             return None;
         }

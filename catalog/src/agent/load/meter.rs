@@ -129,13 +129,14 @@ impl Meter {
     pub(super) fn charge(
         &self,
         endpoint: Endpoint,
+        has_priority: bool,
         now: impl FnOnce() -> Instant,
     ) -> Option<String> {
         if !self.has_limits() || endpoint.class() == Class::Exempt {
             return None;
         }
         let (now, mut state) = (now(), self.lock());
-        let refusal = state.limiter.charge(endpoint, &self.0.name, now)?;
+        let refusal = state.limiter.charge(endpoint, has_priority, &self.0.name, now)?;
         let is_permissive = state.limiter.is_permissive;
         state.totals[endpoint as usize].exceeded[usize::from(is_permissive)] += 1;
         (!is_permissive).then_some(refusal)
@@ -165,7 +166,8 @@ impl Meter {
         answer: impl FnOnce() -> Reply,
     ) -> Reply {
         let endpoint = Endpoint::of_query(&read.query);
-        let reply = self.charge(endpoint, now).map_or_else(answer, |text| Error::Busy(text).into());
+        let reply =
+            self.charge(endpoint, false, now).map_or_else(answer, |text| Error::Busy(text).into());
         let token = caller.identity.as_ref().map_or(Accessor::None, Accessor::of);
         self.count(
             endpoint,
@@ -189,7 +191,7 @@ impl Meter {
         bytes: usize,
         now: impl FnOnce() -> Instant,
     ) {
-        self.charge(Endpoint::Dns, now);
+        self.charge(Endpoint::Dns, false, now);
         let token = token.map_or(Accessor::None, |it| {
             Accessor::in_store(store, it).unwrap_or(Accessor::Unknown)
         });

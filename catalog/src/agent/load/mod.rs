@@ -22,7 +22,7 @@ pub(super) use report::Gathering;
 use super::task::{Origin, Task};
 use super::views::CacheStatus;
 use super::{Agent, ClusterError, Response};
-use crate::api::Error;
+use crate::api::{Consistency, Error, Query, Read};
 use crate::rpc::{Credential, Hello, RpcRequest, RpcResponse};
 
 /// A report covers the current window and the one before.
@@ -46,6 +46,11 @@ impl Load {
         }
     }
 
+    /// Charges a fetch that new readers of a view need, and returns the text of its refusal, if any.
+    pub(super) fn charge_fetch(&self, now: Instant) -> Option<String> {
+        self.meter.charge(Endpoint::Subscribe, false, || now)
+    }
+
     /// Begins a new window if one is due. Any timeout will do for that, so it needs no timer, and counting needs no clock.
     pub(super) fn advance(&mut self, now: Instant) {
         if now.nanos_since(self.began[1]) >= WINDOW {
@@ -54,6 +59,15 @@ impl Load {
             windows[0] = std::mem::take(&mut windows[1]);
         }
     }
+}
+
+/// Whether it is a consistent blocking query of keys, by which the holder of a lock or semaphore confirms it.
+fn watches_lock(task: &Task) -> bool {
+    task.read().is_some_and(|it| {
+        it.index > 0
+            && it.consistency == Consistency::Consistent
+            && matches!(it.query, Query::Key(_) | Query::Tree(_))
+    })
 }
 
 impl Agent {
@@ -112,8 +126,10 @@ impl Agent {
             Counts { requests: 1, bytes: task.request.body_bytes() as u64, ..Counts::default() };
         meter.count(endpoint, token, counts, false);
         // The datacenter that a view follows limits its fetches.
+        let is_free = task.reader.is_some()
+            || task.read().and_then(Read::delta_call).is_some_and(|it| it.is_admitted);
         let refusal =
-            if task.reader.is_some() { None } else { meter.charge(endpoint, || self.now) };
+            if is_free { None } else { meter.charge(endpoint, watches_lock(&task), || self.now) };
         task.account = Some(Account { meter, endpoint, token });
         self.unless_refused(task, refusal)
     }
@@ -123,13 +139,22 @@ impl Agent {
         if self.is_server() || task.attempt > 0 {
             return Some(task);
         }
-        let refusal = self.load.meter.charge(Endpoint::of(&task.request), || self.now);
+        let refusal = match Endpoint::of(&task.request) {
+            // The views have charged its readers.
+            Endpoint::Subscribe => None,
+            endpoint => self.load.meter.charge(endpoint, watches_lock(&task), || self.now),
+        };
         self.load.counters.sent += u64::from(refusal.is_none());
         self.unless_refused(task, refusal)
     }
 
     fn unless_refused(&mut self, task: Box<Task>, refusal: Option<String>) -> Option<Box<Task>> {
         let Some(text) = refusal else { return Some(task) };
+        self.refuse_as_busy(task, text);
+        None
+    }
+
+    pub(super) fn refuse_as_busy(&mut self, task: Box<Task>, text: String) {
         let response = if matches!(*task.request, RpcRequest::Api(_)) {
             RpcResponse::Api(Error::Busy(text).into())
         } else {
@@ -137,7 +162,6 @@ impl Agent {
             RpcResponse::Done(Err(format!("rpc error making call: {text}")))
         };
         self.finish(task, Ok(response.into()));
-        None
     }
 
     /// Counts the end of a task. The size of a response is known only when it is rendered.

@@ -2,23 +2,22 @@
 
 use std::sync::Arc;
 
+use hickory_proto::op::Message;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
-use super::ViewKey;
-use super::contents::Contents;
-use super::key::Kind;
-use crate::acl::{ANONYMOUS_SECRET, Authorizer};
-use crate::agent::Agent;
-use crate::agent::response::{Content, Reading};
-use crate::agent::task::Task;
-use crate::api::{Body, QueryMeta, Reply};
-use crate::dns::subject::{has_records, readdressed};
-use crate::rpc::{RpcRequest, RpcResponse};
+use super::key::{Shape, edited};
+use super::{CachePolicy, Context, Exit, Reader, Rows, Selector, ViewKey, Views};
+use crate::acl::{ANONYMOUS_SECRET, RulesId};
+use crate::agent::response::Reading;
+use crate::api::{Body, Extract, Query, QueryMeta, Reply};
+use crate::dns;
+use crate::dns::subject::{has_records, subnet};
+use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse};
 use crate::store::Store;
 use crate::store::delta::Subject;
 
 /// From this age on, a view counts as cut off from the leader, who would mark failed nodes as critical.
-pub(super) const OUTAGE_AGE: u64 = 3 * SECOND;
+const OUTAGE_AGE: u64 = 3 * SECOND;
 
 /// `X-Cache` and `Age`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,9 +33,37 @@ pub(in crate::agent) struct Viewed {
     /// The whole view, if the reading leaves out failed nodes.
     unpruned: Option<Arc<Store>>,
     is_filtered: bool,
+    /// Deltas of this datacenter keep the rows current.
+    pub(in crate::agent) is_streamed: bool,
 }
 
-pub(super) fn is_empty(response: &RpcResponse) -> bool {
+/// The part of a [`Viewed`] that the views decide.
+pub(in crate::agent) struct Hit {
+    pub(in crate::agent) store: Arc<Store>,
+    pub(in crate::agent) meta: QueryMeta,
+    pub(in crate::agent) status: Option<CacheStatus>,
+    request: Arc<RpcRequest>,
+    /// `None` for the agent's own.
+    datacenter: Option<Arc<str>>,
+    unpruned: Option<Arc<Store>>,
+    is_filtered: bool,
+    is_streamed: bool,
+}
+
+impl Hit {
+    pub(in crate::agent) fn complete(self, reading: Reading) -> Viewed {
+        let Self { request, datacenter, unpruned, is_filtered, is_streamed, .. } = self;
+        let datacenter = datacenter.unwrap_or(reading.datacenter);
+        Viewed {
+            reading: Reading { request, datacenter, ..reading },
+            unpruned,
+            is_filtered,
+            is_streamed,
+        }
+    }
+}
+
+fn is_empty(response: &RpcResponse) -> bool {
     matches!(response, RpcResponse::Api(Reply { result: Ok(Body::Json(list)), .. }) if matches!(list.trim_ascii_end(), b"[]" | b"{}" | b"null"))
         || matches!(response, RpcResponse::Dns(Some(answer)) if !has_records(answer))
 }
@@ -60,74 +87,109 @@ impl Viewed {
     }
 }
 
-impl Agent {
-    pub(super) fn answer_from_view(&mut self, mut task: Box<Task>, key: &Arc<ViewKey>) {
-        let age = task.policy().and_then(|_| self.age_of(key));
-        task.cache = task.cache.or(age.map(|age| CacheStatus::Hit { seconds: age / SECOND }));
-        let outage = age
-            .filter(|age| *age >= OUTAGE_AGE)
-            .map(|age| QueryMeta { has_leader: false, last_contact: age / MILLISECOND });
-        let views = &mut self.views;
-        let view = views.all.get_mut(key);
-        let contents = view.and_then(|view| {
-            view.used_at = self.now;
-            view.contents.as_mut()
-        });
-        let rows = match contents {
-            None => return self.await_fetch(task, key),
-            Some(Contents::Rows(rows)) => rows,
-            Some(Contents::Answer(stored)) => {
-                let response = repeated(stored, &task.request, outage);
-                return self.finish(task, Ok(response.into()));
+impl Reader {
+    /// What it needs in place of these rows, if only they could show that.
+    fn other_shape(&self, rows: &mut Rows) -> Option<Shape> {
+        let question = if let RpcRequest::Dns(it) = &*self.request { Some(it) } else { None };
+        let Shape::Extract(extract) = &self.selector.shape else {
+            return Shape::with_targets(question.filter(|it| rows.leads_into_zone(&it.settings))?);
+        };
+        rows.extract.as_ref().filter(|it| it.needs_ip && extract.ip.is_none())?;
+        let ip = match (question, self.read().map(|it| &it.query)) {
+            (Some(it), _) => subnet(&Message::from_vec(&it.question).ok()?).or(it.source_ip)?,
+            (_, Some(Query::Execute(it))) => it.source_ip?,
+            _ => return None,
+        };
+        Some(Shape::Extract(Box::new(Extract { ip: Some(ip), ..(**extract).clone() })))
+    }
+
+    /// The request that gives its answer from these rows.
+    fn request_for(&self, rows: &Rows) -> Arc<RpcRequest> {
+        match (&rows.extract, &*self.request) {
+            (None, _) => Arc::clone(&self.request),
+            (Some(extract), RpcRequest::Dns(it)) => Arc::new(RpcRequest::Dns(DnsQuestion {
+                failover: extract.query.clone().map(Box::new),
+                ..it.clone()
+            })),
+            (Some(extract), request) => {
+                edited(request, |read| read.direct_to_extract(extract.query.as_ref()))
             }
-        };
-        if matches!(&*task.request, RpcRequest::Dns(it) if rows.leads_into_zone(&it.settings)) {
-            return self.leave_rows(task);
         }
-        // A server cannot tell that a subscription is for DNS, so it gives no warning of its own.
-        if rows.is_filtered
-            && matches!(*task.request, RpcRequest::Dns(_))
-            && let Kind::Rows { subject: Subject::Service(name), .. } = &key.kind
-            && !std::mem::replace(&mut views.has_warned_of_dns, true)
-        {
-            tracing::warn!(target: "agent", "DNS answers are filtered by ACLs: the token may not read the service {name:?} or some of its nodes; see acl.tokens.dns");
-        }
-        let pruned = outage.and_then(|_| {
-            rows.pruned.take_if(|(version, _)| *version != views.failed_version);
-            rows.pruned
-                .get_or_insert_with(|| {
-                    (views.failed_version, rows.store.without_nodes(&views.failed).map(Arc::new))
-                })
-                .1
-                .clone()
-        });
-        let whole = Arc::clone(&rows.store);
-        let (store, unpruned) = match pruned {
-            Some(pruned) => (pruned, Some(whole)),
-            None => (whole, None),
-        };
-        let (meta, is_filtered) = (
-            outage.unwrap_or(rows.meta),
-            rows.is_filtered && !["", ANONYMOUS_SECRET].contains(&task.token()),
-        );
-        let reading = self.reading(&task, store, meta, Authorizer::default());
-        self.finish(
-            task,
-            Ok(Content::Viewed(Box::new(Viewed { reading, unpruned, is_filtered })).into()),
-        );
     }
 }
 
-fn repeated(stored: &RpcResponse, request: &RpcRequest, outage: Option<QueryMeta>) -> RpcResponse {
-    let mut response = stored.clone();
-    match (&mut response, request) {
-        (RpcResponse::Dns(Some(answer)), RpcRequest::Dns(it)) => {
-            *answer = readdressed(answer, &it.question).into()
+impl Views {
+    /// `is_confirmed`: the rows are from a fetch that was sent for this reader, and so are as old as a server's answer would be.
+    pub(super) fn answer(
+        &mut self,
+        mut reader: Box<Reader>,
+        key: &Arc<ViewKey>,
+        is_confirmed: bool,
+        cx: &mut Context<'_>,
+    ) {
+        let found = self.all.get_mut(key).and_then(|view| {
+            view.used_at = cx.now;
+            view.age(cx).zip(view.rows.as_mut())
+        });
+        let Some((age, rows)) = found else { return self.await_fetch(reader, key, cx) };
+        if let Some(shape) = reader.other_shape(rows) {
+            reader.selector.shape = shape;
+            let exit = if self.serves(&reader, cx) { Exit::Again } else { Exit::Forward };
+            return self.exit(reader, exit);
         }
-        (RpcResponse::Api(Reply { read: Some((_, meta)), .. }), _) => {
-            *meta = outage.unwrap_or(*meta)
+        let subject = key.selector.local_subject();
+        // A server cannot tell that a subscription is for DNS, so it gives no warning of its own.
+        if let (true, None, Some(Subject::Service(name))) =
+            (rows.is_filtered, reader.read(), subject)
+            && !std::mem::replace(&mut self.has_warned_of_dns, true)
+        {
+            tracing::warn!(target: "agent", "DNS answers are filtered by ACLs: the token may not read the service {name:?} or some of its nodes; see acl.tokens.dns");
         }
-        _ => {}
+        let lag = rows.meta.last_contact.saturating_mul(MILLISECOND);
+        let age = reader.policy.map(|_| if is_confirmed { age.min(lag) } else { age });
+        let outage = age
+            .filter(|age| *age >= OUTAGE_AGE)
+            .map(|age| QueryMeta { has_leader: false, last_contact: age / MILLISECOND });
+        let pruned = outage.and(subject).and_then(|_| {
+            rows.pruned.take_if(|(version, _)| *version != self.failed_version);
+            let prune =
+                || (self.failed_version, rows.store.without_nodes(&self.failed).map(Arc::new));
+            rows.pruned.get_or_insert_with(prune).1.clone()
+        });
+        let datacenter =
+            rows.extract.as_ref().map_or(&key.selector.datacenter, |it| &it.datacenter);
+        let hit = Hit {
+            unpruned: pruned.as_ref().map(|_| Arc::clone(&rows.store)),
+            store: pruned.unwrap_or_else(|| Arc::clone(&rows.store)),
+            meta: outage.unwrap_or(rows.meta),
+            status: age.map(|age| {
+                if reader.is_miss {
+                    CacheStatus::Miss
+                } else {
+                    CacheStatus::Hit { seconds: age / SECOND }
+                }
+            }),
+            request: reader.request_for(rows),
+            datacenter: (!datacenter.is_empty()).then(|| datacenter.as_str().into()),
+            is_filtered: rows.is_filtered
+                && !["", ANONYMOUS_SECRET].contains(&reader.token.expose()),
+            is_streamed: subject.is_some(),
+        };
+        self.exit(reader, Exit::Answer(Box::new(hit)));
     }
-    response
+
+    /// The short way of a DNS question: the rows of a view that is followed and current, if they are all that it needs.
+    pub(in crate::agent) fn current_rows(
+        &mut self,
+        (selector, rules): (Selector, RulesId),
+        settings: &dns::Settings,
+        policy: CachePolicy,
+        cx: &Context<'_>,
+    ) -> Option<Arc<Store>> {
+        let view = self.all.get_mut(&ViewKey { selector, rules }).filter(|it| it.is_followed())?;
+        view.age(cx).filter(|age| *age < OUTAGE_AGE && policy.accepts(*age, true))?;
+        view.used_at = cx.now;
+        let rows = view.rows.as_mut()?;
+        (!rows.leads_into_zone(settings)).then(|| Arc::clone(&rows.store))
+    }
 }

@@ -1,96 +1,169 @@
-//! Sends the fetch that the readers of a view need, and continues them with its result.
+//! Sends the fetch that the readers of a view need, and follows what confirms it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use uwasa_core::time::{Instant, MILLISECOND, SECOND};
+use uwasa_core::time::Instant;
 
-use super::contents::{Contents, Rows};
-use super::key::{Kind, with_blocking};
-use super::upkeep::TICK;
-use super::{VIEWS_MAX, View, ViewKey};
-use crate::acl::{Authorizer, RulesId, Secret};
-use crate::agent::task::{Origin, Purpose, Task, Wait};
-use crate::agent::timers::Timer;
-use crate::agent::{Agent, ClusterError, RequestId, Response};
-use crate::api::{
-    self, Consistency, DeltaCall, DeltaReply, Error, Impact, Operation, Query, Read, Reply,
-    TOKENS_MAX,
-};
-use crate::rpc::{Credential, RpcRequest, RpcResponse};
-use crate::server::Failed;
-use crate::store::Watched;
+use super::key::Shape;
+use super::{Context, Effect, Rows, TICK, View, ViewKey, Views};
+use crate::acl::Secret;
+use crate::agent::LinkId;
+use crate::agent::progress::{Confirmations, Proof};
+use crate::api::{self, Consistency, DeltaCall, ExtractCall, Operation, Query, Read, TOKENS_MAX};
+use crate::rpc::RpcRequest;
 use crate::store::delta::Subject;
 
-/// How long a fetch blocks.
+/// How long a fetch blocks, and how long if its rows can change without waking it.
 const WAIT: api::Wait = api::WAIT_MAX / 2;
-/// A blocking fetch is sent anew for each reader that arrives, so it names the tokens of only so many. The others are judged
+const POLL_WAIT: api::Wait = 500_000_000;
+/// A blocking fetch is sent anew for each reader that arrives, so it names the tokens of only so many. The others are authorized
 /// by a second fetch.
 const BLOCKED_READERS_MAX: usize = 64;
-/// The pause before a subject is tried again that the servers do not stream.
-const REFUSAL_PAUSE: u64 = 60 * SECOND;
+
+/// The link of a call and when it was sent; or else, until when a leader is looked for.
+type Route = Result<(LinkId, Instant), Instant>;
 
 pub(super) struct Fetch {
-    pub(super) task: RequestId,
-    round: u64,
+    pub(super) round: u64,
     pub(super) blocks: bool,
-    has_cursor: bool,
+    pub(super) has_cursor: bool,
+    pub(super) is_followed: bool,
+    /// It has no new reader, so no rate limit applies.
+    pub(super) is_admitted: bool,
     /// The caller's first.
-    tokens: Vec<Secret>,
+    pub(super) tokens: Vec<Secret>,
     pub(super) began: Instant,
-    /// Until when it looks for a leader.
-    until: Instant,
+    /// Until when it looks for a leader at first.
+    pub(super) until: Instant,
+    route: Route,
+    /// Its server passes it on to another datacenter.
+    is_relayed: bool,
+    /// Progress reports confirm it, because none has listed it.
+    is_confirmed: bool,
+    /// When one that does not block takes its place.
+    pub(super) expires: Instant,
 }
 
-/// The rules that a server has found for each token of a fetch.
-type Verdicts = BTreeMap<Secret, Option<RulesId>>;
+impl Fetch {
+    /// A server has read its state for the reply no earlier.
+    pub(super) fn sent(&self) -> Instant {
+        self.route.map_or(self.began, |(_, sent)| sent)
+    }
+}
 
-impl Agent {
-    pub(in crate::agent) fn drive_view(&mut self, key: &Arc<ViewKey>) {
-        let Some(view) = self.views.all.get(key) else { return };
-        if view.follower.is_some() || view.is_paused {
-            self.timers.advance(Timer::Views, self.now.plus_nanos(TICK));
+impl View {
+    pub(super) fn proof(&self, confirmations: &Confirmations) -> Proof {
+        let mut proof = self.proof;
+        if let Some(Fetch { route: Ok((link, sent)), is_confirmed: true, is_relayed, .. }) =
+            self.fetch
+        {
+            proof.improve(confirmations.of(link, sent, is_relayed));
         }
-        let pending = || view.pending.iter().rev().filter_map(|id| self.tasks.get(*id));
+        proof
+    }
+
+    /// The time since its rows were last known to be current.
+    pub(super) fn age(&self, cx: &Context<'_>) -> Option<u64> {
+        self.rows.as_ref().map(|_| self.proof(cx.confirmations).age(cx.now))
+    }
+
+    /// Keeps what has confirmed the fetch so far, and returns the fetch.
+    pub(super) fn settle_proof(&mut self, cx: &Context<'_>) -> &mut Option<Fetch> {
+        self.proof = self.proof(cx.confirmations);
+        &mut self.fetch
+    }
+
+    fn request(&self, key: &ViewKey, fetch: &Fetch) -> Arc<RpcRequest> {
+        let (selector, base) = (&key.selector, self.rows.as_ref().filter(|_| fetch.has_cursor));
+        let (subject, since, extract) = match &selector.shape {
+            Shape::Subject(subject) => (subject.clone(), base.map(Rows::cursor), None),
+            Shape::Extract(extract) => {
+                let known = base.and_then(|it| Some(it.extract.as_ref()?.stamp.clone()));
+                let call = ExtractCall { extract: (**extract).clone(), known, failover: None };
+                (Subject::Node(String::new()), None, Some(Box::new(call)))
+            }
+        };
+        let (&Fetch { is_followed, is_admitted, .. }, tokens) = (fetch, fetch.tokens[1..].to_vec());
+        let call = DeltaCall {
+            subject,
+            since,
+            rules: self.rules,
+            tokens,
+            is_followed,
+            is_admitted,
+            extract,
+        };
+        let mut request = api::Request::new(Operation::Read(Read {
+            query: Query::Delta(Box::new(call)),
+            index: base.filter(|_| fetch.blocks).map_or(0, |it| it.index),
+            wait: if base.is_some_and(Rows::is_polled) { POLL_WAIT } else { WAIT },
+            consistency: if selector.is_stale { Consistency::Stale } else { Consistency::Leader },
+            max_stale: selector.max_stale,
+            cached: false,
+            has_default_wait: false,
+        }));
+        request.datacenter.clone_from(&selector.datacenter);
+        Arc::new(RpcRequest::Api(request))
+    }
+}
+
+impl Views {
+    /// Sends or cancels the fetch of a view that has changed.
+    pub(in crate::agent) fn drive_next(&mut self, cx: &mut Context<'_>) {
+        let Some(key) = self.unsettled.pop_first() else { return };
+        self.drive(&key, cx);
+        self.schedule(&key, cx.now);
+        self.enforce_limits(cx);
+    }
+
+    fn drive(&mut self, key: &Arc<ViewKey>, cx: &Context<'_>) {
+        let Some(view) = self.all.get(key) else { return };
+        let pending = || view.pending.iter().rev().filter_map(|id| self.reader(*id));
         let is_wanted = view.has_readers() || view.follower.is_some();
-        let may_block = match &view.fetch {
+        let blocks = match &view.fetch {
             Some(fetch) if !fetch.blocks => return,
-            Some(_) if !is_wanted => return self.cancel_fetch(key),
+            Some(_) if !is_wanted => return self.cancel_fetch(key, cx),
             // If a blocking fetch took its place, a stream of arrivals would cancel every reply on its way.
+            Some(fetch) if pending().any(|it| it.round > fetch.round) => false,
             Some(fetch)
-                if pending()
-                    .any(|task| task.reader.as_ref().is_some_and(|it| it.round > fetch.round)) =>
+                if fetch.expires <= cx.now || view.follower.is_some() && !fetch.is_followed =>
             {
                 false
             }
             Some(_) => return,
-            None if !is_wanted || view.pending.is_empty() && view.is_paused => return,
+            None if !is_wanted => return,
+            None if cx.now < view.resumes
+                && pending().all(|it| view.backs_off && it.counted_in.is_some()) =>
+            {
+                return;
+            }
             None => {
-                let is_news = |it| pending().any(|task| !task.may_block_on(it));
-                !view.has_failed
+                !view.needs_reply
                     && !view.needs_snapshot
                     && view.pending.len() <= BLOCKED_READERS_MAX
                     && view.follower.as_ref().is_none_or(|it| it.has_fetched)
-                    && view.contents.as_ref().is_some_and(|it| !is_news(it))
+                    && view
+                        .rows
+                        .as_ref()
+                        .is_some_and(|rows| pending().all(|it| it.may_block_on(rows)))
             }
         };
-        self.send_fetch(key, may_block);
+        self.send_fetch(key, blocks, cx);
     }
 
-    pub(super) fn cancel_fetch(&mut self, key: &ViewKey) {
-        self.note_current(key);
-        if let Some(fetch) = self.views.all.get_mut(key).and_then(|view| view.fetch.take()) {
-            let search = self.tasks.get(fetch.task).filter(|it| matches!(it.wait, Wait::Retry));
-            self.extend_holds(key, &fetch, search.map(|it| it.until));
-            self.cancel(fetch.task);
+    pub(super) fn cancel_fetch(&mut self, key: &ViewKey, cx: &Context<'_>) {
+        if let Some(fetch) = self.all.get_mut(key).and_then(|view| view.settle_proof(cx).take()) {
+            self.extend_holds(key, &fetch, cx);
+            self.effects.push_back(Effect::Cancel(fetch.round));
         }
     }
 
-    /// The time for which a fetch has blocked is no part of its readers' search for a leader. `until` ends one that has begun.
-    fn extend_holds(&mut self, key: &ViewKey, fetch: &Fetch, until: Option<Instant>) {
-        let until = until.unwrap_or(self.now.plus_nanos(self.hold()));
-        let Some(view) = self.views.all.get(key).filter(|_| fetch.blocks) else { return };
-        view.pending.iter().for_each(|id| self.tasks.extend_hold(*id, until));
+    /// The time for which a fetch has blocked is no part of its readers' search for a leader.
+    pub(super) fn extend_holds(&mut self, key: &ViewKey, fetch: &Fetch, cx: &Context<'_>) {
+        let until = fetch.route.err().unwrap_or(cx.now.plus_nanos(cx.hold));
+        for id in self.all.get(key).filter(|_| fetch.blocks).iter().flat_map(|it| &it.pending) {
+            self.readers.entry(*id).and_modify(|(_, it)| it.until = it.until.max(until));
+        }
     }
 
     fn tokens_of(&self, view: &View, blocks: bool) -> Vec<Secret> {
@@ -99,360 +172,98 @@ impl Agent {
         } else {
             view.pending.len().min(TOKENS_MAX)
         };
-        let readers =
-            view.readers().take(count).filter_map(|id| Some(self.tasks.get(id)?.secret()));
+        let readers = view.readers().take(count).filter_map(|id| Some(&self.reader(id)?.token));
         let mut tokens = Vec::new();
-        for token in readers.chain(view.follower.as_ref().map(|it| it.token.clone())) {
-            if !tokens.contains(&token) {
-                tokens.push(token);
+        for token in readers.chain(view.follower.as_ref().map(|it| &it.token)) {
+            if !tokens.contains(token) {
+                tokens.push(token.clone());
             }
         }
         tokens
     }
 
-    pub(super) fn send_fetch(&mut self, key: &Arc<ViewKey>, blocks: bool) {
-        self.cancel_fetch(key);
-        let Some(view) = self.views.all.get(key) else { return };
-        let (tokens, first) =
-            (self.tokens_of(view, blocks), view.readers().next().and_then(|id| self.tasks.get(id)));
-        let template =
-            first.map(|task| &task.request).or(view.follower.as_ref().map(|it| &it.request));
-        let Some(((caller, others), template)) = tokens.split_first().zip(template) else { return };
-        let index = view.contents.as_ref().filter(|_| blocks).map_or(0, Contents::index);
-        let since = view
-            .contents
-            .as_ref()
-            .and_then(Contents::rows)
-            .filter(|_| !view.needs_snapshot)
-            .map(Rows::cursor);
-        let request = match &key.kind {
-            Kind::Answer { .. } => with_blocking(template, index, WAIT),
-            &Kind::Rows { ref subject, is_stale, max_stale } => {
-                let query = Query::Delta(Box::new(DeltaCall {
-                    subject: subject.clone(),
-                    since,
-                    rules: key.rules,
-                    tokens: others.to_vec(),
-                }));
-                let consistency = if is_stale { Consistency::Stale } else { Consistency::Leader };
-                let read = Read {
-                    query,
-                    index,
-                    wait: WAIT,
-                    consistency,
-                    max_stale,
-                    cached: false,
-                    has_default_wait: false,
-                };
-                Arc::new(RpcRequest::Api(api::Request::new(Operation::Read(read))))
-            }
+    fn send_fetch(&mut self, key: &Arc<ViewKey>, blocks: bool, cx: &Context<'_>) {
+        self.cancel_fetch(key, cx);
+        let tokens = self.all.get(key).map(|view| self.tokens_of(view, blocks)).unwrap_or_default();
+        let Some((view, token)) = self.all.get_mut(key).zip(tokens.first().cloned()) else {
+            return;
         };
-        let until = view.pending.iter().filter_map(|id| Some(self.tasks.get(*id)?.until)).min();
-        self.views.round += 1;
-        let round = self.views.round;
-        let mut task = self.new_task(Origin::Own(Purpose::Fetch(Arc::clone(key), round)), request);
-        (task.credential, task.until) =
-            (Credential::Token(caller.clone()), until.unwrap_or(task.until));
-        if let Some(view) = self.views.all.get_mut(key) {
-            view.fetch = Some(Fetch {
-                task: task.id,
-                round,
-                blocks,
-                has_cursor: since.is_some(),
-                tokens,
-                began: self.now,
-                until: task.until,
-            });
+        self.round += 1;
+        let (round, mut until, mut is_admitted) = (self.round, cx.now.plus_nanos(cx.hold), true);
+        for id in &view.pending {
+            let Some((_, reader)) = self.readers.get_mut(id) else { continue };
+            until = until.min(reader.until);
+            is_admitted &= *reader.counted_in.get_or_insert(round) != round;
         }
-        self.begin(task);
+        let is_followed = view.follower.is_some();
+        // An election wakes no fetch, so the view would go on saying that there is no leader.
+        let lacks_leader = is_followed && view.rows.as_ref().is_some_and(|it| !it.meta.has_leader);
+        let fetch = Fetch {
+            round,
+            blocks,
+            has_cursor: view.rows.is_some() && !view.needs_snapshot,
+            is_followed,
+            is_admitted,
+            tokens,
+            began: cx.now,
+            until,
+            route: Err(until),
+            is_relayed: !key.selector.datacenter.is_empty() && cx.settings.server.is_none(),
+            is_confirmed: blocks && is_followed && !view.rows.as_ref().is_some_and(Rows::is_polled),
+            expires: if blocks && lacks_leader { cx.now.plus_nanos(TICK) } else { Instant::MAX },
+        };
+        let request = view.request(key, &fetch);
+        (view.fetch, view.is_charged) = (Some(fetch), false);
+        self.effects.push_back(Effect::Fetch {
+            key: Arc::clone(key),
+            round,
+            request,
+            token,
+            until,
+        });
     }
 
-    pub(in crate::agent) fn on_fetch(
+    /// The fetch of this round was sent to a server, or waits for one.
+    pub(in crate::agent) fn on_route(
         &mut self,
         key: &Arc<ViewKey>,
         round: u64,
-        result: Result<Response, ClusterError>,
+        route: Route,
+        cx: &Context<'_>,
     ) {
-        let Some(view) = self.views.all.get_mut(key) else { return };
-        let Some(fetch) = view.fetch.take_if(|fetch| fetch.round == round) else { return };
-        self.views.unsettled.insert(Arc::clone(key));
-        let response = match result {
-            Ok(response) => response.render(),
-            Err(error) if error.is_outdated() => RpcResponse::Outdated,
-            Err(ClusterError::Denied(_) | ClusterError::Local(Failed::LacksAcls(_))) => {
-                return self.on_refusal(key, &fetch);
-            }
-            Err(error) => {
-                return self.on_fetch_failed(
-                    key,
-                    &fetch,
-                    (!error.is_unavailable()).then(|| (&error).into()),
-                );
-            }
-        };
-        self.extend_holds(key, &fetch, None);
-        match (&key.kind, response) {
-            (Kind::Rows { subject, .. }, RpcResponse::Delta(reply)) => {
-                self.on_delta(key, subject, &fetch, &reply)
-            }
-            (
-                Kind::Rows { subject, .. },
-                RpcResponse::Outdated
-                | RpcResponse::Api(Reply { result: Err(Error::TooLarge(_)), .. }),
-            ) => self.give_up_rows(key, subject),
-            (
-                _,
-                RpcResponse::Api(
-                    reply @ Reply { result: Err(Error::Failed(_) | Error::Busy(_)), .. },
-                ),
-            ) => self.on_fetch_failed(key, &fetch, Some(reply)),
-            (
-                Kind::Answer { .. },
-                answer @ (RpcResponse::Dns(_) | RpcResponse::Api(Reply { result: Ok(_), .. })),
-            ) => {
-                self.install(key, Contents::Answer(answer));
-                self.continue_readers(
-                    key,
-                    &fetch,
-                    &verdicts(key, &fetch, &[]),
-                    Some(&mut |_| false),
-                );
-            }
-            (Kind::Answer { .. }, RpcResponse::Done(Err(text)))
-                if !ClusterError::from_wire(text.clone()).is_refusal() =>
-            {
-                self.on_fetch_failed(key, &fetch, None)
-            }
-            _ => self.on_refusal(key, &fetch),
-        }
-        self.enforce_view_limits();
-    }
-
-    /// Returns the former contents.
-    fn install(&mut self, key: &ViewKey, contents: Contents) -> Option<Contents> {
-        let view = self.views.all.get_mut(key)?;
-        let age = contents.read().1.last_contact.saturating_mul(MILLISECOND);
-        // An answer is fetched whole, so one that changes often is fetched once a tick.
-        view.is_paused = contents.rows().is_none() && !view.has_readers();
-        (view.current, view.has_failed, view.needs_snapshot) = ((self.now, age), false, false);
-        view.follower.iter_mut().for_each(|it| it.has_fetched = true);
-        self.views.replace_contents(key, Some(contents))
-    }
-
-    fn on_delta(
-        &mut self,
-        key: &Arc<ViewKey>,
-        subject: &Subject,
-        fetch: &Fetch,
-        reply: &DeltaReply,
-    ) {
-        self.views.waits = reply.waits.or(self.views.waits);
-        self.views.refused.remove(subject);
-        let verdicts = verdicts(key, fetch, &reply.misfits);
-        let Some(view) = self.views.all.get_mut(key) else { return };
-        view.follower
-            .take_if(|it| verdicts.get(&it.token).is_some_and(|rules| *rules != Some(key.rules)));
-        if !reply.misfits.is_empty() {
-            self.move_misfits(key, &verdicts);
-        }
-        let base = self.views.contents(key).and_then(Contents::rows).filter(|_| fetch.has_cursor);
-        if reply.misfits.first().is_some_and(|(at, _)| *at == 0)
-            || fetch.has_cursor && base.is_none()
+        let fetch = self.all.get_mut(key).and_then(|it| it.settle_proof(cx).as_mut());
+        let Some(fetch) = fetch.filter(|it| it.round == round && it.route != route) else { return };
+        if std::mem::replace(&mut fetch.route, route).is_ok()
+            && fetch.is_followed
+            && !fetch.is_confirmed
         {
-            return;
+            // The reply that a report has announced is lost.
+            self.on_listed(key, false, cx);
         }
-        let Some((rows, changes)) = Rows::after(base, subject, reply, &self.settings) else {
-            match self.views.all.get_mut(key) {
-                Some(view) if fetch.has_cursor => view.needs_snapshot = true,
-                _ => self.give_up_rows(key, subject),
-            }
-            return;
-        };
-        self.install_rows(key, fetch, &verdicts, (rows, &changes));
     }
 
-    fn install_rows(
+    /// A progress report has listed the fetch of a view. Unless it was answered, it is soon replaced.
+    pub(in crate::agent) fn on_listed(
         &mut self,
         key: &Arc<ViewKey>,
-        fetch: &Fetch,
-        verdicts: &Verdicts,
-        (rows, changes): (Rows, &[Watched]),
+        is_answered: bool,
+        cx: &Context<'_>,
     ) {
-        let (after, datacenter, contents) =
-            (Arc::clone(&rows.store), Arc::clone(&self.datacenter), Contents::Rows(Box::new(rows)));
-        let index = contents.index();
-        let former = self.install(key, contents);
-        let (before, former_index) = (
-            former.as_ref().and_then(Contents::rows).map_or(&after, |it| &it.store),
-            former.as_ref().map(Contents::index),
-        );
-        if after.restored_at() > before.restored_at() {
-            // As on a server, a restore also ends the queries whose index is from another cluster.
-            let is_ahead = |task: &Task| {
-                task.reader.as_ref().is_some_and(|it| it.known > after.modify_index())
-            };
-            for mut task in self.take_readers(key, true, &is_ahead) {
-                (task.has_blocked, task.until) = (true, self.now.plus_nanos(task.hold));
-                self.await_fetch(Box::new(task), key);
-            }
-        }
-        let mut impact = Impact::new([before, &after], changes, &datacenter);
-        let mut is_spared = |task: &Task| {
-            task.reader.as_ref().map(|it| it.known) == former_index
-                && former_index < Some(index)
-                && task.read().is_some_and(|read| impact.spares(read, Authorizer::open()))
-        };
-        let has_changed = former_index != Some(index) || !changes.is_empty();
-        self.continue_readers(
-            key,
-            fetch,
-            verdicts,
-            if has_changed { Some(&mut is_spared) } else { None },
-        );
+        let fetch = self.all.get_mut(key).and_then(|it| it.settle_proof(cx).as_mut());
+        let Some(fetch) = fetch.filter(|it| it.blocks) else { return };
+        fetch.is_confirmed = false;
+        fetch.expires =
+            if is_answered { Instant::MAX } else { fetch.expires.min(cx.now.plus_nanos(TICK / 2)) };
+        self.unsettled.insert(Arc::clone(key));
     }
 
-    /// Resumes the readers of a view that meet a condition.
-    fn take_readers(
-        &mut self,
-        key: &ViewKey,
-        with_blocked: bool,
-        is_wanted: &dyn Fn(&Task) -> bool,
-    ) -> Vec<Task> {
-        let Some(view) = self.views.all.get(key) else { return Vec::new() };
-        let readers =
-            view.readers().take(if with_blocked { usize::MAX } else { view.pending.len() });
-        let ids: Vec<_> = readers.filter(|id| self.tasks.get(*id).is_some_and(is_wanted)).collect();
-        ids.into_iter().filter_map(|id| Some(*self.resume(id)?.0)).collect()
-    }
-
-    /// `is_spared` is given if the contents have changed, and says for which readers the result has not.
-    fn continue_readers(
-        &mut self,
-        key: &Arc<ViewKey>,
-        fetch: &Fetch,
-        verdicts: &Verdicts,
-        mut is_spared: Option<&mut dyn FnMut(&Task) -> bool>,
-    ) {
-        let index = self.views.contents(key).map_or(0, Contents::index);
-        for task in self.take_readers(key, is_spared.is_some(), &|task| fetch.covers(task)) {
-            let mut task = Box::new(task);
-            let was_blocked = task.reader.as_ref().is_some_and(|it| it.round == 0);
-            if is_spared.as_mut().is_some_and(|is_spared| is_spared(&task))
-                && let Some(reader) = &mut task.reader
-            {
-                reader.known = index;
-            }
-            let stays_blocked =
-                was_blocked && self.views.contents(key).is_some_and(|it| !task.is_answered_by(it));
-            if stays_blocked || verdicts.contains_key(&task.secret()) {
-                self.answer_or_block(task, key);
-            } else {
-                task.until = self.now.plus_nanos(task.hold);
-                self.await_fetch(task, key);
-            }
+    /// Replaces the followed fetches that wait on a silent server.
+    pub(in crate::agent) fn leave(&mut self, link: LinkId, cx: &Context<'_>) {
+        let is_there =
+            |it: &Fetch| it.blocks && it.is_followed && it.route.is_ok_and(|(on, _)| on == link);
+        let keys = self.all.iter().filter(|(_, view)| view.fetch.as_ref().is_some_and(is_there));
+        for key in Vec::from_iter(keys.map(|(key, _)| Arc::clone(key))) {
+            self.send_fetch(&key, false, cx);
         }
     }
-
-    /// Moves the readers whose tokens have other rules to the view for those.
-    fn move_misfits(&mut self, key: &ViewKey, verdicts: &Verdicts) {
-        let is_misfit = |task: &Task| {
-            verdicts.get(&task.secret()).is_some_and(|rules| *rules != Some(key.rules))
-        };
-        for task in self.take_readers(key, true, &is_misfit) {
-            let (token, mut task) = (task.secret(), Box::new(task));
-            let Some(&Some(rules)) = verdicts.get(&token) else {
-                self.forward_reader(task);
-                continue;
-            };
-            self.views.remember_rules(&token, rules);
-            let index = task.read().map_or(0, |read| read.index);
-            task.reader.iter_mut().for_each(|it| it.known = index);
-            task.until = self.now.plus_nanos(task.hold);
-            self.await_fetch(task, &Arc::new(ViewKey { kind: key.kind.clone(), rules }));
-        }
-    }
-
-    /// A server has refused the fetch. Its readers ask for themselves, so that each gets its own verdict.
-    fn on_refusal(&mut self, key: &ViewKey, fetch: &Fetch) {
-        let is_caller = |token: &Secret| fetch.tokens.first() == Some(token);
-        if let Some(view) = self.views.all.get_mut(key) {
-            view.follower.take_if(|it| is_caller(&it.token));
-        }
-        if let Kind::Answer { .. } = key.kind {
-            self.views.replace_contents(key, None);
-        }
-        fetch.tokens.iter().take(1).for_each(|token| _ = self.views.rules.remove(&token.digest()));
-        // One by one, a crowd of invalid tokens would hold up the valid ones that are new here.
-        let is_concerned = |task: &Task| key.rules.is_max() || is_caller(&task.secret());
-        self.take_readers(key, true, &is_concerned)
-            .into_iter()
-            .for_each(|task| self.forward_reader(Box::new(task)));
-    }
-
-    pub(super) fn refuse_subject(&mut self, subject: &Subject) {
-        if self.views.refused.len() >= VIEWS_MAX {
-            self.views.refused.pop_first();
-        }
-        self.views.refused.insert(subject.clone(), self.now.plus_nanos(REFUSAL_PAUSE));
-    }
-
-    fn give_up_rows(&mut self, key: &ViewKey, subject: &Subject) {
-        self.refuse_subject(subject);
-        self.close_view(key).into_iter().for_each(|task| self.leave_rows(Box::new(task)));
-    }
-
-    /// Removes a view, and returns its readers.
-    pub(super) fn close_view(&mut self, key: &ViewKey) -> Vec<Task> {
-        let readers = self.take_readers(key, true, &|_| true);
-        self.cancel_fetch(key);
-        self.views.replace_contents(key, None);
-        self.views.bytes -= self.views.all.remove(key).map_or(0, |_| key.bytes());
-        readers
-    }
-
-    /// `error` is `None` if no server or leader was available.
-    fn on_fetch_failed(&mut self, key: &Arc<ViewKey>, fetch: &Fetch, error: Option<Reply>) {
-        let Some(view) = self.views.all.get_mut(key) else { return };
-        (view.has_failed, view.is_paused) = (true, true);
-        view.follower.iter_mut().for_each(|it| it.has_fetched = true);
-        let was_cut_short = self.now.nanos_since(fetch.began) < self.hold();
-        for task in self.take_readers(key, true, &|_| true) {
-            let mut task = Box::new(task);
-            let was_blocked = task.reader.as_ref().is_some_and(|it| it.round == 0);
-            if was_blocked && was_cut_short {
-                task.until = fetch.began.plus_nanos(task.hold);
-            }
-            if self.has_fallback(&task, key) {
-                task.reader.iter_mut().for_each(|it| it.falls_back = true);
-                self.attempt(task);
-            } else if let Some(error) = error.clone().filter(|_| task.read().is_some()) {
-                task.cache = None;
-                self.finish(task, Ok(RpcResponse::Api(error).into()));
-            } else if error.is_none() && self.now < task.until && fetch.until < task.until {
-                self.await_fetch(task, key);
-            } else {
-                self.finish(task, Err(self.unavailable()));
-            }
-        }
-        // Or a mistyped datacenter, and each new name in an outage, would be asked for every second for an hour.
-        if self.views.all.get(key).is_some_and(|it| it.contents.is_none() && !it.has_readers()) {
-            self.close_view(key);
-        }
-    }
-}
-
-impl Fetch {
-    /// Whether it was sent after a reader had arrived.
-    fn covers(&self, task: &Task) -> bool {
-        task.reader.as_ref().is_some_and(|it| it.round <= self.round)
-    }
-}
-
-fn verdicts(key: &ViewKey, fetch: &Fetch, misfits: &[(usize, Option<RulesId>)]) -> Verdicts {
-    let mut verdicts = Verdicts::new();
-    verdicts.extend(fetch.tokens.iter().map(|token| (token.clone(), Some(key.rules))));
-    verdicts.extend(
-        misfits.iter().filter_map(|(at, rules)| Some((fetch.tokens.get(*at)?.clone(), *rules))),
-    );
-    verdicts
 }

@@ -4,11 +4,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use uuid::Uuid;
+use uwasa_core::time::Instant;
 
-use super::key::Kind;
+use super::Views;
 use crate::acl::Authorizer;
+use crate::agent::Response;
+use crate::agent::progress::{Confirmations, Proof};
 use crate::agent::response::Content;
-use crate::agent::{Agent, Response};
 use crate::api::DeltaReply;
 use crate::store::{Store, Topic};
 
@@ -22,17 +24,27 @@ pub struct ViewState {
     pub rules: Uuid,
     /// Its index is that of the server's log.
     pub store: Arc<Store>,
+    pub(in crate::agent) proof: Proof,
 }
 
-impl Agent {
-    /// Each view of rows, and whether a reader waits on it or the agent follows it.
-    #[doc(hidden)]
-    pub fn view_states(&self) -> impl Iterator<Item = (ViewState, bool)> {
-        self.views.all.iter().filter_map(|(key, view)| {
-            let Kind::Rows { subject, .. } = &key.kind else { return None };
-            let rows = view.contents.as_ref()?.rows()?;
-            let (topic, store) = (subject.topic(), Arc::clone(&rows.store));
-            let state = ViewState { topic, source: rows.cursor().0, rules: key.rules, store };
+impl ViewState {
+    /// The age that its agent reports for it, in nanoseconds.
+    #[must_use]
+    pub fn age(&self, now: Instant) -> u64 {
+        self.proof.age(now)
+    }
+}
+
+impl Views {
+    pub(in crate::agent) fn states(
+        &self,
+        confirmations: &Confirmations,
+    ) -> impl Iterator<Item = (ViewState, bool)> {
+        self.all.iter().filter_map(|(key, view)| {
+            let (topic, rows) = (key.selector.local_subject()?.topic(), view.rows.as_ref()?);
+            let (store, proof) = (Arc::clone(&rows.store), view.proof(confirmations));
+            let state =
+                ViewState { topic, source: rows.cursor().0, rules: key.rules, store, proof };
             Some((state, view.has_readers() || view.follower.is_some()))
         })
     }

@@ -3,79 +3,139 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use uuid::Uuid;
-
-use crate::acl::RulesId;
-use crate::agent::Agent;
+use super::{VIEWS_MAX, Views};
+use crate::acl::{RulesId, Secret};
 use crate::agent::task::Task;
-use crate::api::{self, Consistency, Operation, Query, Read, Wait};
+use crate::api::{self, Consistency, Extract, Operation, Query, Read};
 use crate::rpc::{DnsQuestion, RpcRequest, Staleness};
 use crate::store::delta::Subject;
+use crate::store::extract::RowSet;
 use crate::{dns, entry};
+
+/// The most that the names and the token of a view take together. A caller chooses them, and both ends keep several copies.
+const NAMES_BYTES_MAX: usize = 1 << 10;
 
 /// Readers with the same rules share a view.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::agent) struct ViewKey {
-    pub(super) kind: Kind,
+    pub(super) selector: Selector,
+    /// As this agent knows them.
     pub(super) rules: RulesId,
 }
 
+/// Which rows a reader needs, and from where.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
-    /// Rows that deltas keep current.
-    Rows { subject: Subject, is_stale: bool, max_stale: Option<Duration> },
-    /// The last answer to one request, which is encoded here with the digest of its token.
-    Answer { request: Vec<u8>, can_block: bool },
+pub(in crate::agent) struct Selector {
+    pub(super) shape: Shape,
+    /// Empty for the agent's own.
+    pub(super) datacenter: String,
+    pub(super) is_stale: bool,
+    pub(super) max_stale: Option<Duration>,
+    /// Set where the token's rules here do not decide what it sees: in another datacenter, and in a prepared query.
+    pub(super) token: Option<Secret>,
 }
 
-impl ViewKey {
-    /// The size of the part that a caller chooses.
-    pub(super) fn bytes(&self) -> usize {
-        match &self.kind {
-            Kind::Answer { request, .. } => request.len(),
-            Kind::Rows { subject, .. } => match subject {
-                Subject::Service(name) | Subject::Node(name) => name.len(),
-                Subject::Tree(prefix) => prefix.len(),
-                Subject::Nodes | Subject::Services => 0,
-            },
+/// How rows are kept current.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Shape {
+    /// By deltas.
+    Subject(Subject),
+    /// By replacing all of them.
+    Extract(Box<Extract>),
+}
+
+impl Shape {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other row sets have no deltas")]
+    fn with_deltas(rows: RowSet) -> Option<Self> {
+        match rows {
+            RowSet::Service(name) => Some(Self::Subject(Subject::Service(name))),
+            RowSet::Node(name) => Some(Self::Subject(Subject::Node(name))),
+            _ => None,
         }
     }
-}
 
-impl Kind {
-    pub(super) fn can_block(&self) -> bool {
-        !matches!(self, Self::Answer { can_block: false, .. })
+    /// The rows that a question names, and those to which their addresses lead.
+    pub(super) fn with_targets(question: &DnsQuestion) -> Option<Self> {
+        let dns::Settings { domain, alt_domain, datacenter, .. } = &question.settings;
+        let is_near = question.prepared.is_some() && question.datacenter.is_empty();
+        Some(Self::Extract(Box::new(Extract {
+            agent: if is_near { question.agent.clone() } else { String::new() },
+            zone: Some([domain, alt_domain, datacenter].map(String::clone)),
+            ..dns::subject::rows(&question.question, &question.settings)?.into()
+        })))
     }
 
-    pub(super) fn answer_of(task: &Task) -> Option<Self> {
-        let mut request = RpcRequest::clone(&with_blocking(&task.request, 0, 0));
-        let mut can_block = false;
-        if let RpcRequest::Dns(DnsQuestion { question, source_ip, prepared, .. }) = &mut request {
-            *question = dns::subject::normalized(question)?.into();
-            // Only a prepared query sorts by it.
-            *source_ip = source_ip.filter(|_| prepared.is_some());
-        } else if let RpcRequest::Api(api::Request { operation: Operation::Read(read), .. }) =
-            &mut request
-        {
-            if let Query::Execute(execution) = &mut read.query {
-                // Each request draws its own.
-                execution.seed = Uuid::nil();
-            } else {
-                can_block = true;
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Subject(Subject::Service(name) | Subject::Node(name)) => name.len(),
+            Self::Subject(Subject::Tree(prefix)) => prefix.len(),
+            Self::Subject(Subject::Nodes | Subject::Services) => 0,
+            Self::Extract(extract) => {
+                let mut bytes = Vec::new();
+                entry::encode(extract, &mut bytes);
+                bytes.len()
             }
         }
-        let mut bytes = task.secret().digest().to_vec();
-        entry::encode(&request, &mut bytes);
-        Some(Self::Answer { request: bytes, can_block })
     }
 }
 
-/// A request with other parameters of its blocking query.
-pub(super) fn with_blocking(request: &RpcRequest, index: u64, wait: Wait) -> Arc<RpcRequest> {
-    edited(request, |read| (read.index, read.wait, read.has_default_wait) = (index, wait, false))
+impl Selector {
+    const fn local(shape: Shape, is_stale: bool, max_stale: Option<Duration>) -> Self {
+        Self { shape, datacenter: String::new(), is_stale, max_stale, token: None }
+    }
+
+    fn for_dns(shape: Shape, staleness: Staleness) -> Self {
+        let max_stale = if let Staleness::AtMost(limit) = staleness { Some(limit) } else { None };
+        Self::local(shape, staleness != Staleness::Leader, max_stale)
+    }
+
+    /// For an encoded question that deltas serve, as if it named this datacenter.
+    pub(in crate::agent) fn of_local_question(
+        question: &[u8],
+        settings: &dns::Settings,
+        staleness: Staleness,
+    ) -> Option<Self> {
+        Some(Self::for_dns(Shape::with_deltas(dns::subject::rows(question, settings)?)?, staleness))
+    }
+
+    /// `None`: no view answers the request. Extracts and DNS are only for cached reads.
+    pub(super) fn of(task: &Task, is_cached: bool, is_local: bool) -> Option<Self> {
+        let mut selector = if let (RpcRequest::Dns(it), true) = (&*task.request, is_cached) {
+            Self::of_local_question(&it.question, &it.settings, it.staleness)
+                .or_else(|| Some(Self::for_dns(Shape::with_targets(it)?, it.staleness)))?
+        } else {
+            let read = task.read().filter(|it| it.consistency != Consistency::Consistent)?;
+            let extract = || Some(Shape::Extract(Box::new(is_cached.then(|| read.extract())??)));
+            Self::local(
+                read.subject().map(Shape::Subject).or_else(extract)?,
+                read.consistency == Consistency::Stale,
+                read.max_stale,
+            )
+        };
+        if !is_local {
+            selector.datacenter = task.request.datacenter().to_ascii_lowercase();
+        }
+        if !is_local || matches!(&selector.shape, Shape::Extract(it) if it.query().is_some()) {
+            selector.token = Some(task.secret());
+        }
+        let bytes = selector.shape.bytes() + selector.datacenter.len() + task.token().len();
+        (bytes <= NAMES_BYTES_MAX).then_some(selector)
+    }
+
+    /// Its subject, if deltas of this datacenter keep it current.
+    pub(super) fn local_subject(&self) -> Option<&Subject> {
+        if let (Shape::Subject(subject), "") = (&self.shape, &*self.datacenter) {
+            Some(subject)
+        } else {
+            None
+        }
+    }
 }
 
-pub(super) fn edited(request: &RpcRequest, edit: impl FnOnce(&mut Read)) -> Arc<RpcRequest> {
+pub(in crate::agent) fn edited(
+    request: &RpcRequest,
+    edit: impl FnOnce(&mut Read),
+) -> Arc<RpcRequest> {
     let mut request = request.clone();
     if let RpcRequest::Api(api::Request { operation: Operation::Read(read), .. }) = &mut request {
         edit(read);
@@ -83,31 +143,19 @@ pub(super) fn edited(request: &RpcRequest, edit: impl FnOnce(&mut Read)) -> Arc<
     Arc::new(request)
 }
 
-impl Agent {
-    /// The rows that answer a request, if this agent can subscribe to them.
-    pub(super) fn rows_for(&self, task: &Task) -> Option<Kind> {
-        (!self.is_server() && api::is_local(task.request.datacenter(), &self.datacenter))
-            .then_some(())?;
-        let (subject, is_stale, max_stale) = if let RpcRequest::Dns(it) = &*task.request {
-            let max_stale =
-                if let Staleness::AtMost(limit) = it.staleness { Some(limit) } else { None };
-            (
-                dns::subject::subject(&it.question, &it.settings)?,
-                it.staleness != Staleness::Leader,
-                max_stale,
-            )
+impl Views {
+    /// Notes a cached read that a server answers from its own state. Returns whether the token has made it before.
+    pub(in crate::agent) fn note_own_read(&mut self, read: &Read, token: &Secret) -> bool {
+        let mut bytes = token.digest().to_vec();
+        if let Query::Execute(execution) = &read.query {
+            // The rest holds a seed.
+            bytes.extend(execution.name.bytes());
         } else {
-            let read = task.read().filter(|read| {
-                self.settings.subscribes && read.consistency != Consistency::Consistent
-            })?;
-            (read.subject()?, read.consistency == Consistency::Stale, read.max_stale)
-        };
-        // The next try waits for a server, so that an outage finds the stored answers.
-        let is_refused = self
-            .views
-            .refused
-            .get(&subject)
-            .is_some_and(|until| self.now < *until || !self.links.is_settled());
-        (!is_refused).then_some(Kind::Rows { subject, is_stale, max_stale })
+            entry::encode(&read.query, &mut bytes);
+        }
+        if self.own_reads.len() > VIEWS_MAX {
+            self.own_reads.clear();
+        }
+        !self.own_reads.insert(xxhash_rust::xxh3::xxh3_64(&bytes))
     }
 }

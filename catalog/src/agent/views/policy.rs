@@ -13,7 +13,7 @@ pub struct CachePolicy {
     /// Without asking a server, if the caller has named one.
     max_age: Option<u64>,
     /// When the servers fail.
-    pub(super) max_stale: u64,
+    pub(in crate::agent) max_stale: u64,
 }
 
 impl CachePolicy {
@@ -46,7 +46,7 @@ impl CachePolicy {
     }
 
     /// Whether a view answers without a fetch. One that is not followed does so only if the caller has named an age.
-    pub(super) fn accepts(self, age: u64, is_followed: bool) -> bool {
+    pub(in crate::agent) fn accepts(self, age: u64, is_followed: bool) -> bool {
         age < self.max_stale && self.max_age.map_or(is_followed, |limit| age < limit)
     }
 }

@@ -1,145 +1,160 @@
-//! The age of views, their expiry and their limits.
+//! The timers, lifetimes and limits of views. A view that is neither read nor changed has no work before it expires.
 
 use std::sync::Arc;
 
 use uwasa_core::collections::Order as _;
-use uwasa_core::time::SECOND;
+use uwasa_core::time::{Instant, SECOND};
 
-use super::key::Kind;
-use super::{VIEWS_MAX, View, ViewKey};
-use crate::agent::task::Wait;
-use crate::agent::timers::Timer;
-use crate::agent::{Agent, LinkId};
-use crate::rpc::Message;
+use super::{Context, Due, Effect, Exit, TICK, VIEWS_MAX, View, ViewKey, Views};
 
-/// While a view is followed, its server is pinged and a failed fetch is repeated this often.
-pub(super) const TICK: u64 = SECOND;
-/// How long after its last use a view is kept, is followed, and is kept for an outage.
-const IDLE_MAX: u64 = 60 * SECOND;
+/// How long after its last use any cached view is followed, and one that has rows and was read again.
+const FOLLOWED_MIN: u64 = 30 * SECOND;
 const FOLLOWED_MAX: u64 = 3_600 * SECOND;
+/// Reads within this time count as one, as those of a resolver for A and AAAA records.
+const ONE_READ: u64 = SECOND;
+/// How long after its last use a view is kept for blocking queries, and for an outage.
+const IDLE_MAX: u64 = 60 * SECOND;
 const CACHED_MAX: u64 = 72 * 3_600 * SECOND;
-/// The encoded size of all views.
-const BYTES_MAX: usize = 64 << 20;
+/// The pause before rows are asked for again that the servers do not serve.
+const REFUSAL_PAUSE: u64 = 60 * SECOND;
+/// The estimated memory of all views, and of one without its rows: its key, its follower, its fetch and an empty store.
+const BYTES_MAX: usize = 192 << 20;
+const VIEW_BYTES: usize = 8 << 10;
 
-impl Agent {
+impl View {
+    fn has_rows(&self) -> bool {
+        self.rows.as_ref().is_some_and(|it| !it.is_empty())
+    }
+
+    pub(super) fn is_idle(&self, now: Instant) -> bool {
+        !self.has_readers() && now.nanos_since(self.used_at) >= FOLLOWED_MIN
+    }
+
+    /// When it loses its follower, or without one is closed.
+    fn expiry(&self) -> Instant {
+        let was_read_again = self.used_at.nanos_since(self.opened_at) >= ONE_READ;
+        self.used_at.plus_nanos(match (self.is_cached, self.has_rows(), &self.follower) {
+            (false, ..) => IDLE_MAX,
+            (true, true, None) => CACHED_MAX,
+            (true, true, Some(_)) if was_read_again => FOLLOWED_MAX,
+            (true, ..) => FOLLOWED_MIN,
+        })
+    }
+}
+
+impl Views {
     /// A view that is being used.
-    pub(super) fn open_view(&mut self, key: &Arc<ViewKey>) -> &mut View {
-        let now = self.now;
-        if !self.views.all.contains_key(key) {
-            self.views.bytes += key.bytes();
-            let has_room = self.views.all.len() < VIEWS_MAX && self.views.bytes <= BYTES_MAX;
-            self.timers.advance(Timer::Views, now.plus_nanos(if has_room { IDLE_MAX } else { 1 }));
-        }
-        let view = self.views.all.entry(Arc::clone(key)).or_insert_with(|| View::new(now));
+    pub(super) fn open(&mut self, key: &Arc<ViewKey>, now: Instant) -> &mut View {
+        let view = self.all.entry(Arc::clone(key)).or_insert_with(|| {
+            self.bytes += VIEW_BYTES;
+            Box::new(View::new(key.rules, now))
+        });
         view.used_at = now;
         view
     }
 
-    /// The link on which a view waits for the next change, and whether the fetch has stayed there since it began.
-    fn watched_link(&self, view: &View) -> Option<(LinkId, bool)> {
-        let task = self.tasks.get(view.fetch.as_ref().filter(|fetch| fetch.blocks)?.task)?;
-        if let Wait::Remote(remote) = task.wait {
-            Some((remote.link, task.attempt == 1))
-        } else {
-            None
+    /// Removes a view. Its readers go to a server.
+    pub(super) fn close(&mut self, key: &ViewKey, cx: &Context<'_>) {
+        self.cancel_fetch(key, cx);
+        self.take_readers(key, true, &|_| true)
+            .into_iter()
+            .for_each(|it| self.exit(it, Exit::Forward));
+        self.replace_rows(key, None);
+        if let Some((key, _)) = self.all.remove_entry(key) {
+            self.bytes -= VIEW_BYTES;
+            self.timers.clear(Due::View(key));
         }
     }
 
-    /// The age of a view's contents. They are current while a fetch blocks on a server that answers pings and has a leader.
-    pub(super) fn age_of(&self, key: &ViewKey) -> Option<u64> {
-        let view = self.views.all.get(key).filter(|view| view.contents.is_some())?;
-        let age = self.now.nanos_since(view.current.0).saturating_add(view.current.1);
-        Some(match self.watched_link(view) {
-            // The heartbeat of the WAN ends calls within seconds.
-            Some((link, true)) if self.wan.has_link(link) => view.current.1,
-            Some((link, true)) => self
-                .links
-                .open(link)
-                .and_then(|open| open.led_at)
-                // The answer to an earlier ping does not show that the fetch has found nothing new.
-                .filter(|at| view.fetch.as_ref().is_some_and(|fetch| fetch.began <= *at))
-                .map_or(age, |at| age.min(self.now.nanos_since(at))),
-            _ => age,
-        })
-    }
-
-    /// Keeps what the link of a view has shown about its age, since the link may end.
-    pub(super) fn note_current(&mut self, key: &ViewKey) {
-        if let Some((age, view)) = self.age_of(key).zip(self.views.all.get_mut(key)) {
-            view.current = (self.now, age);
-        }
-    }
-
-    pub(in crate::agent) fn tend_views(&mut self) {
-        for key in Vec::from_iter(self.views.all.keys().cloned()) {
-            self.note_current(&key);
-            let Some(view) = self.views.all.get_mut(&key) else { continue };
-            let idle = if view.has_readers() { 0 } else { self.now.nanos_since(view.used_at) };
-            view.follower.take_if(|_| idle >= FOLLOWED_MAX);
-            view.is_paused = false;
-            if idle >= if view.is_cached { CACHED_MAX } else { IDLE_MAX } {
-                self.close_view(&key);
-            } else if view.follower.is_some() {
-                self.watch_fetch(&key);
+    /// Closes a view, and sends its blocking queries to a server for a while; with `is_for_all`, its cached reads too.
+    pub(super) fn give_up(&mut self, key: &ViewKey, is_for_all: bool, cx: &Context<'_>) {
+        for is_cached in [false, is_for_all] {
+            if self.refused.len() >= VIEWS_MAX {
+                self.refused.pop_first();
             }
-            self.views.unsettled.insert(key);
+            self.refused
+                .insert((key.selector.clone(), is_cached), cx.now.plus_nanos(REFUSAL_PAUSE));
         }
-        self.enforce_view_limits();
-        if !self.views.all.is_empty() {
-            self.timers.advance(Timer::Views, self.now.plus_nanos(IDLE_MAX));
+        for reader in self.take_readers(key, true, &|it| is_for_all || it.policy.is_none()) {
+            self.exit(reader, Exit::Forward);
+        }
+        if is_for_all {
+            self.close(key, cx);
         }
     }
 
-    /// Pings the server of a followed view. A fetch that has moved, or whose server is silent, says nothing about the age.
-    fn watch_fetch(&mut self, key: &Arc<ViewKey>) {
-        let now = self.now;
-        let Some((link, has_stayed)) =
-            self.views.all.get(key).and_then(|view| self.watched_link(view))
-        else {
-            return;
-        };
-        // An election wakes no fetch, so the view would go on saying that there is no leader.
-        let may_have_leader = self.views.contents(key).is_some_and(|it| !it.read().1.has_leader)
-            && self.links.open(link).is_none_or(|open| open.leaderless.is_none());
-        if !has_stayed || may_have_leader || self.links.is_silent(link, now) {
-            return self.send_fetch(key, false);
+    /// Sets the timers that a view needs. A read sets none: the timer finds the later expiry.
+    pub(super) fn schedule(&mut self, key: &Arc<ViewKey>, now: Instant) {
+        let Some(view) = self.all.get(key) else { return };
+        let (expiry, next) =
+            (view.expiry(), view.fetch.as_ref().map_or(view.resumes, |it| it.expires));
+        let due = if now < next { expiry.min(next) } else { expiry };
+        self.timers.advance(Due::View(Arc::clone(key)), due.max(now.plus_nanos(1)));
+        if view.follower.is_some() {
+            self.pings_until = self.pings_until.max(expiry);
+            self.timers.advance(Due::Ping, now.plus_nanos(TICK));
         }
-        match self.links.open_mut(link).map(|open| &mut open.pinged) {
-            Some(pinged @ None) => {
-                *pinged = Some(now);
-                self.send(link, Message::Ping(now.as_nanos()));
+    }
+
+    pub(in crate::agent) fn on_timeout(&mut self, cx: &mut Context<'_>) {
+        while let Some(due) = self.timers.pop(cx.now) {
+            match due {
+                Due::Reader(id) => self.on_reader_timeout(id, cx),
+                Due::View(key) => self.review(key, cx),
+                Due::Ping => {
+                    self.effects.push_back(Effect::Ping);
+                    if cx.now < self.pings_until {
+                        self.timers.set(Due::Ping, cx.now.plus_nanos(TICK));
+                    }
+                }
             }
-            Some(Some(sent)) if now.nanos_since(*sent) >= TICK => self.probe(link),
-            _ => {}
         }
+    }
+
+    fn review(&mut self, key: Arc<ViewKey>, cx: &Context<'_>) {
+        let Some(view) = self.all.get_mut(&key) else { return };
+        if view.has_readers() {
+            view.used_at = cx.now;
+        }
+        if view.expiry() <= cx.now {
+            view.follower = None;
+        }
+        if view.expiry() <= cx.now {
+            return self.close(&key, cx);
+        }
+        // Without a leader, another fetch of this datacenter would find nothing new.
+        if let Some(fetch) = view.fetch.as_mut().filter(|it| it.expires <= cx.now)
+            && key.selector.datacenter.is_empty()
+            && cx.links.all_open().all(|(_, it)| it.leaderless.is_some())
+        {
+            fetch.expires = cx.now.plus_nanos(TICK);
+        }
+        self.unsettled.insert(key);
     }
 
     /// Closes views, those without readers and with the oldest use first. An eighth goes at once, so that the scan is rare.
-    pub(super) fn enforce_view_limits(&mut self) {
-        if self.views.all.len() <= VIEWS_MAX && self.views.bytes <= BYTES_MAX {
+    pub(super) fn enforce_limits(&mut self, cx: &Context<'_>) {
+        if self.all.len() <= VIEWS_MAX && self.bytes <= BYTES_MAX {
             return;
         }
-        // A flood of names that do not exist must not displace the others.
-        let is_worth = |view: &View| view.contents.as_ref().is_some_and(|it| !it.is_empty());
-        let is_crowded = self.views.all.len() > VIEWS_MAX;
-        let mut keys: Vec<_> = self
-            .views
-            .all
-            .iter()
-            .map(|(key, view)| {
-                (view.has_readers(), is_crowded && is_worth(view), view.used_at, Arc::clone(key))
-            })
-            .collect();
+        let is_huge =
+            |view: &View| view.rows.as_ref().is_some_and(|it| it.bytes > BYTES_MAX / 8 * 7);
+        // Neither one huge view nor a flood of names that do not exist may displace the others.
+        let rank =
+            |view: &View| (!is_huge(view), view.has_readers(), view.has_rows(), view.used_at);
+        let mut keys: Vec<_> =
+            self.all.iter().map(|(key, view)| (rank(view), Arc::clone(key))).collect();
         keys.order();
-        for (has_readers, .., key) in keys {
-            if self.views.all.len() <= VIEWS_MAX / 8 * 7 && self.views.bytes <= BYTES_MAX / 8 * 7 {
+        for ((fits, has_readers, ..), key) in keys {
+            if self.all.len() <= VIEWS_MAX / 8 * 7 && self.bytes <= BYTES_MAX / 8 * 7 {
                 return;
             }
-            if let (true, Kind::Rows { subject, .. }) = (has_readers, &key.kind) {
-                // Or each of its queries would fetch a snapshot.
-                self.refuse_subject(subject);
+            if has_readers || !fits {
+                // Or each of its reads would fetch a snapshot.
+                self.give_up(&key, true, cx);
+            } else {
+                self.close(&key, cx);
             }
-            self.close_view(&key).into_iter().for_each(|task| self.forward_reader(Box::new(task)));
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::agent::feed::Feed;
 use crate::agent::links::ELECTION_GRACE;
 use crate::agent::response::{Content, Reading};
 use crate::agent::task::Task;
@@ -11,12 +12,15 @@ use crate::api::{self, Operation, Query};
 use crate::entry::{PreparedQuery, QueryOptions};
 use crate::query::{self, Failover, Resolved};
 use crate::rpc::{RpcRequest, RpcResponse};
+use crate::server::Failed;
 use crate::store::Scope;
 
 /// A failover in progress. Meanwhile its task holds the request for the datacenter that is being asked.
 pub(in crate::agent) struct Search {
     /// The answer of this datacenter.
     home: Box<Reading>,
+    /// The same if a subscriber asks.
+    feed: Option<Box<Feed>>,
     was_pinned: bool,
     failover: Failover,
     remaining: std::vec::IntoIter<String>,
@@ -28,8 +32,11 @@ pub(in crate::agent) struct Search {
 /// The name of the prepared query that a request runs, and its definition if that has travelled with it.
 pub(in crate::agent) fn prepared(request: &RpcRequest) -> Option<(&str, Option<&Failover>)> {
     match request {
-        RpcRequest::Api(request) => {
-            request.execution().map(|it| (&*it.name, it.failover.as_deref()))
+        RpcRequest::Api(request @ api::Request { operation: Operation::Read(read), .. }) => {
+            match read.extract_call() {
+                Some(call) => Some((call.extract.query()?, call.failover.as_deref())),
+                None => request.execution().map(|it| (&*it.name, it.failover.as_deref())),
+            }
         }
         RpcRequest::Dns(question) => {
             Some((question.prepared.as_ref()?, question.failover.as_deref()))
@@ -62,6 +69,12 @@ fn redirected(request: &RpcRequest, datacenter: &str, failover: &Failover) -> Ar
             {
                 (read.index, execution.failover) = (0, failover);
                 execution.agent.clear();
+            } else if let Operation::Read(read) = &mut request.operation
+                && let Query::Delta(call) = &mut read.query
+                && let Some(asked) = &mut call.extract
+            {
+                (read.index, asked.failover) = (0, failover);
+                asked.extract.agent.clear();
             }
         }
         _ => {}
@@ -75,9 +88,10 @@ impl Agent {
         &mut self,
         mut task: Box<Task>,
         home: Box<Reading>,
+        feed: Option<Box<Feed>>,
     ) {
         let (request, store) = (&*home.request, &*home.store);
-        match prepared(request) {
+        match prepared(request).filter(|_| feed.as_ref().is_none_or(|it| it.has_rows())) {
             Some((_, Some(it))) if finds_none(&home, &it.query, &it.options) => {
                 return self.finish(task, Ok(RpcResponse::NoInstances.into()));
             }
@@ -92,6 +106,7 @@ impl Agent {
                         (Failover { query, options, count: 0 }, Arc::clone(&self.datacenter));
                     let search = Search {
                         home,
+                        feed,
                         was_pinned,
                         failover,
                         remaining,
@@ -103,7 +118,7 @@ impl Agent {
             }
             _ => {}
         }
-        self.finish(task, Ok(Content::Read(home).into()));
+        self.finish(task, Ok(feed.map_or(Content::Read(home), Content::Feed).into()));
     }
 
     /// A DNS name in an unknown datacenter is answered here, but does not mean a query of this one.
@@ -144,6 +159,14 @@ impl Agent {
                 None
             }
             Ok(answer @ RpcResponse::Dns(_)) => Some(answer),
+            Ok(RpcResponse::Delta(found)) => search.feed.as_ref().map(|it| it.relay(*found)),
+            // The subscriber then has the query run on a server, which an older datacenter understands.
+            Ok(RpcResponse::Outdated)
+            | Err(ClusterError::Local(Failed::Outdated | Failed::LacksAcls(_)))
+                if search.feed.is_some() =>
+            {
+                Some(RpcResponse::Outdated)
+            }
             Ok(RpcResponse::Api(mut reply))
                 if !matches!(
                     reply.result,
@@ -168,7 +191,18 @@ impl Agent {
     /// No datacenter that has answered has an instance.
     fn give_up(&mut self, task: Box<Task>, search: Search) {
         let task = search.restore(task);
-        let Search { mut home, failover, answered, has_missed_one, .. } = search;
+        let Search { mut home, feed, failover, answered, has_missed_one, .. } = search;
+        let is_dns = task
+            .read()
+            .is_none_or(|read| read.extract_call().is_some_and(|it| it.extract.zone.is_some()));
+        if is_dns && has_missed_one {
+            // Resolvers would cache NXDOMAIN.
+            return self.finish(task, Err(ClusterError::Unreachable));
+        }
+        if let Some(mut feed) = feed {
+            feed.note_failover(failover, answered);
+            return self.finish(task, Ok(Content::Feed(feed).into()));
+        }
         if let RpcRequest::Api(request) = &*home.request {
             let mut request = request.clone();
             if let Operation::Read(read) = &mut request.operation
@@ -177,9 +211,6 @@ impl Agent {
                 execution.failover = Some(Box::new(failover));
             }
             (home.request, home.datacenter) = (Arc::new(RpcRequest::Api(request)), answered);
-        } else if has_missed_one {
-            // Resolvers would cache NXDOMAIN.
-            return self.finish(task, Err(ClusterError::Unreachable));
         }
         self.finish(task, Ok(Content::Read(home).into()));
     }

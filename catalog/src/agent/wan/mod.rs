@@ -248,7 +248,13 @@ impl Agent {
         match message {
             Message::Reply(number, response) => self.on_reply(id, number, response),
             Message::Invalidate(invalidation) => self.on_remote_invalidation(id, &invalidation),
+            Message::Progress(report) => self.on_progress(id, &report),
             Message::Pong(sent) if sent > 0 => {
+                self.confirmations.on_pong(
+                    id,
+                    Instant::from_nanos(sent),
+                    link.leaderless.is_none(),
+                );
                 link.measure(self.now.as_nanos().saturating_sub(sent))
             }
             Message::Leaderless(is_leaderless) => {

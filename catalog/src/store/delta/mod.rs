@@ -44,6 +44,12 @@ impl Subject {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Position(u64, u64, u64, Option<Committed>);
 
+impl Position {
+    pub(crate) const fn with_topic_index(self, index: u64) -> Self {
+        Self(index, self.1, self.2, self.3)
+    }
+}
+
 /// One step of a delta. Nodes go by their folded names.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Patch {

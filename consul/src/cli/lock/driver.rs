@@ -45,7 +45,10 @@ impl<'a> Driver<'a> {
             tokio::select! {
                 biased;
                 result = reply(renewal) => self.lock.on_reply(Lane::Renewal, result, session.now()),
-                result = reply(main) => self.lock.on_reply(Lane::Main, result, session.now()),
+                result = reply(main) => match result {
+                    Err(error) if error.is_throttled() => self.lock.on_throttled(session.now()),
+                    result => self.lock.on_reply(Lane::Main, result, session.now()),
+                },
                 () = session.sleep_until(deadline) => self.lock.on_timeout(session.now()),
             }
         }

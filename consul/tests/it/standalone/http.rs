@@ -1,5 +1,6 @@
 //! Blocking queries and overload.
 
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::sync::mpsc::{self, TryRecvError};
 use std::thread::{self, sleep};
@@ -166,4 +167,27 @@ fn cross_origin_writes_are_refused() {
     let agent = dev(&allowed);
     assert_eq!(write(&agent, "http://pages.example"), 200);
     assert_eq!(write(&agent, "http://other.example"), 403);
+}
+
+/// Plain reads bypass hyper until another request comes, and again from the next blocking query on.
+#[test]
+fn pipelined_reads_get_the_same_bytes_with_and_without_hyper() {
+    let agent =
+        dev(&json!({"http_config": {"response_headers": {"x-OWN": "1", "vary": "Origin"}}}));
+    put(&agent, "/v1/kv/a", &json!("v".repeat(300_000)));
+    let [read, blocking] =
+        ["", "?index=1"].map(|it| format!("GET /v1/kv/a{it} HTTP/1.1\r\nHost: a\r\n\r\n"));
+    let write = "PUT /v1/kv/b HTTP/1.1\r\nContent-Length: 1\r\n\r\n1";
+    let last = "GET /v1/kv/b?raw HTTP/1.1\r\nConnection: close\r\n\r\n";
+    let (mut stream, mut all) = (TcpStream::connect((agent.ip, 8500)).unwrap(), String::new());
+    stream.write_all([&read, write, &read, &blocking, &read, last].concat().as_bytes()).unwrap();
+    stream.read_to_string(&mut all).unwrap();
+    let all = regex::Regex::new("Date: .* GMT").unwrap().replace_all(&all, "Date");
+    let answers: Vec<_> = all.split("HTTP/1.1 200 OK\r\n").skip(1).collect();
+    assert!(answers[0].contains("X-Own: 1\r\n") && !answers[0].contains("Accept-Encoding"));
+    assert_eq!(
+        Vec::from_iter(answers.iter().map(|it| *it == answers[0])),
+        [true, false, true, true, true, false]
+    );
+    assert!(answers[5].ends_with("\r\n\r\n1"));
 }

@@ -12,6 +12,9 @@ pub enum ViewFact {
     Behind(Vec<(NodeIndex, String, u64)>),
     /// The next `Lookup` has come through the agent cache.
     Cached(CacheUse),
+    /// The ages that the agents report for the views of the next `Behind`.
+    #[doc(hidden)]
+    Ages(Vec<Nanos>),
 }
 
 /// What the headers of an answer say.
@@ -19,6 +22,6 @@ pub enum ViewFact {
 pub struct CacheUse {
     /// `Age`, which is rounded down to seconds; `None` for a miss.
     pub age: Option<Nanos>,
-    /// It comes from rows, and is no stored answer.
+    /// Deltas of the own datacenter keep its rows current.
     pub is_streamed: bool,
 }

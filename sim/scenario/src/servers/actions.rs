@@ -11,7 +11,7 @@ use crate::select::Names;
 use crate::{Fault, Nanos, NodeIndex, format_duration};
 
 /// The `[[fault]]` keys that become actions.
-pub(crate) const FAULTS: [&str; 19] = [
+pub(crate) const FAULTS: [&str; 20] = [
     "hang_disk",
     "fill_disk",
     "zero_disk",
@@ -31,6 +31,7 @@ pub(crate) const FAULTS: [&str; 19] = [
     "reconfigure",
     "maintenance",
     "drift_catalog",
+    "slow_download",
 ];
 /// The `[[fault]]` keys that become restarts.
 pub(super) const RESTARTS: [&str; 2] = ["add_server", "replace_server"];
@@ -153,7 +154,8 @@ fn action(
             field.refuse(format!("{name} cannot become a server: {remedy}"), problems);
             return None;
         }
-        let is_fit = kind == ActionKind::Terminate || are_servers(&hosts, &field, around, problems);
+        let is_fit = matches!(kind, ActionKind::Terminate | ActionKind::SlowDownload)
+            || are_servers(&hosts, &field, around, problems);
         is_fit.then_some((kind, hosts))
     });
     table.finish(&HINTS, problems);

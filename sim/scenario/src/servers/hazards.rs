@@ -84,6 +84,7 @@ pub(super) fn read(
             reconnect: switch("reconnect", table, problems),
         }),
         "corrupt_snapshot" => ActionKind::CorruptSnapshot,
+        "slow_download" => ActionKind::SlowDownload,
         "firewall" => ActionKind::Firewall,
         "clone_disk" => ActionKind::CloneDisk(spare(table, around, problems)?),
         "copy_disk" => ActionKind::CopyDisk,

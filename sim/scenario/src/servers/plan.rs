@@ -261,6 +261,9 @@ pub enum ActionKind {
     /// `move_disk`: this spare host starts as a server, on the data directory of a stopped one.
     #[doc(hidden)]
     MoveDisk(NodeIndex),
+    /// `slow_download`: callers that read slowly fill the agent's budget for responses.
+    #[doc(hidden)]
+    SlowDownload,
 }
 
 impl ActionKind {
@@ -297,6 +300,7 @@ impl ActionKind {
                 | Self::BusyRaft(_)
                 | Self::DelayRaft(_)
                 | Self::Firewall
+                | Self::SlowDownload
                 | Self::RollBackDisk
         )
     }

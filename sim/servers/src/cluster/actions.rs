@@ -135,6 +135,10 @@ impl Cluster {
             ActionKind::BusyRaft(_) | ActionKind::DelayRaft(_) | ActionKind::Firewall => {
                 self.impair(host, index, begins)
             }
+            ActionKind::SlowDownload => {
+                self.egress(host).into_iter().for_each(|it| it.download(index, begins));
+                self.give(host, super::host::Task::Egress);
+            }
             ActionKind::CloneDisk(clone) => self.clone_disk(host, clone),
             ActionKind::CopyDisk => {
                 it.disk.files.mark_copied();

@@ -52,6 +52,8 @@ pub(super) enum Task {
     Batch {
         stays_busy: bool,
     },
+    /// Its waiting replies may be due.
+    Egress,
     /// Gossip has tried the join list.
     SeedsTried,
     /// A request about its services; `false` ends a maintenance.
@@ -72,6 +74,7 @@ impl Task {
 pub(super) struct Process {
     pub(super) agent: Agent,
     pub(super) dns_cache: uwasa_catalog::dns::AnswerCache,
+    pub(super) egress: Option<Box<super::egress::Egress>>,
     tasks: VecDeque<Task>,
     /// What blocked sockets hold back, in both directions.
     unread: Vec<Task>,
@@ -102,6 +105,7 @@ impl Process {
         Box::new(Self {
             agent,
             dns_cache: Default::default(),
+            egress: None,
             tasks: VecDeque::new(),
             unread: Vec::new(),
             unsent: Vec::new(),
@@ -318,6 +322,8 @@ impl Cluster {
                     .handle_at_server(uwasa_catalog::server::Input::Raft(from, bytes), now);
             }
             Task::Batch { stays_busy } => process.agent.run_server_batch(stays_busy, now),
+            // Every task ends with that.
+            Task::Egress => {}
             Task::SeedsTried => {
                 let members = self.known_members(host, context);
                 self.give(host, Task::Input(Input::Members(members)));
@@ -356,12 +362,13 @@ impl Cluster {
     /// Reports what an input has changed, and then carries out what the agent asks for.
     pub(super) fn drain(&mut self, host: NodeIndex, context: &mut Context<'_>) {
         let holders = self.observe(host, context);
-        self.observe_views(host);
+        self.observe_views(host, context);
         while let Some(output) = self.process(host).and_then(|it| it.agent.next_output()) {
             #[cfg(test)]
             let Some(output) = self.intercept(host, output) else { continue };
             self.carry_out(host, output, context);
         }
+        self.flush_egress(host, context);
         // After the outputs, because these tell why a session has ended.
         if holders {
             self.observe_holders(host);
@@ -369,7 +376,7 @@ impl Cluster {
         self.observe_checks(host, context);
     }
 
-    fn carry_out(&mut self, host: NodeIndex, output: Output, context: &mut Context<'_>) {
+    pub(super) fn carry_out(&mut self, host: NodeIndex, output: Output, context: &mut Context<'_>) {
         let it = &mut self.hosts[host as usize];
         let Some(process) = &mut it.process else { return };
         match output {
@@ -389,7 +396,11 @@ impl Cluster {
             Output::Send(id, message) => self.send(host, id, message, context),
             Output::Reply(id, number, response) => {
                 self.views.note_reply(&response);
-                self.send(host, id, Message::Reply(number, response.render()), context);
+                match &mut process.egress {
+                    Some(egress) => egress.reply(id, number, response, context.local(host)),
+                    None => self.send(host, id, Message::Reply(number, response.render()), context),
+                }
+                self.flush_egress(host, context);
             }
             Output::Done(id, result) => match process.callers.remove(&id) {
                 Some(Caller::Client { client, slot, .. }) => self.respond(client, slot, result),

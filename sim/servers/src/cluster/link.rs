@@ -132,7 +132,11 @@ impl Cluster {
                 Input::Closed(id)
             }),
         };
-        if let Some(input) = input {
+        if let Some(Input::Message(id, Message::Pause(is_paused))) = input {
+            self.egress(host)
+                .into_iter()
+                .for_each(|it| it.set_paused(id, is_paused, context.local(host)));
+        } else if let Some(input) = input {
             process.agent.handle(input, context.local(host));
         }
     }

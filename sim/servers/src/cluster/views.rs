@@ -13,7 +13,7 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_engine::fact::{ServerFact, ViewFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use super::{Cluster, SECOND};
+use super::{Cluster, Context, SECOND};
 
 /// How many of the states behind deltas are kept.
 const STATES_MAX: usize = 256;
@@ -130,9 +130,9 @@ fn service_difference(
 
 impl Cluster {
     /// Reports the views of a host that an input has changed.
-    pub(super) fn observe_views(&mut self, host: NodeIndex) {
+    pub(super) fn observe_views(&mut self, host: NodeIndex, context: &Context<'_>) {
         if self.facts.now >= self.views.next_sweep && !self.views.compared.is_empty() {
-            self.sweep_views();
+            self.sweep_views(context);
         }
         let (Some(agent), views) = (self.hosts[host as usize].agent(), &mut self.views) else {
             return;
@@ -160,17 +160,19 @@ impl Cluster {
         }
     }
 
-    fn sweep_views(&mut self) {
+    fn sweep_views(&mut self, context: &Context<'_>) {
         self.views.next_sweep = self.facts.now + SECOND;
-        let mut behind = Vec::new();
+        let (mut behind, mut ages) = (Vec::new(), Vec::new());
         for &host in self.views.compared.keys() {
             let Some(agent) = self.hosts[host as usize].agent() else { continue };
             for (view, is_used) in agent.view_states() {
                 if is_used && self.views.difference(&view, &self.ledger.committed).is_some() {
                     behind.push((host, format!("{:?}", view.topic), view.store.index()));
+                    ages.push(view.age(context.local(host)));
                 }
             }
         }
+        self.facts.emit(0, ServerFact::View(ViewFact::Ages(ages)));
         self.facts.emit(0, ServerFact::View(ViewFact::Behind(behind)));
     }
 }

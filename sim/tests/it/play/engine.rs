@@ -115,6 +115,15 @@ fn a_world_that_is_too_large_is_refused_and_the_run_stays() {
     for (text, expected) in [
         (SMALL.replace('5', "{ count = 2001 }"), "2,001 nodes"),
         (SMALL.replace('5', "1500") + two, "3,000 nodes"),
+        (
+            SMALL.replace('5', "1001") + "servers = 1\nservice = [{ name = 'a', count = 51 }]",
+            "51,000 instances",
+        ),
+        (
+            SMALL.replace('5', "1001")
+                + "servers = 1\nservice = [{ name = 'a', count = 30, check = [{}, {}] }]",
+            "60,000 checks",
+        ),
         (SMALL.replace("6s", "3h"), "10,800 seconds"),
         (
             format!("{SMALL}work = [{{ at = '0s', event = 'e', every = '1us', count = 99999 }}]"),

@@ -4,10 +4,10 @@ use serde_json::json;
 use uuid::Uuid;
 use uwasa_core::time::MILLISECOND;
 
-use super::{CACHED, WEB, answer, cluster, get, register, send, watch};
-use crate::agent::net::{CLIENT, PRIMARY, ROOT};
+use super::{CACHED, READER, WEB, answer, cluster, get, register, send, watch};
+use crate::agent::net::{CLIENT, PRIMARY, ROOT, SECONDARY};
 use crate::agent::outcome;
-use crate::agent::views::{Contents, VIEWS_MAX};
+use crate::agent::views::VIEWS_MAX;
 use crate::api::QueryMeta;
 use crate::rpc::{BackupCall, RpcRequest};
 use crate::store::Snapshot;
@@ -94,10 +94,14 @@ fn a_change_that_raises_no_index_reaches_a_followed_view() {
 fn a_view_from_a_server_without_a_leader_is_confirmed_when_there_is_one() {
     let (mut net, path) = (cluster(1), "health/service/web?cached&stale");
     get(&mut net, CLIENT, ROOT, path);
-    for view in net.agent(CLIENT).views.all.values_mut() {
-        let Some(Contents::Rows(rows)) = &mut view.contents else { panic!() };
-        rows.meta = QueryMeta { has_leader: false, last_contact: 60_000 };
-    }
+    net.agent(CLIENT).with_views(|views, cx| {
+        let (key, view) = views.all.iter_mut().next().unwrap();
+        view.rows.as_mut().unwrap().meta = QueryMeta { has_leader: false, last_contact: 60_000 };
+        let key = key.clone();
+        views.cancel_fetch(&key, cx);
+        views.unsettled.insert(key);
+    });
+    net.agent(CLIENT).settle();
     net.pass(2);
     let hit = get(&mut net, CLIENT, ROOT, path);
     assert_eq!(
@@ -116,7 +120,7 @@ fn a_read_that_has_never_succeeded_is_not_followed() {
 }
 
 #[test]
-fn empty_stored_answers_displace_no_service() {
+fn empty_extracts_displace_no_service() {
     let mut net = cluster(1);
     get(&mut net, CLIENT, ROOT, CACHED);
     net.pass(1);
@@ -126,11 +130,48 @@ fn empty_stored_answers_displace_no_service() {
 }
 
 #[test]
-fn the_request_of_a_view_counts_towards_the_memory_limit() {
-    let (mut net, name) = (cluster(0), "x".repeat(10_000));
-    for (n, path) in [(CLIENT, "service"), (CLIENT, "node"), (PRIMARY, "service")] {
-        let before = net.agent(n).views.bytes;
-        get(&mut net, n, ROOT, &format!("health/{path}/{name}?cached"));
-        assert!(net.agent(n).views.bytes >= before + name.len(), "{n} {path}");
+fn a_view_ages_while_its_delta_waits_although_the_server_answers_pings() {
+    for (server, path) in [(PRIMARY, CACHED), (SECONDARY, "health/service/web?cached&dc=dc2")] {
+        let mut net = cluster(0);
+        let age_after = |net: &mut _, seconds| {
+            crate::agent::net::Net::pass(net, seconds);
+            get(net, CLIENT, ROOT, path).header("Age").parse::<u64>().ok()
+        };
+        assert_eq!(age_after(&mut net, 0), None);
+        assert!(matches!(age_after(&mut net, 10), Some(0..=1)), "{path}");
+        net.stalled = Some(server);
+        net.ok(
+            server,
+            ROOT,
+            "catalog/register",
+            &json!({"Node": "h", "Address": "192.0.2.9", "Service": {"Service": "web"}}),
+        );
+        assert!(matches!(age_after(&mut net, 10), Some(10..=12)), "{path}");
+    }
+}
+
+#[test]
+fn rows_of_a_right_that_was_granted_for_a_while_go_with_it() {
+    for (server, path) in [
+        (PRIMARY, "health/state/any?cached"),
+        (PRIMARY, "query/q/execute?cached"),
+        (SECONDARY, "health/service/pay?cached&dc=dc2"),
+    ] {
+        let mut net = cluster(0);
+        let token = net.token("p", READER);
+        net.ok(PRIMARY, ROOT, "query", &json!({"Name": "q", "Service": {"Service": "pay"}}));
+        let shows = |net: &mut _| {
+            String::from_utf8_lossy(&get(net, CLIENT, &token, path).0.body).contains("secret")
+        };
+        assert!(!shows(&mut net));
+        net.set_rules("p", &format!(r#"{READER} service "pay" {{ policy = "read" }}"#));
+        net.pass(3);
+        let check = json!({"Name": "secret", "ServiceID": "pay", "Status": "passing"});
+        net.ok(server, ROOT, "catalog/register", &json!({"Node": "h", "Address": "192.0.2.9", "Service": {"Service": "pay"}, "Check": check}));
+        net.pass(3);
+        assert!(shows(&mut net), "{path}");
+        net.set_rules("p", READER);
+        net.pass(3);
+        assert!(!shows(&mut net), "{path}");
     }
 }

@@ -1,6 +1,8 @@
 //! Views of a client, in virtual time.
 
 mod causes;
+mod extracts;
+mod limits;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -235,7 +237,7 @@ fn a_view_of_a_lost_history_is_replaced_although_its_index_fits() {
 }
 
 #[test]
-fn without_subscriptions_queries_are_forwarded_and_answers_cached() {
+fn without_subscriptions_queries_are_forwarded_and_rows_cached() {
     for n in [PRIMARY, CLIENT] {
         let mut net = cluster(1);
         let settings = &mut net.agent(n).settings;

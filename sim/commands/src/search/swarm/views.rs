@@ -12,6 +12,7 @@ const SETTINGS: u64 = 4_801;
 const READERS: u64 = 4_802;
 const TOKENS: u64 = 4_803;
 const FILTERS: u64 = 4_804;
+const DOWNLOADS: u64 = 4_805;
 const SERVICE: &str = "viewed";
 
 /// Adds to a scenario that lasts until `end`, with its top-level keys and its services.
@@ -30,6 +31,7 @@ pub(super) fn draw(
     let has_readers = dice.percent(14);
     if has_readers {
         services.push(readers(&mut dice, size, end, draft));
+        downloads(&mut draws.of(DOWNLOADS), size, draft);
     }
     settings(&mut draws.of(SETTINGS), if has_readers { 70 } else { 20 }, top, draft);
     let tokens = draft.works.iter_mut().find(|(_, it)| it.contains_key("tokens"));
@@ -42,6 +44,17 @@ pub(super) fn draw(
         let mut block = clients("api", "v", 4, size, end);
         block.insert("operations".into(), texts(["catalog", "stale", "blocking"]));
         draft.works.push((0, block));
+    }
+}
+
+/// On the servers, on the agent of the readers, or on both.
+fn downloads(dice: &mut Dice, size: Size, draft: &mut Draft) {
+    for hosts in [0..size.servers, size.nodes - 1..size.nodes] {
+        if dice.percent(25) {
+            draft.labels.insert("views behind slow downloads");
+            let at = draft.moment(dice, SECOND);
+            draft.lasting(at, draft.calm, [("slow_download", texts(hosts.map(name)))]);
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! Each view equals the server's state at its index, and one that is in use catches up with the committed state.
+//! Each view equals the server's state at its index, and one that is in use catches up with the committed state. Until
+//! then, its age grows.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +14,18 @@ use crate::check::server::{ClusterChecker, Truth, seconds};
 pub(super) struct Checker {
     /// Since when each view has been behind at the same index.
     behind: BTreeMap<(NodeIndex, String, u64), Nanos>,
+    ages: Vec<Nanos>,
+}
+
+/// From when on the agent could have learned of a change.
+fn reachable(node: NodeIndex, since: Nanos, truth: &Truth) -> Option<Nanos> {
+    let (host, (_, led)) = (truth.host(node), truth.stable_leader()?);
+    let stable = host.reached_since?.max(host.misled_at).max(led);
+    Some(since.max(stable))
 }
 
 fn deadline(node: NodeIndex, since: Nanos, truth: &Truth) -> Option<Nanos> {
-    let (host, (_, led)) = (truth.host(node), truth.stable_leader()?);
-    let stable = host.reached_since?.max(host.misled_at).max(led);
-    Some(since.max(stable).saturating_add(truth.deadline(2)))
+    Some(reachable(node, since, truth)?.saturating_add(truth.deadline(2)))
 }
 
 impl ClusterChecker for Checker {
@@ -39,11 +46,20 @@ impl ClusterChecker for Checker {
             ServerFact::View(ViewFact::Updated(Some(flaw))) => {
                 finding.violate(at, || format!("on {}, the view of {flaw}", truth.name(node)));
             }
+            ServerFact::View(ViewFact::Ages(ages)) => self.ages.clone_from(ages),
             ServerFact::View(ViewFact::Behind(views)) => {
+                let mut ages = self.ages.iter();
                 let before = std::mem::take(&mut self.behind);
                 for view @ (host, name, index) in views.iter().filter(|_| truth.has_one_history()) {
                     let since = before.get(view).copied().unwrap_or(at);
-                    if deadline(*host, since, truth).is_some_and(|it| it < at) {
+                    let age = ages.next().copied().unwrap_or(Nanos::MAX);
+                    if reachable(*host, since, truth).is_some_and(|it| {
+                        it.saturating_add(truth.deadline(0)) < at.saturating_sub(age)
+                    }) {
+                        let (host, age, time) =
+                            (truth.name(*host), seconds(age), seconds(at - since));
+                        finding.violate(at, || format!("on {host}, the view of {name} reports an age of {age}, {time} after a change that it lacks"));
+                    } else if deadline(*host, since, truth).is_some_and(|it| it < at) {
                         let (host, time) = (truth.name(*host), seconds(at - since));
                         finding.violate(at, || format!("on {host}, the view of {name} is still at entry {index}, {time} after a change"));
                     } else {

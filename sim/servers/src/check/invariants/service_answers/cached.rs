@@ -12,12 +12,12 @@ use crate::check::server::Truth;
 
 /// From this age on, a view leaves out the nodes that are gone.
 const OUTAGE_AGE: Nanos = 3 * SECOND;
-/// How long an agent follows a view after its last use.
-const FOLLOWED: Nanos = 3_600 * SECOND;
+/// How long an agent follows a view after its last use: any, and one that has rows and was read again a second later.
+const FOLLOWED: [Nanos; 2] = [30 * SECOND, 3_600 * SECOND];
 
-/// When a view last answered, by host, client and service.
+/// When a view last answered and how long it is followed from then on, by host, client and service.
 #[derive(Debug, Default)]
-pub(super) struct Followed(BTreeMap<(NodeIndex, u32, u32), Nanos>);
+pub(super) struct Followed(BTreeMap<(NodeIndex, u32, u32), (Nanos, Nanos)>);
 
 impl Followed {
     pub(super) fn forget(&mut self, node: NodeIndex) {
@@ -35,7 +35,10 @@ impl Followed {
     ) -> Option<&'static str> {
         let (plan, key) = (&*truth.plan, (node, lookup.client, lookup.service));
         let (is_dns, last) = (lookup.kind == LookupKind::Dns, self.0.remove(&key));
-        self.0.extend(cache.filter(|it| it.is_streamed).map(|_| (key, at)));
+        let was_read = last.is_some_and(|(last, _)| at - last >= 2 * SECOND)
+            && cache.is_some_and(|it| it.age.is_some());
+        let time = FOLLOWED[usize::from(was_read && !lookup.instances.is_empty())];
+        self.0.extend(cache.filter(|it| it.is_streamed).map(|_| (key, (at, time))));
         let max_stale = plan.agent.max_stale.filter(|_| is_dns);
         if cache.and_then(|it| it.age).zip(max_stale).is_some_and(|(age, limit)| age > limit) {
             return Some("its age is above max_stale");
@@ -44,8 +47,8 @@ impl Followed {
             || is_dns && plan.views.dns_max_age > 0
             || plan.token_ttl().is_some()
             || plan.overrides().any(|it| it.level.is_some());
-        let is_followed = last.is_some_and(|last| {
-            at - last < FOLLOWED && freshness.is_punctual(node, last.saturating_sub(SECOND), truth)
+        let is_followed = last.is_some_and(|(last, time)| {
+            at - last < time && freshness.is_punctual(node, last.saturating_sub(SECOND), truth)
         });
         let is_prompt = at == lookup.began && !matches!(lookup.result, CallResult::Error(_));
         (is_followed && !may_need_server && !is_prompt)

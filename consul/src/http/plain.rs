@@ -1,0 +1,234 @@
+//! Serves plain reads without hyper, whose buffers would take most of the memory of a blocking query, and whose header maps
+//! cost more than a KV read. A connection goes to hyper with its first request that is in any way unusual.
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io;
+use std::mem::MaybeUninit;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Poll, ready};
+use std::time::{Instant, UNIX_EPOCH};
+
+use bytes::{Buf as _, Bytes};
+use hyper::{Method, StatusCode, Version};
+use tokio::io::{AsyncRead as _, AsyncWriteExt as _, ReadBuf};
+use uwasa_catalog::http::Response;
+
+use super::access::Caller;
+use super::hangup::{Held, Holds};
+use super::{HEADER_TIMEOUT, Outcome, headers, respond};
+use crate::agent::Agent;
+use crate::clock;
+use crate::config::Config;
+use crate::egress::Paced;
+
+/// The routes whose responses are never streamed.
+const ROUTES: [&str; 7] =
+    ["kv/", "health/", "catalog/", "session/", "query", "event/list", "coordinate/"];
+/// The headers that concern the framing of a message or its connection.
+const FRAMING: [&str; 6] =
+    ["connection", "content-length", "date", "expect", "transfer-encoding", "upgrade"];
+const HEADERS_MAX: usize = 32;
+const READ_BYTES: usize = 4 << 10;
+/// A body up to this size is written from the buffer of its head.
+const JOINED_BYTES_MAX: usize = 4 << 10;
+
+/// A complete `GET` of HTTP/1.1 without a body.
+struct Head<'a> {
+    length: usize,
+    target: &'a str,
+    headers: Vec<(&'a str, &'a str)>,
+}
+
+fn is_framing(name: &str) -> bool {
+    FRAMING.iter().any(|it| it.eq_ignore_ascii_case(name))
+}
+
+impl<'a> Head<'a> {
+    fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let route = bytes.strip_prefix(b"GET /v1/")?;
+        ROUTES.iter().find(|it| route.starts_with(it.as_bytes()))?;
+        let (mut request, mut slots) =
+            (httparse::Request::new(&mut []), [MaybeUninit::uninit(); HEADERS_MAX]);
+        let Ok(httparse::Status::Complete(length)) =
+            request.parse_with_uninit_headers(bytes, &mut slots)
+        else {
+            return None;
+        };
+        // hyper refuses or cuts a target at these.
+        let is_usual = |target: &&str| {
+            !target.bytes().any(|it| matches!(it, b'"' | b'#' | b'<' | b'>' | b'`'))
+        };
+        let target = request.path.filter(is_usual)?;
+        (request.version == Some(1) && length <= READ_BYTES && bytes[..length].is_ascii())
+            .then_some(())?;
+        let mut headers = Vec::with_capacity(request.headers.len());
+        for &mut httparse::Header { name, value } in request.headers {
+            let value = std::str::from_utf8(value).ok()?;
+            let is = |own: &str, default: &str| {
+                name.eq_ignore_ascii_case(own) && value.eq_ignore_ascii_case(default)
+            };
+            (!is_framing(name) || is("content-length", "0") || is("connection", "keep-alive"))
+                .then_some(())?;
+            headers.push((name, value));
+        }
+        Some(Self { length, target, headers })
+    }
+
+    fn header(&self, name: &str) -> Option<&'a str> {
+        self.headers.iter().find(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, value)| *value)
+    }
+}
+
+/// hyper interprets some of the headers that can be configured.
+fn is_enabled(config: &Config) -> bool {
+    !config.http.response_headers.keys().any(|name| is_framing(name))
+}
+
+/// The head of a blocking query that hyper has parsed, if [`serve`] can take it over.
+pub(super) fn take_over<B>(request: &hyper::Request<B>, config: &Config) -> Option<Vec<u8>> {
+    request.uri().query().filter(|it| it.contains("index="))?;
+    (request.version() == Version::HTTP_11 && is_enabled(config)).then_some(())?;
+    let mut head = format!("{} {} HTTP/1.1\r\n", request.method(), request.uri()).into_bytes();
+    for (name, value) in request.headers() {
+        head.extend([name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
+    }
+    head.extend(b"\r\n");
+    Head::parse(&head).is_some().then_some(head)
+}
+
+/// Waits for input, without a buffer meanwhile. Returns whether there is any.
+fn fill(stream: &mut Held<Paced>) -> impl Future<Output = bool> {
+    poll_fn(|cx| {
+        if stream.unread.is_empty() {
+            let mut space = [MaybeUninit::uninit(); READ_BYTES];
+            let mut buffer = ReadBuf::uninit(&mut space);
+            // `Held` reports an error as the end of the input.
+            let _ = ready!(Pin::new(&mut *stream).poll_read(cx, &mut buffer));
+            stream.unread = Bytes::copy_from_slice(buffer.filled());
+        }
+        Poll::Ready(!stream.unread.is_empty())
+    })
+}
+
+/// Answers plain reads. `true`: the next request is another one, and is still unread. `false`: the caller has gone.
+///
+/// # Errors
+/// The connection has failed, or was idle for too long.
+pub(super) async fn serve(
+    agent: &Arc<Agent>,
+    stream: &mut Held<Paced>,
+    caller: Caller,
+    holds: &Holds,
+) -> io::Result<bool> {
+    let (mut idle_since, mut timer) = (Instant::now(), pin!(tokio::time::sleep(HEADER_TIMEOUT)));
+    while is_enabled(&agent.config) {
+        tokio::select! {
+            biased;
+            has_input = fill(stream) => if !has_input {
+                return Ok(false);
+            },
+            () = &mut timer => {
+                if idle_since.elapsed() >= HEADER_TIMEOUT {
+                    return Err(io::ErrorKind::TimedOut.into());
+                }
+                timer.as_mut().reset((idle_since + HEADER_TIMEOUT).into());
+                continue;
+            }
+        }
+        let input = std::mem::take(&mut stream.unread);
+        let head = Head::parse(&input);
+        stream.unread = input.slice(head.as_ref().map_or(0, |it| it.length)..);
+        let Some(head) = head else { break };
+        let header = |name: &str| head.header(name);
+        let Outcome { reply, is_admitted, .. } = tokio::select! {
+            biased;
+            outcome = respond(agent, (&Method::GET, head.target, &header), None, caller, holds) => outcome,
+            false = fill(stream) => return Ok(false),
+        };
+        let (first, rest) = encode(reply.whole().await, &agent.config, is_admitted);
+        idle_since = Instant::now();
+        holds.activity.set_waiting(idle_since);
+        if rest.is_empty() {
+            stream.write_all(&first).await?;
+        } else {
+            stream.write_all_buf(&mut first.chain(rest)).await?;
+            idle_since = Instant::now();
+        }
+        stream.flush().await?;
+    }
+    Ok(true)
+}
+
+/// The bytes that hyper would write, in two parts.
+fn encode(
+    Response { status, headers, body }: Response,
+    config: &Config,
+    is_admitted: bool,
+) -> (Vec<u8>, Bytes) {
+    thread_local! {
+        static DATE: RefCell<(u64, String)> = const { RefCell::new((u64::MAX, String::new())) };
+    }
+    let (joined, rest) =
+        if body.len() <= JOINED_BYTES_MAX { (body, Bytes::new()) } else { (Bytes::new(), body) };
+    let mut out = Vec::with_capacity(400 + joined.len());
+    let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    append(
+        &mut out,
+        ["HTTP/1.1 ", status.as_str(), " ", status.canonical_reason().unwrap_or_default(), "\r\n"],
+    );
+    headers::visit(&headers, config, is_admitted, |name, value| {
+        let mut last = b'-';
+        out.extend(name.bytes().map(|it| {
+            if std::mem::replace(&mut last, it) == b'-' {
+                it.to_ascii_uppercase()
+            } else {
+                it.to_ascii_lowercase()
+            }
+        }));
+        append(&mut out, [": ", value, "\r\n"]);
+    });
+    DATE.with_borrow_mut(|(second, date)| {
+        let now = clock::wall();
+        if std::mem::replace(second, now.as_secs()) != now.as_secs() {
+            *date = httpdate::fmt_http_date(UNIX_EPOCH + now);
+        }
+        let length = (joined.len() + rest.len()).to_string();
+        append(&mut out, ["Content-Length: ", &length, "\r\nDate: ", date, "\r\n\r\n"]);
+    });
+    out.extend_from_slice(&joined);
+    (out, rest)
+}
+
+fn append<const N: usize>(out: &mut Vec<u8>, parts: [&str; N]) {
+    parts.into_iter().for_each(|it| out.extend_from_slice(it.as_bytes()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Head;
+
+    #[test]
+    fn whatever_has_a_body_or_ends_its_connection_is_left_to_hyper() {
+        let head =
+            "GET /v1/kv/a?index=5 HTTP/1.1\r\nX-Consul-Token: t\r\nContent-Length: 0\r\n\r\n";
+        let two = head.repeat(2);
+        let parsed = Head::parse(two.as_bytes()).unwrap();
+        assert_eq!((parsed.length, parsed.header("x-consul-token")), (head.len(), Some("t")));
+        for (usual, unusual) in [
+            ("GET", "HEAD"),
+            ("kv/a", "agent/monitor"),
+            ("?", "#"),
+            ("1.1", "1.0"),
+            (": t", ": é"),
+            (": 0", ": 5"),
+            (": 0", " : 0"),
+            ("X-Consul-Token: t", "transfer-encoding: chunked"),
+            ("X-Consul-Token: t", "Connection: close"),
+            ("\r\n\r\n", "\r\n"),
+        ] {
+            assert!(Head::parse(head.replace(usual, unusual).as_bytes()).is_none(), "{unusual}");
+        }
+    }
+}
