@@ -64,7 +64,7 @@ impl Agent {
         };
         let age = self.view.bound(self.now).last_contact.saturating_mul(MILLISECOND);
         let is_stale = !self.is_leader()
-            && (policy.accepts(age, true) || self.links.is_leaderless && age < policy.max_stale);
+            && (policy.accepts(age) || self.links.is_leaderless && age < policy.max_stale);
         if is_stale {
             let limit =
                 (policy.max_stale < u64::MAX).then(|| Duration::from_nanos(policy.max_stale));

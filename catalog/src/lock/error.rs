@@ -22,7 +22,7 @@ pub enum Error<E> {
     #[error("semaphore limit conflict (lock: {stored}, local: {local})")]
     LimitConflict { stored: i64, local: i64 },
     #[error(
-        "a rate limit has refused its query for the TTL of the session: see limits.request_limits and limits.rpc_rate"
+        "a rate limit keeps refusing the requests of the lock: see limits.request_limits and limits.rpc_rate"
     )]
     Throttled,
     #[error("failed to make contender entry")]

@@ -172,7 +172,11 @@ impl<E> Lock<E> {
             return self.stop(Event::Lost(Loss::MonitorFailed(Error::Throttled)));
         }
         if now >= self.gives_up {
-            let failed = self.renews().then_some(Event::Failed(Error::NotAcquired));
+            let failed = self.renews().then_some(Event::Failed(if self.is_throttled {
+                Error::Throttled
+            } else {
+                Error::NotAcquired
+            }));
             return self.stop(failed.unwrap_or(Event::ReleaseTimedOut));
         }
         if self.renews() {
@@ -181,8 +185,11 @@ impl<E> Lock<E> {
         if now >= self.resumes {
             self.resumes = Instant::MAX;
             match self.last.take().filter(|_| self.is_throttled) {
-                // Index 1 returns at once as 0 does, but a blocking query has priority under a rate limit.
-                Some(_) if self.stage == Stage::Holding => self.read(self.stage, 1),
+                // Only a blocking query has priority under a rate limit.
+                Some(_) if matches!(self.stage, Stage::Holding | Stage::Surveying) => {
+                    self.index = 1;
+                    self.send(self.stage, self.keys().read(1).with("wait", "1ms"));
+                }
                 Some(request) => self.send(self.stage, request),
                 None => self.read(self.stage, self.index),
             }
@@ -192,6 +199,10 @@ impl<E> Lock<E> {
     /// A rate limit has refused the request of the main lane, which had no effect and is repeated. A holder does so for the TTL
     /// of its session.
     pub fn on_throttled(&mut self, now: Instant) {
+        if self.stage == Stage::Surveying && self.index > 0 {
+            // The cleanup of keys must not keep the session, which holds the slot of a semaphore.
+            return self.destroy();
+        }
         (self.is_throttled, self.resumes) = (true, now.plus_nanos(THROTTLE_INTERVAL));
         if self.stage == Stage::Holding {
             self.gives_up = self.gives_up.min(now.plus_nanos(self.session.ttl));

@@ -135,10 +135,23 @@ fn a_rate_limit_delays_each_step_and_ends_a_lock_only_after_a_ttl() {
     it.expect("Acquired; GET p/.lock index=0");
     for second in 1..7 {
         it.0.on_throttled(at(second));
-        it.wait(second).expect("GET p/.lock index=1");
+        it.wait(second).expect("GET p/.lock wait=1ms");
     }
     it.reply(7, &mutex("s")).expect("GET p/.lock index=9").0.on_throttled(at(7));
-    it.wait(7).expect("GET p/.lock index=1").wait(8).expect("PUT /v1/session/renew/s");
+    it.wait(7).expect("GET p/.lock wait=1ms").wait(8).expect("PUT /v1/session/renew/s");
     it.0.on_reply(Lane::Renewal, Ok(Reply { body: Some("[]".into()), index: 0 }), at(8));
     it.wait(16).expect("PUT /v1/session/renew/s").wait(23).expect("Lost(MonitorFailed(Throttled))");
+}
+
+#[test]
+fn a_limit_on_reads_does_not_keep_the_session_after_a_release() {
+    let mut it = Script::holding();
+    it.0.release(at(2));
+    it.expect("PUT p/.lock release=s")
+        .reply(2, &json!(true))
+        .expect("GET p/.lock index=0")
+        .0
+        .on_throttled(at(2));
+    it.wait(2).expect("GET p/.lock wait=1ms").0.on_throttled(at(2));
+    it.expect("PUT /v1/session/destroy/s");
 }

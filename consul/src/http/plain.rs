@@ -73,6 +73,8 @@ impl<'a> Head<'a> {
                 .then_some(())?;
             headers.push((name, value));
         }
+        // Some clients send an empty line more, which is no request.
+        let length = length + if bytes[length..].starts_with(b"\r\n") { 2 } else { 0 };
         Some(Self { length, target, headers })
     }
 
@@ -213,9 +215,9 @@ mod tests {
     fn whatever_has_a_body_or_ends_its_connection_is_left_to_hyper() {
         let head =
             "GET /v1/kv/a?index=5 HTTP/1.1\r\nX-Consul-Token: t\r\nContent-Length: 0\r\n\r\n";
-        let two = head.repeat(2);
-        let parsed = Head::parse(two.as_bytes()).unwrap();
-        assert_eq!((parsed.length, parsed.header("x-consul-token")), (head.len(), Some("t")));
+        let two = [head; 2].join("\r\n");
+        let parsed = Head::parse(two.as_bytes()).expect("a plain read");
+        assert_eq!((parsed.length, parsed.header("x-consul-token")), (head.len() + 2, Some("t")));
         for (usual, unusual) in [
             ("GET", "HEAD"),
             ("kv/a", "agent/monitor"),

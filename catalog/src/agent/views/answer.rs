@@ -187,7 +187,7 @@ impl Views {
         cx: &Context<'_>,
     ) -> Option<Arc<Store>> {
         let view = self.all.get_mut(&ViewKey { selector, rules }).filter(|it| it.is_followed())?;
-        view.age(cx).filter(|age| *age < OUTAGE_AGE && policy.accepts(*age, true))?;
+        view.age(cx).filter(|age| *age < OUTAGE_AGE && policy.accepts(*age))?;
         view.used_at = cx.now;
         let rows = view.rows.as_mut()?;
         (!rows.leads_into_zone(settings)).then(|| Arc::clone(&rows.store))

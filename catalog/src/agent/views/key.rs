@@ -65,6 +65,23 @@ impl Shape {
         })))
     }
 
+    /// Whether a caller can make up any number of shapes like it, by naming what does not exist.
+    pub(super) fn is_named(&self) -> bool {
+        match self {
+            Self::Subject(_) => self.bytes() > 0,
+            Self::Extract(it) => match &it.root {
+                RowSet::Checks(status) => {
+                    !["any", "passing", "warning", "critical"].contains(&&**status)
+                }
+                root => !matches!(root, RowSet::Nodes | RowSet::Instances),
+            },
+        }
+    }
+
+    pub(super) fn is_reverse_lookup(&self) -> bool {
+        matches!(self, Self::Extract(it) if matches!(it.root, RowSet::Address(_)))
+    }
+
     fn bytes(&self) -> usize {
         match self {
             Self::Subject(Subject::Service(name) | Subject::Node(name)) => name.len(),
@@ -113,7 +130,7 @@ impl Selector {
             )
         };
         if !is_local {
-            selector.datacenter = task.request.datacenter().to_ascii_lowercase();
+            task.request.datacenter().clone_into(&mut selector.datacenter);
         }
         if !is_local || matches!(&selector.shape, Shape::Extract(it) if it.query().is_some()) {
             selector.token = Some(task.secret());

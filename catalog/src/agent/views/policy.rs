@@ -45,8 +45,8 @@ impl CachePolicy {
         }
     }
 
-    /// Whether a view answers without a fetch. One that is not followed does so only if the caller has named an age.
-    pub(in crate::agent) fn accepts(self, age: u64, is_followed: bool) -> bool {
-        age < self.max_stale && self.max_age.map_or(is_followed, |limit| age < limit)
+    /// Whether a view that is followed answers without a fetch.
+    pub(in crate::agent) fn accepts(self, age: u64) -> bool {
+        age < self.max_stale && self.max_age.is_none_or(|limit| age < limit)
     }
 }

@@ -125,7 +125,7 @@ impl Views {
             (view.and_then(|it| it.age(cx)), view.is_some_and(|it| it.is_followed()));
         reader.is_miss |= age.is_none();
         if age.is_some_and(|age| {
-            policy.accepts(age, is_followed) || reader.falls_back && age < policy.max_stale
+            is_followed && policy.accepts(age) || reader.falls_back && age < policy.max_stale
         }) {
             self.answer_or_block(reader, &key, false, cx);
         } else {

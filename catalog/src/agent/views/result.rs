@@ -112,10 +112,16 @@ impl Views {
                 (view.resumes, view.needs_reply, view.needs_snapshot) =
                     (cx.now.plus_nanos(pause), false, false);
                 view.follower.iter_mut().for_each(|it| it.has_fetched = true);
-                if rows.extract.is_some() && view.is_idle(cx.now) {
+                // Any registration wakes a reverse lookup, and makes its server scan the catalog.
+                let is_too_costly = rows.extract.is_some() && view.is_idle(cx.now)
+                    || key.selector.shape.is_reverse_lookup()
+                        && (fetch.blocks || !view.was_read_again());
+                self.install(key, (fetch, &verdicts), rows, &changes, cx);
+                if let Some(view) =
+                    self.all.get_mut(key).filter(|it| is_too_costly && !it.has_readers())
+                {
                     view.follower = None;
                 }
-                self.install(key, (fetch, &verdicts), rows, &changes, cx);
             }
         }
     }
@@ -144,7 +150,7 @@ impl Views {
         for mut reader in self.take_readers(key, has_changed, &|it| it.round <= fetch.round) {
             if Some(reader.known) == former_index
                 && reader.known < index
-                && key.selector.datacenter.is_empty()
+                && key.selector.local_subject().is_some()
                 && reader.read().is_some_and(|read| impact.spares(read, Authorizer::open()))
             {
                 reader.known = index;
@@ -240,6 +246,14 @@ impl Views {
         cx: &mut Context<'_>,
     ) {
         let Some(view) = self.all.get_mut(key) else { return };
+        let query = view.rows.as_ref().and_then(|it| it.extract.as_ref()?.query.as_ref());
+        if !is_unavailable
+            && key.selector.datacenter.is_empty()
+            && query.is_some_and(|it| it.count == 0)
+        {
+            // Its failover has failed, so the instances that it had here are gone.
+            return self.close(key, cx);
+        }
         (view.needs_reply, view.resumes) = (true, cx.now.plus_nanos(TICK));
         view.follower.iter_mut().for_each(|it| it.has_fetched = true);
         let was_cut_short = cx.now.nanos_since(fetch.began) < cx.hold;

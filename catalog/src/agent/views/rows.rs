@@ -24,6 +24,8 @@ pub(super) struct Rows {
     pub(super) index: u64,
     pub(super) meta: QueryMeta,
     pub(super) is_filtered: bool,
+    /// Nothing has the name that was asked for.
+    pub(super) is_unknown: bool,
     pub(super) extract: Option<Box<ExtractReply>>,
     /// The estimated memory.
     pub(super) bytes: usize,
@@ -38,10 +40,6 @@ pub(super) struct Rows {
 impl Rows {
     pub(super) fn cursor(&self) -> Cursor {
         Cursor(self.source, self.store.modify_index())
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        is_empty(&self.store)
     }
 
     pub(super) fn is_polled(&self) -> bool {
@@ -63,7 +61,14 @@ impl Rows {
         let mut store = match (shape, &reply.extract) {
             (Shape::Subject(subject), _) => patched(base, subject, reply, settings)?,
             (Shape::Extract(_), None) => return None,
-            (Shape::Extract(_), Some(_)) if reply.patches.is_empty() => Store::clone(&base?.store),
+            (Shape::Extract(_), Some(extract)) if reply.patches.is_empty() => {
+                let mut store = Store::clone(&base?.store);
+                // Rows of another datacenter may have changed under the former index.
+                if extract.is_polled {
+                    store.apply_delta(&[], reply.at).ok()?;
+                }
+                store
+            }
             (Shape::Extract(_), Some(_)) => Store::of_extract(&reply.patches, reply.at).ok()?,
         };
         let (changes, mut header) = (store.take_changed(), Vec::new());
@@ -79,6 +84,9 @@ impl Rows {
                 Shape::Subject(subject) => store.topic_index(&subject.topic()),
                 Shape::Extract(_) => store.nodes().index(),
             },
+            is_unknown: bytes == 0
+                && shape.is_named()
+                && reply.extract.as_ref().is_none_or(|it| it.query.is_none()),
             store: Arc::new(store),
             source: reply.source,
             meta: reply.meta.unwrap_or(QueryMeta::LEADER),

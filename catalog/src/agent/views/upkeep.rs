@@ -7,7 +7,7 @@ use uwasa_core::time::{Instant, SECOND};
 
 use super::{Context, Due, Effect, Exit, TICK, VIEWS_MAX, View, ViewKey, Views};
 
-/// How long after its last use any cached view is followed, and one that has rows and was read again.
+/// How long after its last use any cached view is followed, and one of a known name that was read again.
 const FOLLOWED_MIN: u64 = 30 * SECOND;
 const FOLLOWED_MAX: u64 = 3_600 * SECOND;
 /// Reads within this time count as one, as those of a resolver for A and AAAA records.
@@ -22,21 +22,24 @@ const BYTES_MAX: usize = 192 << 20;
 const VIEW_BYTES: usize = 8 << 10;
 
 impl View {
-    fn has_rows(&self) -> bool {
-        self.rows.as_ref().is_some_and(|it| !it.is_empty())
+    fn is_known(&self) -> bool {
+        self.rows.as_ref().is_some_and(|it| !it.is_unknown)
     }
 
     pub(super) fn is_idle(&self, now: Instant) -> bool {
         !self.has_readers() && now.nanos_since(self.used_at) >= FOLLOWED_MIN
     }
 
+    pub(super) fn was_read_again(&self) -> bool {
+        self.used_at.nanos_since(self.opened_at) >= ONE_READ
+    }
+
     /// When it loses its follower, or without one is closed.
     fn expiry(&self) -> Instant {
-        let was_read_again = self.used_at.nanos_since(self.opened_at) >= ONE_READ;
-        self.used_at.plus_nanos(match (self.is_cached, self.has_rows(), &self.follower) {
+        self.used_at.plus_nanos(match (self.is_cached, self.is_known(), &self.follower) {
             (false, ..) => IDLE_MAX,
-            (true, true, None) => CACHED_MAX,
-            (true, true, Some(_)) if was_read_again => FOLLOWED_MAX,
+            (true, is_known, None) if is_known || self.was_read_again() => CACHED_MAX,
+            (true, true, Some(_)) if self.was_read_again() => FOLLOWED_MAX,
             (true, ..) => FOLLOWED_MIN,
         })
     }
@@ -141,7 +144,7 @@ impl Views {
             |view: &View| view.rows.as_ref().is_some_and(|it| it.bytes > BYTES_MAX / 8 * 7);
         // Neither one huge view nor a flood of names that do not exist may displace the others.
         let rank =
-            |view: &View| (!is_huge(view), view.has_readers(), view.has_rows(), view.used_at);
+            |view: &View| (!is_huge(view), view.has_readers(), view.is_known(), view.used_at);
         let mut keys: Vec<_> =
             self.all.iter().map(|(key, view)| (rank(view), Arc::clone(key))).collect();
         keys.order();

@@ -68,12 +68,24 @@ fn a_pong_from_before_the_fetch_does_not_lower_the_age() {
     let path =
         format!("{WEB}index={}", get(&mut net, CLIENT, ROOT, OPENS).header("X-Consul-Index"));
     register(&mut net, 1, "passing");
-    // Within the TTL of the token, so that the hit waits for no lookup.
     net.pass(20);
     net.now = net.now.plus_nanos(MILLISECOND);
     send(&mut net, CLIENT, ROOT, &path, "");
-    let cached = send(&mut net, CLIENT, ROOT, CACHED, "max-age=60");
-    assert_eq!(answer(&mut net, CLIENT, cached).header("Age"), "20");
+    let now = net.now;
+    assert_eq!(
+        net.agent(CLIENT).view_states().map(|it| it.0.age(now) / MILLISECOND).max(),
+        Some(20_001)
+    );
+}
+
+#[test]
+fn max_age_does_not_admit_a_view_that_is_no_longer_followed() {
+    let mut net = cluster(1);
+    get(&mut net, CLIENT, ROOT, CACHED);
+    net.pass(40);
+    register(&mut net, 1, "passing");
+    let id = send(&mut net, CLIENT, ROOT, CACHED, "max-age=600");
+    assert_eq!(answer(&mut net, CLIENT, id).nodes().len(), 2);
 }
 
 #[test]

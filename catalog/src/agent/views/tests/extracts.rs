@@ -6,7 +6,7 @@ use hickory_proto::op::Message;
 use hickory_proto::rr::RecordType::{self, A, NS, PTR, SRV};
 use serde_json::{Value, json};
 
-use super::{CachePolicy, READER, cluster, get, register};
+use super::{CachePolicy, READER, answer, cluster, get, register, send};
 use crate::agent::net::{CLIENT, Net, PRIMARY, ROOT, SECONDARY};
 use crate::dns::tests as dns;
 use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse};
@@ -65,7 +65,7 @@ fn resolve(
         now,
     );
     let RpcResponse::Dns(answer) = net.result(CLIENT, id).expect(name).render() else {
-        panic!("{name}")
+        return "SERVFAIL".to_owned();
     };
     let message = answer.map(|it| Message::from_vec(&it).unwrap());
     format!(
@@ -154,4 +154,61 @@ fn a_prepared_query_lends_only_what_it_selects_and_only_while_its_token_may() {
     net.set_rules("p", "");
     net.pass(3);
     assert_eq!(count(&mut net), 0);
+}
+
+/// The query `q` has its instances here, and then in `dc2`.
+fn with_failover(instances: usize) -> Net {
+    let mut net = cluster(instances);
+    net.ok(
+        PRIMARY,
+        ROOT,
+        "query",
+        &json!({"Name": "q", "Service": {"Service": "web", "Failover": {"NearestN": 1}}}),
+    );
+    net
+}
+
+#[test]
+fn the_index_of_a_query_that_has_failed_over_rises_as_on_a_server() {
+    let (mut net, path) = (with_failover(0), "query/q/execute?cached");
+    let path =
+        format!("{path}&index={}", get(&mut net, CLIENT, ROOT, path).header("X-Consul-Index"));
+    let id = send(&mut net, CLIENT, ROOT, &path, "");
+    add(&mut net, SECONDARY, json!({"Service": "web"}));
+    net.pass(2);
+    net.ok(PRIMARY, ROOT, "kv/a", &json!(1));
+    assert!(String::from_utf8_lossy(&answer(&mut net, CLIENT, id).0.body).contains("192.0.2.7"));
+}
+
+#[test]
+fn a_failed_failover_is_no_outage_of_the_own_datacenter() {
+    let (mut net, name) = (with_failover(1), ("q.query.consul", A));
+    assert!(resolve(&mut net, ROOT, name, true).contains("192.0.2.99"));
+    net.isolate(SECONDARY);
+    register(&mut net, 0, "critical");
+    net.pass(3);
+    assert_eq!(resolve(&mut net, ROOT, name, true), "SERVFAIL");
+}
+
+#[test]
+fn a_reverse_lookup_costs_no_scan_for_each_registration() {
+    let mut net = cluster(0);
+    for fetches in [1, 2] {
+        let before = net.agent(CLIENT).views.fetches();
+        resolve(&mut net, ROOT, ("1.0.0.10.in-addr.arpa", PTR), true);
+        for node in 0..5 {
+            net.pass(1);
+            register(&mut net, 10 * fetches + node, "passing");
+        }
+        assert_eq!(net.agent(CLIENT).views.fetches() - before, fetches as u64);
+    }
+}
+
+#[test]
+fn an_empty_list_is_kept_for_an_outage() {
+    let (mut net, path) = (cluster(0), "health/state/critical?cached");
+    get(&mut net, CLIENT, ROOT, path);
+    net.isolate(PRIMARY);
+    net.pass(100);
+    assert_eq!(get(&mut net, CLIENT, ROOT, path).header("X-Cache"), "HIT");
 }
