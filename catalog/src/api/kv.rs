@@ -49,7 +49,35 @@ impl Serialize for Base64<'_> {
 }
 
 pub(super) fn entry(store: &Store, key: &Bytes, format: Format<'_>) -> Body {
-    store.keys().get(key).map_or(Body::Absent, |row| format.json(&[KeyShape::new(key, row, true)]))
+    let Some(row) = store.keys().get(key) else { return Body::Absent };
+    let usual = (!format.pretty).then(|| usual_entry(key, row)).flatten();
+    usual.unwrap_or_else(|| format.json(&[KeyShape::new(key, row, true)]))
+}
+
+/// The JSON of an unlocked entry with a value, if its key needs no escapes. Looking for those would take a fifth of a read.
+fn usual_entry(key: &[u8], row: &Row) -> Option<Body> {
+    let is_plain = |byte: &u8| {
+        byte.is_ascii_alphanumeric() || matches!(byte, b'/' | b'-' | b'_' | b'.' | b':')
+    };
+    (row.session.is_none() && !row.value.is_empty() && key.iter().all(is_plain)).then_some(())?;
+    let length = base64::encoded_len(row.value.len(), true)?;
+    let mut out = Vec::with_capacity(160 + key.len() + length);
+    let number = |out: &mut Vec<u8>, before: &str, value: u64| {
+        out.extend_from_slice(before.as_bytes());
+        out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
+    };
+    number(&mut out, r#"[{"LockIndex":"#, row.lock_index);
+    out.extend_from_slice(br#","Key":""#);
+    out.extend_from_slice(key);
+    number(&mut out, r#"","Flags":"#, row.flags);
+    out.extend_from_slice(br#","Value":""#);
+    let start = out.len();
+    out.resize(start + length, 0);
+    BASE64_STANDARD.encode_slice(&row.value, &mut out[start..]).ok()?;
+    number(&mut out, r#"","CreateIndex":"#, row.create_index);
+    number(&mut out, r#","ModifyIndex":"#, row.modify_index);
+    out.extend_from_slice(b"}]");
+    Some(Body::Json(out.into()))
 }
 
 pub(super) fn value(store: &Store, key: &Bytes) -> Body {
@@ -84,4 +112,30 @@ pub(super) fn keys(store: &Store, prefix: &Bytes, separator: &str, format: Forma
         next = store.keys().first_from(&after);
     }
     if names.is_empty() && !prefix.is_empty() { Body::Absent } else { format.json(&names) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_usual_entry_is_written_as_its_shape_is() {
+        let written = (0..=u8::MAX).filter_map(|byte| {
+            let (key, value) =
+                (Bytes::from(vec![b'a', byte]), vec![byte; usize::from(byte)].into());
+            let row = Row {
+                value,
+                flags: u64::MAX,
+                session: None,
+                lock_index: 1,
+                create_index: 2,
+                modify_index: 3,
+            };
+            Some((
+                usual_entry(&key, &row)?,
+                Format::new("dc1", false).json(&[KeyShape::new(&key, &row, true)]),
+            ))
+        });
+        assert_eq!(written.inspect(|(one, other)| assert_eq!(one, other)).count(), 67);
+    }
 }

@@ -49,14 +49,16 @@ pub(super) fn visit(
 pub(super) fn build(own: &[(&str, String)], config: &Config, is_admitted: bool) -> HeaderMap {
     let mut map = HeaderMap::with_capacity(own.len() + 2);
     visit(own, config, is_admitted, |name, value| {
-        if let Some((name, value)) = header_name(name).zip(HeaderValue::from_str(value).ok()) {
+        let name = usual_name(name).or_else(|| HeaderName::from_bytes(name.as_bytes()).ok());
+        if let Some((name, value)) = name.zip(HeaderValue::from_str(value).ok()) {
             map.append(name, value);
         }
     });
     map
 }
 
-fn header_name(name: &str) -> Option<HeaderName> {
+/// The headers of most responses, by their names in title case.
+pub(super) fn usual_name(name: &str) -> Option<HeaderName> {
     Some(match name {
         "Content-Type" => header::CONTENT_TYPE,
         "X-Consul-Index" => const { HeaderName::from_static("x-consul-index") },
@@ -65,6 +67,7 @@ fn header_name(name: &str) -> Option<HeaderName> {
         "X-Consul-Default-Acl-Policy" => {
             const { HeaderName::from_static("x-consul-default-acl-policy") }
         }
-        other => HeaderName::from_bytes(other.as_bytes()).ok()?,
+        "Vary" => header::VARY,
+        _ => return None,
     })
 }

@@ -63,15 +63,16 @@ impl<'a> Head<'a> {
         let target = request.path.filter(is_usual)?;
         (request.version == Some(1) && length <= READ_BYTES && bytes[..length].is_ascii())
             .then_some(())?;
-        let mut headers = Vec::with_capacity(request.headers.len());
+        let mut headers = Vec::new();
         for &mut httparse::Header { name, value } in request.headers {
-            let value = std::str::from_utf8(value).ok()?;
-            let is = |own: &str, default: &str| {
-                name.eq_ignore_ascii_case(own) && value.eq_ignore_ascii_case(default)
-            };
-            (!is_framing(name) || is("content-length", "0") || is("connection", "keep-alive"))
-                .then_some(())?;
-            headers.push((name, value));
+            match (name, value) {
+                // No read depends on these.
+                ("Host" | "User-Agent", _)
+                | ("Content-Length" | "content-length", b"0")
+                | ("Connection" | "connection", b"keep-alive" | b"Keep-Alive") => {}
+                _ if is_framing(name) => return None,
+                _ => headers.push((name, std::str::from_utf8(value).ok()?)),
+            }
         }
         // Some clients send an empty line more, which is no request.
         let length = length + if bytes[length..].starts_with(b"\r\n") { 2 } else { 0 };
@@ -181,14 +182,7 @@ fn encode(
         ["HTTP/1.1 ", status.as_str(), " ", status.canonical_reason().unwrap_or_default(), "\r\n"],
     );
     headers::visit(&headers, config, is_admitted, |name, value| {
-        let mut last = b'-';
-        out.extend(name.bytes().map(|it| {
-            if std::mem::replace(&mut last, it) == b'-' {
-                it.to_ascii_uppercase()
-            } else {
-                it.to_ascii_lowercase()
-            }
-        }));
+        append_name(&mut out, name);
         append(&mut out, [": ", value, "\r\n"]);
     });
     DATE.with_borrow_mut(|(second, date)| {
@@ -196,15 +190,33 @@ fn encode(
         if std::mem::replace(second, now.as_secs()) != now.as_secs() {
             *date = httpdate::fmt_http_date(UNIX_EPOCH + now);
         }
-        let length = (joined.len() + rest.len()).to_string();
-        append(&mut out, ["Content-Length: ", &length, "\r\nDate: ", date, "\r\n\r\n"]);
+        let mut digits = itoa::Buffer::new();
+        let length = digits.format(joined.len() + rest.len());
+        append(&mut out, ["Content-Length: ", length, "\r\nDate: ", date, "\r\n\r\n"]);
     });
     out.extend_from_slice(&joined);
     (out, rest)
 }
 
+/// Appends the name of a header in title case, as Go does.
+fn append_name(out: &mut Vec<u8>, name: &str) {
+    if headers::usual_name(name).is_some() {
+        return append(out, [name]);
+    }
+    let mut last = b'-';
+    out.extend(name.bytes().map(|it| {
+        if std::mem::replace(&mut last, it) == b'-' {
+            it.to_ascii_uppercase()
+        } else {
+            it.to_ascii_lowercase()
+        }
+    }));
+}
+
 fn append<const N: usize>(out: &mut Vec<u8>, parts: [&str; N]) {
-    parts.into_iter().for_each(|it| out.extend_from_slice(it.as_bytes()));
+    for part in parts {
+        out.extend_from_slice(part.as_bytes());
+    }
 }
 
 #[cfg(test)]
