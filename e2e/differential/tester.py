@@ -46,8 +46,8 @@ def mismatches(ours: Json, expected: Json, place: str = "") -> Iterator[tuple[st
 
 
 class Tester:
-    def __init__(self, ours: Cluster, theirs: Cluster | None, patience: float) -> None:
-        self.ours, self.theirs, self.patience = ours, theirs, patience
+    def __init__(self, ours: Cluster, theirs: Cluster | None, timeout: float) -> None:
+        self.ours, self.theirs, self.timeout = ours, theirs, timeout
         self.clusters = [ours, theirs] if theirs else [ours]
         self.counts: Counter[str] = Counter()
 
@@ -93,7 +93,7 @@ class Tester:
             return not found
 
         self.counts["compared: view"] += 1
-        until(agrees, self.patience)
+        until(agrees, self.timeout)
         return [Difference("view", call, *it) for it in found[:1]]
 
     def check_watchers(self, group: Sequence[Watcher]) -> list[Difference]:
