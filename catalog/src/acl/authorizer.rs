@@ -180,7 +180,8 @@ impl Authorizer {
     }
 
     /// Equal for callers with the same rules; nil for one without any. It says nothing about the default policy.
-    pub(crate) fn rules_id(&self) -> RulesId {
+    #[doc(hidden)]
+    pub fn rules_id(&self) -> RulesId {
         if self.sets().is_empty() {
             return RulesId::nil();
         }

@@ -20,9 +20,10 @@ pub use authorizer::{Authorizer, DefaultPolicy, Denied, Identity};
 pub(crate) use authorizer::{Explanation, Subject};
 pub use object::ANONYMOUS_SECRET;
 pub(crate) use object::{
-    ANONYMOUS, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, Grants, Kind, NodeIdentity, Object, Policy,
-    Role, ServiceIdentity, Token, format_time, parse_time,
+    ANONYMOUS, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, Grants, Object, Role, Token, parse_time,
 };
+#[doc(hidden)]
+pub use object::{Kind, NodeIdentity, Policy, ServiceIdentity, format_time};
 pub use parse::{RuleError, parse_rules};
 pub use right::{Access, Resource, Right};
 pub use rule_set::Rule;

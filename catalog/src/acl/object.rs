@@ -20,14 +20,15 @@ pub const ANONYMOUS_SECRET: &str = "anonymous";
 
 /// Named rules.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-pub(crate) struct Policy {
+#[doc(hidden)]
+pub struct Policy {
     pub(crate) id: Uuid,
-    pub(crate) name: String,
-    pub(crate) description: String,
+    pub name: String,
+    pub description: String,
     /// As they were written.
-    pub(crate) rules: String,
+    pub rules: String,
     /// Where it applies; empty: everywhere.
-    pub(crate) datacenters: Vec<String>,
+    pub datacenters: Vec<String>,
     #[serde(skip)]
     pub(crate) compiled: Compiled,
 }
@@ -61,18 +62,20 @@ pub(crate) struct Grants {
 /// The rights that an instance of a service needs.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct ServiceIdentity {
-    pub(crate) service_name: String,
+#[doc(hidden)]
+pub struct ServiceIdentity {
+    pub service_name: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) datacenters: Vec<String>,
+    pub datacenters: Vec<String>,
 }
 
 /// The rights that the agent of a node needs.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct NodeIdentity {
-    pub(crate) node_name: String,
-    pub(crate) datacenter: String,
+#[doc(hidden)]
+pub struct NodeIdentity {
+    pub node_name: String,
+    pub datacenter: String,
 }
 
 /// Named grants.
@@ -107,7 +110,8 @@ pub(crate) enum Object {
 
 /// Which of the three.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub(crate) enum Kind {
+#[doc(hidden)]
+pub enum Kind {
     Policy,
     Role,
     Token,
@@ -209,7 +213,8 @@ impl Token {
 }
 
 /// Nanoseconds since 1970 as in RFC 3339.
-pub(crate) fn format_time(nanos: u64) -> String {
+#[doc(hidden)]
+pub fn format_time(nanos: u64) -> String {
     let time = OffsetDateTime::from_unix_timestamp_nanos(nanos.into()).ok();
     time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
 }

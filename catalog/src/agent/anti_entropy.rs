@@ -174,6 +174,7 @@ impl Agent {
             ClusterError::Denied(_) => Ok(Snapshot::of(&Store::default())),
             error => Err(error),
         });
+        self.note_fetch(snapshot.as_ref().err());
         match snapshot {
             Ok(snapshot) => {
                 let (index, is_server) = (snapshot.index, self.is_server());

@@ -49,6 +49,7 @@ impl Agent {
             None if is_local
                 && !self.is_server()
                 && self.settings.subscribes
+                && !self.uses_consul()
                 && self.knows_servers() => {}
             None => return,
         }

@@ -98,6 +98,7 @@ impl Agent {
 
     /// Follows a change of the servers in gossip.
     pub(super) fn discover(&mut self) {
+        self.choose_kind();
         let (own, is_server) = (&self.settings.context.node, self.is_server());
         let servers = self.members.all().filter_map(|member| {
             let health = match member.status {
@@ -107,7 +108,8 @@ impl Agent {
                 MemberStatus::Failed => Health::Failed,
                 MemberStatus::Leaving | MemberStatus::Left => Health::Left,
             };
-            let addr = member.server_addr()?;
+            let addr =
+                member.server_addr().filter(|_| member.consul.is_some() == self.consul.are_used)?;
             Some((member.name.clone(), (addr, health)))
         });
         let before = std::mem::replace(&mut self.discovery.servers, servers.collect_tree());

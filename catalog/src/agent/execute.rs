@@ -24,10 +24,7 @@ impl Agent {
     pub(super) fn execute(&mut self, task: Box<Task>, needs_leader: bool) {
         let Some(task) = self.route_acl(task) else { return };
         let request = Arc::clone(&task.request);
-        if self.settings.awaits_restore
-            && self.view.store.is_blank()
-            && matches!(&*request, RpcRequest::Api(it) if it.is_about_keys())
-        {
+        if self.needs_restore(&task) {
             return self.finish(task, Err(ClusterError::AwaitsRestore));
         }
         // A read is judged when it answers.

@@ -83,6 +83,7 @@ impl Agent {
             meta: (meta != QueryMeta::LEADER).then_some(meta),
             waits: call.cursor().is_none_or(|it| it.0 != source).then(|| self.waits()),
             extract: None,
+            whole: None,
         };
         Feed {
             store,

@@ -277,6 +277,10 @@ impl Agent {
         let tries_elsewhere = error.is_unavailable() && (task.is_pinned || can_fail_over);
         match &*task.request {
             _ if error.is_outdated() => RpcResponse::Outdated,
+            // A view keeps its rows as in any outage.
+            _ if matches!(error, ClusterError::AwaitsRestore) && task.followed_call().is_some() => {
+                RpcResponse::NotLeader
+            }
             RpcRequest::Api(_) if tries_elsewhere => RpcResponse::NotLeader,
             RpcRequest::Api(_) => RpcResponse::Api(error.into()),
             _ if matches!(
@@ -285,6 +289,7 @@ impl Agent {
                     | ClusterError::Unreachable
                     | ClusterError::Denied(_)
                     | ClusterError::NotPrimary
+                    | ClusterError::AwaitsRestore
             ) =>
             {
                 RpcResponse::Done(Err(error.to_string()))

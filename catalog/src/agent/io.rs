@@ -59,8 +59,8 @@ pub struct Settings {
     pub default_query_time: Duration,
     /// How long it lets any query block.
     pub max_query_time: Duration,
-    /// This server's data directory holds Consul's Raft log. While its own state is blank it refuses requests for keys and
-    /// sessions, which clients would take for lost.
+    /// This server's data directory holds Consul's Raft log. While its own state is blank it refuses requests for data,
+    /// which clients would take for lost.
     pub awaits_restore: bool,
     /// `use_streaming_backend`: a client answers reads of the API from subscriptions.
     #[doc(hidden)]
@@ -188,4 +188,7 @@ pub enum Output {
     /// Replaces the file of this name in the data directory. A failure needs no input.
     #[doc(hidden)]
     Save(&'static str, String),
+    /// This client can use none of Consul's servers. It must leave, or they would keep offering its services unchecked.
+    #[doc(hidden)]
+    Stranded,
 }

@@ -8,9 +8,11 @@
 mod acl;
 mod anti_entropy;
 mod balance;
+mod before_restore;
 mod cache;
 mod claims;
 mod cluster_pin;
+mod consul_servers;
 mod coordinates;
 mod deferral;
 mod discovery;
@@ -58,11 +60,15 @@ use uwasa_core::time::{Instant, duration_nanos};
 pub use uwasa_core::trace::MemberStatus;
 
 pub use acl::{AclSettings, AgentTokens, DownPolicy, Gate};
+#[doc(hidden)]
+pub use consul_servers::ConsulServer;
 pub use error::{CallError, ClusterError};
 pub use io::{Input, LinkId, Output, RequestId, Settings, VERSION};
 #[doc(hidden)]
 pub use load::{Meter, RateLimits};
 pub use members::Member;
+#[doc(hidden)]
+pub use response::answer_dns;
 pub use response::{Response, outcome};
 #[doc(hidden)]
 pub use views::{CachePolicy, SharedSnapshot, ViewState};
@@ -110,6 +116,7 @@ pub struct Agent {
     acl: acl::AclState,
     links: Links,
     discovery: Discovery,
+    consul: consul_servers::ConsulServers,
     balance: balance::Balance,
     load: load::Load,
     seeds: seeds::Seeds,
@@ -183,6 +190,7 @@ impl Agent {
             local,
             links: Links::default(),
             discovery,
+            consul: consul_servers::ConsulServers::default(),
             seeds: seeds::Seeds::default(),
             wan: Wan::default(),
             recent: recent::Recent::new(),
@@ -421,6 +429,7 @@ impl Agent {
                 Timer::AclDuties => self.run_acl_duties(),
                 Timer::Replicate => self.replicate(),
                 Timer::RefreshTokens => self.refresh_tokens(),
+                Timer::ConsulTrial => self.end_consul_trial(),
                 Timer::Aliases => self.read_aliases(),
                 Timer::Leave | Timer::PollRemoval => self.on_leave_timeout(timer),
             }

@@ -206,7 +206,9 @@ impl Reading {
                     Snapshot::of_nodes_for(&self.store, &nodes, &self.caller).encode().into(),
                 )
             }
-            RpcRequest::Dns(question) => RpcResponse::Dns(self.resolve(question)),
+            RpcRequest::Dns(question) => {
+                RpcResponse::Dns(resolve(question, self.answerer(question), self.wall, self.seed))
+            }
             // A backup is streamed from `Response::store`.
             _ => RpcResponse::Done(Ok(())),
         }
@@ -225,35 +227,48 @@ impl Reading {
     }
 
     fn answerer<'a>(&'a self, question: &'a DnsQuestion) -> Answerer<'a> {
-        let DnsQuestion { settings, translate, failover, .. } = question;
-        let is_local = api::is_local(&settings.datacenter, &self.datacenter);
-        Answerer {
-            store: &self.store,
-            memo: Some(&self.memo),
-            datacenter: if is_local { &settings.datacenter } else { &self.datacenter },
-            translate: *translate && !is_local,
-            failover: failover.as_deref(),
-            caller: &self.caller,
-        }
+        answerer(question, (&self.store, Some(&self.memo)), &self.datacenter, &self.caller)
     }
+}
 
-    /// `None`: the question is one for the recursors.
-    fn resolve(&self, question: &DnsQuestion) -> Option<Bytes> {
-        let answerer = self.answerer(question);
-        let DnsQuestion { question, settings, by_datagram, agent, source_ip, .. } = question;
-        let is_local = api::is_local(&settings.datacenter, &self.datacenter);
-        // Here the name of another datacenter's agent would mean a namesake.
-        let agent = if is_local { agent } else { "" };
-        let request = Message::from_vec(question).ok()?;
-        let context = QueryContext {
-            by_datagram: *by_datagram,
-            at: u32::try_from(self.wall.as_secs()).unwrap_or(u32::MAX),
-        };
-        let (source, mut rng) = (Source::new(agent, *source_ip), Rng::from_seed(self.seed));
-        match dns::answer_in(answerer, settings, &request, context, source, &mut rng)? {
-            Outcome::Answer(reply) => Some(reply.encode(&request, settings, context).into()),
-            Outcome::Forward => None,
-        }
+fn answerer<'a>(
+    question: &'a DnsQuestion,
+    (store, memo): (&'a Store, Option<&'a Memo>),
+    datacenter: &'a str,
+    caller: &'a Authorizer,
+) -> Answerer<'a> {
+    let DnsQuestion { settings, translate, failover, .. } = question;
+    let is_local = api::is_local(&settings.datacenter, datacenter);
+    Answerer {
+        store,
+        memo,
+        datacenter: if is_local { &settings.datacenter } else { datacenter },
+        translate: *translate && !is_local,
+        failover: failover.as_deref(),
+        caller,
+    }
+}
+
+/// `None`: the question is one for the recursors.
+fn resolve(
+    question: &DnsQuestion,
+    answerer: Answerer<'_>,
+    wall: Duration,
+    seed: [u8; 32],
+) -> Option<Bytes> {
+    let DnsQuestion { question, settings, by_datagram, agent, source_ip, .. } = question;
+    let is_local = api::is_local(&settings.datacenter, answerer.datacenter);
+    // Here the name of another datacenter's agent would mean a namesake.
+    let agent = if is_local { agent } else { "" };
+    let request = Message::from_vec(question).ok()?;
+    let context = QueryContext {
+        by_datagram: *by_datagram,
+        at: u32::try_from(wall.as_secs()).unwrap_or(u32::MAX),
+    };
+    let (source, mut rng) = (Source::new(agent, *source_ip), Rng::from_seed(seed));
+    match dns::answer_in(answerer, settings, &request, context, source, &mut rng)? {
+        Outcome::Answer(reply) => Some(reply.encode(&request, settings, context).into()),
+        Outcome::Forward => None,
     }
 }
 
@@ -266,4 +281,17 @@ pub fn outcome(result: Result<Response, super::ClusterError>) -> Result<(), supe
         RpcResponse::Done(Ok(())) => Ok(()),
         response => Err(super::ClusterError::of_response(response)),
     }
+}
+
+/// Answers a question from rows of a datacenter that a server has filtered. `query` selects them, if it names a prepared query.
+#[must_use]
+pub fn answer_dns(
+    question: &DnsQuestion,
+    (rows, datacenter): (Store, &str),
+    query: Option<api::Failover>,
+    (wall, seed): (Duration, [u8; 32]),
+) -> RpcResponse {
+    let question = DnsQuestion { failover: query.map(Box::new), ..question.clone() };
+    let answerer = answerer(&question, (&rows, None), datacenter, Authorizer::open());
+    RpcResponse::Dns(resolve(&question, answerer, wall, seed))
 }

@@ -33,6 +33,7 @@ pub(super) enum Timer {
     Replicate,
     RefreshTokens,
     Aliases,
+    ConsulTrial,
     Task(RequestId),
 }
 

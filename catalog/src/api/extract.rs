@@ -15,53 +15,57 @@ pub(crate) const SETS_MAX: usize = 64;
 
 /// Which rows an extract holds, and their order.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub(crate) struct Extract {
-    pub(crate) root: RowSet,
+#[doc(hidden)]
+pub struct Extract {
+    pub root: RowSet,
     /// `?near`.
-    pub(crate) near: Option<String>,
+    pub near: Option<String>,
     /// What `_agent` and `_ip` mean to a prepared query.
-    pub(crate) agent: String,
-    pub(crate) ip: Option<IpAddr>,
+    pub agent: String,
+    pub ip: Option<IpAddr>,
     /// For DNS: the domain, the alternative domain and the datacenter of the subscriber. Addresses that are names of that zone
     /// bring their own rows.
-    pub(crate) zone: Option<[String; 3]>,
+    pub zone: Option<[String; 3]>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ExtractCall {
-    pub(crate) extract: Extract,
+#[doc(hidden)]
+pub struct ExtractCall {
+    pub extract: Extract,
     /// What the subscriber has.
-    pub(crate) known: Option<Stamp>,
+    pub known: Option<Stamp>,
     /// The prepared query, if it has failed over from the datacenter that stores it.
-    pub(crate) failover: Option<Box<Failover>>,
+    pub failover: Option<Box<Failover>>,
 }
 
 /// Identifies a version of an extract. The subscriber returns it, so a server keeps nothing.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Stamp {
-    pub(crate) cursor: Cursor,
-    pub(crate) checksum: u64,
+#[doc(hidden)]
+pub struct Stamp {
+    pub cursor: Cursor,
+    pub checksum: u64,
     /// The row sets on which it depends.
-    pub(crate) sets: Vec<RowSet>,
+    pub sets: Vec<RowSet>,
 }
 
 /// What accompanies the rows of an extract. Those are left out if the subscriber has them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ExtractReply {
-    pub(crate) stamp: Stamp,
+#[doc(hidden)]
+pub struct ExtractReply {
+    pub stamp: Stamp,
     /// The datacenter of the rows.
-    pub(crate) datacenter: String,
+    pub datacenter: String,
     /// How many rows the server has examined.
-    pub(crate) cost: u64,
+    pub cost: u64,
     /// A prepared query that selects all the instances of the extract.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) query: Option<Failover>,
+    pub query: Option<Failover>,
     /// The query sorts by `_ip`.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) needs_ip: bool,
+    pub needs_ip: bool,
     /// The query fails over, so its rows can change without waking the subscription.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) is_polled: bool,
+    pub is_polled: bool,
 }
 
 impl From<RowSet> for Extract {

@@ -35,31 +35,46 @@ mod write;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+#[doc(hidden)]
+pub use crate::query::Failover;
 pub use acl::AclWrite;
-pub(crate) use acl::{
-    AclCopy, AclMutation, AclRead, AclReply, Links, Reference, Resolver, TokenDraft,
-};
+pub(crate) use acl::{AclCopy, AclReply};
+#[doc(hidden)]
+pub use acl::{AclMutation, AclRead, Links, Reference, Resolver, TokenDraft};
 pub use autopilot::ClusterHealth;
-pub(crate) use extract::{Extract, ExtractCall, ExtractReply, SETS_MAX, Stamp};
+pub(crate) use extract::SETS_MAX;
+#[doc(hidden)]
+pub use extract::{Extract, ExtractCall, ExtractReply, Stamp};
 pub(crate) use impact::Impact;
 pub use operator::{Action, Cluster, Operator, ServerInfo, lists_server};
-pub(crate) use query::{
-    Execution, InvalidQuery, PREFIX_MATCH, check_query, resolve as resolve_query,
-};
+#[doc(hidden)]
+pub use query::Execution;
+pub(crate) use query::{InvalidQuery, PREFIX_MATCH, check_query, resolve as resolve_query};
+#[doc(hidden)]
+pub use read::Query;
+pub(crate) use read::WAIT_MAX;
 pub use read::{Consistency, Read, Wait};
-pub(crate) use read::{Query, WAIT_MAX};
 pub(crate) use reply::NO_PATH;
 pub use reply::{Body, Error, QueryMeta, Reply};
-pub(crate) use selection::{FilterText, Selection};
+#[doc(hidden)]
+pub use selection::{FilterText, Selection};
 pub use session::renewed;
 pub(crate) use session::{check_ttl, session_not_found};
 pub(crate) use shared::{QUICK_BYTES, is_small};
 #[doc(hidden)]
 pub use subscription::DeltaReply;
-pub(crate) use subscription::{Cursor, DeltaCall, TOKENS_MAX};
-pub(crate) use summary::{LIMIT_MAX, Subject, Summary};
-pub(crate) use txn::{Step, check_operations, check_txn_bytes, check_values, value_of};
-pub(crate) use write::{Definitions, Mutation, check_value};
+pub(crate) use subscription::TOKENS_MAX;
+#[doc(hidden)]
+pub use subscription::{Cursor, DeltaCall};
+#[doc(hidden)]
+pub use summary::Summary;
+pub(crate) use summary::{LIMIT_MAX, Subject};
+#[doc(hidden)]
+pub use txn::{Step, report as txn_report};
+pub(crate) use txn::{check_operations, check_txn_bytes, check_values, value_of};
+pub(crate) use write::check_value;
+#[doc(hidden)]
+pub use write::{Definitions, Mutation};
 pub use write::{Pending, Proposal, Write};
 
 /// The settings of the agent that received a request.
@@ -176,12 +191,14 @@ impl<'a> Format<'a> {
     }
 
     /// As a request asks for it, on a server of this datacenter.
-    pub(crate) fn of(request: &Request, datacenter: &'a str) -> Self {
+    #[doc(hidden)]
+    pub fn of(request: &Request, datacenter: &'a str) -> Self {
         let translate = !is_local(&request.translate_for, datacenter);
         Self { datacenter, pretty: request.pretty, translate, now: 0 }
     }
 
-    pub(crate) fn json<T: Serialize>(self, value: &T) -> Body {
+    #[doc(hidden)]
+    pub fn json<T: Serialize>(self, value: &T) -> Body {
         Body::Json(crate::json::write(value, self.pretty).into())
     }
 }

@@ -189,22 +189,23 @@ pub(super) fn explain(
 
 /// A request to run a prepared query.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Execution {
+#[doc(hidden)]
+pub struct Execution {
     /// The name or id of the query.
-    pub(crate) name: String,
+    pub name: String,
     /// Most instances in the reply.
-    pub(crate) limit: Option<usize>,
+    pub limit: Option<usize>,
     /// Its `near` overrides that of the query, and may be `_agent` or `_ip`.
-    pub(crate) selection: Selection,
+    pub selection: Selection,
     /// The node name of the agent that was asked.
-    pub(crate) agent: String,
+    pub agent: String,
     /// The address of its client.
-    pub(crate) source_ip: Option<IpAddr>,
+    pub source_ip: Option<IpAddr>,
     /// Seeds the order of the instances.
-    pub(crate) seed: Uuid,
+    pub seed: Uuid,
     /// The query, if it has failed over from the datacenter that stores it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) failover: Option<Box<Failover>>,
+    pub failover: Option<Box<Failover>>,
 }
 
 impl Execution {

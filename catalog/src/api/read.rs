@@ -39,7 +39,8 @@ pub enum Consistency {
 }
 
 impl Consistency {
-    pub(crate) fn as_str(self) -> &'static str {
+    #[doc(hidden)]
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Leader => "leader",
             Self::Stale => "stale",
@@ -51,7 +52,8 @@ impl Consistency {
 /// A read of the state store.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Read {
-    pub(crate) query: Query,
+    #[doc(hidden)]
+    pub query: Query,
     /// The query blocks until the index of its topic exceeds this one. 0: it does not block.
     #[serde(default, skip_serializing_if = "is_default")]
     pub index: u64,
@@ -62,18 +64,21 @@ pub struct Read {
     pub consistency: Consistency,
     /// A server whose last contact with the leader is older than this forwards a stale read to the leader.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) max_stale: Option<Duration>,
+    #[doc(hidden)]
+    pub max_stale: Option<Duration>,
     /// The client accepts a cached result.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) cached: bool,
     /// A blocking query names no wait, so the server's `default_query_time` holds.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) has_default_wait: bool,
+    #[doc(hidden)]
+    pub has_default_wait: bool,
 }
 
 /// What a read asks for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Query {
+#[doc(hidden)]
+pub enum Query {
     /// One KV entry.
     Key(Bytes),
     /// Only its value.

@@ -15,18 +15,19 @@ use crate::store::{NodeRow, Store};
 /// Which rows a list holds, and in which order.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Selection {
+#[doc(hidden)]
+pub struct Selection {
     /// Tags that an instance must have.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) tags: BTreeSet<String>,
+    pub tags: BTreeSet<String>,
     /// Metadata that its node must have.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) node_meta: BTreeSet<(String, String)>,
+    pub node_meta: BTreeSet<(String, String)>,
     /// The node by whose round-trip time the rows are sorted.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) near: Option<String>,
+    pub near: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) filter: Option<FilterText>,
+    pub filter: Option<FilterText>,
 }
 
 /// The longest filter: what a request target holds.
@@ -35,8 +36,9 @@ const FILTER_BYTES_MAX: usize = 64 << 10;
 /// A filter expression. It travels as text.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct FilterText {
-    text: String,
+#[doc(hidden)]
+pub struct FilterText {
+    pub text: String,
     #[serde(skip)]
     compiled: OnceLock<Result<Arc<Filter>, String>>,
 }

@@ -1,12 +1,15 @@
 //! The request and reply of a subscription. It is a blocking query whose result is a delta, so it is routed, authorized and kept
 //! consistent as any other read. The subscriber asks for the next delta when it has applied the last, so nothing queues up.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Error, ExtractCall, ExtractReply, Query, QueryMeta, Read, SETS_MAX, is_default};
 use crate::acl::{RulesId, Secret};
 use crate::entry::folded;
+use crate::store::Store;
 use crate::store::delta::{Position, Subject};
 
 /// Most tokens that one request may have judged.
@@ -14,33 +17,36 @@ pub(crate) const TOKENS_MAX: usize = 256;
 
 /// What a subscriber has: the `source` of its last delta, and that state's modify index.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Cursor(pub(crate) u64, pub(crate) u64);
+#[doc(hidden)]
+pub struct Cursor(pub u64, pub u64);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct DeltaCall {
-    pub(crate) subject: Subject,
+#[doc(hidden)]
+pub struct DeltaCall {
+    pub subject: Subject,
     /// `None` asks for a snapshot.
-    pub(crate) since: Option<Cursor>,
+    pub since: Option<Cursor>,
     /// The rules by which the view is filtered. A caller with others gets no rows.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) rules: RulesId,
+    pub rules: RulesId,
     /// The tokens of the other readers of the view.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) tokens: Vec<Secret>,
+    pub tokens: Vec<Secret>,
     /// It serves cached reads, and takes part in [`Progress`](crate::rpc::Progress).
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) is_followed: bool,
+    pub is_followed: bool,
     /// All its readers have passed the rate limit with an earlier call.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) is_admitted: bool,
+    pub is_admitted: bool,
     /// Asks for this in place of the subject. A server that ignores it answers at once, because `since` is `None`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) extract: Option<Box<ExtractCall>>,
+    pub extract: Option<Box<ExtractCall>>,
 }
 
 impl DeltaCall {
     /// What the subscriber has, of its subject or its extract.
-    pub(crate) fn cursor(&self) -> Option<Cursor> {
+    #[doc(hidden)]
+    pub fn cursor(&self) -> Option<Cursor> {
         self.extract.as_ref().map_or(self.since, |it| Some(it.known.as_ref()?.cursor))
     }
 
@@ -85,6 +91,33 @@ pub struct DeltaReply {
     /// `patches` are the rows of an extract.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) extract: Option<Box<ExtractReply>>,
+    /// Replaces the rows of the view. Consul's servers have no deltas.
+    #[serde(skip)]
+    pub(crate) whole: Option<Arc<Store>>,
+}
+
+impl DeltaReply {
+    /// The reply with all rows of a view.
+    #[must_use]
+    pub fn whole(
+        source: u64,
+        (rows, meta): (Store, QueryMeta),
+        misfits: Vec<(usize, Option<RulesId>)>,
+        extract: Option<Box<ExtractReply>>,
+    ) -> Self {
+        Self {
+            misfits,
+            source,
+            at: rows.position(&Subject::Nodes),
+            patches: Bytes::new(),
+            checksum: None,
+            is_filtered: Some(false),
+            meta: Some(meta),
+            waits: None,
+            extract,
+            whole: Some(rows.into()),
+        }
+    }
 }
 
 impl Read {

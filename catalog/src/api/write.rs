@@ -18,16 +18,18 @@ use crate::entry::{
 use crate::store::{Applied, ApplyError, Rollback, Store};
 
 /// The check definitions that a request writes, by folded node name and check id.
-pub(crate) type Definitions = BTreeMap<(String, String), CheckDefinition>;
+#[doc(hidden)]
+pub type Definitions = BTreeMap<(String, String), CheckDefinition>;
 
 /// A change to propose through Raft.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Write(pub(crate) Box<Mutation>);
+pub struct Write(#[doc(hidden)] pub Box<Mutation>);
 
 /// What a write changes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Mutation {
+#[doc(hidden)]
+pub enum Mutation {
     Key {
         key: Bytes,
         change: KeyChange,

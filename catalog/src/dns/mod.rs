@@ -11,7 +11,8 @@ mod roster;
 mod route;
 mod size;
 mod srv;
-pub(crate) mod subject;
+#[doc(hidden)]
+pub mod subject;
 #[cfg(test)]
 pub(crate) mod tests;
 mod zone;

@@ -42,7 +42,7 @@ fn named_by(labels: &[String]) -> Option<RowSet> {
 }
 
 /// The rows that an encoded question names, whatever its datacenter. All names that need none share the node without a name.
-pub(crate) fn rows(question: &[u8], settings: &Settings) -> Option<RowSet> {
+pub fn rows(question: &[u8], settings: &Settings) -> Option<RowSet> {
     let named = match name(question, settings)? {
         (NameKind::Zone(_), true) => Some(RowSet::Service("consul".to_owned())),
         (NameKind::Zone(labels), false) => named_by(&labels),
@@ -52,18 +52,26 @@ pub(crate) fn rows(question: &[u8], settings: &Settings) -> Option<RowSet> {
     Some(named.unwrap_or(RowSet::Node(String::new())))
 }
 
+/// The tag that all instances in the answer to an encoded question have.
+pub fn tag(question: &[u8], settings: &Settings) -> Option<String> {
+    let (NameKind::Zone(labels), false) = name(question, settings)? else { return None };
+    let (_, tag) = service_and_tag(service_labels(split(&labels).0)?.0)?;
+    // `_udp` counts only if an instance has that tag.
+    Some(tag).filter(|tag| !["", "udp"].contains(&&**tag))
+}
+
 /// The addresses of a node, which may be host names.
-pub(crate) fn hosts_of_node(NodeRow { node, .. }: &NodeRow) -> impl Iterator<Item = &String> {
+pub fn hosts_of_node(NodeRow { node, .. }: &NodeRow) -> impl Iterator<Item = &String> {
     node.tagged_addresses.get("wan").into_iter().chain([&node.address])
 }
 
 /// The same of an instance.
-pub(crate) fn hosts_of(ServiceRow { service, .. }: &ServiceRow) -> impl Iterator<Item = &String> {
+pub fn hosts_of(ServiceRow { service, .. }: &ServiceRow) -> impl Iterator<Item = &String> {
     service.tagged_addresses.get("wan").map(|it| &it.address).into_iter().chain([&service.address])
 }
 
 /// Settings that only say which names belong to the zone.
-pub(crate) fn zone([domain, alt_domain, datacenter]: [String; 3]) -> Settings {
+pub fn zone([domain, alt_domain, datacenter]: [String; 3]) -> Settings {
     let (node_ttl, service_ttl, soa, udp_answer_limit, a_record_limit) = Default::default();
     let [only_passing, enable_truncate, disable_compression, node_meta_txt, recurses] = [false; 5];
     Settings {
@@ -84,16 +92,21 @@ pub(crate) fn zone([domain, alt_domain, datacenter]: [String; 3]) -> Settings {
 }
 
 /// The rows of `datacenter` to which an address leads, if it is a name of the zone.
-pub(crate) fn target(host: &str, settings: &Settings, datacenter: &str) -> Option<RowSet> {
+pub fn target(host: &str, settings: &Settings, datacenter: &str) -> Option<RowSet> {
     parse_ip(host).is_none().then_some(())?;
     let NameKind::Zone(labels) = NameKind::new(&parse(host)?, settings) else { return None };
     owner(&labels, settings).filter(|it| it.eq_ignore_ascii_case(datacenter))?;
     named_by(&labels)
 }
 
+/// Whether a reverse lookup of an address finds this node.
+pub fn is_at(node: &NodeRow, ip: IpAddr) -> bool {
+    Endpoint::of_node(node).has(ip)
+}
+
 /// Picks the rows for a reverse lookup.
 pub(crate) fn pick_at(store: &Store, ip: IpAddr, picked: &mut Picked) {
-    let nodes = store.nodes().all().filter(|row| Endpoint::of_node(row).has(ip));
+    let nodes = store.nodes().all().filter(|row| is_at(row, ip));
     picked.nodes.extend(nodes.map(|row| folded(&row.node.name)));
     let instances = store.services().all().filter(|row| Endpoint::of_service(&row.service).has(ip));
     instances.for_each(|row| picked.instance(row));

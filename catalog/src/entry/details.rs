@@ -47,7 +47,8 @@ pub(crate) struct Timing {
 pub struct LocalDetails {
     /// Those of its service.
     #[serde(skip_serializing_if = "Listeners::is_empty")]
-    pub(crate) listeners: Listeners,
+    #[doc(hidden)]
+    pub listeners: Listeners,
     /// By check id.
     pub(crate) timings: Vec<(String, Timing)>,
 }

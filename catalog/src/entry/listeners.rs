@@ -7,7 +7,8 @@ use super::{MESH_LEVEL, Mesh};
 /// The fields of a service that [`Service`](super::Service) lacks.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-pub(crate) struct Listeners {
+#[doc(hidden)]
+pub struct Listeners {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) socket_path: String,
     /// The default one is also the service's `port`.
@@ -27,7 +28,8 @@ pub(crate) struct NamedPort {
 }
 
 impl Listeners {
-    pub(crate) fn is_empty(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
         self.socket_path.is_empty() && self.ports.is_empty() && self.mesh.is_none()
     }
 

@@ -35,7 +35,9 @@ pub use details::LocalDetails;
 pub(crate) use details::Timing;
 pub use details::{Command, Details};
 pub use key::{KeyChange, KeyTest};
-pub(crate) use listeners::{Listeners, NamedPort};
+#[doc(hidden)]
+pub use listeners::Listeners;
+pub(crate) use listeners::NamedPort;
 pub(crate) use mesh::{MESH_LEVEL, Mesh};
 pub use meta::check_meta;
 pub use query::{PreparedQuery, QueryOptions};

@@ -27,11 +27,12 @@ pub(crate) struct Resolved<'a> {
 
 /// A prepared query on its way to another datacenter, which does not store it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Failover {
-    pub(crate) query: PreparedQuery,
-    pub(crate) options: QueryOptions,
+#[doc(hidden)]
+pub struct Failover {
+    pub query: PreparedQuery,
+    pub options: QueryOptions,
     /// How many datacenters were asked, the receiver included.
-    pub(crate) count: usize,
+    pub count: usize,
 }
 
 /// Whether a query names other datacenters to try.

@@ -237,6 +237,14 @@ impl DnsQuestion {
             failover: None,
         }
     }
+
+    /// The address by which a prepared query sorts: the EDNS client subnet, or else the client's.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn client_ip(&self) -> Option<IpAddr> {
+        dns::subject::subnet(&hickory_proto::op::Message::from_vec(&self.question).ok()?)
+            .or(self.source_ip)
+    }
 }
 
 /// A call that the driver of a server carries out in its gossip pools. Agents only route it.

@@ -13,11 +13,13 @@ use crate::entry::{Coordinate, EncodingError};
 
 /// The name by which reads of an extract are sorted. An extract holds only the order of its nodes, because the caller may have no
 /// right to read the node that it has named.
-pub(crate) const ORIGIN: &str = "\0origin";
+#[doc(hidden)]
+pub const ORIGIN: &str = "\0origin";
 
 /// Rows from which an extract is made. Names of services and nodes are folded.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub(crate) enum RowSet {
+#[doc(hidden)]
+pub enum RowSet {
     /// The instances of a service, with their nodes and checks.
     Service(String),
     /// The row of one node.
@@ -91,6 +93,17 @@ impl Picked {
             rows.check_timings.extend(store.checks.timing(row).map(|it| (key.clone(), it)));
             rows.checks.push(row.clone());
         }
+        for (rank, nodes) in (1..).zip(nearest_first) {
+            nodes.iter().for_each(|node| rows.rank(node, rank));
+        }
+        rows.encode().into()
+    }
+}
+
+impl Snapshot {
+    /// Puts a node at this distance from [`ORIGIN`], counted from 1.
+    #[doc(hidden)]
+    pub fn rank(&mut self, node: &str, rank: u32) {
         let at = |node: &str, rank: u32| CoordinateRow {
             node: node.to_owned(),
             coordinate: Coordinate {
@@ -100,11 +113,10 @@ impl Picked {
                 height: rank.into(),
             },
         };
-        rows.coordinates.extend(nearest_first.first().map(|_| at(ORIGIN, 0)));
-        for (rank, nodes) in (1..).zip(nearest_first) {
-            rows.coordinates.extend(nodes.iter().map(|node| at(node, rank)));
+        if self.coordinates.is_empty() {
+            self.coordinates.push(at(ORIGIN, 0));
         }
-        rows.encode().into()
+        self.coordinates.push(at(node, rank));
     }
 }
 

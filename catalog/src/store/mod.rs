@@ -51,7 +51,11 @@ pub(crate) use autopilot::AutopilotRow;
 pub use checks::{CheckRow, Checks};
 pub use chunks::Chunks;
 pub use coordinates::{CoordinateRow, Coordinates};
+#[doc(hidden)]
+pub use delta::Subject;
 pub use error::ApplyError;
+#[doc(hidden)]
+pub use extract::{ORIGIN, RowSet};
 pub(crate) use growth::{Growth, Priority};
 use kv::Lock;
 pub use kv::{Keys, Row};

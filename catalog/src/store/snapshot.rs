@@ -42,20 +42,28 @@ pub struct Snapshot {
     pub(super) keys: KeyTree<Row>,
     #[serde(rename = "resting")]
     pub(super) lock_delays: Vec<(Bytes, u64)>,
-    pub(super) sessions: Vec<SessionRow>,
-    pub(super) nodes: Vec<NodeRow>,
-    pub(super) services: Vec<ServiceRow>,
-    pub(super) checks: Vec<CheckRow>,
-    pub(super) coordinates: Vec<CoordinateRow>,
-    pub(super) queries: Vec<QueryRow>,
+    #[doc(hidden)]
+    pub sessions: Vec<SessionRow>,
+    #[doc(hidden)]
+    pub nodes: Vec<NodeRow>,
+    #[doc(hidden)]
+    pub services: Vec<ServiceRow>,
+    #[doc(hidden)]
+    pub checks: Vec<CheckRow>,
+    #[doc(hidden)]
+    pub coordinates: Vec<CoordinateRow>,
+    #[doc(hidden)]
+    pub queries: Vec<QueryRow>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) check_definitions: Vec<((String, String), CheckDefinition)>,
+    #[doc(hidden)]
+    pub check_definitions: Vec<((String, String), CheckDefinition)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) query_options: Vec<(Uuid, QueryOptions)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) acls: Vec<AclItem>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) listeners: Vec<((String, String), Listeners)>,
+    #[doc(hidden)]
+    pub listeners: Vec<((String, String), Listeners)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) check_timings: Vec<((String, String), Timing)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -80,6 +88,12 @@ impl Snapshot {
             restored: store.restores.last,
             ..Self::of(&Store::default())
         }
+    }
+
+    /// Adds a KV entry.
+    #[doc(hidden)]
+    pub fn add_key(&mut self, entry: (Bytes, Row)) {
+        self.keys.extend([entry]);
     }
 
     /// Appends the rows of another chunk.

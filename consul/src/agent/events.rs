@@ -11,9 +11,10 @@ use uwasa_agent::event::AgentEvent;
 use uwasa_agent::go::base64;
 use uwasa_catalog::acl::{Resource, Secret};
 use uwasa_catalog::agent::ClusterError;
-use uwasa_catalog::api::Reply;
+use uwasa_catalog::api::{self, Reply};
 use uwasa_catalog::http::{Event, Response, filtered};
 use uwasa_catalog::local::Local;
+use uwasa_consul_adapter::gossip;
 use uwasa_core::pattern::TagPattern;
 
 use crate::agent::Agent;
@@ -122,7 +123,11 @@ impl Events {
     pub(crate) fn receive(&self, event: &AgentEvent, local: &Local) -> Option<Vec<u8>> {
         let AgentEvent::User { ltime, name, payload, .. } = event else { return None };
         let name = name.strip_prefix(EVENT_PREFIX)?;
-        let message = serde_json::from_slice::<Message>(payload).ok();
+        let message = serde_json::from_slice::<Message>(payload).ok().or_else(|| {
+            let gossip::Event { id, payload, filters: [node, service, tag] } =
+                gossip::Event::decode(payload)?;
+            Some(Message { id, payload, node, service, tag })
+        });
         let Some((index, message)) =
             message.and_then(|message| Some((index_of(&message.id)?, message)))
         else {
@@ -160,7 +165,12 @@ pub(crate) async fn fire(
     token: &Secret,
     pretty: bool,
 ) -> Response {
-    let (name, payload, shown) = outgoing(event, crate::rng::id().to_string());
+    let id = crate::rng::id().to_string();
+    let (name, payload, shown) = outgoing(event, id.clone());
+    if agent.driver.uses_consul() {
+        let fired = fire_at_consul(agent, datacenter, (event, id), token).await;
+        return fired.map_or_else(Response::from, |()| Response::json(&shown, pretty));
+    }
     let fired = if datacenter.is_empty() {
         broadcast(agent, &name, payload).await
     } else {
@@ -170,6 +180,19 @@ pub(crate) async fn fire(
         }
     };
     fired.map_or_else(|error| Response::text(500, error), |()| Response::json(&shown, pretty))
+}
+
+/// Consul's agents read only their own format.
+async fn fire_at_consul(
+    agent: &Agent,
+    datacenter: &str,
+    (event, id): (&Event, String),
+    token: &Secret,
+) -> Result<(), api::Error> {
+    let link = agent.driver.consul_link(token).await?;
+    let filters = [&event.node, &event.service, &event.tag].map(String::clone);
+    let encoded = gossip::Event { id, payload: event.payload.to_vec(), filters };
+    Ok(gossip::fire(&link.adapter, datacenter, link.token.expose(), &event.name, &encoded).await?)
 }
 
 /// Broadcasts an event in the LAN pool.

@@ -13,6 +13,13 @@ use crate::gossip::GossipPool;
 
 /// Runs an operation in all pools. A client has a server do that; without one, it acts in its LAN pool alone.
 pub(crate) async fn run(agent: &Agent, op: KeyOp, token: &Secret) -> KeyringResult {
+    if agent.driver.uses_consul() {
+        let link =
+            agent.driver.consul_link(token).await.map_err(|error| vec![error.to_string()])?;
+        let result =
+            uwasa_consul_adapter::gossip::keyring(&link.adapter, link.token.expose(), &op).await;
+        return result.map_err(|error| vec![error.to_string()])?;
+    }
     if !agent.config.server {
         match relay::send(agent, "", &Call::Keyring(op.clone()), token).await {
             Ok(result) => return result,

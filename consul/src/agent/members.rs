@@ -7,24 +7,25 @@ use uwasa_agent::event::{self, AgentEvent, MemberEventKind};
 use uwasa_agent::filter::Filter;
 use uwasa_agent::task;
 use uwasa_catalog::agent::pools::is_consul_server;
-use uwasa_catalog::agent::{Input, Member};
+use uwasa_catalog::agent::{ConsulServer, Input, Member};
 use uwasa_catalog::entry::Coordinate;
 
 use super::Agent;
+use crate::config::Config;
 
 /// Most queued gossip events of each subscription. The next scan makes up for a lost member event.
 const EVENTS: usize = 4_096;
 pub(super) const MEMBER_EVENTS: &str =
     "member-join,member-leave,member-failed,member-update,member-reap";
 
-/// Whether a member is a server of HashiCorp's Consul, which this agent cannot call. It says so while that one is alive.
+/// Whether a member is a server of HashiCorp's Consul, which no server of Uwasa can call. It says so while that one is alive.
 pub(super) fn is_foreign_server(found: &event::Member) -> bool {
     let is_foreign = is_consul_server(&found.tags);
     if is_foreign && found.status == Some(event::MemberStatus::Alive) {
         tracing::error!(
             target: "agent",
-            "server {} runs HashiCorp Consul: it shares gossip with Uwasa, but not Raft or RPC on port 8300, and cannot be used. \
-             Move all agents together: see docs/consul/migration.md",
+            "server {} runs HashiCorp Consul: it shares gossip with Uwasa's servers, but not Raft or RPC on port 8300, and cannot be used. \
+             Move all servers together: see docs/consul/migration.md",
             found.name
         );
     }
@@ -32,14 +33,16 @@ pub(super) fn is_foreign_server(found: &event::Member) -> bool {
 }
 
 /// The member, if it belongs to this datacenter. A server must say so in its tags.
-fn member(found: &event::Member, datacenter: &str) -> Option<Arc<Member>> {
+fn member(found: &event::Member, config: &Config) -> Option<Arc<Member>> {
     let tag = |name| found.tags.get(name);
-    tag("dc").is_none_or(|dc| dc == datacenter).then_some(())?;
-    let is_server =
-        tag("role") == Some("consul") && tag("dc").is_some() && !is_foreign_server(found);
+    tag("dc").is_none_or(|dc| dc == config.datacenter).then_some(())?;
+    let is_server = tag("role") == Some("consul")
+        && tag("dc").is_some()
+        && !(config.server && is_foreign_server(found));
     let port = tag("port").filter(|_| is_server).and_then(|port| port.parse().ok());
     let member =
-        Member::new(&found.name, found.addr?, found.status?, tag("id").unwrap_or_default(), port);
+        Member::new(&found.name, found.addr?, found.status?, tag("id").unwrap_or_default(), port)
+            .with_consul(ConsulServer::of(&found.tags));
     let wan_port = tag("wan_join_port").filter(|_| is_server).and_then(|port| port.parse().ok());
     let wan_ip = tag("wan_addr").and_then(|ip| ip.parse().ok()).or(found.addr)?;
     Some(Arc::new(match wan_port {
@@ -50,7 +53,7 @@ fn member(found: &event::Member, datacenter: &str) -> Option<Arc<Member>> {
 
 pub(crate) async fn scan(agent: &Agent) {
     let found = agent.gossip.lan.members().await;
-    let members = found.iter().filter_map(|found| member(found, &agent.config.datacenter));
+    let members = found.iter().filter_map(|found| member(found, &agent.config));
     agent.driver.handle(Input::Members(members.collect()));
 }
 
@@ -97,7 +100,7 @@ fn pass_on(agent: &Agent, kind: MemberEventKind, members: &[event::Member]) {
     for found in members {
         if kind == MemberEventKind::Reap {
             agent.driver.handle(Input::Reaped(found.name.to_string()));
-        } else if let Some(member) = member(found, &agent.config.datacenter) {
+        } else if let Some(member) = member(found, &agent.config) {
             agent.driver.handle(Input::Member(member));
         }
     }

@@ -44,8 +44,6 @@ pub(crate) struct Agent {
     pub(crate) dns: OnceLock<Arc<crate::dns::Dns>>,
     pub(crate) gossip: GossipPools,
     pub(crate) events: Events,
-    /// See `Settings::awaits_restore`.
-    pub(crate) awaits_restore: bool,
     pub(crate) log: Log,
     /// The log file, if one is configured.
     pub(crate) log_file: Option<logging::Handle>,

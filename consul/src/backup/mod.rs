@@ -1,6 +1,7 @@
 //! Backup and restore. Both are streamed: no agent holds an archive in memory, and Raft never waits for one.
 
 pub(crate) mod archive;
+mod consul;
 mod gzip;
 pub(crate) mod memory;
 mod restore;

@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use uwasa_catalog::acl::{Denied, Secret};
 use uwasa_catalog::agent::restore::{Next, Restore, RestoreError};
 use uwasa_catalog::agent::{ClusterError, outcome};
+use uwasa_catalog::api;
 use uwasa_catalog::http::Response;
 use uwasa_catalog::rpc::RpcRequest;
 
@@ -60,7 +61,13 @@ pub(crate) async fn restore(
     let Some((_slot, transfer)) = RESTORING.admit() else {
         return Response::text(429, format!("{AT_ONCE} restores are under way: try again later"));
     };
-    match run(agent, datacenter, Upload { transfer, body, rest: Bytes::new() }, token).await {
+    let upload = Upload { transfer, body, rest: Bytes::new() };
+    if agent.driver.uses_consul() {
+        let restored = super::consul::restore(agent, datacenter, upload, token).await;
+        return restored
+            .map_or_else(|error| api::Error::from(error).into(), |()| Response::empty(200));
+    }
+    match run(agent, datacenter, upload, token).await {
         Ok(losses) if losses.is_empty() => Response::empty(200),
         Ok(losses) => {
             losses.iter().for_each(

@@ -143,6 +143,10 @@ pub(crate) async fn save(
     stale: bool,
     token: &Secret,
 ) -> Result<Download, Error> {
+    if agent.driver.uses_consul() {
+        let (index, chunks) = super::consul::save(agent, datacenter, stale, token).await?;
+        return Ok(Download { index, chunks });
+    }
     let submit = |request| agent.driver.submit(RpcRequest::with_token(request, token));
     let failed = |error| {
         let ClusterError::Denied(denied) = error else { return Error::Failed(error.to_string()) };

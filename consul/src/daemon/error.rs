@@ -67,6 +67,11 @@ pub(super) enum DaemonError {
     RetryJoin { attempts: u64, seeds: Vec<String> },
     #[error("another living agent is called {0} too: give one of them another -node")]
     NameConflict(String),
+    #[error(
+        "this agent can use none of the servers, which run HashiCorp Consul, and has left the cluster so that they do not offer its \
+         services unchecked. The log above has the cause: correct it, or put Consul's program back"
+    )]
+    Stranded,
     #[error(transparent)]
     Task(#[from] JoinError),
 }

@@ -107,7 +107,6 @@ async fn run_agent(
         .then(|| Arc::new(Directory::new(Path::new(&config.data_dir))) as Arc<dyn Files>);
     let tokens = Tokens::open(&config)?;
     let settings = settings(&config, &identity, &tokens);
-    let awaits_restore = settings.awaits_restore;
     let (driver, effects) = Driver::open(settings, local, files, tls.clone())?;
     driver.with(|agent, _| agent.set_rate_limits(config.limits.rates()));
     let (persistence, writer) = kept.map(Persistence::new).unzip();
@@ -124,7 +123,6 @@ async fn run_agent(
         dns: OnceLock::new(),
         gossip,
         events: Events::default(),
-        awaits_restore,
         log: output.log.clone(),
         log_file: output.file,
         telemetry,
@@ -156,6 +154,7 @@ async fn run_agent(
         _ = interrupt.recv() => !settings.skip_leave_on_interrupt.unwrap_or(is_server),
         _ = terminate.recv() => settings.leave_on_terminate.unwrap_or(!is_server),
         () = agent.shutdown.notified() => true,
+        () = agent.driver.stranded() => return shut_down(&agent, true).await.and(Err(DaemonError::Stranded)),
         error = join_and_serve(&agent, words, followed, flight, hangup, asked) => return Err(error),
     };
     shut_down(&agent, graceful).await
@@ -173,7 +172,7 @@ fn log_warnings(agent: &Agent) {
             "the durability of a server's data is untested on Windows: a power cut may lose committed writes; run servers on Linux"
         );
     }
-    if agent.awaits_restore && agent.driver.view().store.is_blank() {
+    if agent.driver.awaits_restore(&agent.driver.view()) {
         tracing::error!(target: "agent", "{}; see docs/consul/migration.md", ClusterError::AwaitsRestore);
     }
 }

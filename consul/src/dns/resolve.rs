@@ -101,7 +101,9 @@ impl Dns {
         let (options, view, by_datagram) = (self.options(), self.driver.view(), cache.is_some());
         let (store, meter, now) = (&*view.store, self.driver.meter(), || self.driver.now());
         // Above the rate limit, the agent takes the query and refuses it.
-        let is_fresh = view.admits(options.staleness, now) && !meter.refuses_reads(now);
+        let is_fresh = view.admits(options.staleness, now)
+            && !meter.refuses_reads(now)
+            && !self.driver.awaits_restore(&view);
         let gate = self.driver.gate();
         let token = gate.as_ref().map(|it| it.token(TokenKind::Dns));
         let counted = |answer: Vec<u8>| {

@@ -1,6 +1,6 @@
 //! Dials the links that the agent asks for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,18 +22,36 @@ const PAUSE_LEVEL: u32 = 7;
 pub(super) async fn all(driver: Driver, mut dials: mpsc::UnboundedReceiver<Dial>) {
     // Each reason is logged once: a server may be down for days.
     let logged = Arc::new(Mutex::new(BTreeMap::new()));
+    let mut versions = BTreeSet::new();
     while let Some(Dial(link, addr, outgoing)) = dials.recv().await {
+        let consul = driver.with(|agent, _| agent.consul_server(link));
+        if let Some((server, hello)) = consul.as_ref().filter(|it| versions.insert(it.0.version))
+            && let Some(warning) = rpc::consul::untested(&hello.name, *server)
+        {
+            tracing::warn!(target: "agent", "{warning}");
+        }
         let (driver, logged) = (driver.clone(), Arc::clone(&logged));
         task::spawn(async move {
             let _registration = Registration(&driver, link);
-            let Err(error) = run(&driver, link, addr, outgoing).await else { return };
+            let is_consul = consul.is_some();
+            let result = match consul {
+                Some(server) => driver.run_consul_link((link, addr), server, outgoing).await,
+                None if outgoing.is_closed() => return,
+                None => run(&driver, link, addr, outgoing).await,
+            };
+            let Err(error) = result else { return };
             if let Some(why) = tls::refusal(&error) {
                 let what = format!("there is no way to the server at {addr}");
                 return driver.0.tls.log_refusal(addr.ip(), &what, &why);
             }
             let (error, mut logged) =
                 (os_text(&error), logged.lock().unwrap_or_else(PoisonError::into_inner));
-            if logged.insert(addr, error.clone()).as_ref() != Some(&error) {
+            if logged.insert(addr, error.clone()).as_ref() == Some(&error) {
+                return;
+            }
+            if is_consul {
+                tracing::warn!(target: "agent", "Consul server {addr}: {error}");
+            } else {
                 tracing::debug!(target: "agent", "server {addr}: {error}");
             }
         });

@@ -4,6 +4,7 @@
 //! queued: encoding, rendering and all I/O happen outside. Raft has a thread of its own.
 
 mod acl;
+mod consul;
 pub(crate) mod counters;
 mod dial;
 mod link;
@@ -16,8 +17,8 @@ pub(crate) mod timings;
 mod writer;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
 use std::time::{Duration, Instant as Clock};
 
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -94,6 +95,11 @@ struct Shared {
     /// Changes whenever a local service changes.
     services: watch::Sender<u64>,
     leaving: watch::Sender<Leaving>,
+    stranded: Notify,
+    /// The advertised address.
+    address: IpAddr,
+    /// See [`Settings::awaits_restore`].
+    awaits_restore: bool,
     tls: Tls,
     pool: Arc<RenderPool>,
 }
@@ -103,6 +109,8 @@ struct State {
     requests: BTreeMap<RequestId, oneshot::Sender<Result<Response, ClusterError>>>,
     /// Dropping a queue ends its link.
     links: BTreeMap<LinkId, Queue>,
+    /// Those of the links to Consul's servers.
+    adapters: BTreeMap<LinkId, Weak<uwasa_consul_adapter::Adapter>>,
     /// What was passed on last: the view, the revision of the local state, and the time at which the timer task wakes.
     view: Arc<View>,
     revision: Revision,
@@ -137,6 +145,7 @@ impl Driver {
     ) -> Result<(Self, mpsc::UnboundedReceiver<Effect>), StartError> {
         let (origin, revision) = (Clock::now(), local.revision());
         let has_acls = settings.acl.is_enabled;
+        let Settings { address, awaits_restore, .. } = settings;
         let saver = files.clone().map(save::start);
         let mut agent = Agent::open(settings, local, files, rng::bytes(), Instant::ZERO)?;
         let (server, view) = (agent.take_server(), Arc::clone(agent.view()));
@@ -156,6 +165,7 @@ impl Driver {
                 agent,
                 requests,
                 links,
+                adapters: BTreeMap::new(),
                 view,
                 revision,
                 armed: Instant::MAX,
@@ -168,6 +178,9 @@ impl Driver {
             effects,
             services: watch::Sender::new(0),
             leaving: watch::Sender::new(Leaving::NotYet),
+            stranded: Notify::new(),
+            address,
+            awaits_restore,
             tls,
             pool: RenderPool::start().map_err(StartError::Thread)?,
         }));
@@ -188,6 +201,11 @@ impl Driver {
     /// The state that the server has published last; empty on a client.
     pub(crate) fn view(&self) -> Arc<View> {
         Arc::clone(&self.0.view.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Whether this server has taken the place of one of Consul's, and lacks its data. Then only the agent decides on a request.
+    pub(crate) fn awaits_restore(&self, view: &View) -> bool {
+        self.0.awaits_restore && view.store.is_blank()
     }
 
     /// The results that the agent's responses share.
@@ -338,6 +356,7 @@ impl Driver {
             Output::ReadBootstrapReset(id) => self.pass_on(Effect::ReadBootstrapReset(id)),
             Output::JoinWan(addr) => self.pass_on(Effect::JoinWan(addr)),
             Output::LeaveGossip => _ = self.0.leaving.send_replace(Leaving::Gossip),
+            Output::Stranded => self.0.stranded.notify_one(),
             Output::Left => _ = self.0.leaving.send_replace(Leaving::Done),
             _ => {}
         }

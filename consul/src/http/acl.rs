@@ -45,7 +45,7 @@ pub(super) async fn admit_restore(
     datacenter: &str,
     token: &Secret,
 ) -> Result<(), Response> {
-    if datacenter.is_empty() {
+    if datacenter.is_empty() || agent.driver.uses_consul() {
         return admit(agent, &AgentRequest::Restore(Bytes::new()), token).await.map(drop);
     }
     let probe = Restore::new(rng::id()).in_datacenter(datacenter).probe();

@@ -79,7 +79,7 @@ fn read_at_once(agent: &Agent, request: &api::Request, token: &Secret) -> Option
     let Operation::Read(read) = &request.operation else { return None };
     request.stays_in(&agent.context.datacenter).then_some(())?;
     let view = agent.driver.view();
-    (!agent.awaits_restore || !view.store.is_blank()).then_some(())?;
+    (!agent.driver.awaits_restore(&view)).then_some(())?;
     let meta = view.answers_at_once(read, agent.driver.now())?;
     read.is_quick(&view.store).then_some(())?;
     let caller = agent.driver.identify_in(&view.store, token)?;

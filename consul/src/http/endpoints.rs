@@ -395,6 +395,13 @@ async fn datacenters(agent: &Agent, pretty: bool) -> Reply {
 }
 
 async fn wan_coordinates(agent: &Agent, pretty: bool) -> Reply {
+    if agent.driver.uses_consul() {
+        let areas = match agent.driver.consul_link(&Secret::NONE).await {
+            Ok(link) => uwasa_consul_adapter::gossip::wan_coordinates(&link.adapter).await,
+            Err(error) => Err(error.into()),
+        };
+        return areas.map_or_else(|error| done(Err(error)), |areas| value(pretty, &areas));
+    }
     if !agent.config.server {
         match relay::send(agent, "", &Call::Coordinates, &Secret::NONE).await {
             Ok(areas) => return value(pretty, &areas),

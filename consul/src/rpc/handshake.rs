@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rustls::pki_types::ServerName;
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -22,13 +23,31 @@ pub(crate) async fn connect(
     addr: SocketAddr,
     foreign: Option<String>,
 ) -> io::Result<(Box<dyn Stream>, Peer)> {
-    let stream = timeout(HANDSHAKE_TIMEOUT, TcpStream::connect(addr)).await??;
+    connect_with(settings, addr, foreign, &[]).await
+}
+
+/// The same for one of Consul's servers in this datacenter.
+pub(crate) async fn connect_to_consul(
+    settings: &Settings,
+    addr: SocketAddr,
+) -> io::Result<(Box<dyn Stream>, Peer)> {
+    connect_with(settings, addr, None, &[uwasa_consul_adapter::TLS_BYTE]).await
+}
+
+async fn connect_with(
+    settings: &Settings,
+    addr: SocketAddr,
+    foreign: Option<String>,
+    before_tls: &[u8],
+) -> io::Result<(Box<dyn Stream>, Peer)> {
+    let mut stream = timeout(HANDSHAKE_TIMEOUT, TcpStream::connect(addr)).await??;
     frame::prepare(&stream)?;
     let outgoing =
         settings.outgoing_to(foreign.as_deref()).map_err(|error| refused(&error.to_string()))?;
     let Some(outgoing) = outgoing else {
         return Ok((Box::new(stream), Peer::rpc_server(None, foreign)));
     };
+    stream.write_all(before_tls).await?;
     let connector = TlsConnector::from(outgoing);
     let stream =
         timeout(HANDSHAKE_TIMEOUT, connector.connect(ServerName::from(addr.ip()), stream)).await?;

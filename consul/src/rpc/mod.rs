@@ -1,8 +1,9 @@
 //! The connections of the server port (8300): TLS, greetings, framing and the listener. `uwasa_catalog::rpc` has the messages.
 
+pub(crate) mod consul;
 pub(crate) mod frame;
 mod handshake;
 pub(crate) mod listener;
 mod watched;
 
-pub(crate) use handshake::connect;
+pub(crate) use handshake::{connect, connect_to_consul};

@@ -88,9 +88,23 @@ fn files(dir: &Path) -> Result<Vec<PathBuf>, Error> {
         .collect())
 }
 
+/// Each program appends to its own gossip snapshot whenever it runs.
+fn has_consul_run_again(data_dir: &Path) -> bool {
+    let written = |dir: &Path| fs::metadata(dir.join("serf/local.snapshot")).ok()?.modified().ok();
+    written(&data_dir.join(COPIES)).is_some_and(|own| written(data_dir) > Some(own))
+}
+
 /// Takes the directory over if that is due. The local state appears last, so a crash repeats all of it.
 pub(crate) fn run(data_dir: &Path) -> Result<(), Error> {
     if !is_due(data_dir) {
+        if has_consul_run_again(data_dir) {
+            tracing::warn!(
+                target: "agent",
+                "Consul seems to have used {} after Uwasa, and what it has stored since is not read. To take that over, stop this agent and delete \
+                 local/ and uwasa/ there: see docs/consul/migration.md",
+                data_dir.display()
+            );
+        }
         return Ok(());
     }
     let Found { records, problems } = read(data_dir)?;

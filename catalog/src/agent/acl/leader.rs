@@ -48,7 +48,7 @@ impl Agent {
     }
 
     /// Whether `token` is the initial management token, which is about to be created.
-    pub(super) fn awaits_initial_token(&self, token: &Secret) -> bool {
+    pub(in crate::agent) fn awaits_initial_token(&self, token: &Secret) -> bool {
         self.lacks_initial_token()
             && token.digest() == self.acl.gate.settings.initial_management.digest()
     }

@@ -32,6 +32,8 @@ pub(super) struct AclState {
     lookups: BTreeMap<Key, resolve::Lookup>,
     /// On a client: the default policy that a server with ACLs has announced last.
     servers_policy: Option<DefaultPolicy>,
+    /// It stands for that of Consul's servers, which announce none.
+    is_policy_assumed: bool,
     aliases: aliases::Rounds,
     duties: leader::Duties,
     replication: replication::Replication,
@@ -44,6 +46,7 @@ impl AclState {
             cache: cache::Cache::default(),
             lookups: BTreeMap::new(),
             servers_policy: None,
+            is_policy_assumed: false,
             aliases: aliases::Rounds::default(),
             duties: leader::Duties::default(),
             replication: replication::Replication::default(),
@@ -113,7 +116,8 @@ impl Agent {
         self.expire_tokens();
         let Some(policy) = hello.acl else { return };
         self.local.expect_hidden_rows();
-        if self.acl.servers_policy < Some(policy) {
+        let was_assumed = std::mem::replace(&mut self.acl.is_policy_assumed, self.consul.are_used);
+        if self.acl.servers_policy < Some(policy) && !was_assumed {
             // They were filtered by a laxer default.
             self.views.discard_rows();
         }

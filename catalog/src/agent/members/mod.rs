@@ -12,7 +12,7 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::SECOND;
 
 use super::timers::Timer;
-use super::{Agent, MemberStatus, Output, Settings};
+use super::{Agent, ConsulServer, MemberStatus, Output, Settings};
 use crate::entry::{Coordinate, Peer, folded};
 use reconcile::Reconciler;
 
@@ -35,6 +35,7 @@ pub struct Member {
     server_port: Option<u16>,
     /// Where a server takes joins of the WAN pool.
     pub(super) wan_addr: Option<SocketAddr>,
+    pub(super) consul: Option<ConsulServer>,
 }
 
 impl Member {
@@ -48,13 +49,29 @@ impl Member {
         server_port: Option<u16>,
     ) -> Self {
         let (name, folded_name, node_id) = (name.to_owned(), folded(name), node_id.to_owned());
-        Self { name, folded_name, address, status, node_id, server_port, wan_addr: None }
+        Self {
+            name,
+            folded_name,
+            address,
+            status,
+            node_id,
+            server_port,
+            wan_addr: None,
+            consul: None,
+        }
     }
 
     /// The same server with its address in the WAN pool.
     #[must_use]
     pub fn with_wan_addr(self, addr: SocketAddr) -> Self {
         Self { wan_addr: Some(addr), ..self }
+    }
+
+    /// The same server, which may be one of Consul's. Only clients use those.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_consul(self, consul: Option<ConsulServer>) -> Self {
+        Self { consul, ..self }
     }
 
     /// Whether this is a client agent on the node of that server.

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use hickory_proto::op::Message;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
 use super::key::{Shape, edited};
@@ -11,7 +10,7 @@ use crate::acl::{ANONYMOUS_SECRET, RulesId};
 use crate::agent::response::Reading;
 use crate::api::{Body, Extract, Query, QueryMeta, Reply};
 use crate::dns;
-use crate::dns::subject::{has_records, subnet};
+use crate::dns::subject::has_records;
 use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse};
 use crate::store::Store;
 use crate::store::delta::Subject;
@@ -96,7 +95,7 @@ impl Reader {
         };
         rows.extract.as_ref().filter(|it| it.needs_ip && extract.ip.is_none())?;
         let ip = match (question, self.read().map(|it| &it.query)) {
-            (Some(it), _) => subnet(&Message::from_vec(&it.question).ok()?).or(it.source_ip)?,
+            (Some(it), _) => it.client_ip()?,
             (_, Some(Query::Execute(it))) => it.source_ip?,
             _ => return None,
         };

@@ -59,6 +59,11 @@ impl Rows {
         settings: &Settings,
     ) -> Option<(Self, Vec<Watched>)> {
         let mut store = match (shape, &reply.extract) {
+            _ if reply.whole.is_some() => {
+                let mut store = Store::clone(reply.whole.as_ref()?);
+                store.replaced();
+                store
+            }
             (Shape::Subject(subject), _) => patched(base, subject, reply, settings)?,
             (Shape::Extract(_), None) => return None,
             (Shape::Extract(_), Some(extract)) if reply.patches.is_empty() => {

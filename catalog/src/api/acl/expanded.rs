@@ -12,7 +12,8 @@ use crate::store::{AclRow, Acls};
 
 /// The server that answers, and its settings. That server fills it in.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub(crate) struct Resolver {
+#[doc(hidden)]
+pub struct Resolver {
     pub(crate) node: String,
     pub(crate) default_policy: DefaultPolicy,
     pub(crate) down_policy: String,

@@ -8,7 +8,11 @@ mod shape;
 mod write;
 
 pub(crate) use copy::AclCopy;
-pub(crate) use expanded::Resolver;
-pub(crate) use read::{AclRead, Reference};
+#[doc(hidden)]
+pub use expanded::Resolver;
+#[doc(hidden)]
+pub use read::{AclRead, Reference};
+pub(crate) use write::AclReply;
 pub use write::AclWrite;
-pub(crate) use write::{AclMutation, AclReply, Links, TokenDraft};
+#[doc(hidden)]
+pub use write::{AclMutation, Links, TokenDraft};

@@ -28,11 +28,12 @@ const RESERVED_BELOW: u128 = 256;
 /// A change of ACL objects to propose through Raft.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct AclWrite(pub(crate) Box<AclMutation>);
+pub struct AclWrite(#[doc(hidden)] pub Box<AclMutation>);
 
 /// Without an id, the leader creates an object and chooses one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum AclMutation {
+#[doc(hidden)]
+pub enum AclMutation {
     /// With the secret that the caller has chosen.
     Bootstrap(Secret),
     Policy {
@@ -58,23 +59,25 @@ pub(crate) enum AclMutation {
 
 /// Grants as a request gives them.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub(crate) struct Links {
-    pub(crate) policies: Vec<Reference>,
-    pub(crate) roles: Vec<Reference>,
-    pub(crate) services: Vec<ServiceIdentity>,
-    pub(crate) nodes: Vec<NodeIdentity>,
+#[doc(hidden)]
+pub struct Links {
+    pub policies: Vec<Reference>,
+    pub roles: Vec<Reference>,
+    pub services: Vec<ServiceIdentity>,
+    pub nodes: Vec<NodeIdentity>,
 }
 
 /// A token as a request gives it. What is empty is chosen for a new token, and kept in an existing one.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub(crate) struct TokenDraft {
-    pub(crate) accessor: String,
-    pub(crate) secret: Secret,
-    pub(crate) description: String,
-    pub(crate) links: Links,
-    pub(crate) is_local: Option<bool>,
-    pub(crate) expires: Option<u64>,
-    pub(crate) ttl: Option<i64>,
+#[doc(hidden)]
+pub struct TokenDraft {
+    pub accessor: String,
+    pub secret: Secret,
+    pub description: String,
+    pub links: Links,
+    pub is_local: Option<bool>,
+    pub expires: Option<u64>,
+    pub ttl: Option<i64>,
 }
 
 /// Why a write is refused. No text has a secret in it.

@@ -11,7 +11,7 @@ use crate::entry::{
     CheckDefinition, KeyChange, KeyTest, Listeners, Node, Operation, RowVerb, TxnOp,
 };
 use crate::json;
-use crate::store::{Rollback, Store};
+use crate::store::{ApplyError, Found, Rollback, Store};
 pub(super) use response::Context;
 
 /// Most operations of one transaction.
@@ -25,20 +25,21 @@ const HIDDEN_ROW_BYTES: usize = 32;
 
 /// One operation, with what the log's [`Operation`] does not carry.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Step {
-    pub(crate) operation: Operation,
+#[doc(hidden)]
+pub struct Step {
+    pub operation: Operation,
     /// The session of an operation on a key, as the client wrote it.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) session: String,
+    pub session: String,
     /// The definition of a check.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) definition: CheckDefinition,
+    pub definition: CheckDefinition,
     /// The listeners of a service.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) listeners: Listeners,
+    pub listeners: Listeners,
     /// For this read, an absent key is no error.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) or_empty: bool,
+    pub or_empty: bool,
 }
 
 /// The lowest protocol level of a server that understands these steps.
@@ -142,7 +143,19 @@ pub(super) fn read(
         *is_filtered |= has_hidden;
         rows
     });
-    Ok(Context::new(steps).reply(store, &outcome.map_err(Rollback::report), true, format))
+    Ok(report(steps, store, &outcome.map_err(Rollback::report), true, format))
+}
+
+/// The reply to a transaction. `store` has the details of its rows.
+#[must_use]
+pub fn report(
+    steps: &[Step],
+    store: &Store,
+    outcome: &Result<Vec<Found>, Vec<(usize, ApplyError)>>,
+    reads: bool,
+    format: Format<'_>,
+) -> Body {
+    Context::new(steps).reply(store, outcome, reads, format)
 }
 
 /// The operations for the log. It names the nodes that are asked for by id, and refuses a result above the limit before

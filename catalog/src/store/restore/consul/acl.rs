@@ -10,11 +10,11 @@ use super::object::{self, Object, map, texts};
 use super::rows::indexes;
 use super::{Inventory, RESPELLED, names};
 use crate::acl::{
-    GLOBAL_MANAGEMENT, Grants, NodeIdentity, Policy, Role, ServiceIdentity, Token, parse_rules,
-    spelling,
+    DefaultPolicy, GLOBAL_MANAGEMENT, Grants, Identity, NodeIdentity, Policy, Role,
+    ServiceIdentity, Token, parse_rules, spelling,
 };
 use crate::store::acl::AclItem;
-use crate::store::{AclRow, Acls};
+use crate::store::{AclRow, Acls, Store};
 
 fn stored<T>(object: T, row: Object<'_>, index: u64) -> Arc<AclRow<T>> {
     let (create_index, modify_index) = indexes(row, index);
@@ -127,6 +127,22 @@ pub(super) fn read_token(row: Object<'_>, index: u64, inventory: &mut Inventory)
     inventory.keep("ACL tokens");
     items.push(AclItem::Token(stored(token, row, index)));
     items
+}
+
+/// The rights of a token in a datacenter, from the objects that a server has sent. `inventory` notes what gives no right here.
+pub fn identity(
+    token: Object<'_>,
+    [roles, policies]: [&[Object<'_>]; 2],
+    datacenter: &str,
+    inventory: &mut Inventory,
+) -> Option<Identity> {
+    let mut store = Store::default();
+    store.load_acls(read_token(token, 1, inventory));
+    store.load_acls(roles.iter().map(|it| read_role(*it, 1, inventory)).collect());
+    store.load_acls(policies.iter().map(|it| read_policy(*it, 1, inventory)).collect());
+    let row = store.acls().token_by_secret(&token.text("SecretID"))?;
+    // The agent applies the stricter of this default and its own.
+    Some(store.acls().identity(&row.object, datacenter, DefaultPolicy::Allow))
 }
 
 /// Consul caches parsed rules by `Hash`, so objects that differ must differ in it.

@@ -26,7 +26,8 @@ pub(super) fn write(mesh: &Mesh) -> ([(&'static str, Value); 3], bool) {
     (fields, is_partial)
 }
 
-fn to_json(value: &Value) -> Json {
+/// A value as JSON. Bytes become text.
+pub fn to_json(value: &Value) -> Json {
     let text =
         |value: &Value| String::from_utf8_lossy(value.as_slice().unwrap_or_default()).into_owned();
     match value {

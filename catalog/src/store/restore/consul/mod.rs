@@ -6,18 +6,26 @@
 mod acl;
 mod mesh;
 mod names;
-pub(crate) mod object;
+#[doc(hidden)]
+pub mod object;
 mod read;
 mod regexp;
-pub(crate) mod rows;
+#[doc(hidden)]
+pub mod rows;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod values;
 mod write;
 
 use std::collections::BTreeMap;
 
 use uwasa_core::text::start;
 
+#[doc(hidden)]
+pub use acl::identity;
+#[doc(hidden)]
+pub use mesh::to_json;
 pub use read::read;
 pub use write::write;
 

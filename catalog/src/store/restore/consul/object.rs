@@ -19,7 +19,7 @@ const UNIX_EPOCH: i64 = 62_135_596_800;
 
 /// What is wrong with a record.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum Cause {
+pub enum Cause {
     #[error("it is cut off or damaged: {0}")]
     Undecodable(String),
     #[error("its field {0} is invalid")]
@@ -56,22 +56,26 @@ pub(crate) fn decode(input: impl Read) -> Result<(Value, usize), Cause> {
 
 /// A map of a record. An invalid field reads as empty, and makes [`Object::read`] fail.
 #[derive(Clone, Copy)]
-pub(crate) struct Object<'a> {
+pub struct Object<'a> {
     fields: &'a [(Value, Value)],
     invalid: &'a Cell<Option<&'static str>>,
 }
 
 impl<'a> Object<'a> {
     /// Reads a value that must be a map.
-    pub(crate) fn read<T>(value: &Value, read: impl FnOnce(Object<'_>) -> T) -> Result<T, Cause> {
+    pub fn read<T>(value: &Value, read: impl FnOnce(Object<'_>) -> T) -> Result<T, Cause> {
         let invalid = &Cell::new(None);
         let fields = value.as_map().ok_or_else(|| Cause::Undecodable("it is no map".to_owned()))?;
         let found = read(Object { fields, invalid });
         invalid.get().map_or(Ok(found), |name| Err(Cause::Field(name)))
     }
 
+    pub const fn fields(self) -> &'a [(Value, Value)] {
+        self.fields
+    }
+
     /// Notes that a field is invalid unless there is a value.
-    pub(crate) fn require<T>(self, name: &'static str, value: Option<T>) -> Option<T> {
+    pub fn require<T>(self, name: &'static str, value: Option<T>) -> Option<T> {
         if value.is_none() && self.invalid.get().is_none() {
             self.invalid.set(Some(name));
         }
@@ -108,46 +112,46 @@ impl<'a> Object<'a> {
     }
 
     /// Consul cuts the output of checks within characters, so invalid UTF-8 is replaced.
-    pub(crate) fn text(self, name: &'static str) -> String {
+    pub fn text(self, name: &'static str) -> String {
         self.field(name, text).unwrap_or_default()
     }
 
-    pub(crate) fn bytes(self, name: &'static str) -> Bytes {
+    pub fn bytes(self, name: &'static str) -> Bytes {
         self.field(name, Value::as_slice).map(Bytes::copy_from_slice).unwrap_or_default()
     }
 
-    pub(crate) fn is(self, name: &'static str) -> bool {
+    pub fn is(self, name: &'static str) -> bool {
         self.field(name, Value::as_bool).unwrap_or(false)
     }
 
-    pub(crate) fn natural(self, name: &'static str) -> u64 {
+    pub fn natural(self, name: &'static str) -> u64 {
         self.field(name, Value::as_u64).unwrap_or(0)
     }
 
-    pub(crate) fn integer(self, name: &'static str) -> i64 {
+    pub fn integer(self, name: &'static str) -> i64 {
         self.field(name, Value::as_i64).unwrap_or(0)
     }
 
-    pub(crate) fn float(self, name: &'static str) -> f64 {
+    pub fn float(self, name: &'static str) -> f64 {
         self.field(name, float).unwrap_or(0.0)
     }
 
-    pub(crate) fn floats(self, name: &'static str) -> Vec<f64> {
+    pub fn floats(self, name: &'static str) -> Vec<f64> {
         self.list(name, float)
     }
 
     /// `None` if it is empty.
-    pub(crate) fn optional_id(self, name: &'static str) -> Option<Uuid> {
+    pub fn optional_id(self, name: &'static str) -> Option<Uuid> {
         let text = Some(self.text(name)).filter(|text| !text.is_empty())?;
         self.require(name, Uuid::try_parse(&text).ok())
     }
 
-    pub(crate) fn id(self, name: &'static str) -> Uuid {
+    pub fn id(self, name: &'static str) -> Uuid {
         self.require(name, self.optional_id(name)).unwrap_or_default()
     }
 
     /// Nanoseconds since 1970; `None` for Go's zero time.
-    pub(crate) fn time(self, name: &'static str) -> Option<u64> {
+    pub fn time(self, name: &'static str) -> Option<u64> {
         let (seconds, nanos) = self.field(name, |value| {
             let ([1 | 2, seconds @ ..], rest) = value.as_slice()?.split_first_chunk::<9>()? else {
                 return None;
@@ -158,36 +162,36 @@ impl<'a> Object<'a> {
         (seconds != 0).then(|| unix.saturating_mul(SECOND).saturating_add(nanos.into()))
     }
 
-    pub(crate) fn texts(self, name: &'static str) -> Vec<String> {
+    pub fn texts(self, name: &'static str) -> Vec<String> {
         self.list(name, text)
     }
 
-    pub(crate) fn text_map(self, name: &'static str) -> BTreeMap<String, String> {
+    pub fn text_map(self, name: &'static str) -> BTreeMap<String, String> {
         self.map(name, text)
     }
 
-    pub(crate) fn list_map(self, name: &'static str) -> BTreeMap<String, Vec<String>> {
+    pub fn list_map(self, name: &'static str) -> BTreeMap<String, Vec<String>> {
         self.map(name, |value| if value.is_nil() { Some(Vec::new()) } else { list(value, text) })
     }
 
-    pub(crate) fn object(self, name: &'static str) -> Option<Self> {
+    pub fn object(self, name: &'static str) -> Option<Self> {
         self.field(name, |value| self.inner(value))
     }
 
-    pub(crate) fn object_or_empty(self, name: &'static str) -> Self {
+    pub fn object_or_empty(self, name: &'static str) -> Self {
         self.object(name).unwrap_or(Self { fields: &[], ..self })
     }
 
-    pub(crate) fn objects(self, name: &'static str) -> Vec<Self> {
+    pub fn objects(self, name: &'static str) -> Vec<Self> {
         self.list(name, |value| self.inner(value))
     }
 
-    pub(crate) fn object_map(self, name: &'static str) -> BTreeMap<String, Self> {
+    pub fn object_map(self, name: &'static str) -> BTreeMap<String, Self> {
         self.map(name, |value| self.inner(value))
     }
 
     /// Whether it belongs to another namespace or partition, or was imported from a cluster peer.
-    pub(crate) fn is_foreign(self) -> bool {
+    pub fn is_foreign(self) -> bool {
         ["Namespace", "Partition"]
             .into_iter()
             .any(|name| !matches!(&*self.text(name), "" | "default"))
@@ -208,7 +212,7 @@ fn list<'a, T>(value: &'a Value, convert: impl Fn(&'a Value) -> Option<T>) -> Op
 }
 
 /// Nanoseconds since 1970 in Go's binary form, in UTC.
-pub(super) fn time(nanos: u64) -> Value {
+pub fn time(nanos: u64) -> Value {
     let seconds = nanos / SECOND + UNIX_EPOCH.unsigned_abs();
     Value::Binary(
         [&[1], &seconds.to_be_bytes()[..], &(nanos % SECOND).to_be_bytes()[4..], &[0xff; 2]]
@@ -217,15 +221,15 @@ pub(super) fn time(nanos: u64) -> Value {
 }
 
 /// A map with these fields.
-pub(super) fn map<'a>(fields: impl IntoIterator<Item = (&'a str, Value)>) -> Value {
+pub fn map<'a>(fields: impl IntoIterator<Item = (&'a str, Value)>) -> Value {
     Value::Map(fields.into_iter().map(|(name, value)| (name.into(), value)).collect())
 }
 
-pub(super) fn texts(texts: &[String]) -> Value {
+pub fn texts(texts: &[String]) -> Value {
     texts.iter().map(String::as_str).collect()
 }
 
-pub(super) fn text_map(texts: &BTreeMap<String, String>) -> Value {
+pub fn text_map(texts: &BTreeMap<String, String>) -> Value {
     map(texts.iter().map(|(key, value)| (&**key, value.as_str().into())))
 }
 

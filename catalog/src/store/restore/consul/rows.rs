@@ -14,7 +14,7 @@ use crate::entry::{
 use crate::store::{AutopilotRow, CoordinateRow, NodeRow, QueryRow, Row, SessionRow};
 
 /// The create and the modify index. A row without them dates from the backup's `index`.
-pub(super) fn indexes(row: Object<'_>, index: u64) -> (u64, u64) {
+pub fn indexes(row: Object<'_>, index: u64) -> (u64, u64) {
     let known = |name| Some(row.natural(name)).filter(|index| *index > 0);
     let modified = known("ModifyIndex").unwrap_or(index);
     (known("CreateIndex").unwrap_or(modified), modified)
@@ -24,7 +24,7 @@ fn name(row: Object<'_>, field: &'static str) -> String {
     row.require(field, Some(row.text(field)).filter(|name| !name.is_empty())).unwrap_or_default()
 }
 
-pub(super) fn node(row: Object<'_>, index: u64) -> NodeRow {
+pub fn node(row: Object<'_>, index: u64) -> NodeRow {
     let (create_index, modify_index) = indexes(row, index);
     let node = Node {
         name: name(row, "Node"),
@@ -41,7 +41,7 @@ pub(crate) fn is_mesh(service: Object<'_>) -> bool {
     !matches!(&*service.text("Kind"), "" | "typical")
 }
 
-pub(crate) fn service(row: Object<'_>) -> (Service, Listeners) {
+pub fn service(row: Object<'_>) -> (Service, Listeners) {
     let port = |it: Object<'_>| NamedPort {
         name: it.text("Name"),
         port: it.integer("Port"),
@@ -72,7 +72,7 @@ pub(crate) fn service(row: Object<'_>) -> (Service, Listeners) {
     (service, listeners)
 }
 
-pub(crate) fn check(row: Object<'_>) -> Check {
+pub fn check(row: Object<'_>) -> Check {
     Check {
         id: name(row, "CheckID"),
         name: row.text("Name"),
@@ -84,7 +84,7 @@ pub(crate) fn check(row: Object<'_>) -> Check {
     }
 }
 
-pub(super) fn definition(row: Object<'_>) -> CheckDefinition {
+pub fn definition(row: Object<'_>) -> CheckDefinition {
     let period = |name| {
         Some(row.integer(name))
             .filter(|nanos| *nanos != 0)
@@ -120,7 +120,7 @@ pub(super) fn definition(row: Object<'_>) -> CheckDefinition {
     }
 }
 
-pub(super) fn key(row: Object<'_>, index: u64) -> (Bytes, Row) {
+pub fn key(row: Object<'_>, index: u64) -> (Bytes, Row) {
     let (create_index, modify_index) = indexes(row, index);
     let (value, flags, session, lock_index) = (
         row.bytes("Value"),
@@ -131,7 +131,7 @@ pub(super) fn key(row: Object<'_>, index: u64) -> (Bytes, Row) {
     (row.bytes("Key"), Row { value, flags, session, lock_index, create_index, modify_index })
 }
 
-pub(super) fn session(row: Object<'_>, index: u64) -> SessionRow {
+pub fn session(row: Object<'_>, index: u64) -> SessionRow {
     let session = Session {
         id: row.id("ID"),
         name: row.text("Name"),
@@ -150,7 +150,7 @@ pub(super) fn session(row: Object<'_>, index: u64) -> SessionRow {
     SessionRow { session, create_index: indexes(row, index).0 }
 }
 
-pub(super) fn coordinate(row: Object<'_>) -> CoordinateRow {
+pub fn coordinate(row: Object<'_>) -> CoordinateRow {
     let it = row.object_or_empty("Coord");
     let coordinate = Coordinate {
         vec: it.floats("Vec"),

@@ -2,23 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
-use std::time::Duration;
 
 use rmpv::Value;
 use uuid::Uuid;
-use uwasa_core::duration;
-use uwasa_core::time::duration_nanos;
 
-use super::object::{map, row, text_map, texts};
+use super::object::{map, row, text_map};
 use super::{
     AUTOPILOT, BOOTSTRAP_INDEX, COORDINATES, INDEX, Inventory, KEY, POLICY, QUERY, REGISTRATION,
-    ROLE, SESSION, TOKEN, acl, regexp,
+    ROLE, SESSION, TOKEN, acl, regexp, values,
 };
-use crate::entry::{Behavior, CheckDefinition, Coordinate, Listeners, QueryOptions, check_meta};
-use crate::store::{
-    AutopilotRow, CheckRow, CoordinateRow, NodeRow, QueryRow, Row, ServiceRow, SessionRow, Store,
-    template,
-};
+use crate::entry::{Listeners, check_meta};
+use crate::store::{CheckRow, NodeRow, QueryRow, Row, ServiceRow, Store, template};
 
 struct Writer<W> {
     out: W,
@@ -110,49 +104,14 @@ impl<W: Write> Writer<W> {
             );
             &empty
         };
-        let addresses = service.tagged_addresses.iter().map(|(tag, it)| {
-            (&**tag, map([("Address", (*it.address).into()), ("Port", it.port.into())]))
-        });
-        let ports = listeners.into_iter().flat_map(|it| &it.ports);
-        let ports = ports.map(|it| {
-            map([
-                ("Name", (*it.name).into()),
-                ("Port", it.port.into()),
-                ("Default", it.default.into()),
-            ])
-        });
-        let fields = [
-            ("ID", (*service.id).into()),
-            ("Service", (*service.name).into()),
-            ("Tags", texts(&service.tags)),
-            ("Address", (*service.address).into()),
-            ("TaggedAddresses", map(addresses)),
-            ("Meta", text_map(meta)),
-            ("Port", service.port.into()),
-            ("Ports", ports.collect()),
-            ("SocketPath", listeners.map_or("", |it| &it.socket_path).into()),
-            (
-                "Weights",
-                map([
-                    ("Passing", service.weights.passing.into()),
-                    ("Warning", service.weights.warning.into()),
-                ]),
-            ),
-            ("EnableTagOverride", service.enable_tag_override.into()),
-        ];
-        let (mesh, is_partial) =
-            listeners.and_then(|it| it.mesh.as_deref()).map(super::mesh::write).unzip();
-        if is_partial == Some(true) {
+        let (fields, is_partial) = values::service(service, meta, listeners);
+        if is_partial {
             self.inventory.leave_out_named(
                 "unknown fields in the Proxy of service instances",
                 &format!("{}/{}", found.node, service.id),
             );
         }
-        row(
-            fields.into_iter().chain(mesh.into_iter().flatten()),
-            found.create_index,
-            found.modify_index,
-        )
+        row(fields, found.create_index, found.modify_index)
     }
 
     fn key(&mut self, key: &[u8], it: &Row) -> io::Result<()> {
@@ -195,7 +154,11 @@ impl<W: Write> Writer<W> {
         if let Ok(session) = Uuid::try_parse(&found.query.session) {
             found.query.session = session.to_string();
         }
-        self.counted(QUERY, "prepared queries", &query(&found, &options))
+        self.counted(
+            QUERY,
+            "prepared queries",
+            &row(values::query(&found.query, &options), found.create_index, found.modify_index),
+        )
     }
 
     fn acls(&mut self, store: &Store) -> io::Result<()> {
@@ -227,129 +190,34 @@ pub fn write(store: &Store, datacenter: &str, mut out: impl Write) -> io::Result
     rmpv::encode::write_value(&mut out, &map([("LastIndex", store.modify_index().into())]))?;
     let mut writer = Writer { out, inventory: Inventory::default(), node_ids: BTreeSet::new() };
     store.nodes().all().try_for_each(|node| writer.node(store, datacenter, node))?;
-    store
-        .coordinates()
-        .all()
-        .try_for_each(|it| writer.record(COORDINATES, &Value::Array(vec![coordinate(it)])))?;
-    store.sessions().all().try_for_each(|it| writer.counted(SESSION, "sessions", &session(it)))?;
+    store.coordinates().all().try_for_each(|it| {
+        writer.record(
+            COORDINATES,
+            &Value::Array(vec![map(values::coordinate(&it.node, &it.coordinate))]),
+        )
+    })?;
+    store.sessions().all().try_for_each(|it| {
+        writer.counted(
+            SESSION,
+            "sessions",
+            &row(values::session(&it.session), it.create_index, it.create_index),
+        )
+    })?;
     if store.has_acls() {
         writer.acls(store)?;
     }
     store.keys().all(b"").try_for_each(|(key, it)| writer.key(key, it))?;
     store.queries().all().try_for_each(|it| writer.query(store, it))?;
-    store.autopilot().iter().try_for_each(|it| writer.record(AUTOPILOT, &autopilot(it)))?;
+    store.autopilot().iter().try_for_each(|it| {
+        writer
+            .record(AUTOPILOT, &row(values::autopilot(it.config), it.create_index, it.modify_index))
+    })?;
     Ok(writer.inventory)
 }
 
 fn check(store: &Store, node: &str, found: &CheckRow) -> Value {
     let check = &found.check;
     let service = store.services().get(node, &check.service_id).map(|row| &row.service);
-    let fields = [
-        ("Node", node.into()),
-        ("CheckID", (*check.id).into()),
-        ("Name", (*check.name).into()),
-        ("Status", (*check.status).into()),
-        ("Notes", (*check.notes).into()),
-        ("Output", (*check.output).into()),
-        ("ServiceID", (*check.service_id).into()),
-        ("ServiceName", service.map_or("", |it| &it.name).into()),
-        ("ServiceTags", texts(service.map_or(&[], |it| &it.tags))),
-        ("Type", (*check.kind).into()),
-        (
-            "Definition",
-            store.checks().definition(node, &check.id).map_or_else(|| map([]), definition),
-        ),
-    ];
+    let fields = values::check(node, check, service, store.checks().definition(node, &check.id));
     row(fields, found.create_index, found.modify_index)
-}
-
-/// A definition has Consul's field names, but keeps its durations as text.
-fn definition(definition: &CheckDefinition) -> Value {
-    let bytes = rmp_serde::to_vec_named(definition).unwrap_or_default();
-    let Ok(Value::Map(mut fields)) = rmpv::decode::read_value(&mut &bytes[..]) else {
-        return map([]);
-    };
-    for (name, value) in &mut fields {
-        if matches!(name.as_str(), Some("Interval" | "Timeout" | "DeregisterCriticalServiceAfter"))
-        {
-            *value = value.as_str().and_then(|text| duration::parse(text).ok()).unwrap_or(0).into();
-        }
-    }
-    Value::Map(fields)
-}
-
-fn coordinate(found: &CoordinateRow) -> Value {
-    let Coordinate { vec, error, adjustment, height } = found.coordinate.clone();
-    let fields = [
-        ("Vec", vec.into_iter().collect()),
-        ("Error", error.into()),
-        ("Adjustment", adjustment.into()),
-        ("Height", height.into()),
-    ];
-    map([("Node", (*found.node).into()), ("Coord", map(fields))])
-}
-
-fn session(SessionRow { session, create_index }: &SessionRow) -> Value {
-    let fields = [
-        ("ID", session.id.to_string().into()),
-        ("Name", (*session.name).into()),
-        ("Node", (*session.node).into()),
-        ("LockDelay", session.lock_delay.into()),
-        (
-            "Behavior",
-            if session.behavior == Behavior::Delete { "delete" } else { "release" }.into(),
-        ),
-        ("TTL", (*session.ttl).into()),
-        ("NodeChecks", texts(&session.node_checks)),
-        (
-            "ServiceChecks",
-            session.service_checks.iter().map(|id| map([("ID", id.as_str().into())])).collect(),
-        ),
-        ("Checks", texts(&session.old_checks)),
-    ];
-    row(fields, *create_index, *create_index)
-}
-
-fn query(found: &QueryRow, options: &QueryOptions) -> Value {
-    let query = &found.query;
-    let service = [
-        ("Service", (*query.service).into()),
-        (
-            "Failover",
-            map([("NearestN", query.nearest.into()), ("Datacenters", texts(&query.datacenters))]),
-        ),
-        ("OnlyPassing", query.only_passing.into()),
-        ("IgnoreCheckIDs", texts(&options.ignore_check_ids)),
-        ("Near", (*query.near).into()),
-        ("Tags", texts(&query.tags)),
-        ("NodeMeta", text_map(&query.node_meta)),
-        ("ServiceMeta", text_map(&query.service_meta)),
-    ];
-    let template = [
-        ("Type", if options.is_template { "name_prefix_match" } else { "" }.into()),
-        ("Regexp", (*options.regexp).into()),
-        ("RemoveEmptyTags", options.remove_empty_tags.into()),
-    ];
-    let fields = [
-        ("ID", query.id.to_string().into()),
-        ("Name", (*query.name).into()),
-        ("Session", (*query.session).into()),
-        ("Token", (*options.token).into()),
-        ("Template", map(template)),
-        ("Service", map(service)),
-        ("DNS", map([("TTL", (*query.ttl).into())])),
-    ];
-    row(fields, found.create_index, found.modify_index)
-}
-
-fn autopilot(&AutopilotRow { config, create_index, modify_index }: &AutopilotRow) -> Value {
-    let nanos = |time: Duration| duration_nanos(time).into();
-    let fields = [
-        ("CleanupDeadServers", config.cleanup_dead_servers.into()),
-        ("LastContactThreshold", nanos(config.last_contact_threshold)),
-        ("MaxTrailingLogs", config.max_trailing_logs.into()),
-        ("MinQuorum", config.min_quorum.into()),
-        ("ServerStabilizationTime", nanos(config.server_stabilization_time)),
-    ];
-    row(fields, create_index, modify_index)
 }

@@ -1,0 +1,61 @@
+//! What a server refuses between a move from Consul and the restore. Clients keep running, and would take its empty state for real.
+
+use super::Agent;
+use super::task::{Origin, Task};
+use crate::api::{Operation, Query};
+use crate::entry::Change;
+use crate::rpc::{Credential, RpcRequest};
+use crate::store::Store;
+
+fn is_server(store: &Store, node: &str) -> bool {
+    store.services().get(node, "consul").is_some()
+}
+
+/// Whether a state holds only what its servers have registered of themselves. Releases before 0.1.4 let a cluster serve its
+/// catalog without a restore, and such a cluster keeps doing so.
+fn is_unused(store: &Store) -> bool {
+    store.is_blank() && store.services().all().all(|row| is_server(store, &row.node))
+}
+
+impl Agent {
+    pub(super) fn needs_restore(&self, task: &Task) -> bool {
+        let store = &*self.view.store;
+        if !self.settings.awaits_restore
+            || !store.is_blank()
+            || task.credential == Credential::Server
+        {
+            return false;
+        }
+        let needs_data = match &*task.request {
+            RpcRequest::Api(request) if request.is_about_keys() => return true,
+            RpcRequest::Api(request) => match &request.operation {
+                // Readiness probes ask a server about itself.
+                Operation::Read(read) => {
+                    !matches!(&read.query, Query::Node { node, .. } | Query::NodeChecks { node, .. } if is_server(store, node))
+                }
+                operation => matches!(operation, Operation::Write(_)),
+            },
+            RpcRequest::Dns(_) => true,
+            // So clients retry, and sync right after the restore.
+            RpcRequest::Nodes(nodes) => !nodes.is_empty(),
+            // So they keep their cached tokens.
+            RpcRequest::Resolve(_) => {
+                matches!(task.origin, Origin::Link(..)) && self.lacks_token(task)
+            }
+            request => {
+                matches!(request.change(), Some(Change::Register(it)) if !is_server(store, &it.node.name))
+            }
+        };
+        needs_data && is_unused(store)
+    }
+
+    /// Only a management token for the restore can exist yet.
+    fn lacks_token(&self, task: &Task) -> bool {
+        let gate = self.gate();
+        let caller = gate.resolve(&self.view.store, &task.secret(), || self.wall(self.now));
+        gate.policy().is_some()
+            && gate.primary().is_none()
+            && !caller.is_some_and(|it| it.has_token())
+            && !self.awaits_initial_token(&task.secret())
+    }
+}

@@ -1,0 +1,128 @@
+//! A client under the servers of HashiCorp's Consul. Its driver translates the calls; this decides when it uses such servers.
+
+use std::net::SocketAddr;
+
+use uwasa_core::tags::Tags;
+use uwasa_core::time::SECOND;
+
+use super::cluster_pin::ClusterPin;
+use super::timers::Timer;
+use super::{Agent, ClusterError, LinkId, MemberStatus, Output, pools};
+use crate::rpc::{Hello, LEVEL};
+
+/// How long after its start a client tries Consul's servers before it gives up. Gossip detects stopped servers sooner.
+const TRIAL_TIMEOUT: u64 = 25 * SECOND;
+
+/// What the gossip tags of one of Consul's servers say. Its port has no greeting.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ConsulServer {
+    /// Major, minor and patch; 0 where the tag cannot be read.
+    pub version: [u16; 3],
+    pub has_acls: bool,
+}
+
+impl ConsulServer {
+    /// `None` for any other member.
+    #[must_use]
+    pub fn of(tags: &Tags) -> Option<Self> {
+        let mut numbers =
+            tags.get("build").unwrap_or_default().split(|it: char| !it.is_ascii_digit());
+        pools::is_consul_server(tags).then(|| Self {
+            version: [(); 3].map(|()| numbers.next().and_then(|it| it.parse().ok()).unwrap_or(0)),
+            has_acls: tags.get("acls") != Some("0"),
+        })
+    }
+}
+
+#[derive(Default)]
+pub(super) struct ConsulServers {
+    pub(super) are_used: bool,
+    /// A server of either kind has answered anti-entropy since the start.
+    has_synced: bool,
+    /// The last attempt has failed for a reason that does not pass.
+    is_refused: bool,
+}
+
+impl Agent {
+    /// Whether this client calls Consul's servers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn uses_consul(&self) -> bool {
+        self.consul.are_used
+    }
+
+    /// The link on which this client would send a call now, and the address of its server.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn current_server(&self) -> Option<(LinkId, SocketAddr)> {
+        let link = self.links.any(self.now)?;
+        Some((link, self.links.dialled.get(&link)?.addr))
+    }
+
+    /// The server of a link if it is one of Consul's, with the greeting that stands for its tags.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn consul_server(&self, link: LinkId) -> Option<(ConsulServer, Hello)> {
+        let name = self.links.dialled.get(&link)?.name.clone();
+        let server = self.members.get(&name)?.consul?;
+        let acl = server.has_acls.then(|| self.gate().policy().unwrap_or_default());
+        Some((server, Hello { name, level: LEVEL, acl, ..Hello::default() }))
+    }
+
+    /// The two kinds hold different data. So a client keeps the kind that it has synced with last, at first Consul's, for as long
+    /// as one of those lives.
+    pub(super) fn choose_kind(&mut self) {
+        if self.is_server() {
+            return;
+        }
+        let lives = |is_consul: &bool| {
+            self.members.all().any(|it| {
+                it.status == MemberStatus::Alive
+                    && it.server_addr().is_some()
+                    && it.consul.is_some() == *is_consul
+            })
+        };
+        let preferred = self.discovery.pin.cluster.is_none();
+        let chosen = [preferred, !preferred].into_iter().find(lives);
+        if chosen == Some(true) && !self.consul.has_synced {
+            self.timers.advance(Timer::ConsulTrial, self.now.plus_nanos(TRIAL_TIMEOUT));
+        } else {
+            self.timers.clear(Timer::ConsulTrial);
+        }
+        let Some(is_consul) = chosen.filter(|it| *it != self.consul.are_used) else { return };
+        self.consul.are_used = is_consul;
+        let program = if is_consul { "HashiCorp Consul" } else { "Uwasa" };
+        tracing::info!(target: "agent", "this agent now uses the servers that run {program}");
+        // A server changes its kind under the same name and address.
+        for link in Vec::from_iter(self.links.dialled.keys().copied()) {
+            self.close_dialled(link);
+            self.fail_calls_on(link);
+        }
+    }
+
+    /// Anti-entropy has fetched this node's rows, or has failed to.
+    pub(super) fn note_fetch(&mut self, error: Option<&ClusterError>) {
+        self.consul.is_refused = error.is_some_and(ClusterError::is_refusal);
+        self.consul.has_synced |= error.is_none();
+        if self.consul.are_used && error.is_none() {
+            self.timers.clear(Timer::ConsulTrial);
+            // Consul 1.8 does not store them, so they would differ in every round.
+            self.local.omits_timings = true;
+            self.discovery.pin = ClusterPin::default();
+            self.remember_servers();
+        }
+    }
+
+    /// Servers that only lack a leader are no reason to give up.
+    pub(super) fn end_consul_trial(&mut self) {
+        if self.consul.is_refused || self.links.all_open().next().is_none() {
+            self.outputs.push_back(Output::Stranded);
+        } else {
+            self.set_timer(Timer::ConsulTrial, TRIAL_TIMEOUT);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

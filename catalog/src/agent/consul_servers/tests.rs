@@ -1,0 +1,102 @@
+//! Which kind of servers a client uses, and when it gives up.
+#![allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
+
+use std::sync::Arc;
+
+use uwasa_core::time::Instant;
+
+use super::*;
+use crate::agent::MemberStatus::{Alive, Failed};
+use crate::agent::{Input, Member, Settings, net};
+use crate::local::Local;
+use crate::rpc::{Message, RpcRequest, RpcResponse};
+use crate::store::{Snapshot, Store};
+
+fn client() -> Agent {
+    let settings = Settings::new(net::context(net::CLIENT), "id".into(), [192, 0, 2, 99].into());
+    let mut agent =
+        Agent::open(settings, Local::new("n1", [0; 32], 0), None, [0; 32], Instant::ZERO).unwrap();
+    agent.start(Instant::ZERO);
+    agent
+}
+
+fn see(agent: &mut Agent, n: u8, is_consul: bool, status: MemberStatus) {
+    let tags = [("role", "consul"), ("acls", "0"), ("build", "1.8.7:abc")].into_iter().collect();
+    let member = Member::new(&format!("s{n}"), [192, 0, 2, n].into(), status, "", Some(8300));
+    let member = member.with_consul(ConsulServer::of(&tags).filter(|_| is_consul));
+    agent.handle(Input::Member(Arc::new(member)), agent.now);
+}
+
+fn rows() -> Option<RpcResponse> {
+    Some(RpcResponse::Nodes(Snapshot::of(&Store::default()).encode().into()))
+}
+
+/// Runs a minute in which servers answer fetches so, or without an answer refuse connections.
+fn is_stranded(agent: &mut Agent, answer: Option<RpcResponse>) -> bool {
+    let end = agent.now.plus_nanos(60 * SECOND);
+    while agent.now < end {
+        let input = match (agent.next_output(), &answer) {
+            (Some(Output::Stranded), _) => return true,
+            (Some(Output::Dial(link, _) | Output::Send(link, _)), None) => Input::Closed(link),
+            (Some(Output::Dial(link, _)), _) => {
+                let own = Hello { id: 1, cluster: Some(7), level: LEVEL, ..Hello::default() };
+                let peer = agent.consul_server(link).map_or(own, |it| it.1);
+                Input::Connected { link, sent: agent.hello().clone(), peer }
+            }
+            (Some(Output::Send(link, Message::Call(number, request, _))), Some(answer)) => {
+                let is_fetch = matches!(*request, RpcRequest::Nodes(_));
+                Input::Message(
+                    link,
+                    Message::Reply(
+                        number,
+                        if is_fetch { answer.clone() } else { RpcResponse::Done(Ok(())) },
+                    ),
+                )
+            }
+            (Some(_), _) => continue,
+            (None, _) => {
+                agent.now = agent.now.max(agent.deadline().unwrap());
+                Input::Timeout
+            }
+        };
+        agent.handle(input, agent.now);
+    }
+    false
+}
+
+#[test]
+fn a_client_gives_up_only_on_live_servers_that_it_has_never_used() {
+    let refusal = Some(RpcResponse::Done(Err("unknown method".into())));
+    for (status, answer, gives_up) in [
+        (Alive, None, true),
+        (Alive, refusal, true),
+        (Alive, Some(RpcResponse::NotLeader), false),
+        (Failed, None, false),
+    ] {
+        let mut agent = client();
+        see(&mut agent, 1, true, Alive);
+        see(&mut agent, 1, true, status);
+        assert_eq!(is_stranded(&mut agent, answer), gives_up);
+    }
+    let mut agent = client();
+    see(&mut agent, 1, true, Alive);
+    assert_eq!([rows(), None, None].map(|it| is_stranded(&mut agent, it)), [false; 3]);
+}
+
+#[test]
+fn a_stray_server_of_the_other_kind_gets_no_client() {
+    let mut agent = client();
+    see(&mut agent, 2, false, Alive);
+    for is_consul in [true, false, true] {
+        see(&mut agent, 1, is_consul, Alive);
+        assert!(!is_stranded(&mut agent, rows()));
+        see(&mut agent, 2, !is_consul, Alive);
+        assert!(!is_stranded(&mut agent, rows()));
+        let (link, addr) = agent.current_server().unwrap();
+        assert_eq!(addr, ([192, 0, 2, 1], 8300).into());
+        assert_eq!(
+            agent.consul_server(link).map(|it| it.0.version),
+            is_consul.then_some([1, 8, 7])
+        );
+    }
+}

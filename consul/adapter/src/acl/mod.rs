@@ -1,0 +1,7 @@
+//! ACLs: the endpoints that manage them, and the lookup of a caller's rights.
+
+mod objects;
+mod resolve;
+
+pub(crate) use objects::{read, write};
+pub(crate) use resolve::resolve;

@@ -1,0 +1,59 @@
+//! Opens a connection for calls to one of Consul's servers.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use tokio::time::timeout;
+use uwasa_catalog::agent::ConsulServer;
+use uwasa_catalog::rpc::Hello;
+use uwasa_consul_adapter::{self as adapter, Adapter, TESTED_VERSION};
+
+use super::frame::HANDSHAKE_TIMEOUT;
+use super::handshake::connect_to_consul;
+use crate::tls::{self, Peer};
+use crate::{clock, rng};
+
+pub(crate) struct Opened {
+    pub(crate) adapter: Arc<Adapter>,
+    /// Calls proceed only while this is polled.
+    pub(crate) broken: BoxFuture<'static, io::Error>,
+    pub(crate) certificate: Peer,
+    pub(crate) has_leader: bool,
+}
+
+/// Connects, and makes a first call: a server that refuses this agent only hangs up.
+pub(crate) async fn open(
+    tls: &tls::Settings,
+    (addr, server): (SocketAddr, ConsulServer),
+    (own, address): (&Hello, IpAddr),
+) -> io::Result<Opened> {
+    let (stream, certificate) = connect_to_consul(tls, addr).await?;
+    let (connection, mut broken) = adapter::connect(Box::new(stream));
+    let settings = adapter::Settings {
+        datacenter: own.datacenter.clone(),
+        node: own.name.clone(),
+        node_id: own.node_id.clone(),
+        address,
+        version: server.version,
+        has_acls: server.has_acls,
+        time_and_seed: || (clock::wall(), rng::bytes()),
+    };
+    let adapter = Arc::new(Adapter::new(settings, connection));
+    let has_leader = tokio::select! {
+        biased;
+        error = &mut broken => return Err(if tls.outgoing.is_some() { error } else {
+            io::Error::other("it hangs up on a call without TLS: if it has verify_incoming, set verify_outgoing, ca_file, cert_file and key_file here")
+        }),
+        found = timeout(HANDSHAKE_TIMEOUT, adapter::link::has_leader(&adapter)) => found?.map_err(io::Error::other)?,
+    };
+    Ok(Opened { adapter, broken, certificate, has_leader })
+}
+
+/// The warning for a server of another version than the tested one.
+pub(crate) fn untested(name: &str, server: ConsulServer) -> Option<String> {
+    let [found, tested] = [server.version, TESTED_VERSION]
+        .map(|[major, minor, patch]| format!("{major}.{minor}.{patch}"));
+    (found != tested).then(|| format!("server {name} runs HashiCorp Consul {found}, and this client is tested only under {tested}: see docs/consul/mixed.md"))
+}
