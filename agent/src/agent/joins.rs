@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use uwasa_core::collections::Order as _;
 
+use super::lookup::{self, Expanded};
 use super::{Agent, AgentError, Joined, addresses, errors};
 use crate::driver::Request;
 use crate::event::MemberStatus;
@@ -24,21 +25,46 @@ struct Outcome {
 impl Agent {
     /// Joins by way of addresses as users write them (`ip`, `ip:port`, `host`, `name/addr`, …).
     pub async fn join(&self, addresses: &[String], replay: bool) -> Joined {
-        let list = addresses.join(" ");
-        tracing::info!(target: "agent", "joining: [{list}] replay: {replay}");
-        let joined = self.try_join(addresses, replay).await;
-        if joined.contacted > 0 {
-            tracing::info!(target: "agent", "joined: {} nodes", joined.contacted);
-        }
-        if let Some(error) = &joined.error {
-            tracing::warn!(target: "agent", lines = true, "error joining: {error}");
-        }
-        joined
+        logged(addresses, replay, self.try_join(addresses, replay)).await
     }
 
-    /// The same, without a word about it at the usual levels. Names are looked up each time, for what is behind them
+    /// [`Self::join`] for a list from flags or files, which may name programs. Never pass it the addresses of a request.
+    #[doc(hidden)]
+    pub async fn join_configured(&self, list: &[String], replay: bool) -> Joined {
+        let attempt = async {
+            let (joined, expanded) = self.try_join_configured(list, replay).await;
+            for failure in expanded.failures.iter().filter(|_| joined.error.is_none()) {
+                tracing::warn!(target: "agent", "Failed to resolve {failure}");
+            }
+            joined
+        };
+        logged(&lookup::redacted(list), replay, attempt).await
+    }
+
+    /// [`Self::try_join`] for such a list. Its plain addresses do not wait for its programs.
+    #[doc(hidden)]
+    pub async fn try_join_configured(&self, list: &[String], replay: bool) -> (Joined, Expanded) {
+        let (programs, plain) = lookup::partition(list);
+        let by_programs = async {
+            let expanded = lookup::expand(&programs).await;
+            (self.attempt(&expanded.addresses, replay).await, expanded)
+        };
+        let (mut outcome, (other, mut expanded)) =
+            tokio::join!(self.attempt(&plain, replay), by_programs);
+        outcome.add(other);
+        let failures = expanded.failures.iter().map(|it| (0, format!("Failed to resolve {it}")));
+        outcome.troubles.extend(failures);
+        expanded.addresses.extend(plain);
+        (outcome.conclude(), expanded)
+    }
+
+    /// [`Self::join`] without a word about it at the usual levels. Names are looked up each time, for what is behind them
     /// changes; and beside the rest, for a name server can be as silent as a seed.
     pub async fn try_join(&self, words: &[String], replay: bool) -> Joined {
+        self.attempt(words, replay).await.conclude()
+    }
+
+    async fn attempt(&self, words: &[String], replay: bool) -> Outcome {
         let mut plain = Vec::new();
         let mut names = Vec::new();
         let mut outcome = Outcome::default();
@@ -62,7 +88,7 @@ impl Agent {
             // It was not aborted and does not panic: it ends early only with the whole runtime.
             outcome.add(name.await.unwrap_or_default());
         }
-        outcome.conclude()
+        outcome
     }
 
     /// Addresses behind these words that belong to no member, in order. Those of members that failed are left out: the node
@@ -154,6 +180,19 @@ impl Outcome {
         let error = self.refused.or_else(|| (!troubles.is_empty()).then(|| all_of(&troubles)));
         Joined { contacted: 0, error }
     }
+}
+
+async fn logged(list: &[String], replay: bool, attempt: impl Future<Output = Joined>) -> Joined {
+    let list = list.join(" ");
+    tracing::info!(target: "agent", "joining: [{list}] replay: {replay}");
+    let joined = attempt.await;
+    if joined.contacted > 0 {
+        tracing::info!(target: "agent", "joined: {} nodes", joined.contacted);
+    }
+    if let Some(error) = &joined.error {
+        tracing::warn!(target: "agent", lines = true, "error joining: {error}");
+    }
+    joined
 }
 
 fn unresolved(word: &str, error: &str) -> String {

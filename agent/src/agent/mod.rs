@@ -7,6 +7,8 @@ mod answers;
 mod errors;
 mod joins;
 mod keys;
+#[doc(hidden)]
+pub mod lookup;
 mod paths;
 mod shown;
 mod stats;

@@ -5,7 +5,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::retry::{JoinLoop, JoinRetry, Step};
 use uwasa_core::time::Instant;
 
-use crate::agent::{Agent, Joined};
+use crate::agent::{Agent, Joined, lookup};
 use crate::config::{Config, positive};
 use crate::go::duration;
 use crate::mdns::Discovery;
@@ -37,7 +37,7 @@ pub(super) async fn keep_joined(
             Step::Join => {
                 tracing::info!(target: "agent", "Joining cluster...(replay: {replay})");
                 let Joined { contacted, error: failure, .. } =
-                    agent.join(&config.retry_join, replay).await;
+                    agent.join_configured(&config.retry_join, replay).await;
                 error = failure;
                 if error.is_none() {
                     tracing::info!(target: "agent", "Join completed. Synced with {contacted} initial agents");
@@ -45,11 +45,11 @@ pub(super) async fn keep_joined(
             }
             Step::Rejoin => {
                 if is_alone && !std::mem::replace(&mut was_alone, true) {
-                    let list = seeds.join(" ");
+                    let list = lookup::redacted(&seeds).join(" ");
                     tracing::info!(target: "agent", "Alone in the cluster, retrying the join until a member is found: [{list}]");
                 }
                 discovery.iter().filter(|_| is_alone).for_each(|it| it.look_again());
-                let joined = if seeds.is_empty() { 0 } else { agent.rejoin(&seeds, replay).await };
+                let joined = if seeds.is_empty() { 0 } else { rejoin(agent, &seeds, replay).await };
                 if joined > 0 {
                     tracing::info!(target: "agent", "Joined {joined} seeds that were not members");
                 }
@@ -68,6 +68,14 @@ pub(super) async fn keep_joined(
         }
     }
     Ok(())
+}
+
+async fn rejoin(agent: &Agent, seeds: &[String], replay: bool) -> u32 {
+    let expanded = lookup::expand(seeds).await;
+    for failure in &expanded.failures {
+        tracing::warn!(target: "agent", "Failed to resolve {failure}");
+    }
+    agent.rejoin(&expanded.addresses, replay).await
 }
 
 /// No further attempt is allowed.

@@ -288,7 +288,7 @@ async fn start_join(agent: &Agent, config: &Config, ui: Ui) -> Result<(), String
         return Ok(());
     }
     ui.step(&format!("Joining cluster...(replay: {})", config.replay_on_join));
-    let joined = agent.join(&config.start_join, config.replay_on_join).await;
+    let joined = agent.join_configured(&config.start_join, config.replay_on_join).await;
     if let Some(error) = joined.error {
         return Err(error.to_string());
     }

@@ -7,6 +7,8 @@ pub mod files;
 #[doc(hidden)]
 pub mod go;
 #[doc(hidden)]
+pub mod join;
+#[doc(hidden)]
 pub mod nearest;
 #[doc(hidden)]
 pub mod serf;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use uwasa_catalog::fields::{FieldError, Fields, Style};
 use uwasa_catalog::local::{CheckSpec, ServiceSpec};
+use uwasa_config_serf::join::mentions_lookup;
 
 use super::RawConfig;
 use super::declare::{Type, key};
@@ -100,6 +101,10 @@ fn value(
                 None => fields.misplaced(field, "expected a number", &format!(", got {value}")),
             }
         }
+        Type::List if fields.peek(field).is_some_and(is_misplaced_lookup) => {
+            fields.take(field);
+            fields.wrong(field, "expected a list of strings");
+        }
         Type::List => {
             let list = fields.texts(field);
             raw.lists.extend((!list.is_empty()).then_some((name, list)));
@@ -111,6 +116,12 @@ fn value(
         Type::Block => raw.switches.extend(fields.take(field).map(|it| (name, has_content(&it)))),
         Type::Enabled => raw.switches.extend(fields.take(field).map(|it| (name, is_enabled(&it)))),
     }
+}
+
+/// The usual error would quote the value, with its credentials.
+fn is_misplaced_lookup(value: &Value) -> bool {
+    !value.as_array().is_some_and(|list| list.iter().all(Value::is_string))
+        && mentions_lookup(&value.to_string())
 }
 
 fn has_content(value: &Value) -> bool {

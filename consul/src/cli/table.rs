@@ -119,7 +119,11 @@ static COMMANDS: [Command; 36] = [
             Flag("http-port", Number, "The port for HTTP: 8500"),
             Flag("dns-port", Number, "The port for DNS: 8600"),
             Flag("join", List, "An agent to join at the start; may be given many times"),
-            Flag("retry-join", List, "Like -join, but retries until it succeeds"),
+            Flag(
+                "retry-join",
+                List,
+                "Like -join, but retries until it succeeds. Both also take exec=COMMAND and provider=…",
+            ),
             Flag("retry-join-wan", List, "A server of another datacenter to join, with retries"),
             Flag(
                 "recursor",

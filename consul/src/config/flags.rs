@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
+use uwasa_agent::agent::lookup::mentions_lookup;
 use uwasa_agent::go::flags::{FlagError, duration, integer, list, parse, switch, text, words};
 use uwasa_core::collections::Order as _;
 
@@ -44,6 +45,12 @@ pub(super) fn read(args: &[String]) -> Result<CommandLine, FlagError> {
     let command = command.args(flags.iter().map(argument));
     let matches = parse(command, args)?;
     let extra: Vec<&str> = words(&matches).collect();
+    if !extra.is_empty() && args.iter().any(|it| mentions_lookup(it)) {
+        // They are probably the rest of that entry, with its credentials.
+        let text =
+            "==> Unexpected extra arguments: put quotes around the whole of exec=… or provider=…";
+        return Err(FlagError(text.to_owned()));
+    }
     if !extra.is_empty() {
         return Err(FlagError(format!("==> Unexpected extra arguments: [{}]", extra.join(" "))));
     }

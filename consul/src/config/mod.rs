@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use uwasa_agent::agent::lookup::Lookup;
 use uwasa_config::consul::acl::AclConfig;
 use uwasa_config::consul::{RawConfig, declare, keys};
 
@@ -54,11 +55,6 @@ pub(crate) enum ListenAddress {
 
 /// The path of the web UI unless the configuration names another.
 pub(crate) const UI_PATH: &str = "/ui/";
-
-/// Whether an entry of `retry_join` asks a cloud provider for addresses. It may hold credentials, and is never resolved.
-pub(crate) fn is_cloud_join(seed: &str) -> bool {
-    seed.contains("provider=")
-}
 
 /// A validated configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -104,6 +100,12 @@ impl Config {
     /// How many servers bootstrap the cluster together; 0: this server waits to be added to one.
     pub(crate) fn servers_expected(&self) -> usize {
         if self.dev { 1 } else { self.agent.servers_expected(&self.gossip) }
+    }
+
+    /// Whether the agent exits if it has no WAN pool. Earlier releases skipped `provider=`, and their files must still start.
+    pub(crate) fn needs_wan_pool(&self) -> bool {
+        let is_cloud = |it: &String| matches!(Lookup::parse(it), Some(Lookup::Provider(_)));
+        !self.gossip.start_join_wan.is_empty() || !self.gossip.retry_join_wan.iter().all(is_cloud)
     }
 
     /// The services and checks of the files.

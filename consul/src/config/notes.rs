@@ -89,7 +89,6 @@ fn situational(config: &Config) -> impl Iterator<Item = (&'static str, &'static 
         .iter()
         .chain(&config.https_addresses)
         .any(|address| matches!(address, ListenAddress::Path(_)));
-    let seeds = [key!("retry_join"), key!("retry_join_wan")];
     let (https_off, dev) = ("ports.https is off", "-dev runs one server, in memory");
     [
         (
@@ -124,9 +123,9 @@ fn situational(config: &Config) -> impl Iterator<Item = (&'static str, &'static 
             "telemetry.statsd_address is set and takes precedence",
         ),
         (
-            seeds.iter().any(|name| raw.list(name).iter().any(|it| super::is_cloud_join(it))),
-            "provider= in retry_join",
-            "there is no cloud auto-join; list addresses or DNS names",
+            !config.server && !config.needs_wan_pool() && any(key!("retry_join_wan")),
+            key!("retry_join_wan"),
+            "only servers read it",
         ),
         (!config.server && any("autopilot."), "autopilot", "only servers read it"),
         (

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use futures_util::future::join_all;
 use tokio::sync::mpsc;
+use uwasa_agent::agent::lookup::{self, Expanded};
 use uwasa_agent::agent::{AgentError, Joined};
 use uwasa_agent::task;
 use uwasa_catalog::agent::join::{Contact, JoinSchedule, JoinStatus, PoolJoins};
@@ -13,7 +14,6 @@ use uwasa_core::retry::Step;
 
 use super::DaemonError;
 use crate::agent::Agent;
-use crate::config::is_cloud_join;
 use crate::gossip::GossipPool;
 
 /// One of the two pools of an agent.
@@ -21,6 +21,15 @@ struct Joiner {
     agent: Arc<Agent>,
     is_wan: bool,
     started: Instant,
+}
+
+/// One attempt to join.
+struct Attempt<'a> {
+    pool: GossipPool,
+    seeds: &'a [String],
+    expanded: Expanded,
+    /// `None`: it has joined only the seeds of its own cluster.
+    joined: Option<Joined>,
 }
 
 /// Joins as configured. `fails` gets the error if `retry_max` attempts fail.
@@ -40,23 +49,27 @@ pub(super) async fn all(
         config.retry_max_wan,
     );
     for (is_wan, (now, seeds, pause, max)) in [(false, lan), (true, wan)] {
-        let seeds: Vec<String> =
-            seeds.iter().filter(|seed| !is_cloud_join(seed)).cloned().collect();
+        let seeds = seeds.clone();
         let all = [&now[..], &seeds].concat();
         if all.is_empty() {
             continue;
         }
         let (joiner, fails) =
             (Joiner { agent: Arc::clone(agent), is_wan, started: Instant::now() }, fails.clone());
-        let pool = joiner.pool().ok_or(DaemonError::WanOnClient)?;
+        let pool = match joiner.pool() {
+            Some(pool) => pool,
+            None if agent.config.needs_wan_pool() => return Err(DaemonError::WanOnClient),
+            None => continue,
+        };
         if !now.is_empty()
-            && let Some(error) = pool.join(now, false).await.error
+            && let Some(error) = pool.join_configured(now, false).await.error
         {
             return Err(DaemonError::Join(error));
         }
         task::spawn(async move {
             let joins = PoolJoins::new(JoinSchedule::new(pause, max), is_wan, seeds.is_empty());
             joiner.keep_joined(&seeds, &all, joins).await;
+            let seeds = lookup::redacted(&seeds);
             // The agent exits: otherwise it would stay alone unnoticed.
             let _ = fails.send(DaemonError::RetryJoin { attempts: max, seeds }).await;
         });
@@ -80,30 +93,38 @@ impl Joiner {
 
     /// Joins `first` until that works, and `all` whenever the cluster is lost. Returns if `joins` gives up.
     async fn keep_joined(&self, first: &[String], all: &[String], mut joins: PoolJoins) {
-        // Without a result, it has joined only the seeds of its own cluster.
-        let mut attempt: Option<(GossipPool, &[String], Option<Joined>)> = None;
+        let mut attempt: Option<Attempt<'_>> = None;
         loop {
             let pool = self.pool();
             let is_alone = match &pool {
                 Some(pool) if !joins.has_joined() => pool.is_alone().await,
                 _ => false,
             };
-            let is_answered =
-                attempt.as_ref().and_then(|it| it.2.as_ref()).is_none_or(|it| it.contacted > 0);
+            let is_answered = attempt
+                .as_ref()
+                .and_then(|it| it.joined.as_ref())
+                .is_none_or(|it| it.contacted > 0);
             let (elapsed, contact) = (self.started.elapsed(), self.contact());
+            let had_joined = joins.has_joined();
             let step = joins.next(JoinStatus { elapsed, is_alone, contact, is_answered });
-            if let Some((pool, seeds, joined)) = attempt.take()
-                && joins.should_warn(elapsed)
-            {
-                self.warn(pool, seeds, joined);
+            match attempt.take() {
+                Some(attempt) if joins.should_warn(elapsed) => self.warn(attempt),
+                // A broken program must be noticed before the other seeds are gone.
+                Some(attempt) if !had_joined && joins.has_joined() => {
+                    for failure in attempt.expanded.failures {
+                        tracing::warn!(target: "agent", "Failed to resolve {failure}");
+                    }
+                }
+                _ => {}
             }
             let seeds = match step {
                 Step::Join if joins.has_joined() => all,
                 Step::Join => first,
                 Step::Rejoin => {
                     if let Some(pool) = pool {
-                        pool.rejoin(all, false).await;
-                        attempt = Some((pool, all, None));
+                        let expanded = lookup::expand(all).await;
+                        pool.rejoin(&expanded.addresses, false).await;
+                        attempt = Some(Attempt { pool, seeds: all, expanded, joined: None });
                     }
                     continue;
                 }
@@ -114,28 +135,32 @@ impl Joiner {
                 Step::GiveUp => return,
             };
             if let Some(pool) = pool {
-                let joined = pool.try_join(seeds, false).await;
-                attempt = Some((pool, seeds, Some(joined)));
+                let (joined, expanded) = pool.try_join_configured(seeds, false).await;
+                attempt = Some(Attempt { pool, seeds, expanded, joined: Some(joined) });
             }
         }
     }
 
     /// Logs which seeds have failed and why.
-    fn warn(&self, pool: GossipPool, seeds: &[String], joined: Option<Joined>) {
+    fn warn(&self, Attempt { pool, seeds, expanded, joined }: Attempt<'_>) {
         let (name, key) =
             if self.is_wan { ("WAN", "retry_join_wan") } else { ("LAN", "retry_join") };
-        let seeds = seeds.to_vec();
+        let seeds = lookup::redacted(seeds);
+        let Expanded { addresses, failures } = expanded;
         // A silent seed must not delay the next attempt.
         task::spawn(async move {
+            let failures = failures.iter().map(|it| format!("Failed to resolve {it}\n"));
             let text: String = match joined.map(|it| it.error) {
                 Some(Some(error)) => error.to_string(),
                 Some(None) => {
-                    hidden_errors(&pool, &seeds).await.iter().map(|it| format!("{it}\n")).collect()
+                    let errors = hidden_errors(&pool, &addresses).await;
+                    errors.iter().map(|it| format!("{it}\n")).chain(failures).collect()
                 }
                 None => {
-                    let absent = pool.strangers(&seeds).await.into_iter();
+                    let absent = pool.strangers(&addresses).await.into_iter();
                     absent
                         .map(|it| format!("no member of this cluster answers at {it}\n"))
+                        .chain(failures)
                         .collect()
                 }
             };

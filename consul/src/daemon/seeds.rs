@@ -3,17 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use uwasa_agent::agent::lookup;
 use uwasa_catalog::agent::Input;
 
 use crate::agent::{Agent, members};
-use crate::config::{Config, is_cloud_join};
+use crate::config::Config;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 
 /// The seeds that a bootstrap waits for. A `-dev` agent is a cluster of its own.
 pub(super) fn list(config: &Config) -> Vec<String> {
     let seeds = config.gossip.start_join.iter().chain(&config.gossip.retry_join);
-    seeds.filter(|seed| config.server && !config.dev && !is_cloud_join(seed)).cloned().collect()
+    seeds.filter(|_| config.server && !config.dev).cloned().collect()
 }
 
 pub(super) async fn survey(agent: Arc<Agent>) {
@@ -21,7 +22,8 @@ pub(super) async fn survey(agent: Arc<Agent>) {
     if seeds.is_empty() || agent.driver.view().status.id != 0 {
         return;
     }
-    let strangers = pool.strangers(&seeds).await;
+    // A program that fails counts as a name that does not resolve. The join loop logs why.
+    let strangers = pool.strangers(&lookup::expand(&seeds).await.addresses).await;
     // A seed with another gossip port probably has another server port too.
     let alike = strangers.iter().filter(|seed| seed.port() == agent.config.ports.serf_lan);
     agent.driver.handle(Input::Seeds(alike.map(|seed| seed.ip()).collect()));

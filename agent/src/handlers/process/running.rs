@@ -1,4 +1,4 @@
-//! A child process and the parent's ends of its pipes. Every child of `serf` and `consul` is started and reaped here.
+//! A child process and the parent's ends of its pipes. Handlers, checks and jobs are started and reaped here.
 
 use std::future::pending;
 use std::io;

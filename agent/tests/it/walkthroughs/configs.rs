@@ -113,3 +113,19 @@ fn a_cluster_with_a_key_keeps_others_out() {
     }
     assert_eq!(a.members().len(), 2);
 }
+
+#[test]
+fn flags_may_name_a_program_that_prints_seeds_and_requests_may_not() {
+    let world = World::new(Wire::Plain);
+    let host = world.agent(Ours, "host").start();
+    let script = world.write("seeds", &format!("echo \"$1\" >&2; echo {}", host.ip));
+    let entry = format!("exec=/bin/sh {} hush", script.display());
+    for flag in ["join", "retry-join"] {
+        let agent = world.agent(Ours, flag).with(format!("-{flag}={entry}")).start();
+        host.sees(flag, "alive");
+        agent.process.wait_for_stdout("joining: [exec=/bin/sh]");
+        assert!(!(agent.process.stdout() + &agent.process.stderr()).contains("hush"));
+        agent.told(&["join", &entry]);
+        agent.process.wait_for_stdout("error joining");
+    }
+}

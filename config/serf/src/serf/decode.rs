@@ -153,10 +153,11 @@ impl Decoder {
     }
 
     fn unconvertible(&mut self, name: &str, wanted: &str, value: &Value) {
+        let is_hidden = self.hides_values || crate::join::mentions_lookup(&printed(value));
         self.problems.push(format!(
             "'{name}' expected type '{wanted}', got unconvertible type '{}', value: '{}'",
             type_word(value),
-            if self.hides_values { "…".to_owned() } else { printed(value) }
+            if is_hidden { "…".to_owned() } else { printed(value) }
         ));
     }
 

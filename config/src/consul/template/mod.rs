@@ -8,6 +8,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use thiserror::Error;
+use uwasa_config_serf::join::Lookup;
 
 use super::RawConfig;
 use super::declare::key;
@@ -117,7 +118,9 @@ pub fn expand(
     for key in LISTS {
         let Some(list) = raw.lists.get_mut(key) else { continue };
         for value in std::mem::take(list) {
-            list.extend(if value.contains("{{") { addresses(key, &value)? } else { vec![value] });
+            // Braces in a program's arguments are its own, and an error would quote its credentials.
+            let is_template = value.contains("{{") && Lookup::parse(&value).is_none();
+            list.extend(if is_template { addresses(key, &value)? } else { vec![value] });
         }
     }
     Ok(())

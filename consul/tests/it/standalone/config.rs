@@ -75,7 +75,7 @@ fn a_setting_without_effect_is_named() {
         ),
         (r#"connect { enabled = true ca_provider = "vault" }"#, "connect.enabled"),
         (r#"ca_file = "x" auto_encrypt { tls = true }"#, "auto_encrypt.tls"),
-        (r#"retry_join = ["provider=aws tag_key=a"]"#, "provider= in retry_join"),
+        (r#"retry_join_wan = ["provider=aws tag_key=a"]"#, "retry_join_wan"),
         ("disable_coordinates = true", "disable_coordinates"),
         ("telemetry { filter_default = false }", "telemetry.filter_default"),
         (r#"telemetry { "disable_compat_1.9" = true }"#, "telemetry.disable_compat_1.9"),

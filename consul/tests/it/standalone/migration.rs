@@ -198,7 +198,7 @@ fn a_server_beside_raft_db_serves_no_empty_store_until_a_restore() {
 fn migrate_check_sorts_its_findings_and_changes_nothing() {
     let (mut agent, before) = on_consuls_directory();
     agent.config["connect"] = json!({"enabled": true});
-    agent.config["retry_join"] = json!(["provider=aws secret_access_key=hush"]);
+    agent.config["retry_join"] = json!(["provider=none secret_access_key=hush"]);
     agent.save();
     let (code, text) = command(&agent, &["migrate", "check", "agent.json"]);
     let (works, rest) = text.split_once("Has no effect:").unwrap();
@@ -210,9 +210,7 @@ fn migrate_check_sorts_its_findings_and_changes_nothing() {
         "{text}"
     );
     assert!(
-        ["only cloud auto-join", "\"docker\"", "web-sidecar-proxy"]
-            .iter()
-            .all(|it| blocks.contains(it)),
+        ["provider=none: ", "\"docker\"", "web-sidecar-proxy"].iter().all(|it| blocks.contains(it)),
         "{text}"
     );
     assert!(

@@ -1,5 +1,7 @@
 //! `migrate check`: what of a Consul installation works here, has no effect, or blocks the move. It changes nothing.
 
+mod reach;
+
 use std::fmt::Display;
 use std::path::Path;
 
@@ -13,7 +15,7 @@ use super::call::{Call, CommandResult};
 use super::error::{ArgumentError, CliError, Context as _, QUERYING};
 use super::say;
 use super::snapshot::{self, SnapshotError};
-use crate::config::{self, Config, Loaded, Warning, is_cloud_join};
+use crate::config::{self, Config, Loaded, Warning};
 use crate::console::one_line;
 use crate::storage::takeover;
 use crate::tls;
@@ -38,7 +40,7 @@ impl Report {
         self.blocks.push(why.to_string());
     }
 
-    fn files(&mut self, Loaded { config, warnings }: Loaded) {
+    fn files(&mut self, Loaded { config, warnings }: &Loaded) {
         let role = if config.server { "server" } else { "client" };
         self.works.push(format!(
             "the configuration of {role} {} in datacenter {}",
@@ -71,22 +73,15 @@ impl Report {
                 self.works.push(format!("with a warning: {warning}"));
             }
         }
-        let seeds = &config.gossip.retry_join;
-        if !seeds.is_empty()
-            && seeds.iter().all(|seed| is_cloud_join(seed))
-            && config.gossip.start_join.is_empty()
-        {
-            self.block("retry_join has only cloud auto-join: add the addresses or DNS names of the servers");
-        }
         if config.server && config.agent.bootstrap_expect == 0 && !config.agent.bootstrap {
             self.block("the new servers must bootstrap a cluster: set bootstrap_expect to their number, unless a flag does");
         }
-        tls::Settings::read(&config).err().into_iter().for_each(|error| self.block(error));
+        tls::Settings::read(config).err().into_iter().for_each(|error| self.block(error));
         if !config.gossip.start_join.is_empty() || !config.gossip.start_join_wan.is_empty() {
             self.works.push("with a warning: the agent exits if no address of start_join or start_join_wan answers: use retry_join and retry_join_wan".to_owned());
         }
         self.note_primary(config.has_acls(), &config.datacenter, &config.acl.settings.primary);
-        self.data_dir(&config);
+        self.data_dir(config);
     }
 
     fn note_primary(&mut self, has_acls: bool, own: &str, primary: &str) {
@@ -214,7 +209,10 @@ pub(super) fn check(call: &Call) -> CommandResult {
     let mut report = Report::default();
     let data_dir = Some(call.text("data-dir")).filter(|dir| !dir.is_empty()).unwrap_or(UNKNOWN_DIR);
     match (!paths.is_empty()).then(|| config::load_files(&paths, "", data_dir)) {
-        Some(Ok(loaded)) => report.files(loaded),
+        Some(Ok(loaded)) => {
+            report.files(&loaded);
+            call.api.runtime.block_on(report.reach(&loaded.config));
+        }
         Some(Err(error)) => report.block(error),
         None => {}
     }
