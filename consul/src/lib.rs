@@ -26,6 +26,7 @@ mod rng;
 mod rpc;
 mod storage;
 mod stream;
+mod telemetry;
 mod tls;
 mod watch;
 

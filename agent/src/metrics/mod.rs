@@ -5,6 +5,7 @@
 //!
 //! Without a sink nothing runs: intervals begin when a value comes, and the process is looked at when somebody asks.
 
+mod dialect;
 mod dump;
 mod figures;
 mod help;
@@ -26,6 +27,8 @@ use crate::agent::Agent;
 use crate::go::errors::os_text;
 use crate::sockets;
 use crate::task::spawn;
+#[doc(hidden)]
+pub use dialect::{Dialect, Total};
 pub use figures::Figure;
 #[doc(hidden)]
 pub use process::runtime as runtime_gauges;

@@ -49,7 +49,13 @@ pub(super) fn text(store: &Store, census: Option<&Census>) -> String {
     if let Some(census) = census {
         page.census(census);
     }
-    page.times(&all);
+    page.0 + &unprefixed(store, &all)
+}
+
+/// The figures that have the same names in every program.
+pub(super) fn unprefixed(store: &Store, all: &[Series]) -> String {
+    let mut page = Page(String::new());
+    page.times(all);
     page.process(store);
     page.0
 }

@@ -34,28 +34,48 @@ const ADDRESSES: usize = 4;
 /// The pauses between attempts to connect grow from the first to the second.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
-/// Appends the line for a value: `NAME:%f|c`, `|g` or `|ms`.
-pub(super) fn line(
-    out: &mut String,
-    (program, host): (&str, Option<&str>),
-    kind: Kind,
-    name: &str,
-    value: f64,
-) {
+/// What stands before the value in the lines of a metric.
+pub(super) fn head((program, host): (&str, Option<&str>), kind: Kind, name: &str) -> String {
     let clean = |c: char| if c == ' ' || c == ':' || c.is_control() { '_' } else { c };
-    out.push_str(program);
-    out.push('.');
+    let mut out = format!("{program}.");
     if let (Kind::Gauge, Some(host)) = (kind, host) {
         out.extend(host.chars().map(clean));
         out.push('.');
     }
     out.extend(name.chars().map(clean));
+    out
+}
+
+/// Appends `NAME:%f|c`, `|g` or `|ms` for each head and tail. A value that stands for several gets a sample rate.
+pub(super) fn lines(
+    out: &mut String,
+    names: &[(String, String)],
+    kind: Kind,
+    value: f64,
+    times: u64,
+) {
     let mark = match kind {
         Kind::Gauge => "g",
         Kind::Counter => "c",
         Kind::Sample => "ms",
     };
-    let _ = writeln!(out, ":{value:.6}|{mark}");
+    // Formatting is the slow part, so further lines copy the first.
+    let mut written = None;
+    for (head, tail) in names {
+        out.push_str(head);
+        if let Some((start, end)) = written {
+            out.extend_from_within(start..end);
+        } else {
+            let start = out.len();
+            let _ = write!(out, ":{value:.6}|{mark}");
+            if times > 1 {
+                let _ = write!(out, "|@{}", 1.0 / times as f64);
+            }
+            written = Some((start, out.len()));
+        }
+        out.push_str(tail);
+        out.push('\n');
+    }
 }
 
 /// Lines that wait for a server.
@@ -195,6 +215,18 @@ fn is_closed(stream: &TcpStream) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn line(out: &mut String, origin: (&str, Option<&str>), kind: Kind, name: &str, value: f64) {
+        lines(out, &[(head(origin, kind, name), String::new())], kind, value, 1);
+    }
+
+    #[test]
+    fn every_name_gets_the_value_and_its_sample_rate() {
+        let mut out = String::new();
+        let names = [("a".into(), String::new()), ("b".into(), "|#c:d".into())];
+        lines(&mut out, &names, Kind::Sample, 2.0, 4);
+        assert_eq!(out, "a:2.000000|ms|@0.25\nb:2.000000|ms|@0.25|#c:d\n");
+    }
 
     #[test]
     fn lines_are_serfs() {

@@ -10,7 +10,8 @@ use metrics::{
     SharedString, Unit,
 };
 
-use super::push::Pending;
+use super::dialect::{Dialect, Recent};
+use super::push::{self, Pending};
 use crate::agent::Agent;
 use crate::log::clock::Wall;
 
@@ -71,6 +72,9 @@ pub(super) struct Series {
     pub(super) sum: f64,
     /// The last value: a gauge's.
     pub(super) last: f64,
+    pub(super) recent: Recent,
+    /// What stands before and after a value in each of its lines for the sinks; empty until the first.
+    in_sinks: Vec<(String, String)>,
 }
 
 /// A series within one interval.
@@ -91,10 +95,10 @@ impl Aggregate {
         Self { count: 0, sum: 0.0, sum_of_squares: 0.0, min, max, last: 0.0, updated }
     }
 
-    fn add(&mut self, value: f64, now: Moment) {
-        self.count += 1;
-        self.sum += value;
-        self.sum_of_squares += value * value;
+    fn add(&mut self, value: f64, times: u64, now: Moment) {
+        self.count += times;
+        self.sum += value * times as f64;
+        self.sum_of_squares += value * value * times as f64;
         self.min = self.min.min(value);
         self.max = self.max.max(value);
         self.last = value;
@@ -146,7 +150,15 @@ impl State {
         }
         let id = self.series.len();
         let name: Box<str> = name.into();
-        self.series.push(Series { kind, name: name.clone(), count: 0, sum: 0.0, last: 0.0 });
+        self.series.push(Series {
+            kind,
+            name: name.clone(),
+            count: 0,
+            sum: 0.0,
+            last: 0.0,
+            recent: Recent::default(),
+            in_sinks: Vec::new(),
+        });
         self.index[kind.index()].insert(name, id);
         id
     }
@@ -168,13 +180,13 @@ impl State {
         &mut self.intervals[at]
     }
 
-    fn add(&mut self, id: usize, value: f64, now: Moment) {
+    fn add(&mut self, id: usize, value: f64, times: u64, now: Moment) {
         let start = interval_of(now);
         let aggregate = self.interval(start).values.entry(id);
-        aggregate.or_insert_with(|| Aggregate::new(now)).add(value, now);
+        aggregate.or_insert_with(|| Aggregate::new(now)).add(value, times, now);
         if let Some(series) = self.series.get_mut(id) {
-            series.count += 1;
-            series.sum += value;
+            series.count += times;
+            series.sum += value * times as f64;
             series.last = value;
         }
     }
@@ -183,7 +195,7 @@ impl State {
     pub(super) fn gauge_in(&mut self, start: i64, name: &str, value: f64, now: Moment) {
         let id = self.register(Kind::Gauge, name);
         let aggregate = self.interval(start).values.entry(id);
-        aggregate.or_insert_with(|| Aggregate::new(now)).add(value, now);
+        aggregate.or_insert_with(|| Aggregate::new(now)).add(value, 1, now);
         if let Some(series) = self.series.get_mut(id) {
             series.last = value;
         }
@@ -210,6 +222,7 @@ pub(super) struct Store {
     pushes: Vec<Arc<Pending>>,
     /// Whose cluster Prometheus is told of.
     pub(super) agent: OnceLock<Agent>,
+    pub(super) dialect: OnceLock<Dialect>,
     state: Mutex<State>,
 }
 
@@ -237,7 +250,15 @@ impl Store {
         clock: Box<dyn Fn() -> Moment + Send + Sync>,
     ) -> Self {
         let agent = OnceLock::new();
-        Self { program, clock, host, pushes, agent, state: Mutex::default() }
+        Self {
+            program,
+            clock,
+            host,
+            pushes,
+            agent,
+            dialect: OnceLock::new(),
+            state: Mutex::default(),
+        }
     }
 
     pub(super) fn now(&self) -> Moment {
@@ -259,38 +280,54 @@ impl Store {
         let now = self.now();
         let mut state = self.lock();
         let id = state.register(Kind::Counter, name);
-        state.add(id, 1.0, now);
+        state.add(id, 1.0, 1, now);
+    }
+
+    fn in_sinks(&self, series: &Series) -> Vec<(String, String)> {
+        let names = match self.dialect.get() {
+            Some(dialect) => (dialect.sink_names)(&series.name),
+            None => vec![(series.name.to_string(), String::new())],
+        };
+        let origin = (self.program, self.host.as_deref());
+        names
+            .into_iter()
+            .map(|(name, tail)| (push::head(origin, series.kind, &name), tail))
+            .collect()
     }
 
     fn record(&self, id: usize, value: impl FnOnce(&Series) -> f64) {
+        self.record_many(id, 1, value);
+    }
+
+    fn record_many(&self, id: usize, times: u64, value: impl FnOnce(&Series) -> f64) {
         let now = self.now();
         let mut state = self.lock();
-        let Some(series) = state.series.get(id) else { return };
+        let Some(series) = state.series.get_mut(id) else { return };
         let value = value(series);
         // One such value would spoil every sum that follows.
-        if !value.is_finite() {
+        if !value.is_finite() || times == 0 {
             return;
         }
-        state.add(id, value, now);
+        if series.kind == Kind::Sample && self.dialect.get().is_some_and(|it| it.has_quantiles) {
+            series.recent.add(value, now.uptime);
+        }
+        state.add(id, value, times, now);
         if self.pushes.is_empty() {
             return;
         }
         let mut line = std::mem::take(&mut state.line);
         line.clear();
-        if let Some(series) = state.series.get(id) {
-            super::push::line(
-                &mut line,
-                (self.program, self.host.as_deref()),
-                series.kind,
-                &series.name,
-                value,
-            );
+        if let Some(series) = state.series.get_mut(id) {
+            if series.in_sinks.is_empty() {
+                series.in_sinks = self.in_sinks(series);
+            }
+            push::lines(&mut line, &series.in_sinks, series.kind, value, times);
         }
         let kept = self.pushes.iter().filter(|to| to.push(&line)).count();
         state.line = line;
         drop(state);
         if kept < self.pushes.len() {
-            self.count_in_memory(super::push::DROPPED);
+            self.count_in_memory(push::DROPPED);
         }
     }
 }
@@ -360,5 +397,9 @@ impl GaugeFn for Handle {
 impl HistogramFn for Handle {
     fn record(&self, value: f64) {
         self.store.record(self.id, |_| value);
+    }
+
+    fn record_many(&self, value: f64, count: usize) {
+        self.store.record_many(self.id, count as u64, |_| value);
     }
 }

@@ -54,6 +54,25 @@ pub struct AclCommand {
 }
 
 impl AclCommand {
+    /// Consul's name for the time of this change, if it has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn metric(&self) -> Option<&'static str> {
+        Some(match &self.change {
+            AclChange::Create(object) | AclChange::Update(object) => match object {
+                Object::Policy(_) => "acl.policy.upsert",
+                Object::Role(_) => "acl.role.upsert",
+                Object::Token(_) => "acl.token.upsert",
+            },
+            AclChange::Delete(Kind::Policy, _) => "acl.policy.delete",
+            AclChange::Delete(Kind::Role, _) => "acl.role.delete",
+            AclChange::Delete(Kind::Token, _) => "acl.token.delete",
+            AclChange::Bootstrap(..) | AclChange::Initialize(_) | AclChange::Replace(..) => {
+                return None;
+            }
+        })
+    }
+
     /// Encodes the log entry, proposed at cluster time `at`.
     pub(crate) fn encode(&self, at: u64) -> Vec<u8> {
         let mut bytes = vec![ACL_TAG];

@@ -23,7 +23,6 @@ use uwasa_agent::descriptors;
 use uwasa_agent::driver::FlightGuard;
 use uwasa_agent::file::{ReadError, read_text, write_atomically};
 use uwasa_agent::go::errors::os_text;
-use uwasa_agent::metrics::{self, Sinks};
 use uwasa_catalog::agent::{ClusterError, Settings, outcome};
 use uwasa_catalog::entry::Peer;
 use uwasa_catalog::http::RequestContext;
@@ -96,7 +95,7 @@ async fn run_agent(
     output: Output,
 ) -> Result<ExitCode, DaemonError> {
     console::say("==> Starting Consul agent...");
-    let telemetry = metrics::start_for("consul", &sinks(&config))?;
+    let telemetry = crate::telemetry::start(&config)?;
     uwasa_agent::daemon::watch_early(telemetry.clone()).map_err(DaemonError::Signals)?;
     let followed = definition::read(config.watch_definitions())?;
     let _pid_file = PidFile::write(&config.agent.pid_file)?;
@@ -265,17 +264,6 @@ async fn shut_down(agent: &Agent, graceful: bool) -> Result<ExitCode, DaemonErro
     agent.flush().await;
     let _ = tokio::time::timeout(LAST_RESPONSE_TIMEOUT, agent.exit.write()).await;
     Ok(if graceful { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// The external sinks for metrics.
-fn sinks(config: &Config) -> Sinks {
-    let telemetry = &config.telemetry;
-    Sinks {
-        statsd: telemetry.statsd.as_ref().or(telemetry.dogstatsd.as_ref()).cloned(),
-        statsite: telemetry.statsite.clone(),
-        prometheus: None,
-        hostname: !telemetry.disable_hostname,
-    }
 }
 
 /// The node id and advertised address. A generated id is stored in the data directory.

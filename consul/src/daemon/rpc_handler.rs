@@ -47,6 +47,7 @@ impl Handler for RpcHandler {
         greetings: (Hello, Hello),
         limit: usize,
     ) -> io::Result<()> {
+        metrics::counter!("rpc.accept_conn").increment(1);
         let (downloads, own) = (Arc::default(), &self.0.config.datacenter);
         let is_foreign = greetings.1.is_foreign(own);
         let intercept = |request: &RpcRequest, is_forwarded| -> Option<Served> {

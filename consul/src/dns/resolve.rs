@@ -17,8 +17,9 @@ use uwasa_catalog::store::Store;
 use super::catalog::{self, Unavailable, query_context};
 use super::{Dns, Options};
 use crate::clock;
-use crate::driver::counters::{self, DnsTimer};
+use crate::driver::counters;
 use crate::egress::Recipient;
+use crate::telemetry::sampled::Timer;
 
 /// Longest message that is read as a question. Real ones stay below 512 bytes.
 pub(super) const QUESTION_BYTES_MAX: usize = 4_096;
@@ -38,7 +39,7 @@ pub(super) struct Deferred {
     bytes: Bytes,
     by_datagram: bool,
     next: Next,
-    _timer: Option<DnsTimer>,
+    _timer: Option<Timer>,
 }
 
 /// What all lookups for one question share.

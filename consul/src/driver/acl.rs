@@ -10,6 +10,7 @@ use uwasa_catalog::store::Store;
 
 use super::Driver;
 use crate::clock;
+use crate::telemetry::sampled::RESOLVE_TOKEN;
 
 impl Driver {
     /// The ACL settings and tokens, if ACLs are on.
@@ -34,6 +35,7 @@ impl Driver {
     /// The rights of a token, or of the default token, by a server's state. `None`: the agent must look it up.
     pub(crate) fn identify_in(&self, store: &Store, token: &Secret) -> Option<Authorizer> {
         let Some(gate) = self.gate() else { return Some(Authorizer::default()) };
+        let _timer = RESOLVE_TOKEN.begin();
         gate.resolve(store, token.or(gate.token(TokenKind::Default)), clock::wall)
     }
 
@@ -57,6 +59,7 @@ impl Driver {
         if self.0.gate.is_none() {
             return Ok(Authorizer::default());
         }
+        let _timer = RESOLVE_TOKEN.begin();
         self.resolve(token, ResolveCall::in_datacenter(datacenter)).await
     }
 

@@ -13,7 +13,7 @@ mod raft;
 mod save;
 #[cfg(test)]
 mod tests;
-pub(crate) mod timings;
+mod timings;
 mod writer;
 
 use std::collections::BTreeMap;

@@ -9,13 +9,14 @@ use std::time::{Duration, Instant as Clock};
 use std::{io, thread};
 
 use uwasa_catalog::agent;
-use uwasa_catalog::entry::Change;
 use uwasa_catalog::replica::{AskId, Role};
-use uwasa_catalog::server::{Failed, Input, Output, Request, Server, View};
+use uwasa_catalog::server::{Failed, Input, Output, Server, View};
 use uwasa_catalog::storage::{Job, Lane};
 use uwasa_catalog::store::{Topic, Watched};
 
-use super::{Driver, timings};
+use super::Driver;
+use super::timings::{self, Timed};
+use crate::telemetry;
 
 /// Most inputs queued for the Raft thread; further requests are refused and Raft messages dropped.
 const QUEUED_MAX: usize = 16_384;
@@ -68,8 +69,8 @@ impl RaftQueue {
         self.events.send(event).is_ok()
     }
 
-    fn run(&self, job: Job) {
-        self.send(catch_unwind(AssertUnwindSafe(|| Input::Disk(job.run()))));
+    fn run(&self, (job, role): (Job, Role)) {
+        self.send(catch_unwind(AssertUnwindSafe(|| timings::run(job, role))));
     }
 }
 
@@ -92,9 +93,9 @@ pub(super) fn spawn(
         start(name, move || waiting.into_iter().for_each(|job| queue.run(job))).map(|()| jobs)
     };
     let (wal, background) = (lane("disk")?, lane("snapshot")?);
-    jobs.into_iter().for_each(|job| drop(background.send(job)));
-    let (view, proposals) = (driver.view(), BTreeMap::new());
-    let thread = RaftThread { driver: driver.clone(), server, wal, background, view, proposals };
+    jobs.into_iter().for_each(|job| drop(background.send((job, Role::Follower))));
+    let (view, timed) = (driver.view(), BTreeMap::new());
+    let thread = RaftThread { driver: driver.clone(), server, wal, background, view, timed };
     start("server", move || {
         // A panic ends only the server role: the agent and its local services keep running.
         if catch_unwind(AssertUnwindSafe(move || thread.run(&inbox))).is_err() {
@@ -109,12 +110,12 @@ pub(super) fn spawn(
 struct RaftThread {
     driver: Driver,
     server: Server,
-    wal: mpsc::Sender<Job>,
-    background: mpsc::Sender<Job>,
+    wal: mpsc::Sender<(Job, Role)>,
+    background: mpsc::Sender<(Job, Role)>,
     /// The view that was published last. It is kept, so that a large state is freed here and not under the agent's lock.
     view: Arc<View>,
-    /// When the pending proposals arrived, and whether they write a key.
-    proposals: BTreeMap<AskId, (Clock, bool)>,
+    /// The pending requests that have a metric.
+    timed: BTreeMap<AskId, Timed>,
 }
 
 impl RaftThread {
@@ -135,11 +136,11 @@ impl RaftThread {
             let arrived = Clock::now();
             if arrived - sampled >= CONTACT_INTERVAL {
                 sampled = arrived;
-                self.sample_contacts(arrived);
+                self.sample_contacts();
             }
             for input in &inputs {
-                if let Input::Request(id, Request::Propose(change, _)) = input {
-                    self.proposals.insert(*id, (arrived, matches!(change, Change::Key { .. })));
+                if let Input::Request(id, request) = input {
+                    self.timed.extend(Timed::begin(request, arrived).map(|it| (*id, it)));
                 }
             }
             self.handle(inputs);
@@ -155,8 +156,8 @@ impl RaftThread {
                     // The other threads run as long as this one.
                     match job.lane() {
                         Lane::Inline => inline.push(job),
-                        Lane::Wal => drop(self.wal.send(job)),
-                        Lane::Background => drop(self.background.send(job)),
+                        Lane::Wal => drop(self.wal.send((job, self.view.raft.role))),
+                        Lane::Background => drop(self.background.send((job, self.view.raft.role))),
                     }
                 } else {
                     former.extend(self.observe(&output));
@@ -171,32 +172,27 @@ impl RaftThread {
             if inline.is_empty() {
                 return;
             }
-            inputs = inline.into_iter().map(|job| Input::Disk(job.run())).collect();
+            inputs = inline.into_iter().map(|job| timings::run(job, self.view.raft.role)).collect();
         }
     }
 
     /// A follower that has failed shows in `autopilot.healthy` instead.
-    fn sample_contacts(&self, at: Clock) {
+    fn sample_contacts(&self) {
         for contact in
             self.view.raft.followers.values().filter(|it| it.keeps_up).filter_map(|it| it.contact)
         {
-            timings::LAST_CONTACT
-                .record(Duration::from_nanos(self.driver.now().nanos_since(contact.last)), at);
+            let time = Duration::from_nanos(self.driver.now().nanos_since(contact.last));
+            telemetry::record("raft.leader.lastContact", time);
         }
     }
 
     /// Records the metrics of an output. Returns the view that it replaces.
     fn observe(&mut self, output: &Output) -> Option<Arc<View>> {
         if let Output::Answer(id, result) = output
-            && let Some((arrived, is_key)) = self.proposals.remove(id)
+            && let Some(timed) = self.timed.remove(id)
             && matches!(result, Ok(_) | Err(Failed::Denied(_)))
         {
-            metrics::counter!("raft.apply").increment(1);
-            let now = Clock::now();
-            timings::COMMIT.record(now - arrived, now);
-            if is_key {
-                timings::KV_APPLY.record(now - arrived, now);
-            }
+            timed.finish();
         }
         let Output::Update(view, _) = output else { return None };
         if view.raft.role != self.view.raft.role {

@@ -1,49 +1,72 @@
-//! The timings that alerts on Consul read as quantiles.
+//! Times the requests and the disk jobs of the Raft thread, under Consul's names.
 
-use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// The quantiles are of the latest samples, up to this many and this old.
-const SAMPLES_MAX: usize = 1_024;
-const AGE_MAX: Duration = Duration::from_secs(60);
+use uwasa_catalog::entry::Change;
+use uwasa_catalog::replica::{Ask, Role};
+use uwasa_catalog::server::{Input, Request};
+use uwasa_catalog::storage::Job;
 
-pub(crate) static COMMIT: Timing = Timing::new("raft.commitTime");
-pub(crate) static LAST_CONTACT: Timing = Timing::new("raft.leader.lastContact");
-pub(crate) static KV_APPLY: Timing = Timing::new("kvs.apply");
+use crate::telemetry::record;
 
-/// A metric in milliseconds, with its latest samples.
-pub(crate) struct Timing {
-    pub(crate) name: &'static str,
-    samples: Mutex<VecDeque<(Instant, f64)>>,
+/// A request that waits for its answer.
+pub(super) struct Timed {
+    arrived: Instant,
+    name: Option<&'static str>,
+    is_write: bool,
 }
 
-impl Timing {
-    const fn new(name: &'static str) -> Self {
-        Self { name, samples: Mutex::new(VecDeque::new()) }
+impl Timed {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "Consul has no metric for the others")]
+    pub(super) fn begin(request: &Request, arrived: Instant) -> Option<Self> {
+        let (name, is_write) = match request {
+            Request::Propose(change, _) => (name_of(change), true),
+            Request::Acl(command) => (command.metric(), true),
+            Request::Ask(Ask::Renew(_)) => (Some("session.renew"), false),
+            Request::ReadIndex => (Some("rpc.consistentRead"), false),
+            _ => return None,
+        };
+        Some(Self { arrived, name, is_write })
     }
 
-    pub(super) fn record(&self, time: Duration, now: Instant) {
-        let milliseconds = time.as_secs_f64() * 1_000.0;
-        metrics::histogram!(self.name).record(milliseconds);
-        let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
-        if samples.len() == SAMPLES_MAX {
-            samples.pop_front();
+    pub(super) fn finish(self) {
+        let time = self.arrived.elapsed();
+        if self.is_write {
+            metrics::counter!("raft.apply").increment(1);
+            record("raft.commitTime", time);
         }
-        samples.push_back((now, milliseconds));
+        if let Some(name) = self.name {
+            record(name, time);
+        }
     }
+}
 
-    /// The median, and the 90th and 99th percentile; NaN without samples.
-    pub(crate) fn quantiles(&self) -> [(&'static str, f64); 3] {
-        let samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let mut times: Vec<f64> = samples
-            .into_iter()
-            .filter(|(at, _)| at.elapsed() < AGE_MAX)
-            .map(|(_, time)| time)
-            .collect();
-        times.sort_by(f64::total_cmp);
-        let at =
-            |percent: usize| times.get(times.len() * percent / 100).copied().unwrap_or(f64::NAN);
-        [("0.5", at(50)), ("0.9", at(90)), ("0.99", at(99))]
+fn name_of(change: &Change) -> Option<&'static str> {
+    match change {
+        Change::Key { .. } => Some("kvs.apply"),
+        Change::Transaction(operations) => (!operations.is_empty()).then_some("txn.apply"),
+        Change::CreateSession(_) | Change::DestroySession(_) => Some("session.apply"),
+        Change::Register(_) => Some("catalog.register"),
+        Change::Deregister(_) => Some("catalog.deregister"),
+        Change::PutQuery(_) | Change::DeleteQuery(_) => Some("prepared-query.apply"),
+        Change::Coordinates(_) | Change::Restore(_) => None,
     }
+}
+
+/// Runs a job that the server has asked for in this role.
+pub(super) fn run(job: Job, role: Role) -> Input {
+    let name = if job.takes_snapshot() {
+        "raft.snapshot.persist"
+    } else if job.installs_snapshot() {
+        "raft.rpc.installSnapshot"
+    } else if job.records().is_empty() || role == Role::Candidate {
+        return Input::Disk(job.run());
+    } else if role == Role::Leader {
+        "raft.leader.dispatchLog"
+    } else {
+        "raft.rpc.appendEntries.storeLogs"
+    };
+    let (began, done) = (Instant::now(), job.run());
+    record(name, began.elapsed());
+    Input::Disk(done)
 }

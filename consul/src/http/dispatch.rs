@@ -49,7 +49,7 @@ async fn ask_servers(
     token: &Secret,
     recipient: &Recipient,
 ) -> Response {
-    metrics::count_rpc();
+    let _timer = metrics::count_rpc(&request);
     match policy.is_none().then(|| read_at_once(agent, &request, token)).flatten() {
         Some(reply) => http::respond(&request, reply),
         None if matches!(&request.operation, Operation::Read(read) if read.index == 0)

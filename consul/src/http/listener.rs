@@ -107,6 +107,7 @@ fn remove_dead(path: &Path) {
 
 /// Starts serving requests.
 pub(crate) fn serve(agent: &Arc<Agent>, listeners: Vec<Listener>, pool: &Pool) {
+    super::metrics::push_gauges(agent);
     let per_client = agent.config.limits.http_max_conns_per_client;
     let limits = pool.limits(per_client, usize::MAX);
     for Listener { socket, by_tls } in listeners {

@@ -1,7 +1,7 @@
-//! The latency of HTTP requests, and `/v1/agent/metrics` as JSON or in the Prometheus format.
+//! The metrics of HTTP requests, the computed gauges, and `/v1/agent/metrics` as JSON or in the Prometheus format.
 
 use std::cell::RefCell;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, UNIX_EPOCH};
 
 use hyper::Method;
@@ -9,22 +9,29 @@ use metrics::Histogram;
 use rustls::pki_types::UnixTime;
 use serde_json::{Value, json};
 use uwasa_agent::metrics::{Figure, Kind, runtime_gauges};
+use uwasa_agent::task;
+use uwasa_catalog::api::{self, Operation};
 use uwasa_catalog::http::{self, AgentRequest, Parsed, Response};
 
+use super::Reply;
 use crate::agent::Agent;
 use crate::clock;
-use crate::driver::timings;
+use crate::telemetry::sampled::{self, Timer};
+use crate::telemetry::{Name, Naming, Page, tally};
 
 /// The aggregation interval, in seconds.
 const INTERVAL: f64 = 10.0;
 
 /// Records how long a request took, under its method and route.
-pub(super) fn record_latency(method: &Method, target: &str, time: Duration) {
+pub(super) fn record_request(method: &Method, target: &str, reply: &Reply, time: Duration) {
     thread_local! {
         /// Registering a histogram takes longer than most requests.
         static KNOWN: RefCell<Vec<(Method, &'static str, Histogram)>> = RefCell::default();
     }
     let Some(route) = http::route_of(target) else { return };
+    if let Reply::Whole(response) = reply {
+        tally::count(route, response.status);
+    }
     let milliseconds = time.as_secs_f64() * 1_000.0;
     KNOWN.with_borrow_mut(|known| {
         if let Some((.., histogram)) =
@@ -39,10 +46,12 @@ pub(super) fn record_latency(method: &Method, target: &str, time: Duration) {
     });
 }
 
-/// Counts a request for the servers.
-pub(super) fn count_rpc() {
+/// Counts a request for the servers, and times the reads that have a metric of their own.
+pub(super) fn count_rpc(request: &api::Request) -> Option<Timer> {
     static COUNTER: LazyLock<metrics::Counter> = LazyLock::new(|| metrics::counter!("client.rpc"));
     COUNTER.increment(1);
+    let Operation::Read(read) = &request.operation else { return None };
+    sampled::begin_read(read.metric()?)
 }
 
 /// Prometheus asks for its format in `Accept`.
@@ -58,45 +67,43 @@ pub(super) fn negotiate<'a>(
     parsed
 }
 
-/// Adds what alerts on Consul read: counters without `_total`, and quantiles. They exist from the start.
-fn with_consuls_series(mut page: String, is_server: bool) -> String {
-    let of_servers =
-        ["raft_apply", "raft_state_leader", "raft_state_candidate", "raft_state_follower"];
-    for name in of_servers.into_iter().filter(|_| is_server).chain(["client_rpc"]) {
-        let total = format!("consul_{name}_total ");
-        let count = page.lines().find_map(|line| line.strip_prefix(&total)).unwrap_or("0");
-        page += &format!("# TYPE consul_{name} counter\nconsul_{name} {count}\n");
+/// Sends the computed gauges to the sinks, if there are any, once in each interval.
+pub(super) fn push_gauges(agent: &Arc<Agent>) {
+    let keys = &agent.config.telemetry;
+    if keys.statsd.is_none() && keys.dogstatsd.is_none() && keys.statsite.is_none() {
+        return;
     }
-    for timing in [&timings::COMMIT, &timings::LAST_CONTACT, &timings::KV_APPLY]
-        .into_iter()
-        .filter(|_| is_server)
-    {
-        let name = format!("consul_{}", timing.name.replace('.', "_"));
-        let head = format!("# TYPE {name} summary\n");
-        if !page.contains(&head) {
-            page += &format!("{head}{name}_sum 0\n{name}_count 0\n");
+    let agent = Arc::clone(agent);
+    task::spawn(async move {
+        loop {
+            for (name, value) in current(&agent) {
+                // Without host names, the zeros of a client would overwrite the figures of the servers.
+                if agent.config.server
+                    || !(name.starts_with("state.") || name == "session_ttl.active")
+                {
+                    metrics::gauge!(name).set(value as f64);
+                }
+            }
+            tokio::time::sleep(Duration::from_secs_f64(INTERVAL)).await;
         }
-        let lines = timing
-            .quantiles()
-            .map(|(quantile, time)| format!("{name}{{quantile=\"{quantile}\"}} {time}\n"));
-        page = page.replacen(&head, &(head.clone() + &lines.concat()), 1);
-    }
-    page
+    });
 }
 
 /// Gauges that are computed for each request.
 fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
     let view = agent.driver.view();
     let store = &view.store;
+    let instances = store.services().all().count() as u64;
     let mut gauges = vec![
         ("state.nodes", store.nodes().all().count() as u64),
-        ("state.services", store.services().all().count() as u64),
+        ("state.services", instances),
         ("state.kv_entries", store.keys().len() as u64),
         ("session_ttl.active", store.sessions().all().count() as u64),
     ];
     if agent.config.server {
         let raft = &view.raft;
         gauges.extend([
+            ("state.service_instances", instances),
             ("state.bytes", store.bytes()),
             ("state.limit_bytes", view.state_limit),
             ("raft.term", raft.term),
@@ -108,6 +115,7 @@ fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
             ("raft.diverged_servers", view.diverged_servers() as u64),
             ("server.isLeader", view.status.leads.into()),
         ]);
+        gauges.extend(agent.driver.with(|agent, _| agent.member_gauges()));
         let health = agent.driver.with(|agent, now| agent.cluster(now)).health();
         gauges.push(("autopilot.healthy", health.is_healthy.into()));
         gauges.push(("autopilot.failure_tolerance", health.failure_tolerance as u64));
@@ -120,51 +128,64 @@ fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
 
 pub(super) fn show(agent: &Agent, prometheus: bool, pretty: bool) -> Response {
     agent.driver.publish_counters();
+    if !prometheus {
+        return Response::json(&last_interval(agent), pretty);
+    }
+    if agent.config.telemetry.prometheus_retention.is_zero() {
+        return Response::text(
+            415,
+            "Prometheus is not enabled since its retention time is not positive",
+        );
+    }
+    let mut page = Page::new(Naming::new(&agent.config));
+    let (totals, rest) = agent.telemetry.totals();
+    totals.iter().for_each(|total| page.add(total));
+    for (name, labels, total) in agent.driver.with(|agent, _| agent.endpoint_counters()) {
+        page.set_part(name, labels, total);
+    }
+    current(agent).into_iter().for_each(|(name, value)| page.set_gauge(name, value as f64));
+    runtime_gauges().for_each(|(name, value)| page.set_gauge(name, value));
+    let mut response = Response::text(200, format!("{page}{rest}"));
+    response.headers =
+        vec![("Content-Type", "text/plain; version=0.0.4; charset=utf-8".to_owned())];
+    response
+}
+
+fn last_interval(agent: &Agent) -> Value {
+    let naming = Naming::new(&agent.config);
+    let names = |recorded: &str| {
+        naming
+            .of(recorded)
+            .into_iter()
+            .map(|Name { text, labels }| (format!("consul.{text}"), Value::from_iter(labels)))
+    };
     let counts = current(agent).into_iter().map(|(name, count)| (name, json!(count)));
     let sizes: Vec<_> =
         counts.chain(runtime_gauges().map(|(name, value)| (name, json!(value)))).collect();
-    if prometheus {
-        if agent.config.telemetry.prometheus_retention.is_zero() {
-            return Response::text(
-                415,
-                "Prometheus is not enabled since its retention time is not positive",
-            );
-        }
-        let mut page = with_consuls_series(agent.telemetry.page(), agent.config.server);
-        page += &agent.driver.counter_series();
-        for (name, size) in &sizes {
-            let name = name.replace('.', "_");
-            let head = format!("# TYPE consul_{name} gauge\n");
-            // With statsd or statsite, the runtime gauges are recorded already.
-            if !page.contains(&head) {
-                page += &format!("{head}consul_{name} {size}\n");
-            }
-        }
-        let mut response = Response::text(200, page);
-        response.headers =
-            vec![("Content-Type", "text/plain; version=0.0.4; charset=utf-8".to_owned())];
-        return response;
-    }
     let (start, figures) = agent.telemetry.last();
     let of = |kind: Kind| figures.iter().filter(move |figure| figure.kind == kind);
-    let gauge = |name: &str, value: Value| json!({"Name": format!("consul.{name}"), "Value": value, "Labels": {}});
+    let gauge = |name: &str, value: Value| {
+        names(name)
+            .map(move |(name, labels)| json!({"Name": name, "Value": value, "Labels": labels}))
+    };
     let aggregate = |figure: &Figure| {
-        json!({
-            "Name": format!("consul.{}", figure.name), "Count": figure.count, "Rate": figure.sum / INTERVAL,
-            "Sum": figure.sum, "Min": figure.min, "Max": figure.max, "Mean": figure.mean, "Stddev": figure.deviation,
-            "Labels": {},
+        let Figure { count, sum, min, max, mean, deviation, .. } = *figure;
+        names(&figure.name).map(move |(name, labels)| {
+            json!({
+                "Name": name, "Count": count, "Rate": sum / INTERVAL, "Sum": sum, "Min": min, "Max": max,
+                "Mean": mean, "Stddev": deviation, "Labels": labels,
+            })
         })
     };
     let measured = of(Kind::Gauge)
         .filter(|figure| sizes.iter().all(|(name, _)| **name != *figure.name))
-        .map(|figure| gauge(&figure.name, json!(figure.last)));
+        .flat_map(|figure| gauge(&figure.name, json!(figure.last)));
     let gauges: Vec<Value> =
-        measured.chain(sizes.iter().map(|(name, size)| gauge(name, json!(size)))).collect();
+        measured.chain(sizes.iter().flat_map(|(name, size)| gauge(name, json!(size)))).collect();
     let at = UNIX_EPOCH + Duration::from_secs(u64::try_from(start).unwrap_or(0));
-    let shown = json!({
+    json!({
         "Timestamp": clock::go(at), "Gauges": gauges, "Points": [],
-        "Counters": of(Kind::Counter).map(aggregate).collect::<Vec<_>>(),
-        "Samples": of(Kind::Sample).map(aggregate).collect::<Vec<_>>(),
-    });
-    Response::json(&shown, pretty)
+        "Counters": of(Kind::Counter).flat_map(aggregate).collect::<Vec<_>>(),
+        "Samples": of(Kind::Sample).flat_map(aggregate).collect::<Vec<_>>(),
+    })
 }

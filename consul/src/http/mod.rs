@@ -305,7 +305,7 @@ async fn respond(
     };
     presented.explain(agent, &mut reply);
     prepare(&mut reply, compress, holds).await;
-    metrics::record_latency(verb, target, began.elapsed());
+    metrics::record_request(verb, target, &reply, began.elapsed());
     Outcome { reply, is_admitted: true, is_last }
 }
 

@@ -24,7 +24,7 @@ const ORDERS: [(&str, &str); 6] = [
     (
         "uwasa_consul",
         "clock rng stream console connections fetched process watch config tls http_client logging \
-         storage gossip egress rpc driver dns agent backup http exec daemon cli",
+         telemetry storage gossip egress rpc driver dns agent backup http exec daemon cli",
     ),
     ("uwasa_sim_engine", ENGINE),
     ("uwasa_sim_commands", "program search study cli compat"),

@@ -2,8 +2,9 @@
 
 use super::endpoint::{Class, ENDPOINTS};
 use super::meter::Totals;
-use crate::agent::Agent;
 use crate::agent::task::Origin;
+use crate::agent::{Agent, MemberStatus};
+use crate::api::{Query, Read};
 
 /// What the agent counts beside its meter.
 #[derive(Default)]
@@ -13,6 +14,21 @@ pub(in crate::agent) struct Counters {
     pub(in crate::agent) hits: u64,
     pub(super) misses: u64,
     pub(in crate::agent) moves: u64,
+}
+
+impl Read {
+    /// Consul's name for the time of this read, if it has one.
+    #[doc(hidden)]
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "few reads have one")]
+    pub fn metric(&self) -> Option<&'static str> {
+        match self.query {
+            Query::Transaction(_) => Some("txn.read"),
+            Query::Execute(_) => Some("prepared-query.execute"),
+            Query::Explain(_) => Some("prepared-query.explain"),
+            _ => None,
+        }
+    }
 }
 
 impl Agent {
@@ -67,6 +83,17 @@ impl Agent {
             }
         }
         all
+    }
+
+    /// On a server: the live members of this datacenter, by the name of their metric.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn member_gauges(&self) -> [(&'static str, u64); 2] {
+        let mut gauges = [("members.clients", 0), ("members.servers", 0)];
+        for member in self.members.all().filter(|it| it.status == MemberStatus::Alive) {
+            gauges[usize::from(member.server_addr().is_some())].1 += 1;
+        }
+        gauges
     }
 
     /// Current values, by the name of their metric.

@@ -6,6 +6,7 @@ mod backup;
 mod checks;
 mod cli;
 mod config;
+mod dashboards;
 mod disk;
 mod dns;
 mod events;

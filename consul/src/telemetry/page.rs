@@ -1,0 +1,153 @@
+//! The page for Prometheus. It is collected by family, because one name or series that comes twice voids a scrape.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use uwasa_agent::metrics::{Kind, Total};
+
+use super::{Name, Naming};
+
+pub(crate) struct Page {
+    naming: Naming,
+    families: BTreeMap<String, Family>,
+}
+
+struct Family {
+    kind: Kind,
+    help: Option<String>,
+    /// By their labels.
+    series: BTreeMap<String, Series>,
+}
+
+#[derive(Default)]
+struct Series {
+    value: f64,
+    count: u64,
+    quantiles: [f64; 3],
+}
+
+impl Page {
+    pub(crate) fn new(naming: Naming) -> Self {
+        Self { naming, families: BTreeMap::new() }
+    }
+
+    fn family(&mut self, name: &str, kind: Kind) -> &mut Family {
+        let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != ':', "_");
+        self.families.entry(name).or_insert(Family { kind, help: None, series: BTreeMap::new() })
+    }
+
+    /// Adds a recorded metric under all its names.
+    pub(crate) fn add(&mut self, total: &Total) {
+        for name in self.naming.of(&total.name) {
+            let released =
+                (total.kind == Kind::Counter).then(|| name.text.replace(':', "_") + "_total");
+            for text in released.iter().chain([&name.text]) {
+                let family = self.family(text, total.kind);
+                if family.kind != total.kind {
+                    continue;
+                }
+                family.help = (*name.text == *total.name).then(|| total.help.to_string());
+                let series = family.series.entry(labels(&name)).or_default();
+                series.value += total.value;
+                series.count += total.count;
+                series.quantiles = total.quantiles;
+            }
+        }
+    }
+
+    /// Replaces what was last recorded for the sinks.
+    pub(crate) fn set_gauge(&mut self, name: &str, value: f64) {
+        for name in self.naming.of(name) {
+            self.family(&name.text, Kind::Gauge).series.entry(labels(&name)).or_default().value =
+                value;
+        }
+    }
+
+    /// Sets a part of a counter. The parts replace the whole, or a sum over the labels would count twice.
+    pub(crate) fn set_part(&mut self, name: &str, labels: String, value: u64) {
+        let series = &mut self.family(name, Kind::Counter).series;
+        series.remove("");
+        series.entry(labels).or_default().value = value as f64;
+    }
+}
+
+fn labels(name: &Name) -> String {
+    let pairs = name.labels.iter().map(|(label, value)| {
+        let value = value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+        format!("{label}=\"{value}\"")
+    });
+    pairs.collect::<Vec<_>>().join(",")
+}
+
+impl fmt::Display for Page {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (name, family) in &self.families {
+            if let Some(help) = &family.help {
+                writeln!(f, "# HELP consul_{name} {help}")?;
+            }
+            let kind = match family.kind {
+                Kind::Gauge => "gauge",
+                Kind::Counter => "counter",
+                Kind::Sample => "summary",
+            };
+            writeln!(f, "# TYPE consul_{name} {kind}")?;
+            for (labels, Series { value, count, quantiles }) in &family.series {
+                let (braced, comma) = if labels.is_empty() {
+                    (String::new(), "")
+                } else {
+                    (format!("{{{labels}}}"), ",")
+                };
+                if family.kind != Kind::Sample {
+                    writeln!(f, "consul_{name}{braced} {value}")?;
+                    continue;
+                }
+                for (quantile, value) in ["0.5", "0.9", "0.99"].iter().zip(quantiles) {
+                    writeln!(f, "consul_{name}{{{labels}{comma}quantile=\"{quantile}\"}} {value}")?;
+                }
+                writeln!(
+                    f,
+                    "consul_{name}_sum{braced} {value}\nconsul_{name}_count{braced} {count}"
+                )?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_series_comes_twice() {
+        let mut page = Page::new(Naming { node: "a\"b".into(), datacenter: "dc1".into() });
+        for (kind, name) in [
+            (Kind::Sample, "dns.ptr_query"),
+            (Kind::Counter, "event:a.b"),
+            (Kind::Counter, "event:a-b"),
+            (Kind::Counter, "limit"),
+            (Kind::Gauge, "term"),
+        ] {
+            let (name, help, quantiles) = (name.into(), "".into(), [0.5, 1.0, f64::NAN]);
+            page.add(&Total { kind, name, help, count: 2, value: 3.0, quantiles });
+        }
+        page.set_gauge("term", 4.0);
+        page.set_part("limit", "op=\"a\"".into(), 3);
+        let text = page.to_string();
+        assert_eq!(
+            text.lines().filter_map(|it| it.strip_prefix("consul_")).collect::<Vec<_>>(),
+            [
+                r#"dns_ptr_query{node="a\"b",quantile="0.5"} 0.5"#,
+                r#"dns_ptr_query{node="a\"b",quantile="0.9"} 1"#,
+                r#"dns_ptr_query{node="a\"b",quantile="0.99"} NaN"#,
+                r#"dns_ptr_query_sum{node="a\"b"} 3"#,
+                r#"dns_ptr_query_count{node="a\"b"} 2"#,
+                "event:a_b 6",
+                "event_a_b_total 6",
+                r#"limit{op="a"} 3"#,
+                "limit_total 3",
+                "term 4",
+            ]
+        );
+    }
+}
