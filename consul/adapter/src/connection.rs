@@ -77,9 +77,7 @@ async fn drive(
                 waiting = next;
             }
             match waiting.as_ref().map(|_| mux.poll_new_outbound(cx)) {
-                Some(Poll::Ready(Ok(stream))) => {
-                    _ = waiting.take().map(|it| it.send(stream).ok())
-                }
+                Some(Poll::Ready(Ok(stream))) => _ = waiting.take().map(|it| it.send(stream).ok()),
                 Some(Poll::Ready(Err(error))) => return Poll::Ready(Some(error)),
                 // Servers open no streams.
                 _ => return mux.poll_next_inbound(cx).map(|it| it?.err()),

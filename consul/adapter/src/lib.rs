@@ -34,5 +34,5 @@ pub use caller::{Adapter, Server, Settings};
 pub use connection::{TLS_BYTE, Transport, connect};
 pub use error::Error;
 pub use serve::serve;
-pub use trial::{TESTED_VERSION, try_reads};
+pub use trial::{TESTED_VERSION, parse, try_reads};
 pub use wire::Scanner;

@@ -43,12 +43,8 @@ pub async fn try_reads(
 }
 
 /// The call for an HTTP request, if it goes to the servers.
-pub(crate) fn parse(
-    adapter: &Adapter,
-    method: &str,
-    path: &str,
-    body: Bytes,
-) -> Option<RpcRequest> {
+#[must_use]
+pub fn parse(adapter: &Adapter, method: &str, path: &str, body: Bytes) -> Option<RpcRequest> {
     let context = RequestContext {
         datacenter: adapter.settings.datacenter.clone(),
         node: adapter.settings.node.clone(),

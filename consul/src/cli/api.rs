@@ -172,6 +172,11 @@ impl Api {
         self.common.iter().find(|(name, _)| *name == "dc").map(|(_, value)| value.as_str())
     }
 
+    /// The ACL token; empty if there is none.
+    pub(super) fn token(&self) -> &str {
+        self.headers.iter().find(|(name, _)| name == "X-Consul-Token").map_or("", |it| &it.1)
+    }
+
     pub(super) fn is_https(&self) -> bool {
         self.base.starts_with("https://")
     }

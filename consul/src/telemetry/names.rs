@@ -14,6 +14,10 @@ const BY_DATACENTER: [&str; 6] = [
     "members.clients",
 ];
 
+/// These were released without labels, and scripts match their lines.
+const WITHOUT_LABELS: [&str; 5] =
+    ["dns.domain_query", "dns.ptr_query", "state.nodes", "state.services", "state.kv_entries"];
+
 /// A name without the prefix `consul.`, and its labels.
 pub(crate) struct Name {
     pub(crate) text: String,
@@ -33,6 +37,14 @@ impl Naming {
 
     /// The recorded name with its labels, and then the other names of the same figure.
     pub(crate) fn of(&self, recorded: &str) -> Vec<Name> {
+        let mut names = self.labelled(recorded);
+        if WITHOUT_LABELS.contains(&recorded) {
+            names[0].labels.clear();
+        }
+        names
+    }
+
+    fn labelled(&self, recorded: &str) -> Vec<Name> {
         let is_usage = BY_DATACENTER.contains(&recorded);
         let mut labels = Vec::new();
         if is_usage {
@@ -59,7 +71,7 @@ impl Naming {
     /// The same for the sinks, each with the end of its lines. Without tags, the values of the labels extend the name.
     pub(super) fn in_sinks(&self, recorded: &str, has_tags: bool) -> Vec<(String, String)> {
         let mut all = Vec::new();
-        for Name { mut text, labels } in self.of(recorded) {
+        for Name { mut text, labels } in self.labelled(recorded) {
             let mut tags = String::new();
             for (label, value) in labels {
                 let value = value.replace(|c: char| c.is_control() || "|,".contains(c), "_");

@@ -1,13 +1,13 @@
 //! `migrate check`: what of a Consul installation works here, has no effect, or blocks the move. It changes nothing.
 
 mod reach;
+mod trial;
 
 use std::fmt::Display;
 use std::path::Path;
 
 use serde_json::Value;
 use tempfile::NamedTempFile;
-use uwasa_catalog::agent::pools::is_consul_server;
 use uwasa_catalog::local::Item;
 use uwasa_catalog::store::restore::consul::Inventory;
 
@@ -19,12 +19,10 @@ use crate::config::{self, Config, Loaded, Warning};
 use crate::console::one_line;
 use crate::storage::takeover;
 use crate::tls;
+use trial::ALIVE;
 
 /// Stands for a data directory that the agent gets as a flag.
 const UNKNOWN_DIR: &str = "-";
-
-/// The status of a live member.
-const ALIVE: u8 = 1;
 
 #[derive(Default)]
 struct Report {
@@ -93,12 +91,7 @@ impl Report {
     /// A new secondary knows no token until it reaches its primary. `wan` has the members of the WAN pool, if they are known.
     fn order(&mut self, wan: &[Value]) {
         let Some(primary) = self.primary.take() else { return };
-        let runs_consul = |member: &Value| {
-            let tags = member["Tags"].as_object().into_iter().flatten();
-            is_consul_server(
-                &tags.filter_map(|(name, value)| Some((&**name, value.as_str()?))).collect(),
-            )
-        };
+        let runs_consul = |member: &Value| trial::consul_server(member).is_some();
         let servers: Vec<_> =
             wan.iter().filter(|it| it["Tags"]["dc"] == primary && it["Status"] == ALIVE).collect();
         let finding = if servers.is_empty() {
@@ -212,6 +205,13 @@ pub(super) fn check(call: &Call) -> CommandResult {
         Some(Ok(loaded)) => {
             report.files(&loaded);
             call.api.runtime.block_on(report.reach(&loaded.config));
+            if has_cluster {
+                report.try_servers(call, &loaded.config);
+            } else if !loaded.config.server {
+                report
+                    .no_effect
+                    .push("no call to the servers was tried: pass -http-addr".to_owned());
+            }
         }
         Some(Err(error)) => report.block(error),
         None => {}

@@ -10,6 +10,7 @@ use uwasa_testkit::wait::wait_for;
 
 use super::{command, put, server};
 use crate::support::agent::{Agent, copy_fixture};
+use crate::support::packet::{exchange, question};
 
 const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/from-consul/shop.snap");
 /// The management token of the backup and of the data directory.
@@ -135,7 +136,7 @@ fn a_data_directory_of_consul_is_taken_over_once_and_never_changed() {
     );
     assert_eq!(own["Stats"]["serf_lan"]["encrypted"], "true");
     assert_eq!(
-        agent.send_as("", "GET", "/v1/acl/tokens", &Value::Null).status,
+        agent.send_as("", "GET", "/v1/operator/raft/configuration", &Value::Null).status,
         200,
         "the saved default token"
     );
@@ -180,9 +181,16 @@ fn a_server_beside_raft_db_serves_no_empty_store_until_a_restore() {
     let (mut agent, _) = on_consuls_directory();
     agent.start().ready();
     wait_for("the log names the file", || agent.log().contains("raft/raft.db").then_some(()));
-    for (method, target) in
-        [("GET", "/v1/kv/count"), ("PUT", "/v1/kv/a"), ("PUT", "/v1/session/create")]
-    {
+    for (method, target) in [
+        ("GET", "/v1/kv/count"),
+        ("PUT", "/v1/kv/a"),
+        ("PUT", "/v1/session/create"),
+        ("GET", "/v1/session/list"),
+        ("GET", "/v1/health/service/db?stale"),
+        ("GET", "/v1/catalog/services?cached"),
+        ("GET", "/v1/catalog/node/other"),
+        ("GET", "/v1/query/q/execute"),
+    ] {
         let answer = agent.send(method, target, &Value::Null);
         assert!(
             answer.status == 500 && answer.text().contains("consul snapshot restore"),
@@ -190,8 +198,23 @@ fn a_server_beside_raft_db_serves_no_empty_store_until_a_restore() {
             answer.text()
         );
     }
+    let code = || exchange(agent.ip, &question("none.service.consul", 1), false).unwrap()[3] & 15;
+    assert_eq!(code(), 2, "SERVFAIL");
     assert_eq!(command(&agent, &["snapshot", "restore", BACKUP]).0, Some(0));
-    assert_eq!(agent.get("/v1/kv/count?raw"), 2);
+    assert_eq!((agent.get("/v1/kv/count?raw"), code()), (json!(2), 3));
+}
+
+#[test]
+fn a_catalog_that_is_in_use_beside_raft_db_is_still_served() {
+    let mut agent = server();
+    put(
+        &agent,
+        "/v1/catalog/register",
+        &json!({"Node": "ext", "Address": "192.0.2.1", "Service": {"Service": "db"}}),
+    );
+    agent.stop(Signal::SIGKILL);
+    fs::create_dir_all(agent.dir.path().join("data/raft/wal")).unwrap();
+    assert_eq!(agent.start().ready().get("/v1/catalog/service/db")[0]["Node"], "ext");
 }
 
 #[test]
