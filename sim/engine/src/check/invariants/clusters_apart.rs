@@ -72,8 +72,9 @@ impl Checker {
             let is_new =
                 stage.scene.fabric.topology.addr(owner) != scenario.nodes[owner as usize].addr;
             let trusts_all = rules.legacy_rules || node.members_len() == 1;
-            // A host that is given the seeds of this cluster is the seed's replacement.
+            // A host that is given the seeds of this cluster is the seed's replacement, unless the only seed has left.
             let is_replacement = rules.compare_seed_lists
+                && (seeds.len() > 1 || node.member_status(NodeId(owner)) != Some(MemberStatus::Left))
                 && scenario.workload.iter().any(|it| {
                     matches!(&it.kind, WorkKind::Join { nodes, seeds: own } if nodes.contains(&taker) && own == seeds)
                 });
