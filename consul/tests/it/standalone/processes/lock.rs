@@ -60,9 +60,10 @@ fn a_grandchild_that_ignores_sigterm_is_killed_even_if_lock_is() {
     let [asked, killed] = ["a", "b"].map(|key| Client::start(&agent, &["lock", key, job]));
     let jobs = [&asked, &killed].map(|client| pid(&client.dir, "pid"));
     asked.process.signal(Signal::SIGTERM);
-    killed.process.signal(Signal::SIGKILL);
     assert_eq!(asked.end(), Some(0));
     assert!(!runs(jobs[0]));
+    // Not earlier: a job can write its PID before `lock` has passed it to the watchdog.
+    killed.process.signal(Signal::SIGKILL);
     ends(jobs[1]);
 }
 
