@@ -62,6 +62,12 @@ pub(super) struct AntiEntropy {
     pub(super) pushes: Pushes,
 }
 
+impl AntiEntropy {
+    pub(super) fn advance_full_sync(&mut self, at: Instant) {
+        self.next_full = self.next_full.min(at);
+    }
+}
+
 impl Default for AntiEntropy {
     fn default() -> Self {
         Self {

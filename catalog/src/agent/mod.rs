@@ -429,7 +429,7 @@ impl Agent {
                 Timer::AclDuties => self.run_acl_duties(),
                 Timer::Replicate => self.replicate(),
                 Timer::RefreshTokens => self.refresh_tokens(),
-                Timer::ConsulTrial => self.end_consul_trial(),
+                Timer::ConsulTrial => self.check_consul_trial(),
                 Timer::Aliases => self.read_aliases(),
                 Timer::Leave | Timer::PollRemoval => self.on_leave_timeout(timer),
             }

@@ -26,7 +26,10 @@ impl<'a> Lookup<'a> {
         } else if entry.contains(PROVIDER) {
             Some(Self::Provider(entry))
         } else {
-            let is_settings = entry.contains('=') && entry.contains(char::is_whitespace);
+            // Only the node name of `NAME/ADDRESS` may have a `=`.
+            let host = entry.split_once('/').map_or(entry, |it| it.1);
+            let is_settings =
+                host.contains('=') || entry.contains('=') && entry.contains(char::is_whitespace);
             (is_settings && !entry.contains("{{")).then_some(Self::Unknown)
         }
     }
@@ -109,6 +112,7 @@ mod tests {
                 r#"discover|-q|addrs|provider=x|a="\" b"|c=d"#,
             ),
             ("Provider=aws key=hush", "…=…", ""),
+            ("Provider=aws,key=hush", "…=…", ""),
         ] {
             let lookup = Lookup::parse(entry).expect(entry);
             assert_eq!((&*lookup.to_string(), &*lookup.command().join("|")), (shown, command));

@@ -38,7 +38,11 @@ pub async fn request(
     let mut bytes = vec![BACKUP_BYTE];
     wire::encode(&map(fields), &mut bytes);
     transport.write_all(&bytes).await?;
-    Ok(transport.flush().await?)
+    if operation != Operation::Restore {
+        // A server that forwards the request first copies all that follows it.
+        transport.shutdown().await?;
+    }
+    Ok(())
 }
 
 /// Reads the reply and no byte more. Returns the index of a backup.

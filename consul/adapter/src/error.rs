@@ -9,11 +9,10 @@ use uwasa_catalog::store::restore::consul::object::Cause;
 /// What servers put before an error that they pass on.
 const PREFIXES: [&str; 3] = ["rpc error making call: ", "rpc error: ", "raft apply failed: "];
 /// How the errors begin after which a request is known to have had no effect.
-const NOT_STARTED: [&str; 5] = [
+const NOT_STARTED: [&str; 4] = [
     "No cluster leader",
     "node is not the leader",
     "Not ready to serve consistent reads",
-    "rpc error getting client",
     "leadership transfer in progress",
 ];
 /// The same for a lost leadership and for a broken call between servers, whose outcome is unknown.
@@ -40,12 +39,15 @@ pub enum Error {
     /// The server reaches no leader. The call had no effect.
     #[error("No cluster leader")]
     NoLeader,
+    /// The server cannot connect to the leader or to another datacenter. The call had no effect.
+    #[error("{0}")]
+    NotForwarded(String),
     /// The server has refused the call, or would have.
     #[error(transparent)]
     Refused(#[from] api::Error),
-    /// These servers lack this feature.
+    /// These servers lack this feature, or it is not translated.
     #[error(
-        "{0} is not available while the servers run this version of HashiCorp Consul: see docs/consul/mixed.md"
+        "{0} is not available through this client while the servers run this version of HashiCorp Consul: see docs/consul/mixed.md"
     )]
     Unsupported(String),
     /// The reply is malformed, or is that of another version.
@@ -75,6 +77,9 @@ impl Error {
         let begins = |starts: &[&str]| starts.iter().any(|it| text.starts_with(it));
         let kind = match text {
             _ if begins(&NOT_STARTED) => return Self::NoLeader,
+            _ if begins(&["rpc error getting client"]) => {
+                return Self::NotForwarded(text.to_owned());
+            }
             _ if begins(&INTERRUPTED) => return io::Error::other(text).into(),
             _ if begins(&["ACL not found", "token does not exist"]) => {
                 return Denied::UnknownToken.into();
@@ -95,6 +100,19 @@ impl Error {
             _ => api::Error::Failed,
         };
         kind(text.to_owned()).into()
+    }
+
+    /// The error for an HTTP route that only Consul has. A tool would conclude from a 404 that its object was deleted.
+    #[must_use]
+    pub fn of_unknown_route(target: &str) -> Option<Self> {
+        let routes = [
+            "/v1/config",
+            "/v1/connect",
+            "/v1/agent/connect",
+            "/v1/discovery-chain",
+            "/v1/peering",
+        ];
+        routes.into_iter().find(|it| target.starts_with(it)).map(Self::unsupported)
     }
 
     pub(crate) fn unsupported(what: &str) -> Self {

@@ -14,10 +14,12 @@ use crate::{acl, json, operator, read, sync, txn, views, write};
 
 /// The response to a call. It lets the agent retry only what had no effect, or may be repeated.
 pub async fn serve(adapter: &Adapter, call: &RpcRequest) -> RpcResponse {
-    let request = call.bare();
-    match (run(adapter.caller(call.datacenter(), call.token()), request).await, request) {
+    let (request, caller) = (call.bare(), adapter.caller(call.datacenter(), call.token()));
+    let is_local = caller.datacenter.eq_ignore_ascii_case(&adapter.settings.datacenter);
+    match (run(caller, request).await, request) {
         (Ok(response), _) => response,
         (Err(Error::NoLeader), _) => RpcResponse::NotLeader,
+        (Err(Error::NotForwarded(_)), _) if is_local => RpcResponse::NotLeader,
         (Err(Error::Interrupted(_)), _) if !matches!(request, RpcRequest::Api(it) if !it.is_idempotent()) => {
             RpcResponse::NotLeader
         }

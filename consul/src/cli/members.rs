@@ -82,8 +82,10 @@ pub(super) fn list(call: &Call) -> CommandResult {
         params = vec![("wan", "1")];
     }
     params.extend(Some(("filter", call.text("filter"))).filter(|(_, filter)| !filter.is_empty()));
-    let mut members: Vec<Member> =
+    // A client has no WAN pool, and answers `null`.
+    let members: Option<Vec<Member>> =
         call.api.get("/v1/agent/members", &params).context("Error retrieving members")?;
+    let mut members = members.unwrap_or_default();
     members.retain(|member| pattern.is_match(status(member.status)));
     if members.is_empty() {
         return Ok(NO_MEMBERS);

@@ -143,9 +143,7 @@ impl Dns {
                 Some(Outcome::Answer(reply)) if reply.leads_elsewhere() => Next::AskServer,
                 Some(Outcome::Answer(reply)) if reply.outside.is_none() => {
                     return Handling::Answer(counted(match cache {
-                        Some(cache) => {
-                            cache.encode(store, (bytes, &request), reply, settings, context)
-                        }
+                        Some(it) => it.encode(store, (bytes, &request), reply, settings, context),
                         None => reply.encode(&request, settings, context),
                     }));
                 }

@@ -27,7 +27,10 @@ pub(super) async fn answer(
     recipient: &Recipient,
 ) -> Reply {
     match parsed {
-        Parsed::Response(response) => response.into(),
+        Parsed::Response(response) => uwasa_consul_adapter::Error::of_unknown_route(raw.0.target)
+            .filter(|_| response.status == 404 && agent.driver.uses_consul())
+            .map_or(response, |error| Response::text(501, error.to_string()))
+            .into(),
         Parsed::Servers(request) => {
             let policy = CachePolicy::of_http(&request, cache_control)
                 .filter(|_| agent.config.http.use_cache);

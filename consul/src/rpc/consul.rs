@@ -41,14 +41,29 @@ pub(crate) async fn open(
         time_and_seed: || (clock::wall(), rng::bytes()),
     };
     let adapter = Arc::new(Adapter::new(settings, connection));
-    let has_leader = tokio::select! {
+    let found = tokio::select! {
         biased;
-        error = &mut broken => return Err(if tls.outgoing.is_some() { error } else {
-            io::Error::other("it hangs up on a call without TLS: if it has verify_incoming, set verify_outgoing, ca_file, cert_file and key_file here")
-        }),
-        found = timeout(HANDSHAKE_TIMEOUT, adapter::link::has_leader(&adapter)) => found?.map_err(io::Error::other)?,
+        error = &mut broken => Err(error.into()),
+        found = timeout(HANDSHAKE_TIMEOUT, adapter::link::has_leader(&adapter)) => found?,
     };
+    let has_certificate = tls.outgoing.as_ref().map(|it| it.client_auth_cert_resolver.has_certs());
+    let has_leader = found.map_err(|error| io::Error::other(explain(&error, has_certificate)))?;
     Ok(Opened { adapter, broken, certificate, has_leader })
+}
+
+/// Why a first call has failed. The server's TLS alert is often lost in the reset. `has_certificate` is `None` without TLS.
+fn explain(error: &adapter::Error, has_certificate: Option<bool>) -> String {
+    let adapter::Error::Interrupted(error) = error else { return error.to_string() };
+    let remedy = match has_certificate {
+        None => "set verify_outgoing, ca_file, cert_file and key_file here",
+        Some(false) => "this agent needs a certificate: set cert_file and key_file",
+        Some(true) => {
+            "check that its CA has signed the certificate in cert_file, and that this is valid"
+        }
+    };
+    format!(
+        "it closed the connection at the first call ({error}). If it has verify_incoming, {remedy}"
+    )
 }
 
 /// The warning for a server of another version than the tested one.
@@ -56,4 +71,16 @@ pub(crate) fn untested(name: &str, server: ConsulServer) -> Option<String> {
     let [found, tested] = [server.version, TESTED_VERSION]
         .map(|[major, minor, patch]| format!("{major}.{minor}.{patch}"));
     (found != tested).then(|| format!("server {name} runs HashiCorp Consul {found}, and this client is tested only under {tested}: see docs/consul/mixed.md"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reset_without_an_alert_still_names_the_missing_certificate() {
+        let reset = io::Error::from(io::ErrorKind::BrokenPipe).into();
+        assert!(explain(&reset, Some(false)).contains("needs a certificate"));
+        assert!(!explain(&adapter::Error::NoLeader, Some(false)).contains("certificate"));
+    }
 }

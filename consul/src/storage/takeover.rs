@@ -88,22 +88,25 @@ fn files(dir: &Path) -> Result<Vec<PathBuf>, Error> {
         .collect())
 }
 
-/// Each program appends to its own gossip snapshot whenever it runs.
-fn has_consul_run_again(data_dir: &Path) -> bool {
+/// Consul has run on a data directory after Uwasa.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "Consul seems to have used {} after Uwasa, which would serve its own older data. To take over Consul's, delete local/, uwasa/, \
+     known-servers.json and a server's server/ there while Uwasa is stopped: see docs/consul/migration.md", .0.display()
+)]
+pub(crate) struct Outdated(PathBuf);
+
+/// Each program appends to its own gossip snapshot whenever it runs. A copy may change the times, so this stops no start.
+pub(crate) fn outdated(data_dir: &Path) -> Option<Outdated> {
     let written = |dir: &Path| fs::metadata(dir.join("serf/local.snapshot")).ok()?.modified().ok();
-    written(&data_dir.join(COPIES)).is_some_and(|own| written(data_dir) > Some(own))
+    (written(data_dir)? > written(&data_dir.join(COPIES))?).then(|| Outdated(data_dir.into()))
 }
 
 /// Takes the directory over if that is due. The local state appears last, so a crash repeats all of it.
 pub(crate) fn run(data_dir: &Path) -> Result<(), Error> {
     if !is_due(data_dir) {
-        if has_consul_run_again(data_dir) {
-            tracing::warn!(
-                target: "agent",
-                "Consul seems to have used {} after Uwasa, and what it has stored since is not read. To take that over, stop this agent and delete \
-                 local/ and uwasa/ there: see docs/consul/migration.md",
-                data_dir.display()
-            );
+        if let Some(outdated) = outdated(data_dir) {
+            tracing::warn!(target: "agent", "{outdated}");
         }
         return Ok(());
     }

@@ -122,7 +122,7 @@ mod tests {
     fn no_series_comes_twice() {
         let mut page = Page::new(Naming { node: "a\"b".into(), datacenter: "dc1".into() });
         for (kind, name) in [
-            (Kind::Sample, "dns.ptr_query"),
+            (Kind::Sample, "client.api.a"),
             (Kind::Counter, "event:a.b"),
             (Kind::Counter, "event:a-b"),
             (Kind::Counter, "limit"),
@@ -137,11 +137,11 @@ mod tests {
         assert_eq!(
             text.lines().filter_map(|it| it.strip_prefix("consul_")).collect::<Vec<_>>(),
             [
-                r#"dns_ptr_query{node="a\"b",quantile="0.5"} 0.5"#,
-                r#"dns_ptr_query{node="a\"b",quantile="0.9"} 1"#,
-                r#"dns_ptr_query{node="a\"b",quantile="0.99"} NaN"#,
-                r#"dns_ptr_query_sum{node="a\"b"} 3"#,
-                r#"dns_ptr_query_count{node="a\"b"} 2"#,
+                r#"client_api_a{node="a\"b",quantile="0.5"} 0.5"#,
+                r#"client_api_a{node="a\"b",quantile="0.9"} 1"#,
+                r#"client_api_a{node="a\"b",quantile="0.99"} NaN"#,
+                r#"client_api_a_sum{node="a\"b"} 3"#,
+                r#"client_api_a_count{node="a\"b"} 2"#,
                 "event:a_b 6",
                 "event_a_b_total 6",
                 r#"limit{op="a"} 3"#,

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use uwasa_core::tags::Tags;
-use uwasa_core::time::SECOND;
+use uwasa_core::time::{Instant, SECOND};
 
 use super::cluster_pin::ClusterPin;
 use super::timers::Timer;
@@ -12,6 +12,10 @@ use crate::rpc::{Hello, LEVEL};
 
 /// How long after its start a client tries Consul's servers before it gives up. Gossip detects stopped servers sooner.
 const TRIAL_TIMEOUT: u64 = 25 * SECOND;
+/// After a return to Consul's servers, a restore may set this node's checks back, and they do not announce it. So for this
+/// long, anti-entropy runs at a short interval.
+const RESTORE_WINDOW: u64 = 600 * SECOND;
+const RESTORE_SYNC_INTERVAL: u64 = 5 * SECOND;
 
 /// What the gossip tags of one of Consul's servers say. Its port has no greeting.
 #[doc(hidden)]
@@ -42,6 +46,10 @@ pub(super) struct ConsulServers {
     has_synced: bool,
     /// The last attempt has failed for a reason that does not pass.
     is_refused: bool,
+    /// During the trial, since when no live server can be called.
+    unusable_since: Option<Instant>,
+    /// When this client has last returned from Uwasa's servers.
+    returned_at: Option<Instant>,
 }
 
 impl Agent {
@@ -86,8 +94,9 @@ impl Agent {
         let preferred = self.discovery.pin.cluster.is_none();
         let chosen = [preferred, !preferred].into_iter().find(lives);
         if chosen == Some(true) && !self.consul.has_synced {
-            self.timers.advance(Timer::ConsulTrial, self.now.plus_nanos(TRIAL_TIMEOUT));
+            self.timers.advance(Timer::ConsulTrial, self.now.plus_nanos(SECOND));
         } else {
+            self.consul.unusable_since = None;
             self.timers.clear(Timer::ConsulTrial);
         }
         let Some(is_consul) = chosen.filter(|it| *it != self.consul.are_used) else { return };
@@ -109,17 +118,26 @@ impl Agent {
             self.timers.clear(Timer::ConsulTrial);
             // Consul 1.8 does not store them, so they would differ in every round.
             self.local.omits_timings = true;
+            if self.discovery.pin.cluster.is_some() {
+                self.consul.returned_at = Some(self.now);
+            }
+            if self.consul.returned_at.is_some_and(|at| self.now.nanos_since(at) < RESTORE_WINDOW) {
+                self.anti_entropy.advance_full_sync(self.now.plus_nanos(RESTORE_SYNC_INTERVAL));
+            }
             self.discovery.pin = ClusterPin::default();
             self.remember_servers();
         }
     }
 
     /// Servers that only lack a leader are no reason to give up.
-    pub(super) fn end_consul_trial(&mut self) {
-        if self.consul.is_refused || self.links.all_open().next().is_none() {
+    pub(super) fn check_consul_trial(&mut self) {
+        let is_unusable = self.consul.is_refused || self.links.all_open().next().is_none();
+        let since = &mut self.consul.unusable_since;
+        *since = is_unusable.then(|| since.unwrap_or(self.now));
+        if since.is_some_and(|at| self.now.nanos_since(at) >= TRIAL_TIMEOUT) {
             self.outputs.push_back(Output::Stranded);
         } else {
-            self.set_timer(Timer::ConsulTrial, TRIAL_TIMEOUT);
+            self.set_timer(Timer::ConsulTrial, SECOND);
         }
     }
 }

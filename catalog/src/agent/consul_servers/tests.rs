@@ -31,12 +31,16 @@ fn rows() -> Option<RpcResponse> {
     Some(RpcResponse::Nodes(Snapshot::of(&Store::default()).encode().into()))
 }
 
-/// Runs a minute in which servers answer fetches so, or without an answer refuse connections.
 fn is_stranded(agent: &mut Agent, answer: Option<RpcResponse>) -> bool {
-    let end = agent.now.plus_nanos(60 * SECOND);
+    run(agent, 60, answer).is_none()
+}
+
+/// Servers answer fetches so, or without an answer refuse connections. Returns the number of fetches, unless the agent gives up.
+fn run(agent: &mut Agent, seconds: u64, answer: Option<RpcResponse>) -> Option<usize> {
+    let (end, mut fetches) = (agent.now.plus_nanos(seconds * SECOND), 0);
     while agent.now < end {
         let input = match (agent.next_output(), &answer) {
-            (Some(Output::Stranded), _) => return true,
+            (Some(Output::Stranded), _) => return None,
             (Some(Output::Dial(link, _) | Output::Send(link, _)), None) => Input::Closed(link),
             (Some(Output::Dial(link, _)), _) => {
                 let own = Hello { id: 1, cluster: Some(7), level: LEVEL, ..Hello::default() };
@@ -45,6 +49,7 @@ fn is_stranded(agent: &mut Agent, answer: Option<RpcResponse>) -> bool {
             }
             (Some(Output::Send(link, Message::Call(number, request, _))), Some(answer)) => {
                 let is_fetch = matches!(*request, RpcRequest::Nodes(_));
+                fetches += usize::from(is_fetch && number != 0);
                 Input::Message(
                     link,
                     Message::Reply(
@@ -61,7 +66,7 @@ fn is_stranded(agent: &mut Agent, answer: Option<RpcResponse>) -> bool {
         };
         agent.handle(input, agent.now);
     }
-    false
+    Some(fetches)
 }
 
 #[test]
@@ -99,4 +104,22 @@ fn a_stray_server_of_the_other_kind_gets_no_client() {
             is_consul.then_some([1, 8, 7])
         );
     }
+}
+
+#[test]
+fn a_leaderless_server_that_stops_late_in_the_trial_does_not_end_the_client() {
+    let mut agent = client();
+    see(&mut agent, 1, true, Alive);
+    run(&mut agent, 20, Some(RpcResponse::NotLeader)).unwrap();
+    assert!(run(&mut agent, 20, None).is_some());
+}
+
+#[test]
+fn a_client_that_returns_to_consul_syncs_often_while_a_restore_is_likely() {
+    let mut agent = client();
+    let fetches = [true, false, true, true].map(|is_consul| {
+        see(&mut agent, 1, is_consul, Alive);
+        run(&mut agent, 600, rows()).unwrap()
+    });
+    assert_eq!(fetches.map(|it| it > 100), [false, false, true, false], "{fetches:?}");
 }

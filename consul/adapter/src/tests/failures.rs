@@ -79,3 +79,18 @@ fn a_damaged_reply_gives_a_response() {
         }
     }
 }
+
+#[test]
+fn an_unreachable_datacenter_is_not_reported_as_a_lost_leader() {
+    let adapter = scripted(|_, _| Err(Error::of_server("rpc error getting client: refused")));
+    let ask = |line| answer(&adapter, request(&adapter, line, "").unwrap(), "");
+    assert!(matches!(ask("GET kv/a"), RpcResponse::NotLeader));
+    let error = ask("GET kv/a?dc=dc2").into_reply().unwrap().result.unwrap_err();
+    assert!(error.to_string().contains("refused"));
+}
+
+#[test]
+fn objects_of_the_mesh_are_not_reported_as_absent() {
+    let targets = ["/v1/config/service-defaults/web", "/v1/connect/intentions", "/v1/typo"];
+    assert_eq!(targets.map(|it| Error::of_unknown_route(it).is_some()), [true, true, false]);
+}

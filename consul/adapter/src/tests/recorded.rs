@@ -31,6 +31,9 @@ fn effective(method: &str, mut arguments: Json) -> Json {
     if set(&arguments["Source"], &[])["Node"].is_null() {
         arguments["Source"].take();
     }
+    if arguments["TagFilter"] != true {
+        arguments["ServiceTags"].take();
+    }
     let unused = match method {
         "Session.Get" | "Session.Renew" => "Session",
         "PreparedQuery.Explain" => "Agent",
@@ -71,8 +74,13 @@ fn http_requests_make_the_same_calls_and_get_the_same_responses() {
             serde_json::from_slice(&body).unwrap_or_else(|_| json!(String::from_utf8_lossy(&body)));
         let wanted =
             case["response"].to_string().replace("rpc error making call: ", "").parse().unwrap();
-        // Consul 1.8 shows the interval of a check only in its definition.
-        let [found, wanted] = [found, wanted].map(|it| set(&it, &["Interval"]));
+        // Consul 1.8.7 rounds this time, omits the indexes that `cas` needs, and shows the interval of a check only in its definition.
+        let ignored: &[_] = if line.contains("autopilot") {
+            &["StableSince", "CreateIndex", "ModifyIndex"]
+        } else {
+            &["Interval"]
+        };
+        let [found, wanted] = [found, wanted].map(|it| set(&it, ignored));
         assert_eq!((&json!(status), found), (&case["status"], wanted), "{line}");
         count += 1;
     }

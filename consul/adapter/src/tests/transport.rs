@@ -95,11 +95,12 @@ async fn a_link_reports_when_its_server_has_a_leader_again() {
 }
 
 #[tokio::test]
-async fn the_archive_of_a_backup_follows_its_reply() {
+async fn a_backup_ends_its_request_so_that_a_follower_forwards_it() {
     let ((mut near, mut far), mut bytes) = (tokio::io::duplex(4_096), Vec::new());
     wire::encode(&map([("Error", "".into()), ("Index", 23.into())]), &mut bytes);
     far.write_all(&[&bytes[..], &[0x1f]].concat()).await.unwrap();
     backup::request(&mut near, backup::Operation::Save(false), "dc1", "").await.unwrap();
     assert_eq!(backup::reply(&mut near).await.unwrap(), 23);
     assert_eq!([far.read_u8().await.unwrap(), near.read_u8().await.unwrap()], [5, 0x1f]);
+    assert!(far.read_to_end(&mut Vec::new()).now_or_never().is_some());
 }

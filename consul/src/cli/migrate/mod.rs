@@ -57,7 +57,10 @@ impl Report {
             Err(_) => {}
         }
         for warning in warnings.iter().chain(&config.notes) {
-            if matches!(warning, Warning::Definition(_)) {
+            if matches!(
+                warning,
+                Warning::Definition(_) | Warning::IgnoredInService { key: "connect" | "proxy", .. }
+            ) {
                 self.block(warning);
             } else if matches!(
                 warning,
@@ -121,6 +124,9 @@ impl Report {
         if let Some(log) = takeover::consul_log(&config.data_dir) {
             self.no_effect
                 .push(format!("{} is not read: the data moves in a backup", log.display()));
+        }
+        if let Some(outdated) = takeover::outdated(dir).filter(|_| !takeover::is_due(dir)) {
+            return self.block(outdated);
         }
         match takeover::is_due(dir).then(|| takeover::read(dir)) {
             None => self.no_effect.push(format!(

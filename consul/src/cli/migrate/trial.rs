@@ -44,6 +44,13 @@ impl Report {
         // Other steps report these failures.
         let Ok(tls) = tls::Settings::read(config) else { return };
         let members: Vec<Value> = call.api.get("/v1/agent/members", &[]).unwrap_or_default();
+        let is_consul_client = |it: &&Value| {
+            it["Status"] == ALIVE && it["Tags"]["role"] == "node" && it["Tags"]["acls"].is_string()
+        };
+        let clients = members.iter().filter(is_consul_client).count();
+        if config.server && clients > 0 {
+            self.works.push(format!("with a warning: clients that still run Consul ({clients}) cannot use Uwasa's servers: move them first"));
+        }
         let trials = members.iter().filter(|it| it["Status"] == ALIVE).filter_map(|member| {
             let ((name, server), tls, mut own) = (target(member)?, &tls, Hello::default());
             // A flag of the agent may name the datacenter.

@@ -260,3 +260,22 @@ fn a_policy_in_consuls_spelling_is_returned_as_it_was_written() {
     let created = agent.send_as(token, "PUT", "/v1/acl/policy", &policy);
     assert_eq!(created.json()["Rules"], policy["Rules"], "{}", created.text());
 }
+
+#[test]
+fn migrate_check_blocks_a_sidecar_and_the_files_of_an_earlier_move() {
+    let (mut agent, _) = on_consuls_directory();
+    agent.start().ready();
+    let found = |agent: &Agent| {
+        let text = command(agent, &["migrate", "check", "agent.json"]).1;
+        let blocks = text.split_once("Blocks the move:").unwrap().1;
+        ["server/", "connect in a service"].map(|it| blocks.contains(it))
+    };
+    assert_eq!(found(&agent), [false; 2]);
+    agent.config["service"] = json!({"name": "a", "connect": {"sidecar_service": {}}});
+    agent.save();
+    let snapshot = fs::File::create(agent.dir.path().join("data/serf/local.snapshot")).unwrap();
+    snapshot
+        .set_modified(std::time::SystemTime::now() + std::time::Duration::from_secs(600))
+        .unwrap();
+    assert_eq!(found(&agent), [true; 2]);
+}
