@@ -8,7 +8,6 @@ import re
 import statistics
 import sys
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 # ruff: noqa: E402
@@ -59,7 +58,10 @@ def mebibytes(agent: Agent, field: str) -> float:
 def turn(client: Agent, server: Agent, target: str, count: int) -> list[float]:
     """Microseconds per lookup at the client and at the server."""
     connection = http.client.HTTPConnection(client.ip, 8500)
-    look_up: Callable[[], object] = (lambda: ask(connection, target)) if "/" in target else (lambda: addresses(client.ip, target))
+
+    def look_up() -> object:
+        return ask(connection, target) if "/" in target else addresses(client.ip, target)
+
     look_up()
     before = {it: cpu(it) for it in (client, server)}
     if not all(look_up() for _ in range(count)):
