@@ -22,6 +22,19 @@ pub struct Jobs {
     pub limited: Option<String>,
 }
 
+impl Jobs {
+    /// The threads for `seeds`. If all of them run at once, each can keep one more busy with compression.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn threads(&self, seeds: usize, wanted: Option<u16>) -> usize {
+        if self.count < seeds { self.count } else { or_cpus(wanted).min(2 * self.count) }
+    }
+}
+
+fn or_cpus(wanted: Option<u16>) -> usize {
+    wanted.map_or_else(|| std::thread::available_parallelism().map_or(1, usize::from), usize::from)
+}
+
 /// The size of one simulation. Sizes are ordered by memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Footprint {
@@ -40,13 +53,8 @@ impl Footprint {
 
     /// Limits `wanted` jobs, by default one per CPU, to the memory that this process can get.
     pub fn jobs(self, seeds: usize, wanted: Option<u16>) -> Jobs {
-        let cpus = || std::thread::available_parallelism().map_or(1, usize::from);
         let memory = uwasa_platform::memory::available();
-        let jobs = self.jobs_within(
-            seeds,
-            wanted.map_or_else(cpus, usize::from),
-            memory.as_ref().map(|it| it.bytes),
-        );
+        let jobs = self.jobs_within(seeds, or_cpus(wanted), memory.as_ref().map(|it| it.bytes));
         let why = memory.map_or_else(String::new, |memory| format!(" ({})", memory.limit));
         Jobs { limited: jobs.limited.map(|text| text + &why), ..jobs }
     }

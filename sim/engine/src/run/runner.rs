@@ -10,7 +10,10 @@ use uwasa_sim_base::parallel;
 use uwasa_sim_scenario::{Nanos, Spec};
 
 use super::plugin::Plugin;
-use super::{Options, Run, run};
+use super::{Options, Run, Simulation};
+
+/// Smaller worlds compress each datagram as they send it.
+const DEFERRING_NODES_MIN: usize = 200;
 
 /// The progress of running seeds, and the flag that cancels them.
 #[derive(Debug, Default)]
@@ -104,7 +107,14 @@ impl Progress {
                 .fetch_add(now.saturating_sub(reached.replace(now)), Ordering::Relaxed);
         };
         let options = Options { plugin, history, progress: Some(&advance), ..Options::default() };
-        match catch_unwind(AssertUnwindSafe(|| run(spec, seed, &options))) {
+        let run = || {
+            let mut simulation = Simulation::new(spec, seed, &options);
+            if spec.hosts_len() >= DEFERRING_NODES_MIN {
+                simulation.root_mut().defer_compression();
+            }
+            simulation.finish()
+        };
+        match catch_unwind(AssertUnwindSafe(run)) {
             Ok(run) => {
                 self.seeds_done.fetch_add(1, Ordering::Relaxed);
                 Ok(Some(run))
