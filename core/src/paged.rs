@@ -80,7 +80,10 @@ impl<V, K: Id> PagedMap<V, K> {
     /// Where the page of `ids` is, or belongs.
     #[inline]
     fn page(&self, ids: Group) -> Result<usize, usize> {
-        let guess = usize::try_from(ids.page).unwrap_or(usize::MAX);
+        // Pages are mostly consecutive, but need not begin at 0.
+        let last = self.pages.last().ok_or(0_usize)?.present.page;
+        let after = last.checked_sub(ids.page).ok_or(self.pages.len())?;
+        let guess = (self.pages.len() - 1).saturating_sub(after.try_into().unwrap_or(usize::MAX));
         match self.pages.get(guess) {
             Some(page) if page.present.page == ids.page => Ok(guess),
             _ => self.pages.binary_search_by_key(&ids.page, |page| page.present.page),

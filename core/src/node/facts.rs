@@ -67,8 +67,11 @@ impl Node {
     ) -> usize {
         let mut facts: SmallVec<[(Received<'m>, Option<NodeId>); BATCH]> = SmallVec::new();
         for fact in messages.take(BATCH).map_while(Received::decode) {
-            let subject = turn.pool.find(fact.subject());
-            facts.push((fact, subject));
+            facts.push((fact, None));
+        }
+        // In a loop of their own, the cache misses of the lookups overlap.
+        for (fact, subject) in &mut facts {
+            *subject = turn.pool.find(fact.subject());
         }
         let suspects = facts.iter().filter(|it| matches!(it.0, Received::Suspect(_)));
         self.swim.preload(facts.iter().filter_map(|it| it.1), suspects.filter_map(|it| it.1));
@@ -164,6 +167,10 @@ impl Node {
         if from.len() > NAME_BYTES_KEPT_MAX {
             // It would be kept in a broadcast that fits no packet.
             self.stats.drop(DropReason::Invalid);
+            return;
+        }
+        // Most gossip is a duplicate, and needs no lookup of the accuser.
+        if self.swim.ignores_accusation(node, incarnation, dead, &self.config) {
             return;
         }
         let from = Name::new(turn.pool, from);

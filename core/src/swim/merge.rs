@@ -106,6 +106,28 @@ impl Swim {
         judge(known, claim, config)
     }
 
+    /// Whether a `dead` or `suspect` message about `node` has no effect, from any accuser.
+    #[inline]
+    pub(crate) fn ignores_accusation(
+        &self,
+        node: NodeId,
+        incarnation: u32,
+        dead: bool,
+        config: &Config,
+    ) -> bool {
+        let Some(old) = self.table.get(node) else { return true };
+        let weigh = |says| self.weigh(node, old, Claim { incarnation, says }, config);
+        if dead {
+            return [false, true]
+                .iter()
+                .all(|&itself| weigh(Says::Dead { itself }) == Verdict::Ignored);
+        }
+        match weigh(Says::Suspect) {
+            Verdict::Confirmed => self.suspicions.get(&node).is_none_or(|it| it.is_confirmed()),
+            verdict => verdict == Verdict::Ignored,
+        }
+    }
+
     /// The profile of an accepted claim; `None` if there is no room for it, and the known one is about another address.
     fn new_profile(
         &self,

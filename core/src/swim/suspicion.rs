@@ -96,6 +96,11 @@ impl Suspicion {
         (self.confirmations, self.confirmations_max)
     }
 
+    /// Whether it has all the confirmations that count.
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.confirmations >= self.confirmations_max
+    }
+
     /// Shortest and longest timeout in nanoseconds.
     #[cfg(test)]
     pub(crate) fn bounds(&self) -> (u64, u64) {
@@ -115,7 +120,7 @@ impl Suspicion {
     /// Counts a further accuser. Returns whether it is new and still matters; the deadline may have moved forward,
     /// even into the past.
     pub(crate) fn confirm(&mut self, accuser: u64) -> bool {
-        if self.confirmations >= self.confirmations_max || self.accusers.contains(&accuser) {
+        if self.is_confirmed() || self.accusers.contains(&accuser) {
             return false;
         }
         self.accusers.push(accuser);

@@ -102,22 +102,22 @@ impl Queues {
             .saturating_sub(size(&mut datagram.messages[..datagram.explained].iter()) + 8);
         let all_fit = self.entries.len() < PARTS_MAX && size(&mut self.entries.keys()) <= room;
         let taken = &datagram.messages[datagram.explained..];
-        for (message, entry) in
-            self.entries.iter().filter(|(_, it)| !it.is_new && self.is_sendable(it, step))
-        {
-            if taken.contains(message) {
-                continue;
-            }
-            let outranks = |other: &Bytes| {
-                let is_behind = |it: &Entry| {
-                    it.doubtful == 0 && (entry.queue, entry.sent) < (it.queue, it.sent)
-                };
-                entry.queue < 2
-                    && message.len() <= other.len()
-                    && self.entries.get(other).is_some_and(is_behind)
-            };
+        let ranks: Vec<_> = taken
+            .iter()
+            .filter_map(|message| {
+                let it = self.entries.get(message).filter(|it| it.doubtful == 0)?;
+                Some(((it.queue, it.sent), message.len()))
+            })
+            .collect();
+        let last = ranks.iter().map(|it| it.0).max();
+        for (message, entry) in &self.entries {
+            let rank = (entry.queue, entry.sent);
+            let outranks = entry.queue < 2
+                && Some(rank) < last
+                && ranks.iter().any(|&(other, len)| rank < other && message.len() <= len);
+            let is_due = (all_fit || outranks) && !entry.is_new && self.is_sendable(entry, step);
             ensure!(
-                !all_fit && !taken.iter().any(outranks),
+                !is_due || taken.contains(message),
                 "leaves out of a packet {}, although it is its turn",
                 Message::describe(message)
             );
