@@ -12,6 +12,7 @@ const BYTES_PER_NODE: u64 = 10 << 10;
 const BYTES_PER_PEER: u64 = 128;
 /// Loss from which on members are suspected so often that in the end every row of a table differs from the start.
 const LOSS_THAT_DIFFERS: u32 = 50_000;
+const DEFERRING_NODES_MIN: usize = 200;
 
 /// How many worlds to run at once, and why not more.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,9 +27,18 @@ impl Jobs {
     /// The threads for `seeds`. If all of them run at once, each can keep one more busy with compression.
     #[doc(hidden)]
     #[must_use]
-    pub fn threads(&self, seeds: usize, wanted: Option<u16>) -> usize {
-        if self.count < seeds { self.count } else { or_cpus(wanted).min(2 * self.count) }
+    pub fn threads(&self, spec: &Spec, seeds: usize, wanted: Option<u16>) -> usize {
+        if self.count < seeds || !is_large_gossip(spec) {
+            self.count
+        } else {
+            or_cpus(wanted).min(2 * self.count)
+        }
     }
+}
+
+/// Whether deferred compression pays. In smaller worlds, the cache has most datagrams.
+pub(super) fn is_large_gossip(spec: &Spec) -> bool {
+    spec.hosts_len() >= DEFERRING_NODES_MIN && !spec.has_servers()
 }
 
 fn or_cpus(wanted: Option<u16>) -> usize {

@@ -275,6 +275,7 @@ impl Monitor for PoolMonitor {
     }
 
     fn deduct_bytes(&mut self, sent_at: Nanos, bytes: usize) {
+        assert!(self.traffic.is_none(), "a world with servers does not defer compression");
         self.oracle.bytes.deduct(sent_at, bytes);
     }
 

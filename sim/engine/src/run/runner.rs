@@ -9,11 +9,9 @@ use thiserror::Error;
 use uwasa_sim_base::parallel;
 use uwasa_sim_scenario::{Nanos, Spec};
 
+use super::memory::is_large_gossip;
 use super::plugin::Plugin;
 use super::{Options, Run, Simulation};
-
-/// Smaller worlds compress each datagram as they send it.
-const DEFERRING_NODES_MIN: usize = 200;
 
 /// The progress of running seeds, and the flag that cancels them.
 #[derive(Debug, Default)]
@@ -109,8 +107,10 @@ impl Progress {
         let options = Options { plugin, history, progress: Some(&advance), ..Options::default() };
         let run = || {
             let mut simulation = Simulation::new(spec, seed, &options);
-            if spec.hosts_len() >= DEFERRING_NODES_MIN {
-                simulation.root_mut().defer_compression();
+            if is_large_gossip(spec) {
+                simulation
+                    .root_mut()
+                    .defer_compression(parallel::has_helpers().then_some(parallel::spawn));
             }
             simulation.finish()
         };

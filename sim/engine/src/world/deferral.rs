@@ -3,7 +3,7 @@
 use uwasa_sim_scenario::FaultKind;
 
 use super::World;
-use super::pipeline::Pipeline;
+use super::pipeline::{Pipeline, Spawn};
 
 /// Whether a fault makes the fate of a datagram depend on its bytes or its length.
 const fn needs_wire_bytes(fault: &FaultKind) -> bool {
@@ -27,18 +27,19 @@ const fn needs_wire_bytes(fault: &FaultKind) -> bool {
 impl World<'_> {
     /// Defers compression if that changes no result, and returns whether it does. The hash and the byte counts are then complete
     /// only at the end of the run.
-    pub fn defer_compression(&mut self) -> bool {
+    #[doc(hidden)]
+    pub fn defer_compression(&mut self, spawn: Option<Spawn>) -> bool {
         let scenario = self.scenario;
         let is_possible = scenario.config.compression
             && scenario.network.bandwidth == 0
             && !scenario.faults.iter().any(|it| needs_wire_bytes(&it.kind))
-            // These write to the hash themselves.
+            // These write to the hash themselves, or count traffic by kind.
             && self.application.is_none()
             && self.guest.is_none()
             && self.changed_views.is_none();
         if is_possible {
             self.outbox.defer_compression();
-            self.pipeline.get_or_insert_with(Pipeline::default);
+            self.pipeline.get_or_insert_with(|| Pipeline::new(spawn));
         }
         is_possible
     }

@@ -18,6 +18,9 @@ const BATCH_BYTES: usize = 128 << 10;
 /// Enough to go on while a helper waits several time slices for its CPU.
 const QUEUED_BYTES_MAX: usize = 2 << 20;
 
+/// Offers a job to another thread, which may run it at any time or never.
+pub(crate) type Spawn = fn(Box<dyn FnOnce() + Send>);
+
 #[derive(Debug)]
 struct Datagram {
     sent_at: Nanos,
@@ -85,6 +88,7 @@ fn lock(batch: &Mutex<Batch>) -> MutexGuard<'_, Batch> {
 
 #[derive(Debug, Default)]
 pub(super) struct Pipeline {
+    spawn: Option<Spawn>,
     open: Batch,
     queue: VecDeque<Arc<Mutex<Batch>>>,
     queued_bytes: usize,
@@ -92,6 +96,10 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
+    pub(super) fn new(spawn: Option<Spawn>) -> Self {
+        Self { spawn, ..Self::default() }
+    }
+
     pub(super) fn add(&mut self, now: Nanos, node: NodeIndex, effect: &Output<'_>) {
         let Batch { effects, datagrams, .. } = &mut self.open;
         if let Output::Datagram { to, bytes } = *effect
@@ -124,19 +132,21 @@ impl Pipeline {
         digest: &mut Digest,
         on_saved: &mut dyn FnMut(Nanos, usize),
     ) {
-        let is_parallel =
-            !is_last && rayon::current_thread_index().is_some() && rayon::current_num_threads() > 1;
+        let spawn = self.spawn.filter(|_| !is_last);
         let (shared, has_work) = (self.spare.pop().unwrap_or_default(), !self.open.is_compressed());
         self.queued_bytes += self.open.effects.len();
         std::mem::swap(&mut self.open, &mut lock(&shared));
         // While all threads run seeds, the job of this batch's last use is still in the pool.
-        if is_parallel && has_work && Arc::strong_count(&shared) == 1 {
+        if let Some(spawn) = spawn
+            && has_work
+            && Arc::strong_count(&shared) == 1
+        {
             let shared = Arc::clone(&shared);
-            rayon::spawn(move || lock(&shared).compress());
+            spawn(Box::new(move || lock(&shared).compress()));
         }
         self.queue.push_back(shared);
         while let Some(oldest) = self.queue.front() {
-            let is_due = !is_parallel || self.queued_bytes > QUEUED_BYTES_MAX;
+            let is_due = spawn.is_none() || self.queued_bytes > QUEUED_BYTES_MAX;
             if !is_due && !oldest.try_lock().is_ok_and(|it| it.is_compressed()) {
                 return;
             }
