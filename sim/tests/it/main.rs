@@ -21,7 +21,6 @@ mod discovery;
 mod files;
 mod flight;
 mod folders;
-mod jobs;
 mod mutants;
 mod network_faults;
 mod paper;
