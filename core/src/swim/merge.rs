@@ -124,7 +124,8 @@ impl Swim {
         }
         match weigh(Says::Suspect) {
             Verdict::Confirmed => self.suspicions.get(&node).is_none_or(|it| it.is_confirmed()),
-            verdict => verdict == Verdict::Ignored,
+            Verdict::Ignored => true,
+            Verdict::Becomes(_) | Verdict::Refuted | Verdict::Conflict => false,
         }
     }
 
