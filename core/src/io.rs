@@ -148,6 +148,7 @@ pub(crate) struct Scratch {
     pub(crate) message: Vec<u8>,
     pub(crate) user_state: Vec<u8>,
     pub(crate) cache: Cache,
+    pub(crate) defers_compression: bool,
     pub(crate) tables: Tables,
     /// What abridged states refer to; `None`: states are sent in full.
     pub(crate) baseline: Option<Baseline>,
@@ -189,6 +190,13 @@ impl Outbox {
     /// This helps a driver that runs many nodes with one outbox, since they send many identical messages.
     pub fn cache_compressed(&mut self, bytes: usize) {
         self.scratch.get_or_insert_default().cache.set_room(bytes);
+    }
+
+    /// From now on nodes leave long, unencrypted datagrams uncompressed. Receivers act the same, and `Packer::complete` gives the
+    /// bytes of the wire. The nodes' own byte counters show the uncompressed lengths.
+    #[doc(hidden)]
+    pub fn defer_compression(&mut self) {
+        self.scratch.get_or_insert_default().defers_compression = true;
     }
 
     /// From now on nodes abridge the states that they send without compression and encryption: they send only how their

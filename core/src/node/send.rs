@@ -198,9 +198,12 @@ impl Node {
     }
 
     pub(super) fn seal_and_send(&mut self, to: SocketAddr, crc: bool, turn: &mut Turn<'_>) {
-        let rules = packet_rules(&self.config, &self.sealer);
+        let mut rules = packet_rules(&self.config, &self.sealer);
         let nonces = self.nonces.as_deref_mut().unwrap_or(&mut self.rng);
-        let Scratch { packer, cache, .. } = &mut *turn.scratch;
+        let Scratch { packer, cache, defers_compression, .. } = &mut *turn.scratch;
+        if *defers_compression && packer.can_defer(&rules, self.config.packet_bytes_max) {
+            rules.compression = false;
+        }
         let packet = packer.seal_cached(&rules, crc, cache, nonces);
         bump(&mut self.stats.datagrams_out);
         bump_by(&mut self.stats.datagram_bytes_out, packet.len());

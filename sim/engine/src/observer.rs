@@ -32,6 +32,9 @@ pub trait Monitor: Observer + Any {
 
     fn count_bytes(&mut self, now: Nanos, sent: Sent);
 
+    /// Corrects the count of a datagram that was compressed after it was sent.
+    fn deduct_bytes(&mut self, sent_at: Nanos, bytes: usize);
+
     /// The hosts whose [`Io`] it needs.
     fn tapped_hosts(&self) -> &[NodeIndex];
 

@@ -21,6 +21,7 @@ mod discovery;
 mod files;
 mod flight;
 mod folders;
+mod jobs;
 mod mutants;
 mod network_faults;
 mod paper;

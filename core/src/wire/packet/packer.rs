@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use super::{CRC_HEADER_BYTES, PART_LEN_BYTES, PARTS_MAX, PacketRules};
+use super::{CRC_HEADER_BYTES, PART_LEN_BYTES, PARTS_MAX, PacketRules, split_label};
 use crate::config::LABEL_BYTES_MAX;
 use crate::config::room::{COMPOUND_HEADER_BYTES, LABEL_HEADER_BYTES};
 use crate::msg::swim::MessageType;
@@ -14,6 +14,8 @@ use crate::wire::swim::encode_compress_head;
 const COMPRESS_HEAD_BYTES_MIN: usize = 13;
 /// Largest packet of which is asked beforehand whether compressing can make it shorter: larger ones are gossip, and it does.
 const ESTIMATED_BYTES_MAX: usize = 256;
+/// Shorter packets are mostly found in the cache, so their compression is not deferred.
+const DEFERRED_BYTES_MIN: usize = 256;
 /// Room kept in front of outgoing messages, so that every header can be put there without moving them.
 const HEADROOM: usize = LABEL_HEADER_BYTES
     + LABEL_BYTES_MAX
@@ -91,10 +93,29 @@ impl Packer {
         cache: &mut Cache,
         rng: &mut Rng,
     ) -> &[u8] {
+        let label = rules.label_header();
+        if rules.seals() {
+            let mut sealed = core::mem::take(&mut self.sealed);
+            sealed.clear();
+            sealed.extend_from_slice(&label);
+            let (buffer, start) = self.wrap(rules.compression, crc, cache);
+            let (aad, message) =
+                ([rules.label.as_bytes(), &[]], buffer.get(start..).unwrap_or_default());
+            rules.sealer.seal(rules.seal_version, rng, aad, message, &mut sealed);
+            self.sealed = sealed;
+            return &self.sealed;
+        }
+        let (buffer, start) = self.wrap(rules.compression, crc, cache);
+        let start = prepend(buffer, start, &label);
+        buffer.get(start..).unwrap_or_default()
+    }
+
+    /// Compound, compression and checksum. Returns a buffer, and where the result starts in it.
+    fn wrap(&mut self, compression: bool, crc: bool, cache: &mut Cache) -> (&mut [u8], usize) {
         assert!(!self.is_empty(), "a packet needs a message");
         let mut start = if self.count() > 1 { self.prepend_compound_header() } else { HEADROOM };
         let mut buffer = &mut self.messages;
-        if rules.compression {
+        if compression {
             let message = buffer.get(start..).unwrap_or_default();
             let (compressor, squeezed) = (&mut self.compressor, &mut self.squeezed);
             self.compressed.resize(HEADROOM, 0);
@@ -116,16 +137,33 @@ impl Packer {
             let [a, b, c, d] = crc.to_be_bytes();
             start = prepend(buffer, start, &[MessageType::HasCrc as u8, a, b, c, d]);
         }
-        let label = rules.label_header();
-        if rules.seals() {
-            let message = buffer.get(start..).unwrap_or_default();
-            self.sealed.clear();
-            self.sealed.extend_from_slice(&label);
-            let aad = [rules.label.as_bytes(), &[]];
-            rules.sealer.seal(rules.seal_version, rng, aad, message, &mut self.sealed);
-            return &self.sealed;
-        }
-        start = prepend(buffer, start, &label);
+        (buffer, start)
+    }
+
+    /// Whether [`Packer::complete`] can compress this packet later. Without compression and checksum it must fit into `bytes_max`.
+    pub(crate) fn can_defer(&self, rules: &PacketRules<'_>, bytes_max: usize) -> bool {
+        let len = COMPOUND_HEADER_BYTES + self.count() * PART_LEN_BYTES + self.bytes_len();
+        self.count() > 1
+            && len >= DEFERRED_BYTES_MIN
+            && !rules.seals()
+            && len + rules.label_header().len() <= bytes_max
+    }
+
+    /// Whether [`Packer::complete`] may change a datagram.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_deferred(datagram: &[u8]) -> bool {
+        split_deferred(datagram).is_some()
+    }
+
+    /// What a node would have sent in place of `datagram` without `Outbox::defer_compression`.
+    #[doc(hidden)]
+    pub fn complete<'a>(&'a mut self, datagram: &'a [u8]) -> &'a [u8] {
+        let Some((label, crc, compound)) = split_deferred(datagram) else { return datagram };
+        self.clear();
+        self.push(|out| out.extend_from_slice(compound));
+        let (buffer, start) = self.wrap(true, crc, &mut Cache::default());
+        let start = prepend(buffer, start, label);
         buffer.get(start..).unwrap_or_default()
     }
 
@@ -141,6 +179,16 @@ impl Packer {
         }
         prepend(&mut self.messages, lengths, &[MessageType::Compound as u8, count])
     }
+}
+
+/// The label header of a datagram, whether it has a checksum, and its long compound. Ciphertext begins with 0 or 1.
+fn split_deferred(datagram: &[u8]) -> Option<(&[u8], bool, &[u8])> {
+    let rest = split_label(datagram).ok()??.rest;
+    let crc = rest.first() == Some(&(MessageType::HasCrc as u8));
+    let message = rest.get(usize::from(crc) * CRC_HEADER_BYTES..)?;
+    let is_deferred = (DEFERRED_BYTES_MIN..=usize::from(u16::MAX)).contains(&message.len())
+        && message.first() == Some(&(MessageType::Compound as u8));
+    is_deferred.then_some((datagram.get(..datagram.len() - rest.len())?, crc, message))
 }
 
 /// Copies `header` into `buffer` so that it ends at `end`; returns where it starts.

@@ -50,7 +50,7 @@ pub(super) struct CompareArgs {
     /// Seeds instead of those in A: a count (seeds 1 to N) or a range a..b
     #[arg(long, value_name = "N|a..b", value_parser = Seeds::parse)]
     seeds: Option<Seeds>,
-    /// Seeds to run in parallel; defaults to all cores. Does not affect the results
+    /// Threads; defaults to all cores. Does not affect the results
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     jobs: Option<u16>,
     /// Change a value on both sides: network.loss=0.25

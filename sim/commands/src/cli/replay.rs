@@ -99,7 +99,7 @@ fn replay_seed(args: &ReplayArgs, spec: &Spec, program: &Program, console: &mut 
     // One seed cannot be finished in part: Ctrl-C ends the process.
     let batch = Batch {
         plugin: program.plugin,
-        jobs: Some(1),
+        jobs: None,
         history: None,
         quiet: false,
         stop: &Arc::default(),

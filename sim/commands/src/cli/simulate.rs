@@ -18,7 +18,7 @@ use super::{Console, Exit, progress};
 /// How a command runs seeds.
 pub(super) struct Batch<'a> {
     pub(super) plugin: Option<&'a dyn Plugin>,
-    /// The maximum of seeds in parallel; `None`: one per CPU.
+    /// The maximum of threads; `None`: one per CPU.
     pub(super) jobs: Option<u16>,
     /// The maximum of records in the history of the first seed; `None`: no history.
     pub(super) history: Option<usize>,
@@ -36,6 +36,7 @@ impl Batch<'_> {
         console: &mut Console,
     ) -> Result<(Vec<Run>, Timing), Exit> {
         let (root, jobs) = (spec.root(), Footprint::of(spec).jobs(seeds.len(), self.jobs));
+        let threads = jobs.threads(spec, seeds.len(), self.jobs);
         if let Some(limited) = jobs.limited.filter(|_| !self.quiet) {
             console.error(format!("{}: {limited}", root.name));
         }
@@ -43,7 +44,7 @@ impl Batch<'_> {
         let work =
             progress::Work { name: root.name.clone(), noun: "seeds", runs: seeds.len(), total };
         let runs = progress::shown_work(work, self.quiet, self.stop, |progress| {
-            run_seeds(spec, self.plugin, seeds, jobs.count, self.history, progress)
+            run_seeds(spec, self.plugin, seeds, threads, self.history, progress)
         });
         let runs = runs.map_err(|error| {
             console.error(format!("{}: {error}", root.file.display()));

@@ -12,6 +12,7 @@ const BYTES_PER_NODE: u64 = 10 << 10;
 const BYTES_PER_PEER: u64 = 128;
 /// Loss from which on members are suspected so often that in the end every row of a table differs from the start.
 const LOSS_THAT_DIFFERS: u32 = 50_000;
+const DEFERRING_NODES_MIN: usize = 200;
 
 /// How many worlds to run at once, and why not more.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +21,28 @@ pub struct Jobs {
     pub count: usize,
     /// A sentence for the user when memory is the limit.
     pub limited: Option<String>,
+}
+
+impl Jobs {
+    /// The threads for `seeds`. If all of them run at once, each can keep one more busy with compression.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn threads(&self, spec: &Spec, seeds: usize, wanted: Option<u16>) -> usize {
+        if self.count < seeds || !is_large_gossip(spec) {
+            self.count
+        } else {
+            or_cpus(wanted).min(2 * self.count)
+        }
+    }
+}
+
+/// Whether deferred compression pays. In smaller worlds, the cache has most datagrams.
+pub(super) fn is_large_gossip(spec: &Spec) -> bool {
+    spec.hosts_len() >= DEFERRING_NODES_MIN && !spec.has_servers()
+}
+
+fn or_cpus(wanted: Option<u16>) -> usize {
+    wanted.map_or_else(|| std::thread::available_parallelism().map_or(1, usize::from), usize::from)
 }
 
 /// The size of one simulation. Sizes are ordered by memory.
@@ -40,13 +63,8 @@ impl Footprint {
 
     /// Limits `wanted` jobs, by default one per CPU, to the memory that this process can get.
     pub fn jobs(self, seeds: usize, wanted: Option<u16>) -> Jobs {
-        let cpus = || std::thread::available_parallelism().map_or(1, usize::from);
         let memory = uwasa_platform::memory::available();
-        let jobs = self.jobs_within(
-            seeds,
-            wanted.map_or_else(cpus, usize::from),
-            memory.as_ref().map(|it| it.bytes),
-        );
+        let jobs = self.jobs_within(seeds, or_cpus(wanted), memory.as_ref().map(|it| it.bytes));
         let why = memory.map_or_else(String::new, |memory| format!(" ({})", memory.limit));
         Jobs { limited: jobs.limited.map(|text| text + &why), ..jobs }
     }

@@ -274,6 +274,11 @@ impl Monitor for PoolMonitor {
         self.invariants.as_ref().is_some_and(|it| it.is_waiting(world))
     }
 
+    fn deduct_bytes(&mut self, sent_at: Nanos, bytes: usize) {
+        assert!(self.traffic.is_none(), "a world with servers does not defer compression");
+        self.oracle.bytes.deduct(sent_at, bytes);
+    }
+
     fn count_bytes(&mut self, now: Nanos, sent: Sent) {
         self.oracle.bytes.add(now, sent.bytes);
         if let Some(traffic) = &mut self.traffic {

@@ -34,6 +34,7 @@ macro_rules! context {
 mod anomaly;
 pub mod application;
 mod buggify;
+mod deferral;
 pub mod disk;
 mod effects;
 mod events;
@@ -46,6 +47,7 @@ mod input;
 mod join;
 mod lookahead;
 mod output;
+mod pipeline;
 mod process;
 mod query;
 pub mod workload;
@@ -168,6 +170,8 @@ pub struct World<'a> {
     pub(crate) refused_answers: u32,
     pub(crate) notes: Vec<String>,
     pub digest: Digest,
+    /// With deferred compression, the effects that are not hashed yet.
+    pipeline: Option<pipeline::Pipeline>,
     /// What runs beside the nodes.
     pub application: Option<Box<dyn Application>>,
     /// A user's application, and when it acts next.
@@ -229,6 +233,7 @@ impl<'a> World<'a> {
             refused_answers: 0,
             notes: Vec::new(),
             digest: Digest::new(),
+            pipeline: None,
             application,
             guest: None,
             guest_due: Nanos::MAX,

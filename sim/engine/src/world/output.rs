@@ -51,7 +51,10 @@ impl World<'_> {
         // The application acts once everything is drained; until then its events wait.
         let (mut events, mut of_guest) = (Vec::new(), Vec::new());
         while let Some(effect) = self.outbox.pop() {
-            self.digest.add(now, node, &effect);
+            match &mut self.pipeline {
+                Some(pipeline) => pipeline.add(now, node, &effect),
+                None => self.digest.add(now, node, &effect),
+            }
             self.observers.emit_io(node, Io::Output(&effect), view!(self));
             if self.observers.wants_facts
                 && let Some(fact) = as_fact(&effect)
@@ -105,6 +108,7 @@ impl World<'_> {
                 }
             }
         }
+        self.submit_batch(false);
         self.observers.emit_io(node, Io::Drained, view!(self));
         of_guest.iter().for_each(|event| self.show_guest(node, event));
         events.into_iter().for_each(|event| self.on_event(node, event));
