@@ -100,9 +100,9 @@ pub fn rerun_as_root() -> Option<Command> {
     probe.ok()?.status.success().then_some(command)
 }
 
-/// Runs a shell script, which must succeed. It may call `ip`.
+/// Runs a shell script, which must succeed. It may call `ip`, if the test has asked for it.
 pub fn shell(script: &str) {
-    let path = path_with(&Program::Ip.find());
+    let path = path_with(&Program::Ip.if_asked());
     let output =
         Command::new("sh").args(["-ec", script]).env("PATH", path).output().expect("a shell");
     assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));

@@ -3,10 +3,14 @@
 //! By a bare name, a test may call only the programs of a minimal system. CI gives tests a `PATH` with nothing else
 //! (`.ci/plain-path`), and puts these programs in the directories of `UWASA_PROGRAMS`, which only this module reads.
 
-use std::env;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
+use std::{env, thread};
+
+/// Which test has asked for which program.
+static ASKED: Mutex<Vec<(String, Program)>> = Mutex::new(Vec::new());
 
 /// A program that a machine may lack. `CONTRIBUTING.md` and `.ci/plain-path` list each one too.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,8 +52,14 @@ impl Program {
         }
     }
 
-    /// Looks for the program, and reports nothing. Tests ask with [`Program::or_skip`] first.
-    pub fn find(self) -> Option<Installed> {
+    /// For helpers: the program, if the current test has called [`Program::or_skip`]. So a test that forgets to ask also fails
+    /// on a machine that has the program. A thread without a name belongs to no known test, and always gets it.
+    pub fn if_asked(self) -> Option<Installed> {
+        let has_asked = |test| ASKED.lock().expect("no panic under it").contains(&(test, self));
+        self.find().filter(|_| current_test().is_none_or(has_asked))
+    }
+
+    pub(crate) fn find(self) -> Option<Installed> {
         let directories = directories_in("UWASA_PROGRAMS").chain(directories_in("PATH"));
         let mut files = directories.flat_map(|it| self.names().iter().map(move |n| it.join(n)));
         files.find(|file| file.is_file()).map(Installed)
@@ -58,6 +68,7 @@ impl Program {
     /// The program. Without it the test is reported as skipped, or fails under `UWASA_REQUIRE_PEER=1`; for Chromium
     /// the variable is `UWASA_REQUIRE_BROWSER`.
     pub fn or_skip(self) -> Option<Installed> {
+        ASKED.lock().expect("no panic under it").extend(current_test().map(|test| (test, self)));
         let found = self.find();
         if found.is_none() {
             let required = if self == Self::Chromium { REQUIRE_BROWSER } else { REQUIRE_PEER };
@@ -65,6 +76,11 @@ impl Program {
         }
         found
     }
+}
+
+/// The first word of the thread's name. The test harness names each thread after its test.
+fn current_test() -> Option<String> {
+    thread::current().name()?.split(' ').next().map(str::to_owned)
 }
 
 /// The variable that makes a test fail if a program or a permission is missing.
@@ -96,4 +112,25 @@ pub fn path_with<'a>(programs: impl IntoIterator<Item = &'a Installed>) -> OsStr
 
 fn directories_in(variable: &str) -> impl Iterator<Item = PathBuf> {
     env::var_os(variable).into_iter().flat_map(|list| Vec::from_iter(env::split_paths(&list)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_test_that_has_asked_gets_the_program() {
+        let Some(_) = Program::Curl.or_skip() else { return };
+        let gets_it = |name: String| {
+            let run = || Program::Curl.if_asked().is_some();
+            thread::Builder::new()
+                .name(name)
+                .spawn(run)
+                .expect("a thread")
+                .join()
+                .expect("no panic")
+        };
+        assert!(gets_it(format!("{} (a case)", current_test().expect("a name"))));
+        assert!(!gets_it("another_test".into()));
+    }
 }

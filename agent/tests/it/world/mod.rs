@@ -12,7 +12,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::thread::{Builder, scope};
+use std::thread::{Builder, current, scope};
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -49,7 +49,7 @@ impl Kind {
         match self {
             Self::Ours => std::env::var_os("UWASA_TRANSCRIPT_BIN")
                 .map_or_else(|| env!("CARGO_BIN_EXE_serf").into(), PathBuf::from),
-            Self::Peer => Program::Serf.find().expect("the test asked `has_peer`").path().into(),
+            Self::Peer => Program::Serf.if_asked().expect("the test asked `has_peer`").path().into(),
         }
     }
 }
@@ -91,7 +91,7 @@ pub(crate) fn at_once<T: Sync + Debug>(cases: &[T], test: impl Fn(&T) + Sync) {
         let running: Vec<_> = cases
             .iter()
             .map(|case| {
-                let name = format!("{case:?}");
+                let name = format!("{} {case:?}", current().name().unwrap_or_default());
                 let thread = Builder::new().name(name).spawn_scoped(threads, move || test(case));
                 (case, thread.expect("a thread"))
             })

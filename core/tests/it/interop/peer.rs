@@ -30,7 +30,7 @@ pub(crate) fn is_installed() -> bool {
 }
 
 fn serf() -> Command {
-    Program::Serf.find().expect("the test asked `is_installed`").command()
+    Program::Serf.if_asked().expect("the test asked `is_installed`").command()
 }
 
 /// Both sockets of a member at an address that a stopped member had.
