@@ -49,7 +49,9 @@ impl Kind {
         match self {
             Self::Ours => std::env::var_os("UWASA_TRANSCRIPT_BIN")
                 .map_or_else(|| env!("CARGO_BIN_EXE_serf").into(), PathBuf::from),
-            Self::Peer => Program::Serf.if_asked().expect("the test asked `has_peer`").path().into(),
+            Self::Peer => {
+                Program::Serf.if_asked().expect("the test asked `has_peer`").path().into()
+            }
         }
     }
 }

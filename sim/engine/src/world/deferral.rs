@@ -39,7 +39,7 @@ impl World<'_> {
             && self.changed_views.is_none();
         if is_possible {
             self.outbox.defer_compression();
-            self.pipeline.get_or_insert_with(|| Pipeline::new(spawn));
+            self.pipeline.get_or_insert_with(|| Pipeline::new(spawn, self.nodes.len()));
         }
         is_possible
     }

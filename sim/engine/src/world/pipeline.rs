@@ -17,6 +17,8 @@ use crate::digest::{Digest, encode};
 const BATCH_BYTES: usize = 128 << 10;
 /// Enough to go on while a helper waits several time slices for its CPU.
 const QUEUED_BYTES_MAX: usize = 2 << 20;
+/// Keeps the queue below a tenth of a small world's memory.
+const QUEUED_BYTES_PER_NODE: usize = 2 << 10;
 
 /// Offers a job to another thread, which may run it at any time or never.
 pub(crate) type Spawn = fn(Box<dyn FnOnce() + Send>);
@@ -83,7 +85,12 @@ impl Batch {
 }
 
 fn lock(batch: &Mutex<Batch>) -> MutexGuard<'_, Batch> {
-    batch.lock().expect("compression does not panic")
+    batch.lock().unwrap_or_else(|poisoned| {
+        // A helper has panicked. The world's thread repeats its work, and so reports the same panic with its seed.
+        let mut batch = poisoned.into_inner();
+        batch.compressed.clear();
+        batch
+    })
 }
 
 #[derive(Debug, Default)]
@@ -92,12 +99,15 @@ pub(super) struct Pipeline {
     open: Batch,
     queue: VecDeque<Arc<Mutex<Batch>>>,
     queued_bytes: usize,
+    queued_bytes_max: usize,
     spare: Vec<Arc<Mutex<Batch>>>,
 }
 
 impl Pipeline {
-    pub(super) fn new(spawn: Option<Spawn>) -> Self {
-        Self { spawn, ..Self::default() }
+    pub(super) fn new(spawn: Option<Spawn>, nodes: usize) -> Self {
+        let queued_bytes_max =
+            (nodes * QUEUED_BYTES_PER_NODE).clamp(3 * BATCH_BYTES, QUEUED_BYTES_MAX);
+        Self { spawn, queued_bytes_max, ..Self::default() }
     }
 
     pub(super) fn add(&mut self, now: Nanos, node: NodeIndex, effect: &Output<'_>) {
@@ -146,7 +156,7 @@ impl Pipeline {
         }
         self.queue.push_back(shared);
         while let Some(oldest) = self.queue.front() {
-            let is_due = spawn.is_none() || self.queued_bytes > QUEUED_BYTES_MAX;
+            let is_due = spawn.is_none() || self.queued_bytes > self.queued_bytes_max;
             if !is_due && !oldest.try_lock().is_ok_and(|it| it.is_compressed()) {
                 return;
             }
@@ -156,5 +166,42 @@ impl Pipeline {
             drop(batch);
             self.spare.extend(self.queue.pop_front());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn add_gossip(pipeline: &mut Pipeline) {
+        let mut bytes = vec![uwasa_core::msg::swim::MessageType::Compound as u8];
+        bytes.resize(1_000, 0);
+        let to = SocketAddr::from(([10, 0, 0, 1], 7946));
+        while !pipeline.is_full() {
+            pipeline.add(0, 0, &Output::Datagram { to, bytes: &bytes });
+        }
+    }
+
+    #[test]
+    fn a_small_world_queues_few_batches_while_no_thread_is_idle() {
+        let (mut pipeline, mut digest) = (Pipeline::new(Some(drop), 200), Digest::new());
+        for _ in 0..20 {
+            add_gossip(&mut pipeline);
+            pipeline.submit(false, &mut digest, &mut |_, _| {});
+        }
+        assert_eq!((pipeline.queue.len(), pipeline.spare.len()), (3, 1));
+    }
+
+    #[test]
+    fn the_partial_work_of_a_helper_that_panics_is_discarded() {
+        let mut pipeline = Pipeline::new(None, 200);
+        add_gossip(&mut pipeline);
+        let batch = Mutex::new(pipeline.open);
+        let helper = std::panic::catch_unwind(|| {
+            let mut batch = lock(&batch);
+            batch.compressed.push(1);
+            panic!("in the encoder");
+        });
+        assert!(helper.is_err() && !lock(&batch).is_compressed());
     }
 }
