@@ -158,10 +158,10 @@ fn a_data_directory_of_consul_is_taken_over_once_and_never_changed() {
         "_service_maintenance:idle": {"Type": "maintenance", "Notes": "why"},
     });
     assert!(fits(&wanted, &checks), "{checks}");
-    assert!(
-        agent.log().contains("\"web-sidecar-proxy\" is a proxy")
-            && agent.log().contains("\"docker\" is of a kind")
-    );
+    // The log is written in the background, and may lag behind the API.
+    for warning in ["\"web-sidecar-proxy\" is a proxy", "\"docker\" is of a kind"] {
+        wait_for(warning, || agent.log().contains(warning).then_some(()));
+    }
     agent.write("/v1/agent/service/deregister/idle", "");
     put(&agent, "/v1/agent/token/agent", &json!({"Token": ROOT}));
     assert_eq!(
