@@ -108,6 +108,12 @@ impl World<'_> {
                 }
             }
         }
+        self.after_drain(node, &of_guest, events);
+    }
+
+    /// Delivers the events that have waited for the outbox to be empty.
+    #[inline]
+    fn after_drain(&mut self, node: NodeIndex, of_guest: &[Event], events: Vec<Event>) {
         self.submit_batch(false);
         self.observers.emit_io(node, Io::Drained, view!(self));
         of_guest.iter().for_each(|event| self.show_guest(node, event));
