@@ -217,7 +217,8 @@ fn no_fault_loses_a_write_or_breaks_linearizability() {
 fn a_leader_whose_disk_stalls_steps_down() {
     let Some(strace) = Strace::or_skip() else { return };
     let cluster = Cluster::new(SERVERS, 0);
-    let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
+    let leader = cluster.leader();
+    let follower = (leader + 1) % SERVERS;
     let _slow = strace.delay_disk(&cluster.agents[leader], Duration::from_secs(120));
     write_with_retry(&cluster.agents[follower], "goes-on");
     assert_ne!(cluster.leader(), leader);
