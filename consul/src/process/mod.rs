@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::handlers::process::{self, Program, Running};
 pub(crate) use uwasa_agent::handlers::process::{Output, StartError};
-use uwasa_platform_runtime::process::{Group, Scope, Terminal, Watchdog};
+use uwasa_platform_runtime::process::{Group, Scope, Stopping, Terminal, Watchdog};
 use uwasa_platform_runtime::signal::Signal;
 
 /// Time from the first signal to SIGKILL.
@@ -151,7 +151,9 @@ impl Job {
         signal: Signal,
         limit: Duration,
     ) -> io::Result<ExitStatus> {
-        let stopped = timeout(limit, self.ask_to_stop(signal)).await;
+        // The limit counts from the signal. Listing the group before it takes long on a busy system without /proc.
+        let stopping = self.group.ask_to_stop(signal);
+        let stopped = timeout(limit, self.stopped(stopping)).await;
         self.kill();
         if stopped.is_err() {
             // A process in uninterruptible sleep outlasts even SIGKILL, but runs no code of its own any more.
@@ -160,8 +162,7 @@ impl Job {
         self.wait().await
     }
 
-    async fn ask_to_stop(&mut self, signal: Signal) {
-        let mut stopping = self.group.ask_to_stop(signal);
+    async fn stopped(&mut self, mut stopping: Stopping) {
         if timeout(LEADER_TIMEOUT, self.wait()).await.is_err() {
             stopping.terminate_workers();
             let _ = self.wait().await;

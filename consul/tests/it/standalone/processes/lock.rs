@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
@@ -11,6 +12,7 @@ use serde_json::{Value, json};
 use super::{Client, NESTED, ends, pid, runs};
 use crate::standalone::{dev, put};
 use crate::support::agent::{Agent, program};
+use crate::support::delay::Strace;
 
 fn destroy_sessions(agent: &Agent) {
     for session in agent.get("/v1/session/list").as_array().unwrap() {
@@ -73,6 +75,20 @@ fn a_trap_that_waits_for_a_foreground_command_gets_to_run() {
     let job = format!("trap 'echo cleaned; exit' TERM; {NESTED}");
     let client = Client::start(&agent, &["lock", "jobs", &job]);
     pid(&client.dir, "pid");
+    client.process.signal(Signal::SIGTERM);
+    client.end();
+    assert_eq!(client.process.stdout(), "cleaned\n");
+}
+
+#[test]
+fn listing_the_group_takes_nothing_from_the_time_until_sigkill() {
+    let Some(strace) = Strace::or_skip() else { return };
+    let agent = dev(&json!({}));
+    let job = format!("trap 'echo cleaned; exit' TERM; {NESTED}");
+    let client = Client::start(&agent, &["lock", "jobs", &job]);
+    pid(&client.dir, "pid");
+    // Reading /proc takes longer than the 5 s that the job has.
+    let _slow = strace.delay_once(&client.process, "getdents64", Duration::from_secs(6));
     client.process.signal(Signal::SIGTERM);
     client.end();
     assert_eq!(client.process.stdout(), "cleaned\n");
