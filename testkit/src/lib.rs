@@ -8,6 +8,8 @@ pub mod namespace;
 pub mod portable;
 pub mod process;
 pub mod program;
+#[cfg(all(feature = "signals", unix))]
+pub mod strace;
 pub mod wait;
 
 use std::io::{self, Write as _};

@@ -1,6 +1,7 @@
 //! Servers are partitioned, paused and killed, and their disks are slowed, while clients write and read. The history must
 //! be linearizable.
 
+use std::fs;
 use std::net::Ipv4Addr;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,14 +14,15 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant as Timestamp;
+use uwasa_testkit::strace::Strace;
 use uwasa_testkit::wait::wait_for;
 
 use super::history::{Seen, contradiction};
 use super::keys::{End, write_with_retry};
 use super::lan::{Lan, on_own_network};
+use super::logs;
 use crate::support::agent::{Agent, call_within};
 use crate::support::cluster::Cluster;
-use crate::support::delay::Strace;
 
 const SERVERS: usize = 3;
 /// The number of keys that all clients share.
@@ -155,7 +157,7 @@ fn inject(
         Fault::SlowDisk => {
             let _slow = strace
                 .expect("a fault that is played")
-                .delay_disk(agent, Duration::from_millis(300));
+                .delay_disk(agent.id(), Duration::from_millis(300));
             progress();
         }
     }
@@ -219,7 +221,7 @@ fn a_leader_whose_disk_stalls_steps_down() {
     let cluster = Cluster::new(SERVERS, 0);
     let leader = cluster.leader();
     let follower = (leader + 1) % SERVERS;
-    let _slow = strace.delay_disk(&cluster.agents[leader], Duration::from_secs(120));
+    let _slow = strace.delay_disk(cluster.agents[leader].id(), Duration::from_secs(120));
     write_with_retry(&cluster.agents[follower], "goes-on");
     assert_ne!(cluster.leader(), leader);
 }
@@ -233,10 +235,13 @@ fn heartbeats_do_not_wait_for_the_disk() {
     let elections = || -> usize {
         cluster.agents.iter().map(|agent| agent.log().matches("leads the servers").count()).sum()
     };
+    // A log may lag behind the API.
+    let elected = format!("{} leads the servers", cluster.agents[leader].name());
+    cluster.agents.iter().for_each(|agent| logs(agent, &[&elected]));
     let before = elections();
     let _slower =
-        strace.delay_disk(&cluster.agents[cluster.followers()[0]], Duration::from_secs(120));
-    let slow = strace.delay_disk(&cluster.agents[leader], Duration::from_secs(5));
+        strace.delay_disk(cluster.agents[cluster.followers()[0]].id(), Duration::from_secs(120));
+    let slow = strace.delay_disk(cluster.agents[leader].id(), Duration::from_secs(5));
     let since = Instant::now();
     while since.elapsed() < Duration::from_secs(8) {
         write_with_retry(&cluster.agents[leader], "hangs");
@@ -250,7 +255,24 @@ fn the_process_outlives_its_response_to_a_leave() {
     let Some(strace) = Strace::or_skip() else { return };
     let mut agent = Agent::new(&json!({}), true);
     agent.start().ready();
-    let _slow = strace.delay(&agent, "sendto,writev", Duration::from_millis(500));
+    let _slow = strace.delay(agent.id(), "sendto,writev", Duration::from_millis(500));
     assert_eq!(agent.put("/v1/agent/leave", &json!(null)).status, 200);
     assert!(agent.end().success());
+}
+
+#[test]
+fn a_delay_begins_only_when_strace_has_attached_to_every_thread() {
+    const THREADS: usize = 200;
+    let Some(strace) = Strace::or_skip() else { return };
+    let mut agent = Agent::new(&json!({}), true);
+    agent.prefix = vec!["env".to_owned(), format!("TOKIO_WORKER_THREADS={THREADS}")];
+    agent.start().ready();
+    let threads = fs::read_dir(format!("/proc/{}/task", agent.id())).unwrap();
+    let statuses = Vec::from_iter(threads.map(|thread| thread.unwrap().path().join("status")));
+    assert!(statuses.len() > THREADS, "{} threads", statuses.len());
+    let _slow = strace.delay_disk(agent.id(), Duration::from_secs(1));
+    // `strace` reaches the youngest thread last. A thread may have exited.
+    for status in statuses.iter().rev().filter_map(|file| fs::read_to_string(file).ok()) {
+        assert!(!status.contains("TracerPid:\t0\n"), "{status}");
+    }
 }

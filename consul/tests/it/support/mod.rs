@@ -3,7 +3,6 @@
 pub(crate) mod agent;
 pub(crate) mod authority;
 pub(crate) mod cluster;
-pub(crate) mod delay;
 pub(crate) mod fixtures;
 pub(crate) mod packet;
 pub(crate) mod value;

@@ -4,15 +4,15 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use serde_json::{Value, json};
+use uwasa_testkit::strace::Strace;
 
 use super::{Client, NESTED, ends, pid, runs};
 use crate::standalone::{dev, put};
 use crate::support::agent::{Agent, program};
-use crate::support::delay::Strace;
 
 fn destroy_sessions(agent: &Agent) {
     for session in agent.get("/v1/session/list").as_array().unwrap() {
@@ -85,12 +85,16 @@ fn listing_the_group_takes_nothing_from_the_time_until_sigkill() {
     let Some(strace) = Strace::or_skip() else { return };
     let agent = dev(&json!({}));
     let job = format!("trap 'echo cleaned; exit' TERM; {NESTED}");
-    let client = Client::start(&agent, &["lock", "jobs", &job]);
+    let mut command = Command::new(program());
+    command.env_remove("UWASA_PORTABLE");
+    let client = Client::start_with(&agent, command, &["lock", "jobs", &job], "");
     pid(&client.dir, "pid");
     // Reading /proc takes longer than the 5 s that the job has.
-    let _slow = strace.delay_once(&client.process, "getdents64", Duration::from_secs(6));
+    let (delay, since) = (Duration::from_secs(6), Instant::now());
+    let _slow = strace.delay_once(client.process.pid(), "getdents64", delay);
     client.process.signal(Signal::SIGTERM);
     client.end();
+    assert!(since.elapsed() >= delay, "the listing was not delayed");
     assert_eq!(client.process.stdout(), "cleaned\n");
 }
 
