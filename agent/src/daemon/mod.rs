@@ -159,8 +159,10 @@ impl Daemon<'_> {
             ui.step(notice);
         }
         let resolved = resolution.outcome?;
-        watch_early(telemetry.clone())
-            .map_err(|error| one(format!("Error setting up signals: {error}")))?;
+        let no_signals = |error| one(format!("Error setting up signals: {error}"));
+        watch_early(telemetry.clone()).map_err(no_signals)?;
+        // An address may change during the first join.
+        let changes = Changes::listen();
         ui.step("Starting Serf agent...");
         let handlers = self.loaded.handlers.clone();
         let started =
@@ -183,6 +185,8 @@ impl Daemon<'_> {
         ui.step("Starting Serf agent RPC...");
         ui.banner("Serf agent running!", facts(&config, &resolved, &started));
         start_join(&agent, &config, ui).await.map_err(one)?;
+        // Whoever reads that the start is complete may signal at once.
+        let signals = Signals::new().map_err(no_signals)?;
         flight.into_iter().for_each(FlightGuard::keep);
         ui.started();
         self.log.release();
@@ -198,7 +202,7 @@ impl Daemon<'_> {
             runner,
             place: Place::of(&agent, &resolved),
         }
-        .run()
+        .run(signals, changes)
         .await;
         service::stopping();
         drop(server);
@@ -312,14 +316,7 @@ struct Running<'a> {
 }
 
 impl Running<'_> {
-    async fn run(mut self) -> End {
-        let mut signals = match Signals::new() {
-            Ok(signals) => signals,
-            Err(error) => {
-                self.ui.error(&format!("Error setting up signals: {error}"));
-                return End::Failure;
-            }
-        };
+    async fn run(mut self, mut signals: Signals, mut changes: Changes) -> End {
         let agent = self.agent.clone();
         service::keep_alive(move || {
             let agent = agent.clone();
@@ -333,7 +330,6 @@ impl Running<'_> {
             }
         };
         tokio::pin!(retry);
-        let mut changes = Changes::listen();
         loop {
             let agent = self.agent;
             let caught = tokio::select! {

@@ -1,5 +1,6 @@
 //! Which address is advertised, on machines with the cards that people have: the same as Serf's, and one that works.
 
+use uwasa_testkit::process::Signal;
 use uwasa_testkit::wait::wait_for;
 
 use crate::accidents::hosts::{Lan, on_own_network};
@@ -314,7 +315,25 @@ fn an_agent_on_a_named_interface_listens_on_its_new_address() {
         agent.wait_for_stdout("now advertising 10.0.0.9:7946");
         let other = lan.host("other", "10.0.0.3/24");
         let joined = other.agent(Kind::Ours, &["-node=other", "-join=10.0.0.9"]);
-        joined.wait_for_stdout("Serf agent running!");
+        joined.wait_for_stdout("Join completed");
+    });
+}
+
+#[test]
+fn an_address_that_changes_during_the_first_join_is_noticed() {
+    on_own_network(|lan| {
+        let host = lan.host("h", "10.0.0.2/24");
+        // A link-local address comes a second later, and would make the agent read all addresses again.
+        host.does("echo 1 > /proc/sys/net/ipv6/conf/eth0/disable_ipv6 || true");
+        let seed = ["-node=seed", "-bind=127.0.0.1:7000", "-rpc-addr=127.0.0.1:7001"];
+        let seed = host.agent(Kind::Ours, &seed);
+        seed.wait_for_stdout("Serf agent starting");
+        seed.signal(Signal::SIGSTOP);
+        let agent = host.agent(Kind::Ours, &["-node=x", "-join=127.0.0.1:7000"]);
+        agent.wait_for_stdout("Joining cluster");
+        host.does(NEW_LEASE);
+        seed.signal(Signal::SIGCONT);
+        agent.wait_for_stdout("now advertising 10.0.0.9:7946");
     });
 }
 

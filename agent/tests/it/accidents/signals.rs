@@ -1,8 +1,10 @@
 //! Signals that nobody meant for an agent: a program in Go shrugs off most of them, and so must its replacement.
 
 use std::process::Command;
+use std::time::Duration;
 
 use uwasa_testkit::process::{Process, Signal};
+use uwasa_testkit::strace::Strace;
 
 use crate::world::{Kind, Wire, World, at_once, has_peer, run};
 
@@ -72,4 +74,19 @@ fn signals_that_end_a_program_in_go() {
             assert!(said.starts_with(text), "{said}");
         });
     }
+}
+
+#[test]
+fn signals_are_handled_before_the_start_is_reported() {
+    let Some(strace) = Strace::or_skip() else { return };
+    let world = World::new(Wire::Plain);
+    let seed = world.agent(Kind::Ours, "seed").start();
+    // The join holds the agent until its calls are delayed.
+    seed.signal(Signal::SIGSTOP);
+    let mut agent = world.agent(Kind::Ours, "new").joining(&seed).launch();
+    agent.process.wait_for_stdout("Joining cluster");
+    let _slow = strace.delay(agent.process.pid(), "rt_sigaction", Duration::from_millis(200));
+    seed.signal(Signal::SIGCONT);
+    agent.process.wait_for_stdout("agent: Serf agent starting");
+    assert_eq!(agent.interrupt(), Some(0));
 }
