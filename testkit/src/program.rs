@@ -53,7 +53,7 @@ impl Program {
     }
 
     /// For helpers: the program, if the current test has called [`Program::or_skip`]. So a test that forgets to ask also fails
-    /// on a machine that has the program. A thread without a name belongs to no known test, and always gets it.
+    /// in CI, which has the program. A thread without a name belongs to no known test, and always gets it.
     pub fn if_asked(self) -> Option<Installed> {
         let has_asked = |test| ASKED.lock().expect("no panic under it").contains(&(test, self));
         self.find().filter(|_| current_test().is_none_or(has_asked))

@@ -129,12 +129,25 @@ impl Process {
     }
 
     /// Sends a signal, unless it has exited: its PID may belong to another process then.
+    ///
+    /// On Linux, SIGSTOP returns when all threads have stopped. Until one of them has taken the signal, the others run on.
     #[cfg(all(unix, feature = "signals"))]
     pub fn signal(&self, signal: Signal) {
         let mut child = self.child();
         if child.try_wait().expect("it is a child of this process").is_none() {
             nix::sys::signal::kill(self.pid(), signal).expect("it is a child of this process");
+            #[cfg(target_os = "linux")]
+            if signal == Signal::SIGSTOP {
+                wait_for("the process stops", || self.has_stopped_or_exited());
+            }
         }
+    }
+
+    #[cfg(all(target_os = "linux", feature = "signals"))]
+    fn has_stopped_or_exited(&self) -> bool {
+        use nix::sys::wait::{Id, WaitPidFlag as Flag, WaitStatus, waitid};
+        let flags = Flag::WSTOPPED | Flag::WEXITED | Flag::WNOHANG | Flag::WNOWAIT;
+        waitid(Id::Pid(self.pid()), flags) != Ok(WaitStatus::StillAlive)
     }
 
     /// The PID, as `nix` takes it.

@@ -57,3 +57,15 @@ fn a_dropped_group_leader_takes_its_children_along() {
     let rest = thread::spawn(move || io::read_to_string(reader));
     wait_for("`sleep` closes the pipe", || rest.is_finished());
 }
+
+#[cfg(all(target_os = "linux", feature = "signals"))]
+#[test]
+fn sigstop_has_taken_effect_when_it_returns() {
+    let process = shell("exec sleep 300", Output::Files);
+    for _ in 0..50 {
+        process.signal(Signal::SIGSTOP);
+        let status = std::fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap();
+        assert!(status.contains("T (stopped)"), "{status}");
+        process.signal(Signal::SIGCONT);
+    }
+}

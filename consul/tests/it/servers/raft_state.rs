@@ -27,12 +27,6 @@ fn a_consistent_read_does_not_trust_the_lease() {
         (ask(leader, "/v1/kv/key?consistent").status == 200).then_some(())
     });
     followers.iter().for_each(|at| cluster.agents[*at].signal(Signal::SIGSTOP));
-    wait_for("the followers stand still", || {
-        let state = |at: &usize| {
-            std::fs::read_to_string(format!("/proc/{}/status", cluster.agents[*at].id()))
-        };
-        followers.iter().all(|at| state(at).unwrap().contains("T (stopped)")).then_some(())
-    });
     assert_eq!(ask(leader, "/v1/kv/key?consistent").status, 500);
     assert_eq!(ask(leader, "/v1/kv/key?stale").status, 200);
 }
