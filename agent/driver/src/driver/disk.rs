@@ -109,7 +109,7 @@ impl Disk {
         let start = Clock::now();
         self.journal.append(record, now, &mut self.actions);
         self.flush();
-        // Before whatever the record is about reaches an application: the clock of an event must not come later.
+        // The writer gets an event's clock before the application gets the event.
         self.flush_if_due(now);
         metrics::histogram!("serf.snapshot.appendLine").record(milliseconds(start.elapsed()));
     }
