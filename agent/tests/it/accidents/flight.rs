@@ -64,7 +64,8 @@ fn a_path_that_cannot_be_recorded_to_stops_the_start_and_loses_nothing() {
 fn an_agent_that_is_killed_before_its_first_input_leaves_a_checkpoint() {
     let world = World::new(Wire::Plain);
     let timers = r#"{"reconnect_interval": "1h", "gossip": {"probe_interval": "1h",
-        "gossip_interval": "1h", "push_pull_interval": "1h", "reap_interval": "1h"}}"#;
+        "gossip_interval": "1h", "push_pull_interval": "1h", "reap_interval": "1h",
+        "coalesce_period": "1h", "quiescent_period": "1h"}}"#;
     let (config, path) = (world.write("slow.json", timers), world.path("a.flight"));
     let flags = [("config-file", &config), ("flight-recorder", &path)];
     let mut agent = flags

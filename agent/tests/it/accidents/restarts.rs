@@ -9,7 +9,7 @@ fn snapshot(world: &World) -> std::ffi::OsString {
 }
 
 #[test]
-fn killed_right_after_an_event_it_does_not_handle_it_again() {
+fn killed_after_an_event_it_does_not_handle_it_again() {
     let world = World::new(Wire::Plain);
     let a = world.agent(Kind::Ours, "a").start();
     let kept = || snapshot(&world);
@@ -19,6 +19,8 @@ fn killed_right_after_an_event_it_does_not_handle_it_again() {
         a.does(&["event", "-coalesce=false", name]);
         b.hears(name, 1);
     }
+    // Handlers do not wait for the disk.
+    wait_for("the snapshot has the clock", || world.read("snapshot").contains("event-clock: 3\n"));
     b.halt();
     let again = world.agent(Kind::Ours, "b").at(b.ip).with(kept()).recording().start();
     again.process.wait_for_stdout("[INFO] serf: Re-joined to previously known node: ");

@@ -73,10 +73,12 @@ fn a_name_is_looked_up_again_when_its_machine_was_replaced() {
         let [one, two, three, four] = &hosts;
         lead_to(lan, "10.0.0.1");
         let first = agent(one, &["-node=first"]);
-        let _worker =
+        let worker =
             agent(two, &["-node=worker", "-retry-join=seed.example", "-retry-interval=1s"]);
         sees(two, "first");
         first.kill();
+        // By then it has recorded the seed's address, which takes a lookup after the join.
+        worker.wait_for_stdout("Alone in the cluster");
         lead_to(lan, "10.0.0.3");
         let _second = agent(three, &["-node=second"]);
         sees(two, "second");

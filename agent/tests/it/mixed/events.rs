@@ -144,7 +144,9 @@ fn a_join_replays_old_events_only_when_asked_to() {
         let host = world.agent(first, "host").recording().start();
         host.does(&["event", "-coalesce=false", "old", "1"]);
         host.hears("old", 1);
-        let deaf = world.agent(second, "deaf").recording().joining(&host).start();
+        let start_deaf = || world.agent(second, "deaf").recording().joining(&host).start();
+        // Ours holds gossiped events until its push/pull shows that they are old. Serf delivers them.
+        let early = (second == Kind::Ours).then(start_deaf);
         let curious = world.agent(second, "curious").recording().joining(&host).with("-replay");
         let curious = curious.start();
         let told = world.agent(second, "told").recording().start();
@@ -153,6 +155,14 @@ fn a_join_replays_old_events_only_when_asked_to() {
         for agent in [&curious, &told] {
             assert_eq!(agent.hears("old", 1)[0].input, b"1\n");
         }
+        let deaf = early.unwrap_or_else(|| {
+            for agent in [&host, &curious, &told] {
+                wait_for("the old event is no longer gossiped", || {
+                    agent.does(&["info"]).contains("event_queue = 0\n")
+                });
+            }
+            start_deaf()
+        });
         // What comes later reaches all; the one that did not ask has heard of nothing else.
         deaf.sees("told", "alive");
         host.does(&["event", "-coalesce=false", "new", "2"]);

@@ -83,6 +83,7 @@ fn who_left_comes_back() {
         let stayer = world.agent(stays, "stayer").recording().start();
         let mut first = world.agent(returns, "back").tag("run=1").joining(&stayer).start();
         stayer.sees("back", "alive");
+        first.sees("back", "alive");
         assert_eq!(first.interrupt(), Some(0));
         stayer.sees("back", "left");
 

@@ -44,6 +44,7 @@ fn a_restart_from_the_others_snapshot_rejoins() {
         world.all_see(&[&a, &c], "b", "alive");
         a.does(&["event", "-coalesce=false", "first"]);
         b.does(&["event", "-coalesce=false", "second"]);
+        c.hears("first", 1);
         c.hears("second", 1);
         let alive = |agent: &Agent| format!("alive: {} {}:7946", agent.name, agent.ip);
         snapshot_has(&world, &a, &[alive(&a), alive(&b), alive(&c)], 2);

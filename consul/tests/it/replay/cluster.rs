@@ -1,6 +1,7 @@
 //! Replays the recorded cluster of three servers and two clients, some of which are killed.
 
 use serde_json::Value;
+use uwasa_testkit::wait::wait_for;
 
 use super::Wrong;
 use super::http::{Play, name};
@@ -18,6 +19,10 @@ struct Cast {
 impl Cast {
     fn new() -> Self {
         let cluster = Cluster::with_stable_leader(SERVERS, 2);
+        // The catalog may be ahead of gossip.
+        for agent in &cluster.agents {
+            wait_for("all are members", || agent.get("/v1/agent/members")[SERVERS + 1].is_object());
+        }
         let (leader, followers) = (cluster.leader(), cluster.followers());
         let servers =
             [("leader", leader), ("follower1", followers[0]), ("follower2", followers[1])];

@@ -81,6 +81,7 @@ fn a_second_agent_of_the_very_same_name_ends_with_an_error() {
     cluster.agents[3].config["node_name"] = json!("cli-1");
     (0..3).for_each(|at| _ = cluster.agents[at].start());
     cluster.settled();
+    wait_for("the first is registered", || is_registered(&cluster, &cluster.agents[1]));
     assert!(!cluster.agents[3].start().end().success());
     logs(&cluster.agents[3], &["another living agent is called cli-1"]);
     assert!(is_registered(&cluster, &cluster.agents[1]));

@@ -23,6 +23,12 @@ fn requests_do_not_hang_on_a_frozen_server() {
     cluster.start();
     cluster.settled();
     write_with_retry(&cluster.agents[3], "key");
+    // DNS reads are stale, and a follower may lag.
+    for agent in &cluster.agents {
+        wait_for("all servers are in DNS", || {
+            addresses(agent, SERVERS).is_some_and(|it| it.len() == 3)
+        });
+    }
     for frozen in 0..3 {
         cluster.leader();
         cluster.agents[frozen].signal(Signal::SIGSTOP);

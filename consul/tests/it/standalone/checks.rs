@@ -62,6 +62,9 @@ fn output_changes_alone_append_no_raft_entries() {
     put(&agent, "/v1/agent/check/pass/c?note=first", &Value::Null);
     let told = || agent.get("/v1/health/state/passing?filter=CheckID==c")[0]["Output"].clone();
     wait_for("the first output is synced at once", || (told() == "first").then_some(()));
+    wait_for("the first coordinate is written", || {
+        agent.get("/v1/coordinate/nodes")[0].is_object()
+    });
     let before = log_index(&agent);
     for number in 0..1_000 {
         put(&agent, &format!("/v1/agent/check/pass/c?note={number}"), &Value::Null);

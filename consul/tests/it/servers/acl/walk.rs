@@ -124,7 +124,9 @@ fn no_route_and_no_call_shows_or_changes_anything_without_a_token() {
     let ids = plant(&cluster.agents[1]);
     let [server, client, open] = &cluster.agents[..] else { unreachable!() };
     logs(open, &["WARN", "the servers have ACLs on"]);
-    wait_for("the event arrives", || open.get("/v1/event/list")[0]["Name"].as_str().map(drop));
+    for agent in &cluster.agents {
+        wait_for("the event arrives", || agent.get("/v1/event/list")[0].is_object());
+    }
     let state = || {
         let targets = "kv/?recurse catalog/nodes catalog/services health/state/any session/list query acl/tokens acl/policies \
             acl/roles operator/keyring agent/services agent/checks event/list status/peers";

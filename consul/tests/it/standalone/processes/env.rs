@@ -2,6 +2,7 @@
 
 use nix::sys::signal::Signal;
 use serde_json::json;
+use uwasa_testkit::wait::wait_for;
 
 use super::{Client, NESTED, appears, ends, pid, runs};
 use crate::standalone::dev;
@@ -52,9 +53,11 @@ fn a_burst_of_changes_restarts_the_whole_command_once() {
     ["green", "red", "blue"].iter().for_each(|colour| agent.write("/v1/kv/app/colour", colour));
     appears(&client.dir, "starts", "blue");
     assert_eq!((client.read("starts"), runs(first)), ("start red\nstart blue\n".to_owned(), false));
+    let second =
+        wait_for("the new PID", || Some(pid(&client.dir, "pid")).filter(|it| *it != first));
     client.process.signal(Signal::SIGTERM);
     assert_eq!(client.end(), Some(143));
-    ends(pid(&client.dir, "pid"));
+    ends(second);
 }
 
 #[test]

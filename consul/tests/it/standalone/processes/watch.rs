@@ -37,10 +37,14 @@ fn watch_says_when_its_query_fails() {
 fn handlers_and_checks_end_with_their_watch_or_their_agent() {
     let args = |file: &str| json!(["sh", "-c", NESTED.replace("pid", file)]);
     let watch = |file: &str| json!({"type": "key", "key": "k", "args": args(file)});
-    let mut agent = dev(&json!({
+    let config = json!({
         "watches": [watch("kept"), watch("removed")], "enable_local_script_checks": true,
         "checks": [{"name": "c", "args": args("check"), "interval": "1s", "timeout": "10m"}],
-    }));
+    });
+    let mut agent = Agent::new(&config, true);
+    // A job can write its PID before its watchdog knows it. With one worker, the response to the reload comes after that.
+    agent.prefix = vec!["env".to_owned(), "TOKIO_WORKER_THREADS=1".to_owned()];
+    agent.start().ready();
     let [kept, removed, check] = ["kept", "removed", "check"].map(|file| pid(&agent.dir, file));
     agent.config["watches"] = json!([watch("kept")]);
     agent.save();
