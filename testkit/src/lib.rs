@@ -2,6 +2,7 @@
 
 #[cfg(feature = "browser")]
 pub mod browser;
+pub mod campaign;
 #[cfg(all(feature = "namespace", target_os = "linux"))]
 pub mod namespace;
 #[cfg(feature = "portable")]

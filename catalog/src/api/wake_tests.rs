@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use uuid::Uuid;
+use uwasa_testkit::campaign;
 
 use super::{Format, Impact, Operation, QueryMeta, Read};
 use crate::acl::Authorizer;
@@ -142,7 +143,7 @@ fn a_changed_result_raises_the_index_and_wakes_the_watcher() {
     for (seed, caller) in [(1, Authorizer::open()), (2, &limited)] {
         let (mut store, mut draw) = (Store::default(), Draw(seed));
         let mut views = vec![Store::default(); reads.len()];
-        for index in 2..1_500 {
+        for index in 2..campaign::size(200, 1_500) {
             let (before, command) = (store.clone(), command(&mut draw, &store));
             store.execute(index, &command);
             let changes = store.take_changed();
@@ -169,5 +170,9 @@ fn a_changed_result_raises_the_index_and_wakes_the_watcher() {
         }
     }
     let changing = has_changed.iter().filter(|it| **it).count();
-    assert!(changing >= 60, "only {changing} of {} reads have ever changed", reads.len());
+    assert!(
+        changing >= campaign::size(50, 60),
+        "only {changing} of {} reads have ever changed",
+        reads.len()
+    );
 }

@@ -153,7 +153,7 @@ fn the_clock_of_an_event_or_query_is_due_at_once() {
 #[test]
 fn a_flood_of_events_is_no_flood_of_writes() {
     let mut journal = journal();
-    let (mut writes, mut latest, mut disk) = (0, 0, Disk::default());
+    let (mut writes, mut stored, mut latest, mut disk) = (0, 0, 0, Disk::default());
     for number in 1..=20_000 {
         // Twenty events in each millisecond, and a driver that looks after each of them.
         let now = at(number / 20);
@@ -162,8 +162,11 @@ fn a_flood_of_events_is_no_flood_of_writes() {
             journal.flush_now(now, &mut actions);
         }
         writes += actions.iter().filter(|action| matches!(action, DiskAction::Write(_))).count();
-        disk.carry_out(&mut actions);
-        latest = latest.max(number - Restored::read(&disk.file, false).clocks.event);
+        if !actions.is_empty() {
+            disk.carry_out(&mut actions);
+            stored = Restored::read(&disk.file, false).clocks.event;
+        }
+        latest = latest.max(number - stored);
     }
     assert!((190..=210).contains(&writes), "{writes} writes in a second");
     assert!(latest <= 120, "{latest} events are not in the file");

@@ -5,6 +5,7 @@ use std::path::Path;
 use uwasa_sim::check::Standing;
 use uwasa_sim::scenario::{Scenario, parse};
 use uwasa_sim::swarm::trial::run;
+use uwasa_testkit::campaign;
 
 const REBUILT: &str = include_str!("../../../scenarios/primary-rebuilt.toml");
 const SINGLE: &str = "title = 't'\nduration = '30s'\nnodes = 2\nservers = 1\n\
@@ -30,6 +31,7 @@ fn rights_hold_under_each_down_policy() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_secondary_follows_a_rebuilt_primary_unless_it_trusts_indexes() {
     for replicates in [true, false] {
         assert_passes(
@@ -40,7 +42,9 @@ fn a_secondary_follows_a_rebuilt_primary_unless_it_trusts_indexes() {
     }
     let planted =
         parsed(REBUILT, &["servers={ count = 3, mutant = 'primary_rebuilt_acls' }"]).unwrap();
-    assert!((1..=5).any(|seed| run(&planted, seed).failure("acl_replication").is_some()));
+    campaign::pinned("primary_rebuilt_acls", 1, 1..=5, |seed| {
+        run(&planted, seed).failure("acl_replication").cloned()
+    });
 }
 
 #[test]

@@ -6,6 +6,7 @@ use rayon::prelude::*;
 use uwasa_sim::check::Standing;
 use uwasa_sim::scenario::parse;
 use uwasa_sim::swarm::trial::run_text;
+use uwasa_testkit::campaign;
 
 /// Seeds within which a bug must be found in its scenario.
 const SEEDS: u64 = 30;
@@ -13,25 +14,27 @@ const SEEDS: u64 = 30;
 #[test]
 fn each_planted_bug_violates_its_invariant_and_the_same_run_passes_without_it() {
     let bugs = [
-        ("txn_without_rollback", "api_model"),
-        ("renews_without_majority", "api_model"),
-        ("ignores_max_stale", "staleness"),
-        ("sessions_never_expire", "sessions"),
-        ("restore_keeps_session_timers", "sessions"),
-        ("delete_wakes_nobody", "wakeups"),
+        ("txn_without_rollback", 1, "api_model"),
+        ("renews_without_majority", 1, "api_model"),
+        ("ignores_max_stale", 1, "staleness"),
+        ("sessions_never_expire", 1, "sessions"),
+        ("restore_keeps_session_timers", 5, "sessions"),
+        ("delete_wakes_nobody", 1, "wakeups"),
     ];
-    bugs.par_iter().for_each(|(name, invariant)| {
+    bugs.par_iter().for_each(|&(name, seed, invariant)| {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/api/{name}.toml"));
         let text = std::fs::read_to_string(file).expect("a scenario");
         let run = |text: &str, seed| run_text(text, seed, invariant).expect("a valid scenario");
-        let seed =
-            (1..=SEEDS).find(|seed| run(&text, *seed).failure(invariant).is_some()).expect(name);
+        campaign::pinned(name, seed, 1..=SEEDS, |seed| {
+            run(&text, seed).failure(invariant).cloned()
+        });
         let fixed = text.replace(&format!(", mutant = \"{name}\""), "");
         assert_eq!(run(&fixed, seed).failures, [], "{name}, seed {seed}");
     });
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_library_scenario_exercises_all_four_invariants() {
     let text = include_str!("../../../scenarios/whole-api.toml");
     let trial = run_text(text, 1, "replay").expect("a valid scenario");

@@ -3,6 +3,7 @@
 use crate::program::{folder, sim, text};
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_search_finds_the_losses_of_earlier_rules() {
     let dir = folder("audit-rules");
     for (situation, count, measure, rule) in [

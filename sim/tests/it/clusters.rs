@@ -153,6 +153,7 @@ fn a_host_that_is_cut_off_is_no_healthy_observer() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn servers_and_writers_spread_over_the_zones_so_a_cut_zone_leaves_a_quorum() {
     let run = Run::file("tests/questions/servers-in-zones.toml", &["duration=140s"]);
     run.assert_expectations();
@@ -169,6 +170,7 @@ fn a_writer_that_is_cut_off_cannot_write_although_the_leader_survives() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_cut_zone_cannot_write_and_loses_its_lock_while_the_others_go_on() {
     let run = Run::file("tests/questions/zone-cut-leader-survives.toml", &["duration=125s"]);
     run.assert_expectations();
@@ -180,6 +182,7 @@ fn a_cut_zone_cannot_write_and_loses_its_lock_while_the_others_go_on() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_zone_outage_of_the_library_is_short_and_meets_its_expectations() {
     assert!(include_str!("../../../scenarios/zone-outage.toml").lines().count() <= 30);
     // Fewer clients than in the library, to keep the test quick.

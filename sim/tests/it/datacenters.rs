@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use rayon::prelude::*;
-use uwasa_sim::capsule::{Capsule, size};
+use uwasa_sim::capsule::size;
 use uwasa_sim::check::{Standing, replay};
 use uwasa_sim::metrics::Route;
 use uwasa_sim::scenario::{Nanos, Scenario, parse};
@@ -13,6 +13,9 @@ use uwasa_sim::shrink::{Limits, shrink};
 use uwasa_sim::swarm::trial::{run, run_text};
 use uwasa_sim::swarm::{Bounds, generate, generate_federation};
 use uwasa_sim::world::{Federated, play_federation};
+use uwasa_testkit::campaign;
+
+use crate::worlds::capsule;
 
 const SECOND: Nanos = 1_000_000_000;
 /// The clients of `eu`, in this order: a writer to `us`, a lookup there, and a failover to `us` and then `asia`.
@@ -46,10 +49,15 @@ fn parsed(text: &str, sets: &[&str]) -> Result<Scenario, String> {
     parse(text, Path::new("t.toml"), &sets).map_err(|errors| errors.to_string())
 }
 
-/// A run of [`THREE`] that violates no invariant.
+/// [`THREE`], outside a campaign with one server and one client in each datacenter.
+fn three() -> String {
+    campaign::size(THREE.replace("nodes = 4\nservers = 3", "nodes = 2\nservers = 1"), THREE.into())
+}
+
+/// A run of [`three`] that violates no invariant.
 fn played(sets: &[&str]) -> Federated {
     let run =
-        play_federation(&parsed(THREE, sets).expect("a valid scenario"), 1, None, &mut |_| {})
+        play_federation(&parsed(&three(), sets).expect("a valid scenario"), 1, None, &mut |_| {})
             .expect("it has datacenters");
     let broken: Vec<_> =
         run.whole.result.invariants.iter().filter(|it| it.standing == Standing::Fail).collect();
@@ -101,7 +109,7 @@ fn a_frozen_server_is_passed_over_and_no_own_leader_is_needed() {
     let frozen = "datacenter[1].fault=[{ at = '20s', for = '30s', pause = 'follower' }]";
     let no_quorum = "datacenter[0].fault=[{ at = '20s', crash = ['host1', 'host2'] }]";
     for fault in [frozen, no_quorum] {
-        let run = played(&[fault]);
+        let run = played(&["nodes=4", "servers=3", fault]);
         let [put, dns, _] = routes(&run);
         assert!(
             put.failed <= 1 && dns.failed <= 1 && put.requests > 50,
@@ -112,7 +120,7 @@ fn a_frozen_server_is_passed_over_and_no_own_leader_is_needed() {
 
 #[test]
 fn a_run_does_not_depend_on_who_listens_and_datacenters_differ() {
-    let (scenario, run) = (parsed(THREE, &[CUT]).unwrap(), played(&[CUT]));
+    let (scenario, run) = (parsed(&three(), &[CUT]).unwrap(), played(&[CUT]));
     assert_eq!(replay::check(&scenario, 1, run.whole.result.trace_hash), Ok(()));
     assert_ne!(run.whole.result.trace_hash, played(&[]).whole.result.trace_hash);
     assert_ne!(run.datacenters[1].0.result.trace_hash, run.datacenters[2].0.result.trace_hash);
@@ -173,12 +181,12 @@ fn mistakes_name_their_key_and_remedy() {
     assert!(parsed(single, &[]).unwrap_err().contains("add [[datacenter]] blocks"));
 }
 
-/// A directory with nothing but [`THREE`] in `three.toml`.
+/// A directory with nothing but [`three`] in `three.toml`.
 fn directory(name: &str) -> PathBuf {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _none = fs::remove_dir_all(&dir);
     fs::create_dir_all(&dir).expect("a directory");
-    fs::write(dir.join("three.toml"), THREE).expect("a scenario");
+    fs::write(dir.join("three.toml"), three()).expect("a scenario");
     dir
 }
 
@@ -293,28 +301,26 @@ fn why_explains_the_named_datacenter_of_a_report_or_a_scenario() {
 
 #[test]
 fn random_federations_are_valid_and_violate_nothing() {
-    (1..=200).into_par_iter().for_each(|seed| {
+    (1..=campaign::size(20, 200)).into_par_iter().for_each(|seed| {
         let text = generate_federation(seed, &Bounds::default()).document.render();
         let scenario = parsed(&text, &[]).unwrap_or_else(|error| panic!("{error}\n{text}"));
-        if seed <= 6 {
+        if seed <= campaign::size(1, 6) {
             assert_eq!(run(&scenario, seed).failures, []);
         }
     });
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_swarm_finds_each_planted_bug_and_its_scenario_shrinks() {
-    for (mutant, checker, first) in [
-        ("retries_remote_write", "at_most_once", 11),
-        ("trusts_wan_address", "right_datacenter", 12),
+    for (mutant, checker, seed) in [
+        ("retries_remote_write", "at_most_once", 10),
+        ("trusts_wan_address", "right_datacenter", 15),
     ] {
         let bounds = Bounds { mutant: Some(mutant.into()), ..Bounds::default() };
-        let found = (first..first + 200).find_map(|seed| {
-            let text = generate(seed, &bounds).document.render();
-            let trial = run_text(&text, seed, checker)?;
-            Some(Capsule::new(&text, seed, trial.hash(), trial.failure(checker)?))
+        let capsule = campaign::pinned(mutant, seed, 1..=200, |seed| {
+            capsule(&generate(seed, &bounds), checker)
         });
-        let capsule = found.unwrap_or_else(|| panic!("{mutant} is not found"));
         let small = shrink(&capsule, Limits { runs: 16 }, &mut |_| {}).unwrap();
         assert!(size(&small.scenario) < size(&capsule.scenario), "{}", small.scenario);
         let healthy = small

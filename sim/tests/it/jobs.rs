@@ -6,6 +6,7 @@ use uwasa_sim_engine::run::memory::Footprint;
 use uwasa_sim_engine::run::runner::{Progress, run_seeds};
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_scenario::Spec;
+use uwasa_testkit::campaign;
 
 /// All results of a run, with its history. `None`: it cannot defer compression.
 fn results(spec: &Spec, seed: u64, defers: bool) -> Option<String> {
@@ -29,7 +30,7 @@ fn compare(text: &str, seed: u64) -> bool {
 #[test]
 fn random_scenarios_give_the_same_results() {
     let bounds = Bounds { nodes: 12..=24, mutant: None };
-    let count = if crate::is_heavy() { 200 } else { 8 };
+    let count = if crate::is_heavy() { 200 } else { campaign::size(1, 8) };
     let compared =
         (1..2_000).filter(|&seed| compare(&generate(seed, &bounds).document.render(), seed));
     assert_eq!(compared.take(count).count(), count);

@@ -55,7 +55,7 @@ mod views;
 mod why;
 mod worlds;
 
-/// Whether tests run their long forms, as in `.ci/run all`.
+/// Whether tests run their long forms, as in `.ci/run ship`.
 fn is_heavy() -> bool {
     std::env::var_os("UWASA_HEAVY").is_some()
 }

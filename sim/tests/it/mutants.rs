@@ -15,6 +15,9 @@ use uwasa_sim::swarm::document::Document;
 use uwasa_sim::swarm::trial::run_text;
 use uwasa_sim::swarm::{Bounds, generate};
 use uwasa_sim::world;
+use uwasa_testkit::campaign;
+
+use crate::worlds::capsule;
 
 /// Seeds of the swarm in which a mutant must be found.
 const SEEDS: u64 = 200;
@@ -23,7 +26,7 @@ const RUNS: usize = 600;
 /// How small: nodes and faults.
 const SMALL: (usize, usize) = (5, 2);
 
-/// The mutants whose worlds are shrunk in the short form too: one of the failure detector, and one of events.
+/// The mutants that `cargo test` finds too, and that every campaign shrinks: one of the failure detector, and one of events.
 const ALWAYS_SHRUNK: [Mutant; 2] = [Mutant::NoRefutation, Mutant::EventDeliveredTwice];
 
 /// Which checker must find it.
@@ -49,10 +52,8 @@ const fn checker(mutant: Mutant) -> &'static str {
     }
 }
 
-/// The seed of the swarm from which on it is looked for. Any will do that finds it within [`SEEDS`]; one that finds it at
-/// once, in a small world, takes less time. After a change of the generator `cargo test --workspace --test it mutants:: --
-/// --nocapture` prints the seeds that find them now.
-const fn first_seed(mutant: Mutant) -> u64 {
+/// A seed of the swarm that finds it.
+const fn pinned_seed(mutant: Mutant) -> u64 {
     match mutant {
         Mutant::DeadWithoutSuspicion
         | Mutant::AliveResurrectsDead
@@ -68,9 +69,9 @@ const fn first_seed(mutant: Mutant) -> u64 {
         Mutant::PacketsTooLarge => 4,
         Mutant::SnapshotForgetsClock => 7,
         Mutant::LeaveSeenAsFailure => 8,
-        Mutant::QueryAnswerCountedTwice => 10,
+        Mutant::QueryAnswerCountedTwice => 12,
         Mutant::StaleProfileKept => 14,
-        Mutant::ReconnectNever => 24,
+        Mutant::ReconnectNever => 33,
         Mutant::AckForAnyName => 36,
         Mutant::SuspicionNeverExpires => 58,
         Mutant::ProbeSkipsLast => 175,
@@ -111,7 +112,7 @@ fn the_same_worlds_without_the_bugs_break_nothing() {
     let mut wrong = Vec::new();
     for (_, name) in Mutant::ALL {
         let scenario = scenario(name, false);
-        for seed in 1..=3 {
+        for seed in 1..=campaign::size(1, 3) {
             let found = broken(&world::run(&scenario, seed, &mut |_| ()));
             if !found.is_empty() {
                 wrong.push(format!("{name}, seed {seed}: {found:?}"));
@@ -122,19 +123,11 @@ fn the_same_worlds_without_the_bugs_break_nothing() {
 }
 
 /// Finds a mutant by its checker in random worlds.
-fn caught(mutant: Mutant, name: &str) -> Result<Capsule, String> {
+fn caught(mutant: Mutant, name: &str) -> Capsule {
     let bounds = Bounds { mutant: Some(name.into()), ..Bounds::default() };
-    let (checker, first) = (checker(mutant), first_seed(mutant));
-    for seed in first..first + SEEDS {
-        let text = generate(seed, &bounds).document.render();
-        let Some(trial) = run_text(&text, seed, checker) else {
-            return Err(format!("{name}: the parser refuses seed {seed}"));
-        };
-        if let Some(failure) = trial.failure(checker) {
-            return Ok(Capsule::new(&text, seed, trial.hash(), failure));
-        }
-    }
-    Err(format!("{name}: `{checker}` is silent in {SEEDS} random worlds from seed {first} on"))
+    campaign::pinned(name, pinned_seed(mutant), 1..=SEEDS, |seed| {
+        capsule(&generate(seed, &bounds), checker(mutant))
+    })
 }
 
 /// The scenario of a capsule without the planted bug.
@@ -168,10 +161,9 @@ fn objection(mutant: Mutant, small: &Capsule) -> Option<String> {
 #[test]
 fn the_swarm_finds_every_mutant_and_makes_it_small() {
     let of = |(mutant, name): &(Mutant, &str)| {
-        let capsule = caught(*mutant, name)?;
+        let capsule = caught(*mutant, name);
         let seed = capsule.seed;
-        eprintln!("{name}: seed {seed}");
-        if !crate::is_heavy() && !ALWAYS_SHRUNK.contains(mutant) {
+        if !(crate::is_heavy() || campaign::is_on() && ALWAYS_SHRUNK.contains(mutant)) {
             let without = run_text(&repaired(&capsule), seed, &capsule.invariant)
                 .ok_or("the repaired scenario is refused")?;
             return match without.failure(checker(*mutant)) {
@@ -187,7 +179,13 @@ fn the_swarm_finds_every_mutant_and_makes_it_small() {
             Some(why) => Err(format!("{name}, seed {seed}: {why}\n{}", small.render())),
         }
     };
-    let wrong: Vec<String> =
-        Mutant::ALL.par_iter().with_max_len(1).map(of).filter_map(Result::err).collect();
+    let is_run = |it: &&(Mutant, &str)| campaign::is_on() || ALWAYS_SHRUNK.contains(&it.0);
+    let wrong: Vec<String> = Mutant::ALL
+        .par_iter()
+        .with_max_len(1)
+        .filter(is_run)
+        .map(of)
+        .filter_map(Result::err)
+        .collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

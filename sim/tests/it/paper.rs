@@ -19,6 +19,7 @@ use uwasa_sim::metrics::SeedResult;
 use uwasa_sim::papers::rules::{Model, spread};
 use uwasa_sim::runner::{self, Progress};
 use uwasa_sim::scenario::parse;
+use uwasa_testkit::campaign;
 
 /// Worlds at once; the test harness runs the tests themselves side by side.
 const JOBS: usize = 2;
@@ -134,16 +135,19 @@ fn assert_spreads_as_predicted(model: Model, law: impl Fn(RandomPhase) -> Random
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn with_random_phases_events_spread_as_the_rules_and_the_law_say() {
     assert_spreads_as_predicted(Model::RandomPhases, |law| law);
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn probes_that_carry_events_speed_them_up_as_the_rules_and_the_law_say() {
     assert_spreads_as_predicted(Model::WithProbes, |law| law.with_probes(1.0));
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn in_lockstep_events_need_the_same_rounds_as_by_the_rules() {
     for (size, rounds) in sizes().zip([[4, 5], [5, 6], [7, 8]]) {
         let fewer = Size { seeds: size.seeds / 2, plays: size.plays / 4, ..size };
@@ -159,6 +163,7 @@ fn in_lockstep_events_need_the_same_rounds_as_by_the_rules() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_transmit_budget_leaves_out_as_many_as_predicted() {
     // The worst size: one member more, and everybody would send twelve times instead of eight.
     let size = Size { nodes: 99, events: 100, seeds: 30, plays: 0 };
@@ -170,6 +175,7 @@ fn the_transmit_budget_leaves_out_as_many_as_predicted() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_crash_is_declared_at_the_floor_of_detection() {
     let text = "title = \"Detection\"\nnodes = 100\nduration = \"30s\"\nstart = \"warm\"\n\
                 config = { compression = false }\nnetwork = { latency = \"500us\" }\n\
@@ -194,7 +200,7 @@ fn lossy(tcp_pings: bool) -> Vec<SeedResult> {
          config = {{ compression = false, tcp_pings = {tcp_pings} }}\n\
          network = {{ latency = \"500us\", loss = 0.05, stream_loss = false }}\n"
     );
-    run(&text, if tcp_pings { 3 } else { 16 })
+    run(&text, if tcp_pings { campaign::size(1, 3) } else { 16 })
 }
 
 #[test]
@@ -206,6 +212,7 @@ fn with_pings_over_tcp_lost_datagrams_raise_no_suspicion() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn without_pings_over_tcp_lost_datagrams_raise_as_many_suspicions_as_predicted() {
     let results = lossy(false);
     // A probe fails if its ping or ack is lost, and so is one of the four packets over each of the three relays.

@@ -41,11 +41,13 @@ fn assert_complete(paper: Paper) {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn swim_runs_and_reports() {
     assert_complete(Paper::Swim);
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn lifeguard_runs_and_reports() {
     assert_complete(Paper::Lifeguard);
 }

@@ -2,12 +2,14 @@
 
 use std::path::Path;
 use std::process::Command;
+use uwasa_testkit::campaign;
 
 use crate::program::folder;
 
-/// Runs four seeds of the 52-node scenario and gives what `summary.json` and standard output hold.
+/// Runs four seeds of a scenario and gives what `summary.json` and standard output hold.
 fn outcome(jobs: &str) -> (Vec<u8>, serde_json::Value) {
-    let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/52-nodes.toml");
+    let name = campaign::size("10-nodes-halt", "52-nodes");
+    let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../scenarios/{name}.toml"));
     let out = folder(&format!("processes-{jobs}"));
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))
         .arg("run")
@@ -17,7 +19,7 @@ fn outcome(jobs: &str) -> (Vec<u8>, serde_json::Value) {
         .output()
         .expect("sim starts");
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
-    let summary = std::fs::read(out.join("52-nodes/summary.json")).expect("a summary");
+    let summary = std::fs::read(out.join(name).join("summary.json")).expect("a summary");
     (summary, serde_json::from_slice(&output.stdout).expect("standard output is JSON"))
 }
 

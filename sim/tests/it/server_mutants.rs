@@ -13,6 +13,9 @@ use uwasa_sim::swarm::document::Document;
 use uwasa_sim::swarm::trial::run_text;
 use uwasa_sim::swarm::{Bounds, generate};
 use uwasa_sim::world;
+use uwasa_testkit::campaign;
+
+use crate::worlds::capsule;
 
 /// Seeds in which a bug must be found: who leads is drawn.
 const SEEDS: u64 = 60;
@@ -21,13 +24,13 @@ const SWARM_SEEDS: u64 = 2_000;
 /// Runs within which a random scenario must become small.
 const RUNS: usize = 200;
 
-/// Which checker must find it.
-const fn checker(mutant: ServerMutant) -> &'static str {
+/// The checker that must find it in its small world, and the pinned seed.
+const fn case(mutant: ServerMutant) -> (&'static str, u64) {
     match mutant {
-        ServerMutant::CommitsWithoutQuorum | ServerMutant::AnswersBeforeSync => "acknowledged",
-        ServerMutant::ReadsWithoutMajority => "linearizable",
-        ServerMutant::ForgetsVote => "one_leader",
-        ServerMutant::GivesLockTwice => "one_holder",
+        ServerMutant::CommitsWithoutQuorum | ServerMutant::AnswersBeforeSync => ("acknowledged", 1),
+        ServerMutant::ReadsWithoutMajority => ("linearizable", 1),
+        ServerMutant::ForgetsVote => ("one_leader", 1),
+        ServerMutant::GivesLockTwice => ("one_holder", 1),
     }
 }
 
@@ -56,59 +59,56 @@ fn breaks(scenario: &Scenario, seed: u64) -> Vec<&'static str> {
 
 #[test]
 fn every_bug_of_servers_is_found_by_its_checker_in_a_small_world() {
-    let of = |(mutant, name): &(ServerMutant, &str)| {
+    for (mutant, name) in ServerMutant::ALL {
         let scenario = mutated(name);
         let servers = scenario.servers().map_or(0, |servers| servers.count);
         assert!(servers <= 3 && scenario.faults.len() <= 3, "{name} is small");
-        let found = (1..=SEEDS).find(|seed| breaks(&scenario, *seed).contains(&checker(*mutant)));
-        eprintln!("{name}: seed {found:?}");
-        found.is_none().then(|| format!("{name}: {} is silent", checker(*mutant)))
-    };
-    let wrong: Vec<String> = ServerMutant::ALL.par_iter().filter_map(of).collect();
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+        let (checker, seed) = case(mutant);
+        campaign::pinned(name, seed, 1..=SEEDS, |seed| {
+            breaks(&scenario, seed).contains(&checker).then_some(())
+        });
+    }
 }
 
 #[test]
 fn the_same_worlds_without_the_bugs_break_nothing() {
     for (_, name) in ServerMutant::ALL {
         let scenario = scenario(name, &[]);
-        for seed in 1..=SEEDS / 4 {
+        for seed in 1..=campaign::size(1, SEEDS / 4) {
             assert_eq!(breaks(&scenario, seed), Vec::<&str>::new(), "{name}, seed {seed}");
         }
     }
 }
 
-/// For each bug, the first seed and the label of the scenarios that are searched, and the checker that finds it.
+/// For each bug, the pinned seed and the label of the scenarios that are searched, and the checker that finds it.
 const FOUND: [(&str, u64, &str, &str); 9] = [
     ("commits_without_quorum", 1, "servers", "acknowledged"),
     ("reads_without_majority", 145, "fault server cut from servers", "linearizable"),
     ("answers_before_sync", 1, "servers", "durability"),
     ("forgets_vote", 273, "servers", "one_leader"),
     ("gives_lock_twice", 4, "clients that lock", "one_holder"),
-    ("torn_after_commit", 1_020, "fault torn write after a cut", "acknowledged"),
+    ("torn_after_commit", 243, "fault torn write after a cut", "acknowledged"),
     ("zeroed_block", 189, "fault zeroed block", "acknowledged"),
-    ("restore_new_cluster_watch", 13, "work restore in a new cluster", "indexes"),
+    ("restore_new_cluster_watch", 23, "work restore in a new cluster", "indexes"),
     ("client_of_cut_server", 247, "fault server cut from servers", "progress"),
 ];
 
 /// The capsule of a random scenario within the first 2,000 in which this checker finds the bug.
-fn search(name: &str, first: u64, label: &str, checker: &str) -> Option<Capsule> {
+fn caught(name: &str, seed: u64, label: &str, checker: &str) -> Capsule {
     let bounds = Bounds { mutant: Some(name.into()), ..Bounds::default() };
-    (first..=SWARM_SEEDS).chain(1..first).find_map(|seed| {
-        let generated = Some(generate(seed, &bounds)).filter(|it| it.labels.contains(label))?;
-        let text = generated.document.render();
-        let trial = run_text(&text, seed, checker).expect("the parser takes it");
-        Some(Capsule::new(&text, seed, trial.hash(), trial.failure(checker)?))
+    campaign::pinned(name, seed, 1..=SWARM_SEEDS, |seed| {
+        capsule(&Some(generate(seed, &bounds)).filter(|it| it.labels.contains(label))?, checker)
     })
 }
 
 #[test]
 fn the_swarm_finds_every_bug_of_servers_and_it_becomes_small() {
     assert_eq!(FOUND.map(|(name, ..)| name), Mutant::ALL.map(|(_, name)| name));
-    let of = |(name, first, label, checker): &(&str, u64, &str, &str)| {
-        let Some(capsule) = search(name, *first, label, checker) else {
-            return Some(format!("{name}: {checker} is silent"));
-        };
+    let of = |(name, seed, label, checker): &(&str, u64, &str, &str)| {
+        let capsule = caught(name, *seed, label, checker);
+        if !campaign::is_on() {
+            return None;
+        }
         let small = shrink(&capsule, Limits { runs: RUNS }, &mut |_| ()).expect("it breaks");
         let (_, faults, _) = size(&small.scenario).expect("the parser takes it");
         let parsed = parse(&small.scenario, Path::new("small.toml"), &[]).expect("as before");
@@ -128,16 +128,32 @@ fn the_swarm_finds_every_bug_of_servers_and_it_becomes_small() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// Shows that one seed finds each planted bug of ACLs in a scenario with so many servers, and passes without them.
+fn assert_finds_revoked_tokens(text: &str, count: usize, seed: u64) {
+    let run = |text: &str, seed| run_text(text, seed, "revocation").expect("a valid scenario");
+    let finds = |name: &str, seed| {
+        let planted = format!("servers = {{ count = {count}, mutant = '{name}' }}");
+        run(&text.replace(&format!("servers = {count}"), &planted), seed)
+            .failure("revocation")
+            .is_some()
+    };
+    campaign::pinned("every bug of ACLs", seed, 1..=10, |seed| {
+        Mutant::ACL.iter().all(|(_, name)| finds(name, seed)).then_some(())
+    });
+    assert_eq!(run(text, seed).failures, []);
+}
+
 #[test]
 fn a_token_that_outlives_its_revocation_is_found() {
-    let text = include_str!("../../../scenarios/revoked-tokens.toml");
-    let failure = |servers: &str| {
-        let trial = run_text(&text.replace("servers = 3", servers), 1, "revocation")
-            .expect("a valid scenario");
-        (trial.failure("revocation").is_some(), trial.failures.len())
-    };
-    assert_eq!(failure("servers = 3"), (false, 0));
-    for (_, name) in Mutant::ACL {
-        assert!(failure(&format!("servers = {{ count = 3, mutant = \"{name}\" }}")).0, "{name}");
+    let small = "title = 't'
+        nodes = 3
+        servers = 1
+        duration = '36s'
+        acl = { down_policy = 'extend-cache' }
+        work = [{ at = '0s', tokens = 'app', from = 'host2..host3', clients = 2, token_ttl = '5s' }]
+        fault = [{ at = '25s', partition = 'host1' }]";
+    assert_finds_revoked_tokens(small, 1, 2);
+    if campaign::is_on() {
+        assert_finds_revoked_tokens(include_str!("../../../scenarios/revoked-tokens.toml"), 3, 1);
     }
 }

@@ -7,6 +7,7 @@ use uwasa_sim::check::Standing;
 use uwasa_sim::metrics::{SeedResult, Writes};
 use uwasa_sim::scenario::{Scenario, load, parse};
 use uwasa_sim::world::{Recorded, play};
+use uwasa_testkit::campaign;
 
 const SECOND: u64 = 1_000_000_000;
 /// Those of the library that are about servers.
@@ -35,6 +36,7 @@ fn standing(result: &SeedResult, name: &str) -> Standing {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_library_with_servers_breaks_nothing_and_puts_everything_to_the_test() {
     for name in SCENARIOS {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../scenarios/{name}.toml"));
@@ -75,7 +77,7 @@ fn without_a_majority_nobody_writes_and_the_expectation_says_so() {
         "nodes = 4\nservers = 3\nduration = \"20s\"\n[[work]]\nat = \"0s\"\nput = \"a\"\nclients = 3\n\
          [[fault]]\nat = \"6s\"\ncrash = [\"host1..host2\"]\n[[expect]]\nwrites_again = { within = \"5s\" }\n",
     );
-    for seed in 1..=3 {
+    for seed in 1..=campaign::size(1, 3) {
         let (result, writes) = go(&scenario, seed);
         assert_eq!(writes.again, [None], "seed {seed}");
         assert!(!result.verdicts[0].held);
@@ -113,22 +115,26 @@ fn a_paused_a_slow_and_a_blocked_leader_are_each_replaced() {
         "slow = { nodes = [\"host1\"], per_input = \"800ms\" }",
         "block = [\"host1\"]",
     ] {
+        let load = campaign::size("every = '300ms'", "clients = 3");
         let scenario = scenario(&format!(
-            "nodes = 4\nservers = 3\nduration = \"30s\"\n[[work]]\nat = \"0s\"\nput = \"a\"\nclients = 3\n\
+            "nodes = 4\nservers = 3\nduration = \"30s\"\n[[work]]\nat = \"0s\"\nput = \"a\"\n{load}\n\
              [[fault]]\nat = \"5s\"\nfor = \"20s\"\n{fault}\n"
         ));
-        let mut losses = 0;
-        for seed in 1..=6 {
+        let losses = |seed| {
             let (result, writes) = go(&scenario, seed);
             assert_eq!(broken(&result), Vec::<String>::new(), "{fault}, seed {seed}");
-            losses += writes.again.len();
             assert!(writes.again.iter().flatten().all(|time| *time < 20 * SECOND), "{writes:?}");
+            writes.again.len()
+        };
+        campaign::pinned(fault, 1, 1..=6, |seed| (losses(seed) > 0).then_some(()));
+        if campaign::is_on() {
+            (1..=6).for_each(|seed| _ = losses(seed));
         }
-        assert!(losses > 0, "{fault}: no leader was lost");
     }
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_server_that_was_away_for_long_gets_the_tables() {
     let scenario = scenario(
         "nodes = 5\nservers = 3\nduration = \"40s\"\n\

@@ -10,12 +10,15 @@ use uwasa_sim::swarm::campaign::{Campaign, Limit};
 use uwasa_sim::swarm::document::Document;
 use uwasa_sim::swarm::trial::{Failure, run_text};
 use uwasa_sim::swarm::{Bounds, Generated, generate, generate_cluster};
+use uwasa_testkit::campaign;
+
+use crate::worlds::capsule;
 
 #[test]
 fn the_parser_takes_every_generated_scenario() {
     for (nodes, seeds) in [(3..=16, 0..1_500), (3..=3, 0..200), (64..=64, 0..50)] {
         let bounds = Bounds { nodes, ..Bounds::default() };
-        for seed in seeds {
+        for seed in seeds.step_by(campaign::size(20, 1)) {
             let generated = generate(seed, &bounds);
             let text = generated.document.render();
             let read = parse(&text, Path::new("swarm.toml"), &[]);
@@ -46,6 +49,7 @@ fn every_kind_of_action_comes_up() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_shipped_core_breaks_nothing_and_everything_is_put_to_the_test() {
     let campaign =
         Campaign { seed: 1, limit: Limit::Count(64), keep_going: true, bounds: Bounds::default() };
@@ -63,6 +67,21 @@ fn the_shipped_core_breaks_nothing_and_everything_is_put_to_the_test() {
         outcome.tally.invariants.iter().filter(|(name, it)| it.exercised == 0 && *name != "views");
     let never: Vec<_> = never.map(|(name, _)| name).collect();
     assert!(never.is_empty(), "no scenario puts these to the test: {never:?}");
+}
+
+#[test]
+fn the_swarm_finds_and_shrinks_retired_seed_reused() {
+    let bounds = Bounds { mutant: Some("retired_seed_reused".into()), ..Bounds::default() };
+    let capsule = campaign::pinned("retired_seed_reused", 92, 1..=200, |seed| {
+        let reused = Some(generate(seed, &bounds))
+            .filter(|it| it.labels.contains("fault seed address reused"));
+        capsule(&reused?, "clusters_apart")
+    });
+    if campaign::is_on() {
+        let small = shrink(&capsule, Limits { runs: 100 }, &mut |_| ()).expect("it fails again");
+        let (nodes, faults, _) = size(&small.scenario).expect("a valid scenario");
+        assert!(nodes <= 5 && faults <= 2, "{}", small.scenario);
+    }
 }
 
 #[test]

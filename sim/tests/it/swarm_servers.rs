@@ -9,12 +9,13 @@ use uwasa_sim::scenario::{CLUSTER_INVARIANTS, SERVER_INVARIANTS, parse};
 use uwasa_sim::swarm::campaign::{Campaign, Limit};
 use uwasa_sim::swarm::trial::run_text;
 use uwasa_sim::swarm::{Bounds, generate_cluster};
+use uwasa_testkit::campaign;
 
 #[test]
 fn the_parser_takes_every_scenario_and_each_has_servers() {
     for (nodes, seeds) in [(3..=16, 0..1_000), (3..=3, 0..200), (20..=64, 0..50)] {
         let bounds = Bounds { nodes: nodes.clone(), ..Bounds::default() };
-        for seed in seeds {
+        for seed in seeds.step_by(campaign::size(20, 1)) {
             let text = generate_cluster(seed, &bounds).document.render();
             let scenario = parse(&text, Path::new("swarm.toml"), &[])
                 .unwrap_or_else(|errors| panic!("seed {seed}: {errors}\n{text}"));
@@ -37,6 +38,7 @@ fn every_fault_operation_and_client_of_clusters_comes_up() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_shipped_agent_breaks_nothing_and_every_server_invariant_is_put_to_the_test() {
     let campaign =
         Campaign { seed: 1, limit: Limit::Count(32), keep_going: true, bounds: Bounds::default() };
@@ -50,17 +52,31 @@ fn the_shipped_agent_breaks_nothing_and_every_server_invariant_is_put_to_the_tes
     }
 }
 
+/// These capsules take seconds each, so only a campaign runs them.
+const SLOW: [&str; 7] = [
+    "copied_volumes_wait_for_each_other.toml",
+    "down_policy_allow_ends_at_the_leader.toml",
+    "follower_refuses_entries_after_a_rollback.toml",
+    "new_leader_waits_for_its_own_token_lookup.toml",
+    "restarted_member_stays_leaving.toml",
+    "token_invalidated_during_a_slow_refresh_is_refused.toml",
+    "transaction_shows_details_from_before_its_turn.toml",
+];
+
 /// Each capsule is a bug of the agent that the swarm has found, named after its cause. Any change to the agent changes
-/// which seeds would show it, so some others run too.
+/// which seeds would show it, so a campaign runs some others too.
 #[test]
 fn the_bugs_that_the_swarm_has_found_stay_fixed() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/capsules");
     let files: Vec<_> = std::fs::read_dir(directory).expect("the capsules").flatten().collect();
     assert!(!files.is_empty());
     for file in files {
+        if !campaign::is_on() && SLOW.iter().any(|name| file.file_name() == *name) {
+            continue;
+        }
         let text = std::fs::read_to_string(file.path()).expect("a text");
         let capsule = Capsule::parse(&text).expect("a capsule");
-        for seed in [capsule.seed, 1, 2, 3] {
+        for seed in [capsule.seed, 1, 2, 3].into_iter().take(campaign::size(1, 4)) {
             let trial =
                 run_text(&capsule.scenario, seed, &capsule.invariant).expect("a valid scenario");
             assert_eq!(trial.failures, [], "{}, seed {seed}", file.path().display());

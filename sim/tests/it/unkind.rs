@@ -6,6 +6,7 @@ use rayon::prelude::*;
 use uwasa_sim::scenario::parse;
 use uwasa_sim::swarm::trial::{Trial, run_text};
 use uwasa_sim::swarm::{Bounds, generate_any};
+use uwasa_testkit::campaign;
 
 fn text(servers: &str, faults: &str, work: &str) -> String {
     format!(
@@ -79,51 +80,50 @@ fn mistakes_name_their_remedy() {
 #[test]
 fn each_released_bug_of_servers_shows_in_a_small_world_that_passes_without_it() {
     let bugs = [
-        ("raft_late_append", "acknowledged"),
-        ("cloned_server_disk", "membership"),
-        ("new_servers_bootstrap_again", "one_cluster"),
-        ("pruned_server_still_votes", "membership"),
-        ("lease_mixed_timeouts", "one_leader"),
-        ("dns_from_full_follower", "service_answers"),
-        ("election_on_slow_disks", "leadership"),
+        ("raft_late_append", 7, "acknowledged"),
+        ("cloned_server_disk", 1, "membership"),
+        ("new_servers_bootstrap_again", 1, "one_cluster"),
+        ("pruned_server_still_votes", 1, "membership"),
+        ("lease_mixed_timeouts", 1, "one_leader"),
+        ("dns_from_full_follower", 1, "service_answers"),
+        ("election_on_slow_disks", 1, "leadership"),
     ];
-    bugs.par_iter().for_each(|(name, checker)| {
+    bugs.par_iter().for_each(|&(name, seed, checker)| {
         let file = format!("{}/tests/mutants/servers/{name}.toml", env!("CARGO_MANIFEST_DIR"));
         let sound = std::fs::read_to_string(file).expect(name);
         let planted = sound.replace("servers = {", &format!("servers = {{ mutant = \"{name}\","));
         let run = |text: &str, seed| run_text(text, seed, checker).expect(name);
-        let seed =
-            (1..=60).find(|seed| run(&planted, *seed).failure(checker).is_some()).expect(name);
+        campaign::pinned(name, seed, 1..=60, |seed| run(&planted, seed).failure(checker).cloned());
         assert_eq!(run(&sound, seed).failures, [], "{name}");
     });
 }
 
 /// Only the scenarios with the label that a bug needs are run.
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_general_swarm_finds_each_released_bug_within_2000_seeds() {
     let bugs = [
-        ("raft_late_append", "fault Raft messages late"),
-        ("cloned_server_disk", "incident cloned disk"),
-        ("new_servers_bootstrap_again", "incident servers behind a firewall"),
-        ("pruned_server_still_votes", "incident dead server forced out"),
-        ("lease_mixed_timeouts", "incident timeouts half changed"),
-        ("dns_from_full_follower", "lookups beside a follower that lags"),
-        ("election_on_slow_disks", "incident throttled disks"),
-        ("primary_rebuilt_acls", "ACL primary datacenter rebuilt"),
-        ("revoked_right_returns", "ACL client cut off"),
-        ("retired_seed_reused", "fault seed address reused"),
+        ("raft_late_append", 430, "fault Raft messages late"),
+        ("cloned_server_disk", 95, "incident cloned disk"),
+        ("new_servers_bootstrap_again", 153, "incident servers behind a firewall"),
+        ("pruned_server_still_votes", 46, "incident dead server forced out"),
+        ("lease_mixed_timeouts", 51, "incident timeouts half changed"),
+        ("dns_from_full_follower", 9, "lookups beside a follower that lags"),
+        ("election_on_slow_disks", 533, "incident throttled disks"),
+        ("primary_rebuilt_acls", 18, "ACL primary datacenter rebuilt"),
+        ("revoked_right_returns", 231, "ACL client cut off"),
+        ("retired_seed_reused", 92, "fault seed address reused"),
     ];
-    bugs.par_iter().for_each(|&(name, label)| {
+    bugs.par_iter().for_each(|&(name, seed, label)| {
         let fails = |seed, mutant| {
             let text =
                 generate_any(seed, &Bounds { mutant, ..Bounds::default() }).document.render();
             !run_text(&text, seed, "").expect(name).failures.is_empty()
         };
-        let seed = (1..=2_000)
-            .filter(|it| generate_any(*it, &Bounds::default()).labels.contains(label))
-            .find(|it| fails(*it, Some(name.into())))
-            .expect(name);
-        eprintln!("{name}: seed {seed}");
+        campaign::pinned(name, seed, 1..=2_000, |seed| {
+            let has_label = generate_any(seed, &Bounds::default()).labels.contains(label);
+            (has_label && fails(seed, Some(name.into()))).then_some(())
+        });
         assert!(!fails(seed, None), "seed {seed} fails without {name}");
     });
 }

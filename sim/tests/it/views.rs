@@ -2,6 +2,7 @@
 
 use uwasa_sim::swarm::trial::run_text;
 use uwasa_sim::swarm::{Bounds, generate};
+use uwasa_testkit::campaign;
 
 const OUTAGE: &str = r#"title = "An instance dies after all servers"
 nodes = 6
@@ -28,8 +29,8 @@ fn the_swarm_finds_a_lost_and_a_repeated_delta() {
             || run_text(&generated.document.render(), seed, "views").expect("a valid scenario");
         generated.labels.contains("servers") && run().failure("views").is_some()
     };
-    for name in ["loses_delta", "repeats_delta"] {
-        let seed = (1..=200).find(|seed| fails(*seed, Some(name))).expect(name);
+    for (name, seed) in [("loses_delta", 1), ("repeats_delta", 5)] {
+        campaign::pinned(name, seed, 1..=200, |seed| fails(seed, Some(name)).then_some(()));
         assert!(!fails(seed, None), "{name}, seed {seed}");
     }
 }

@@ -2,8 +2,11 @@
 
 use std::path::Path;
 
+use uwasa_sim::capsule::Capsule;
 use uwasa_sim::metrics::SeedResult;
 use uwasa_sim::scenario::{Scenario, parse};
+use uwasa_sim::swarm::Generated;
+use uwasa_sim::swarm::trial::run_text;
 use uwasa_sim::world::run;
 
 pub(crate) fn read(text: &str) -> Scenario {
@@ -25,4 +28,11 @@ pub(crate) fn held(text: &str) -> Vec<SeedResult> {
         }
     }
     results
+}
+
+/// The capsule of a random scenario, if it violates this invariant.
+pub(crate) fn capsule(generated: &Generated, invariant: &str) -> Option<Capsule> {
+    let text = generated.document.render();
+    let trial = run_text(&text, generated.seed, invariant).expect("a valid scenario");
+    Some(Capsule::new(&text, generated.seed, trial.hash(), trial.failure(invariant)?))
 }

@@ -79,15 +79,32 @@ impl Cast {
 pub(crate) fn play(cases: &[&Value]) -> Vec<(String, Wrong)> {
     let mut cast = Cast::new();
     let mut play = Play::new(Variables::new());
-    let one = |case: &&Value| {
+    let mut found = Vec::new();
+    for group in cases.chunk_by(|one, next| is_held(one) && is_held(next)) {
+        let &[case] = group else {
+            found.extend(at_once(group, &play.variables));
+            continue;
+        };
         case["before"].as_array().into_iter().flatten().for_each(|action| cast.act(action));
         play.variables.extend(cast.variables());
-        let wrong = play.case(case);
+        found.push((name(case), play.case(case)));
         if case["request"]["path"] == "/v1/agent/leave" {
             let at = cast.agent(&case["target"]);
             cast.cluster.agents[at].end();
         }
-        (name(case), wrong)
-    };
-    cases.iter().map(one).collect()
+    }
+    found
+}
+
+/// Whether a request only waits for a leader until its timeout. Such requests do not depend on each other.
+fn is_held(case: &Value) -> bool {
+    case["timing"]["class"] == "held" && case["before"].is_null() && case["capture"].is_null()
+}
+
+fn at_once(cases: &[&Value], variables: &Variables) -> Vec<(String, Wrong)> {
+    let one = |case: &Value| (name(case), Play::new(variables.clone()).case(case));
+    std::thread::scope(|scope| {
+        let threads = Vec::from_iter(cases.iter().map(|case| scope.spawn(|| one(case))));
+        threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+    })
 }

@@ -133,35 +133,59 @@ fn dns_answers_are_as_recorded() {
     judge(&units, cases.len());
 }
 
+/// The groups of `checks.json` whose cases each start an agent or a command.
+const STARTS: [&str; 3] = ["definition", "config", "command line"];
+
+const DEREGISTRATION: &str = "deregister-critical";
+
+/// The cases of `checks.json` in the wanted groups.
+fn read_checks(is_wanted: fn(&str) -> bool) -> (Value, Vec<Value>) {
+    let (all, mut cases) = read(include_str!("../../data/checks.json"));
+    cases.retain(|case| is_wanted(case["group"].as_str().expect("a string")));
+    (all, cases)
+}
+
 #[test]
-fn checks_files_and_commands_are_as_recorded() {
-    let (all, cases) = read(include_str!("../../data/checks.json"));
-    let (stage, base) = (Stage::new(), &all["base_file"]);
-    let stage = &stage;
+fn files_and_command_lines_are_as_recorded() {
+    let (all, cases) = read_checks(|group| STARTS.contains(&group));
+    let stage = &Stage::new();
+    let play = &|case: &Value| match case["group"].as_str() {
+        Some("command line") => checks::command(stage, case),
+        _ => checks::files(stage, &all["base_file"], case),
+    };
+    let units = cases
+        .iter()
+        .map(|case| -> Unit<'_> { Box::new(move || vec![(checks::name(case), play(case))]) });
+    judge(&Vec::from_iter(units), cases.len());
+}
+
+#[test]
+fn checks_are_as_recorded() {
+    let (_, cases) = read_checks(|group| !STARTS.contains(&group) && group != DEREGISTRATION);
+    let stage = &Stage::new();
     let runs: Vec<&Value> = cases
         .iter()
         .filter(|case| case["group"].as_str().expect("a string").starts_with("run "))
         .collect();
     let mut units: Vec<Unit<'_>> = Vec::new();
-    let mut files: Vec<Unit<'_>> = Vec::new();
+    // The longest first.
     for (group, cases) in by(&cases, "group") {
-        match group {
-            "definition" | "config" => files.extend(cases.into_iter().map(|case| -> Unit<'_> {
-                Box::new(move || vec![(checks::name(case), checks::files(stage, base, case))])
-            })),
-            "command line" => files.extend(cases.into_iter().map(|case| -> Unit<'_> {
-                Box::new(move || vec![(checks::name(case), checks::command(stage, case))])
-            })),
-            _ if group.starts_with("run ") => {}
-            _ => units.push(Box::new(move || sequences::play(stage, group, &cases))),
+        if !group.starts_with("run ") {
+            units.push(Box::new(move || sequences::play(stage, group, &cases)));
         }
     }
-    // The longest first.
     units.extend(
         checks::batches(&runs)
             .into_iter()
             .map(|batch| -> Unit<'_> { Box::new(move || checks::runs(stage, &batch)) }),
     );
-    units.extend(files);
     judge(&units, cases.len());
+}
+
+#[test]
+#[ignore = "the shortest timeout is a minute; runs in `.ci/run slow-tests`"]
+fn a_critical_service_is_deregistered_as_recorded() {
+    let (_, cases) = read_checks(|group| group == DEREGISTRATION);
+    let play = || sequences::play(&Stage::new(), DEREGISTRATION, &Vec::from_iter(&cases));
+    judge(&[Box::new(play)], 1);
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use hickory_proto::op::{Edns, Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use serde_json::{Value, json};
+use uwasa_testkit::campaign;
 use uwasa_testkit::wait::wait_for;
 
 use super::{dev, put};
@@ -96,7 +97,7 @@ fn exchange(ip: Ipv4Addr, query: &[u8], by_tcp: bool) -> Vec<u8> {
 fn where_instances_exist_the_answer_is_never_empty() {
     let agent = dev(&json!({}));
     let mut known = 0;
-    for wanted in [1, 2, 5, 40, 300, 5_000] {
+    for wanted in [1, 2, 5, 40, 300, campaign::size(400, 5_000)] {
         for number in known..wanted {
             let service =
                 json!({"Service": "web", "ID": format!("web{number}"), "Port": number + 1});

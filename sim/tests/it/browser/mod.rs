@@ -252,11 +252,13 @@ fn a_zone_is_cut_off() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn servers_lose_their_leader() {
     check("three-servers", &from_library("three-servers.toml"));
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_first_screen_answers_who_cannot_write_which_locks_move_and_what_dns_says() {
     let Some(mut browser) = Page::start() else { return };
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/zone-outage.toml");
@@ -282,11 +284,13 @@ fn fifty_two_nodes() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_thousand_nodes() {
     check("1000", &from_library("1000-nodes.toml"));
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn ten_thousand_nodes() {
     check("10000", &in_memory(TEN_THOUSAND));
 }

@@ -13,6 +13,7 @@ use super::{Server, hash_of};
 const FIVE: &str = "title = 'Five'\nnodes = 5\nduration = '9s'\n";
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn with_the_native_engine() {
     tour(&Server::native(), "play-native");
 }

@@ -220,6 +220,7 @@ fn the_write_token_keeps_working_beside_acls() {
 
 /// A minute is the shortest lifetime of a token.
 #[test]
+#[ignore = "the shortest TTL is a minute; runs in `.ci/run slow-tests`"]
 fn a_token_expires_also_in_caches() {
     let cluster = cluster(1, 1, |config| config["acl"]["token_ttl"] = json!("1h"));
     let token = Token::of(

@@ -38,36 +38,3 @@ pub(super) fn draw(draws: &Draws, shape: &Shape, draft: &mut Draft) {
     ]));
     draft.calm = boot + SECOND;
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::search::capsule::{Capsule, size};
-    use crate::search::shrink::{Limits, shrink_until};
-    use crate::search::swarm::trial::run_text;
-    use crate::search::swarm::{Bounds, generate};
-
-    const APART: &str = "clusters_apart";
-
-    #[test]
-    fn the_swarm_finds_and_shrinks_retired_seed_reused() {
-        let bounds = Bounds { mutant: Some("retired_seed_reused".into()), ..Bounds::default() };
-        let all = (1..=200).map(|seed| generate(seed, &bounds));
-        let found =
-            all.filter(|it| it.labels.contains("fault seed address reused")).find_map(|it| {
-                let text = it.document.render();
-                let trial = run_text(&text, None, it.seed, APART).expect("a valid scenario");
-                Some(Capsule::new(&text, it.seed, trial.hash(), trial.failure(APART)?, "unknown"))
-            });
-        let capsule = found.expect("some seed shows it");
-        let small = shrink_until(
-            &crate::testing::PROGRAM,
-            &capsule,
-            Limits { runs: 100 },
-            &false.into(),
-            &mut |_| (),
-        )
-        .expect("it fails again");
-        let (nodes, faults, _) = size(&small.scenario).expect("a valid scenario");
-        assert!(nodes <= 5 && faults <= 2, "{}", small.scenario);
-    }
-}

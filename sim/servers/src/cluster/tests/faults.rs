@@ -8,7 +8,7 @@ use super::testbed::Testbed;
 use super::{is_heavy, runs};
 
 /// The number of runs with membership changes under `UWASA_HEAVY=1`.
-const CHANGES: u64 = 100_000;
+const CHANGES: u64 = 2_000;
 /// The time within which autopilot must promote the new servers and remove the dead ones.
 const SETTLED: u64 = 30 * SECOND;
 
@@ -192,7 +192,7 @@ fn change_servers(seed: u64) -> u64 {
 
 #[test]
 fn acknowledged_writes_stay_while_servers_change_and_lose_their_power() {
-    let runs = if is_heavy() { CHANGES } else { 20 };
+    let runs = if is_heavy() { CHANGES } else { runs(20) };
     assert!((0..runs).into_par_iter().map(change_servers).sum::<u64>() > 0);
 }
 

@@ -16,7 +16,7 @@ fn is_heavy() -> bool {
     std::env::var_os("UWASA_HEAVY").is_some()
 }
 
-/// The number of runs; `UWASA_HEAVY=1` multiplies it by 100.
-fn runs(few: u64) -> u64 {
-    if is_heavy() { 100 * few } else { few }
+/// The number of runs: one in `cargo test`, `full` in a campaign, and ten times that with `UWASA_HEAVY=1`.
+fn runs(full: u64) -> u64 {
+    if is_heavy() { 10 * full } else { uwasa_testkit::campaign::size(1, full) }
 }
