@@ -20,6 +20,7 @@ fn gauge(agent: &Agent, name: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "renders 450 MB, too slowly beside other tests; runs in `.ci/run slow-tests`"]
 fn unread_responses_stay_within_the_budget_and_give_way_to_a_caller_that_reads() {
     let cluster = Cluster::new(1, 1);
     let server = &cluster.agents[0];
