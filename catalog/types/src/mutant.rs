@@ -67,6 +67,12 @@ pub enum Mutant {
     /// A delta waits for the memory that downloads hold, and pings alone keep a view's age low.
     #[doc(hidden)]
     ViewBehindSlowDownloads,
+    /// Moved servers keep their cluster id, and the newest link wins a server id.
+    #[doc(hidden)]
+    OldServersBootAgain,
+    /// The file `server/recover` takes effect at the next start, whatever has happened since.
+    #[doc(hidden)]
+    RecoverStaysArmed,
 }
 
 impl Mutant {
@@ -102,6 +108,8 @@ impl Mutant {
         (Self::LosesDelta, "loses_delta"),
         (Self::RepeatsDelta, "repeats_delta"),
         (Self::ViewBehindSlowDownloads, "view_behind_slow_downloads"),
+        (Self::OldServersBootAgain, "old_servers_boot_again"),
+        (Self::RecoverStaysArmed, "recover_stays_armed"),
     ];
 
     /// Those in ACLs.

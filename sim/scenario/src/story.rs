@@ -145,14 +145,19 @@ fn action_words(
         ActionKind::SlowDownload => {
             (format!("slow downloads from {who}"), "downloads end", "slow downloads")
         }
-        ActionKind::CloneDisk(_) => (format!("disk of {who} cloned"), "", "cloned disks"),
+        ActionKind::CloneDisk(_) | ActionKind::StrayClone(_) => {
+            (format!("disk of {who} cloned"), "", "cloned disks")
+        }
         ActionKind::CopyDisk => (format!("new volume for {who}"), "", "new volumes"),
-        ActionKind::MoveDisk(_) => (format!("disk of {who} moved"), "", "moved disks"),
+        ActionKind::MoveDisk(_) | ActionKind::MoveCopy(_) => {
+            (format!("disk of {who} moved"), "", "moved disks")
+        }
         ActionKind::RollBackDisk => {
             (format!("disk of {who} saved"), "disk rolled back", "rollbacks")
         }
         ActionKind::Reconfigure(_) => (format!("{who} reconfigured"), "", "reconfigurations"),
         ActionKind::TransferLeader => (format!("transfer to {who}"), "", "leadership transfers"),
+        ActionKind::RequestRecovery => (format!("recovery requested on {who}"), "", "recoveries"),
         ActionKind::Recover => (format!("recovery from {who}"), "", "recoveries"),
         ActionKind::Edit(edit) => edit.words(&who, servers),
         ActionKind::RemoveServer => (format!("{who} removed"), "", "removed servers"),

@@ -24,6 +24,7 @@ mod reach;
 mod rows;
 mod service;
 pub(super) mod site;
+mod strays;
 #[cfg(test)]
 mod tests;
 mod triggers;
@@ -129,11 +130,15 @@ enum Event {
 struct Facts {
     now: Nanos,
     list: Vec<(Moment, ServerFact)>,
+    /// The hosts whose agents are not observed: see [`strays`].
+    strays: Vec<NodeIndex>,
 }
 
 impl Facts {
     fn emit(&mut self, node: NodeIndex, fact: ServerFact) {
-        self.list.push((Moment { at: self.now, node }, fact));
+        if !self.strays.contains(&node) || !strays::is_hidden(&fact) {
+            self.list.push((Moment { at: self.now, node }, fact));
+        }
     }
 }
 

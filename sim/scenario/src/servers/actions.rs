@@ -139,11 +139,7 @@ fn action(
         };
         let hosts = hosts(&field, around.names, problems)?;
         let is_one = hosts.len() == 1 && hosts != [Role::Followers.placeholder()];
-        if matches!(
-            kind,
-            ActionKind::CloneDisk(_) | ActionKind::MoveDisk(_) | ActionKind::TransferLeader
-        ) && !is_one
-        {
+        if (kind.target().is_some() || kind == ActionKind::TransferLeader) && !is_one {
             field.refuse("takes one server: name a host, or a role such as \"follower\"", problems);
         }
         if matches!(kind, ActionKind::Reconfigure(it) if it.server == Some(true))

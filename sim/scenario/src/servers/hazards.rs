@@ -86,6 +86,12 @@ pub(super) fn read(
         "corrupt_snapshot" => ActionKind::CorruptSnapshot,
         "slow_download" => ActionKind::SlowDownload,
         "firewall" => ActionKind::Firewall,
+        "clone_disk" if switch("stray", table, problems) => {
+            ActionKind::StrayClone(spare(table, around, problems)?)
+        }
+        "move_disk" if switch("stray", table, problems) => {
+            ActionKind::MoveCopy(spare(table, around, problems)?)
+        }
         "clone_disk" => ActionKind::CloneDisk(spare(table, around, problems)?),
         "copy_disk" => ActionKind::CopyDisk,
         "move_disk" => ActionKind::MoveDisk(spare(table, around, problems)?),
@@ -97,7 +103,10 @@ pub(super) fn read(
         }
         "reconfigure" => ActionKind::Reconfigure(overrides(field, table, problems)),
         "transfer_leader" => ActionKind::TransferLeader,
-        "recover" => ActionKind::Recover,
+        "recover" => match table.field("restart").and_then(|it| it.boolean(problems)) {
+            Some(false) => ActionKind::RequestRecovery,
+            Some(true) | None => ActionKind::Recover,
+        },
         _ => unreachable!("`{key}` is listed as an action, and has no reader"),
     })
 }

@@ -264,9 +264,31 @@ pub enum ActionKind {
     /// `slow_download`: callers that read slowly fill the agent's budget for responses.
     #[doc(hidden)]
     SlowDownload,
+    /// `move_disk` with `stray`: the spare host gets a copy, and the original stays behind.
+    #[doc(hidden)]
+    MoveCopy(NodeIndex),
+    /// `clone_disk` with `stray`: the clone is not meant to be part of the cluster.
+    #[doc(hidden)]
+    StrayClone(NodeIndex),
+    /// `recover` with `restart = false`: only the file is created.
+    #[doc(hidden)]
+    RequestRecovery,
 }
 
 impl ActionKind {
+    /// The spare host that gets a data directory.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn target(self) -> Option<NodeIndex> {
+        match self {
+            Self::CloneDisk(to)
+            | Self::StrayClone(to)
+            | Self::MoveDisk(to)
+            | Self::MoveCopy(to) => Some(to),
+            _ => None,
+        }
+    }
+
     /// Whether it is written as a `[[fault]]`, and not as `[[work]]`.
     #[must_use]
     pub const fn is_fault(self) -> bool {
@@ -281,6 +303,7 @@ impl ActionKind {
                 | Self::Restore(_)
                 | Self::TransferLeader
                 | Self::Recover
+                | Self::RequestRecovery
         )
     }
 

@@ -45,7 +45,9 @@ impl Cluster {
         if self.roles.resolved.as_ref().is_none_or(|(at, ..)| *at != now) {
             let leader = self.leader();
             let follows = |host: &NodeIndex| {
-                Some(*host) != leader && self.hosts[*host as usize].server().is_some()
+                Some(*host) != leader
+                    && !self.facts.strays.contains(host)
+                    && self.hosts[*host as usize].server().is_some()
             };
             let mut followers: Vec<_> = (0..self.plan.hosts()).filter(follows).collect();
             self.roles.rng.shuffle(&mut followers);
@@ -140,6 +142,9 @@ impl Cluster {
                 self.give(host, super::host::Task::Egress);
             }
             ActionKind::CloneDisk(clone) => self.clone_disk(host, clone),
+            ActionKind::StrayClone(clone) => self.clone_to_stray(host, clone),
+            ActionKind::MoveCopy(to) => self.move_copy(host, to),
+            ActionKind::RequestRecovery => self.request_recovery(host),
             ActionKind::CopyDisk => {
                 it.disk.files.mark_copied();
                 it.disk.has_moved = true;

@@ -26,20 +26,22 @@ impl Cluster {
     /// Why an operator cannot do this to a host now.
     pub(super) fn hindrance(&self, host: NodeIndex, kind: ActionKind) -> Option<&'static str> {
         let it = &self.hosts[host as usize];
-        let needs_data = matches!(
-            kind,
-            ActionKind::Recover
-                | ActionKind::RollBackDisk
-                | ActionKind::CloneDisk(_)
-                | ActionKind::CopyDisk
-                | ActionKind::MoveDisk(_)
-        );
+        let needs_data = kind.target().is_some()
+            || matches!(
+                kind,
+                ActionKind::Recover
+                    | ActionKind::RequestRecovery
+                    | ActionKind::RollBackDisk
+                    | ActionKind::CopyDisk
+            );
+        let moves = matches!(kind, ActionKind::MoveDisk(_) | ActionKind::MoveCopy(_));
+        let needs_spare = moves || matches!(kind, ActionKind::StrayClone(_));
         let is_empty = || matches!(last_entry(&it.disk.files), Err(StorageError::Empty(_)));
         if kind == ActionKind::CloneDisk(host) {
             Some("is the target too")
-        } else if matches!(kind, ActionKind::MoveDisk(_)) && it.process.is_some() {
+        } else if moves && it.process.is_some() {
             Some("still runs")
-        } else if matches!(kind, ActionKind::MoveDisk(to) if self.hosts[to as usize].is_server) {
+        } else if needs_spare && kind.target().is_some_and(|to| self.hosts[to as usize].is_server) {
             Some("would replace the disk of a server")
         } else if needs_data && (!it.is_server || is_empty()) {
             Some("has no data of a server")
@@ -95,6 +97,12 @@ impl Cluster {
         disk.new_files.push((RECOVER.into(), Vec::new()));
         (disk.has_moved, disk.is_rewound) = (false, false);
         self.effects.push(Effect::Restart(host));
+    }
+
+    /// The same command without the restart. It fails on a full disk.
+    pub(super) fn request_recovery(&mut self, host: NodeIndex) {
+        let disk = &mut self.hosts[host as usize].disk;
+        disk.has_moved &= disk.files.replace(RECOVER, b"").is_err();
     }
 
     pub(super) fn reconfigure(&mut self, host: NodeIndex, overrides: Overrides) {

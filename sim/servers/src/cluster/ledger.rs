@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uwasa_catalog::entry::{Change, Entry, KeyChange, Membership, ServerId};
 use uwasa_catalog::http::target::clean;
 use uwasa_catalog::replica::{ClusterId, Replica};
+use uwasa_catalog::rpc::Hello;
 use uwasa_catalog::store::Store;
 use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_sim_engine::fact::{CommittedEntry, Health, ServerFact, Version, WriteId};
@@ -43,7 +44,7 @@ pub(super) struct Ledger {
     servers: BTreeMap<ServerId, NodeIndex>,
     /// The clusters in order of their bootstrap. The ledger follows the last.
     clusters: Vec<ClusterId>,
-    /// The entry of `clusters` for each cluster id. A sole voter that moves changes the id, and a rollback the history.
+    /// The entry of `clusters` for each cluster id. A move changes the id, and a rollback the history.
     histories: BTreeMap<ClusterId, ClusterId>,
     /// The servers whose host is not that of their name.
     moved: BTreeSet<ServerId>,
@@ -55,6 +56,8 @@ pub(super) struct Ledger {
     values: BTreeMap<u64, u64>,
     /// The state at `index`.
     pub(super) committed: std::sync::Arc<Store>,
+    /// The cluster id of the server that has applied it first.
+    pub(super) cluster_id: Option<ClusterId>,
     restored_at: Option<u64>,
     /// How far modify indexes are ahead of log indexes.
     offset: u64,
@@ -194,6 +197,13 @@ impl Ledger {
             self.moved.insert(*id);
             *host = to;
         }
+    }
+
+    /// Whether the Raft configuration has this server, and not the copy that has got its id.
+    pub(super) fn lists(&self, server: &Hello) -> bool {
+        server.cluster == self.cluster_id
+            && self.membership.get(server.id).is_some()
+            && !self.moved.contains(&server.id)
     }
 
     pub(super) fn has_met(&self, server: ServerId) -> bool {

@@ -62,7 +62,7 @@ impl Cluster {
         self.follow_reach(context);
     }
 
-    fn set_state(&mut self, host: NodeIndex, state: HostState) {
+    pub(super) fn set_state(&mut self, host: NodeIndex, state: HostState) {
         let it = &mut self.hosts[host as usize];
         let before = std::mem::replace(&mut it.state, state);
         if before == state {
@@ -75,7 +75,9 @@ impl Cluster {
             self.facts.emit(host, fact);
         }
         self.follow_instances(host);
-        self.follow_clients(host, before);
+        if !self.facts.strays.contains(&host) {
+            self.follow_clients(host, before);
+        }
     }
 
     fn end_agent(&mut self, host: NodeIndex, is_off: bool, context: &Context<'_>) {

@@ -56,6 +56,9 @@ fn is_outdated(recovered: &Store, committed: &Store) -> bool {
 impl Cluster {
     /// Reports the news of a server. Returns whether it is the first to apply something.
     pub(super) fn observe(&mut self, host: NodeIndex, context: &Context<'_>) -> bool {
+        if self.review_stray(host) {
+            return false;
+        }
         let Some(server) = self.hosts[host as usize].agent().and_then(|it| it.server()) else {
             return false;
         };
@@ -175,6 +178,7 @@ impl Cluster {
         }
         if is_first {
             self.ledger.tokens.note_batch(agent, &self.ledger.committed);
+            self.ledger.cluster_id = agent.hello().cluster;
             self.ledger.committed.clone_from(&agent.view().store);
             self.ledger.apply(host, replica, &self.plan, facts);
         }

@@ -5,6 +5,7 @@ mod faults;
 mod hazards;
 mod incidents;
 mod operations;
+mod returns;
 
 use std::collections::BTreeSet;
 

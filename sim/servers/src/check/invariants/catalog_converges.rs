@@ -90,10 +90,14 @@ impl Checker {
         for (node, host) in (0..).zip(&truth.hosts) {
             let it = self.members.entry(node).or_default();
             let before = it.wanted.take();
-            let former = host.moved_from.and_then(|it| truth.host(it).gossip);
+            let mut twins = truth.servers().filter(|(other, it)| {
+                host.moved_from == Some(*other)
+                    || it.moved_from == Some(node) && host.gossip == Some(MemberStatus::Alive)
+            });
+            let has_live_twin = twins.any(|(_, it)| it.gossip == Some(MemberStatus::Alive));
             let wanted = match host.gossip {
                 // A node owns its id until it has failed or left.
-                _ if former == Some(MemberStatus::Alive) => continue,
+                _ if has_live_twin => continue,
                 Some(MemberStatus::Alive) => Some(Health::Passing),
                 // The leader does not register a node only to mark it as failed.
                 Some(MemberStatus::Failed) => it.stored.and(Some(Health::Critical)),

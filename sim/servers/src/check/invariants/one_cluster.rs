@@ -52,7 +52,12 @@ impl ClusterChecker for Checker {
                 let host = truth.host(node);
                 self.recoveries += 1;
                 let is_cause = |it: &&Action| {
-                    matches!(it.kind, ActionKind::Recover | ActionKind::CloneDisk(_))
+                    matches!(
+                        it.kind,
+                        ActionKind::Recover
+                            | ActionKind::RequestRecovery
+                            | ActionKind::CloneDisk(_)
+                    )
                 };
                 let causes = truth.plan.actions.iter().filter(is_cause).flat_map(|it| &it.hosts);
                 let is_many = causes.clone().any(|it| *it == Role::Followers.placeholder());

@@ -345,9 +345,8 @@ impl Truth {
     }
 
     fn look_for_split(&mut self) {
-        let is_split = self
-            .servers()
-            .any(|(node, host)| host.is_rewound || host.has_replica && !self.is_current(node));
+        let is_split =
+            self.servers().any(|(node, host)| host.has_replica && !self.is_current(node));
         self.is_split = is_split;
     }
 

@@ -52,6 +52,9 @@ fn sequence(now: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos
         it.roll_back(size);
         return it.now;
     }
+    if it.dice.percent(35) {
+        return super::returns::draw(now, it.dice, size, it.draft);
+    }
     if it.dice.percent(30) {
         it.relocate(false);
     }

@@ -1,0 +1,94 @@
+//! What was retired comes back: the originals of moved servers, a copy of the whole cluster, or a recovery command whose reason
+//! is gone. No damage is allowed.
+
+use uwasa_sim_scenario::Nanos;
+
+use super::incidents::{SERVERS, cast};
+use super::{Size, sides};
+use crate::search::swarm::document::{span, texts, whole};
+use crate::search::swarm::draft::{Draft, name};
+use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
+
+/// Moved servers have a leader by then, and gossip has given up their former hosts.
+const MOVE: Nanos = 35 * SECOND;
+
+/// Adds the steps from this time on, and returns when the calm may begin.
+pub(super) fn draw(at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos {
+    let back = match dice.index(5) {
+        0 | 1 => originals(at, dice, draft),
+        2 => copies(at, size, draft),
+        _ => recovery(at, dice, draft),
+    };
+    let end = back + 20 * SECOND;
+    let (from, clients) = (texts(["*"]), whole(size.nodes as u64));
+    draft.work(
+        at,
+        [
+            ("put", "k/a".into()),
+            ("from", from),
+            ("clients", clients),
+            ("until", span(end)),
+            ("every", span(SECOND)),
+        ],
+    );
+    end
+}
+
+fn originals(mut at: Nanos, dice: &mut Dice, draft: &mut Draft) -> Nanos {
+    draft.labels.insert("operation: the originals of moved servers boot");
+    let hosts = cast(dice);
+    draft.fault(at, [("crash", texts(&hosts))]);
+    for (host, spare) in hosts.iter().zip((SERVERS..).map(name)) {
+        at += dice.time(10 * MILLISECOND, 2 * SECOND);
+        draft.fault(
+            at,
+            [("move_disk", host.as_str().into()), ("to", spare.into()), ("stray", true.into())],
+        );
+    }
+    at += MOVE;
+    for host in &hosts[..dice.pick(&[1, 2, SERVERS, SERVERS])] {
+        at += dice.time(0, 2 * SECOND);
+        draft.fault(at, [("restart", host.as_str().into())]);
+    }
+    at
+}
+
+/// A staging cluster starts on copies of all disks, and later reaches the network of the original.
+fn copies(at: Nanos, size: Size, draft: &mut Draft) -> Nanos {
+    draft.labels.insert("operation: a copy of the cluster joins gossip");
+    let spares = SERVERS..2 * SERVERS;
+    let others = (0..size.nodes).filter(|it| !spares.contains(it));
+    let (apart, back) = (sides(spares.clone().map(name), others.map(name)), at + 2 * MOVE);
+    draft.lasting(at, back, [("partition", apart)]);
+    for (host, spare) in spares.clone().enumerate() {
+        draft.fault(
+            at + SECOND,
+            [("clone_disk", name(host).into()), ("to", name(spare).into()), ("stray", true.into())],
+        );
+    }
+    draft.fault(back + SECOND, [("restart", texts(spares.map(name)))]);
+    back
+}
+
+/// The lost servers return after the command, or were never lost.
+fn recovery(mut at: Nanos, dice: &mut Dice, draft: &mut Draft) -> Nanos {
+    draft.labels.insert("operation: recovery at the wrong time");
+    let hosts = cast(dice);
+    let ([survivor, others @ ..], down) = (&hosts, dice.pick(&[0, 2, 2, SERVERS]));
+    if down > 0 {
+        draft.fault(at, [("crash", texts(&hosts[SERVERS - down..]))]);
+    }
+    at += dice.time(SECOND, 5 * SECOND);
+    draft.work(at, [("recover", survivor.as_str().into()), ("restart", false.into())]);
+    if down > 0 {
+        draft.fault(at + SECOND, [("restart", texts(others))]);
+    }
+    at += 20 * SECOND;
+    if down < SERVERS && dice.percent(50) {
+        // At this start it cannot ask the others.
+        let apart = sides([survivor], others);
+        draft.lasting(at - SECOND, at + 15 * SECOND, [("partition", apart)]);
+    }
+    draft.fault(at, [("restart", survivor.as_str().into())]);
+    at
+}
