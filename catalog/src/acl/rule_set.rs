@@ -157,6 +157,11 @@ impl RuleSet {
         Self { origin, digest: digest.finalize().into(), tables, folded }
     }
 
+    /// No rules, with a digest that stands for whatever another program makes of these bytes.
+    pub(crate) fn opaque(source: &[u8]) -> Self {
+        Self { digest: Sha256::digest(source).into(), ..Self::new(String::new(), &[]) }
+    }
+
     pub(super) fn has_capitals(&self) -> bool {
         self.folded.is_some()
     }

@@ -75,7 +75,7 @@ async fn fetch(caller: Caller<'_>, call: &DeltaCall) -> Result<Fetched, Error> {
     Ok(fetched)
 }
 
-/// Tokens with equal rules share a view. So the rows count only for those that still have its rules after the fetch.
+/// A view belongs to one version of one token. So the rows count only if that is still current after the fetch.
 async fn misfits(
     caller: Caller<'_>,
     call: &DeltaCall,

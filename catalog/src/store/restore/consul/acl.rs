@@ -5,12 +5,13 @@ use std::sync::Arc;
 use rmpv::Value;
 use sha2::{Digest as _, Sha256};
 use uuid::{Builder, Uuid};
+use uwasa_core::collections::Order as _;
 
 use super::object::{self, Object, map, texts};
 use super::rows::indexes;
 use super::{Inventory, RESPELLED, names};
 use crate::acl::{
-    DefaultPolicy, GLOBAL_MANAGEMENT, Grants, Identity, NodeIdentity, Policy, Role,
+    DefaultPolicy, GLOBAL_MANAGEMENT, Grants, Identity, NodeIdentity, Policy, Role, RuleSet,
     ServiceIdentity, Token, parse_rules, spelling,
 };
 use crate::store::acl::AclItem;
@@ -142,7 +143,15 @@ pub fn identity(
     store.load_acls(policies.iter().map(|it| read_policy(*it, 1, inventory)).collect());
     let row = store.acls().token_by_secret(&token.text("SecretID"))?;
     // The agent applies the stricter of this default and its own.
-    Some(store.acls().identity(&row.object, datacenter, DefaultPolicy::Allow))
+    let mut identity = store.acls().identity(&row.object, datacenter, DefaultPolicy::Allow);
+    // Consul filters rows by its own reading of these objects. So a view serves one token, until any of them changes.
+    let linked = roles.iter().chain(policies).map(|it| (it.text("ID"), indexes(*it, 0)));
+    let mut versions = Vec::from_iter(linked.chain([(token.text("SecretID"), indexes(token, 0))]));
+    versions.order();
+    let mut source = Vec::new();
+    crate::entry::encode(&versions, &mut source);
+    identity.sets.push(Arc::new(RuleSet::opaque(&source)));
+    Some(identity)
 }
 
 /// Consul caches parsed rules by `Hash`, so objects that differ must differ in it.

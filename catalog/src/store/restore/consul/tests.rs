@@ -197,3 +197,26 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn tokens_of_consul_that_look_alike_here_share_no_view() {
+    use super::object::{Object, map, row};
+    let view_of = |secret: &str, version| {
+        let id = || ("ID", uuid::Uuid::max().to_string().into());
+        let token =
+            row(vec![("SecretID", secret.into()), ("Policies", vec![map([id()])].into())], 1, 1);
+        let policy = row(vec![id(), ("Rules", "unreadable".into())], 1, version);
+        let found = Object::read(&map([("Token", token), ("Policy", policy)]), |it| {
+            identity(
+                it.object_or_empty("Token"),
+                [&[], &[it.object_or_empty("Policy")]],
+                "dc1",
+                &mut Inventory::default(),
+            )
+        });
+        Authorizer::from(found.unwrap().unwrap()).rules_id()
+    };
+    assert_eq!(view_of("a", 1), view_of("a", 1));
+    assert_ne!(view_of("a", 1), view_of("b", 1));
+    assert_ne!(view_of("a", 1), view_of("a", 2));
+}
