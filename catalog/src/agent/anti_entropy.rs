@@ -15,11 +15,12 @@ use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 use super::push::Pushes;
 use super::task::Purpose;
 use super::timers::Timer;
+use super::withdrawal::Withdrawals;
 use super::{Agent, ClusterError, Response};
 use crate::acl::Denied;
 use crate::entry::{Change, Deregistration, Registration};
 use crate::http::TokenKind;
-use crate::local::{Item, Source, item_of};
+use crate::local::{Item, Local, Source, item_of};
 use crate::rpc::{Credential, RpcRequest, RpcResponse};
 use crate::store::{Snapshot, Store};
 
@@ -59,10 +60,25 @@ pub(super) struct AntiEntropy {
     blocked: BTreeMap<Option<Item>, Denied>,
     /// With ACLs: the items whose latest registration the catalog has taken.
     accepted: BTreeSet<Item>,
+    withdrawals: Withdrawals,
     pub(super) pushes: Pushes,
 }
 
 impl AntiEntropy {
+    fn is_substitute(&self, at: usize) -> bool {
+        self.round.as_ref().is_some_and(|it| it.substitutes.contains(&at))
+    }
+
+    /// Adds what stands in for a change that ACLs have refused to the round.
+    fn substitute(&mut self, at: usize, local: &Local, store: &Store) {
+        if let Some(round) = &mut self.round
+            && let Some(change) = self.withdrawals.replace(&round.changes[at], local, store)
+        {
+            round.substitutes.insert(round.changes.len());
+            round.changes.push(change);
+        }
+    }
+
     pub(super) fn advance_full_sync(&mut self, at: Instant) {
         self.next_full = self.next_full.min(at);
     }
@@ -80,6 +96,7 @@ impl Default for AntiEntropy {
             unapplied: None,
             blocked: BTreeMap::new(),
             accepted: BTreeSet::new(),
+            withdrawals: Withdrawals::default(),
             pushes: Pushes::default(),
         }
     }
@@ -101,6 +118,8 @@ struct Round {
     outstanding: usize,
     /// The changes that were sent with mesh fields.
     with_mesh: BTreeSet<usize>,
+    /// Those that stand in for refused ones, and go with the agent's token.
+    substitutes: BTreeSet<usize>,
     error: Option<ClusterError>,
     was_refused: bool,
 }
@@ -145,7 +164,8 @@ impl Agent {
         if self.now >= state.next_full || state.is_requested && self.now >= state.paused_until {
             return self.begin_sync();
         }
-        let changes = self.local.unconditional_changes(&state.pushes.take());
+        let mut changes = self.local.unconditional_changes(&state.pushes.take());
+        state.withdrawals.hold_back(&mut changes, &self.local);
         state.round = Some(Round { is_push: true, changes, ..Round::default() });
         self.send_batch();
     }
@@ -228,9 +248,11 @@ impl Agent {
         let store = round.rows.take().unwrap_or(store);
         if round.is_full {
             self.local.compare_all(&store);
+            self.anti_entropy.withdrawals.forget_removed(&self.local);
             self.anti_entropy.accepted.retain(|item| self.local.knows(item));
         }
         round.changes = self.local.take_changes_with(&store, &pushed);
+        self.anti_entropy.withdrawals.hold_back(&mut round.changes, &self.local);
         if round.is_full && !self.anti_entropy.blocked.is_empty() {
             let sent: BTreeSet<_> = round.changes.iter().map(item_of).collect_tree();
             self.anti_entropy.blocked.retain(|item, _| item.is_none() || sent.contains(item));
@@ -258,6 +280,7 @@ impl Agent {
         let was_accepted =
             item_of(&change).is_some_and(|item| self.anti_entropy.accepted.contains(&item));
         let credential = match item_of(&change).map(|item| self.local.token_of(&item)) {
+            _ if self.anti_entropy.is_substitute(at) => self.own_credential(),
             _ if !is_repeated
                 && self.local.is_own_removal(&change, &self.store(), was_accepted) =>
             {
@@ -281,13 +304,15 @@ impl Agent {
     }
 
     fn note_accepted(&mut self, at: usize, is_taken: bool) {
-        let AntiEntropy { round: Some(round), accepted, .. } = &mut self.anti_entropy else {
+        let AntiEntropy { round: Some(round), accepted, withdrawals, .. } = &mut self.anti_entropy
+        else {
             return;
         };
         let change = &round.changes[at];
         match change {
             _ if !self.local.has_acls() => {}
-            Change::Register(Registration { checks, .. }) if is_taken => {
+            Change::Register(Registration { service, checks, .. }) if is_taken => {
+                service.iter().for_each(|it| withdrawals.note_listed(it));
                 accepted.extend(item_of(change));
                 accepted.extend(checks.iter().map(|check| Item::Check(check.id.clone())));
             }
@@ -352,7 +377,10 @@ impl Agent {
             self.retry_refused();
             self.send_checks_alone(at);
         }
-        if result.is_ok() || denied.is_some() {
+        if (result.is_ok() || denied.is_some()) && !self.anti_entropy.is_substitute(at) {
+            if denied.as_ref().is_some_and(|it| !it.is_unchecked()) {
+                self.anti_entropy.substitute(at, &self.local, &self.store());
+            }
             item.iter().filter(|_| is_removal).for_each(|item| self.local.end_removal(item));
             self.note_accepted(at, result.is_ok());
             self.note_blocked(item, denied);

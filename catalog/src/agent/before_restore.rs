@@ -4,7 +4,7 @@ use super::Agent;
 use super::task::{Origin, Task};
 use crate::api::{Operation, Query};
 use crate::entry::Change;
-use crate::rpc::{Credential, RpcRequest};
+use crate::rpc::{BackupCall, Credential, RpcRequest};
 use crate::store::Store;
 
 fn is_server(store: &Store, node: &str) -> bool {
@@ -13,7 +13,7 @@ fn is_server(store: &Store, node: &str) -> bool {
 
 /// Whether a state holds only what its servers have registered of themselves. Releases before 0.1.4 let a cluster serve its
 /// catalog without a restore, and such a cluster keeps doing so.
-fn is_unused(store: &Store) -> bool {
+pub(super) fn is_unused(store: &Store) -> bool {
     store.is_blank() && store.services().all().all(|row| is_server(store, &row.node))
 }
 
@@ -36,6 +36,8 @@ impl Agent {
                 operation => matches!(operation, Operation::Write(_)),
             },
             RpcRequest::Dns(_) => true,
+            // Its restore would erase the data that Consul still has.
+            RpcRequest::Backup(BackupCall::Open { .. }) => true,
             // So clients retry, and sync right after the restore.
             RpcRequest::Nodes(nodes) => !nodes.is_empty(),
             // So they keep their cached tokens.

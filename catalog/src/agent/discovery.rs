@@ -8,7 +8,7 @@ use std::sync::Arc;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::{Instant, MILLISECOND};
 
-use super::cluster_pin::ClusterPin;
+use super::cluster_pin::{ClusterPin, LEADER_TIMEOUT};
 use super::join::Contact;
 use super::known_servers::KnownServers;
 use super::links::{ELECTION_GRACE, Link, Open, PROBE_TIMEOUT};
@@ -31,6 +31,8 @@ pub(super) struct Discovery {
     /// The servers of this datacenter, by name.
     servers: BTreeMap<String, (SocketAddr, Health)>,
     pub(super) pin: ClusterPin,
+    /// This client has worked with Consul's servers, and has not left them since.
+    pub(super) is_bound_to_consul: bool,
     pub(super) known: KnownServers,
     /// The names in the Raft configuration that have left or become clients. They stay here when gossip prunes them.
     retired: BTreeSet<String>,
@@ -42,7 +44,14 @@ impl Discovery {
     pub(super) fn new(files: Option<&dyn Files>) -> Self {
         let known = files.map(KnownServers::read).unwrap_or_default();
         let pin = ClusterPin::new(known.cluster, known.rivals.clone());
-        Self { servers: BTreeMap::new(), pin, known, retired: BTreeSet::new(), next: Instant::ZERO }
+        Self {
+            servers: BTreeMap::new(),
+            pin,
+            is_bound_to_consul: known.is_consul,
+            known,
+            retired: BTreeSet::new(),
+            next: Instant::ZERO,
+        }
     }
 
     pub(super) fn is_alive(&self, name: &str) -> bool {
@@ -190,19 +199,25 @@ impl Agent {
         }
     }
 
-    /// Passes on the greeting of a server that has dialled this one, unless gossip gives its name to another server.
+    /// Passes on the greeting of a server that has dialled this one, unless another server has its name or id.
     pub(super) fn meet_caller(&mut self, hello: Hello) {
-        if let Some(open) = self.links.to(hello.id).and_then(|link| self.links.open_mut(link)) {
-            open.waits.clone_from(&hello.waits);
+        if !hello.is_stranger_to(self.hello.cluster)
+            && self.links.holders.is_taken(hello.id, hello.place)
+        {
+            return;
         }
+        let is_same = |it: &Open| (it.server, it.place) == (hello.id, hello.place);
+        let open = self.links.dialled.values_mut().filter_map(|it| it.open.as_mut());
+        open.filter(|it| is_same(it)).for_each(|it| it.waits.clone_from(&hello.waits));
         let mut namesakes = self.links.dialled.values().filter(|link| link.name == hello.name);
-        if namesakes.all(|link| link.open.as_ref().is_none_or(|open| open.server == hello.id)) {
+        if namesakes.all(|link| link.open.as_ref().is_none_or(is_same)) {
             self.tell_server(server::Input::Hello(hello));
         }
     }
 
-    /// Ends all links in the datacenter when this server's id changes, because a link is bound to the id in its greeting.
+    /// Ends all links in the datacenter when this server's id or cluster changes, because a link is bound to those in its greeting.
     pub(super) fn reconnect(&mut self) {
+        self.links.holders = Default::default();
         let links = self.links.dialled.keys().chain(self.links.accepted.keys());
         for link in links.copied().collect::<Vec<_>>() {
             self.outputs.push_back(Output::Close(link));
@@ -274,6 +289,8 @@ impl Agent {
         }
         dialled.open = Some(Open {
             server: peer.id,
+            place: peer.place,
+            is_stranger: false,
             level: peer.level,
             has_acls: peer.acl.is_some(),
             probed: None,
@@ -291,19 +308,27 @@ impl Agent {
 
     /// Handles a greeting on a dialled link.
     fn meet(&mut self, link: LinkId, hello: Hello) {
-        if let Some(open) = self.links.open_mut(link) {
-            open.waits.clone_from(&hello.waits);
-        }
-        if self.is_server() {
-            return self.tell_server(server::Input::Hello(hello));
-        }
-        let Some(addr) = self.links.dialled.get(&link).map(|link| link.addr) else { return };
-        if self.discovery.pin.admits(addr, &hello) {
+        let is_server = self.is_server();
+        let Some(Link { name, addr, open: Some(open) }) = self.links.dialled.get_mut(&link) else {
+            return;
+        };
+        (open.waits, open.is_stranger) =
+            (hello.waits.clone(), hello.is_stranger_to(self.hello.cluster));
+        if is_server
+            && (open.is_stranger
+                || self.settings.mutant.is(Mutant::OldServersBootAgain)
+                || self.links.holders.admit(name, &hello, &|it| self.discovery.is_alive(it)))
+        {
+            self.tell_server(server::Input::Hello(hello));
+        } else if !is_server && self.discovery.pin.admits(*addr, &hello) {
             self.meet_acls(&hello);
             self.remember_servers();
             // The server may have lost its entries for this node.
             self.request_sync(true);
         } else {
+            if !is_server {
+                self.timers.advance(Timer::OtherServers, self.now.plus_nanos(LEADER_TIMEOUT / 2));
+            }
             self.outputs.push_back(Output::Close(link));
             self.on_closed(link);
         }
@@ -354,6 +379,7 @@ impl Agent {
                     self.timers.advance(Timer::CutOff, self.now.plus_nanos(ELECTION_GRACE));
                     self.choose_server_soon();
                 } else {
+                    self.confirm_servers();
                     self.verify_all_soon();
                 }
             }

@@ -45,6 +45,7 @@ impl Agent {
             link,
             Caller {
                 server: peer.id,
+                place: peer.place,
                 can_fail_over,
                 caches_tokens: peer.id == 0 && peer.knows_acls(),
                 foreign,
@@ -74,14 +75,16 @@ impl Agent {
 
     /// Sends a new greeting to the other servers and to the clients, which learn the cluster id from it.
     pub(super) fn set_hello(&mut self, hello: Hello) {
-        if hello.id != self.hello.id {
+        if hello.id != self.hello.id || hello.is_stranger_to(self.hello.cluster) {
             self.reconnect();
         }
         let hello =
             Hello { datacenter: self.datacenter.to_string(), acl: self.acl.gate.policy(), ..hello };
-        let clients = self.links.accepted.iter().filter(|(_, caller)| caller.server == 0);
+        // Servers act on the greetings of a move, so an older one must not be the last on any of their links.
+        let is_for_all = hello.halted_at.or(self.hello.halted_at).is_some();
+        let callers = self.links.accepted.iter().filter(|(_, it)| it.server == 0 || is_for_all);
         let links =
-            self.links.all_open().map(|(link, _)| link).chain(clients.map(|(link, _)| *link));
+            self.links.all_open().map(|(link, _)| link).chain(callers.map(|(link, _)| *link));
         self.outputs.extend(links.map(|link| Output::Send(link, Message::Hello(hello.clone()))));
         self.hello = hello;
     }
@@ -119,12 +122,13 @@ impl Agent {
     }
 
     pub(super) fn on_inbound(&mut self, link: LinkId, message: Message) {
-        let Some(&Caller { server: from, can_fail_over, foreign, .. }) =
+        let Some(&Caller { server: from, place, can_fail_over, foreign, .. }) =
             self.links.accepted.get(&link)
         else {
             return;
         };
         match message {
+            Message::Raft(_) if self.links.holders.is_taken(from, place) => {}
             Message::Raft(bytes) if from != 0 => self.tell_server(server::Input::Raft(from, bytes)),
             Message::Bootstrap(message) if from != 0 => {
                 self.tell_server(server::Input::Bootstrap(from, message));

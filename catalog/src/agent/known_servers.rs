@@ -17,6 +17,8 @@ pub(super) const FILE: &str = "known-servers.json";
 pub(super) struct KnownServers {
     /// On a client: the cluster that has its data.
     pub(super) cluster: Option<ClusterId>,
+    /// On a client: Consul's servers have its data.
+    pub(super) is_consul: bool,
     /// On a client: the clusters that have run beside it.
     pub(super) rivals: BTreeSet<ClusterId>,
     /// On a server: the last address of each other server in the Raft configuration, by name.
@@ -40,12 +42,21 @@ impl KnownServers {
             .flatten()
             .filter_map(Value::as_u64)
             .collect_tree();
-        Self { rivals, cluster: value["cluster"].as_u64(), addresses: addresses.collect_tree() }
+        Self {
+            rivals,
+            is_consul: value["consul"] == true,
+            cluster: value["cluster"].as_u64(),
+            addresses: addresses.collect_tree(),
+        }
     }
 
     fn encode(&self) -> String {
-        json!({"addresses": self.addresses, "cluster": self.cluster, "rivals": self.rivals})
-            .to_string()
+        let mut value =
+            json!({"addresses": self.addresses, "cluster": self.cluster, "rivals": self.rivals});
+        if self.is_consul {
+            value["consul"] = true.into();
+        }
+        value.to_string()
     }
 }
 
@@ -59,9 +70,11 @@ impl Agent {
         let others = status.servers.all().filter(|(id, _)| *id != status.id);
         let addresses = others
             .filter_map(|(_, peer)| Some((peer.name.clone(), self.last_address(&peer.name)?)));
-        let cluster = self.discovery.pin.cluster.filter(|_| !self.is_server());
+        let cluster =
+            self.discovery.pin.cluster.filter(|_| self.discovery.pin.is_firm && !self.is_server());
         let known = KnownServers {
             cluster,
+            is_consul: self.discovery.is_bound_to_consul,
             rivals: self.discovery.pin.rivals.clone(),
             addresses: addresses.collect_tree(),
         };
@@ -88,5 +101,12 @@ mod tests {
             r#"{"addresses":{"a":"192.0.2.1:8300"},"cluster":18446744073709551615,"rivals":[7]}"#;
         assert_eq!(KnownServers::decode(file.as_bytes()).encode(), file);
         assert_eq!(KnownServers::decode(&file.as_bytes()[..20]), KnownServers::default());
+    }
+
+    #[test]
+    fn a_client_remembers_that_it_has_worked_under_consul() {
+        let known =
+            KnownServers::decode(br#"{"addresses":{},"cluster":null,"consul":true,"rivals":[]}"#);
+        assert!(KnownServers::decode(known.encode().as_bytes()).is_consul);
     }
 }

@@ -24,6 +24,9 @@ pub(super) struct Link {
 /// An open link.
 pub(super) struct Open {
     pub(super) server: ServerId,
+    pub(super) place: Option<u64>,
+    /// It belongs to another cluster, so its id means nothing here.
+    pub(super) is_stranger: bool,
     /// The protocol level of the server.
     pub(super) level: u32,
     /// It has ACLs on.
@@ -54,6 +57,7 @@ impl Open {
 pub(super) struct Caller {
     /// 0 for a client.
     pub(super) server: ServerId,
+    pub(super) place: Option<u64>,
     /// It asks another server when this one has no leader.
     pub(super) can_fail_over: bool,
     /// It is told when tokens change.
@@ -69,6 +73,7 @@ pub(super) struct Caller {
 pub(super) struct Links {
     pub(super) dialled: BTreeMap<LinkId, Link>,
     pub(super) accepted: BTreeMap<LinkId, Caller>,
+    pub(super) holders: super::holders::Holders,
     /// What the clients were told last.
     pub(super) is_leaderless: bool,
     /// On a client: the link that rebalancing has chosen.
@@ -104,9 +109,13 @@ impl Links {
         self.accepted.values().filter(|it| it.server == 0 && it.foreign.is_none()).count()
     }
 
-    /// The newest open link to a server.
+    /// The newest open link to the holder of a server id.
     pub(super) fn to(&self, server: ServerId) -> Option<LinkId> {
-        self.all_open().filter(|(_, open)| open.server == server).last().map(|(id, _)| id)
+        let holds = |it: &Open| !it.is_stranger && !self.holders.is_taken(server, it.place);
+        self.all_open()
+            .filter(|(_, open)| open.server == server && holds(open))
+            .last()
+            .map(|(id, _)| id)
     }
 
     pub(super) fn heard(&mut self, link: LinkId) {
@@ -130,6 +139,19 @@ impl Links {
     /// Whether a responsive server has a leader, or has only just lost it.
     pub(super) fn has_leader(&self, now: Instant) -> bool {
         self.all_open().any(|(_, open)| !open.is_silent(now) && !open.is_leaderless(now))
+    }
+
+    /// Whether any connected server has a leader, as it has said last.
+    pub(super) fn is_led(&self) -> bool {
+        self.all_open().any(|(_, open)| open.leaderless.is_none())
+    }
+
+    /// Whether none has, and one has said so for this long.
+    pub(super) fn is_leaderless_for(&self, time: u64, now: Instant) -> bool {
+        !self.is_led()
+            && self
+                .all_open()
+                .any(|(_, it)| it.leaderless.is_some_and(|at| now.nanos_since(at) >= time))
     }
 
     /// Whether [`Self::has_leader`] holds until something new is heard or asked.

@@ -22,6 +22,7 @@ mod extract;
 mod feed;
 mod forwarding;
 mod freshness;
+mod holders;
 mod inbound;
 mod io;
 pub mod join;
@@ -48,6 +49,7 @@ mod task;
 mod timers;
 mod views;
 mod wan;
+mod withdrawal;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -429,6 +431,7 @@ impl Agent {
                 Timer::AclDuties => self.run_acl_duties(),
                 Timer::Replicate => self.replicate(),
                 Timer::RefreshTokens => self.refresh_tokens(),
+                Timer::OtherServers => self.try_other_servers(),
                 Timer::ConsulTrial => self.check_consul_trial(),
                 Timer::Aliases => self.read_aliases(),
                 Timer::Leave | Timer::PollRemoval => self.on_leave_timeout(timer),

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use serde_json::json;
 use uwasa_core::time::Instant;
 
-use super::Agent;
+use super::before_restore::is_unused;
 use super::leave::Leave;
 use super::readiness::{self, NotReady};
 use super::task::{Task, Wait};
+use super::{Agent, Member, MemberStatus};
 use crate::api::{Body, Cluster, Format, ServerInfo};
 use crate::entry::{Peer, ServerId};
 use crate::rpc::{RpcRequest, RpcResponse};
@@ -56,9 +57,13 @@ impl Agent {
     pub(super) fn report_readiness(&mut self, task: Box<Task>, pretty: bool) {
         let is_up =
             |id, peer: &Peer| self.links.to(id).is_some() && self.discovery.is_alive(&peer.name);
+        let runs_consul = |it: &Member| it.consul.is_some() && it.status == MemberStatus::Alive;
         let verdict = match &self.settings.server {
             None => Err(NotReady::Client),
             Some(_) if self.leave != Leave::NotBegun => Err(NotReady::Leaving),
+            Some(_) if self.members.all().any(runs_consul) && is_unused(&self.view.store) => {
+                Err(NotReady::AmongConsul)
+            }
             Some(server) => readiness::check(&self.view, server.expect, &is_up),
         };
         let reason = verdict.err().map(|it| it.to_string()).unwrap_or_default();

@@ -11,6 +11,10 @@ pub(super) enum NotReady {
     Client,
     #[error("this server is leaving")]
     Leaving,
+    #[error(
+        "this server has no data, and cannot join the servers that run HashiCorp Consul: move all servers together"
+    )]
+    AmongConsul,
     #[error("this server has no leader")]
     NoLeader,
     #[error("this server does not vote yet")]

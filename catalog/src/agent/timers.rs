@@ -34,6 +34,8 @@ pub(super) enum Timer {
     RefreshTokens,
     Aliases,
     ConsulTrial,
+    /// A new client reviews which cluster it uses.
+    OtherServers,
     Task(RequestId),
 }
 

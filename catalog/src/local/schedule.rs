@@ -4,11 +4,12 @@ use std::fmt;
 
 use uwasa_core::time::Instant;
 
+use super::definition::CheckKind;
 use super::spec::CheckSpec;
 use super::state::{LocalCheck, Source, nanos};
 use super::table::Timer;
 use super::{Item, Local};
-use crate::entry::{CRITICAL, PASSING};
+use crate::entry::{CRITICAL, Check, PASSING};
 use crate::store::Store;
 
 /// How often aliases of other nodes are evaluated.
@@ -148,6 +149,18 @@ impl Local {
         let service = own.check.service_id.clone();
         self.deregister(&service);
         self.notices.insert(Item::Service(service.clone()), Notice::Reaped { service, check });
+    }
+
+    /// This check, if a result has made it critical. Checks also begin so, and an alias also fails for want of a token.
+    pub(crate) fn failed_check(&self, id: &str) -> Option<&Check> {
+        self.checks
+            .get(id)
+            .filter(|it| {
+                !matches!(it.spec.definition.way, CheckKind::Alias { .. })
+                    && it.is_announced
+                    && it.check.status == CRITICAL
+            })
+            .map(|it| &it.check)
     }
 
     /// Whether the result of a run is still wanted. If not, the run may be cancelled.

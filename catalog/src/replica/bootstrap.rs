@@ -44,9 +44,22 @@ pub struct Identity {
     /// Where the server ran when it got this id, or when other voters last worked with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) owner: Option<Owner>,
-    /// The clusters that it has continued under a new id, oldest first, each with its last index.
+    /// What 0.1.4 has in place of `successions`: each former cluster with its last index.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) predecessors: Vec<(ClusterId, u64)>,
+    /// The changes of its cluster id, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) successions: Vec<Succession>,
+}
+
+/// A cluster has gone on under a new id.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Succession {
+    pub(crate) from: ClusterId,
+    /// A server that has committed more than this index does not follow.
+    pub(crate) last: u64,
+    /// The server ids that are taken, each with the only [place](Owner::place) that may bring it along.
+    pub(crate) heirs: BTreeMap<ServerId, Option<u64>>,
 }
 
 /// What tells a server from a copy of its data directory.
@@ -57,6 +70,15 @@ pub(crate) struct Owner {
     pub(crate) address: String,
     /// The file system's id of the directory.
     pub(crate) directory: u64,
+}
+
+impl Owner {
+    /// A hash that tells two processes with one server id apart.
+    pub(crate) fn place(&self) -> u64 {
+        let mut bytes = Vec::new();
+        crate::entry::encode(self, &mut bytes);
+        xxhash_rust::xxh3::xxh3_64(&bytes)
+    }
 }
 
 impl Identity {

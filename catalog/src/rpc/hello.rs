@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::acl::DefaultPolicy;
 use crate::entry::ServerId;
 use crate::replica::ClusterId;
+use crate::replica::bootstrap::Succession;
 
 /// What this version adds to the protocol: see [`Hello::level`].
 pub const LEVEL: u32 = uwasa_server_types::LEVEL;
@@ -45,18 +46,49 @@ pub struct Hello {
     /// The other clusters in the sender's gossip pool, each with the name of one of its servers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) other_clusters: BTreeMap<ClusterId, String>,
-    /// The clusters that the sender has continued under a new id as their only voter, each with its last index.
+    /// What 0.1.4 has in place of `successions`. Its servers follow these whatever their id, so no new one goes here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) predecessors: BTreeMap<ClusterId, u64>,
     /// Why the sender takes no part in Raft, and what an operator can do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waits: Option<String>,
+    /// A hash of the sender's name, node id, address and directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) place: Option<u64>,
+    /// The sender's applied and last log index, while it has no leader and it or another server waits after a move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) halted_at: Option<(u64, u64)>,
+    /// The sender waits after a move, and an operator has declared that its original is gone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_confirmed: bool,
+    /// The changes of the sender's cluster id, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) successions: Vec<Succession>,
 }
 
 impl Hello {
-    /// Whether the sender's cluster has the log of this other one up to `index`.
-    pub(crate) fn continues(&self, cluster: ClusterId, index: u64) -> bool {
-        self.predecessors.get(&cluster).is_some_and(|last| index <= *last)
+    /// Whether the server with this greeting and applied index may follow the sender into its cluster under this id.
+    pub(crate) fn is_open_to(&self, server: &Self, id: ServerId, index: u64) -> bool {
+        let Some(cluster) = server.cluster.filter(|it| Some(*it) != self.cluster) else {
+            return false;
+        };
+        let first = self.successions.iter().position(|it| it.from == cluster);
+        let last =
+            first.map(|at| self.successions[at].last).or(self.predecessors.get(&cluster).copied());
+        let mut heirs = self.successions[first.unwrap_or(0)..].iter().map(|it| it.heirs.get(&id));
+        last.is_some_and(|last| index <= last)
+            && heirs.all(|heir| heir.map_or(id == server.id, |place| *place == server.place))
+            && (id == server.id || first.is_some())
+    }
+
+    /// Whether the sender's cluster has come from this one, by a move, a copy or a recovery.
+    pub(crate) fn succeeds(&self, cluster: Option<ClusterId>) -> bool {
+        self.successions.iter().any(|it| Some(it.from) == cluster)
+    }
+
+    /// Whether both have a cluster, and not the same.
+    pub(crate) fn is_stranger_to(&self, cluster: Option<ClusterId>) -> bool {
+        self.cluster.zip(cluster).is_some_and(|(its, own)| its != own)
     }
 
     /// Whether the sender belongs to another datacenter than `own`. Agents below level 3 call only their own.

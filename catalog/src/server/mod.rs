@@ -7,8 +7,10 @@ mod bootstrap;
 mod bootstrap_warning;
 mod disk;
 mod error;
+mod greeting;
 mod invariants;
 mod io;
+mod markers;
 mod mesh;
 mod moved;
 mod publish;
@@ -37,9 +39,9 @@ pub(crate) use state_check::ROUND_TIMEOUT;
 use crate::entry::{Change, Command, Details, ServerId};
 use crate::mutant::Mutant;
 use crate::raft::RecoveredState;
-use crate::replica::bootstrap::{Bootstrap, Owner};
+use crate::replica::bootstrap::{Bootstrap, Owner, Succession};
 use crate::replica::{self, Answer, Ask, AskId, ClusterId, Effect, Replica};
-use crate::rpc::{Hello, LEVEL};
+use crate::rpc::Hello;
 use crate::storage::{self, Files, Lane};
 use crate::store::restore::Step;
 use bootstrap::log_failure;
@@ -71,11 +73,15 @@ pub struct Server {
     state_check: state_check::StateCheck,
     /// See [`Hello::other_clusters`].
     other_clusters: BTreeMap<ClusterId, String>,
-    /// See [`Hello::predecessors`] and [`Hello::waits`].
+    /// The last greeting, and further parts of the next.
+    hello: Hello,
+    place: u64,
+    successions: Vec<Succession>,
     predecessors: BTreeMap<ClusterId, u64>,
     waits: Option<String>,
     /// Where this server runs, while its identity names another place.
     new_owner: Option<Owner>,
+    markers: markers::Markers,
     rejoin: rejoin::Rejoin,
     /// Since when it has looked for a cluster, and found none.
     clusterless_since: Option<Instant>,
@@ -125,16 +131,16 @@ impl Server {
             identity = storage::new_identity(&mut rng);
         }
         let is_elsewhere = *identity.owner.get_or_insert_with(|| owner.clone()) != owner;
-        let (id, cluster) = (identity.id, identity.cluster);
         let expect = if settings.expect == 0 { usize::MAX } else { settings.expect };
         let bootstrap =
             Bootstrap::new(identity.clone(), peer.clone(), expect, draw_seed(&mut rng), now);
         let mut server = Self {
             quota: quota::Quota::new(settings.memory),
             settings,
-            id,
-            cluster,
+            id: identity.id,
+            cluster: identity.cluster,
             stage: Stage::Bootstrapping(Box::new(bootstrap)),
+            markers: markers::Markers::new(writer.as_ref()),
             disk: Disk::new(writer),
             roster: Roster::default(),
             bootstrap_warning: BootstrapWarning::default(),
@@ -143,6 +149,9 @@ impl Server {
             state_check: state_check::StateCheck::default(),
             other_clusters: BTreeMap::new(),
             predecessors: identity.predecessors.iter().copied().collect_tree(),
+            hello: Hello::default(),
+            place: owner.place(),
+            successions: identity.successions.clone(),
             waits: None,
             new_owner: is_elsewhere.then(|| owner.clone()),
             rejoin: rejoin::Rejoin::default(),
@@ -151,16 +160,10 @@ impl Server {
             rng,
             outputs: Vec::new(),
         };
-        match cluster {
+        match identity.cluster {
             None => server.save_identity()?,
             Some(_) if is_moved => server.begin_moved(identity, owner, past, now),
-            Some(cluster) => {
-                // If the log has a membership, the id is stored already, and a full disk need not stop the start.
-                server
-                    .save_identity()
-                    .or_else(|error| (past.voters() > 0).then_some(()).ok_or(error))?;
-                server.start_replica(cluster, past, now)?;
-            }
+            Some(cluster) => server.resume(cluster, past, now)?,
         }
         server.handle_all([], now);
         server.run_wal_writes(now);
@@ -168,11 +171,15 @@ impl Server {
         Ok(server)
     }
 
-    /// Makes the present greeting the first output, and the only greeting.
-    fn announce_first(&mut self) {
-        self.outputs.retain(|output| !matches!(output, Output::Hello(_)));
-        self.announce();
-        self.outputs.rotate_right(1);
+    fn resume(
+        &mut self,
+        cluster: ClusterId,
+        past: RecoveredState,
+        now: Instant,
+    ) -> Result<(), StartError> {
+        // If the log has a membership, the id is stored already, and a full disk need not stop the start.
+        self.save_identity().or_else(|error| (past.voters() > 0).then_some(()).ok_or(error))?;
+        self.start_replica(cluster, past, now)
     }
 
     /// Runs the WAL writes among the outputs, and those that follow from them. A snapshot is left to the driver, because it
@@ -217,12 +224,16 @@ impl Server {
     /// When [`Self::handle_all`] must be called, even without input.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
+        let recovery = self.markers.is_recovering.then_some(self.markers.next);
         let own = match &self.stage {
+            _ if self.markers.has_begun => return recovery,
+            Stage::Moved(_) if recovery.is_some() => None,
             Stage::Bootstrapping(bootstrap) => Some(bootstrap.deadline()),
             Stage::Moved(moved) => Some(moved.next),
             Stage::Running(replica) => replica.deadline(),
         };
         own.into_iter()
+            .chain(recovery)
             .chain(self.disk.deadline())
             .chain(self.transfers.iter().map(|it| it.until))
             .min()
@@ -254,6 +265,10 @@ impl Server {
     }
 
     fn advance(&mut self, now: Instant) {
+        log_failure(self.poll_markers(now));
+        if self.markers.has_begun {
+            return;
+        }
         self.poll_bootstrap(now);
         self.poll_rejoin(now);
         log_failure(self.poll_moved(now));
@@ -277,41 +292,8 @@ impl Server {
         self.poll_transfers(now);
         self.poll_state_check(now);
         self.forget_accepted_move();
-    }
-
-    /// Only a working cluster tells its clients to avoid another one: after a recovery, they must follow the new cluster.
-    fn announce_other_clusters(&mut self) {
-        let found = self.roster.other_clusters(self.cluster);
-        if found != self.other_clusters && self.view.status.leader.is_some() {
-            self.other_clusters = found;
+        if self.halted_at() != self.hello.halted_at {
             self.announce();
-        }
-    }
-
-    fn on_hello(&mut self, hello: Hello) {
-        if hello.id == self.id && hello.name != self.settings.peer.name {
-            tracing::error!(target: "agent", "server {} runs on a copy of this server's data directory, as another cluster: start one of the two with an empty data directory", hello.name);
-            return;
-        }
-        let is_stranger = hello.cluster.zip(self.cluster).is_some_and(|(its, own)| {
-            its != own
-                && !self.predecessors.contains_key(&its)
-                && !hello.continues(own, self.view.store.index())
-        });
-        let name = hello.name.clone();
-        let has_steps = self.replica().is_some_and(|replica| replica.store().has_restore_steps());
-        let is_outdated = has_steps && !hello.streams_backups();
-        let lacks_acls =
-            !hello.knows_acls() && self.replica().is_some_and(|it| it.store().has_acls());
-        let is_new = self.roster.meet(hello);
-        if is_new && lacks_acls {
-            tracing::error!(target: "agent", "server {name} runs a version without ACLs, and gets no entries: upgrade it");
-        }
-        if is_new && is_outdated {
-            tracing::warn!(target: "agent", "server {name} runs a version that cannot follow since a backup was restored, and gets no entries: upgrade it");
-        }
-        if is_new && is_stranger {
-            tracing::warn!(target: "agent", "server {name} belongs to another cluster, and is not heard: keep the gossip of the two apart, or start it with an empty data directory");
         }
     }
 
@@ -356,7 +338,9 @@ impl Server {
 
     /// Why a request does not reach the replica.
     fn refusal(&self, request: &Request) -> Option<Failed> {
-        let Some(replica) = self.replica() else { return Some(Failed::Unavailable) };
+        let Some(replica) = self.replica().filter(|_| !self.markers.has_begun) else {
+            return Some(Failed::Unavailable);
+        };
         if request.is_read() {
             return None;
         }
@@ -378,17 +362,19 @@ impl Server {
 
     /// Handles a Raft frame. A server without a cluster joins the one that the frame names.
     fn on_raft(&mut self, from: ServerId, bytes: Bytes, now: Instant) {
-        if self.disk.is_overloaded() || self.rejoin.is_setting_aside {
+        if self.disk.is_overloaded() || self.rejoin.is_setting_aside || self.markers.has_begun {
             return;
         }
         if let Some(payload) = state_check::payload(self.cluster, &bytes) {
             return self.on_state_check(from, payload);
         }
-        if matches!(self.stage, Stage::Moved(_))
+        if let Stage::Moved(moved) = &self.stage
             && bytes.first_chunk().copied().map(u64::from_le_bytes) == self.cluster
         {
             // Only a server that a leader has added gets frames.
-            log_failure(self.settle_as(self.id, now));
+            let mut identity = moved.identity.clone();
+            identity.id = self.id;
+            log_failure(self.settle(identity, now));
         }
         if let (Stage::Bootstrapping(_), Some(cluster)) = (&self.stage, bytes.first_chunk()) {
             self.join(u64::from_le_bytes(*cluster), now);
@@ -419,42 +405,9 @@ impl Server {
         replica.initial_autopilot = self.settings.autopilot;
         self.stage = Stage::Running(Box::new(replica));
         (self.cluster, self.waits) = (Some(cluster), None);
-        self.remove_moved_file();
+        self.remove_marker(storage::MOVED);
         self.announce();
         Ok(())
-    }
-
-    /// Tells the other agents why this server takes no part in Raft. Returns whether that is news.
-    fn announce_wait(&mut self, reason: Option<&str>) -> bool {
-        let is_news = self.waits.as_deref() != reason;
-        if is_news {
-            self.waits = reason.map(str::to_owned);
-            self.announce();
-        }
-        is_news
-    }
-
-    /// Outputs this server's greeting.
-    fn announce(&mut self) {
-        let hello = Hello {
-            id: self.id,
-            name: self.settings.peer.name.clone(),
-            node_id: self.settings.peer.node_id.clone(),
-            cluster: self.cluster,
-            expect: self.settings.expect,
-            level: LEVEL,
-            stored_id: if let Stage::Moved(moved) = &self.stage {
-                Some(moved.identity.id)
-            } else {
-                None
-            },
-            other_clusters: self.other_clusters.clone(),
-            predecessors: self.predecessors.clone(),
-            waits: self.waits.clone(),
-            ..Hello::default()
-        };
-        self.roster.meet(hello.clone());
-        self.outputs.push(Output::Hello(hello));
     }
 
     /// Turns the replica's outputs into the server's, and collects its WAL records.

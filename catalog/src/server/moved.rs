@@ -1,8 +1,8 @@
 //! A server whose data directory last ran elsewhere. It may be a copy, and two servers with one Raft id would vote twice.
 //!
-//! So it greets under a new id, and keeps that once a leader adds it. It returns to the stored id if the cluster cannot elect
-//! a leader without it and every voter is in sight exactly once. A sole voter begins a new cluster with its data instead,
-//! because its original may have grown into a larger one. docs/consul/operations.md, "Copied and renamed servers".
+//! So it greets under a new id, and keeps that once a leader adds it. If the cluster cannot elect a leader without it and every
+//! voter is in sight exactly once, those servers go on under a new cluster id, which shuts their originals out. Only there does
+//! it return to the stored id. docs/consul/operations.md, "Copied and renamed servers".
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,27 +13,36 @@ use uwasa_core::time::{Instant, MILLISECOND};
 use super::bootstrap_warning::Reminder;
 use super::roster::Roster;
 use super::{Output, Server, Settings, Stage, StartError, Status, View};
-use crate::entry::{Membership, ServerId};
+use crate::entry::{self, Membership, ServerId};
+use crate::mutant::Mutant;
 use crate::raft::RecoveredState;
-use crate::replica::bootstrap::{Identity, Owner};
+use crate::replica::ClusterId;
+use crate::replica::bootstrap::{Identity, Owner, Succession};
+use crate::rpc::Hello;
 use crate::storage::{self, MOVED};
 
-/// How many moves of a sole voter a stopped server may miss, and still follow it.
-const PREDECESSORS_MAX: usize = 16;
+/// How many changes of the cluster id a stopped server may miss, and still follow.
+const SUCCESSIONS_MAX: usize = 16;
 /// How many election timeouts a leader gets to add this server, before it returns to the stored id.
 const GRACE_TIMEOUTS: u32 = 3;
+/// Gossip has given up a stopped server by then.
+const DETECTION_TIME: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: u64 = 250 * MILLISECOND;
 
 pub(super) struct Moved {
     /// The stored identity, with the new owner.
     pub(super) identity: Identity,
-    past: RecoveredState,
+    pub(super) past: RecoveredState,
     servers: Membership,
     /// It has a new node id, or both a new name and new files, as a clone for an additional server has.
     looks_cloned: bool,
     started: Instant,
     /// Since when the cluster has needed the stored id.
     needed_since: Option<Instant>,
+    /// Since when the operator has declared that the original is gone.
+    declared_since: Option<Instant>,
+    /// That declaration counts now.
+    pub(super) is_confirmed: bool,
     reminder: Reminder,
     pub(super) next: Instant,
 }
@@ -70,8 +79,8 @@ pub(super) fn is_moved(identity: &Identity, past: &RecoveredState, now: &Owner) 
 /// Why a moved server does not use its stored id.
 #[derive(Debug, thiserror::Error)]
 enum Obstacle {
-    #[error("{0} runs on the same data. Stop one of the two")]
-    Twin(String),
+    #[error("{} run on the same data. Stop one of the two", .0.join(" and "))]
+    Twins([String; 2]),
     #[error("the join list has not been tried")]
     Seeds,
     #[error("the server port of {0} does not answer")]
@@ -82,12 +91,24 @@ enum Obstacle {
     NotNeeded,
     #[error("it looks like a clone, since its node ID, or both its name and its files, are new")]
     LooksCloned,
+    #[error("{0} has a leader, or runs a release before 0.1.5")]
+    NotHalted(String),
+    #[error(
+        "{0} has committed entries that no moved server has (to keep them, recover from that one instead)"
+    )]
+    Stale(String),
+    #[error("{0} decides for the moved servers: see its log")]
+    NotFirst(String),
 }
 
 impl Obstacle {
     /// For so long it is no reason to tell an operator. A leader adds a server only when gossip has given up its old address.
     fn usual_time(&self, grace: Duration) -> Duration {
-        if let Self::NotNeeded | Self::Twin(_) = self { Duration::from_secs(30) } else { grace }
+        if let Self::NotNeeded | Self::Twins(_) | Self::NotFirst(_) = self {
+            DETECTION_TIME
+        } else {
+            grace
+        }
     }
 }
 
@@ -100,8 +121,8 @@ impl Moved {
         let (missing, ungreeted) =
             (Vec::from_iter(missing.map(|it| &*it.1.name)), roster.ungreeted());
         let voting = others().filter(|(id, _)| roster.is_running(*id)).count();
-        if let Some(name) = roster.twin(stored, me) {
-            Some(Obstacle::Twin(name.to_owned()))
+        if let Some(names) = roster.twins() {
+            Some(Obstacle::Twins(names))
         } else if !missing.is_empty() {
             Some(Obstacle::Missing(missing.join(", ")))
         } else if !ungreeted.is_empty() {
@@ -110,12 +131,64 @@ impl Moved {
             Some(Obstacle::Seeds)
         } else if voting > self.servers.voters().count() / 2 {
             Some(Obstacle::NotNeeded)
+        } else if let Some(it) = members(roster).find(|it| it.halted_at.is_none()) {
+            Some(Obstacle::NotHalted(it.name.clone()))
+        } else if let Some(it) = members(roster)
+            .find(|it| it.halted_at.is_some_and(|(applied, _)| applied > self.last_index(roster)))
+        {
+            Some(Obstacle::Stale(it.name.clone()))
+        } else if self.looks_cloned && !others().all(|(id, _)| roster.has_moved(id)) {
+            // It would take an unmoved voter away from originals that may only be cut off.
+            Some(Obstacle::LooksCloned)
         } else {
-            // If all have moved, the originals share no voter with them.
-            (self.looks_cloned && !others().all(|(id, _)| roster.has_moved(id)))
-                .then_some(Obstacle::LooksCloned)
+            // That one has the latest configuration.
+            let first = waiting(roster).max_by_key(|it| (it.halted_at, it.stored_id));
+            first.filter(|it| it.id != me).map(|it| Obstacle::NotFirst(it.name.clone()))
         }
     }
+
+    /// Whether the unmoved and the confirmed voters are a quorum without a leader. A server that is ahead of `applied` may vote
+    /// in a configuration that this one lacks.
+    fn has_quorum(&self, applied: u64, roster: &Roster) -> bool {
+        let votes = |it: &&Hello| {
+            self.servers.voters().any(|id| id == it.stored_id.unwrap_or(it.id))
+                || it.halted_at.is_some_and(|at| at.0 > applied)
+        };
+        let sure = members(roster).filter(|it| it.stored_id.is_none() || it.is_confirmed);
+        members(roster).all(|it| it.halted_at.is_some())
+            && sure.filter(votes).count() > self.servers.voters().count() / 2
+    }
+
+    /// The end of the longest log among the moved servers. No quorum can do without them, so no later entry is committed.
+    fn last_index(&self, roster: &Roster) -> u64 {
+        waiting(roster).filter_map(|it| Some(it.halted_at?.1)).fold(self.past.last(), u64::max)
+    }
+
+    /// The identity in a new cluster of the servers in sight. Two of them that do this at once get the same cluster id.
+    fn successor(&self, from: ClusterId, place: u64, roster: &Roster) -> Identity {
+        let last =
+            members(roster).filter_map(|it| Some(it.halted_at?.1)).fold(self.past.last(), u64::max);
+        let present = members(roster).map(|it| (it.stored_id.unwrap_or(it.id), it.place));
+        let heirs = present.chain([(self.identity.id, Some(place))]).collect_tree();
+        let (succession, mut bytes) = (Succession { from, last, heirs }, Vec::new());
+        entry::encode(&succession, &mut bytes);
+        let mut identity = self.identity.clone();
+        identity.cluster = Some(xxhash_rust::xxh3::xxh3_64(&bytes).max(1));
+        if identity.successions.len() >= SUCCESSIONS_MAX {
+            identity.successions.remove(0);
+            identity.predecessors.clear();
+        }
+        identity.successions.push(succession);
+        identity
+    }
+}
+
+fn members(roster: &Roster) -> impl Iterator<Item = &Hello> {
+    roster.peers().filter(|it| it.cluster.is_some())
+}
+
+fn waiting(roster: &Roster) -> impl Iterator<Item = &Hello> {
+    roster.peers().filter(|it| it.stored_id.is_some())
 }
 
 impl Server {
@@ -139,7 +212,7 @@ impl Server {
         // The command leaves a text in the file. It was meant for the process that ran then, which may be the original.
         let declared = self.disk.writer.as_ref().and_then(|it| it.files().read(MOVED).ok());
         if declared.is_some_and(|it| it == storage::MOVED_NOW) {
-            self.remove_moved_file();
+            self.remove_marker(MOVED);
         }
         let status = Arc::new(Status { servers: servers.clone(), ..Status::default() });
         self.view = Arc::new(View { store: Arc::new(store), status, ..View::default() });
@@ -152,16 +225,20 @@ impl Server {
             looks_cloned,
             started: now,
             needed_since: None,
+            declared_since: None,
+            is_confirmed: false,
             reminder: Reminder::default(),
             next: now,
         }));
     }
 
     pub(super) fn poll_moved(&mut self, now: Instant) -> Result<(), StartError> {
-        let (Stage::Moved(moved), Some(writer)) = (&mut self.stage, &self.disk.writer) else {
+        let (Stage::Moved(moved), Some(writer), Some(cluster)) =
+            (&mut self.stage, &self.disk.writer, self.cluster)
+        else {
             return Ok(());
         };
-        if now < moved.next {
+        if now < moved.next || self.markers.is_recovering {
             return Ok(());
         }
         moved.next = now.plus_nanos(POLL_INTERVAL);
@@ -170,23 +247,43 @@ impl Server {
         let obstacle = moved.obstacle(self.id, &self.roster, self.settings.has_seeds);
         moved.needed_since = obstacle.is_none().then(|| moved.needed_since.unwrap_or(now));
         let grace = self.settings.election * GRACE_TIMEOUTS;
-        let is_declared = is_free && writer.files().exists(MOVED);
-        // A sole voter waits too: without a join list, gossip may yet find the original by the members in its snapshot.
-        let has_waited = moved.needed_since.is_some_and(|since| since + grace <= now);
-        if has_waited && !is_declared && moved.servers.voters().eq([stored]) {
+        moved.declared_since =
+            writer.files().exists(MOVED).then(|| moved.declared_since.unwrap_or(now));
+        // Without a join list, gossip may yet find the original by the members in its snapshot.
+        let is_confirmed =
+            is_free && moved.declared_since.is_some() && moved.started + grace <= now;
+        if std::mem::replace(&mut moved.is_confirmed, is_confirmed) != is_confirmed {
+            self.announce();
+            return Ok(());
+        }
+        // A release before 0.1.5 cannot follow into a new cluster.
+        let keeps_cluster = members(&self.roster).any(|it| it.place.is_none())
+            || self.settings.mutant.is(Mutant::OldServersBootAgain);
+        if is_confirmed
+            && (keeps_cluster || moved.has_quorum(self.view.store.index(), &self.roster))
+            || moved.needed_since.is_some_and(|since| since + grace <= now)
+        {
             // The pause after a disk error.
             moved.next = now + grace;
-            return self.settle_alone(now);
+            let identity = if keeps_cluster {
+                moved.identity.clone()
+            } else {
+                moved.successor(cluster, self.place, &self.roster)
+            };
+            return self.settle(identity, now);
         }
-        if is_declared || has_waited {
-            return self.settle_as(stored, now);
+        if !is_free && moved.declared_since.is_some_and(|since| since + DETECTION_TIME <= now) {
+            self.void_marker(MOVED, "another server runs under this Raft id");
+            return Ok(());
         }
         let is_due = moved.reminder.is_due(true, now);
-        let reason = obstacle.filter(|it| moved.started + it.usual_time(grace) <= now).map(|obstacle| format!(
+        let reason = obstacle.filter(|it| moved.started + it.usual_time(grace) <= now).map(|obstacle| if is_confirmed {
+            "its move is confirmed, but no leader has added it, and too few other voters run or are confirmed".to_owned()
+        } else { format!(
             "its data directory last ran elsewhere and may be a copy, and {obstacle}. If the original will never run again, \
              run on this server: consul operator raft confirm-move {}",
             writer.files().path("").display()
-        ));
+        )});
         if (self.announce_wait(reason.as_deref()) || is_due)
             && let Some(reason) = reason
         {
@@ -195,45 +292,40 @@ impl Server {
         Ok(())
     }
 
-    /// Begins a new cluster with the data, as a recovery does.
-    fn settle_alone(&mut self, now: Instant) -> Result<(), StartError> {
-        let (Stage::Moved(moved), Some(writer)) = (&self.stage, &mut self.disk.writer) else {
-            return Ok(());
-        };
-        let Settings { peer, compaction, mutant, .. } = &self.settings;
-        let (past, mut identity);
-        (*writer, past, identity) =
-            storage::open(writer.request_recovery()?, peer, *compaction, *mutant, &mut self.rng)?;
-        identity.owner.clone_from(&moved.identity.owner);
-        let earlier = moved.identity.predecessors.iter().rev().take(PREDECESSORS_MAX - 1).rev();
-        identity.predecessors =
-            earlier.copied().chain(self.cluster.zip(Some(moved.past.last()))).collect();
-        writer.save_identity(&identity)?;
-        self.predecessors = identity.predecessors.iter().copied().collect_tree();
-        self.id = identity.id;
-        identity.cluster.map_or(Ok(()), |cluster| self.start_replica(cluster, past, now))
-    }
-
-    /// Stores this id, and starts the replica with the log that the directory has.
-    pub(super) fn settle_as(&mut self, id: ServerId, now: Instant) -> Result<(), StartError> {
+    /// Stores this identity, and starts the replica with the log that the directory has.
+    pub(super) fn settle(&mut self, identity: Identity, now: Instant) -> Result<(), StartError> {
         let (Stage::Moved(moved), Some(writer), Some(cluster)) =
-            (&mut self.stage, &self.disk.writer, self.cluster)
+            (&mut self.stage, &self.disk.writer, identity.cluster)
         else {
             return Ok(());
         };
-        let mut identity = moved.identity.clone();
-        identity.id = id;
         let saved = writer.save_identity(&identity);
-        if id == moved.identity.id {
-            tracing::info!(target: "agent", "this server was renamed or moved, and keeps its Raft id");
-        } else {
-            // Only a new id must be durable. A full disk does not keep a renamed server from answering reads.
+        if identity.id != moved.identity.id {
             saved?;
             tracing::info!(target: "agent", "this data directory was copied or moved: the server joins under a new Raft id");
+        } else if identity.cluster != self.cluster {
+            saved?;
+            tracing::info!(target: "agent", "this server was renamed or moved, and keeps its Raft id under a new cluster ID");
+        } else {
+            // Only a new id must be durable. A full disk does not keep a renamed server from answering reads.
+            tracing::info!(target: "agent", "this server was renamed or moved, and keeps its Raft id");
         }
         let past = std::mem::replace(&mut moved.past, RecoveredState::new(None));
-        self.id = id;
+        self.adopt(&identity);
         self.start_replica(cluster, past, now)
+    }
+
+    /// See [`Hello::halted_at`].
+    pub(super) fn halted_at(&self) -> Option<(u64, u64)> {
+        match &self.stage {
+            Stage::Moved(moved) => Some((self.view.store.index(), moved.past.last())),
+            Stage::Running(it)
+                if it.leader().is_none() && waiting(&self.roster).next().is_some() =>
+            {
+                Some((it.store().index(), it.last().index))
+            }
+            Stage::Running(_) | Stage::Bootstrapping(_) => None,
+        }
     }
 
     /// Once other voters work with this server, later changes count from here. A sole voter has nobody to tell it from a
@@ -247,16 +339,6 @@ impl Server {
             && let Err(error) = writer.edit_identity(|it| it.owner = Some(owner))
         {
             tracing::warn!(target: "agent", "this server's new name, address or volume is not recorded: {error}");
-        }
-    }
-
-    /// A later copy of the directory must not find the operator's declaration.
-    pub(super) fn remove_moved_file(&self) {
-        let files = self.disk.writer.as_ref().map(|writer| writer.files());
-        if let Some(files) = files.filter(|files| files.exists(MOVED))
-            && let Err(error) = files.remove(MOVED)
-        {
-            tracing::warn!(target: "agent", "cannot remove {}: {}", files.path(MOVED).display(), files.describe(&error));
         }
     }
 }

@@ -1,4 +1,6 @@
-//! A server whose history has ended follows the one that goes on: after a rollback of the others, or a move of the only voter.
+//! A server whose history has ended follows the one that goes on: after a rollback of the others, or their move.
+
+use std::sync::Arc;
 
 use uwasa_core::time::{Instant, SECOND};
 
@@ -6,7 +8,8 @@ use super::bootstrap::log_failure;
 use super::disk::Disk;
 use super::{Server, Settings, Stage, StartError};
 use crate::raft::wal::Watermark;
-use crate::storage;
+use crate::replica::bootstrap::Identity;
+use crate::storage::{self, Files};
 
 /// The pause after a disk error.
 const RETRY_INTERVAL: u64 = 5 * SECOND;
@@ -21,7 +24,7 @@ pub(super) struct Rejoin {
 impl Server {
     pub(super) fn poll_rejoin(&mut self, now: Instant) {
         if now >= self.rejoin.retry_at {
-            let done = self.set_log_aside(now).and_then(|()| self.follow_successor());
+            let done = self.set_log_aside(now).and_then(|()| self.follow_successor(now));
             log_failure(
                 done.inspect_err(|_| self.rejoin.retry_at = now.plus_nanos(RETRY_INTERVAL)),
             );
@@ -30,43 +33,60 @@ impl Server {
 
     fn set_log_aside(&mut self, now: Instant) -> Result<(), StartError> {
         let conflict = self.replica().and_then(|it| it.lost_conflict());
-        let (Some((entry, vote)), Some(writer), Some(cluster)) =
-            (conflict, &self.disk.writer, self.cluster)
-        else {
+        let (Some((entry, vote)), Some(writer)) = (conflict, &self.disk.writer) else {
             return Ok(());
         };
         self.rejoin.is_setting_aside = true;
         let Some(files) = writer.request_set_aside(&Watermark::emptied(vote, entry))? else {
             return Ok(());
         };
+        self.reopen(files, now)
+    }
+
+    /// Starts a new replica from files whose log was replaced.
+    pub(super) fn reopen(&mut self, files: Arc<dyn Files>, now: Instant) -> Result<(), StartError> {
         let Settings { peer, compaction, mutant, .. } = &self.settings;
-        let (writer, past, _) = storage::open(files, peer, *compaction, *mutant, &mut self.rng)?;
+        let (writer, past, identity) =
+            storage::open(files, peer, *compaction, *mutant, &mut self.rng)?;
         self.disk = Disk::new(Some(writer));
         (self.rejoin, self.state_check, self.roster.told) = Default::default();
         self.roster.is_changed = true;
-        self.start_replica(cluster, past, now)
+        self.adopt(&identity);
+        identity.cluster.or(self.cluster).map_or(Ok(()), |it| self.start_replica(it, past, now))
     }
 
-    /// The only voter has moved and begun a new cluster, with all that this server has committed.
-    fn follow_successor(&mut self) -> Result<(), StartError> {
-        let (Some(own), None) = (self.cluster, self.view.status.leader) else { return Ok(()) };
-        let Some(cluster) = self.roster.successor(own, self.view.store.index()) else {
-            return Ok(());
-        };
-        if self.replica().is_some_and(|it| it.is_sole_voter()) {
+    /// The cluster goes on under a new id, with all that this server has committed.
+    fn follow_successor(&mut self, now: Instant) -> Result<(), StartError> {
+        let (own, index) = (&self.hello, self.view.store.index());
+        if self.view.status.leader.is_some() || self.replica().is_some_and(|it| it.is_sole_voter())
+        {
             return Ok(());
         }
-        self.disk
-            .writer
-            .iter()
-            .try_for_each(|it| it.edit_identity(|it| it.cluster = Some(cluster)))?;
-        tracing::info!(target: "agent", "the only voter has moved: this server follows it into its new cluster");
+        let mut ids = own.stored_id.into_iter().chain([own.id]);
+        let found = ids.find_map(|id| {
+            Some((id, self.roster.living().find(|it| it.is_open_to(own, id, index))?))
+        });
+        let Some((id, successor)) = found else { return Ok(()) };
+        let follow = |it: &mut Identity| {
+            (it.cluster, it.successions) = (successor.cluster, successor.successions.clone())
+        };
+        if let Stage::Moved(moved) = &self.stage
+            && id == moved.identity.id
+        {
+            let mut identity = moved.identity.clone();
+            follow(&mut identity);
+            return self.settle(identity, now);
+        }
+        self.disk.writer.iter().try_for_each(|it| it.edit_identity(follow))?;
+        tracing::info!(target: "agent", "this server follows {} into its new cluster", successor.name);
         match &mut self.stage {
-            Stage::Moved(moved) => moved.identity.cluster = Some(cluster),
-            Stage::Running(replica) => replica.set_cluster(cluster),
+            Stage::Moved(moved) => follow(&mut moved.identity),
+            Stage::Running(replica) => {
+                successor.cluster.into_iter().for_each(|it| replica.set_cluster(it))
+            }
             Stage::Bootstrapping(_) => {}
         }
-        self.cluster = Some(cluster);
+        (self.cluster, self.successions) = (successor.cluster, successor.successions.clone());
         self.announce();
         Ok(())
     }

@@ -14,6 +14,8 @@ const VOTERS_MIN: usize = 3;
 
 #[derive(Default)]
 pub(super) struct Roster {
+    /// That of this server. The servers of another cluster may have the same ids.
+    pub(super) cluster: Option<ClusterId>,
     members: Vec<Member>,
     /// The greetings, including this server's, by node name: a node that loses its disk returns with a new server id.
     met: BTreeMap<String, Hello>,
@@ -37,7 +39,7 @@ impl Roster {
         }
         self.moved.extend(hello.stored_id);
         // The server may have been renamed.
-        self.met.retain(|_, known| known.id != hello.id);
+        self.met.retain(|_, known| known.id != hello.id || known.is_stranger_to(hello.cluster));
         self.met.insert(hello.name.clone(), hello);
         self.is_changed = true;
         true
@@ -46,28 +48,28 @@ impl Roster {
     /// The fewest voters that autopilot keeps: the largest `bootstrap_expect` of any live server, since later ones may have
     /// none.
     pub(super) fn voters_min(&self, servers: &Membership) -> usize {
-        let ours = self.living().filter(|hello| servers.get(hello.id).is_some());
+        let ours = self.peers().filter(|hello| servers.get(hello.id).is_some());
         ours.map(|hello| hello.expect).fold(VOTERS_MIN, usize::max)
     }
 
     /// Whether a server has announced a version without chunked restores.
     pub(super) fn lacks_restore_steps(&self, id: ServerId) -> bool {
-        self.met.values().any(|hello| hello.id == id && !hello.streams_backups())
+        self.ours().any(|hello| hello.id == id && !hello.streams_backups())
     }
 
     /// Whether a server has announced a version that would skip the extensions of an entry.
     pub(super) fn lacks_extensions(&self, id: ServerId) -> bool {
-        self.met.values().any(|hello| hello.id == id && !hello.knows_extensions())
+        self.ours().any(|hello| hello.id == id && !hello.knows_extensions())
     }
 
     /// The protocol level of a server; `None` if it has not greeted.
     pub(super) fn level_of(&self, id: ServerId) -> Option<u32> {
-        self.met.values().find(|hello| hello.id == id).map(|hello| hello.level)
+        self.ours().find(|hello| hello.id == id).map(|hello| hello.level)
     }
 
     /// Whether a server knows ACL entries; `None` if it has not greeted.
     pub(super) fn knows_acls(&self, id: ServerId) -> Option<bool> {
-        self.met.values().find(|hello| hello.id == id).map(Hello::knows_acls)
+        self.ours().find(|hello| hello.id == id).map(Hello::knows_acls)
     }
 
     fn is_alive(&self, name: &str) -> bool {
@@ -75,13 +77,23 @@ impl Roster {
     }
 
     /// The greetings of the live servers.
-    fn living(&self) -> impl Iterator<Item = &Hello> {
+    pub(super) fn living(&self) -> impl Iterator<Item = &Hello> {
         self.met.values().filter(|hello| self.is_alive(&hello.name))
+    }
+
+    /// The greetings, except those of other clusters.
+    fn ours(&self) -> impl Iterator<Item = &Hello> {
+        self.met.values().filter(|hello| !hello.is_stranger_to(self.cluster))
+    }
+
+    /// The live servers among those, with this one.
+    pub(super) fn peers(&self) -> impl Iterator<Item = &Hello> {
+        self.ours().filter(|hello| self.is_alive(&hello.name))
     }
 
     /// Whether a server has announced the protocol level of this one.
     pub(super) fn has_own_level(&self, id: ServerId) -> bool {
-        self.met.values().any(|hello| hello.id == id && hello.level == LEVEL)
+        self.ours().any(|hello| hello.id == id && hello.level == LEVEL)
     }
 
     /// The servers that are alive in gossip, and have not greeted.
@@ -91,13 +103,15 @@ impl Roster {
     }
 
     pub(super) fn is_running(&self, id: ServerId) -> bool {
-        self.living().any(|hello| hello.id == id)
+        self.peers().any(|hello| hello.id == id)
     }
 
-    /// A live server other than `me` with the data directory of this id.
-    pub(super) fn twin(&self, id: ServerId, me: ServerId) -> Option<&str> {
-        let mut others = self.living().filter(|it| it.id != me);
-        others.find(|it| it.stored_id.unwrap_or(it.id) == id).map(|it| &*it.name)
+    /// Two live servers with the same data directory.
+    pub(super) fn twins(&self) -> Option<[String; 2]> {
+        let mut names = BTreeMap::new();
+        self.peers().find_map(|it| {
+            Some([names.insert(it.stored_id.unwrap_or(it.id), &it.name)?.clone(), it.name.clone()])
+        })
     }
 
     pub(super) fn has_moved(&self, id: ServerId) -> bool {
@@ -106,15 +120,10 @@ impl Roster {
 
     /// Whether a server runs with its data: under its id, waiting after a move, or under a new id.
     pub(super) fn is_in_sight(&self, id: ServerId, peer: &Peer) -> bool {
-        self.living().any(|it| {
+        self.peers().any(|it| {
             it.stored_id.unwrap_or(it.id) == id
                 || it.node_id == peer.node_id && it.cluster.is_some()
         })
-    }
-
-    /// A running cluster that has the log of this one up to `index`.
-    pub(super) fn successor(&self, cluster: ClusterId, index: u64) -> Option<ClusterId> {
-        self.living().find(|it| it.continues(cluster, index))?.cluster
     }
 
     /// One live server of each cluster other than `own`.
@@ -156,8 +165,7 @@ impl Roster {
             let Peer { node_id, name, .. } = peer.clone();
             GossipMember { id, node_id, name, health }
         };
-        let unheard =
-            || servers.all().filter(|(id, _)| self.met.values().all(|hello| hello.id != *id));
+        let unheard = || servers.all().filter(|(id, _)| self.ours().all(|hello| hello.id != *id));
         let living = self.members.iter().filter_map(|member| {
             if let Some(hello) = self.met.get(&member.name) {
                 return Some(hello).filter(is_ours).map(|hello| known(hello, member.health));

@@ -1,6 +1,7 @@
 //! A server's part of the data directory: its identity, the end of its log, and recovery from a lost quorum.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use uwasa_core::rng::Rng;
 
@@ -8,13 +9,15 @@ use super::files::{DIR, Files, failed, read_optional, sync};
 use super::wal::{self, Wal};
 use super::{Compaction, StorageError, Writer};
 use crate::entry::{self, Peer};
-use crate::mutant::Planted;
+use crate::mutant::{Mutant, Planted};
 use crate::raft::{LogId, RecoveredState};
-use crate::replica::bootstrap::Identity;
+use crate::replica::bootstrap::{Identity, Succession};
 
 pub(super) const IDENTITY: &str = "server/identity";
 /// An operator creates this file in the data directory to declare the other servers permanently lost.
 pub const RECOVER: &str = "server/recover";
+/// A stopped server cannot see that the others have returned.
+const RECOVER_AGE_MAX: Duration = Duration::from_secs(3_600);
 /// Consul's recovery file, which only causes a warning here.
 const PEERS: &str = "raft/peers.json";
 
@@ -37,10 +40,14 @@ pub(crate) fn open(
 ) -> Result<(Writer, RecoveredState, Identity), StorageError> {
     let files = &*shared;
     super::set_aside::complete(files)?;
-    if files.exists(RECOVER) {
+    if files.age(RECOVER).is_some_and(|age| age > RECOVER_AGE_MAX) {
+        return Err(StorageError::StaleRecovery(files.path("").display().to_string()));
+    }
+    if files.exists(RECOVER) && (mutant.is(Mutant::RecoverStaysArmed) || !can_ask_voters(files)) {
         recover(files, peer, rng)?;
-    } else if files.exists(PEERS) {
-        tracing::warn!(target: "agent", "{PEERS} has no effect: `consul operator raft inspect {}` says how to go on without lost servers", files.path("").display());
+    }
+    if files.exists(PEERS) {
+        tracing::warn!(target: "agent", "{PEERS} has no effect: remove it, or HashiCorp's Consul applies it after a return to that. `consul operator raft inspect {}` says how to go on without lost servers", files.path("").display());
     }
     let identity = read_identity(files)?;
     let (wal, past) = Wal::open(&shared, compaction, mutant)?;
@@ -59,9 +66,16 @@ pub(crate) fn open(
     Ok((Writer::new(shared, wal), past, identity))
 }
 
+/// Whether the server can start as usual, and look for other voters before it recovers.
+fn can_ask_voters(files: &dyn Files) -> bool {
+    let Ok(Some(identity)) = read_identity(files) else { return false };
+    wal::read(files, Planted::default())
+        .is_ok_and(|(it, _)| it.past.latest_servers().voters().any(|id| id != identity.id))
+}
+
 /// Turns this server into a single-server cluster. It gets a new server id and cluster id, so that an old server that
 /// returns is refused. The marker file is removed last, so a crash repeats the recovery.
-fn recover(files: &dyn Files, peer: &Peer, rng: &mut Rng) -> Result<(), StorageError> {
+pub(super) fn recover(files: &dyn Files, peer: &Peer, rng: &mut Rng) -> Result<(), StorageError> {
     let mut last = 0;
     wal::salvage(files, |past| {
         if past.last() == 0 {
@@ -70,6 +84,13 @@ fn recover(files: &dyn Files, peer: &Peer, rng: &mut Rng) -> Result<(), StorageE
         last = past.last();
         let mut identity = new_identity(rng);
         identity.cluster = Some(new_id(rng));
+        // Empty servers may have entered the former cluster while this one looked for its voters.
+        let former = read_identity(files).ok().flatten().and_then(|it| it.cluster);
+        identity.successions.extend(former.map(|from| Succession {
+            from,
+            last: 0,
+            heirs: [].into(),
+        }));
         save_identity(files, &identity)?;
         Ok(past.recover(identity.id, peer.clone()))
     })?;

@@ -31,6 +31,12 @@ pub enum StorageError {
     /// The file `recover`, at this path, was created on a server without data.
     #[error("{} asks to go on with the data of this server, which has none: remove the file, and make it on one that has", .0.display())]
     NothingToRecover(PathBuf),
+    /// The file `recover` in this data directory is too old to be trusted.
+    #[doc(hidden)]
+    #[error(
+        "a recovery was requested over an hour ago, and the lost servers may be back. If they are not, run `consul operator raft recover {0}` again; else run `consul operator raft recover -cancel {0}`"
+    )]
+    StaleRecovery(String),
     /// This data directory has no log.
     #[error("{} holds nothing of a cluster", .0.display())]
     Empty(PathBuf),

@@ -2,6 +2,7 @@
 
 use std::io::{self, Read, Seek};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use uwasa_core::collections::Order as _;
 
@@ -26,6 +27,12 @@ pub trait Files: Send + Sync {
     #[doc(hidden)]
     fn directory_id(&self, _dir: &str) -> u64 {
         0
+    }
+
+    /// How long ago a file was last written, if that is known.
+    #[doc(hidden)]
+    fn age(&self, _name: &str) -> Option<Duration> {
+        None
     }
 
     /// Whether a file exists.

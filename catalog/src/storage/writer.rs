@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use super::files::failed;
+use uwasa_core::rng::Rng;
+
 use super::job::{Outcome, Work};
 use super::snapshots::Saved;
 use super::wal::Wal;
 use super::{Batch, Done, Files, Job, Lane, RECOVER, StorageError, data_dir, set_aside};
+use crate::entry::Peer;
 use crate::invariant::Checked;
 use crate::raft::LogId;
 use crate::raft::wal::Watermark;
@@ -54,9 +56,20 @@ impl Writer {
         &*self.files
     }
 
-    /// Makes the next opening of these files a recovery.
-    pub(crate) fn request_recovery(&self) -> Result<Arc<dyn Files>, StorageError> {
-        self.files.replace(RECOVER, b"").map_err(failed(&*self.files, "write", RECOVER))?;
+    /// Whether no job uses the files.
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.is_busy() && !self.is_taking_snapshot
+    }
+
+    /// Makes this server the only voter of a new cluster, if that is still asked. The files must then be opened anew.
+    pub(crate) fn recover(
+        &self,
+        peer: &Peer,
+        rng: &mut Rng,
+    ) -> Result<Arc<dyn Files>, StorageError> {
+        if self.files.exists(RECOVER) {
+            data_dir::recover(&*self.files, peer, rng)?;
+        }
         Ok(Arc::clone(&self.files))
     }
 
@@ -65,7 +78,7 @@ impl Writer {
         &self,
         watermark: &Watermark,
     ) -> Result<Option<Arc<dyn Files>>, StorageError> {
-        if self.is_busy() || self.is_taking_snapshot {
+        if !self.is_idle() {
             return Ok(None);
         }
         set_aside::request(&*self.files, watermark).map(|()| Some(Arc::clone(&self.files)))

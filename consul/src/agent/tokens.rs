@@ -136,11 +136,15 @@ impl Tokens {
     }
 }
 
-/// Tells the agent the index that an operator has written to allow another bootstrap.
+/// Tells the agent the index that an operator has written to allow another bootstrap. The file serves one request: after a restore,
+/// its index could fit again.
 pub(super) async fn read_bootstrap_reset(agent: Arc<Agent>, id: RequestId) {
     let path = Path::new(&agent.config.data_dir).join(RESET_FILE);
     let has_dir = !agent.config.data_dir.is_empty();
     let index = tokio::task::spawn_blocking(move || match has_dir.then(|| read(&path))? {
+        Ok(Some(_)) if std::fs::remove_file(&path).is_err() => {
+            Some(Err("the agent cannot remove it".to_owned()))
+        }
         Ok(text) => {
             text?.trim().parse().map_err(|_| "it must hold the reset index alone".to_owned()).into()
         }

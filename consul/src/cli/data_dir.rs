@@ -50,7 +50,7 @@ pub(super) fn confirm_move(call: &Call) -> CommandResult {
         call,
         MOVED,
         MOVED_NOW,
-        "If the server runs and waits, it votes as soon as no other has its Raft id",
+        "If the server runs and waits, it votes as soon as a quorum runs or is confirmed, unless another one still has its Raft id after 30 s",
     )
 }
 
@@ -59,7 +59,7 @@ pub(super) fn recover(call: &Call) -> CommandResult {
         call,
         RECOVER,
         b"",
-        "Stop all other servers, or the cluster splits: this one begins a new cluster at its next start",
+        "Stop all other servers, or the cluster may split: this one begins a new cluster if it starts within an hour, unless it finds a leader first",
     )
 }
 

@@ -1,10 +1,12 @@
-//! Tries the join list once for a server that has no cluster, before it may bootstrap one.
+//! Tries the join list once for a server that may bootstrap or recover a cluster.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use uwasa_agent::agent::lookup;
 use uwasa_catalog::agent::Input;
+use uwasa_catalog::storage::RECOVER;
 
 use crate::agent::{Agent, members};
 use crate::config::Config;
@@ -19,7 +21,8 @@ pub(super) fn list(config: &Config) -> Vec<String> {
 
 pub(super) async fn survey(agent: Arc<Agent>) {
     let (seeds, pool) = (list(&agent.config), &agent.gossip.lan);
-    if seeds.is_empty() || agent.driver.view().status.id != 0 {
+    let is_recovering = Path::new(&agent.config.data_dir).join(RECOVER).exists();
+    if seeds.is_empty() || agent.driver.view().status.id != 0 && !is_recovering {
         return;
     }
     // A program that fails counts as a name that does not resolve. The join loop logs why.

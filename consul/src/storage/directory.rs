@@ -52,6 +52,10 @@ impl Files for Directory {
     }
 
     /// The device number is left out: it changes when a volume is attached to another host.
+    fn age(&self, name: &str) -> Option<std::time::Duration> {
+        fs::metadata(self.path(name)).ok()?.modified().ok()?.elapsed().ok()
+    }
+
     fn directory_id(&self, dir: &str) -> u64 {
         let path = self.path(dir);
         let (Ok(about), Ok((_, inode))) = (fs::metadata(&path), files::identity(&path)) else {

@@ -35,7 +35,11 @@ fn a_recovery_fails_only_if_it_loses_writes_or_splits_the_cluster() {
     let (recover, crash) =
         (r#"{ at = "15s", recover = "host1" }"#, r#"{ at = "12s", crash = "host2..host3" }"#);
     assert_eq!(violation(&run("", crash, recover)), "");
-    assert!(violation(&run("", "", recover)).starts_with("split brain"));
+    assert_eq!(violation(&run("", "", recover)), "", "it is void beside a leader");
+    let apart = r#"{ at = "12s", partition = "host1" }"#;
+    assert!(
+        violation(&run(r#", allow = ["data_loss"]"#, apart, recover)).starts_with("split brain")
+    );
     let behind = format!(r#"{{ at = "3s", until = "13s", partition = "host1" }}, {crash}"#);
     assert!(violation(&run("", &behind, recover)).contains("lacks some"));
 }
@@ -110,6 +114,8 @@ fn the_general_swarm_finds_each_released_bug_within_2000_seeds() {
         ("lease_mixed_timeouts", 51, "incident timeouts half changed"),
         ("dns_from_full_follower", 9, "lookups beside a follower that lags"),
         ("election_on_slow_disks", 533, "incident throttled disks"),
+        ("old_servers_boot_again", 37, "operation: the originals of moved servers boot"),
+        ("recover_stays_armed", 443, "operation: recovery at the wrong time"),
         ("primary_rebuilt_acls", 18, "ACL primary datacenter rebuilt"),
         ("revoked_right_returns", 231, "ACL client cut off"),
         ("retired_seed_reused", 92, "fault seed address reused"),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use uwasa_core::tags::Tags;
 use uwasa_core::time::{Instant, SECOND};
 
-use super::cluster_pin::ClusterPin;
+use super::cluster_pin::LEADER_TIMEOUT;
 use super::timers::Timer;
 use super::{Agent, ClusterError, LinkId, MemberStatus, Output, pools};
 use crate::rpc::{Hello, LEVEL};
@@ -44,6 +44,10 @@ pub(super) struct ConsulServers {
     pub(super) are_used: bool,
     /// A server of either kind has answered anti-entropy since the start.
     has_synced: bool,
+    /// The servers in use have answered its last fetch.
+    has_fetched: bool,
+    /// Consul's had no leader for this new client.
+    tries_own: bool,
     /// The last attempt has failed for a reason that does not pass.
     is_refused: bool,
     /// During the trial, since when no live server can be called.
@@ -78,7 +82,7 @@ impl Agent {
         Some((server, Hello { name, level: LEVEL, acl, ..Hello::default() }))
     }
 
-    /// The two kinds hold different data. So a client keeps the kind that it has synced with last, at first Consul's, for as long
+    /// The two kinds hold different data. So a client keeps the kind that it has worked with last, at first Consul's, for as long
     /// as one of those lives.
     pub(super) fn choose_kind(&mut self) {
         if self.is_server() {
@@ -91,7 +95,11 @@ impl Agent {
                     && it.consul.is_some() == *is_consul
             })
         };
-        let preferred = self.discovery.pin.cluster.is_none();
+        let preferred = self.discovery.is_bound_to_consul
+            || !(self.discovery.pin.is_firm || self.consul.tries_own);
+        if [true, false].iter().all(lives) {
+            self.timers.advance(Timer::OtherServers, self.now.plus_nanos(LEADER_TIMEOUT / 2));
+        }
         let chosen = [preferred, !preferred].into_iter().find(lives);
         if chosen == Some(true) && !self.consul.has_synced {
             self.timers.advance(Timer::ConsulTrial, self.now.plus_nanos(SECOND));
@@ -100,7 +108,8 @@ impl Agent {
             self.timers.clear(Timer::ConsulTrial);
         }
         let Some(is_consul) = chosen.filter(|it| *it != self.consul.are_used) else { return };
-        self.consul.are_used = is_consul;
+        (self.consul.are_used, self.consul.has_fetched) = (is_consul, false);
+        self.discovery.is_bound_to_consul &= is_consul;
         let program = if is_consul { "HashiCorp Consul" } else { "Uwasa" };
         tracing::info!(target: "agent", "this agent now uses the servers that run {program}");
         // A server changes its kind under the same name and address.
@@ -114,19 +123,45 @@ impl Agent {
     pub(super) fn note_fetch(&mut self, error: Option<&ClusterError>) {
         self.consul.is_refused = error.is_some_and(ClusterError::is_refusal);
         self.consul.has_synced |= error.is_none();
+        self.consul.has_fetched = error.is_none();
+        self.confirm_servers();
         if self.consul.are_used && error.is_none() {
             self.timers.clear(Timer::ConsulTrial);
             // Consul 1.8 does not store them, so they would differ in every round.
             self.local.omits_timings = true;
-            if self.discovery.pin.cluster.is_some() {
-                self.consul.returned_at = Some(self.now);
-            }
             if self.consul.returned_at.is_some_and(|at| self.now.nanos_since(at) < RESTORE_WINDOW) {
                 self.anti_entropy.advance_full_sync(self.now.plus_nanos(RESTORE_SYNC_INTERVAL));
             }
-            self.discovery.pin = ClusterPin::default();
-            self.remember_servers();
         }
+    }
+
+    /// Binds a client to its servers, once they serve it and have a leader.
+    pub(super) fn confirm_servers(&mut self) {
+        if self.is_server() || !self.consul.has_fetched || !self.links.is_led() {
+            return;
+        }
+        let pin = &mut self.discovery.pin;
+        if self.consul.are_used && std::mem::take(pin).cluster.is_some() {
+            self.consul.returned_at = Some(self.now);
+        }
+        (pin.is_firm, self.discovery.is_bound_to_consul) =
+            (pin.cluster.is_some(), self.consul.are_used);
+        self.remember_servers();
+    }
+
+    /// A client that is not bound yet leaves servers that have no leader, or wait for their restore. A bound one leaves only for
+    /// their successor: any other lacks its writes.
+    pub(super) fn try_other_servers(&mut self) {
+        let is_leaderless = self.links.is_leaderless_for(LEADER_TIMEOUT, self.now);
+        if self.consul.are_used {
+            self.consul.tries_own = is_leaderless;
+        } else if is_leaderless && self.discovery.pin.rotate() {
+            self.consul.has_fetched = false;
+            self.reconnect();
+        } else {
+            self.consul.tries_own = false;
+        }
+        self.discover();
     }
 
     /// Servers that only lack a leader are no reason to give up.

@@ -8,6 +8,8 @@ use uwasa_core::time::Instant;
 use super::*;
 use crate::agent::MemberStatus::{Alive, Failed};
 use crate::agent::{Input, Member, Settings, net};
+use crate::api::{Operation, Operator, Request};
+use crate::http;
 use crate::local::Local;
 use crate::rpc::{Message, RpcRequest, RpcResponse};
 use crate::store::{Snapshot, Store};
@@ -122,4 +124,42 @@ fn a_client_that_returns_to_consul_syncs_often_while_a_restore_is_likely() {
         run(&mut agent, 600, rows()).unwrap()
     });
     assert_eq!(fetches.map(|it| it > 100), [false, false, true, false], "{fetches:?}");
+}
+
+#[test]
+fn only_a_new_client_leaves_servers_without_a_leader_for_the_other_kind() {
+    for has_worked in [false, true] {
+        let mut agent = client();
+        see(&mut agent, 1, true, Alive);
+        see(&mut agent, 2, false, Alive);
+        run(&mut agent, 1, if has_worked { rows() } else { Some(RpcResponse::NotLeader) });
+        let (link, _) = agent.current_server().unwrap();
+        agent.handle(Input::Message(link, Message::Leaderless(true)), agent.now);
+        // A stale read needs no leader.
+        run(&mut agent, 60, rows()).unwrap();
+        assert_eq!(agent.uses_consul(), has_worked);
+    }
+}
+
+#[test]
+fn a_client_returns_to_consul_from_servers_that_never_got_their_restore() {
+    let mut agent = client();
+    see(&mut agent, 2, false, Alive);
+    run(&mut agent, 30, Some(RpcResponse::Done(Err(ClusterError::AwaitsRestore.to_string()))));
+    see(&mut agent, 1, true, Alive);
+    assert!(agent.uses_consul());
+}
+
+#[test]
+fn a_server_without_data_is_not_ready_beside_a_live_server_of_consul() {
+    let mut net = net::Net::new();
+    let is_ready = |net: &mut net::Net, status| {
+        see(net.agent(net::PRIMARY), 9, true, status);
+        let request = Request::new(Operation::Operator(Operator::Ready));
+        let reply = net.submit(net::PRIMARY, "", RpcRequest::Api(request)).unwrap().render();
+        http::Response::from(reply.into_reply().unwrap()).status == 200
+    };
+    assert_eq!([Alive, Failed].map(|it| is_ready(&mut net, it)), [false, true]);
+    net.ok(net::PRIMARY, net::ROOT, "kv/k", &1.into());
+    assert!(is_ready(&mut net, Alive));
 }

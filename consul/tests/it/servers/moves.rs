@@ -135,16 +135,18 @@ fn two_clusters_whose_gossip_merges_keep_their_data_and_their_clients() {
     other.wait_for_voters(&[0, 1, 2]);
 }
 
-/// The fixture has a server that has left, and the only voter after a move.
+/// Each fixture has a server that has left, and the only voter after a move.
 #[test]
 fn a_server_follows_the_stored_successor_of_its_cluster() {
-    let mut cluster = Cluster::prepared(2, 0);
-    for agent in &cluster.agents {
-        copy_fixture(format!("successor/{}", agent.name()), &agent.dir.path().join("data"));
+    for fixture in ["successor", "succession"] {
+        let mut cluster = Cluster::prepared(2, 0);
+        for agent in &cluster.agents {
+            copy_fixture(format!("{fixture}/{}", agent.name()), &agent.dir.path().join("data"));
+        }
+        cluster.start();
+        cluster.wait_for_voters(&[0, 1]);
+        assert_eq!(list_keys(&cluster.agents[1], "release").len(), 1);
     }
-    cluster.start();
-    cluster.wait_for_voters(&[0, 1]);
-    assert_eq!(list_keys(&cluster.agents[1], "release").len(), 1);
 }
 
 #[test]

@@ -91,7 +91,11 @@ fn the_recover_file_restarts_the_newest_server_as_a_single_voter() {
     let file = format!("{new}/server/recover");
     let told = run(&cluster.agents[3], &["operator", "raft", "inspect", &old, &new]);
     assert!(told.contains(&file), "{told}");
-    fs::write(&file, "").unwrap();
+    let long_ago = std::time::SystemTime::now() - Duration::from_secs(4_000);
+    fs::File::create(&file).unwrap().set_modified(long_ago).unwrap();
+    assert!(!cluster.agents[2].start().end().success());
+    logs(&cluster.agents[2], &["over an hour ago", "recover -cancel"]);
+    run(&cluster.agents[3], &["operator", "raft", "recover", &new]);
     cluster.agents[2].start();
     write_with_retry(&cluster.agents[3], "after");
     assert!(!fs::exists(&file).unwrap());

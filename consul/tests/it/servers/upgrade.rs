@@ -199,6 +199,11 @@ fn three_servers_of_release_e240127_open_with_their_acls() {
     open_three_servers("release-e240127");
 }
 
+#[test]
+fn three_servers_of_release_b87b5c2_open_with_their_acls() {
+    open_three_servers("release-b87b5c2");
+}
+
 fn open_three_servers(fixture: &str) {
     let mut cluster = Cluster::prepared(3, 0);
     for agent in &mut cluster.agents {

@@ -196,3 +196,10 @@ fn release_e240127_opens_completely() {
         assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "e240127");
     });
 }
+
+#[test]
+fn release_b87b5c2_opens_completely() {
+    assert_opens_with_acls("release-b87b5c2", |agent| {
+        assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "b87b5c2");
+    });
+}

@@ -184,6 +184,8 @@ fn a_server_beside_raft_db_serves_no_empty_store_until_a_restore() {
     for (method, target) in [
         ("GET", "/v1/kv/count"),
         ("PUT", "/v1/kv/a"),
+        ("GET", "/v1/snapshot"),
+        ("GET", "/v1/snapshot?stale"),
         ("PUT", "/v1/session/create"),
         ("GET", "/v1/session/list"),
         ("GET", "/v1/health/service/db?stale"),

@@ -3,5 +3,6 @@
 mod borrowing;
 mod revocation;
 mod sizes;
+mod withdrawal;
 
 const WEB: &str = r#"service "web" { policy = "write" }"#;

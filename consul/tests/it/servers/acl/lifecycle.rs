@@ -31,6 +31,7 @@ fn one_of_many_bootstraps_wins_and_a_reset_allows_one_more() {
     let index = refusal.split("reset index: ").nth(1).unwrap().trim_end_matches(')');
     fs::write(agent.dir.path().join("data/acl-bootstrap-reset"), format!("{index}\r\n")).unwrap();
     assert_eq!([bootstrap().status, bootstrap().status], [200, 403]);
+    assert!(!agent.dir.path().join("data/acl-bootstrap-reset").exists());
     ok(&agent.send_as(first.json()["SecretID"].as_str().unwrap(), "PUT", "/v1/kv/a", &NONE));
 }
 

@@ -7,6 +7,7 @@ mod faults;
 mod mistakes;
 mod operations;
 mod replicas;
+mod returns;
 mod routine;
 pub(super) mod script;
 mod sessions;

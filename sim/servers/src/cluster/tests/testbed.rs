@@ -144,7 +144,7 @@ impl Testbed {
             if let ServerFact::Answered(answer) = fact {
                 self.answers.push((moment.at, answer));
             } else if let ServerFact::InCluster(id) = &mut fact {
-                // A renamed sole voter takes a new cluster id, but must continue the same history.
+                // Moved servers take a new cluster id, but must continue the same history.
                 *id = 0;
             }
             if !machines.get(moment.node as usize).is_some_and(|it| it.is_rival) {
