@@ -1,9 +1,9 @@
 # The choice of backends, for HAProxy and nginx.
 
-# Succeeds during a mass failure, and sets `lost` to its members in the form of `known`, with the status "lost".
+# Succeeds during a mass failure, and sets `lost` to its members in the form of `known`, with the status "lost" and the gossip address.
 # It omits a member whose gossip address and port now belong to a live one.
 mass_failure() {
-  lost=$("${SERF:-serf}" info -format=json) || die "cannot query the agent: $lost"
+  lost=$("$SERF" info -format=json) || die "cannot query the agent: $lost"
   lost=$(printf '%s\n' "$members_json" "$lost" | awk '
     /^      "addr": "/ { split($0, field, "\"") }
     /^      "status": "alive"/ { taken[field[4]] = 1 }
@@ -12,10 +12,24 @@ mass_failure() {
       name = substr($0, 6, RSTART - 6); address = substr($0, RSTART + 4)
       sub(/",?$/, "", address)
       if (address in taken) next
-      sub(/:[0-9]*$/, "", address)
-      print name "\t" address "\tlost"
+      host = address; sub(/:[0-9]*$/, "", host)
+      print name "\t" host "\tlost\t" address
     }')
   [ -n "$lost" ]
+}
+
+# Takes the hosts that refuse the gossip port out of `lost`: they are in reach, and have no agent. A firewall can refuse too, so
+# that counts only while a live member on another host accepts.
+drop_retired() {
+  witnesses=$(printf '%s\n' "$members_json" | awk -F '"' -v self="${SERF_SELF_NAME:-}" '
+    /^      "name": "/ { name = $4 }
+    /^      "addr": "/ { address = host = $4; sub(/:[0-9]*$/, "", host); if (name == self "") own = host }
+    /^      "status": "alive"/ { alive[address] = host }
+    END { for (address in alive) if (own != "" && alive[address] != own && ++count <= 8) print address }')
+  outcomes=$(printf '%s\n' "$lost" "$witnesses" | cut -f 4 | xargs "$SERF" handlers outcomes 2> /dev/null) || return 0
+  lost=$(printf '%s\n' "$outcomes" "$lost" | awk -F '\t' '
+    NF == 2 { outcome[$1] = $2; if ($2 == "accepted") reaches = 1 }
+    NF > 2 && !(reaches && outcome[$4] == "refused")')
 }
 
 # Prints "NAME ADDRESS:PORT" for the live members of the role $1, and with a third word "kept" for its lost members.
@@ -62,9 +76,10 @@ servers() {
   mass_failure || { candidates "$@"; return; }
   # No event reports that a kept backend stops, or that the mass failure ends.
   again 10
+  drop_retired
   list=$(candidates "$@")
   # HashiCorp's `serf` has no such command; all backends then count as reachable.
-  down=$(printf '%s\n' "$list" | awk '$3 { print $2 }' | xargs "${SERF:-serf}" handlers probe) || down=
+  down=$(printf '%s\n' "$list" | awk '$3 { print $2 }' | xargs "$SERF" handlers probe) || down=
   printf '%s\n' "$down" "$list" | awk -v options="$4" '
     NF == 1 { down[$1] = 1 }
     NF > 1 { line[++count] = $1 " " $2 ($3 ? options : ""); if ($2 in down) backup[count] = " backup"; else usable = 1 }

@@ -4,6 +4,12 @@
 say() { printf '%s\n' "$*" >&2; }
 die() { say "$*"; exit 1; }
 
+# The Debian package has the program only as `agent`. The agent names its own in UWASA_PROGRAM.
+if [ -z "${SERF:-}" ]; then
+  SERF=${UWASA_PROGRAM:-}
+  [ -x "$SERF" ] || SERF=$(command -v serf || command -v agent || echo serf)
+fi
+
 # Whether a word of others means nothing but itself, in every file and every command.
 plain() { case $1 in '' | -* | *[!A-Za-z0-9._-]*) return 1 ;; esac; }
 
@@ -24,7 +30,7 @@ lock() {
 # backslash before it. Arguments are filters of `serf members`.
 # shellcheck disable=SC2120
 look() {
-  members_json=$("${SERF:-serf}" members -format=json "$@") || die "the agent does not tell its members: $members_json"
+  members_json=$("$SERF" members -format=json "$@") || die "the agent does not tell its members: $members_json"
   known=$(printf '%s\n' "$members_json" | awk '
     function value() { sub(/^ *"[a-z]*": "/, ""); sub(/",?$/, ""); return $0 }
     /^      "name": "/ { name = value(); tags = "" }
@@ -61,7 +67,17 @@ replace() {
   if [ -e "$file" ]; then cp -p "$file" "$old"; else : > "$old"; fi || die "cannot keep a copy of $file"
   mv -f "$new" "$file" || die "cannot replace $file"
   # What these commands leave in the background must not hold the lock.
-  said=$(sh -c "$1" 2>&1 9<&-) || { mv -f "$old" "$file"; die "$file is as before; with its change: $said"; }
+  if ! said=$(sh -c "$1" 2>&1 9<&-); then
+    cp -p "$file" "$new"
+    mv -f "$old" "$file"
+    [ -s "$file" ] || sh -c "$1" > /dev/null 2>&1 9<&-
+    # 126 and 127: the check cannot run.
+    case $? in 0 | 126 | 127) die "$file is as before; with its change: $said" ;; esac
+    # The check may need this first version together with that of another handler.
+    : > "$pending"
+    mv -f "$new" "$file"
+    die "$file is written, but the check fails with it and without it: $said"
+  fi
   mv -f "$old" "$pending"
   sh -c "$2" 9<&- || die "$file has changed, but this failed, and is tried again at the next run: $2"
   rm -f "$pending"

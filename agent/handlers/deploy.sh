@@ -6,7 +6,7 @@
 #
 # A gossip cluster cannot agree on who is next: while it is split, both halves would choose. So one member, the keeper,
 # stores the lock and the newest version, and the others ask it by a query. It sends the event `deploy-sync` to members
-# that were down or are new. `serf handlers status` shows the rollout. Members that are done have the tag `deploy=VERSION`.
+# that were down or are new. `serf handlers status VERSION` shows the rollout. Members that are done have the tag `deploy=VERSION`.
 #
 # A failed command stops the rollout. Send another version, or repair the member and send the same one again.
 # The lock does not expire, so two members never deploy at once. In return nobody deploys without the keeper, and a member
@@ -21,11 +21,13 @@
 : "${DEPLOY_COMMAND:=/usr/local/bin/deploy \"\$DEPLOY_VERSION\"}"
 # So many seconds a member waits for the lock:
 : "${DEPLOY_PATIENCE:=1800}"
+# Under a systemd unit that cannot write /var/lib/serf, files go to its StateDirectory.
+files=/var/lib/serf
+[ -w $files ] && [ ! -e "${STATE_DIRECTORY:-$files}/deploy.lock" ] || files=${STATE_DIRECTORY:-$files}
 # The keeper's file:
-: "${DEPLOY_LOCK:=/var/lib/serf/deploy.lock}"
+: "${DEPLOY_LOCK:=${files%%:*}/deploy.lock}"
 # A member's receipt for its last deployment. It must last as long as what the command installs, and no longer:
 : "${DEPLOY_STATE:=$DEPLOY_LOCK.${SERF_SELF_NAME:-}.receipt}"
-: "${SERF:=serf}"
 set -u
 
 # shellcheck source=common.sh
@@ -79,15 +81,19 @@ insist() {
   done
 }
 
-# Prints the rollout. The arguments are flags of `serf members`.
+# Prints the rollout. The arguments are flags of `serf members`, and the version that the caller has sent.
 status() {
-  previous=
-  for flag; do
+  previous='' expected=''
+  for word; do
+    shift
+    flag=$word
     case $previous in -rpc-addr | -rpc-auth | -name | -tag | -role | -status) flag=$previous=$flag ;; esac
     case $flag in --*) flag=${flag#-} ;; esac
+    if [ -z "$expected" ] && plain "$flag"; then expected=$flag; continue; fi
+    set -- "$@" "$word"
     case ${flag%%=*} in
       -rpc-addr | -rpc-auth | -name | -tag | -role | -status) ;;
-      *) die "usage: serf handlers status [-name=REGEXP] [-tag KEY=REGEXP] [-rpc-addr=ADDRESS] [-rpc-auth=TOKEN]" ;;
+      *) die "usage: serf handlers status [-name=REGEXP] [-tag KEY=REGEXP] [-rpc-addr=ADDRESS] [-rpc-auth=TOKEN] [VERSION]" ;;
     esac
     previous=$flag
     case $flag in
@@ -102,6 +108,7 @@ status() {
     versions
     die "the newest version is unknown: none was sent, or the keeper does not answer"
   fi
+  [ "${expected:-$target}" = "$target" ] || { echo "Newest version: $target, not $expected"; return 2; }
   [ "$state" = held ] || holder=
   echo "Newest version: $target${holder:+; $holder holds the lock}"
   versions | awk -v target="$target" -v round="$round" -v dirty="$value" -v holder="$holder" -v keeper="${answer%%\'*}" '

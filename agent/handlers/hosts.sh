@@ -24,7 +24,7 @@ lines() {
     !members {
       if ($0 ~ /^# BEGIN serf hosts/) inside = 1
       if ($0 ~ /^# END serf hosts/) inside = 0
-      sub(/#.*/, "")
+      sub(/#.*|\r$/, "")
       if (!inside) for (i = 2; i <= NF; i++) taken[tolower($i)] = 1
       next
     }

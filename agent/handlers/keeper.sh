@@ -1,4 +1,4 @@
-# The keeper. It has three files:
+# The keeper. It has four files:
 #
 #   DEPLOY_LOCK          holder    the member that had the lock last
 #                        last      the ticket or run number with which it took the lock
@@ -16,6 +16,7 @@
 #                                  and "manualROUND" if it ran under the plain lock
 #   DEPLOY_LOCK.members  a line per member that lacks the target: its name, the time of its next reminder, the number
 #                        of reminders, whether it has asked for the lock, and its tag
+#   DEPLOY_LOCK.before   the members at the time of the newest event
 
 load() {
   lock "${DEPLOY_LOCK%/*}"
@@ -77,13 +78,24 @@ offer() {
   [ "$1" = "$ltime" ] || tied=,
   target=$2 round=$((round + 1)) since=$now ltime=$1 tied=$tied$2, attempts=0 behind=
   clock=$((agent_clock > ltime ? ltime + 1 : agent_clock))
+  (look; versions) > "$DEPLOY_LOCK.before" 2> /dev/null || :
+}
+
+# Whether the holder came after the event and has left without ever having a version, while a live member has the target
+# and none has another. The failure then counts as the host's.
+is_retired_newcomer() {
+  awk -v holder="$holder" '$1 == holder "" { old = 1 } END { exit old || !NR }' "$DEPLOY_LOCK.before" || return
+  versions | awk -v holder="$holder" -v target="$target" '
+    $1 == holder "" { retired = $2 == "left" && $3 == "-" }
+    $2 == "alive" && $3 != "-" { count[$3 == target ""]++ }
+    END { exit !(retired && count[1] && !count[0]) }'
 }
 
 # A member whose command failed keeps the lock until another version is sent. If the same version is sent again, that
 # member goes first, unless it is gone.
 release_failed() {
   [ "$failed" != - ] || return
-  if [ "$failed" = "$target" ]; then
+  if [ "$failed" = "$target" ] && ! (look; is_retired_newcomer) 2> /dev/null; then
     ! contains "$dirty" ",$holder:$round," || return
     [ "$({ look; is_alive "$holder" || echo gone; } 2> /dev/null)" = gone ] || return
   fi
@@ -235,6 +247,7 @@ watch() {
   # Members that have received the event need no reminder.
   if [ "$now" -ge "$since" ] && [ "$now" -lt $((since + 3)) ] && again 3; then return; fi
   look
+  release_failed
   find_due
   [ -z "$due" ] || "$SERF" event -coalesce=false deploy-sync "$SERF_SELF_NAME $target$due" || die "cannot send a reminder"
   save

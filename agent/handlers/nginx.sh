@@ -11,8 +11,7 @@
 # user must be allowed to write into the folder and to reload nginx.
 #
 # During a mass failure the agent may be the one that is cut off, so the failed members stay. Those that
-# accept no connection become `backup`. nginx rejects `backup` with `ip_hash`, `hash` and `random`, so do not add
-# those to the upstream.
+# accept no connection become comments: beside a `backup`, one failed request would suspend the last server.
 #
 # Settings, here or in the agent's environment:
 : "${NGINX_ROLE:=web}"
@@ -29,7 +28,7 @@ set -u
 . "${0%/*}/balancer.sh"
 
 change "$NGINX_FILE" mass_failure
-current=$([ ! -e "$file" ] || awk '$1 == "server" && $3 != "down;" { sub(/;/, ""); print $2 }' "$file")
+current=$([ ! -e "$file" ] || awk '$1 ~ /^(server|#unreachable)$/ && $3 != "down;" { sub(/;/, ""); print $2 }' "$file")
 servers=$(servers "$NGINX_ROLE" "$NGINX_PORT" "$current" "") || exit 1
 if [ -z "$servers" ]; then
   [ ! -e "$file" ] || keep_servers "$NGINX_ROLE" "$NGINX_CHECK" "$NGINX_RELOAD"
@@ -39,7 +38,7 @@ fi
 {
   echo "# Made by a handler of the Serf agent, which replaces it."
   echo "upstream $NGINX_ROLE {"
-  printf '%s\n' "$servers" | sed 's/^[^ ]* \(.*\)/    server \1;/'
+  printf '%s\n' "$servers" | sed 's/^[^ ]* \(.*\)/    server \1;/; s/server \(.*\) backup;/#unreachable \1/'
   echo "}"
 } > "$new" || die "cannot write $new"
 replace "$NGINX_CHECK" "$NGINX_RELOAD"

@@ -12,7 +12,10 @@
 # Settings, here or in the agent's environment:
 : "${WEBHOOK_URL:=}"
 : "${WEBHOOK_FIELD:=text}"
-: "${WEBHOOK_STATE:=/var/lib/serf/webhook.told}"
+# Under a systemd unit that cannot write /var/lib/serf, files go to its StateDirectory.
+files=/var/lib/serf
+[ -w $files ] || files=${STATE_DIRECTORY:-$files}
+: "${WEBHOOK_STATE:=${files%%:*}/webhook.told}"
 set -u
 
 # shellcheck source=common.sh

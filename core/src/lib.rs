@@ -62,6 +62,8 @@ pub mod encoding;
 pub mod event;
 mod idmap;
 mod ids;
+#[doc(hidden)]
+pub mod internal;
 pub mod io;
 pub mod keyring;
 mod layer;

@@ -96,8 +96,9 @@ pub(super) fn run(call: &Call<'_>) -> ExitCode {
         ["status", ..] => {
             find("deploy").and_then(|it| Err(Stop::Failed(exec_script(&it.script(), &words))))
         }
-        // For the scripts only, so the help omits it.
+        // For the scripts only, so the help omits them.
         ["probe", ref addresses @ ..] => Ok(probe::unreachable(addresses)),
+        ["outcomes", ref addresses @ ..] => Ok(probe::outcomes(addresses)),
         [] => Err(Stop::Misuse(
             "Specify a subcommand: list, show, install, status or demo.".to_owned(),
         )),

@@ -1,6 +1,7 @@
 //! One event for one handler: what the script is told, and what the log says of it.
 
 use core::time::Duration;
+use std::sync::LazyLock;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -31,6 +32,7 @@ pub(super) async fn invoke<B: Backend>(
     let script = &*handler.script;
     let mut environment = environment(&backend.local().await, event);
     environment.extend(variables);
+    environment.extend(PROGRAM.iter().map(|it| ("UWASA_PROGRAM".to_owned(), it.clone())));
     if backend.is_mass_failure().await {
         environment.push(("SERF_MASS_FAILURE".to_owned(), "1".to_owned()));
     }
@@ -63,6 +65,13 @@ pub(super) async fn invoke<B: Backend>(
     log_complaint(&finished.output.map(|output| output.tail).unwrap_or_default());
     None
 }
+
+/// The path of this program, unless the agent is a library in another one.
+static PROGRAM: LazyLock<Option<String>> = LazyLock::new(|| {
+    let path = std::env::current_exe().ok()?;
+    matches!(path.file_stem()?.to_str()?, "agent" | "serf")
+        .then(|| path.to_str().map(str::to_owned))?
+});
 
 fn log_output(output: &Output, script: &str, event: &AgentEvent) {
     let (written, kept) = (output.written, output.tail.len());

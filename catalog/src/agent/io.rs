@@ -104,6 +104,7 @@ impl Settings {
 
 /// An event for an agent.
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation per frame")]
 pub enum Input {
     /// The deadline has passed.
     Timeout,

@@ -4,6 +4,7 @@ mod admission;
 mod identity;
 mod mutant;
 pub(crate) mod room;
+pub(crate) mod rule_table;
 mod rules;
 pub mod settings;
 mod state_rules;
@@ -393,6 +394,7 @@ impl Options {
                 rules: StateRules::default(),
                 own_rules: BTreeMap::new(),
                 admission: None,
+                replays: false,
             })
         } else {
             Err(ConfigErrors(problems.0))
@@ -436,6 +438,8 @@ pub struct Config {
     /// Nodes with rules of their own, by name.
     own_rules: BTreeMap<Box<str>, StateRules>,
     admission: Option<Admission>,
+    /// The node wants the events from before its time, whoever dials.
+    pub(crate) replays: bool,
 }
 
 impl Config {

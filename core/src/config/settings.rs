@@ -335,6 +335,7 @@ mod tests {
             bypass_backlog: _,
             pace_leaves: _,
             compare_seed_lists: _,
+            release: _,
         } = StateRules::default();
     }
 }

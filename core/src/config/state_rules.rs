@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::rule_table::{RULES, Release};
+
 /// The protocol rules that differ from those of memberlist and Serf. docs/compatibility/gossip.md gives the reasons.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 // A rule that is newer than a flight recording was off when it was recorded.
@@ -58,6 +60,8 @@ pub struct StateRules {
     pub pace_leaves: bool,
     /// Join the agent at a seed's address if it has the same seed list. Off: that is no evidence of the same cluster.
     pub compare_seed_lists: bool,
+    #[serde(default = "Release::unnamed")]
+    pub(crate) release: Release,
 }
 
 const fn is_legacy_unless_recorded() -> bool {
@@ -65,12 +69,16 @@ const fn is_legacy_unless_recorded() -> bool {
 }
 
 impl StateRules {
+    pub(crate) fn is_serf(&self) -> bool {
+        Self { release: Release::CURRENT, ..*self } == Self::serf()
+    }
+
     /// Whether retransmissions and query replies are spread over time, which eager gossip would otherwise bunch up.
     pub(crate) const fn spreads_bursts(&self) -> bool {
         self.eager_gossip && !self.legacy_rules
     }
 
-    /// Whether these switches ask for the rules of an earlier release, or for each of Serf's. [`Self::added`] are then off by default.
+    /// Whether these switches ask for the rules of an earlier release, or for each of Serf's. Those of 0.1.4 are then off by default.
     #[doc(hidden)]
     #[must_use]
     pub fn selects_earlier_release(&self) -> bool {
@@ -81,7 +89,7 @@ impl StateRules {
             self.heal_partitions,
             self.pace_events,
         ];
-        self.legacy_rules || later == [false; 5] && *self != Self::serf()
+        self.legacy_rules || later == [false; 5] && !self.is_serf()
     }
 
     /// The rules that release 0.1.4 has added, with their switches.
@@ -117,30 +125,15 @@ impl StateRules {
             compare_seed_lists: false,
             heal_in_turns: false,
             legacy_rules: false,
+            release: Release::CURRENT,
         }
     }
 }
 
 impl Default for StateRules {
     fn default() -> Self {
-        Self {
-            name_conflict_looks: true,
-            dead_names_move: true,
-            refute_unheard_leaves: true,
-            leaves_at_once: true,
-            ordered_events: true,
-            eager_gossip: true,
-            ring_gossip: true,
-            verify_deaths: true,
-            heal_partitions: true,
-            pace_events: true,
-            catch_up_events: true,
-            skip_old_queries: true,
-            bypass_backlog: true,
-            pace_leaves: true,
-            compare_seed_lists: true,
-            heal_in_turns: false,
-            legacy_rules: false,
-        }
+        let mut rules = Self::serf();
+        RULES.iter().for_each(|it| *(it.switch)(&mut rules) = it.default);
+        rules
     }
 }

@@ -42,6 +42,9 @@ pub(super) struct Join {
     failures: BTreeMap<usize, JoinFailure>,
     contacted: u32,
     replay_events: bool,
+    /// The node was in a cluster when this join began.
+    #[serde(default)]
+    is_of_member: bool,
 }
 
 impl Join {
@@ -51,6 +54,11 @@ impl Join {
 }
 
 impl Joins {
+    /// Whether the node's first join is still under way.
+    pub(super) fn has_first(&self) -> bool {
+        self.asked.values().any(|join| !join.is_of_member)
+    }
+
     /// Whether a join under way does not want old user events.
     pub(super) fn ignores_old_events(&self) -> bool {
         self.asked.values().any(|join| !join.replay_events)
@@ -101,7 +109,10 @@ impl Node {
             turn.out.done(op, Err(OpError::NoSeeds));
             return;
         }
-        self.joins.asked.insert(op, Join::new(seeds, replay_events));
+        self.joins.asked.insert(
+            op,
+            Join { is_of_member: !self.serf.catch_up.is_new, ..Join::new(seeds, replay_events) },
+        );
         self.try_next_seed(op, turn);
     }
 

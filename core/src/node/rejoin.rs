@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{Node, Turn};
 use crate::pool::Pool;
 use crate::serf::Life;
+use crate::snapshot::past::Past;
 use crate::time::{Instant, MILLISECOND, SECOND};
 use crate::timers::TimerKind;
 use crate::trace::Trace;
@@ -69,6 +70,15 @@ impl Node {
     #[doc(hidden)]
     pub fn resume_events(&mut self) {
         self.serf.catch_up.is_resumed = self.config.snapshot;
+    }
+
+    pub(crate) fn recall(&mut self, past: &Past) {
+        let (restored, it) = (self.serf.events.time().saturating_sub(1), &mut self.serf.catch_up);
+        it.is_resumed = self.config.snapshot && past.is_resumed;
+        if !it.is_resumed {
+            (it.foreign_clock, it.before_leave) =
+                (restored, Some(past.newest).filter(|it| *it > restored));
+        }
     }
 
     /// Joins the members that a snapshot remembers, one after the other in random order, until one answers.

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use super::sessions::Role;
 use super::{Node, Turn};
 use crate::command::OpError;
-use crate::config::StateRules;
 use crate::io::{Cx, OpId};
 use crate::msg::swim::Ping;
 use crate::note::Note;
@@ -160,12 +159,13 @@ impl Node {
 
     /// The standing for a ping over a stream, if it asks for that.
     pub(super) fn standing_for<'a>(&self, ping: &Ping<'_>, pool: &'a Pool) -> Option<Standing<'a>> {
-        if ping.seq_no != standing::SEQ_NO || *self.config.rules() == StateRules::serf() {
+        if ping.seq_no != standing::SEQ_NO || self.config.rules().is_serf() {
             return None;
         }
         let addr = WireAddr::from_wire(ping.source.addr)
             .map(|it| SocketAddr::new(it.ip(), ping.source.port));
-        let mut standing = self.serf.standing((ping.source.node, addr), &self.swim, pool);
+        let mut standing =
+            self.serf.standing((ping.source.node, addr), self.config.rules(), &self.swim, pool);
         standing.knows_name |= self.rejoin.remembers(ping.source.node);
         Some(standing)
     }

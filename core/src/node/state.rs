@@ -3,6 +3,7 @@
 use smallvec::SmallVec;
 
 use super::{Node, Turn};
+use crate::config::rule_table::Correction;
 use crate::layer::Action;
 use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::{PushPullHeader, PushPullNode};
@@ -237,11 +238,28 @@ impl Node {
             && state.status_ltimes().flatten().any(is_own)
         {
             OldEvents::CatchUp
-        } else if concerns_join && self.joins.ignores_old_events() {
+        } else if self.skips_events(concerns_join, state, pool) {
             OldEvents::Skip
         } else {
             OldEvents::Deliver
         }
+    }
+
+    /// Whether the events of a peer were sent before this node was a member of its cluster.
+    fn skips_events(&self, concerns_join: bool, state: &State<'_>, pool: &Pool) -> bool {
+        let (past, is_asked) = (&self.serf.catch_up, self.joins.ignores_old_events());
+        if !Correction::OwnEvents.holds(self.config.rules()) {
+            return concerns_join && is_asked;
+        }
+        if past.is_new || past.before_leave.is_some_and(|it| it < state.clocks.event) {
+            return is_asked || self.joins.asked.is_empty() && !past.replays;
+        }
+        let me = pool.name(self.swim.me());
+        let is_listed = || {
+            state.status_ltimes().flatten().any(|it| it.0 == me)
+                && state.left_members().flatten().all(|it| it != me)
+        };
+        concerns_join && is_asked && (self.joins.has_first() || !is_listed())
     }
 
     /// Whether the own state is still as it was last written, and that was as `matches` says.

@@ -5,6 +5,7 @@ use core::net::SocketAddr;
 use bytes::Bytes;
 
 use crate::config::NAME_BYTES_KEPT_MAX;
+use crate::config::rule_table::Correction;
 use crate::event::{EventMember, MemberEventKind};
 use crate::layer::SwimCx;
 use crate::pool::{Profile, Vsn, WireAddr};
@@ -25,7 +26,13 @@ impl Serf {
         cx: &mut SwimCx<'_>,
     ) {
         let intent = self.intents.get(name);
-        if intent.is_some_and(|intent| intent.kind == IntentKind::Leave) {
+        // Handlers that go by address would take the failure for that of the live member.
+        let is_replaced = Correction::ReplacedMembers.holds(cx.config.rules())
+            && swim.records().any(|(_, it)| {
+                it.status == MemberStatus::Alive
+                    && cx.pool.profile(it.profile).socket_addr() == addr
+            });
+        if is_replaced || intent.is_some_and(|intent| intent.kind == IntentKind::Leave) {
             self.record_gone(name, cx);
             return;
         }

@@ -103,6 +103,16 @@ impl UserCoalescer {
         Some(Self { window, pending: BTreeMap::new(), pending_events: 0 })
     }
 
+    /// Takes out the held events that this one would otherwise overtake.
+    pub(super) fn take_overtaken(&mut self, event: &UserEvent) -> impl Iterator<Item = UserEvent> {
+        let overtakes = !event.coalesce
+            && self.pending.get(&event.name).is_some_and(|it| it[0].ltime < event.ltime);
+        let held =
+            overtakes.then(|| self.pending.remove(&event.name)).flatten().unwrap_or_default();
+        self.pending_events -= held.len();
+        held.into_iter()
+    }
+
     /// Takes an event. Returns what is to be delivered now: the event itself if it does not allow to be held back,
     /// all earlier ones if too many wait, mostly nothing.
     #[must_use]

@@ -15,6 +15,7 @@ use crate::config::{Config, USER_EVENT_BYTES_CEILING};
 use crate::event::UserEvent;
 use crate::msg::serf::UserEventMessage;
 use crate::stats::{DropReason, Stats, bump};
+use crate::trace::EventPath;
 use crate::wire::redact::Redactor;
 use crate::wire::serf::{encode_user_event, user_event_len};
 
@@ -23,6 +24,13 @@ use crate::wire::serf::{encode_user_event, user_event_len};
 pub(crate) struct Slot {
     pub(crate) ltime: u64,
     pub(crate) events: SmallVec<[(Box<str>, Bytes); 1]>,
+    /// One bit for each of the first 64 events: it is known to allow coalescing.
+    #[serde(default)]
+    coalescable: u64,
+}
+
+const fn bit(index: usize) -> u64 {
+    if index < 64 { 1 << index } else { 0 }
 }
 
 impl Slot {
@@ -139,7 +147,7 @@ impl UserEvents {
         let mut bytes = Vec::with_capacity(user_event_len(&message));
         encode_user_event(&message, &mut bytes);
         self.clock.increment();
-        self.remember(ltime, &name, &payload);
+        self.remember(ltime, &name, &payload, coalesce);
         bump(&mut stats.events_delivered);
         Ok((UserEvent { ltime, name, payload, coalesce }, bytes.into()))
     }
@@ -181,7 +189,7 @@ impl UserEvents {
             return None;
         }
         let payload = Bytes::copy_from_slice(payload);
-        self.remember(message.ltime, message.name, &payload);
+        self.remember(message.ltime, message.name, &payload, message.coalesce);
         bump(&mut stats.events_delivered);
         Some(UserEvent {
             ltime: message.ltime,
@@ -189,6 +197,19 @@ impl UserEvents {
             payload,
             coalesce: message.coalesce,
         })
+    }
+
+    /// Whether a coalescable event has arrived after a newer one of its name. A push/pull does not say which events are
+    /// coalescable, so there the newer one tells.
+    pub(super) fn is_superseded(&self, event: &UserEvent, path: EventPath) -> bool {
+        let supersedes = |slot: &Slot| {
+            slot.events.iter().enumerate().any(|(index, (name, _))| {
+                *name == event.name && (event.coalesce || slot.coalescable & bit(index) != 0)
+            })
+        };
+        let newer = (event.ltime + 1..self.clock.time()).rev().take(self.slots as usize);
+        (event.coalesce || path == EventPath::PushPull)
+            && newer.filter_map(|it| self.slot(it)).any(supersedes)
     }
 
     fn slot(&self, ltime: u64) -> Option<&Slot> {
@@ -208,7 +229,7 @@ impl UserEvents {
         }
     }
 
-    fn remember(&mut self, ltime: u64, name: &str, payload: &Bytes) {
+    fn remember(&mut self, ltime: u64, name: &str, payload: &Bytes, coalesce: bool) {
         let index = self.index(ltime);
         if self.ring.len() <= index {
             self.ring.resize_with(index + 1, || None);
@@ -216,10 +237,14 @@ impl UserEvents {
         let event = (Box::from(name), payload.clone());
         self.ring_bytes += name.len() + payload.len();
         match &mut self.ring[index] {
-            Some(slot) if slot.ltime == ltime => slot.events.push(event),
+            Some(slot) if slot.ltime == ltime => {
+                slot.coalescable |= u64::from(coalesce) * bit(slot.events.len());
+                slot.events.push(event);
+            }
             other => {
                 let events = SmallVec::from_buf([event]);
-                let old = other.replace(Box::new(Slot { ltime, events }));
+                let old =
+                    other.replace(Box::new(Slot { ltime, events, coalescable: coalesce.into() }));
                 self.ring_bytes -= old.map_or(0, |slot| slot.bytes());
             }
         }

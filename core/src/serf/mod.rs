@@ -96,6 +96,9 @@ pub(crate) struct Serf {
     /// The digest of the seed list.
     #[serde(default)]
     seed_list: Option<u32>,
+    /// The application has told this node to join another one.
+    #[serde(default)]
+    has_joined_other: bool,
     /// Once the driver has named any.
     #[serde(default)]
     seeds: Option<Box<seeds::Seeds>>,
@@ -147,7 +150,12 @@ impl Serf {
             pace: pace::Pace::default(),
             seeds: None,
             seed_list: None,
-            catch_up: CatchUp { is_resumed: recorded.event > 0, is_new: false },
+            has_joined_other: false,
+            catch_up: CatchUp {
+                is_resumed: recorded.event > 0,
+                replays: config.replays,
+                ..CatchUp::default()
+            },
             mass_failure: None,
             reconnect_phase: match config.timer_phase {
                 TimerPhase::Random => rng.stagger(reconnect),

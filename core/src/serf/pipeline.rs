@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::rule_table::Correction;
 use crate::config::{Config, Mutant};
 use crate::event::{Event, EventMember, MemberEvent, MemberEventKind, QueryEvent, UserEvent};
 use crate::layer::{Action, SwimCx};
@@ -89,7 +90,8 @@ impl Serf {
         is_first: bool,
         cx: &mut SwimCx<'_>,
     ) {
-        self.record(cx, |recorder, emit| recorder.skipped_events(ltime, is_first, emit));
+        let first = (is_first, self.catch_up.foreign_clock);
+        self.record(cx, |recorder, emit| recorder.skipped_events(ltime, first, emit));
     }
 
     /// The own leave for the snapshot.
@@ -159,6 +161,14 @@ impl Serf {
                 cx.actions.push(Action::Event(Event::User(event)));
             }
             Some(coalescer) => {
+                if Correction::LateEvents.holds(cx.config.rules()) {
+                    if self.events.is_superseded(&event, path) {
+                        return;
+                    }
+                    cx.actions.extend(
+                        coalescer.take_overtaken(&event).map(Event::User).map(Action::Event),
+                    );
+                }
                 cx.actions.extend(coalescer.push(event, cx.now).into_iter().map(Action::Event));
                 set_deadline(TimerKind::UserCoalesce, coalescer.deadline(), cx);
             }

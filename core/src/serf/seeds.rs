@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::collections::CollectTree as _;
+use crate::config::StateRules;
+use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::note::Note;
 use crate::pool::{NodeId, Pool};
@@ -20,7 +22,7 @@ use crate::wire::standing::Standing;
 
 /// How long a seed is left alone that answered without becoming a member.
 const ANSWERED_PAUSE: u64 = 600 * SECOND;
-/// How long a new address behind a seed's name is trusted. If no agent comes up there, it may go to anybody.
+/// How long a new address behind a seed's name may be that of its successor. If no agent comes up there, it may go to anybody.
 const NEW_FOR: u64 = 3_600 * SECOND;
 /// How long an agent must have known nobody before it counts as restarted, and not as on its way into another cluster.
 const FRESH_FOR: u64 = 5 * SECOND;
@@ -49,11 +51,24 @@ pub(super) struct Seeds {
     /// The digest of the addresses of the last check.
     #[serde(default)]
     digest: Option<u32>,
+    /// The address of that check, if it had just one.
+    #[serde(default)]
+    only: Option<SocketAddr>,
+}
+
+impl Seed {
+    /// A seed's name has moved here, and no member was here yet. It may have been pointed at another cluster.
+    fn is_unproven(&self) -> bool {
+        self.member.is_none() && self.new_until != Instant::ZERO
+    }
 }
 
 impl Serf {
     /// Until the first check of the seeds, those of the first join stand in for them. That join can take `tcp_timeout`.
     pub(crate) fn assume_seed_list(&mut self, seeds: &[SocketAddr], swim: &Swim, cx: &SwimCx<'_>) {
+        let own = cx.pool.profile(swim.own().profile).socket_addr();
+        self.has_joined_other |=
+            Correction::SeedEvidence.holds(cx.config.rules()) && seeds.iter().any(|it| *it != own);
         if self.seed_list.is_none() {
             self.set_seed_list(seeds, swim, cx);
         }
@@ -88,6 +103,7 @@ impl Serf {
             cx.config.rules().compare_seed_lists && self.is_evidence(listed, swim, cx.pool);
         let seeds = self.seeds.get_or_insert_default();
         seeds.digest = is_evidence.then(|| digest(listed));
+        seeds.only = listed.first().copied().filter(|one| listed.iter().all(|it| it == one));
         let new_until =
             if seeds.by_addr.is_empty() { Instant::ZERO } else { cx.now.plus_nanos(NEW_FOR) };
         seeds.has_met |= has_met;
@@ -133,21 +149,35 @@ impl Serf {
         cx: &mut SwimCx<'_>,
     ) -> bool {
         let Some(seeds) = &mut self.seeds else { return false };
+        let status = |id: Option<NodeId>| Some(swim.record(id?)?.status);
+        let has_seed =
+            seeds.by_addr.values().any(|it| status(it.member) == Some(MemberStatus::Alive));
+        let is_only = seeds.only == Some(addr);
         let Some(seed) = seeds.by_addr.get_mut(&addr) else { return false };
         let peer = standing.and_then(|it| cx.pool.find(it.name));
         let is_fresh = standing.is_some_and(|it| it.is_fresh);
         seed.fresh_since = is_fresh.then(|| seed.fresh_since.unwrap_or(cx.now));
-        let status = |id: Option<NodeId>| Some(swim.record(id?)?.status);
         let is_failed = status(seed.member) == Some(MemberStatus::Failed);
         let is_same = seed.member.is_some() && peer == seed.member;
-        let has_same_seeds =
-            seeds.digest.is_some() && standing.and_then(|it| it.seed_list) == seeds.digest;
+        let (rules, is_new) = (cx.config.rules(), cx.now < seed.new_until);
+        let is_strict = Correction::SeedEvidence.holds(rules);
+        let expected = match is_strict {
+            true if seed.is_unproven() => None,
+            true if is_same && is_only && rules.compare_seed_lists => Some(digest(&[addr])),
+            _ => seeds.digest,
+        };
+        let has_same_seeds = expected.is_some() && standing.and_then(|it| it.seed_list) == expected;
+        let has_moved =
+            is_new && (!is_strict || !has_seed && status(peer) == Some(MemberStatus::Failed));
         let is_known =
             standing.is_some_and(|it| it.knows_caller) || is_failed && is_same || has_same_seeds;
-        let is_trusted = is_known || cx.now < seed.new_until || !seeds.has_met;
-        let may_be_restarted = is_fresh && (is_same || is_failed);
+        let is_trusted = is_known || has_moved || !seeds.has_met;
+        let may_be_restarted = is_fresh && (is_same || is_failed || is_new);
+        // Beside a live seed, a lone agent whose own seeds do not lead here may be the first of another cluster.
+        let may_be_founder = has_seed && standing.is_some_and(|it| it.seed_list.is_some());
         let is_settled =
-            seed.fresh_since.is_some_and(|since| cx.now.nanos_since(since) >= FRESH_FOR);
+            seed.fresh_since.is_some_and(|since| cx.now.nanos_since(since) >= FRESH_FOR)
+                && (is_same || is_failed || !may_be_founder);
         if !is_trusted && may_be_restarted && !is_settled {
             return false;
         }
@@ -168,6 +198,7 @@ impl Serf {
     pub(crate) fn standing<'a>(
         &self,
         (name, addr): (&str, Option<SocketAddr>),
+        rules: &StateRules,
         swim: &Swim,
         pool: &'a Pool,
     ) -> Standing<'a> {
@@ -178,12 +209,19 @@ impl Serf {
             }
             None => self.formers().any(|(former, at)| former == id && Some(at) == addr),
         };
-        let is_seed = self.dialed_seeds().any(|seed| Some(seed) == addr);
+        let seed = self.seeds.as_ref().zip(addr).and_then(|(it, addr)| it.by_addr.get(&addr));
+        let is_strict = Correction::SeedEvidence.holds(rules) && !self.is_fresh(swim);
+        let is_seed = seed.is_some_and(|it| it.is_dialed && !(is_strict && it.is_unproven()));
         let knows_caller = is_seed || pool.find(name).is_some_and(is_member);
+        // The only seed of a cluster has no reason to join anybody.
+        let has_moved_on = |list| {
+            self.has_joined_other
+                && list == digest(&[pool.profile(swim.own().profile).socket_addr()])
+        };
         Standing {
             name: pool.name(swim.me()),
             knows_caller,
-            seed_list: self.seed_list.filter(|_| !knows_caller),
+            seed_list: self.seed_list.filter(|it| !knows_caller && !has_moved_on(*it)),
             is_fresh: self.is_fresh(swim),
             knows_name: pool.find(name).is_some_and(|id| swim.record(id).is_some()),
         }

@@ -82,6 +82,7 @@ impl Serf {
     ) {
         let clocks = state.clocks;
         let missed = self.first_missed_event()..clocks.event;
+        self.catch_up.before_leave.take_if(|_| clocks.event > 1);
         let sane_events = self.events.witness_next(clocks.event);
         // Intents and events carry times of their own, which are looked at one by one.
         let sane = sane_events

@@ -4,6 +4,7 @@ use core::mem;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
+use super::past::write_claim;
 use super::{Clocks, Record, Restored, write_alive};
 use crate::time::{Instant, duration_nanos};
 
@@ -76,6 +77,9 @@ pub struct Journal {
     /// The earliest time of the next sync of the event clock; `None`: it is not synced.
     sync_from: Option<Instant>,
     sync_due: Option<Instant>,
+    /// The member that writes, and whether the event clock is its own: see [`super::past`].
+    pub(super) owner: Option<Box<str>>,
+    pub(super) is_claimed: bool,
 }
 
 impl Journal {
@@ -104,6 +108,8 @@ impl Journal {
             recovered_at: None,
             sync_from: None,
             sync_due: None,
+            owner: None,
+            is_claimed: false,
         }
     }
 
@@ -119,7 +125,10 @@ impl Journal {
             return;
         }
         let leaves = *record == Record::Leave;
+        let was_claimed = self.is_claimed;
         self.apply(record);
+        let is_start =
+            matches!(record, Record::Alive { name, .. } if Some(name) == self.owner.as_ref());
         if self.is_broken {
             let waited = self.recovered_at.is_none_or(|at| has_passed(RECOVERY_INTERVAL, at, now));
             if waited || leaves {
@@ -128,7 +137,7 @@ impl Journal {
             }
             return;
         }
-        self.buffer_line(record, actions);
+        self.buffer_line(record, self.is_claimed && (is_start || !was_claimed), actions);
         if matches!(record, Record::EventClock(_)) {
             self.sync_due = self.sync_due.or(self.sync_from.map(|from| from.max(now)));
         }
@@ -204,20 +213,22 @@ impl Journal {
                 self.members.remove(name);
             }
             Record::Clock(time) => self.clocks.member = *time,
-            Record::EventClock(time) => self.clocks.event = *time,
+            Record::EventClock(time) => (self.clocks.event, self.is_claimed) = (*time, true),
             Record::QueryClock(time) => self.clocks.query = *time,
             Record::Leave => {
                 if !self.options.rejoin_after_leave {
                     self.members.clear();
+                    self.is_claimed = false;
                 }
             }
         }
     }
 
     /// A full buffer goes out as it is, even if that cuts a line: a reader has to cope with torn lines anyway.
-    fn buffer_line(&mut self, record: &Record, actions: &mut Vec<DiskAction>) {
+    fn buffer_line(&mut self, record: &Record, claims: bool, actions: &mut Vec<DiskAction>) {
         let before = self.buffer.len();
         record.write(&mut self.buffer);
+        self.owner.iter().filter(|_| claims).for_each(|it| write_claim(it, &mut self.buffer));
         self.bytes += (self.buffer.len() - before) as u64;
         while self.buffer.len() > BUFFER_BYTES {
             let rest = self.buffer.split_off(BUFFER_BYTES);
@@ -251,6 +262,7 @@ impl Journal {
         for clock in [Record::Clock(member), Record::EventClock(event), Record::QueryClock(query)] {
             clock.write(&mut content);
         }
+        self.owner.iter().filter(|_| self.is_claimed).for_each(|it| write_claim(it, &mut content));
         self.bytes = content.len() as u64;
         self.compacted_bytes = self.bytes;
         self.is_broken = false;

@@ -4,6 +4,7 @@
 //! and [`Restored`] is a parsed file. See docs/protocol.md, "Snapshot".
 
 mod journal;
+pub(crate) mod past;
 mod recorder;
 mod replay;
 #[cfg(test)]

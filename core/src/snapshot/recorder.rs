@@ -71,18 +71,18 @@ impl Recorder {
         }
     }
 
-    /// A join has skipped the events up to `ltime`. The first join writes even a 0: a file without the line does not say which
+    /// A join has skipped the events up to `ltime`. The first join writes even the unchanged `restored`, or the file would not say which
     /// events are old.
     pub(crate) fn skipped_events(
         &mut self,
         ltime: u64,
-        is_first: bool,
+        (is_first, restored): (bool, u64),
         mut emit: impl FnMut(Record),
     ) {
-        self.user_event(ltime, &mut emit);
-        if is_first && !self.left && self.last.event == 0 {
-            emit(Record::EventClock(0));
+        if is_first && !self.left && ltime <= self.last.event && self.last.event == restored {
+            emit(Record::EventClock(restored));
         }
+        self.user_event(ltime, emit);
     }
 
     /// A query was delivered, possibly an internal one.

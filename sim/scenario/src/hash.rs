@@ -3,11 +3,10 @@
 use std::fmt::{self, Write};
 
 use uwasa_core::config::{Options, StateRules};
+use uwasa_core::internal::{RULES, corrected_by};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use crate::{
-    Datacenter, FaultKind, LATER_RULES, RemoteClients, Scenario, Servers, Start, Variant, Variants,
-};
+use crate::{Datacenter, FaultKind, RemoteClients, Scenario, Servers, Start, Variant, Variants};
 
 /// Hashes everything that decides how a run goes, in resolved form: defaults filled in, durations in nanoseconds, nodes
 /// by index. Title, comments, spelling, seeds and expectations leave it unchanged.
@@ -55,24 +54,19 @@ const FORM: u32 = 4;
 
 /// Writes the rules so that a scenario has the hash that it had before a rule existed if it runs as it did then.
 fn write_rules(rules: &StateRules, out: &mut Hasher) -> fmt::Result {
-    let mut text = format!("{rules:?}").replace(", ordered_events: true", "");
-    let added = StateRules::serf().added().map(|(name, _)| name);
-    for rule in added {
-        text = text.replace(&format!(", {rule}: false"), "");
+    let mut hashed = *rules;
+    // Without the rules that they modify, these two make no difference.
+    hashed.heal_in_turns |= !rules.heal_partitions;
+    hashed.legacy_rules |=
+        !(rules.eager_gossip || rules.ring_gossip || rules.heal_partitions || rules.pace_events);
+    let values = RULES.iter().map(|rule| (rule, *(rule.switch)(&mut hashed)));
+    let listed = Vec::from_iter(values.filter(|(rule, is_on)| rule.unhashed != Some(*is_on)));
+    if listed.iter().any(|(rule, is_on)| rule.unhashed.is_some() || !is_on) {
+        let listed =
+            Vec::from_iter(listed.iter().map(|(rule, is_on)| format!("{}: {is_on}", rule.name)));
+        writeln!(out, "StateRules {{ {} }}", listed.join(", "))?;
     }
-    if rules.heal_in_turns || !rules.heal_partitions {
-        text = text.replace(&format!(", heal_in_turns: {}", rules.heal_in_turns), "");
-    }
-    let has_versions =
-        rules.eager_gossip || rules.ring_gossip || rules.heal_partitions || rules.pace_events;
-    if rules.legacy_rules || !has_versions {
-        text = text.replace(&format!(", legacy_rules: {}", rules.legacy_rules), "");
-    }
-    let text =
-        LATER_RULES.iter().fold(text, |text, rule| text.replace(&format!(", {rule}: false"), ""));
-    let is_first_default = !text.contains("false")
-        && !LATER_RULES.iter().chain(&added).any(|rule| text.contains(rule));
-    if is_first_default { Ok(()) } else { writeln!(out, "{text}") }
+    corrected_by(rules).map_or(Ok(()), |release| writeln!(out, "release {release}"))
 }
 
 fn canonical(scenario: &Scenario, servers: Option<&Servers>, out: &mut Hasher) -> fmt::Result {
@@ -143,4 +137,35 @@ fn canonical(scenario: &Scenario, servers: Option<&Servers>, out: &mut Hasher) -
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Spec;
+
+    #[test]
+    fn the_rules_of_each_release_keep_their_hash() {
+        let hash = |config| {
+            Spec::of(&format!("title = 't'\nnodes = 3\nduration = '5s'\nconfig = {{ {config} }}"))
+                .root()
+                .config_hash
+        };
+        let first = crate::LATER_RULES.map(|it| format!("{it} = false")).join(", ");
+        for (config, pinned) in [
+            ("release = '0.1.4'", 0x3abe_7369_6937_8ae1),
+            ("rules = 'serf'", 0xac76_e658_1785_19be),
+            ("legacy_rules = true", 0x02a7_299b_f603_6bf6),
+            ("legacy_rules = true, heal_in_turns = true", 0xc975_8705_bdba_78a0),
+            ("legacy_joins = true", 0xc158_d06b_765c_ba17),
+            (
+                "release = '0.1.4', ordered_events = false, heal_partitions = false",
+                0xdc51_c412_8ad7_8498,
+            ),
+            ("release = '0.1.4', rules = 'serf', pace_leaves = true", 0x301f_067a_eba1_20ec),
+            (&first, 0x675e_ed2c_9583_bcd1),
+        ] {
+            assert_eq!(hash(config), pinned, "{config}");
+            assert_ne!(hash(""), pinned);
+        }
+    }
 }

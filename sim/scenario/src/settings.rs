@@ -9,6 +9,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use uwasa_core::config::Mutant;
 use uwasa_core::config::settings::{Kind, LIFEGUARD, SETTINGS, Setting, Value};
 use uwasa_core::config::{Config, Options, StateRules, TimerPhase, is_strict_name};
+use uwasa_core::internal::{Release, as_released};
 use uwasa_core::keyring::{Key, Keyring};
 
 use super::document::Value as Written;
@@ -142,7 +143,7 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
     let phase = root.field("phase").and_then(|field| field.word(&phases, problems));
     let (mut options, mut rules) = (Options::lan(), StateRules::default());
     let (mut places, mut joins_any_seed, mut legacy_joins) = (Vec::new(), false, false);
-    let mut buggify = false;
+    let (mut buggify, mut release) = (false, None);
     let has_servers = root.field("servers").is_some();
     let mut place = root.place();
     let wanted = "a table such as { preset = \"lan\" }";
@@ -171,6 +172,7 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
                     );
                 }
             }
+            release = table.field("release").and_then(|it| it.word(&Release::NAMED, problems));
             buggify = table.field("buggify").and_then(|it| it.boolean(problems)) == Some(true);
             table.finish(&HINTS, problems);
         }
@@ -183,6 +185,8 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
         *is_on &= !is_off || places.iter().any(|(key, _)| *key == name);
     }
     legacy_joins |= rules.selects_earlier_release();
+    let implied = if is_earlier { Release::unnamed() } else { Release::CURRENT };
+    let rules = as_released(rules, release.unwrap_or(implied));
     options.timer_phase = phase.unwrap_or_default();
     options.trace = true;
     let config = validated(options, place, &places, problems).with_rules(rules);

@@ -52,6 +52,7 @@ pub(super) enum TcpEvent {
 }
 
 /// What a process can read from its sockets.
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation per frame")]
 pub(super) enum Readable {
     /// A peer has connected and greeted.
     Accept(u32, Box<Hello>),
@@ -87,6 +88,7 @@ pub(super) struct Tcp<'a, H> {
     pub(super) hosts: H,
 }
 
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation per frame")]
 enum Segment {
     Hello(Box<Hello>),
     Data(Message),

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use uwasa_core::config::Config;
+use uwasa_core::internal::Past;
 use uwasa_core::snapshot::{
     COMPACT_BYTES_MIN, DiskAction, Journal, JournalOptions, Record, Restored,
 };
@@ -49,8 +50,8 @@ pub(super) struct Disk {
     /// When a failure was logged last. A disk that stays full is tried again every few seconds.
     complained: Option<Clock>,
     task: JoinHandle<()>,
-    /// Whether the file had an event clock when it was opened.
-    pub(super) had_event_clock: bool,
+    /// What the file said of earlier events when it was opened.
+    pub(super) past: Past,
 }
 
 impl Disk {
@@ -59,7 +60,7 @@ impl Disk {
     /// # Errors
     ///
     /// It cannot be opened for reading and writing.
-    pub(super) fn open(path: &Path, config: &Config) -> io::Result<(Self, Restored)> {
+    pub(super) fn open(path: &Path, name: &str, config: &Config) -> io::Result<(Self, Restored)> {
         let file = open(path)?;
         let mut bytes = Vec::new();
         let whole = (&file).take(BYTES_MAX).read_to_end(&mut bytes);
@@ -83,8 +84,8 @@ impl Disk {
         // Of a link, what it leads to is replaced.
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let task = task::spawn(write(file, path, inbox, report));
-        let had_event_clock =
-            uwasa_core::snapshot::has_event_clock(&bytes, config.rejoin_after_leave);
+        let past = Past::read(&bytes, name, config.rejoin_after_leave, config.rules());
+        past.continue_in(&mut journal);
         let mut disk = Self {
             journal,
             actions,
@@ -92,7 +93,7 @@ impl Disk {
             failures: Some(failures),
             complained: None,
             task,
-            had_event_clock,
+            past,
         };
         disk.flush();
         Ok((disk, restored))

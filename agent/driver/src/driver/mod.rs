@@ -122,13 +122,13 @@ pub fn start_with(start: Start, listener: Option<Box<dyn Listener>>) -> io::Resu
     let (config, me) = (start.config, start.identity);
     let handle = Handle::new(&me, Arc::clone(&config), sender, watch);
     let (resolves_conflicts, streams_max) = (config.name_conflict_resolution, config.streams_max);
-    let disk = start.snapshot.map(|path| Disk::open(&path, &config)).transpose()?;
+    let disk = start.snapshot.map(|path| Disk::open(&path, &me.name, &config)).transpose()?;
     let mut node = match &disk {
         None => Node::new(config, me, seed, &mut cx),
         Some((_, restored)) => Node::restore(config, &me, seed, restored, &mut cx),
     };
-    if disk.as_ref().is_some_and(|(disk, _)| disk.had_event_clock) {
-        node.resume_events();
+    if let Some((disk, _)) = &disk {
+        uwasa_core::internal::recall(&mut node, &disk.past);
     }
     let remembered = disk.as_ref().map(|(_, restored)| {
         // The own entry counts too: with it alone Serf tells that nobody was reached, without any it is silent.

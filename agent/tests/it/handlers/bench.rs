@@ -25,6 +25,7 @@ cd "${0%/*}"
 case $1 in
   members) cat members.json ;;
   event) echo "$4" >> events ;;
+  handlers) [ ! -e "$2" ] || cat "$2" ;;
   *) [ ! -e "$1" ] || cat "$1" ;;
 esac
 "#;

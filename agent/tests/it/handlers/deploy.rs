@@ -113,6 +113,15 @@ fn members_deploy_one_after_another() {
     agents[1].does(&["event", "deploy", "v1"]);
     deployed(&agents[0], "v1", 3);
     assert_eq!(world.read("log"), "v1\nv1\nv1\n");
+    for (version, code) in [("v1", 0), ("v2", 2)] {
+        wait_for(version, || {
+            let words = ["handlers", "status", &format!("-rpc-addr={}", agents[0].rpc), version];
+            let done = Done::from(
+                std::process::Command::new(Ours.program()).args(words).output().expect("it runs"),
+            );
+            if done.code == Some(code) { Ok(()) } else { Err(done) }
+        });
+    }
     // Who has it does nothing when the event comes again.
     agents[2].does(&["tags", "-delete", "deploy"]);
     deployed(&agents[0], "v1", 2);

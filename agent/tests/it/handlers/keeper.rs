@@ -63,6 +63,31 @@ fn a_resent_version_waits_for_the_failed_member_only_while_it_lives() {
 }
 
 #[test]
+fn a_failed_newcomer_that_leaves_frees_the_lock_but_a_failed_canary_does_not() {
+    for (name, version, verdict) in
+        [("new", "v2", "v2 1 ready"), ("new", "v1", "v2 1 wait"), ("lb", "v2", "v2 1 wait")]
+    {
+        for bench in started() {
+            let (start, failed) = (format!("start {name} 2"), format!("failed {name} 2\n- v2"));
+            expect(
+                &bench,
+                &[
+                    ("succeeded web1 1", "v2 1 noted"),
+                    (&start, "v2 1 run"),
+                    (&failed, "v2 1 noted"),
+                ],
+            );
+            bench.members(&[
+                (name, LB.1, "left", &[]),
+                WEB2,
+                ("web1", WEB1.1, "alive", &[("deploy", version)]),
+            ]);
+            expect(&bench, &[("want web2", verdict)]);
+        }
+    }
+}
+
+#[test]
 fn freeing_the_lock_skips_the_failed_member() {
     after_start(&[
         FAILS,

@@ -13,7 +13,7 @@ fn lose(bench: &Bench, members: &[Member<'_>], unreachable: &str) {
     let lost: Map<String, Value> =
         members.iter().map(|it| (it.0.to_owned(), format!("{}:7946", it.1).into())).collect();
     bench.write("info", &format!("{:#}", json!({"mass_failure": lost, "tags": {"old": "x"}})));
-    bench.write("handlers", unreachable);
+    bench.write("probe", unreachable);
 }
 
 fn with<'a>(status: &'a str, member: Member<'a>) -> Member<'a> {
@@ -28,12 +28,13 @@ fn servers(bench: &Bench) -> Vec<String> {
 
 /// Runs a handler through a mass failure; `web1` and `web2` are the lines of kept members, without `end`.
 fn keeps_backends(bench: &Bench, [web1, web2]: [&str; 2], end: &str) {
-    let backup = format!("{web2} backup{end}");
+    // Only HAProxy, whose lines have no `end`, gets backups.
+    let backup = end.is_empty().then(|| format!("{web2} backup"));
     let [web1, web2] = [web1, web2].map(|line| format!("{line}{end}"));
     let old = ("old", "10.0.0.13", "failed", WEB1.3);
     bench.members(&[LB, old, with("failed", WEB1), with("failed", WEB2)]);
     lose(bench, &[WEB1, WEB2], "[fd00::2]:8080\n");
-    assert_eq!(servers(bench), [&*web1, &*backup]);
+    assert_eq!(servers(bench), Vec::from_iter([web1.clone()].into_iter().chain(backup)));
     assert_eq!(bench.read("repeat"), "10");
     // Reaped members stay, and there are never only backups.
     bench.members(&[LB]);
@@ -90,10 +91,32 @@ fn a_lost_member_whose_gossip_address_is_reused_is_dropped() {
 }
 
 #[test]
+fn a_refused_gossip_port_retires_a_backend_only_while_another_host_accepts() {
+    let settings =
+        ["NGINX_FILE=DIR/config", "NGINX_CHECK=:", "NGINX_RELOAD=:", "SERF_SELF_NAME=lb"];
+    for bench in Bench::both("nginx", &settings) {
+        bench.members(&[LB, with("failed", WEB1), WEB2]);
+        lose(&bench, &[WEB1], "");
+        for (witness, kept) in [("refused", 2), ("accepted", 1)] {
+            bench.write(
+                "outcomes",
+                &format!("10.0.0.11:7946\trefused\n[fd00::2]:7946\t{witness}\n"),
+            );
+            assert_eq!(servers(&bench).len(), kept);
+        }
+    }
+}
+
+#[test]
 fn the_probe_prints_the_addresses_that_refuse() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let open = listener.local_addr().expect("an address").to_string();
-    let words = ["handlers", "probe", &open, "127.0.0.1:0", "nonsense"];
-    let output = Command::new(Ours.program()).args(words).output().expect("it runs");
-    assert_eq!(Done::from(output).well(), "127.0.0.1:0\n");
+    let outcomes = format!("{open}\taccepted\n");
+    for (command, closed, expected) in
+        [("probe", "127.0.0.1:0", "127.0.0.1:0\n"), ("outcomes", "none", &outcomes)]
+    {
+        let words = ["handlers", command, &open, closed, "nonsense"];
+        let output = Command::new(Ours.program()).args(words).output().expect("it runs");
+        assert_eq!(Done::from(output).well(), expected);
+    }
 }

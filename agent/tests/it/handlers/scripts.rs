@@ -195,6 +195,28 @@ fn nginx_gets_an_upstream() {
 }
 
 #[test]
+fn a_carriage_return_hides_no_name_of_the_hosts_file() {
+    for bench in Bench::both("hosts", &["HOSTS_FILE=DIR/hosts"]) {
+        bench.write("hosts", "10.1.1.1 web1\r\n");
+        bench.members(&[LB, WEB1]);
+        assert_eq!(bench.run().code, Some(0));
+        assert!(!bench.read("hosts").contains(WEB1.1));
+    }
+}
+
+#[test]
+fn two_new_upstreams_that_need_each_other_both_get_written() {
+    let settings = ["NGINX_CHECK=test -s DIR/one -a -s DIR/two", "NGINX_RELOAD=:"];
+    for bench in Bench::both("nginx", &settings) {
+        bench.members(&[LB, WEB1]);
+        let run = |file| bench.run_with("NGINX_FILE", &bench.path(file).to_string_lossy());
+        run("one").fails("with it and without it");
+        run("two").well();
+        run("one").well();
+    }
+}
+
+#[test]
 fn hosts_have_the_names_that_nobody_else_has() {
     const OWN: &str = "127.0.0.1 localhost\n127.0.1.1 lb # web1\n";
     for bench in Bench::both("hosts", &["HOSTS_FILE=DIR/hosts"]) {

@@ -89,7 +89,7 @@ impl Config {
         let mut rules = StateRules::default();
         gossip::apply(&self.gossip, &mut options, &mut rules);
         let config = options.validate().map_err(|errors: ConfigErrors| errors.to_string())?;
-        Ok(config.with_rules(rules))
+        Ok(uwasa_core::internal::with_replay(config.with_rules(rules), self.replay_on_join))
     }
 }
 

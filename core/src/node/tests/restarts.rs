@@ -4,6 +4,7 @@ use super::members::{file, restore};
 use super::rules::{config, quiet};
 use super::*;
 use crate::command::QueryParams;
+use crate::internal::{Past, with_replay, write_claim};
 use crate::snapshot::has_event_clock;
 
 fn with_snapshot() -> Options {
@@ -107,6 +108,79 @@ fn a_join_that_ends_a_partition_skips_no_event() {
     wire.cut_at = 0;
     wire.join_without_replay(2, &[0]);
     assert_eq!(wire.user_events(2), 3);
+}
+
+#[test]
+fn a_new_member_that_is_dialed_gets_old_events_only_with_replay() {
+    for replays in [false, true] {
+        let mut wire = quiet(Options::lan(), 2);
+        wire.config = Arc::new(with_replay(Config::clone(&wire.config), replays));
+        wire.spread_events(3);
+        wire.start_as(2, "n2");
+        wire.join_without_replay(0, &[2]);
+        wire.spread_events(1);
+        wire.run(seconds(90));
+        assert_eq!(wire.user_events(2), if replays { 4 } else { 1 });
+    }
+}
+
+#[test]
+fn only_the_member_that_claimed_an_event_clock_catches_up_from_it() {
+    let mut claim = Vec::new();
+    write_claim("n2", &mut claim);
+    assert_eq!(claim, b"# events of n2\n");
+    for (tail, expected) in [
+        ("# events of n2\n", 3),
+        ("# events of image\n", 0),
+        // Go's agent wrote the file, or has run on it since.
+        ("", 0),
+        ("# events of n2\nalive: n2 10.0.0.2:7946\n", 0),
+    ] {
+        let mut wire = quiet(with_snapshot(), 2);
+        wire.spread_events(5);
+        wire.nodes.push(None);
+        let file = format!("alive: n0 10.0.0.0:7946\nevent-clock: 2\n{tail}").into_bytes();
+        restore(&mut wire, 2, &Restored::read(&file, true));
+        let past = Past::read(&file, "n2", true, wire.config.rules());
+        wire.nodes[2].as_mut().expect("running").recall(&past);
+        wire.run(seconds(90));
+        assert_eq!((wire.node(2).alive_len(), wire.user_events(2)), (3, expected), "{tail}");
+    }
+}
+
+#[test]
+fn a_members_join_delivers_what_gossip_has_lost_unless_a_newer_event_replaces_it() {
+    for coalesce in [false, true] {
+        let (period, never) = (seconds(1), Duration::ZERO);
+        let options = Options {
+            user_coalesce_period: period,
+            user_quiescent_period: period,
+            push_pull_interval: never,
+            probe_interval: seconds(3_600),
+            ..Options::lan()
+        };
+        let mut wire = joined_after(options, 0);
+        for cut_at in [2, 0] {
+            wire.cut_at = cut_at;
+            wire.send_event("e", 0, coalesce);
+            wire.run(seconds(10));
+        }
+        assert_eq!(wire.user_events(2), 1);
+        wire.join_without_replay(2, &[0]);
+        assert_eq!(wire.user_events(2), if coalesce { 1 } else { 2 });
+    }
+}
+
+#[test]
+fn an_event_that_is_not_coalescable_neither_drops_nor_overtakes_one_of_its_name() {
+    let period = seconds(2);
+    let mut wire = quiet(
+        Options { user_coalesce_period: period, user_quiescent_period: period, ..Options::lan() },
+        2,
+    );
+    wire.send_event("e", 0, true);
+    wire.send_event("e", 0, false);
+    assert_eq!(wire.user_events(0), 2);
 }
 
 #[test]

@@ -79,14 +79,59 @@ fn a_seed_that_returns_alone_is_joined_at_the_second_check() {
 }
 
 #[test]
-fn a_new_address_behind_a_seed_name_is_joined() {
-    let mut wire = seed_has_left(2);
-    wire.start_as(1, "stranger");
-    wire.start_as(2, "successor");
-    wire.start_as(3, "other");
-    wire.join(2, &[3]);
-    wire.check_seeds(0, &[2], 1);
-    assert!(wire.is_member(0, "other"));
+fn a_new_address_behind_a_seed_name_is_joined_only_if_it_is_alone() {
+    for (has_left, has_company, its_seeds, is_joined) in [
+        (true, false, &[2][..], true),
+        (true, true, &[2], false),
+        (false, false, &[2], false),
+        (false, false, &[], true),
+        (false, true, &[], false),
+    ] {
+        let mut wire = if has_left { seed_has_left(2) } else { quiet(Options::lan(), 2) };
+        wire.check_seeds(0, &[1], 1);
+        wire.nodes.resize_with(2, || None);
+        wire.start_as(2, "successor");
+        wire.start_as(3, "other");
+        wire.join(2, its_seeds);
+        if has_company {
+            wire.join(3, &[2]);
+        }
+        wire.check_seeds(0, &[2], 3);
+        assert_eq!(wire.is_member(0, "successor"), is_joined, "{has_left} {has_company}");
+    }
+}
+
+#[test]
+fn neither_a_reused_host_name_nor_a_seed_name_that_is_switched_back_merges_two_clusters() {
+    let mut wire = quiet(Options::lan(), 3);
+    wire.check_seeds(0, &[0], 1);
+    wire.crash(2);
+    wire.run(seconds(60));
+    wire.start_as(3, "n2");
+    wire.start_as(4, "green");
+    wire.join(4, &[3]);
+    for (node, seed) in [(3, 3), (0, 3), (3, 0)] {
+        wire.check_seeds(node, &[seed], 2);
+    }
+    assert_eq!(wire.node(0).alive_len(), 2);
+}
+
+#[test]
+fn the_only_seed_returns_to_its_cluster_unless_it_has_joined_another() {
+    for has_moved_on in [false, true] {
+        let mut wire = seed_has_left(3);
+        wire.start_as(2, "n2");
+        wire.start_as(3, "new");
+        wire.join(2, &[2]);
+        if has_moved_on {
+            wire.join(2, &[3]);
+        } else {
+            wire.join(3, &[2]);
+        }
+        wire.run(seconds(1));
+        wire.check_seeds(0, &[2], 3);
+        assert_eq!(wire.is_member(0, "new"), !has_moved_on);
+    }
 }
 
 #[test]

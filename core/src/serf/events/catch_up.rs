@@ -19,6 +19,15 @@ pub(crate) struct CatchUp {
     pub(crate) is_resumed: bool,
     /// This process has not exchanged states with another member yet.
     pub(crate) is_new: bool,
+    /// The agent has `-replay`.
+    #[serde(default)]
+    pub(crate) replays: bool,
+    /// The event clock of a snapshot that does not say that.
+    #[serde(default)]
+    pub(crate) foreign_clock: u64,
+    /// The newest event from before a leave, until a peer has seen any event. Members that restart together may meet each other first.
+    #[serde(default)]
+    pub(crate) before_leave: Option<u64>,
 }
 
 impl Serf {

@@ -20,6 +20,8 @@ Measures, of which less is better:
   duplicates       events and queries that a host handles twice, per run
   failed-leaves    graceful leaves that a member sees as a failure, per run
   lasting-splits   share of runs that end with a member missing from a view
+  old-events       events from before its first start that a host handles, per run
+  late-events      events handled after a newer coalescable one, per run
 
 Each situation runs in the clusters lan, local, wan (the presets) and mixed (half
 of the hosts follow Serf's rules). A prefix selects one: mixed:restart.

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use thiserror::Error;
 use toml::{Table, Value};
 use uwasa_core::config::StateRules;
+use uwasa_core::internal::{RULES, Release, corrected_by};
 use uwasa_sim_base::input::other_version;
 use uwasa_sim_scenario::{LATER_RULES, Nanos, Spec, format_duration};
 
@@ -222,9 +223,12 @@ fn with_later_rules(scenario: &str, is_today: bool) -> String {
             }
         }
         config.entry("legacy_rules").or_insert((!is_today).into());
-        for (rule, is_on) in rules.added() {
-            config.entry(rule).or_insert((*is_on).into());
+        for rule in RULES.iter().filter(|it| it.since >= Release::V0_1_4) {
+            config.entry(rule.name).or_insert((*(rule.switch)(&mut rules)).into());
         }
+        config
+            .entry("release")
+            .or_insert(corrected_by(&rules).unwrap_or(Release::NAMED[0].0).into());
     };
     set(&mut document.0, own);
     let is_gossip = ["servers", "datacenter"].iter().all(|key| !document.0.contains_key(*key));

@@ -5,6 +5,7 @@
 
 use std::net::SocketAddr;
 
+use uwasa_core::internal::{Past, write_claim};
 use uwasa_core::rng::Rng;
 use uwasa_core::snapshot::{
     COMPACT_BYTES_MIN, DiskAction, Journal, JournalOptions, Record, Restored,
@@ -34,8 +35,9 @@ impl Disk {
     }
 
     /// Adds the line that such a process wrote when it first joined.
-    pub(super) fn add_event_clock(&mut self) {
+    pub(super) fn add_event_clock(&mut self, owner: Option<&str>) {
         Record::EventClock(0).write(&mut self.file);
+        owner.into_iter().for_each(|it| write_claim(it, &mut self.file));
         self.synced = self.file.len();
     }
 
@@ -49,7 +51,8 @@ impl Disk {
         restored
     }
 
-    pub(super) fn sync_events(&mut self) {
+    pub(super) fn sync_events(&mut self, past: &Past) {
+        self.journal.iter_mut().for_each(|it| past.continue_in(it));
         self.journal.iter_mut().for_each(Journal::sync_events);
     }
 

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use uwasa_core::config::StateRules;
 use uwasa_core::config::{Config, Identity, Options};
 use uwasa_core::event::ShutDownReason;
+use uwasa_core::internal::{Correction, Past, recall};
 use uwasa_core::io::Cx;
 use uwasa_core::node::{Node, WarmView};
 use uwasa_core::rng::Rng;
-use uwasa_core::snapshot::{Restored, has_event_clock};
+use uwasa_core::snapshot::Restored;
 use uwasa_core::tags::Tags;
 use uwasa_core::time::Instant;
 use uwasa_core::trace::MemberState;
@@ -68,29 +70,32 @@ impl World<'_> {
 
     /// The snapshot of a long-running process lists all members.
     fn fill_disk(&mut self, node: NodeIndex, present: &[NodeIndex]) {
-        let catches_up = self.catches_up(node);
+        let rules = self.rules_of(node);
         if let Some(disk) = &mut self.hosts[node as usize].disk {
             let members = present.iter().map(|it| &self.scenario.nodes[*it as usize]);
             disk.fill(members.map(|spec| (spec.name.as_str(), spec.advertise)));
-            if catches_up {
-                disk.add_event_clock();
+            if rules.catch_up_events {
+                disk.add_event_clock(
+                    Correction::OwnEvents.holds(&rules).then(|| self.scenario.protocol_name(node)),
+                );
             }
         }
         self.open_disk(node);
     }
 
-    fn catches_up(&self, node: NodeIndex) -> bool {
-        self.scenario.config.rules_of(self.scenario.node_name(node)).catch_up_events
+    fn rules_of(&self, node: NodeIndex) -> StateRules {
+        self.scenario.config.rules_of(self.scenario.node_name(node))
     }
 
-    fn open_disk(&mut self, node: NodeIndex) -> Option<Restored> {
-        let catches_up = self.catches_up(node);
+    fn open_disk(&mut self, node: NodeIndex) -> Option<(Restored, Past)> {
+        let (rules, rejoins) = (self.rules_of(node), self.scenario.config.rejoin_after_leave);
         let disk = self.hosts[node as usize].disk.as_mut()?;
-        let restored = disk.open(self.scenario.config.rejoin_after_leave);
-        if catches_up {
-            disk.sync_events();
+        let past = Past::read(disk.file(), self.scenario.protocol_name(node), rejoins, &rules);
+        let restored = disk.open(rejoins);
+        if rules.catch_up_events {
+            disk.sync_events(&past);
         }
-        Some(restored)
+        Some((restored, past))
     }
 
     /// Builds the node of a process that starts now, with what is on its disk; whether it finds members there to rejoin.
@@ -100,14 +105,12 @@ impl World<'_> {
         let life = presence.life;
         self.live.set(node, true);
         self.emit_truth(GroundTruth::Started { node, life });
-        let rejoin_after_leave = self.scenario.config.rejoin_after_leave;
         self.note_process();
         let tags = self.first_tags(node);
         let host = &mut self.hosts[node as usize];
         host.tags = tags;
-        let resumes =
-            host.disk.as_ref().is_some_and(|it| has_event_clock(it.file(), rejoin_after_leave));
-        let restored = self.open_disk(node).filter(|it| *it != Restored::default());
+        let (restored, past) = self.open_disk(node).unzip();
+        let restored = restored.filter(|it| *it != Restored::default());
         self.fabric.totals.snapshot_restarts += u64::from(restored.is_some());
         let (identity, seed) = (self.identity(node), self.node_seed(node, life));
         let config = self.config_of(node);
@@ -117,9 +120,7 @@ impl World<'_> {
             Some(restored) => Node::restore(config, &identity, seed, restored, &mut cx),
             None => Node::new(config, identity, seed, &mut cx),
         };
-        if resumes {
-            built.resume_events();
-        }
+        past.iter().for_each(|it| recall(&mut built, it));
         self.nodes[node as usize] = Some(built);
         let clocks = restored.as_ref().map(|it| it.clocks);
         self.emit(node, &Fact::Started { life, restored: clocks });

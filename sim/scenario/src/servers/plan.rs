@@ -280,12 +280,14 @@ impl ActionKind {
     #[doc(hidden)]
     #[must_use]
     pub const fn target(self) -> Option<NodeIndex> {
-        match self {
-            Self::CloneDisk(to)
-            | Self::StrayClone(to)
-            | Self::MoveDisk(to)
-            | Self::MoveCopy(to) => Some(to),
-            _ => None,
+        if let Self::CloneDisk(to)
+        | Self::StrayClone(to)
+        | Self::MoveDisk(to)
+        | Self::MoveCopy(to) = self
+        {
+            Some(to)
+        } else {
+            None
         }
     }
 

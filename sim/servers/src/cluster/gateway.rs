@@ -12,6 +12,7 @@ use uwasa_sim_scenario::{Nanos, NodeIndex};
 use super::Cluster;
 
 /// What a server does on the WAN.
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation per frame")]
 pub(crate) enum Outbound {
     Dial(LinkId, SocketAddr, Box<Hello>),
     /// It has taken this link, and greets.

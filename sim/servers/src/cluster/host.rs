@@ -40,6 +40,7 @@ pub(super) enum Caller {
 }
 
 /// Work for an agent's process.
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation per frame")]
 pub(super) enum Task {
     Input(Input),
     Read(Readable),

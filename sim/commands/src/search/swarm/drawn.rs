@@ -20,7 +20,7 @@ const PAGES: [&str; 5] = [
 const NOT_DRAWN: [(&str, &[&str]); 7] = [
     ("they change only the report", &["seeds", "compare_with_serf", "series_bucket"]),
     ("it switches checkers off", &["unchecked"]),
-    ("it repeats the runs of earlier releases", &["legacy_joins"]),
+    ("they repeat the runs of earlier releases", &["legacy_joins", "release"]),
     ("a correct cluster fails under it", &["strict"]),
     ("it saves time in large runs by skipping work", &["share_answers"]),
     (

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::Serialize;
+use uwasa_core::pool::NodeId;
 use uwasa_core::trace::MemberStatus;
 use uwasa_sim_base::{Nanos, NodeIndex, count, parallel, seconds};
 use uwasa_sim_engine::observer::Observer;
@@ -20,7 +21,7 @@ use super::situations::{LOAD, REPLACED_SEED, SITUATIONS, Situation};
 use crate::study::compare::effect;
 
 /// What is compared; less is better. Each has the least difference of the means that matters.
-pub(crate) const MEASURES: [(&str, f64); 11] = [
+pub(crate) const MEASURES: [(&str, f64); 13] = [
     ("missed-events", 0.001),
     ("event-delay", 0.02),
     ("missed-replies", 0.001),
@@ -32,6 +33,8 @@ pub(crate) const MEASURES: [(&str, f64); 11] = [
     ("duplicates", 0.05),
     ("failed-leaves", 0.05),
     ("lasting-splits", 0.01),
+    ("old-events", 0.05),
+    ("late-events", 0.05),
 ];
 /// A mean must also be greater by this share.
 const RATIO_MIN: f64 = 1.05;
@@ -92,7 +95,9 @@ pub(crate) fn search(
         pairs.into_iter().filter_map(Result::transpose).collect::<Result<_, _>>()?;
     let mut comparisons = Vec::new();
     for (kind, situation) in SITUATIONS.iter().enumerate() {
-        for index in 0..MEASURES.len() {
+        for index in (0..MEASURES.len())
+            .filter(|it| situation.only.is_none_or(|only| only == MEASURES[*it].0))
+        {
             let of_kind = pairs.iter().filter(|(seed, _)| kind_of(*seed) == kind);
             let values: Vec<_> = of_kind
                 .filter_map(|(seed, [serf, uwasa])| Some((*seed, serf[index]?, uwasa[index]?)))
@@ -145,11 +150,13 @@ fn measure(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, situation: &Situ
     let mut strangers = (0..world.node_count()).filter(|host| scenario.is_stranger(*host));
     let is_replaced = situation.name == REPLACED_SEED;
     let is_split = is_split(world, &|host| is_replaced || !scenario.is_stranger(host));
-    let merges = strangers
-        .next()
-        .filter(|_| !is_replaced)
-        .and_then(|host| world.node(host))
-        .map(|it| count(usize::from(it.members_len() > 1)));
+    let merges =
+        strangers.next().filter(|_| !is_replaced).and_then(|host| world.node(host)).map(|it| {
+            count(usize::from(
+                (0..scenario.members_len())
+                    .any(|member| it.member_status(NodeId(member)).is_some()),
+            ))
+        });
     let running = (0..world.node_count()).filter(|host| world.node(*host).is_some()).count();
     let PoolRun { mut result, recovery, .. } = simulation.finish().into_root();
     result.events.retain(|it| it.name != LOAD);
@@ -177,6 +184,8 @@ fn measure(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, situation: &Situ
         situation.has_churn.then(|| count(mistakes.duplicates)),
         situation.has_churn.then(|| count(mistakes.failed_leaves)),
         Some(count(usize::from(is_split))),
+        situation.has_churn.then(|| count(mistakes.old_events)),
+        situation.has_churn.then(|| count(mistakes.late_events)),
     ]
 }
 

@@ -17,6 +17,8 @@ pub(super) struct Situation {
     pub(super) cluster: &'static str,
     /// Whether processes end or leave, so that [`Mistakes`](super::mistakes::Mistakes) are possible. Counting them is slow.
     pub(super) has_churn: bool,
+    /// The one measure that counts, where the rules differ in who is a member, so that the others cannot be compared.
+    pub(super) only: Option<&'static str>,
     draw: fn(&mut Draft),
     /// A later delivery of an event counts as missed, in milliseconds.
     pub(super) delivery_within: u64,
@@ -29,11 +31,23 @@ const SMALL: (u64, u64) = (3, 9);
 const LARGE: (u64, u64) = (10, 64);
 
 const fn situation(name: &'static str, nodes: (u64, u64), draw: fn(&mut Draft)) -> Situation {
-    Situation { name, nodes, cluster: CLUSTERS[0], has_churn: false, draw, delivery_within: 4_000 }
+    Situation {
+        name,
+        nodes,
+        cluster: CLUSTERS[0],
+        has_churn: false,
+        only: None,
+        draw,
+        delivery_within: 4_000,
+    }
 }
 
 const fn churn(name: &'static str, nodes: (u64, u64), draw: fn(&mut Draft)) -> Situation {
     Situation { has_churn: true, ..situation(name, nodes, draw) }
+}
+
+const fn mistake(name: &'static str, measure: &'static str, draw: fn(&mut Draft)) -> Situation {
+    Situation { only: Some(measure), ..churn(name, SMALL, draw) }
 }
 
 impl Situation {
@@ -69,7 +83,7 @@ pub(super) static SITUATIONS: LazyLock<Vec<Situation>> = LazyLock::new(|| {
 });
 
 /// Small and large clusters are judged apart, so that a gain in one cannot hide a loss in the other.
-const OF_LAN: [Situation; 35] = [
+const OF_LAN: [Situation; 39] = [
     situation("loss", SMALL, loss),
     situation("loss", LARGE, loss),
     situation("receiver-blackout", SMALL, |it| blackout(it, "host2")),
@@ -105,6 +119,10 @@ const OF_LAN: [Situation; 35] = [
     situation(REPLACED_SEED, (10, 30), replaced_seed),
     situation("competing-queries", (3, 20), |it| competing(it, "query")),
     situation("competing-events", (3, 20), |it| competing(it, "event")),
+    mistake("seed-reboot", "duplicates", seed_reboot),
+    mistake("new-seed", "old-events", |it| switched_seed(it, 0)),
+    mistake("switched-seed", "wrong-merges", |it| switched_seed(it, 2)),
+    mistake("overtaken-event", "late-events", overtaken_event),
 ];
 
 /// `count` events and as many queries of `host1`, one of each per `every`.
@@ -233,6 +251,48 @@ fn replaced_seed(draft: &mut Draft) {
     draft.blocks.push_str(&format!("peers = {peers}\n"));
     draft.work(at + 1, "join = \"stranger\"\nto = \"host1\"");
     draft.duration = at + 120_000;
+}
+
+/// `host1` is the only seed, and has seen some events.
+fn one_seed(draft: &mut Draft) {
+    draft.keys.push_str("start = { kind = \"cold\", join = [\"host1\"] }\n");
+    draft.work(5_000, "event = \"e\"\nfrom = \"host2\"\nevery = \"1s\"\ncount = 3");
+    draft.duration = 150_000;
+}
+
+fn seed_reboot(draft: &mut Draft) {
+    one_seed(draft);
+    draft.work(40_000, "leave = \"host1\"");
+    let at = draft.number(55_000, 70_000);
+    draft.fault(at, None, "restart = \"host1\"");
+}
+
+/// The seed's name is pointed at another host, which has `peers`.
+fn switched_seed(draft: &mut Draft, peers: u64) {
+    one_seed(draft);
+    let at = draft.number(55_000, 70_000);
+    draft.fault(at, None, "move = { node = \"host1\", to = \"10.9.0.1:7946\" }");
+    draft.fault(at + 1, None, "crash = \"host1\"");
+    draft.stranger(at + 2);
+    draft.blocks.push_str(&format!("peers = {peers}\n"));
+}
+
+/// `host2` misses coalescable events, and returns through a seed that has restarted since and lacks them. Newer ones follow.
+fn overtaken_event(draft: &mut Draft) {
+    draft.keys.push_str("start = { kind = \"cold\", join = [\"host1\"] }\nconfig.buggify = true\n");
+    draft
+        .keys
+        .push_str("config.user_coalesce_period = \"1s\"\nconfig.user_quiescent_period = \"1s\"\n");
+    draft
+        .blocks
+        .push_str(&format!("\n[[node]]\nnodes = \"host3..host{}\"\nat = \"40s\"\n", draft.nodes));
+    let back = draft.number(55_000, 57_000);
+    for at in [42_000, back + 500] {
+        draft.work(at, "event = \"e\"\nfrom = \"host3\"\nevery = \"100ms\"\ncount = 8");
+    }
+    draft.fault(5_000, Some(back - 5_000), "crash = \"host2\"\nsnapshot = \"kept\"");
+    draft.fault(52_000, Some(500), "crash = \"host1\"\nsnapshot = \"kept\"");
+    draft.duration = 100_000;
 }
 
 /// One client of `host1` sends a burst of large messages, and another client then sends short ones.

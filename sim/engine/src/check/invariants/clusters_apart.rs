@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use uwasa_core::command::{Command, Reply};
+use uwasa_core::internal::Correction;
 use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
@@ -79,7 +80,10 @@ impl Checker {
                     matches!(&it.kind, WorkKind::Join { nodes, seeds: own } if nodes.contains(&taker) && own == seeds)
                 });
             seeds.contains(&owner)
-                && (trusts_all || is_replacement || is_new || is_fresh && is_failed(NodeId(owner)))
+                && (trusts_all
+                    || is_replacement
+                    || is_new && (is_fresh || !Correction::SeedEvidence.holds(&rules))
+                    || is_fresh && is_failed(NodeId(owner)))
         };
         self.holders.iter().any(is_target) || self.takers.iter().any(is_trusted_seed)
     }

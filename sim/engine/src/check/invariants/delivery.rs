@@ -6,6 +6,8 @@
 //! Excused: events later than that (what waits to be written is lost when the process is killed; a leave resets the
 //! clock); forged events where bytes are corrupted.
 
+mod timely;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -29,6 +31,7 @@ pub(super) struct Checker {
     asked: BTreeMap<(NodeIndex, u64), (Box<str>, Bytes)>,
     /// To whom, at which Lamport time, and the number.
     delivered: Set<(NodeIndex, u64, u32)>,
+    timely: timely::Timely,
 }
 
 impl Checker {
@@ -69,7 +72,7 @@ impl Checker {
 
 impl GossipChecker for Checker {
     fn kinds(&self) -> &'static [Kind] {
-        &[Kind::Process, Kind::Command, Kind::Message, Kind::Event]
+        &[Kind::Process, Kind::Command, Kind::Message, Kind::Event, Kind::Other]
     }
 
     fn observe(
@@ -79,6 +82,7 @@ impl GossipChecker for Checker {
         stage: Stage<'_>,
         finding: &mut Finding,
     ) {
+        self.timely.observe(moment, fact, stage, finding);
         match fact {
             Fact::Started { restored, .. } => {
                 self.start(moment.node, restored.map_or(0, |clocks| clocks.event));

@@ -3,13 +3,16 @@
 //!
 //! Source: SWIM 4.1; docs/protocol.md, "Merge". An event is due at once after a push/pull with a node that has it. Otherwise its
 //! deadline runs while the world is calm and all views are true. Excused: members that cannot find each other, as for
-//! `convergence`; nodes that ignore it as older than their start or join; more later events than the buffer holds; events that may
+//! `convergence`; processes that were not in its sender's cluster yet; more later events than the buffer holds; events that may
 //! be coalesced.
+
+mod clusters;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::command::{Command, Reply};
 use uwasa_core::event::Event;
+use uwasa_core::internal::Correction;
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::Trace;
 use uwasa_sim_base::NodeSet;
@@ -17,6 +20,7 @@ use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage, views};
 use crate::fact::{Arrived, Fact, Moment};
+use clusters::Clusters;
 
 /// The longest pause between two comparisons of the views with the truth.
 const COMPARISON_MAX: Nanos = 10 * SECOND;
@@ -34,6 +38,8 @@ struct Sent {
     missing: NodeSet,
     /// The others on the side of its sender, until all of them have it.
     home: Option<NodeSet>,
+    /// Those that were not in the sender's cluster, and may take it for an old one when they enter.
+    outsiders: NodeSet,
     /// The start of the calm in which its deadline has passed.
     judged: Option<Nanos>,
 }
@@ -51,6 +57,11 @@ pub(super) struct Checker {
     floors: Map<NodeIndex, u64>,
     /// The joins under way, with their hosts.
     joins: BTreeSet<(NodeIndex, u64)>,
+    /// The joins that were under way at the first merge of a process. It is a member once they have ended.
+    first_joins: BTreeSet<(NodeIndex, u64)>,
+    clusters: Clusters,
+    /// The names under which an event has asked to be coalesced. A push/pull cannot tell the others of that name from it.
+    coalesced: Set<Box<str>>,
     /// The greatest Lamport time that was delivered.
     newest: u64,
     next_look: Nanos,
@@ -70,25 +81,39 @@ impl Checker {
                 || !limits.is_lossy && at - since >= limits.convergence(phase.dead_len())
         });
         let mut missing = NodeSet::new(stage.scene.nodes.len());
-        let mut home = missing.clone();
+        let (mut home, mut outsiders) = (missing.clone(), missing.clone());
         for host in phase.members().filter(|&it| it != node && phase.is_live(it)) {
             // If the sender's clock is behind, others may take the event for one from before their join or restart.
             let is_new = self.floors.get(&host).is_none_or(|floor| *floor <= id.0);
             if is_new || is_prompt && phase.connected(node, host) {
                 missing.set(host, !self.had.get(&id).is_some_and(|it| it.contains_key(&host)));
+                let is_entering = self
+                    .joins
+                    .range((host, 0)..=(host, u64::MAX))
+                    .any(|it| self.first_joins.contains(it));
+                outsiders.set(host, is_entering || !self.clusters.are_together(node, host));
                 home.set(host, phase.common_side(node, host).is_some());
             }
         }
         let home = Some(home).filter(|it| !it.is_empty() || phase.members().len() == 1);
-        self.open.entry(id).or_insert(Sent { at, is_prompt, missing, home, judged: None });
+        self.open.entry(id).or_insert(Sent {
+            at,
+            is_prompt,
+            missing,
+            home,
+            outsiders,
+            judged: None,
+        });
     }
 
-    /// From now on a process may ignore the events below its clock.
+    /// From now on a process may ignore the events below its clock, except those of its own cluster that it has missed.
     fn raise_floor(&mut self, host: NodeIndex, stage: Stage<'_>) {
         let floor = stage.scene.nodes[host as usize].as_ref().map_or(0, |it| it.info().event_time);
         self.floors.insert(host, floor);
         for (_, sent) in self.open.iter_mut().take_while(|(id, _)| id.0 < floor) {
-            sent.forget(host);
+            if sent.outsiders.contains(host) || !keeps_promise(host, stage) {
+                sent.forget(host);
+            }
         }
     }
 
@@ -116,7 +141,7 @@ impl Checker {
             finding.exercised += u64::from(
                 is_home.is_some() || is_done && self.had.get(id).is_some_and(|it| it.len() > 1),
             );
-            !is_done && is_buffered(id)
+            !is_done && is_buffered(id) && !self.coalesced.contains(&id.1)
         });
         self.had.retain(|id, _| is_buffered(id));
         let mut missed = Vec::new();
@@ -214,6 +239,7 @@ impl GossipChecker for Checker {
         finding: &mut Finding,
     ) {
         let Moment { at, node } = moment;
+        let is_entering = self.clusters.observe(moment, fact, stage);
         match fact {
             // An agent's own rejoin is no command, so every request counts as a join until it is known.
             Fact::Input(Arrived::Command { op }) => _ = self.joins.insert((node, *op)),
@@ -230,10 +256,12 @@ impl GossipChecker for Checker {
             Fact::Asked { command: Command::Join { .. }, .. } => {}
             Fact::Asked { op, command } => {
                 self.joins.remove(&(node, *op));
-                if let Command::UserEvent { name, coalesce, .. } = command
-                    && (!coalesce || !is_coalescing(stage))
-                {
-                    self.asked.insert(*op, name.clone());
+                if let Command::UserEvent { name, coalesce, .. } = command {
+                    if *coalesce && is_coalescing(stage) {
+                        self.coalesced.insert(name.clone());
+                    } else {
+                        self.asked.insert(*op, name.clone());
+                    }
                 }
             }
             Fact::Done { op, result } => {
@@ -253,8 +281,12 @@ impl GossipChecker for Checker {
             }
             Fact::Trace(trace) => {
                 let Some(peer) = stage.phase.merged_from(fact) else { return };
-                let is_joining = self.joins.range((node, 0)..=(node, u64::MAX)).next().is_some();
-                if is_joining && matches!(trace, Trace::PushPullEnded { join: true, .. }) {
+                let mut joins = self.joins.range((node, 0)..=(node, u64::MAX));
+                self.first_joins.extend(joins.clone().filter(|_| is_entering));
+                let is_joining = joins.next().is_some();
+                if is_entering && keeps_promise(node, stage)
+                    || is_joining && matches!(trace, Trace::PushPullEnded { join: true, .. })
+                {
                     self.raise_floor(node, stage);
                 }
                 self.merged(moment, peer, stage);
@@ -275,7 +307,12 @@ impl GossipChecker for Checker {
     }
 }
 
-fn is_coalescing(stage: Stage<'_>) -> bool {
+/// Under Serf's rules, and those of earlier releases, any join skips what a member has missed.
+fn keeps_promise(host: NodeIndex, stage: Stage<'_>) -> bool {
+    Correction::OwnEvents.holds(&stage.scene.scenario.config.rules_of(stage.host(host)))
+}
+
+pub(super) fn is_coalescing(stage: Stage<'_>) -> bool {
     let config = &stage.scene.scenario.config;
     !config.user_coalesce_period.is_zero() && !config.user_quiescent_period.is_zero()
 }

@@ -1,6 +1,7 @@
 //! Which earlier events and queries a process takes: docs/protocol.md, "Newcomers" and "Missed events".
 
 use uwasa_core::config::Config;
+use uwasa_core::internal::Correction;
 use uwasa_core::time::duration_nanos;
 use uwasa_core::wire::serf::State;
 
@@ -11,15 +12,28 @@ use super::{Stop, Verdict};
 
 pub(super) struct Arrival {
     knows_events: bool,
+    before_leave: Option<u64>,
     knows_queries: bool,
     /// The query clock of the first peer whose state it has merged.
     first_query: Option<u64>,
 }
 
 impl Arrival {
-    pub(super) fn new(saved: &Saved, is_warm: bool, config: &Config) -> Self {
+    pub(super) const fn is_new(&self) -> bool {
+        self.first_query.is_none()
+    }
+
+    pub(super) fn new(
+        saved: &Saved,
+        is_warm: bool,
+        [host, name]: [&str; 2],
+        config: &Config,
+    ) -> Self {
+        let is_foreign = Correction::OwnEvents.holds(&config.rules_of(host))
+            && !(saved.has_event_clock && saved.owner.as_deref() == Some(name));
         Self {
-            knows_events: config.snapshot && saved.has_event_clock,
+            knows_events: config.snapshot && saved.has_event_clock && !is_foreign,
+            before_leave: Some(saved.newest_event).filter(|it| is_foreign && *it > saved.clocks[1]),
             knows_queries: config.snapshot && saved.has_members(),
             first_query: is_warm.then_some(0),
         }
@@ -42,8 +56,23 @@ impl Process {
         is_join: bool,
         step: &Step<'_>,
     ) -> Verdict<bool> {
-        let is_skipping = self.commands.has_join(true) && (is_join || self.events.is_newcomer());
-        if !is_skipping || !step.rules.catch_up_events {
+        let (is_asked, is_join) =
+            (self.commands.has_join(true), is_join || self.events.is_newcomer());
+        let me = step.name(self.me);
+        let is_member = || {
+            state.status_ltimes().flatten().any(|it| it.0 == me)
+                && !state.left_members().flatten().any(|it| it == me)
+        };
+        let is_skipping = if !Correction::OwnEvents.holds(&step.rules) {
+            is_asked && is_join
+        } else if self.arrival.is_new()
+            || self.arrival.before_leave.is_some_and(|it| it < state.clocks.event)
+        {
+            is_asked || !self.commands.has_join(false)
+        } else {
+            is_asked && is_join && (self.commands.has_first_join() || !is_member())
+        };
+        if !is_skipping || !step.rules.catch_up_events || !(is_join || self.arrival.is_new()) {
             return Ok(is_skipping);
         }
         let lists =
@@ -65,6 +94,7 @@ impl Process {
 
     /// A state was merged.
     pub(super) fn on_arrived(&mut self, state: &State<'_>, step: &Step<'_>) {
+        self.arrival.before_leave.take_if(|_| state.clocks.event > 1);
         if self.has_peers() {
             let is_first = self.arrival.first_query.is_none() && !self.arrival.knows_events;
             self.arrival.first_query.get_or_insert(state.clocks.query);

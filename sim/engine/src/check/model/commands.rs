@@ -41,6 +41,7 @@ struct Join {
     is_loose: bool,
     dialed_at: Option<Nanos>,
     replays: bool,
+    is_first: bool,
     /// The joins of any origin that have been answered meanwhile.
     merges: u32,
 }
@@ -90,6 +91,10 @@ impl Commands {
     /// Whether a join is under way, or one without replay.
     pub(super) fn has_join(&self, without_replay: bool) -> bool {
         self.joins.values().any(|it| !(without_replay && it.replays))
+    }
+
+    pub(super) fn has_first_join(&self) -> bool {
+        self.joins.values().any(|it| it.is_first)
     }
 
     /// The check of seeds that is to ping this address.
@@ -168,6 +173,7 @@ impl Process {
                     all: seeds.clone(),
                     seeds,
                     replays: replay_events,
+                    is_first: self.arrival.is_new(),
                     ..Join::default()
                 };
                 self.commands.joins.insert(op, join);

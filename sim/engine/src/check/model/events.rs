@@ -151,7 +151,7 @@ impl Process {
     ) -> Verdict {
         let Some(event) = self.events.accept(event, step)? else { return Ok(()) };
         self.pass_on(true, bytes, step);
-        self.tell_event(event, step)
+        self.tell_event(event, false, step)
     }
 
     pub(super) fn release_events_if_due(&mut self, step: &mut Step<'_>) -> Verdict {
@@ -273,6 +273,6 @@ impl Process {
         }
         self.events.seen.insert((ltime, event.name.clone(), event.payload.clone()));
         self.pass_on(true, &bytes, step);
-        self.tell_event(UserEvent { ltime, ..event }, step)
+        self.tell_event(UserEvent { ltime, ..event }, false, step)
     }
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::StateRules;
+use uwasa_core::internal::Correction;
 use uwasa_core::msg::swim::Ping;
 use uwasa_core::pool::{NodeId, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
@@ -50,6 +51,9 @@ pub(super) struct Healing {
     /// The digest of its seeds that it compares, and the one that it sends.
     listed: Option<u32>,
     announced: Option<u32>,
+    /// Its seeds at the last check, and whether it was ever told to join another node.
+    last_list: Vec<SocketAddr>,
+    has_joined_other: bool,
     /// The attempts that it owes to failed members, and to reaped ones, and until when they are counted.
     owed: [f64; 2],
     counted_at: Nanos,
@@ -95,7 +99,11 @@ impl Process {
         if !step.rules.compare_seed_lists {
             return;
         }
+        self.healing.has_joined_other |= !is_check
+            && Correction::SeedEvidence.holds(&step.rules)
+            && seeds.iter().any(|it| *it != self.own().addr());
         if is_check {
+            self.healing.last_list = seeds.to_vec();
             let failed = self.table.iter().filter(|it| it.status == Some(Failed)).map(Row::addr);
             let mut absent = failed.chain(self.healing.reaped.iter().map(|it| it.1));
             let counts =
@@ -143,7 +151,13 @@ impl Process {
         let row = id.and_then(|it| self.table.get(it)).filter(|it| it.status.is_some());
         let knows_caller = row.is_some_and(|it| it.status != Some(Left) && Some(it.addr()) == addr)
             || id.zip(addr).is_some_and(|it| self.healing.reaped.contains(&it))
-            || addr.and_then(|it| self.healing.seeds.get(&it)).is_some_and(|it| it.is_vacant);
+            || addr.and_then(|it| self.healing.seeds.get(&it)).is_some_and(|it| {
+                it.is_vacant
+                    && (it.member.is_some()
+                        || it.new_until == 0
+                        || self.is_fresh()
+                        || !Correction::SeedEvidence.holds(&step.rules))
+            });
         let knows_name = row.is_some() || self.restart.addr_of(name).is_some();
         let flags = u8::from(knows_caller) * KNOWS_CALLER
             + u8::from(self.is_fresh()) * IS_FRESH
@@ -155,7 +169,11 @@ impl Process {
             "tells {name} the standing {found:?} instead of {flags}"
         );
         ensure!(
-            !self.commands.is_alive() || seeds == self.healing.announced.filter(|_| !knows_caller),
+            !self.commands.is_alive()
+                || seeds
+                    == self.healing.announced.filter(|it| !(knows_caller
+                        || self.healing.has_joined_other
+                            && *it == digest(&[self.own().addr()], None))),
             "tells {name} a wrong digest of its seeds"
         );
         Ok(())
@@ -224,15 +242,29 @@ impl Process {
         let (is_failed, is_live) =
             (self.status(member) == Some(Failed), self.status(peer) == Some(Alive));
         let is_same = member.is_some() && peer == member;
+        let is_strict = Correction::SeedEvidence.holds(&step.rules);
+        let has_seed = self.healing.seeds.values().any(|it| self.status(it.member) == Some(Alive));
+        let has_moved = !is_strict || !has_seed && self.status(peer) == Some(Failed);
+        let is_back = is_strict
+            && is_same
+            && step.rules.compare_seed_lists
+            && seeds == Some(digest(&self.healing.last_list, None));
         let seed = self.healing.seeds.entry(to).or_default();
+        let (is_new, is_added) =
+            (step.now < seed.new_until, is_strict && member.is_none() && seed.new_until > 0);
         seed.fresh_since = (flags & IS_FRESH != 0).then(|| seed.fresh_since.unwrap_or(step.now));
         let is_known = flags & KNOWS_CALLER != 0
             || is_failed && is_same
-            || seeds.is_some() && seeds == self.healing.listed
-            || step.now < seed.new_until
+            || seeds.is_some() && seeds == self.healing.listed && !is_added
+            || is_back
+            || is_new && has_moved
             || !self.healing.has_met;
-        let restarted_at = seed.fresh_since.filter(|_| is_same || is_failed);
-        if !is_known && restarted_at.is_some_and(|at| step.now - at < FRESH_FOR) {
+        let restarted_at = seed.fresh_since.filter(|_| is_same || is_failed || is_new);
+        if !is_known
+            && restarted_at.is_some_and(|at| {
+                step.now - at < FRESH_FOR || has_seed && seeds.is_some() && !is_same && !is_failed
+            })
+        {
             return false;
         }
         let joins = (is_known || restarted_at.is_some()) && peer != Some(self.me);

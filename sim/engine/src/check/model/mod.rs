@@ -10,7 +10,7 @@ macro_rules! ensure {
     ($holds:expr, $($text:tt)+) => {{
         let holds: bool = $holds;
         if !holds {
-            return Err($crate::check::model::Stop::Broken(format!($($text)+)));
+            return Err($crate::check::model::broken(module_path!(), format_args!($($text)+)));
         }
     }};
 }
@@ -58,6 +58,32 @@ enum Stop {
     Undecided(&'static str),
     /// The node has shut itself down, as it should.
     Ended,
+}
+
+const PAGE: &str = "docs/protocol.md";
+/// The section of it that each part of the model begins with.
+const SECTIONS: [(&str, &str); 16] = [
+    ("commands", "joining"),
+    ("conflict", "name-conflicts"),
+    ("coordinates", "network-coordinates"),
+    ("events", "user-events"),
+    ("gossip", "gossip"),
+    ("healing", "healing"),
+    ("keys", "keys"),
+    ("members", "members"),
+    ("pipeline", "event-pipeline"),
+    ("probe", "probe"),
+    ("queries", "queries"),
+    ("requests", "queries"),
+    ("snapshot", "snapshot"),
+    ("streams", "pushpull"),
+    ("suspicion", "suspicion"),
+    ("table", "member-states"),
+];
+
+fn broken(module: &str, text: std::fmt::Arguments<'_>) -> Stop {
+    let section = SECTIONS.iter().find(|it| module.ends_with(it.0)).map_or("overview", |it| it.1);
+    Stop::Broken(format!("{text} ({PAGE}#{section})"))
 }
 
 const FORGED: Stop = Stop::Undecided("messages forged by bit flips");
@@ -144,7 +170,14 @@ impl GossipChecker for Checker {
             (Io::Drained, Some(process)) => {
                 let Some(call) = self.recording.end() else { return };
                 finding.exercise();
-                process.step(moment.node, call, stage.scene)
+                let input = call.cause.name();
+                process.step(moment.node, call, stage.scene).map_err(|stop| {
+                    if let Stop::Broken(text) = stop {
+                        Stop::Broken(format!("{text}, after {input}"))
+                    } else {
+                        stop
+                    }
+                })
             }
         };
         if let Err(stop) = outcome {
@@ -189,6 +222,18 @@ work = [
     }
 
     #[test]
+    fn each_section_of_the_protocol_has_a_checker_or_a_reason() {
+        let table = include_str!("../../../../../docs/internals/model.md");
+        let lines = include_str!("../../../../../docs/protocol.md").lines();
+        let titles = lines.filter_map(|it| it.strip_prefix("## ").or(it.strip_prefix("### ")));
+        let anchors =
+            Vec::from_iter(titles.map(|it| it.to_lowercase().replace(' ', "-").replace('/', "")));
+        let missing = anchors.iter().filter(|it| !table.contains(&format!("#{it})")));
+        assert_eq!(Vec::from_iter(missing), [""; 0], "add them to docs/internals/model.md");
+        assert!(super::SECTIONS.iter().all(|it| anchors.iter().any(|anchor| anchor == it.1)));
+    }
+
+    #[test]
     fn it_names_what_a_planted_bug_does_wrong() {
         assert_eq!(violation(""), None);
         for (mutant, words) in [
@@ -202,7 +247,7 @@ work = [
             ("reaps_too_early", "too early"),
         ] {
             let text = violation(&format!("config.mutant = '{mutant}'")).unwrap_or_default();
-            assert!(text.contains(words), "{mutant}: {text}");
+            assert!(text.contains(words) && text.contains(", after "), "{mutant}: {text}");
         }
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use uwasa_core::collections::Order as _;
 use uwasa_core::event::{Event, MemberEventKind, UserEvent};
+use uwasa_core::internal::Correction;
 use uwasa_core::pool::{NodeId, Profile};
 use uwasa_core::snapshot::{Clocks, Record};
 use uwasa_core::time::{MILLISECOND, duration_nanos};
@@ -91,6 +92,8 @@ pub(super) struct Pipeline {
     /// The last event that the coalescer has emitted about each member.
     emitted: BTreeMap<NodeId, MemberEventKind>,
     events: Vec<UserEvent>,
+    /// By name: the time of the newest event, and of the newest that asked to be coalesced.
+    newest: BTreeMap<Box<str>, [u64; 2]>,
     /// The lines about members that this call must write.
     lines: Vec<Record>,
     /// The clocks that the snapshot has, and those that it needs.
@@ -180,12 +183,34 @@ impl Process {
         Ok(())
     }
 
-    pub(super) fn tell_event(&mut self, event: UserEvent, step: &mut Step<'_>) -> Verdict {
+    pub(super) fn tell_event(
+        &mut self,
+        event: UserEvent,
+        is_merged: bool,
+        step: &mut Step<'_>,
+    ) -> Verdict {
         let (config, pipeline) = (step.config, &mut self.pipeline);
         let is_recorded =
             !pipeline.has_left || config.rejoin_after_leave && step.rules.catch_up_events;
         pipeline.needed.event =
             if is_recorded { event.ltime.max(pipeline.needed.event) } else { 0 };
+        if Correction::LateEvents.holds(&step.rules)
+            && !config.user_coalesce_period.min(config.user_quiescent_period).is_zero()
+        {
+            let newest = pipeline.newest.entry(event.name.clone()).or_default();
+            newest[..=usize::from(event.coalesce)]
+                .iter_mut()
+                .for_each(|it| *it = event.ltime.max(*it));
+            if event.coalesce && event.ltime < newest[0] || is_merged && event.ltime < newest[1] {
+                return Ok(());
+            }
+            let older = pipeline
+                .events
+                .extract_if(.., |it| it.name == event.name && it.ltime < event.ltime);
+            for it in older.filter(|_| !event.coalesce) {
+                step.told.push(Told::User(it));
+            }
+        }
         if event.coalesce
             && pipeline.windows[1].extend(
                 config.user_coalesce_period,
@@ -278,7 +303,7 @@ impl Process {
                     (&mut pipeline.recorded.query, ltime, self.queries.clock)
                 }
                 _ if expected.next_if_eq(line).is_some() => continue,
-                // A silent member of the snapshot whose leave intent is buffered.
+                // A silent member of the snapshot whose leave intent is buffered, or whose address is taken.
                 Record::NotAlive { ref name } if self.restart.addr_of(name).is_some() => {
                     self.restart.forget(name);
                     continue;

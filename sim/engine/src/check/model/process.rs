@@ -128,7 +128,12 @@ impl Process {
             contest: None,
             healing: Healing::default(),
             restart: Restart::new(restored, world.pool.name(node.id()), own),
-            arrival: Arrival::new(restored, is_warm, config),
+            arrival: Arrival::new(
+                restored,
+                is_warm,
+                [world.scenario.node_name(host), world.pool.name(node.id())],
+                config,
+            ),
             journal: Journal::new(saved, config.rejoin_after_leave),
         })
     }

@@ -28,6 +28,9 @@ pub(super) struct Saved {
     /// The same if a leave does not cancel them.
     compacted: [u64; 3],
     pub(super) has_event_clock: bool,
+    /// The member that has claimed that clock since its last start, and the greatest value that it has had.
+    pub(super) owner: Option<String>,
+    pub(super) newest_event: u64,
 }
 
 impl Saved {
@@ -43,11 +46,13 @@ impl Saved {
 
     fn apply(&mut self, text: &str, rejoins: bool) {
         for line in text.split_inclusive('\n').filter_map(|it| it.strip_suffix('\n')) {
+            self.owner = line.strip_prefix("# events of ").map(str::to_owned).or(self.owner.take());
             let (kind, rest) = line.split_once(": ").unwrap_or((line, ""));
             let clock = ["clock", "event-clock", "query-clock"].iter().position(|it| *it == kind);
             match (kind, rest.rsplit_once(' '), clock.zip(rest.parse().ok())) {
                 ("alive", Some((name, addr)), _) => {
                     self.members.insert(name.into(), addr.into());
+                    self.owner.take_if(|it| it == name);
                 }
                 ("not-alive", ..) => drop(self.members.remove(rest)),
                 ("leave", ..) if !rejoins => {
@@ -55,6 +60,7 @@ impl Saved {
                 }
                 (_, _, Some((clock, ltime))) => {
                     self.has_event_clock |= clock == 1;
+                    self.newest_event = self.newest_event.max(if clock == 1 { ltime } else { 0 });
                     (self.clocks[clock], self.compacted[clock]) = (ltime, ltime)
                 }
                 _ => {}

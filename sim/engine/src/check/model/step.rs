@@ -28,6 +28,21 @@ pub(super) enum Cause {
     RejoinSeeds(u64, Vec<SocketAddr>),
 }
 
+impl Cause {
+    pub(super) const fn name(&self) -> &'static str {
+        match self {
+            Self::Start => "its start",
+            Self::Timeout => "a timeout",
+            Self::Datagram(..) => "a datagram",
+            Self::Accepted(_) | Self::Connected(_) => "a new stream",
+            Self::Data(..) => "data on a stream",
+            Self::Closed(_) => "the end of a stream",
+            Self::Command(..) => "a command",
+            Self::RejoinSeeds(..) => "a check of its seeds",
+        }
+    }
+}
+
 pub(super) enum Effect {
     /// Its position in [`Outputs::datagrams`].
     Datagram(usize),

@@ -488,7 +488,7 @@ impl Process {
         if step.rules.ordered_events {
             news.order_by_key(|it| it.ltime);
         }
-        news.into_iter().try_for_each(|event| self.tell_event(event, step))
+        news.into_iter().try_for_each(|event| self.tell_event(event, true, step))
     }
 
     pub(super) fn stream_duties(&self, duty: &mut Duty, step: &Step<'_>) {
