@@ -88,6 +88,7 @@ pub(crate) static LINES: &[Tolerance] = &[
     ),
     miss("query-clock: ", "the snapshot is read while clocks are on their way to it"),
     add("event-clock: 0", "the first join records which events are old"),
+    add("# events of ", "a comment names the member whose events the clock counts"),
     add("serf-agent.uwasa.", OWN),
     miss("runtime.gc_pause_ns", COLLECTOR),
     miss("memberlist.degraded.", PROBES),

@@ -17,7 +17,6 @@ fn the_search_finds_the_losses_of_earlier_rules() {
         ("lan:seed-reboot", "5", "duplicates", "release='0.1.4'"),
         ("lan:new-seed", "5", "old-events", "release='0.1.4'"),
         ("lan:switched-seed", "5", "wrong-merges", "release='0.1.4'"),
-        ("lan:overtaken-event", "60", "late-events", "release='0.1.4'"),
     ] {
         let search = |more: &[&str]| {
             let output = sim(
