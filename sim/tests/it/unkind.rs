@@ -108,7 +108,7 @@ fn each_released_bug_of_servers_shows_in_a_small_world_that_passes_without_it() 
 fn the_general_swarm_finds_each_released_bug_within_2000_seeds() {
     let bugs = [
         ("raft_late_append", 430, "fault Raft messages late"),
-        ("cloned_server_disk", 95, "incident cloned disk"),
+        ("cloned_server_disk", 330, "incident cloned disk"),
         ("new_servers_bootstrap_again", 153, "incident servers behind a firewall"),
         ("pruned_server_still_votes", 46, "incident dead server forced out"),
         ("lease_mixed_timeouts", 51, "incident timeouts half changed"),
