@@ -438,7 +438,7 @@ pub struct Config {
     /// Nodes with rules of their own, by name.
     own_rules: BTreeMap<Box<str>, StateRules>,
     admission: Option<Admission>,
-    /// The node wants the events from before its time, whoever dials.
+    /// The node wants the events from before its time, no matter which side dials.
     pub(crate) replays: bool,
 }
 

@@ -77,7 +77,7 @@ pub const RULES: &[Rule] = &[
 /// A corrected rule.
 #[derive(Clone, Copy, Debug)]
 pub enum Correction {
-    /// A member runs the events that were sent while it was one, whoever dials.
+    /// A member runs the events that were sent while it was one, no matter which side dials.
     OwnEvents,
     /// A coalescable event does not run after a newer one of its name.
     LateEvents,
