@@ -114,6 +114,7 @@ impl Cluster {
             self.ledger.meet(host, hello.id, history);
             self.facts.emit(host, ServerFact::InCluster(history));
             self.facts.emit(host, ServerFact::Rewound);
+            self.facts.emit(host, ServerFact::WaitsWithState { index: applied });
             self.facts.emit(host, ServerFact::Synced { index, term });
             applied
         });

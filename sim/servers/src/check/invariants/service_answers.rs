@@ -189,6 +189,11 @@ mod tests {
 
     /// The violation for a DNS answer at second `at`. Only the leader has applied that host5 warns since second 3.
     fn verdict(dns: &str, at: u64, instances: &[NodeIndex]) -> String {
+        verdict_after(&[], dns, at, instances)
+    }
+
+    /// The same after these facts about the third server.
+    fn verdict_after(facts: &[ServerFact], dns: &str, at: u64, instances: &[NodeIndex]) -> String {
         let text = format!(
             "service = [{{ name = 'web' }}]\nwork = [{{ at = '0s', dns = 'web' }}]\nagent.dns = {{ {dns} }}"
         );
@@ -199,6 +204,9 @@ mod tests {
             stand.observe(index, 0, &ServerFact::Reached { index });
             stand.observe(index, 1, &ServerFact::Reached { index: index.min(2) });
             stand.observe(index, 0, &ServerFact::Listed { service: 0, host, health: Some(health) });
+        }
+        for fact in facts {
+            stand.observe(3, 2, fact);
         }
         let (kind, result, instances) = (LookupKind::Dns, CallResult::Ok, instances.to_vec());
         let lookup = Lookup::new(0, 0, kind, at * SECOND, result, instances, false);
@@ -211,6 +219,14 @@ mod tests {
         assert_eq!(verdict("only_passing = true", 99, &[3, 4]), "");
         assert!(verdict("", 9, &[3]).contains("every server had applied entry 2"));
         assert!(verdict("", 9, &[4]).contains("never had that state"));
+    }
+
+    #[test]
+    fn a_rolled_back_server_answers_stale_reads_from_its_own_state() {
+        let facts = [ServerFact::Rewound, ServerFact::WaitsWithState { index: 1 }];
+        assert_eq!(verdict_after(&facts, "", 9, &[3]), "");
+        assert!(verdict_after(&facts, "", 9, &[]).contains("every server had applied entry 1"));
+        assert!(verdict_after(&facts, "allow_stale = false", 9, &[3]).contains("the leader had"));
     }
 
     #[test]

@@ -61,6 +61,8 @@ pub(super) struct Freshness {
     servers: BTreeMap<NodeIndex, Server>,
     /// The index of each server that has a state, but no replica yet.
     waiting: BTreeMap<NodeIndex, u64>,
+    /// The lowest index at which a server has started after a rollback of all. Their logs agree only up to there.
+    rolled_back_to: Option<u64>,
 }
 
 impl Freshness {
@@ -71,9 +73,13 @@ impl Freshness {
         truth: &Truth,
     ) {
         match fact {
-            ServerFact::WaitsWithState { index } => {
-                self.waiting.insert(node, *index);
-                self.least.set(at, self.least.last().min(*index));
+            &ServerFact::WaitsWithState { mut index } => {
+                if truth.host(node).is_rewound {
+                    index = index.min(self.rolled_back_to.unwrap_or(index));
+                    self.rolled_back_to = Some(index);
+                }
+                self.waiting.insert(node, index);
+                self.least.set(at, self.least.last().min(index));
             }
             ServerFact::Reached { .. } | ServerFact::Began { .. } | ServerFact::Ended => {
                 self.waiting.remove(&node);
