@@ -43,6 +43,8 @@ agent() {
 # comes NAME HOST: a web server and its agent.
 comes() {
   cat > "$folder/$1.cfg" <<END
+global
+    maxconn 100
 defaults
     mode http
     timeout client 10s
@@ -83,6 +85,7 @@ answered() {
 
 cat > "$folder/lb.cfg" <<END
 global
+    maxconn 100
     stats socket $folder/lb.sock mode 600 expose-fd listeners
 defaults
     mode http
@@ -93,6 +96,7 @@ defaults
     retry-on all-retryable-errors
 frontend page
     bind 127.0.0.1:$((web + 1))
+    http-request return status 200 content-type text/plain lf-string "%[nbsrv(web)]" if { path /servers }
     default_backend web
 backend web
     # BEGIN serf web
@@ -108,7 +112,17 @@ done
 tell "$page is there, and nobody behind it: $(sed -n 's/.*<h1>\(.*\)<.h1>.*/\1/p' "$folder/nobody")"
 
 "$SERF" handlers install haproxy "$folder" > "$folder/installed" || exit 1
-export HAPROXY_CONFIG="$folder/lb.cfg" HAPROXY_RELOAD="kill -USR2 $balancer" SERF
+# HAProxy ignores the signal during a reload, so it is repeated until the servers of the file are in use.
+cat > "$folder/reload" <<END
+while kill -USR2 $balancer; do
+  for _ in 1 2 3 4 5 6 7 8 9 10; do
+    sleep 0.2
+    [ "\$(curl -s --max-time 5 ${page}servers)" != "\$(grep -c '^ *server ' "$folder/lb.cfg")" ] || exit 0
+  done
+done
+exit 1
+END
+export HAPROXY_CONFIG="$folder/lb.cfg" HAPROXY_RELOAD="sh '$folder/reload'" SERF
 export SERF_RPC_ADDR="127.0.0.1:$((rpc + 1))"
 agent lb 1 -event-handler="member-join,member-leave,member-failed,member-update,member-reap=$folder/haproxy.sh"
 

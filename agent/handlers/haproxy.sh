@@ -13,6 +13,7 @@
 #
 # A member's tag `port` wins over HAPROXY_PORT. If no member of the role is alive, the servers stay as they are: what is
 # dead HAProxy's own checks tell. The agent's user must be allowed to write into the folder and to reload HAProxy.
+# HAProxy ignores SIGUSR2 while it reloads, so HAPROXY_RELOAD should return only when the reload is complete.
 #
 # During a mass failure the agent may be the one that is cut off, so the failed members stay, with `check`. Those that
 # accept no connection become `backup`.
