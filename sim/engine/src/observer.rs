@@ -4,7 +4,10 @@ use std::any::Any;
 use std::fmt::Debug;
 use std::net::SocketAddr;
 
-use uwasa_core::io::{Input, Output};
+use uwasa_core::io::{Input, Message, Output};
+use uwasa_core::note::Note;
+use uwasa_core::pool::NodeId;
+use uwasa_core::retry::Step;
 use uwasa_sim_base::{Nanos, NodeIndex};
 
 use super::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
@@ -52,6 +55,7 @@ pub enum Io<'a> {
         now: Nanos,
         file: &'a [u8],
         is_warm: bool,
+        driver: Driver,
     },
     Input {
         now: Nanos,
@@ -67,11 +71,57 @@ pub enum Io<'a> {
         now: Nanos,
         file: &'a [u8],
     },
+    /// The machine has lost its power, and this is left of the snapshot.
+    PowerLost {
+        now: Nanos,
+        file: &'a [u8],
+    },
+    Call {
+        now: Nanos,
+        call: Call<'a>,
+    },
+    JoinStep(JoinStep),
     Output(&'a Output<'a>),
+    Note(&'a Note),
+    Message(&'a Message),
     /// The outputs of a call are complete.
     Drained,
     /// The node's sends block from now on.
     Stuck,
+}
+
+/// How a process uses its node.
+#[derive(Clone, Copy, Debug)]
+pub struct Driver {
+    /// It takes notes and application messages.
+    pub(crate) listens: bool,
+    /// The agent has `-replay`.
+    pub(crate) replays: bool,
+}
+
+impl Driver {
+    pub(crate) const fn of(is_buggified: bool, host: NodeIndex) -> Self {
+        Self { listens: is_buggified, replays: is_buggified && host % 4 == 2 }
+    }
+}
+
+/// A method of a node that takes no [`Input`].
+#[derive(Clone, Copy, Debug)]
+pub enum Call<'a> {
+    Message { to: &'a str, payload: &'a [u8] },
+    TestPath(NodeId),
+    PingUnsent,
+    MoveTo(SocketAddr),
+}
+
+/// A decision of a `serf` agent about its seeds, and what it was made from.
+#[derive(Clone, Copy, Debug)]
+pub struct JoinStep {
+    pub(crate) now: Nanos,
+    pub(crate) interval: Nanos,
+    pub(crate) is_alone: bool,
+    pub(crate) is_answered: bool,
+    pub(crate) step: Step,
 }
 
 /// A payload that a host hands to the network.

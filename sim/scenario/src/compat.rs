@@ -65,6 +65,7 @@ impl Scenario {
             Some(it) => Datacenter {
                 legacy_joins: it.legacy_joins,
                 buggify: it.buggify,
+                buggify_driver: it.buggify_driver,
                 arrivals: it.arrivals.clone(),
                 of_reachable: it.of_reachable.clone(),
                 ..plain

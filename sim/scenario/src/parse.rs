@@ -139,13 +139,19 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         unchecked,
         series_bucket: series_bucket?,
     };
-    let Settings { joins_any_seed, legacy_joins, buggify, .. } = settings;
+    let Settings { joins_any_seed, legacy_joins, buggify, buggify_driver, .. } = settings;
     scenario.config_hash = hash::config_hash(&scenario, servers.as_ref(), &fault_variants);
     let has_token_clients = servers.as_ref().is_some_and(|it| !it.tokens.is_empty());
     let (servers, arrivals) = (servers.map(Into::into), arrivals.boots);
     let plain = Datacenter { has_token_clients, compare_with_serf, ..Datacenter::plain(scenario) };
     let joining = Datacenter { joins_any_seed, legacy_joins, buggify, arrivals, ..plain };
-    Some(hash::with_joins(Datacenter { servers, fault_variants, of_reachable, ..joining }))
+    Some(hash::with_joins(Datacenter {
+        servers,
+        fault_variants,
+        of_reachable,
+        buggify_driver,
+        ..joining
+    }))
 }
 
 fn flag(table: &mut Table<'_>, key: &'static str, problems: &mut Problems<'_>) -> bool {

@@ -32,6 +32,7 @@ pub(super) struct Settings {
     pub(super) joins_any_seed: bool,
     pub(super) legacy_joins: bool,
     pub(super) buggify: bool,
+    pub(super) buggify_driver: bool,
     place: Place,
     places: Vec<(&'static str, Place)>,
 }
@@ -143,7 +144,7 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
     let phase = root.field("phase").and_then(|field| field.word(&phases, problems));
     let (mut options, mut rules) = (Options::lan(), StateRules::default());
     let (mut places, mut joins_any_seed, mut legacy_joins) = (Vec::new(), false, false);
-    let (mut buggify, mut release) = (false, None);
+    let (mut buggify, mut buggify_driver, mut release) = (false, false, None);
     let has_servers = root.field("servers").is_some();
     let mut place = root.place();
     let wanted = "a table such as { preset = \"lan\" }";
@@ -163,15 +164,13 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
             reader.read(&mut options, &mut rules);
             joins_any_seed =
                 reader.field("mutant").is_some_and(|it| mutant(&it, &mut options, problems));
-            if let Some(field) = table.field("legacy_joins") {
-                legacy_joins = field.boolean(problems) == Some(true);
-                if legacy_joins && has_servers {
-                    field.refuse(
-                        "applies only to a scenario without servers: leave it out",
-                        problems,
-                    );
+            [legacy_joins, buggify_driver] = ["legacy_joins", "buggify_driver"].map(|key| {
+                let set = table.field(key).filter(|it| it.boolean(problems) == Some(true));
+                if let Some(it) = set.as_ref().filter(|_| has_servers) {
+                    it.refuse("applies only to a scenario without servers: leave it out", problems);
                 }
-            }
+                set.is_some()
+            });
             release = table.field("release").and_then(|it| it.word(&Release::NAMED, problems));
             buggify = table.field("buggify").and_then(|it| it.boolean(problems)) == Some(true);
             table.finish(&HINTS, problems);
@@ -190,7 +189,15 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
     options.timer_phase = phase.unwrap_or_default();
     options.trace = true;
     let config = validated(options, place, &places, problems).with_rules(rules);
-    Settings { config: Arc::new(config), joins_any_seed, legacy_joins, buggify, place, places }
+    Settings {
+        config: Arc::new(config),
+        joins_any_seed,
+        legacy_joins,
+        buggify,
+        buggify_driver,
+        place,
+        places,
+    }
 }
 
 fn validated(

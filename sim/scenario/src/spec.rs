@@ -30,6 +30,8 @@ pub struct Datacenter {
     pub legacy_joins: bool,
     /// Applications and disks do what is legal but rare.
     pub buggify: bool,
+    /// So does the driver of each node.
+    pub buggify_driver: bool,
     /// The members that boot later than the start plan says, with their times.
     pub arrivals: BTreeMap<NodeIndex, Nanos>,
     /// The positions in `expects` of those that count only the nodes which the sender can reach.
@@ -107,6 +109,7 @@ impl Datacenter {
             has_token_clients: false,
             joins_any_seed: false,
             buggify: false,
+            buggify_driver: false,
             compare_with_serf: false,
         }
     }

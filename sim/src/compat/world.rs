@@ -150,6 +150,7 @@ impl<'a> World<'a> {
             joins_any_seed: false,
             legacy_joins,
             buggify,
+            buggify_driver: datacenter.buggify_driver,
             arrivals,
         };
         let oracle = Oracle::new(scenario, 0, &mut setup.sample_rng());

@@ -96,6 +96,10 @@ impl Groups {
 fn knows(one: NodeIndex, other: NodeIndex, calls: bool, world: WorldView<'_>) -> Option<Vsn> {
     let view = world.nodes[one as usize].as_ref()?.member(NodeId(other), world.pool)?;
     let is_kept = match view.status {
+        // Only `verify_deaths` fetches the refutation of a new process that gossips elsewhere. Otherwise the record ends as left.
+        MemberStatus::Leaving if view.state == Some(MemberState::Suspect) => {
+            world.scenario.config.rules_of(world.scenario.node_name(one)).verify_deaths
+        }
         MemberStatus::Alive | MemberStatus::Leaving => true,
         MemberStatus::Failed => calls,
         MemberStatus::Left => false,

@@ -33,7 +33,7 @@ pub(super) fn checker(name: &str, scenario: &Datacenter) -> Box<dyn GossipChecke
         "self_view" => Box::<self_view::Checker>::default(),
         "profile" => Box::<profile::Checker>::default(),
         "lamport" => Box::new(lamport::Checker::new(scenario)),
-        "delivery" => Box::<delivery::Checker>::default(),
+        "delivery" => Box::new(delivery::Checker::new(scenario)),
         "query" => Box::<query::Checker>::default(),
         "bounds" => Box::new(bounds::Checker::new(scenario)),
         "causes" => Box::<causes::Checker>::default(),

@@ -41,6 +41,14 @@ impl Disk {
         self.synced = self.file.len();
     }
 
+    /// Another program appends a line, unless the file is empty or torn.
+    pub(super) fn add_line(&mut self, line: &str) {
+        if self.file.ends_with(b"\n") {
+            self.file.extend_from_slice(line.as_bytes());
+            self.synced = self.file.len();
+        }
+    }
+
     /// A process starts and reads the file; from now on it writes it.
     pub fn open(&mut self, rejoin_after_leave: bool) -> Restored {
         let restored = Restored::read(&self.file, rejoin_after_leave);

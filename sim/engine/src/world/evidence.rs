@@ -16,7 +16,6 @@ impl World<'_> {
         if let Some(state) = &self.nodes[node as usize] {
             self.evidence[node as usize].observe_with(state, &self.pool, source, &self.outbox);
         }
-        while self.outbox.take_note().is_some() {}
     }
 
     /// What `why` says at `observer` about `subject`; `None` if the observer does not run.

@@ -55,6 +55,7 @@ impl<'a> World<'a> {
                     self.change_clock(node, index, *drift_ppm, *jump);
                 }
             }
+            FaultKind::Move { node, to, .. } if self.moves_live(*node, *to) => {}
             FaultKind::Move { node, to, snapshot } => {
                 self.kill(*node);
                 self.fabric.packets.strand(*node);
@@ -141,6 +142,7 @@ impl<'a> World<'a> {
         let now = self.local_now(node);
         if let Some(disk) = &mut self.hosts[node as usize].disk {
             disk.lose_power_at(now, &mut self.fault_rng);
+            self.show_file(node, &|file| Io::PowerLost { now: now.as_nanos(), file });
         }
         self.fabric.cut_line(node);
         self.end_node(node, Power::Off, End::Crashed);
@@ -191,6 +193,7 @@ impl<'a> World<'a> {
                 OnDisk::Stale => disk.turn_back(&mut rng),
             }
         }
+        self.disown_snapshot(node);
         self.bring_up(node);
     }
 }

@@ -20,7 +20,7 @@ use super::World;
 use super::workload::{Operation, OperationKind};
 use crate::fact::{Arrived, Fact};
 use crate::net::{EngineEvent, Power};
-use crate::observer::Io;
+use crate::observer::{Io, JoinStep};
 use legacy::{AnySeed, LegacyJoins};
 
 /// A node that restarts in a world without a start plan joins this many nodes of those that are up.
@@ -131,6 +131,11 @@ impl World<'_> {
                 (it.next(JoinStatus { elapsed, is_alone, contact, is_answered }), it.has_joined())
             }
         };
+        if matches!(joiner.policy, Policy::Serf(_)) {
+            let (now, interval) = (now.as_nanos(), self.retry_pause());
+            let it = JoinStep { now, interval, is_alone, is_answered, step };
+            self.observers.emit_io(node, Io::JoinStep(it), view!(self));
+        }
         if has_joined {
             // An agent that has company makes no attempt.
             self.application.iter_mut().for_each(|it| it.on_join_done(node));
@@ -172,18 +177,20 @@ impl World<'_> {
     }
 
     fn rejoin_seeds(&mut self, node: NodeIndex, life: u32, seeds: &[NodeIndex]) {
-        let (op, seeds, now) = (self.next_operation, self.addrs(node, seeds), self.local_now(node));
+        let (op, seeds, now) =
+            (self.next_operation, self.seed_list(node, seeds), self.local_now(node));
         self.next_operation += 1;
         self.operations
             .insert(op, Operation { node, life, kind: OperationKind::Join, command: None });
         self.emit(node, &Fact::Input(Arrived::Command { op }));
         let io = Io::RejoinSeeds { now: now.as_nanos(), op, seeds: &seeds };
         self.observers.emit_io(node, io, view!(self));
+        let replays = self.driver_of(node).replays;
         if let Some(state) = &mut self.nodes[node as usize] {
             state.rejoin_seeds(
                 OpId(op),
                 &seeds,
-                false,
+                replays,
                 &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox },
             );
             self.after_input(node, Source::Own);
@@ -196,7 +203,7 @@ impl World<'_> {
             return self.addrs(node, &[seed]);
         }
         let limit = match &scenario.start {
-            Start::Cold { join: JoinPlan::Seeds(seeds), .. } => return self.addrs(node, seeds),
+            Start::Cold { join: JoinPlan::Seeds(seeds), .. } => return self.seed_list(node, seeds),
             Start::Cold { join: JoinPlan::Discovered { limit }, .. } => *limit,
             Start::Warm => REJOIN_LIMIT,
         };
@@ -215,6 +222,12 @@ impl World<'_> {
         self.addrs(node, &found)
     }
 
+    /// With `buggify_driver` a seed also dials itself, as an agent does.
+    fn seed_list(&self, node: NodeIndex, seeds: &[NodeIndex]) -> Vec<SocketAddr> {
+        let lists_itself = self.odd_driver.is_some() && self.hosts[node as usize].joiner.is_some();
+        self.addrs(if lists_itself { NodeIndex::MAX } else { node }, seeds)
+    }
+
     /// The real addresses of `nodes`: a seed list names what works, whatever its members announce.
     pub(super) fn addrs(&self, node: NodeIndex, nodes: &[NodeIndex]) -> Vec<SocketAddr> {
         let others = nodes.iter().filter(|&&other| other != node);
@@ -227,7 +240,7 @@ impl World<'_> {
         seeds: Vec<SocketAddr>,
         kind: OperationKind,
     ) {
-        let replay_events = self.buggifies(30);
+        let replay_events = self.buggifies(30) || self.driver_of(node).replays;
         self.issue(node, kind, Command::Join { seeds, replay_events });
     }
 

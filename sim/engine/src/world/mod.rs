@@ -46,6 +46,7 @@ pub mod host;
 mod input;
 mod join;
 mod lookahead;
+mod odd_driver;
 mod output;
 mod pipeline;
 mod process;
@@ -85,6 +86,7 @@ const FAULT_STREAM: u64 = 1;
 const WORKLOAD_STREAM: u64 = 2;
 const SAMPLE_STREAM: u64 = 3;
 const BUGGIFY_STREAM: u64 = 4;
+const DRIVER_STREAM: u64 = 5;
 /// The size of the cache of compressed messages: a few full states, which grow with the cluster.
 const CACHED_BYTES_PER_NODE: usize = 2_048;
 const CACHED_BYTES_MIN: usize = 4 * 1_024 * 1_024;
@@ -97,6 +99,7 @@ pub struct Setup<'a> {
     pub joins_any_seed: bool,
     pub legacy_joins: bool,
     pub buggify: bool,
+    pub buggify_driver: bool,
     /// The hosts that boot later than the start plan says, with their times.
     pub arrivals: BTreeMap<NodeIndex, Nanos>,
     /// The key of all its random streams.
@@ -119,6 +122,7 @@ impl<'a> Setup<'a> {
             joins_any_seed,
             legacy_joins,
             buggify,
+            buggify_driver: datacenter.buggify_driver,
             arrivals,
             key,
         }
@@ -157,6 +161,7 @@ pub struct World<'a> {
     pub(crate) fault_rng: Rng,
     pub(crate) workload_rng: Rng,
     buggify_rng: Option<Box<Rng>>,
+    odd_driver: Option<Box<odd_driver::OddDriver>>,
     /// Commands under way, by their number.
     pub(crate) operations: BTreeMap<u64, Operation>,
     pub(crate) next_operation: u64,
@@ -225,6 +230,9 @@ impl<'a> World<'a> {
             fault_rng: Rng::from_seed_stream(key, FAULT_STREAM),
             workload_rng: Rng::from_seed_stream(key, WORKLOAD_STREAM),
             buggify_rng: buggify.then(|| Rng::from_seed_stream(key, BUGGIFY_STREAM).into()),
+            odd_driver: setup.buggify_driver.then(|| {
+                odd_driver::OddDriver::new(Rng::from_seed_stream(key, DRIVER_STREAM)).into()
+            }),
             operations: BTreeMap::new(),
             next_operation: 0,
             answers: Vec::new(),
@@ -254,7 +262,10 @@ impl<'a> World<'a> {
         arrivals: &BTreeMap<NodeIndex, Nanos>,
         guest: Option<Box<dyn Guest>>,
     ) {
-        if guest.is_some() {
+        if self.odd_driver.is_some() {
+            self.outbox.listen();
+        }
+        if guest.is_some() || self.odd_driver.is_some() {
             self.outbox.accept_messages();
         }
         self.guest = guest;

@@ -20,10 +20,19 @@ impl World<'_> {
         if !self.evidence.is_empty() {
             self.gather_evidence(node, source);
         }
-        self.drain(node);
-        while let Some(message) = self.outbox.take_message() {
-            self.notify_guest(node, Notice::Message(message));
+        if !self.evidence.is_empty() || self.odd_driver.is_some() {
+            while let Some(note) = self.outbox.take_note() {
+                self.observers.emit_io(node, Io::Note(&note), view!(self));
+            }
         }
+        let mut messages = Vec::new();
+        while let Some(message) = self.outbox.take_message() {
+            self.observers.emit_io(node, Io::Message(&message), view!(self));
+            messages.push(message);
+        }
+        self.drain(node);
+        messages.into_iter().for_each(|it| self.notify_guest(node, Notice::Message(it)));
+        self.refuse_ping(node);
         if let Some(reason) = self.shut_down.take() {
             self.on_shut_down(node, reason);
         }
@@ -99,6 +108,9 @@ impl World<'_> {
                 Output::Trace(trace) if is_measured(&trace) => {
                     self.queries.learn_id(&trace);
                     self.emit_truth(GroundTruth::Trace { node, trace: &trace });
+                }
+                Output::Trace(Trace::ProbeStarted { target, .. }) => {
+                    self.odd_driver.iter_mut().for_each(|it| it.probed = Some(target));
                 }
                 Output::Trace(_) => {}
                 Output::Persist(record) => {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use uwasa_core::config::StateRules;
 use uwasa_core::config::{Config, Identity, Options};
 use uwasa_core::event::ShutDownReason;
-use uwasa_core::internal::{Correction, Past, recall};
+use uwasa_core::internal::{Correction, Past, recall, with_replay};
 use uwasa_core::io::Cx;
 use uwasa_core::node::{Node, WarmView};
 use uwasa_core::rng::Rng;
@@ -57,7 +57,8 @@ impl World<'_> {
             let built = Node::warm(config, identity, seed, &view, &mut cx);
             self.nodes[node as usize] = Some(built);
             self.emit(node, &Fact::Started { life: 1, restored: None });
-            self.show_file(node, &|file| Io::Started { now: 0, file, is_warm: true });
+            let driver = self.driver_of(node);
+            self.show_file(node, &|file| Io::Started { now: 0, file, is_warm: true, driver });
             self.notify_guest(node, Notice::Started { is_warm: true });
             self.after_input(node, Source::Own);
         }
@@ -124,7 +125,8 @@ impl World<'_> {
         self.nodes[node as usize] = Some(built);
         let clocks = restored.as_ref().map(|it| it.clocks);
         self.emit(node, &Fact::Started { life, restored: clocks });
-        self.show_file(node, &|file| Io::Started { now: now.as_nanos(), file, is_warm: false });
+        let (now, driver) = (now.as_nanos(), self.driver_of(node));
+        self.show_file(node, &|file| Io::Started { now, file, is_warm: false, driver });
         self.notify_guest(node, Notice::Started { is_warm: false });
         self.after_input(node, Source::Own);
         let own_name = self.scenario.protocol_name(node);
@@ -226,17 +228,18 @@ impl World<'_> {
 
     /// The settings of a process that starts: the scenario's, its own rules, and the keyring file if there is one.
     fn config_of(&mut self, node: NodeIndex) -> Arc<Config> {
+        let replays = self.driver_of(node).replays;
         let (config, host) = (&self.scenario.config, &mut self.hosts[node as usize]);
         if !config.keyring_file {
             host.keyring = host.configured.clone();
         }
         let rules = config.rules_of(&self.scenario.nodes[node as usize].name);
-        if host.keyring == config.keyring && rules == *config.rules() {
+        if host.keyring == config.keyring && rules == *config.rules() && !replays {
             return config.clone();
         }
         let options = Options { keyring: host.keyring.clone(), ..Options::clone(config) };
         let config = options.validate().expect("other keys of the same kind break no rule");
-        Arc::new(config.with_rules(rules))
+        Arc::new(with_replay(config.with_rules(rules), replays))
     }
 
     /// The draws that damage the snapshot which the `life`th process on a host left behind.

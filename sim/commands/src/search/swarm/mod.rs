@@ -6,6 +6,7 @@
 mod acl;
 mod api;
 pub mod campaign;
+mod chains;
 mod clients;
 mod cluster;
 mod damage;
@@ -101,9 +102,14 @@ pub fn generate_any(seed: u64, bounds: &Bounds) -> Generated {
     match Draws::new(seed).of(SUBJECT).number(0, 99) {
         0..47 => generate_cluster(seed, bounds),
         47..50 => generate_federation(seed, bounds),
-        _ => {
+        share => {
             let mutant = bounds.mutant.clone().filter(|name| !cluster::has_mutant(name));
-            generate_gossip(seed, 10, &Bounds { mutant, ..bounds.clone() })
+            let bounds = &Bounds { mutant, ..bounds.clone() };
+            if share < 82 {
+                generate_gossip(seed, 10, bounds)
+            } else {
+                chains::generate(seed, bounds)
+            }
         }
     }
 }
@@ -121,7 +127,12 @@ fn generate_gossip(seed: u64, with_servers: u32, bounds: &Bounds) -> Generated {
     last::draw(&draws, &shape, &mut draft);
     let services = servers::draw(&draws, with_servers, &mut shape, &mut draft);
     reuse::draw(&draws, &shape, &mut draft);
-    let mut document = Document::default();
+    assemble(seed, shape, draft, services)
+}
+
+/// Writes a scenario about gossip, and ends it with a calm.
+fn assemble(seed: u64, shape: shape::Shape, draft: Draft, services: Vec<toml::Table>) -> Generated {
+    let (draws, mut document) = (Draws::new(seed), Document::default());
     let head = [
         ("title", Value::String(format!("Swarm, seed {seed}"))),
         ("description", Value::String(description(draft.calm))),

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use uwasa_core::command::Command;
 use uwasa_core::event::{Event, UserEvent};
 use uwasa_core::trace::{EventPath, Trace};
-use uwasa_sim_scenario::{Nanos, NodeIndex};
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
 
 use crate::check::tampering::{Tamper, Topic};
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage};
@@ -35,6 +35,10 @@ pub(super) struct Checker {
 }
 
 impl Checker {
+    pub(super) fn new(scenario: &Datacenter) -> Self {
+        Self { timely: timely::Timely::new(scenario.buggify_driver), ..Self::default() }
+    }
+
     /// A process starts, and its snapshot remembers events up to this time.
     fn start(&mut self, node: NodeIndex, kept: u64) {
         self.asked.retain(|(who, _), _| *who != node);

@@ -3,8 +3,8 @@
 //!
 //! Source: SWIM 4.1; docs/protocol.md, "Merge". An event is due at once after a push/pull with a node that has it. Otherwise its
 //! deadline runs while the world is calm and all views are true. Excused: members that cannot find each other, as for
-//! `convergence`; processes that were not in its sender's cluster yet; more later events than the buffer holds; events that may
-//! be coalesced.
+//! `convergence`; processes that were not in its sender's cluster yet; more later events than the buffer holds; events that ask
+//! to be coalesced, and those that a push/pull brings after a newer such event of their name.
 
 mod clusters;
 
@@ -14,7 +14,7 @@ use uwasa_core::command::{Command, Reply};
 use uwasa_core::event::Event;
 use uwasa_core::internal::Correction;
 use uwasa_core::time::SECOND;
-use uwasa_core::trace::Trace;
+use uwasa_core::trace::{EventPath, Trace};
 use uwasa_sim_base::NodeSet;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
@@ -47,7 +47,8 @@ struct Sent {
 /// Events under way and who has had what.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
-    asked: Map<u64, Box<str>>,
+    /// By operation: the name, and whether it may be coalesced.
+    asked: Map<u64, (Box<str>, bool)>,
     open: BTreeMap<Id, Sent>,
     /// When each host delivered each event that is still in the buffers.
     had: BTreeMap<Id, Map<NodeIndex, Nanos>>,
@@ -60,9 +61,9 @@ pub(super) struct Checker {
     /// The joins that were under way at the first merge of a process. It is a member once they have ended.
     first_joins: BTreeSet<(NodeIndex, u64)>,
     clusters: Clusters,
-    /// The names under which an event has asked to be coalesced. A push/pull cannot tell the others of that name from it.
-    coalesced: Set<Box<str>>,
-    /// The greatest Lamport time that was delivered.
+    /// The Lamport time of the newest coalescable event of each name.
+    coalesced: Map<Box<str>, u64>,
+    /// The greatest Lamport time that a node has accepted.
     newest: u64,
     next_look: Nanos,
     /// The start of the calm in which all views were seen to be true, and when they were.
@@ -71,7 +72,11 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    fn sent(&mut self, Moment { at, node }: Moment, id: Id, stage: Stage<'_>) {
+    fn sent(&mut self, Moment { at, node }: Moment, id: Id, coalesces: bool, stage: Stage<'_>) {
+        if coalesces {
+            let newest = self.coalesced.entry(id.1).or_default();
+            return *newest = id.0.max(*newest);
+        }
         let phase = stage.phase;
         if !phase.is_live(node) || !phase.members().contains(&node) {
             return;
@@ -109,11 +114,23 @@ impl Checker {
     /// From now on a process may ignore the events below its clock, except those of its own cluster that it has missed.
     fn raise_floor(&mut self, host: NodeIndex, stage: Stage<'_>) {
         let floor = stage.scene.nodes[host as usize].as_ref().map_or(0, |it| it.info().event_time);
+        // A clock that runs ahead of all events excuses nothing.
+        let floor = floor.min(self.newest + 1);
         self.floors.insert(host, floor);
         for (_, sent) in self.open.iter_mut().take_while(|(id, _)| id.0 < floor) {
             if sent.outsiders.contains(host) || !keeps_promise(host, stage) {
                 sent.forget(host);
             }
+        }
+    }
+
+    /// A push/pull does not say whether an event is coalescable, so a newer coalescable one of its name may replace it.
+    fn accepted(&mut self, host: NodeIndex, ltime: u64, path: EventPath) {
+        self.newest = self.newest.max(ltime);
+        if path == EventPath::PushPull {
+            let same = self.open.range_mut((ltime, Box::default())..(ltime + 1, Box::default()));
+            let replaced = same.filter(|(id, _)| self.coalesced.get(&id.1) > Some(&ltime));
+            replaced.for_each(|(_, sent)| sent.forget(host));
         }
     }
 
@@ -141,7 +158,7 @@ impl Checker {
             finding.exercised += u64::from(
                 is_home.is_some() || is_done && self.had.get(id).is_some_and(|it| it.len() > 1),
             );
-            !is_done && is_buffered(id) && !self.coalesced.contains(&id.1)
+            !is_done && is_buffered(id)
         });
         self.had.retain(|id, _| is_buffered(id));
         let mut missed = Vec::new();
@@ -228,7 +245,7 @@ impl Sent {
 
 impl GossipChecker for Checker {
     fn kinds(&self) -> &'static [Kind] {
-        &[Kind::Process, Kind::Input, Kind::Command, Kind::Event, Kind::Other]
+        &[Kind::Process, Kind::Input, Kind::Command, Kind::Event, Kind::Message, Kind::Other]
     }
 
     fn observe(
@@ -257,28 +274,24 @@ impl GossipChecker for Checker {
             Fact::Asked { op, command } => {
                 self.joins.remove(&(node, *op));
                 if let Command::UserEvent { name, coalesce, .. } = command {
-                    if *coalesce && is_coalescing(stage) {
-                        self.coalesced.insert(name.clone());
-                    } else {
-                        self.asked.insert(*op, name.clone());
-                    }
+                    self.asked.insert(*op, (name.clone(), *coalesce && is_coalescing(stage)));
                 }
             }
             Fact::Done { op, result } => {
                 if self.joins.remove(&(node, *op)) && result.is_ok() {
                     self.raise_floor(node, stage);
-                } else if let (Some(name), Ok(Reply::EventSent { ltime })) =
+                } else if let (Some((name, coalesces)), Ok(Reply::EventSent { ltime })) =
                     (self.asked.remove(op), result)
                 {
-                    self.sent(moment, (*ltime, name), stage);
+                    self.sent(moment, (*ltime, name), coalesces, stage);
                 }
             }
             Fact::Event(Event::User(event)) => {
                 let id = (event.ltime, event.name.clone());
-                self.newest = self.newest.max(event.ltime);
                 self.open.get_mut(&id).into_iter().for_each(|sent| sent.forget(node));
                 self.had.entry(id).or_default().insert(node, at);
             }
+            &Fact::Trace(&Trace::EventAccepted { ltime, path }) => self.accepted(node, ltime, path),
             Fact::Trace(trace) => {
                 let Some(peer) = stage.phase.merged_from(fact) else { return };
                 let mut joins = self.joins.range((node, 0)..=(node, u64::MAX));

@@ -5,6 +5,7 @@ use uwasa_core::internal::Correction;
 use uwasa_core::time::duration_nanos;
 use uwasa_core::wire::serf::State;
 
+use super::events::Events;
 use super::process::Process;
 use super::snapshot::Saved;
 use super::step::Step;
@@ -18,6 +19,32 @@ pub(super) struct Arrival {
     first_query: Option<u64>,
 }
 
+/// What a merge does with the peer's events.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum OldEvents {
+    Skipped,
+    Delivered,
+    /// The node is back in its cluster, and has missed the events from this Lamport time on.
+    MissedSince(u64),
+}
+
+impl OldEvents {
+    /// The node reports the missed times below the peer's clock `end` for which it has got no event.
+    pub(super) fn check_report(self, end: u64, events: &Events, step: &Step<'_>) -> Verdict {
+        let start = if let Self::MissedSince(start) = self { start.min(end) } else { end };
+        let buffered = events.oldest(step.config).clamp(start, end)..end;
+        let mut times =
+            Vec::from_iter(events.seen.iter().map(|it| it.0).filter(|it| buffered.contains(it)));
+        times.dedup();
+        let (found, most) = (step.outputs.lost_events, end - start - times.len() as u64);
+        // An unused slot of the buffer may still hold an older event.
+        let unused = u64::from(step.config.event_buffer) - times.len() as u64;
+        let least = most - unused.min(buffered.start - start);
+        ensure!((least..=most).contains(&found), "reports {found} lost events instead of {most}");
+        Ok(())
+    }
+}
+
 impl Arrival {
     pub(super) const fn is_new(&self) -> bool {
         self.first_query.is_none()
@@ -29,8 +56,8 @@ impl Arrival {
         [host, name]: [&str; 2],
         config: &Config,
     ) -> Self {
-        let is_foreign = Correction::OwnEvents.holds(&config.rules_of(host))
-            && !(saved.has_event_clock && saved.owner.as_deref() == Some(name));
+        let is_foreign =
+            Correction::OwnEvents.holds(&config.rules_of(host)) && !saved.is_claimed_by(name);
         Self {
             knows_events: config.snapshot && saved.has_event_clock && !is_foreign,
             before_leave: Some(saved.newest_event).filter(|it| is_foreign && *it > saved.clocks[1]),
@@ -49,13 +76,13 @@ impl Process {
             && step.now - self.started_at < intervals * duration_nanos(step.config.gossip_interval)
     }
 
-    /// Whether the merge of a state skips its events. To be called before it.
-    pub(super) fn skips_events(
+    /// To be called before the merge of a state.
+    pub(super) fn old_events(
         &self,
         state: &State<'_>,
         is_join: bool,
         step: &Step<'_>,
-    ) -> Verdict<bool> {
+    ) -> Verdict<OldEvents> {
         let (is_asked, is_join) =
             (self.commands.has_join(true), is_join || self.events.is_newcomer());
         let me = step.name(self.me);
@@ -68,28 +95,31 @@ impl Process {
         } else if self.arrival.is_new()
             || self.arrival.before_leave.is_some_and(|it| it < state.clocks.event)
         {
-            is_asked || !self.commands.has_join(false)
+            is_asked || !self.commands.has_join(false) && !self.driver.replays
         } else {
             is_asked && is_join && (self.commands.has_first_join() || !is_member())
         };
-        if !is_skipping || !step.rules.catch_up_events || !(is_join || self.arrival.is_new()) {
-            return Ok(is_skipping);
+        let plain = if is_skipping { OldEvents::Skipped } else { OldEvents::Delivered };
+        let first = if self.arrival.is_new() { self.events.floor } else { self.events.clock };
+        if !step.rules.catch_up_events || !(is_join || self.arrival.is_new()) {
+            return Ok(plain);
         }
         let lists =
             |is_it: &dyn Fn(&str) -> bool| state.status_ltimes().flatten().any(|it| is_it(it.0));
         let has_absent = lists(&|name| step.pool.find(name).is_some_and(|id| self.is_absent(id)));
         if !self.arrival.knows_events {
-            return Ok(!has_absent || self.arrival.first_query.is_none());
+            let is_back = has_absent && !self.arrival.is_new();
+            return Ok(if is_back { OldEvents::MissedSince(first) } else { plain });
         }
         if has_absent
             || lists(&|it| self.record(it, step).is_some() || self.restart.addr_of(it).is_some())
         {
-            return Ok(false);
+            return Ok(OldEvents::MissedSince(first));
         }
         if lists(&|name| self.restart.may_remember(name)) {
             return Err(Stop::Undecided("a join with only erased members of the snapshot"));
         }
-        Ok(true)
+        Ok(plain)
     }
 
     /// A state was merged.

@@ -233,7 +233,11 @@ impl Process {
             self.commands.checks.insert(op, check);
             return Ok(());
         }
-        self.on_command(op, Command::Join { seeds: check.trusted, replay_events: false }, step)
+        self.on_command(
+            op,
+            Command::Join { seeds: check.trusted, replay_events: self.driver.replays },
+            step,
+        )
     }
 
     pub(super) fn end_join(
@@ -316,7 +320,7 @@ impl Process {
 
     pub(super) fn depart(&mut self, step: &Step<'_>) -> Verdict {
         let Life::Intent(message, deadline) = std::mem::take(&mut self.commands.life) else {
-            return Err(Stop::Broken("declares itself dead without being asked to leave".into()));
+            return Err(Stop::broken("declares itself dead without being asked to leave".into()));
         };
         ensure!(step.now >= self.commands.depart_from, "departs right after its leave intent");
         self.accept_dead(self.me, self.own().incarnation, step.name(self.me), step);

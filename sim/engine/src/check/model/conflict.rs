@@ -51,6 +51,19 @@ pub(super) struct Contest {
 }
 
 impl Contest {
+    const fn new(rival: Rival, stage: Stage) -> Self {
+        Self {
+            rival,
+            stage,
+            vote: None,
+            votes: [0; 3],
+            pings: 0,
+            seq_no: None,
+            is_answered: false,
+            due: None,
+        }
+    }
+
     pub(super) const fn rival(&self) -> SocketAddr {
         self.rival.addr
     }
@@ -102,16 +115,7 @@ impl Process {
         if looks && rival.addr == self.own().addr() || !self.ask(None, &params, None, step)? {
             return Ok(());
         }
-        let mut contest = Contest {
-            rival,
-            stage: Stage::Asking,
-            vote: Some(ltime),
-            votes: [0; 3],
-            pings: 0,
-            seq_no: None,
-            is_answered: false,
-            due: None,
-        };
+        let mut contest = Contest { vote: Some(ltime), ..Contest::new(rival, Stage::Asking) };
         if looks {
             self.ping_rival(&mut contest, step)?;
         }
@@ -212,6 +216,18 @@ impl Process {
             }
         }
         self.contest = Some(it);
+        Ok(())
+    }
+
+    /// The machine has a new address.
+    pub(super) fn move_to(&mut self, addr: SocketAddr, step: &Step<'_>) -> Verdict {
+        let past = Rival { addr: self.own().addr(), incarnation: self.own().incarnation };
+        let own = &mut self.table.row(self.me).profile;
+        (own.addr, own.port) = (addr.ip().into(), addr.port());
+        self.retire(past, step);
+        let rounds = RETIREMENT * digits(self.table.count(Row::is_live));
+        let due = Some(step.now + duration_nanos(step.config.gossip_interval * rounds));
+        self.contest = Some(Contest { due, ..Contest::new(past, Stage::Retiring) });
         Ok(())
     }
 

@@ -12,18 +12,17 @@ use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::MemberState;
 use uwasa_sim_scenario::Nanos;
 
+use super::order::{self, Packet, Queued};
 use super::process::{Duty, Process};
 use super::step::{Datagram, Step};
 use super::table::{Row, digits};
-use super::wire::Message;
+use super::wire::{Message, OVERHEAD};
 use super::{Stop, Verdict};
 
 /// In the order in which they fill a packet.
 const QUEUES: [&str; 4] = ["facts", "intents", "queries", "user events"];
 /// The model's cost per input grows with the queues.
 const ENTRIES_MAX: usize = 1_024;
-/// The length of a message in a compound.
-const OVERHEAD: usize = 2;
 const PARTS_MAX: usize = 120;
 
 #[derive(Default)]
@@ -32,6 +31,7 @@ struct Entry {
     queue: usize,
     subject: Option<NodeId>,
     sent: u32,
+    serial: u64,
     /// It was queued during this call, or replaced. Either may have happened before or after a packet was filled.
     is_new: bool,
     is_replaced: bool,
@@ -42,6 +42,7 @@ struct Entry {
 #[derive(Default)]
 pub(super) struct Queues {
     entries: BTreeMap<Bytes, Entry>,
+    pushed: u64,
     /// The transmit limits of facts and of the other queues: the lower and the higher of those before and after this call.
     limits: [[u32; 2]; 2],
     /// When something was last queued at the end of a call.
@@ -125,11 +126,36 @@ impl Queues {
         Ok(())
     }
 
+    /// Checks the order of queries and user events in a packet of a gossip round.
+    fn check_order(&self, messages: &[Bytes], peers: u32, step: &Step<'_>) -> Verdict {
+        let round = if peers <= step.config.gossip_nodes { peers.max(1) } else { 1 };
+        for queue in 2..QUEUES.len() {
+            let entries = self.entries.iter().filter(|it| it.1.queue == queue);
+            if messages.len() >= PARTS_MAX
+                || entries.clone().any(|(_, it)| it.is_new || it.is_replaced || it.doubtful > 0)
+            {
+                continue;
+            }
+            let before = messages
+                .iter()
+                .filter(|it| self.entries.get(*it).is_none_or(|it| it.queue < queue));
+            let room = room(step.config).saturating_sub(before.map(|it| it.len() + OVERHEAD).sum());
+            let queued = entries.map(|(message, it)| Queued {
+                message,
+                serial: it.serial,
+                sent: it.sent,
+                is_late: !self.is_sendable(it, step),
+            });
+            order::check(queued.collect(), queue == 2, &Packet { messages, room, round }, step)?;
+        }
+        Ok(())
+    }
+
     fn count(&mut self, datagram: &Datagram, step: &Step<'_>) -> Verdict {
         let mut last = [u64::MAX; 4];
         for message in &datagram.messages[datagram.explained..] {
             let Some(entry) = self.entries.get_mut(message) else {
-                return Err(Stop::Broken(format!(
+                return Err(Stop::broken(format!(
                     "sends {} to {} without a reason",
                     Message::describe(message),
                     datagram.to
@@ -213,9 +239,11 @@ impl Process {
             Some(SerfMessageType::UserEvent) => 3,
             _ => 1,
         };
+        self.queues.pushed += 1;
         let entry = self.queues.entries.entry(message.clone());
         entry.and_modify(|it| it.doubtful = it.doubtful.max(1) + 1).or_insert(Entry {
             queue,
+            serial: self.queues.pushed,
             is_new: true,
             ..Entry::default()
         });
@@ -276,6 +304,10 @@ impl Process {
                     && datagram.messages[0][0] != MessageType::User as u8
             {
                 self.queues.check_filling(datagram, step)?;
+            }
+            if is_gossip && step.rules.ordered_events && self.table.changed_at < step.now {
+                let peers = self.table.count(Row::is_live).saturating_sub(1) as u32;
+                self.queues.check_order(&datagram.messages, peers, step)?;
             }
             self.queues.count(datagram, step)?;
             ensure!(step.is_timeout || !is_gossip, "gossips between its rounds");

@@ -65,6 +65,10 @@ impl Healing {
         self.reaped.push((id, addr));
     }
 
+    pub(super) fn reaped(&self) -> impl Iterator<Item = NodeId> {
+        self.reaped.iter().map(|it| it.0)
+    }
+
     pub(super) fn forget(&mut self, id: NodeId) {
         self.reaped.retain(|it| it.0 != id);
     }

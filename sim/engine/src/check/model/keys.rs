@@ -156,7 +156,7 @@ impl Process {
     pub(super) fn follow_key_query(&mut self, query: KeyQuery, step: &mut Step<'_>) -> Verdict {
         let is_it = |it: &Asked| it.deliver_by.is_some() && kind(&it.name) == Some(query);
         let Some(place) = self.queries.open.iter().position(is_it) else {
-            return Err(Stop::Broken("handles a key query twice or without a reason".into()));
+            return Err(Stop::broken("handles a key query twice or without a reason".into()));
         };
         let asked = self.take_query(place, step)?;
         let before = self.keys.ring.clone();

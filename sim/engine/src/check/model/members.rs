@@ -1,9 +1,11 @@
 //! Serf's statuses and intents: docs/protocol.md, "Members".
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use uwasa_core::event::MemberEventKind;
+use uwasa_core::internal::Correction;
 use uwasa_core::msg::serf::{JoinIntent, LeaveIntent};
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
@@ -15,7 +17,7 @@ use super::conflict::Rival;
 use super::process::{Duty, Process, witness};
 use super::snapshot::SILENT_FOR;
 use super::step::Step;
-use super::table::{Row, TEXT_MAX};
+use super::table::{Row, TEXT_MAX, Table};
 use super::wire::{Message, user_message};
 use super::{Stop, Verdict};
 
@@ -63,6 +65,10 @@ impl Members {
             }
             found => Ok(found.map(|it| (it.ltime, it.is_leave))),
         }
+    }
+
+    pub(super) fn has_leave_of(&self, name: &str) -> bool {
+        self.buffered.get(name).is_some_and(|it| it.is_leave)
     }
 
     /// Returns whether it is news.
@@ -128,6 +134,9 @@ impl Process {
                 (Change::Departed | Change::Updated, _) => continue,
             };
             self.set_status(id, status, ltime, step.now);
+            if kind == MemberEventKind::Failed {
+                self.mass_failure.on_failure(&self.table, &self.healing, step);
+            }
             self.tell_member(kind, id, true, step)?;
         }
         Ok(())
@@ -291,13 +300,15 @@ impl Process {
         let (name, buffered) = (step.name(id), self.members.buffered(step.name(id))?);
         let (ltime, is_leave) = buffered.unwrap_or_default();
         let is_due = step.now >= self.started_at + SILENT_FOR && !is_leave;
-        let addr = self.restart.addr_of(name).filter(|_| is_due);
+        let addr =
+            self.restart.addr_of(name).filter(|it| is_due && !is_replaced(*it, &self.table, step));
         let view = step.node.member(id, step.pool);
         let Some(view) = view.filter(|it| Some(it.profile.socket_addr()) == addr) else {
-            return Err(Stop::Broken(format!("lists {name} as failed without a reason")));
+            return Err(Stop::broken(format!("lists {name} as failed without a reason")));
         };
         self.table.entry(view.profile).profile = view.profile.clone();
         self.set_status(id, Failed, ltime, step.now);
+        self.mass_failure.on_failure(&self.table, &self.healing, step);
         // A node that has found nobody may be the one that is cut off, so its snapshot keeps the member.
         self.tell_member(MemberEventKind::Failed, id, self.has_peers(), step)
     }
@@ -322,6 +333,12 @@ impl Process {
             );
         }
     }
+}
+
+/// Whether a live member has the address of a member of the snapshot.
+pub(super) fn is_replaced(addr: SocketAddr, table: &Table, step: &Step<'_>) -> bool {
+    Correction::ReplacedMembers.holds(&step.rules)
+        && table.iter().any(|it| it.status == Some(Alive) && it.addr() == addr)
 }
 
 fn forced_wait(step: &Step<'_>) -> Nanos {

@@ -10,7 +10,7 @@ macro_rules! ensure {
     ($holds:expr, $($text:tt)+) => {{
         let holds: bool = $holds;
         if !holds {
-            return Err($crate::check::model::broken(module_path!(), format_args!($($text)+)));
+            return Err($crate::check::model::Stop::broken(format!($($text)+)));
         }
     }};
 }
@@ -23,12 +23,16 @@ mod events;
 mod gossip;
 mod healing;
 mod keys;
+mod mass_failure;
 mod members;
+mod messages;
+mod order;
 mod pipeline;
 mod probe;
 mod process;
 mod queries;
 mod requests;
+mod retries;
 mod snapshot;
 mod step;
 mod streams;
@@ -62,7 +66,8 @@ enum Stop {
 
 const PAGE: &str = "docs/protocol.md";
 /// The section of it that each part of the model begins with.
-const SECTIONS: [(&str, &str); 16] = [
+const SECTIONS: [(&str, &str); 21] = [
+    ("arrival", "missed-events"),
     ("commands", "joining"),
     ("conflict", "name-conflicts"),
     ("coordinates", "network-coordinates"),
@@ -70,20 +75,29 @@ const SECTIONS: [(&str, &str); 16] = [
     ("gossip", "gossip"),
     ("healing", "healing"),
     ("keys", "keys"),
+    ("mass_failure", "mass-failure"),
     ("members", "members"),
+    ("messages", "application-messages"),
+    ("order", "order"),
     ("pipeline", "event-pipeline"),
     ("probe", "probe"),
     ("queries", "queries"),
     ("requests", "queries"),
+    ("retries", "joining"),
     ("snapshot", "snapshot"),
     ("streams", "pushpull"),
     ("suspicion", "suspicion"),
     ("table", "member-states"),
 ];
 
-fn broken(module: &str, text: std::fmt::Arguments<'_>) -> Stop {
-    let section = SECTIONS.iter().find(|it| module.ends_with(it.0)).map_or("overview", |it| it.1);
-    Stop::Broken(format!("{text} ({PAGE}#{section})"))
+impl Stop {
+    /// Adds the section of the caller's part.
+    #[track_caller]
+    fn broken(text: String) -> Self {
+        let part = std::panic::Location::caller().file().trim_end_matches(".rs");
+        let section = SECTIONS.iter().find(|it| part.ends_with(it.0)).map_or("overview", |it| it.1);
+        Self::Broken(text + &format!(" ({PAGE}#{section})"))
+    }
 }
 
 const FORGED: Stop = Stop::Undecided("messages forged by bit flips");
@@ -150,8 +164,9 @@ impl GossipChecker for Checker {
     fn observe_io(&mut self, moment: Moment, io: Io<'_>, stage: Stage<'_>, finding: &mut Finding) {
         let process = self.processes.get_mut(&moment.node).and_then(|it| it.as_mut().ok());
         let outcome = match (io, process) {
-            (Io::Started { now, file, is_warm }, _) => {
-                let started = Process::start(moment.node, now, file, is_warm, stage.scene);
+            (Io::Started { now, file, is_warm, driver }, _) => {
+                let started =
+                    Process::start(moment.node, now, file, (is_warm, driver), stage.scene);
                 self.recording.begin(now, None);
                 started.map(|it| _ = self.processes.insert(moment.node, Ok(Box::new(it))))
             }
@@ -162,6 +177,11 @@ impl GossipChecker for Checker {
                 return self.recording.begin_rejoin(now, op, seeds);
             }
             (Io::Stopped { now, file }, Some(process)) => process.journal.check(file, now),
+            (Io::PowerLost { now, file }, Some(process)) => process.journal.check_synced(file, now),
+            (Io::Call { now, call }, _) => return self.recording.begin_call(now, call),
+            (Io::JoinStep(step), Some(process)) => process.retries.check(step),
+            (Io::Note(note), _) => return self.recording.add_note(note),
+            (Io::Message(message), _) => return self.recording.add_message(message),
             // A node that stops writes its member clock.
             (Io::Output(Output::Persist(line)), Some(it)) if !self.recording.is_active() => {
                 return it.journal.append(line, it.now);
@@ -247,7 +267,7 @@ work = [
             ("reaps_too_early", "too early"),
         ] {
             let text = violation(&format!("config.mutant = '{mutant}'")).unwrap_or_default();
-            assert!(text.contains(words) && text.contains(", after "), "{mutant}: {text}");
+            assert!(text.contains(words) && text.contains("), after "), "{mutant}: {text}");
         }
     }
 }

@@ -13,6 +13,7 @@ use uwasa_core::time::{MILLISECOND, duration_nanos};
 use uwasa_core::trace::MemberStatus;
 use uwasa_sim_scenario::Nanos;
 
+use super::members::is_replaced;
 use super::process::{Duty, Process};
 use super::step::{Effect, Step};
 use super::{Stop, Verdict};
@@ -103,6 +104,7 @@ pub(super) struct Pipeline {
     has_left: bool,
     /// This call must write an event clock, even one of 0.
     needs_event_line: bool,
+    has_event_line: bool,
 }
 
 impl Pipeline {
@@ -118,7 +120,7 @@ impl Pipeline {
     pub(super) fn record_skipped(&mut self, ltime: u64, is_first: bool) {
         if !self.has_left {
             self.needed.event = ltime.max(self.needed.event);
-            self.needs_event_line = is_first && self.recorded.event == 0;
+            self.needs_event_line = is_first && !self.has_event_line;
         }
     }
 
@@ -259,7 +261,7 @@ impl Process {
                     found.push(Told::Reply(op.0, from, Some(payload)))
                 }
                 Event::ShutDown(_) => {
-                    return Err(Stop::Broken(
+                    return Err(Stop::broken(
                         "shuts down without having lost a name conflict".into(),
                     ));
                 }
@@ -296,7 +298,7 @@ impl Process {
             let (recorded, ltime, clock) = match *line {
                 Record::Clock(ltime) => (&mut pipeline.recorded.member, ltime, self.members.clock),
                 Record::EventClock(ltime) => {
-                    pipeline.needs_event_line = false;
+                    (pipeline.needs_event_line, pipeline.has_event_line) = (false, true);
                     (&mut pipeline.recorded.event, ltime, self.events.clock)
                 }
                 Record::QueryClock(ltime) => {
@@ -304,12 +306,16 @@ impl Process {
                 }
                 _ if expected.next_if_eq(line).is_some() => continue,
                 // A silent member of the snapshot whose leave intent is buffered, or whose address is taken.
-                Record::NotAlive { ref name } if self.restart.addr_of(name).is_some() => {
+                Record::NotAlive { ref name }
+                    if self.restart.addr_of(name).is_some_and(|at| {
+                        self.members.has_leave_of(name) || is_replaced(at, &self.table, step)
+                    }) =>
+                {
                     self.restart.forget(name);
                     continue;
                 }
                 _ => {
-                    return Err(Stop::Broken(format!(
+                    return Err(Stop::broken(format!(
                         "writes {line:?} to its snapshot without a reason"
                     )));
                 }

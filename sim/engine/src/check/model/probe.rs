@@ -9,6 +9,7 @@ use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, Trace};
 use uwasa_sim_scenario::Nanos;
 
+use super::gossip::room;
 use super::process::{Duty, Process};
 use super::step::Step;
 use super::table::{Row, TEXT_MAX};
@@ -29,6 +30,8 @@ struct Probe {
     nacks_wanted: i64,
     nacks: i64,
     has_tcp_ack: bool,
+    /// The kernel has refused its ping.
+    is_unsent: bool,
 }
 
 struct Relay {
@@ -48,6 +51,8 @@ pub(super) struct Probes {
     free_at: Nanos,
     relays: Vec<Relay>,
     pub(super) health: u32,
+    /// The address of the last path test, until it is dialed.
+    pub(super) tested: Option<SocketAddr>,
 }
 
 impl Probes {
@@ -64,6 +69,23 @@ impl Probes {
 
     pub(super) fn target(&self) -> Option<SocketAddr> {
         self.running.as_ref().map(|it| it.target.socket_addr())
+    }
+
+    pub(super) fn on_unsent(&mut self, now: Nanos) -> Verdict {
+        if let Some(it) = self.running.as_mut().filter(|it| it.widens_at.is_some()) {
+            (it.is_unsent, it.widens_at) = (true, Some(now));
+        }
+        Ok(())
+    }
+
+    /// A refused ping ends without a verdict unless some member has answered.
+    pub(super) fn drop_unsent(&mut self, step: &Step<'_>) {
+        let is_void = |it: &mut Probe| {
+            it.is_unsent && it.nacks == 0 && !it.has_tcp_ack && it.ends_at <= step.now
+        };
+        if step.is_timeout && self.running.take_if(is_void).is_some() {
+            self.free_at = self.free_at.max(step.now);
+        }
     }
 
     pub(super) fn on_tcp_ack(&mut self, seq_no: u32) {
@@ -98,7 +120,7 @@ impl Process {
             _ => None,
         });
         let Some((seq_no, datagram)) = ping else {
-            return Err(Stop::Broken(format!("does not ping {name}")));
+            return Err(Stop::broken(format!("does not ping {name}")));
         };
         if accuses {
             let second = datagram.messages.get(1).and_then(|it| Message::read(it));
@@ -111,13 +133,28 @@ impl Process {
         Ok(seq_no)
     }
 
+    /// A ping that fills a packet, and one over TCP.
+    pub(super) fn test_path(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict {
+        let Some(row) = self.table.get(id).filter(|it| it.status.is_some()) else { return Ok(()) };
+        self.take_ping(id, None, false, step)?;
+        let ping = &mut step.outputs.datagrams[0];
+        (ping.is_bare, self.probes.tested) = (true, Some(row.addr()));
+        ensure!(
+            ping.messages[0].len() >= room(step.config) && step.outputs.dials == [row.addr()],
+            "does not test both paths to {}",
+            step.name(id)
+        );
+        Ok(())
+    }
+
     pub(super) fn start_probe(&mut self, id: NodeId, seq_no: u32, step: &mut Step<'_>) -> Verdict {
         let (config, now, name) = (step.config, step.now, step.name(id));
         let interval = duration_nanos(config.probe_interval);
+        self.probes.drop_unsent(step);
         ensure!(self.probes.running.is_none(), "probes {name} while another probe runs");
         ensure!(self.probes.starts[0].is_none_or(|at| now - at >= interval), "probes too often");
         let Some(row) = self.table.get(id).filter(|it| it.is_live() && id != self.me) else {
-            return Err(Stop::Broken(format!("probes {name}, which is no live peer")));
+            return Err(Stop::broken(format!("probes {name}, which is no live peer")));
         };
         let accuses = row.state == Some(MemberState::Suspect) && config.lifeguard.buddy;
         self.take_ping(id, Some(seq_no), accuses, step)?;
@@ -132,6 +169,7 @@ impl Process {
             nacks_wanted: 0,
             nacks: 0,
             has_tcp_ack: false,
+            is_unsent: false,
         });
         self.probes.starts = [self.probes.starts[1], self.probes.starts[2], Some(now)];
         self.probes.free_at = now + interval * (period - 1);
@@ -155,7 +193,7 @@ impl Process {
     pub(super) fn widen_probe(&mut self, step: &mut Step<'_>) -> Verdict {
         let is_due = |it: &mut Probe| it.widens_at.is_some_and(|at| at <= step.now);
         let Some(mut probe) = self.probes.running.take_if(is_due) else {
-            return Err(Stop::Broken("asks relays before probe_timeout has passed".into()));
+            return Err(Stop::broken("asks relays before probe_timeout has passed".into()));
         };
         let (config, name, target) =
             (step.config, step.name(probe.target.node), probe.target.socket_addr());
@@ -174,7 +212,8 @@ impl Process {
                 && address(it.target.unwrap_or_default(), it.port) == Some(target)
                 && self.is_own(&it.source, step);
             let wants_nack = |row: &Row| {
-                config.lifeguard.local_health && row.profile.vsn.protocol_max() >= NACKS
+                (config.lifeguard.local_health || probe.is_unsent)
+                    && row.profile.vsn.protocol_max() >= NACKS
             };
             let is_fit = |row: &&Row| {
                 is_relay(row)
@@ -209,15 +248,18 @@ impl Process {
     }
 
     pub(super) fn judge_probe(&mut self, step: &mut Step<'_>) -> Verdict {
+        self.probes.drop_unsent(step);
         let Some(probe) =
             self.probes.running.take_if(|it| it.widens_at.is_none() && it.ends_at <= step.now)
         else {
-            return Err(Stop::Broken("ends a probe before its window".into()));
+            return Err(Stop::broken("ends a probe before its window".into()));
         };
         self.probes.free_at = self.probes.free_at.max(step.now);
         let change = if probe.has_tcp_ack {
+            self.mass_failure.unanswered = 0;
             -1
         } else {
+            self.mass_failure.unanswered += u32::from(probe.nacks == 0);
             self.on_suspect(probe.target.node, probe.incarnation, step.name(self.me), step)?;
             if probe.nacks_wanted > 0 { (probe.nacks_wanted - probe.nacks).max(0) } else { 1 }
         };
@@ -280,7 +322,7 @@ impl Process {
             _ => None,
         });
         let Some((seq_no, _)) = ping else {
-            return Err(Stop::Broken(format!("does not relay a ping for {}", request.node)));
+            return Err(Stop::broken(format!("does not relay a ping for {}", request.node)));
         };
         self.probes.relays.push(Relay {
             seq_no,
@@ -315,6 +357,7 @@ impl Process {
             if probe.widens_at.is_some() {
                 self.remind_leaver(probe.target.node, step)?;
             }
+            self.mass_failure.unanswered = 0;
             self.probes.change_health(-1, step.config);
             self.probes.free_at = self.probes.free_at.max(step.now);
             // The probe of a missed tick starts before the rest of the datagram is read.
@@ -336,6 +379,7 @@ impl Process {
     }
 
     pub(super) fn on_nack(&mut self, seq_no: u32) -> Verdict {
+        self.mass_failure.unanswered = 0;
         self.probes.running.iter_mut().for_each(|it| it.nacks += i64::from(it.seq_no == seq_no));
         Ok(())
     }

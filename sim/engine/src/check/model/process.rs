@@ -21,18 +21,21 @@ use super::events::Events;
 use super::gossip::Queues;
 use super::healing::Healing;
 use super::keys::Keys;
+use super::mass_failure::MassFailure;
 use super::members::Members;
 use super::pipeline::Pipeline;
 use super::probe::Probes;
 use super::queries::{INTERNAL, Queries};
 use super::requests::Requests;
+use super::retries::Retries;
 use super::snapshot::{Journal, Restart, Saved};
 use super::step::{Call, Cause, Effect, Step};
 use super::streams::Streams;
 use super::table::Table;
 use super::wire::{Codec, Message};
-use super::{FORGED, Stop, Verdict};
+use super::{FORGED, Stop, Verdict, messages};
 use crate::fact::WorldView;
+use crate::observer::Driver;
 
 /// With a lower limit, the names and profiles that all simulated nodes share decide which member is refused.
 const MEMBERS_MAX_MIN: usize = 4_096;
@@ -64,6 +67,9 @@ pub(super) struct Process {
     pub(super) journal: Journal,
     pub(super) restart: Restart,
     pub(super) arrival: Arrival,
+    pub(super) mass_failure: MassFailure,
+    pub(super) retries: Retries,
+    pub(super) driver: Driver,
 }
 
 /// Advances a Lamport clock past a time.
@@ -91,7 +97,7 @@ impl Process {
         host: NodeIndex,
         now: Nanos,
         file: &[u8],
-        is_warm: bool,
+        (is_warm, driver): (bool, Driver),
         world: WorldView<'_>,
     ) -> Verdict<Self> {
         let config = &world.scenario.config;
@@ -106,6 +112,7 @@ impl Process {
         }
         let [member, event, query] = restored.clocks;
         let own = world.fabric.topology.advertise(host);
+        let names = [world.scenario.node_name(host), world.pool.name(node.id())];
         Ok(Self {
             me: node.id(),
             started_at: now,
@@ -128,13 +135,11 @@ impl Process {
             contest: None,
             healing: Healing::default(),
             restart: Restart::new(restored, world.pool.name(node.id()), own),
-            arrival: Arrival::new(
-                restored,
-                is_warm,
-                [world.scenario.node_name(host), world.pool.name(node.id())],
-                config,
-            ),
-            journal: Journal::new(saved, config.rejoin_after_leave),
+            arrival: Arrival::new(restored, is_warm, names, config),
+            journal: Journal::new(saved, names, config),
+            mass_failure: MassFailure::default(),
+            retries: Retries::default(),
+            driver,
         })
     }
 
@@ -171,6 +176,7 @@ impl Process {
             self.follow(index, step)?;
             self.report_changes(step)?;
         }
+        self.probes.drop_unsent(step);
         self.end_forced_leaves(step);
         self.allow_internal_replies(step)?;
         self.check_transmissions(step)?;
@@ -180,6 +186,10 @@ impl Process {
         self.check_pace(step)?;
         self.check_restart(step)?;
         self.check_attempts(step)?;
+        // A node that leaves forgets its reaped members at a time that it does not show.
+        if self.commands.is_alive() {
+            self.mass_failure.check((&self.table, &self.healing), self.late_at, step)?;
+        }
         rekeyed.into_iter().for_each(|codec| self.codec = codec);
         self.check_duties(step)
     }
@@ -227,11 +237,21 @@ impl Process {
                 self.on_seed_list(&seeds, true, step);
                 self.on_rejoin_seeds(op, &seeds, step)
             }
+            Cause::Message(to, payload) => {
+                let member = self.record(&to, step).and_then(|it| self.table.get(it.0));
+                member.map_or(Ok(()), |it| messages::check_sent((&to, it.addr()), &payload, step))
+            }
+            Cause::TestPath(member) => self.test_path(member, step),
+            Cause::PingUnsent => self.probes.on_unsent(step.now),
+            Cause::MoveTo(addr) => self.move_to(addr, step),
         }
     }
 
     fn on_datagram(&mut self, from: SocketAddr, bytes: &Bytes, step: &mut Step<'_>) -> Verdict {
         let (messages, mut last) = (self.codec.open(bytes, false, step.config), Vec::new());
+        if self.driver.listens {
+            messages::check_received(&messages, step)?;
+        }
         for bytes in &messages {
             match Message::read(bytes) {
                 Some(Message::Event(it)) if step.rules.ordered_events => {
@@ -307,7 +327,7 @@ impl Process {
             Some(Effect::Datagram(index)) if step.is_timeout => self.follow_datagram(index, step),
             Some(Effect::Dial(id, to)) => self.on_dial(id, to, step),
             Some(Effect::Send(..)) => {
-                Err(Stop::Broken("sends on a stream without a reason".into()))
+                Err(Stop::broken("sends on a stream without a reason".into()))
             }
             Some(Effect::Finish(id)) => self.on_finish(id, step),
             Some(Effect::Reset(id)) => self.on_closed(id, step),
@@ -367,7 +387,7 @@ impl Process {
         );
         let done = step.take(&|it| matches!(it, Effect::Done(..)));
         if let Some(Effect::Done(_, result)) = done {
-            return Err(Stop::Broken(format!("completes a command too early, with {result:?}")));
+            return Err(Stop::broken(format!("completes a command too early, with {result:?}")));
         }
         Ok(())
     }

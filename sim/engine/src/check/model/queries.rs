@@ -169,7 +169,7 @@ impl Process {
         };
         match self.queries.open.iter().position(is_it) {
             Some(place) => self.take_query(place, step).map(drop),
-            None => Err(Stop::Broken(format!(
+            None => Err(Stop::broken(format!(
                 "delivers the query {:?} changed, twice or without a reason",
                 event.name
             ))),

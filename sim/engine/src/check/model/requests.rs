@@ -175,7 +175,7 @@ impl Process {
             _ => false,
         };
         if !is_right {
-            return Err(Stop::Broken(format!(
+            return Err(Stop::broken(format!(
                 "ends the query of time {ltime} with {result:?}, after {} replies",
                 request.replies.len()
             )));

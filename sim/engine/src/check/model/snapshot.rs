@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
+use uwasa_core::config::Config;
+use uwasa_core::internal::Correction;
 use uwasa_core::snapshot::Record;
 use uwasa_core::time::{MILLISECOND, SECOND, duration_nanos};
 use uwasa_sim_scenario::Nanos;
@@ -14,6 +16,7 @@ use super::step::Step;
 /// How long a line may wait, and one with the event or query clock.
 const FLUSH_AFTER: Nanos = 500 * MILLISECOND;
 const CLOCK_FLUSH_AFTER: Nanos = 5 * MILLISECOND;
+const SYNC_AFTER: Nanos = SECOND;
 /// When the unknown members are tried again, how fast, and when they count as failed.
 const RETRY_AFTER: Nanos = 5 * SECOND;
 const RETRY_EVERY: Nanos = 100 * MILLISECOND;
@@ -29,7 +32,7 @@ pub(super) struct Saved {
     compacted: [u64; 3],
     pub(super) has_event_clock: bool,
     /// The member that has claimed that clock since its last start, and the greatest value that it has had.
-    pub(super) owner: Option<String>,
+    owner: Option<String>,
     pub(super) newest_event: u64,
 }
 
@@ -38,6 +41,10 @@ impl Saved {
         let mut this = Self::default();
         this.apply(&String::from_utf8_lossy(file), rejoins);
         Self { compacted: this.clocks, ..this }
+    }
+
+    pub(super) fn is_claimed_by(&self, name: &str) -> bool {
+        self.has_event_clock && self.owner.as_deref() == Some(name)
     }
 
     pub(super) fn has_members(&self) -> bool {
@@ -75,11 +82,24 @@ pub(super) struct Journal {
     /// The later lines, and when each is flushed at the latest.
     pending: VecDeque<(Nanos, String)>,
     rejoins: bool,
+    /// The member's name if its rules have claims, and whether it has one.
+    name: Option<String>,
+    is_claimed: bool,
+    /// Each event clock, and when it is synced at the latest; `None`: its rules sync none.
+    syncs: Option<Vec<(Nanos, u64)>>,
 }
 
 impl Journal {
-    pub(super) const fn new(flushed: Saved, rejoins: bool) -> Self {
-        Self { flushed, pending: VecDeque::new(), rejoins }
+    pub(super) fn new(flushed: Saved, [host, name]: [&str; 2], config: &Config) -> Self {
+        let rules = config.rules_of(host);
+        Self {
+            is_claimed: flushed.is_claimed_by(name),
+            flushed,
+            pending: VecDeque::new(),
+            rejoins: config.rejoin_after_leave,
+            name: Correction::OwnEvents.holds(&rules).then(|| name.into()),
+            syncs: rules.catch_up_events.then(Vec::new),
+        }
     }
 
     pub(super) fn append(&mut self, record: &Record, now: Nanos) {
@@ -89,6 +109,21 @@ impl Journal {
         let is_urgent = matches!(record, Record::EventClock(_) | Record::QueryClock(_));
         let due = now + if is_urgent { CLOCK_FLUSH_AFTER } else { FLUSH_AFTER };
         self.pending.push_back((due, String::from_utf8_lossy(&line).into()));
+        if let Record::EventClock(ltime) = *record {
+            self.is_claimed = true;
+            self.syncs.iter_mut().for_each(|it| it.push((now + SYNC_AFTER, ltime)));
+        }
+        if let Some(name) = self.name.as_ref().filter(|_| self.is_claimed) {
+            self.pending.push_back((due, format!("# events of {name}\n")));
+        }
+    }
+
+    /// After a power failure, only the events of the last second may run again.
+    pub(super) fn check_synced(&self, file: &[u8], now: Nanos) -> Verdict {
+        let due = self.syncs.iter().flatten().rfind(|it| it.0 < now).map_or(0, |it| it.1);
+        let found = Saved::read(file, true).clocks[1];
+        ensure!(found >= due, "has synced the event clock {found} instead of {due}");
+        Ok(())
     }
 
     fn flush(&mut self, now: Nanos) {
@@ -103,7 +138,9 @@ impl Journal {
         let is_found = |it: &Saved| {
             let has_clock =
                 |at: usize| [it.clocks[at], it.compacted[at]].contains(&found.clocks[at]);
-            it.members == found.members && (0..3).all(has_clock)
+            it.members == found.members
+                && (0..3).all(has_clock)
+                && self.name.iter().all(|me| it.is_claimed_by(me) == found.is_claimed_by(me))
         };
         while !is_found(&self.flushed) {
             let line = self.pending.pop_front();

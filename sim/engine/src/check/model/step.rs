@@ -8,6 +8,7 @@ use uwasa_core::config::{Config, StateRules};
 use uwasa_core::event::Event;
 use uwasa_core::io::{Input, Output, StreamAction, StreamId, StreamInput};
 use uwasa_core::node::Node;
+use uwasa_core::note::Note;
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::snapshot::Record;
 use uwasa_core::trace::Trace;
@@ -15,6 +16,7 @@ use uwasa_sim_scenario::Nanos;
 
 use super::pipeline::Told;
 use super::wire::Message;
+use crate::observer;
 
 pub(super) enum Cause {
     Start,
@@ -26,6 +28,10 @@ pub(super) enum Cause {
     Closed(StreamId),
     Command(u64, Command),
     RejoinSeeds(u64, Vec<SocketAddr>),
+    Message(String, Vec<u8>),
+    TestPath(NodeId),
+    PingUnsent,
+    MoveTo(SocketAddr),
 }
 
 impl Cause {
@@ -39,6 +45,10 @@ impl Cause {
             Self::Closed(_) => "the end of a stream",
             Self::Command(..) => "a command",
             Self::RejoinSeeds(..) => "a check of its seeds",
+            Self::Message(..) => "a message of its application",
+            Self::TestPath(_) => "a path test",
+            Self::PingUnsent => "a refused ping",
+            Self::MoveTo(_) => "a change of its address",
         }
     }
 }
@@ -74,6 +84,10 @@ pub(super) struct Outputs {
     pub(super) datagrams: Vec<Datagram>,
     pub(super) dials: Vec<SocketAddr>,
     pub(super) lines: Vec<Record>,
+    /// What the application gets from others, with their names.
+    pub(super) messages: Vec<(String, Vec<u8>)>,
+    /// The number of Lamport times that the node reports as lost.
+    pub(super) lost_events: u64,
 }
 
 pub(super) struct Call {
@@ -108,6 +122,28 @@ impl Recording {
     pub(super) fn begin_rejoin(&mut self, now: Nanos, op: u64, seeds: &[SocketAddr]) {
         let cause = Cause::RejoinSeeds(op, seeds.to_vec());
         self.0 = Some(Call { now, cause, outputs: Outputs::default() });
+    }
+
+    pub(super) fn begin_call(&mut self, now: Nanos, call: observer::Call<'_>) {
+        let cause = match call {
+            observer::Call::Message { to, payload } => Cause::Message(to.into(), payload.into()),
+            observer::Call::TestPath(member) => Cause::TestPath(member),
+            observer::Call::PingUnsent => Cause::PingUnsent,
+            observer::Call::MoveTo(addr) => Cause::MoveTo(addr),
+        };
+        self.0 = Some(Call { now, cause, outputs: Outputs::default() });
+    }
+
+    pub(super) const fn add_note(&mut self, note: &Note) {
+        if let (Some(call), Note::EventsLost { count }) = (&mut self.0, note) {
+            call.outputs.lost_events += *count;
+        }
+    }
+
+    pub(super) fn add_message(&mut self, message: &uwasa_core::io::Message) {
+        if let Some(call) = &mut self.0 {
+            call.outputs.messages.push((message.from.clone(), message.payload.clone()));
+        }
     }
 
     pub(super) fn add(&mut self, output: &Output<'_>) {

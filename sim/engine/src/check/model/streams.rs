@@ -15,6 +15,7 @@ use uwasa_core::wire::stream::{StreamMessage, StreamReader};
 use uwasa_core::wire::swim::{self, PushPull};
 use uwasa_sim_scenario::Nanos;
 
+use super::arrival::OldEvents;
 use super::conflict::Rival;
 use super::healing::{STANDING, seed_list};
 use super::members::Change;
@@ -145,7 +146,7 @@ impl Process {
         self.streams.renew(id, Role::Dialed, step);
         self.streams.active_at = step.now;
         self.fetch_refutation(to, step.now);
-        if is_check {
+        if is_check || self.probes.tested.take().is_some() {
             return Ok(());
         }
         let is_seed = self.commands.on_dial(to, step.now);
@@ -348,7 +349,7 @@ impl Process {
             .filter(|it| it.kind() == MessageType::PushPull)
             .and_then(|it| swim::decode_push_pull(it.body()).ok());
         let Some((serf, state)) = state.as_ref().and_then(serf_state).zip(state.as_ref()) else {
-            return Err(Stop::Broken("does not send its state in a push/pull".into()));
+            return Err(Stop::broken("does not send its state in a push/pull".into()));
         };
         let is_true = |entry: &PushPullNode<'_>| {
             let Some((profile, state)) = self.read_entry(entry, step) else { return false };
@@ -417,7 +418,7 @@ impl Process {
             return Ok(false);
         }
         let serf = serf_state(state);
-        let skips = serf.as_ref().map_or(Ok(false), |it| self.skips_events(it, is_join, step))?;
+        let old = serf.as_ref().map(|it| self.old_events(it, is_join, step)).transpose()?;
         for entry in state.nodes().flatten() {
             let Some((profile, claimed)) = self.read_entry(&entry, step) else { continue };
             let (id, own) = (profile.node, self.own());
@@ -440,14 +441,16 @@ impl Process {
             }
         }
         self.report_changes(step)?;
-        serf.map_or(Ok(()), |it| self.merge_serf(&it, is_join, skips, step)).map(|()| true)
+        serf.zip(old)
+            .map_or(Ok(()), |(it, old)| self.merge_serf(&it, is_join, old, step))
+            .map(|()| true)
     }
 
     fn merge_serf(
         &mut self,
         state: &State<'_>,
         is_join: bool,
-        skips_events: bool,
+        old: OldEvents,
         step: &mut Step<'_>,
     ) -> Verdict {
         let clocks = [&mut self.members.clock, &mut self.events.clock, &mut self.queries.clock];
@@ -474,7 +477,7 @@ impl Process {
             self.members.clock += if is_join { 0 } else { UNHEARD_LEAVES };
             self.announce_join(step)?;
         }
-        if skips_events {
+        if old == OldEvents::Skipped {
             self.events.ignore_before(state.clocks.event);
         }
         self.on_arrived(state, step);
@@ -484,6 +487,9 @@ impl Process {
                 self.events
                     .accept(&UserEventMessage { ltime, name, payload, coalesce: false }, step)?,
             );
+        }
+        if self.driver.listens && self.has_peers() {
+            old.check_report(state.clocks.event, &self.events, step)?;
         }
         if step.rules.ordered_events {
             news.order_by_key(|it| it.ltime);

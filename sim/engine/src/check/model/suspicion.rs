@@ -201,7 +201,7 @@ impl Process {
     pub(super) fn expire_suspicion(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict {
         let name = step.name(id);
         let Some(it) = self.suspicion(id) else {
-            return Err(Stop::Broken(format!("declares {name} dead without a suspicion")));
+            return Err(Stop::broken(format!("declares {name} dead without a suspicion")));
         };
         ensure!(
             step.now >= it.deadline,

@@ -17,6 +17,9 @@ use uwasa_core::wire::seal::Sealer;
 use uwasa_core::wire::stream::{StreamError, StreamMessage, StreamReader};
 use uwasa_core::wire::{serf, swim};
 
+/// The length of a message in a compound.
+pub(super) const OVERHEAD: usize = 2;
+
 #[derive(Debug)]
 pub(super) enum Message<'a> {
     Ping(Ping<'a>),

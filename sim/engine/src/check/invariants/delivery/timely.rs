@@ -9,6 +9,7 @@ use uwasa_sim_scenario::{Nanos, NodeIndex};
 use super::super::dissemination::is_coalescing;
 use crate::check::{Finding, Map, Stage};
 use crate::fact::{Arrived, Fact, Moment};
+use crate::observer::Driver;
 
 #[derive(Debug, Default)]
 struct Process {
@@ -23,9 +24,16 @@ struct Process {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Timely(Map<NodeIndex, Process>);
+pub(super) struct Timely {
+    processes: Map<NodeIndex, Process>,
+    has_odd_driver: bool,
+}
 
 impl Timely {
+    pub(super) fn new(has_odd_driver: bool) -> Self {
+        Self { has_odd_driver, ..Self::default() }
+    }
+
     pub(super) fn observe(
         &mut self,
         Moment { at, node }: Moment,
@@ -37,18 +45,20 @@ impl Timely {
         let holds = |it: Correction| it.holds(&config.rules_of(host()));
         match *fact {
             Fact::Started { life, restored } if at > 0 => {
-                let is_new = (life == 1 || restored.is_none()) && holds(Correction::OwnEvents);
-                self.0.insert(node, Process { is_new, ..Process::default() });
+                let is_new = (life == 1 || restored.is_none())
+                    && holds(Correction::OwnEvents)
+                    && !Driver::of(self.has_odd_driver, node).replays;
+                self.processes.insert(node, Process { is_new, ..Process::default() });
             }
             Fact::Asked { command: Command::Join { replay_events: true, .. }, .. } => {
-                self.0.entry(node).or_default().is_new = false;
+                self.processes.entry(node).or_default().is_new = false;
             }
             Fact::Trace(&Trace::PushPullEnded { merged: true, .. }) => self.meet(node, stage),
             Fact::Trace(&Trace::EventAccepted { ltime, path }) => {
                 if path == EventPath::PushPull {
                     self.meet(node, stage);
                 }
-                let it = self.0.entry(node).or_default();
+                let it = self.processes.entry(node).or_default();
                 if ltime <= it.old && it.old > 0 {
                     finding.violate(at, || format!("{} accepted the event of Lamport time {ltime}, from before it was a member", host()));
                 }
@@ -60,7 +70,7 @@ impl Timely {
                 if is_coalescing(stage) && holds(Correction::LateEvents) =>
             {
                 let newest = self
-                    .0
+                    .processes
                     .entry(node)
                     .or_default()
                     .delivered
@@ -83,11 +93,15 @@ impl Timely {
 
     fn meet(&mut self, node: NodeIndex, stage: Stage<'_>) {
         let Arrived::Stream { peer: Some(peer) } = stage.phase.input else { return };
-        if peer != node && self.0.get_mut(&node).is_some_and(|it| std::mem::take(&mut it.is_new)) {
+        if peer != node
+            && self.processes.get_mut(&node).is_some_and(|it| std::mem::take(&mut it.is_new))
+        {
             let started = stage.phase.process(node).started_at;
-            let old =
-                self.0.get(&peer).and_then(|it| it.accepted.iter().rfind(|it| it.0 < started));
-            self.0.entry(node).or_default().old = old.map_or(0, |it| it.1);
+            let old = self
+                .processes
+                .get(&peer)
+                .and_then(|it| it.accepted.iter().rfind(|it| it.0 < started));
+            self.processes.entry(node).or_default().old = old.map_or(0, |it| it.1);
         }
     }
 }

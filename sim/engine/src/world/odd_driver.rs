@@ -1,0 +1,112 @@
+//! `config.buggify_driver`: the driver uses the entry points of a node that no fault or work reaches.
+
+use std::net::SocketAddr;
+
+use uwasa_core::io::Cx;
+use uwasa_core::pool::NodeId;
+use uwasa_core::rng::Rng;
+use uwasa_core::why::Source;
+use uwasa_sim_scenario::NodeIndex;
+
+use super::World;
+use crate::fact::{Arrived, Fact};
+use crate::observer::{Call, Driver, Io};
+
+#[derive(Debug)]
+pub(super) struct OddDriver {
+    rng: Rng,
+    /// The target of the probe that the current input has started.
+    pub(super) probed: Option<NodeId>,
+}
+
+impl OddDriver {
+    pub(super) const fn new(rng: Rng) -> Self {
+        Self { rng, probed: None }
+    }
+}
+
+impl World<'_> {
+    pub(super) const fn driver_of(&self, node: NodeIndex) -> Driver {
+        Driver::of(self.odd_driver.is_some(), node)
+    }
+
+    /// True with this chance in percent, and never without `buggify_driver`.
+    fn drives_oddly(&mut self, percent: u32) -> bool {
+        self.odd_driver.as_mut().is_some_and(|it| it.rng.chance(percent * 10_000))
+    }
+
+    /// Sometimes sends an application message, tests a path or renews the nonces.
+    pub(super) fn make_odd_call(&mut self) {
+        let (Some(driver), scenario) = (&mut self.odd_driver, self.scenario) else { return };
+        let [node, other] = [(); 2].map(|()| driver.rng.index(scenario.nodes.len()) as NodeIndex);
+        let (mut bytes, kind, len) = ([0; 32], driver.rng.index(8), driver.rng.index(33));
+        driver.rng.fill(&mut bytes);
+        let to = scenario.protocol_name(other);
+        let state = self.nodes[node as usize].as_mut();
+        let Some(state) = state.filter(|_| self.fabric.presence(node).takes_input()) else {
+            return;
+        };
+        match (kind, self.pool.find(to).filter(|it| *it != state.id())) {
+            (0..4, _) if self.guest.is_none() => {
+                self.call(node, Call::Message { to, payload: &bytes[..len] });
+            }
+            (4, Some(member)) => self.call(node, Call::TestPath(member)),
+            (5, _) => state.renew_nonces(bytes),
+            _ => {}
+        }
+    }
+
+    /// Sometimes the kernel refuses a ping that has no route.
+    pub(super) fn refuse_ping(&mut self, node: NodeIndex) {
+        let Some(target) = self.odd_driver.as_mut().and_then(|it| it.probed.take()) else { return };
+        if target.0 < self.scenario.members_len()
+            && self.fabric.topology.is_blocked(node, target.0)
+            && !self.scenario.config.rules().legacy_rules
+            && self.drives_oddly(10)
+        {
+            self.call(node, Call::PingUnsent);
+        }
+    }
+
+    /// Sometimes a process outlives the move of its host. Returns whether it does.
+    pub(super) fn moves_live(&mut self, node: NodeIndex, to: SocketAddr) -> bool {
+        let is_live = self.live.contains(node)
+            && self.fabric.presence(node).takes_input()
+            && self.drives_oddly(50);
+        if is_live {
+            self.fabric.packets.strand(node);
+            self.fabric.topology.relocate(node, to);
+            self.call(node, Call::MoveTo(to));
+        }
+        is_live
+    }
+
+    /// Sometimes a snapshot was last used by Go's agent, or comes from an image of another member.
+    pub(super) fn disown_snapshot(&mut self, node: NodeIndex) {
+        let (name, addr) =
+            (self.scenario.protocol_name(node), self.fabric.topology.advertise(node));
+        let line = if self.drives_oddly(12) {
+            format!("alive: {name} {addr}\n")
+        } else if self.drives_oddly(12) {
+            format!("# events of {name}-image\n")
+        } else {
+            return;
+        };
+        self.hosts[node as usize].disk.iter_mut().for_each(|it| it.add_line(&line));
+    }
+
+    fn call(&mut self, node: NodeIndex, call: Call<'_>) {
+        let now = self.local_now(node);
+        self.emit(node, &Fact::Input(Arrived::Timeout));
+        self.observers.emit_io(node, Io::Call { now: now.as_nanos(), call }, view!(self));
+        let Some(state) = &mut self.nodes[node as usize] else { return };
+        let cx = &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox };
+        match call {
+            Call::Message { to, payload } => state.send_to_member(to, payload, cx),
+            Call::TestPath(member) => state.test_path(member, cx),
+            Call::PingUnsent => state.ping_unsent(),
+            Call::MoveTo(addr) => state.move_to(addr, cx),
+        }
+        self.after_input(node, Source::Own);
+    }
+}
