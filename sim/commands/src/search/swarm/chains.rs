@@ -179,7 +179,7 @@ fn join(dice: &mut Dice, it: &Change, draft: &mut Draft) {
 
 /// A host, mostly a seed, goes for good. Its address goes to its replacement or to another cluster, perhaps while a member is down.
 fn replace(dice: &mut Dice, seeds: &[usize], draft: &mut Draft) {
-    if !dice.percent(35) {
+    if !dice.percent(50) {
         return;
     }
     draft.labels.insert("chain address reused");
@@ -187,7 +187,11 @@ fn replace(dice: &mut Dice, seeds: &[usize], draft: &mut Draft) {
     let (gone, at) = (*seeds.first().filter(|_| dice.percent(70)).unwrap_or(&any), draft.calm);
     let (other, boot) = ((gone + 1) % draft.len(), at + dice.time(15 * SECOND, 70 * SECOND));
     draft.take(&[gone], at, Nanos::MAX);
-    if dice.percent(50) {
+    if dice.percent(40) {
+        // The seed's name points at an address at which no member was seen.
+        relocate(dice, &Change { who: vec![gone], at, until: at }, draft);
+        draft.fault(at + 1, [("crash", name(gone).into())]);
+    } else if dice.percent(60) {
         draft.work(at, [("leave", name(gone).into())]);
     } else {
         draft.fault(at, [("crash", name(gone).into())]);
@@ -200,8 +204,11 @@ fn replace(dice: &mut Dice, seeds: &[usize], draft: &mut Draft) {
         ("at", span(boot)),
     ]));
     if dice.percent(50) {
-        let to =
-            if seeds.len() > 1 { nodes(seeds, 0) } else { name((gone + 2) % draft.len()).into() };
+        let to = if !seeds.is_empty() && dice.percent(70) {
+            nodes(seeds, 0)
+        } else {
+            name((gone + 2) % draft.len()).into()
+        };
         draft.work(boot + SECOND, [("join", "new".into()), ("to", to)]);
     }
     draft.calm = boot + 5 * SECOND;

@@ -9,6 +9,8 @@ use uwasa_sim_scenario::{ScenarioErrors, Spec};
 pub(super) struct Draft {
     rng: Rng,
     pub(super) nodes: u64,
+    /// The hosts after these arrive later, and have their `[[node]]` block.
+    pub(super) first_nodes: u64,
     pub(super) duration: u64,
     /// The keys of `network`.
     pub(super) network: String,
@@ -22,7 +24,15 @@ impl Draft {
         let mut rng = Rng::from_seed_stream(*b"uwasa audit of gossip rules, v1.", seed);
         let nodes = low + rng.below(high - low + 1);
         let network = "latency = { median = \"500us\", p99 = \"3ms\" }".into();
-        Self { rng, nodes, duration: 0, network, keys: String::new(), blocks: String::new() }
+        Self {
+            rng,
+            nodes,
+            first_nodes: nodes,
+            duration: 0,
+            network,
+            keys: String::new(),
+            blocks: String::new(),
+        }
     }
 
     /// A number in `low..=high`.

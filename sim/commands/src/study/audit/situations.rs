@@ -55,7 +55,7 @@ impl Situation {
         let mut draft = Draft::new(seed, self.nodes);
         (self.draw)(&mut draft);
         if self.cluster == "mixed" {
-            for host in 1..=draft.nodes {
+            for host in 1..=draft.first_nodes {
                 if draft.number(0, 1) == 1 {
                     draft.blocks.push_str(&format!(
                         "\n[[node]]\nname = \"host{host}\"\nrules = \"serf\"\n"
@@ -286,6 +286,7 @@ fn overtaken_event(draft: &mut Draft) {
     draft
         .blocks
         .push_str(&format!("\n[[node]]\nnodes = \"host3..host{}\"\nat = \"40s\"\n", draft.nodes));
+    draft.first_nodes = 2;
     let back = draft.number(55_000, 57_000);
     for at in [42_000, back + 500] {
         draft.work(at, "event = \"e\"\nfrom = \"host3\"\nevery = \"100ms\"\ncount = 8");
@@ -302,4 +303,18 @@ fn competing(draft: &mut Draft, kind: &str) {
     draft.work(1_000, &format!("{kind} = \"{LOAD}\"\npayload = \"{payload}\"\nfrom = \"host1\"\nevery = \"100us\"\ncount = {count}"));
     traffic(draft, 1_500, 500, 2);
     draft.duration = 9_000;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::draft::parsed;
+
+    #[test]
+    fn every_situation_gives_valid_scenarios_in_every_type_of_cluster() {
+        for (it, seed) in super::SITUATIONS.iter().flat_map(|it| (1..4).map(move |seed| (it, seed)))
+        {
+            let error = parsed(&it.scenario(seed), &[]).err().map(|it| it.to_string());
+            assert_eq!(error, None, "{}:{}", it.cluster, it.name);
+        }
+    }
 }
