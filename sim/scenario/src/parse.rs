@@ -11,7 +11,6 @@ use super::federation::{self, Part};
 use super::field::{Field, Table};
 use super::invariants::INVARIANTS;
 use super::problem::{Problems, ScenarioErrors};
-use super::settings::Settings;
 use super::{expect, hash, lives, network, nodes, servers, settings, start, work};
 use crate::{Datacenter, Nanos, Scenario, Servers, Source, Spec, Start};
 
@@ -131,7 +130,7 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         duration: duration?,
         nodes: specs,
         start,
-        config: settings.config,
+        config: settings.config.clone(),
         network,
         faults: values(faults),
         workload: values(workload),
@@ -139,19 +138,11 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         unchecked,
         series_bucket: series_bucket?,
     };
-    let Settings { joins_any_seed, legacy_joins, buggify, buggify_driver, .. } = settings;
     scenario.config_hash = hash::config_hash(&scenario, servers.as_ref(), &fault_variants);
     let has_token_clients = servers.as_ref().is_some_and(|it| !it.tokens.is_empty());
     let (servers, arrivals) = (servers.map(Into::into), arrivals.boots);
-    let plain = Datacenter { has_token_clients, compare_with_serf, ..Datacenter::plain(scenario) };
-    let joining = Datacenter { joins_any_seed, legacy_joins, buggify, arrivals, ..plain };
-    Some(hash::with_joins(Datacenter {
-        servers,
-        fault_variants,
-        of_reachable,
-        buggify_driver,
-        ..joining
-    }))
+    let plain = Datacenter { has_token_clients, compare_with_serf, ..settings.apply_to(scenario) };
+    Some(hash::with_joins(Datacenter { servers, fault_variants, of_reachable, arrivals, ..plain }))
 }
 
 fn flag(table: &mut Table<'_>, key: &'static str, problems: &mut Problems<'_>) -> bool {

@@ -16,7 +16,7 @@ use super::document::Value as Written;
 use super::fault::Placed;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
-use crate::{Claimed, Fault, FaultKind, NodeSpec};
+use crate::{Claimed, Datacenter, Fault, FaultKind, NodeSpec, Scenario};
 
 /// Keys that people look for here and that live elsewhere.
 const HINTS: [(&str, &str); 4] = [
@@ -38,6 +38,18 @@ pub(super) struct Settings {
 }
 
 impl Settings {
+    /// Adds the switches that a [`Scenario`] has no field for.
+    pub(super) fn apply_to(&self, scenario: Scenario) -> Datacenter {
+        let &Self { joins_any_seed, legacy_joins, buggify, buggify_driver, .. } = self;
+        Datacenter {
+            joins_any_seed,
+            legacy_joins,
+            buggify,
+            buggify_driver,
+            ..Datacenter::plain(scenario)
+        }
+    }
+
     /// A restart that keeps its state needs a snapshot to keep it in.
     pub(super) fn keep_snapshots(&mut self, faults: &[Placed<Fault>], problems: &mut Problems<'_>) {
         let keeps = |fault: &&Placed<Fault>| !fault.value.kind.snapshots_of().is_empty();

@@ -24,6 +24,16 @@ fn a_recording_of_format_1_replays_and_makes_a_report() {
 }
 
 #[test]
+fn a_recording_that_names_its_release_replays() {
+    let (dir, file) = (folder("files-flight-release"), stored("recording-0.1.5.flight"));
+    let output = sim(&dir, &["replay", file.to_str().expect("UTF-8"), "--out", "out"]);
+    assert!(
+        output.status.success() && text(&output.stdout).contains("no divergence"),
+        "{output:?}"
+    );
+}
+
+#[test]
 fn a_recording_that_is_cut_short_or_newer_is_refused_with_the_remedy() {
     let dir = folder("files-flight-bad");
     let mut file = fs::read(stored("recording-1.flight")).expect("a recording");

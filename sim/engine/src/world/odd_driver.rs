@@ -38,7 +38,9 @@ impl World<'_> {
     /// Sometimes sends an application message, tests a path or renews the nonces.
     pub(super) fn make_odd_call(&mut self) {
         let (Some(driver), scenario) = (&mut self.odd_driver, self.scenario) else { return };
-        let [node, other] = [(); 2].map(|()| driver.rng.index(scenario.nodes.len()) as NodeIndex);
+        let [node, other] = [(); 2].map(|()| {
+            NodeIndex::try_from(driver.rng.index(scenario.nodes.len())).unwrap_or_default()
+        });
         let (mut bytes, kind, len) = ([0; 32], driver.rng.index(8), driver.rng.index(33));
         driver.rng.fill(&mut bytes);
         let to = scenario.protocol_name(other);

@@ -232,7 +232,10 @@ fn draw_work(dice: &mut Dice, draft: &mut Draft) {
         draft.labels.insert("chain backlog");
         for (len, count) in [(dice.number(300, 440), dice.number(8, 45)), (dice.number(1, 300), 8)]
         {
-            let payload = ("payload", format!("{{n}}{}", "x".repeat(len as usize)).into());
+            let payload = (
+                "payload",
+                format!("{{n}}{}", "x".repeat(usize::try_from(len).unwrap_or_default())).into(),
+            );
             let (every, from) = (span(100 / count * MILLISECOND), name(who[0]).into());
             let (what, count) = ((kind, format!("bulk{len}").into()), ("count", whole(count)));
             draft.work(at, [what, payload, ("every", every), count, ("from", from)]);

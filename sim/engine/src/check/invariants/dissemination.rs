@@ -10,6 +10,7 @@ mod clusters;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use uwasa_core::command::{Command, Reply};
 use uwasa_core::event::Event;
 use uwasa_core::internal::Correction;
@@ -25,8 +26,8 @@ use clusters::Clusters;
 /// The longest pause between two comparisons of the views with the truth.
 const COMPARISON_MAX: Nanos = 10 * SECOND;
 
-/// The Lamport time and the name of an event.
-type Id = (u64, Box<str>);
+/// The Lamport time, the name and the payload of an event.
+type Id = (u64, Box<str>, Bytes);
 
 /// An event that must reach all nodes.
 #[derive(Debug)]
@@ -47,8 +48,8 @@ struct Sent {
 /// Events under way and who has had what.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
-    /// By operation: the name, and whether it may be coalesced.
-    asked: Map<u64, (Box<str>, bool)>,
+    /// By operation: the name, the payload, and whether it may be coalesced.
+    asked: Map<u64, (Box<str>, Bytes, bool)>,
     open: BTreeMap<Id, Sent>,
     /// When each host delivered each event that is still in the buffers.
     had: BTreeMap<Id, Map<NodeIndex, Nanos>>,
@@ -60,6 +61,8 @@ pub(super) struct Checker {
     joins: BTreeSet<(NodeIndex, u64)>,
     /// The joins that were under way at the first merge of a process. It is a member once they have ended.
     first_joins: BTreeSet<(NodeIndex, u64)>,
+    /// The hosts that have left, until a peer of their next process has seen an event. Other peers do not count as its first.
+    returning: Set<NodeIndex>,
     clusters: Clusters,
     /// The Lamport time of the newest coalescable event of each name.
     coalesced: Map<Box<str>, u64>,
@@ -124,11 +127,25 @@ impl Checker {
         }
     }
 
+    /// A process has merged a state. If it has entered a cluster by that, it may have skipped events.
+    fn allow_skip(&mut self, host: NodeIndex, is_first: bool, is_join: bool, stage: Stage<'_>) {
+        let mut joins = self.joins.range((host, 0)..=(host, u64::MAX));
+        self.first_joins.extend(joins.clone().filter(|_| is_first));
+        let is_returning = stage.phase.is_live(host) && self.returning.remove(&host);
+        if (is_first || is_returning) && keeps_promise(host, stage)
+            || is_join && joins.next().is_some()
+        {
+            self.raise_floor(host, stage);
+            self.returning.extend((is_returning && self.floors[&host] <= 1).then_some(host));
+        }
+    }
+
     /// A push/pull does not say whether an event is coalescable, so a newer coalescable one of its name may replace it.
     fn accepted(&mut self, host: NodeIndex, ltime: u64, path: EventPath) {
         self.newest = self.newest.max(ltime);
         if path == EventPath::PushPull {
-            let same = self.open.range_mut((ltime, Box::default())..(ltime + 1, Box::default()));
+            let first = |ltime| (ltime, Box::default(), Bytes::new());
+            let same = self.open.range_mut(first(ltime)..first(ltime + 1));
             let replaced = same.filter(|(id, _)| self.coalesced.get(&id.1) > Some(&ltime));
             replaced.for_each(|(_, sent)| sent.forget(host));
         }
@@ -267,41 +284,36 @@ impl GossipChecker for Checker {
             Fact::Started { restored: Some(_), .. } => self.raise_floor(node, stage),
             Fact::Ended(_) | Fact::LeaveAsked => {
                 self.floors.remove(&node);
+                self.returning.extend(matches!(fact, Fact::LeaveAsked).then_some(node));
                 self.joins.retain(|(host, _)| *host != node);
                 self.open.values_mut().for_each(|sent| sent.forget(node));
             }
             Fact::Asked { command: Command::Join { .. }, .. } => {}
             Fact::Asked { op, command } => {
                 self.joins.remove(&(node, *op));
-                if let Command::UserEvent { name, coalesce, .. } = command {
-                    self.asked.insert(*op, (name.clone(), *coalesce && is_coalescing(stage)));
+                if let Command::UserEvent { name, payload, coalesce } = command {
+                    let coalesces = *coalesce && is_coalescing(stage);
+                    self.asked.insert(*op, (name.clone(), payload.clone(), coalesces));
                 }
             }
             Fact::Done { op, result } => {
                 if self.joins.remove(&(node, *op)) && result.is_ok() {
                     self.raise_floor(node, stage);
-                } else if let (Some((name, coalesces)), Ok(Reply::EventSent { ltime })) =
+                } else if let (Some((name, payload, coalesces)), Ok(Reply::EventSent { ltime })) =
                     (self.asked.remove(op), result)
                 {
-                    self.sent(moment, (*ltime, name), coalesces, stage);
+                    self.sent(moment, (*ltime, name, payload), coalesces, stage);
                 }
             }
             Fact::Event(Event::User(event)) => {
-                let id = (event.ltime, event.name.clone());
+                let id = (event.ltime, event.name.clone(), event.payload.clone());
                 self.open.get_mut(&id).into_iter().for_each(|sent| sent.forget(node));
                 self.had.entry(id).or_default().insert(node, at);
             }
             &Fact::Trace(&Trace::EventAccepted { ltime, path }) => self.accepted(node, ltime, path),
-            Fact::Trace(trace) => {
+            Fact::Trace(Trace::PushPullEnded { join, .. }) => {
                 let Some(peer) = stage.phase.merged_from(fact) else { return };
-                let mut joins = self.joins.range((node, 0)..=(node, u64::MAX));
-                self.first_joins.extend(joins.clone().filter(|_| is_entering));
-                let is_joining = joins.next().is_some();
-                if is_entering && keeps_promise(node, stage)
-                    || is_joining && matches!(trace, Trace::PushPullEnded { join: true, .. })
-                {
-                    self.raise_floor(node, stage);
-                }
+                self.allow_skip(node, is_entering, *join, stage);
                 self.merged(moment, peer, stage);
             }
             _ => {}

@@ -306,7 +306,8 @@ impl Process {
                 self.queues.check_filling(datagram, step)?;
             }
             if is_gossip && step.rules.ordered_events && self.table.changed_at < step.now {
-                let peers = self.table.count(Row::is_live).saturating_sub(1) as u32;
+                let peers = self.table.count(Row::is_live).saturating_sub(1);
+                let peers = u32::try_from(peers).unwrap_or(u32::MAX);
                 self.queues.check_order(&datagram.messages, peers, step)?;
             }
             self.queues.count(datagram, step)?;

@@ -11,7 +11,8 @@ use super::step::Step;
 const HEAD: [u8; 2] = [8, 85];
 
 fn encode(from: &str, to: &str, payload: &[u8]) -> Vec<u8> {
-    let [from, to] = [from, to].map(|it| [&[it.len() as u8], it.as_bytes()].concat());
+    let len = |name: &str| u8::try_from(name.len()).unwrap_or(u8::MAX);
+    let [from, to] = [from, to].map(|it| [&[len(it)], it.as_bytes()].concat());
     [&HEAD[..], &from, &to, payload].concat()
 }
 
