@@ -118,3 +118,13 @@ fn a_scenario_that_is_refused_has_no_run() {
     assert!(run_text("title = \"T\"\n", 1, "incarnation").is_none());
     assert_eq!(size("title = \"T\"\n"), None);
 }
+
+#[test]
+fn the_model_sizes_packets_by_the_keyring_of_the_process() {
+    let text = "title = 't'
+        duration = '30s'
+        nodes = 3
+        fault = [{ at = '2s', rekey = { nodes = 'host1..host3', keys = ['AAECAwQFBgcICQoLDA0ODw=='] } }]
+        work = [{ at = '20s', event = 'e', payload = '{n}', every = '1ms', count = 80, from = 'host1' }]";
+    assert_eq!(run_text(text, 1, "protocol").expect("a valid scenario").failures, []);
+}

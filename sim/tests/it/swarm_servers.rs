@@ -53,12 +53,14 @@ fn the_shipped_agent_breaks_nothing_and_every_server_invariant_is_put_to_the_tes
 }
 
 /// These capsules take seconds each, so only a campaign runs them.
-const SLOW: [&str; 7] = [
+const SLOW: [&str; 9] = [
     "copied_volumes_wait_for_each_other.toml",
     "down_policy_allow_ends_at_the_leader.toml",
     "follower_refuses_entries_after_a_rollback.toml",
     "new_leader_waits_for_its_own_token_lookup.toml",
     "restarted_member_stays_leaving.toml",
+    "rolled_back_server_answers_from_its_own_state.toml",
+    "rolled_back_server_lowers_the_floor_of_stale_reads.toml",
     "token_invalidated_during_a_slow_refresh_is_refused.toml",
     "transaction_shows_details_from_before_its_turn.toml",
 ];

@@ -64,8 +64,10 @@ pub(super) struct Checker {
     /// The hosts that have left, until a peer of their next process has seen an event. Other peers do not count as its first.
     returning: Set<NodeIndex>,
     clusters: Clusters,
-    /// The Lamport time of the newest coalescable event of each name.
-    coalesced: Map<Box<str>, u64>,
+    /// The Lamport times of the coalescable events of each name.
+    coalesced: Map<Box<str>, BTreeSet<u64>>,
+    /// The greatest Lamport time that each host has accepted outside a push/pull.
+    heard: Map<NodeIndex, u64>,
     /// The greatest Lamport time that a node has accepted.
     newest: u64,
     next_look: Nanos,
@@ -77,8 +79,8 @@ pub(super) struct Checker {
 impl Checker {
     fn sent(&mut self, Moment { at, node }: Moment, id: Id, coalesces: bool, stage: Stage<'_>) {
         if coalesces {
-            let newest = self.coalesced.entry(id.1).or_default();
-            return *newest = id.0.max(*newest);
+            self.coalesced.entry(id.1).or_default().insert(id.0);
+            return;
         }
         let phase = stage.phase;
         if !phase.is_live(node) || !phase.members().contains(&node) {
@@ -143,11 +145,15 @@ impl Checker {
     /// A push/pull does not say whether an event is coalescable, so a newer coalescable one of its name may replace it.
     fn accepted(&mut self, host: NodeIndex, ltime: u64, path: EventPath) {
         self.newest = self.newest.max(ltime);
+        let heard = self.heard.entry(host).or_default();
         if path == EventPath::PushPull {
             let first = |ltime| (ltime, Box::default(), Bytes::new());
             let same = self.open.range_mut(first(ltime)..first(ltime + 1));
-            let replaced = same.filter(|(id, _)| self.coalesced.get(&id.1) > Some(&ltime));
+            let next = |name: &str| self.coalesced.get(name)?.range(ltime + 1..).next().copied();
+            let replaced = same.filter(|(id, _)| next(&id.1).is_some_and(|it| it <= *heard));
             replaced.for_each(|(_, sent)| sent.forget(host));
+        } else {
+            *heard = ltime.max(*heard);
         }
     }
 
@@ -282,9 +288,12 @@ impl GossipChecker for Checker {
                 self.judge(at, stage, finding);
             }
             Fact::Started { restored: Some(_), .. } => self.raise_floor(node, stage),
+            Fact::Started { restored: None, .. } => _ = self.returning.remove(&node),
             Fact::Ended(_) | Fact::LeaveAsked => {
+                let forgets = !stage.scene.scenario.config.rejoin_after_leave;
                 self.floors.remove(&node);
-                self.returning.extend(matches!(fact, Fact::LeaveAsked).then_some(node));
+                self.returning
+                    .extend((forgets && matches!(fact, Fact::LeaveAsked)).then_some(node));
                 self.joins.retain(|(host, _)| *host != node);
                 self.open.values_mut().for_each(|sent| sent.forget(node));
             }

@@ -265,7 +265,7 @@ impl Process {
         );
         self.events.clock += 1;
         self.events.sent_at = step.now;
-        if self.is_paced(step) && bytes.len() + 2 <= room(step.config) {
+        if self.is_paced(step) && bytes.len() + 2 <= room(step) {
             self.events.sent.push_back(bytes.clone());
             self.events
                 .sent

@@ -99,7 +99,7 @@ impl Queues {
         let size = |messages: &mut dyn Iterator<Item = &Bytes>| {
             messages.map(|it| it.len() + OVERHEAD).sum::<usize>()
         };
-        let room = room(step.config)
+        let room = room(step)
             .saturating_sub(size(&mut datagram.messages[..datagram.explained].iter()) + 8);
         let all_fit = self.entries.len() < PARTS_MAX && size(&mut self.entries.keys()) <= room;
         let taken = &datagram.messages[datagram.explained..];
@@ -139,7 +139,7 @@ impl Queues {
             let before = messages
                 .iter()
                 .filter(|it| self.entries.get(*it).is_none_or(|it| it.queue < queue));
-            let room = room(step.config).saturating_sub(before.map(|it| it.len() + OVERHEAD).sum());
+            let room = room(step).saturating_sub(before.map(|it| it.len() + OVERHEAD).sum());
             let queued = entries.map(|(message, it)| Queued {
                 message,
                 serial: it.serial,
@@ -218,9 +218,10 @@ pub(super) fn queue_depth(config: &Config) -> usize {
 }
 
 /// The bytes of a gossip packet that messages can take.
-pub(super) fn room(config: &Config) -> usize {
+pub(super) fn room(step: &Step<'_>) -> usize {
+    let config = step.config;
     let label = if config.label.is_empty() { 0 } else { config.label.len() + 2 };
-    let encryption = match (config.keyring.is_enabled(), config.protocol_version) {
+    let encryption = match (step.node.keyring().is_enabled(), config.protocol_version) {
         (false, _) => 0,
         (true, 1) => 45,
         (true, _) => 29,
@@ -231,7 +232,7 @@ pub(super) fn room(config: &Config) -> usize {
 impl Process {
     /// Queues a message of Serf, if it `is_news`.
     pub(super) fn pass_on(&mut self, is_news: bool, message: &Bytes, step: &Step<'_>) {
-        if !is_news || message.len() + OVERHEAD > room(step.config) {
+        if !is_news || message.len() + OVERHEAD > room(step) {
             return;
         }
         let queue = match SerfMessageType::from_byte(message[1]) {
@@ -360,7 +361,7 @@ impl Process {
             return Ok(());
         }
         let is_left = self.queues.entries.iter().any(|(bytes, it)| {
-            !it.is_new && self.queues.is_sendable(it, step) && bytes.len() + 8 < room(step.config)
+            !it.is_new && self.queues.is_sendable(it, step) && bytes.len() + 8 < room(step)
         });
         let least = if is_left { self.sure_targets(step) } else { 0 };
         let most = step.config.gossip_nodes as usize * if has_news { 3 } else { 1 };
@@ -378,7 +379,7 @@ impl Process {
             self.queues.busy_at = Some(now);
         }
         let is_due = |(bytes, it): (&Bytes, &Entry)| {
-            self.queues.is_sendable(it, step) && bytes.len() + 8 < room(step.config)
+            self.queues.is_sendable(it, step) && bytes.len() + 8 < room(step)
         };
         let has_work = interval > 0
             && self.queues.entries.iter().any(is_due)

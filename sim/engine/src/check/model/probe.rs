@@ -140,7 +140,7 @@ impl Process {
         let ping = &mut step.outputs.datagrams[0];
         (ping.is_bare, self.probes.tested) = (true, Some(row.addr()));
         ensure!(
-            ping.messages[0].len() >= room(step.config) && step.outputs.dials == [row.addr()],
+            ping.messages[0].len() >= room(step) && step.outputs.dials == [row.addr()],
             "does not test both paths to {}",
             step.name(id)
         );

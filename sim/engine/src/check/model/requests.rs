@@ -93,7 +93,7 @@ impl Process {
         let bytes = user_message(|out| serf::encode_query(&query, out));
         let is_allowed = !self.commands.has_left()
             && config.serf_protocol_version >= QUERIES
-            && bytes.len() <= (config.query_bytes_max + 1).min(room(config) - 2)
+            && bytes.len() <= (config.query_bytes_max + 1).min(room(step) - 2)
             && params.filter_tags.iter().all(|it| TagPattern::new(&it.expr).is_ok());
         let Some(id) = id else {
             let result = op.and_then(|it| step.take_done(it));

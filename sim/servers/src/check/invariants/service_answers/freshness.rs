@@ -120,7 +120,7 @@ impl Freshness {
 
     /// Log indexes begin again.
     pub(super) fn renumber(&mut self) {
-        (self.led, self.least) = Default::default();
+        (self.led, self.least, self.rolled_back_to) = Default::default();
     }
 
     pub(super) fn tick(&mut self, at: Nanos, truth: &Truth) {
