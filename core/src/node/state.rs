@@ -238,7 +238,7 @@ impl Node {
             && state.status_ltimes().flatten().any(is_own)
         {
             OldEvents::CatchUp
-        } else if self.skips_events(concerns_join, state, pool) {
+        } else if self.skips_events(join, state, pool) {
             OldEvents::Skip
         } else {
             OldEvents::Deliver
@@ -246,10 +246,10 @@ impl Node {
     }
 
     /// Whether the events of a peer were sent before this node was a member of its cluster.
-    fn skips_events(&self, concerns_join: bool, state: &State<'_>, pool: &Pool) -> bool {
+    fn skips_events(&self, join: bool, state: &State<'_>, pool: &Pool) -> bool {
         let (past, is_asked) = (&self.serf.catch_up, self.joins.ignores_old_events());
         if !Correction::OwnEvents.holds(self.config.rules()) {
-            return concerns_join && is_asked;
+            return (join || self.serf.is_newcomer()) && is_asked;
         }
         if past.is_new || past.before_leave.is_some_and(|it| it < state.clocks.event) {
             return is_asked || self.joins.asked.is_empty() && !past.replays;
@@ -259,7 +259,7 @@ impl Node {
             state.status_ltimes().flatten().any(|it| it.0 == me)
                 && state.left_members().flatten().all(|it| it != me)
         };
-        concerns_join && is_asked && (self.joins.has_first() || !is_listed())
+        join && is_asked && (self.joins.has_first() || !is_listed())
     }
 
     /// Whether the own state is still as it was last written, and that was as `matches` says.

@@ -83,7 +83,7 @@ impl Process {
         is_join: bool,
         step: &Step<'_>,
     ) -> Verdict<OldEvents> {
-        let (is_asked, is_join) =
+        let (is_asked, concerns_join) =
             (self.commands.has_join(true), is_join || self.events.is_newcomer());
         let me = step.name(self.me);
         let is_member = || {
@@ -91,7 +91,7 @@ impl Process {
                 && !state.left_members().flatten().any(|it| it == me)
         };
         let is_skipping = if !Correction::OwnEvents.holds(&step.rules) {
-            is_asked && is_join
+            is_asked && concerns_join
         } else if self.arrival.is_new()
             || self.arrival.before_leave.is_some_and(|it| it < state.clocks.event)
         {
@@ -101,7 +101,7 @@ impl Process {
         };
         let plain = if is_skipping { OldEvents::Skipped } else { OldEvents::Delivered };
         let first = if self.arrival.is_new() { self.events.floor } else { self.events.clock };
-        if !step.rules.catch_up_events || !(is_join || self.arrival.is_new()) {
+        if !step.rules.catch_up_events || !(concerns_join || self.arrival.is_new()) {
             return Ok(plain);
         }
         let lists =
