@@ -18,6 +18,9 @@ pub trait Observer: Debug + Send {
 
     fn observe_server(&mut self, _moment: Moment, _fact: &ServerFact, _scene: WorldView<'_>) {}
 
+    /// Only for [`Monitor::tapped_hosts`].
+    fn observe_io(&mut self, _moment: Moment, _io: Io<'_>, _world: WorldView<'_>) {}
+
     /// The run has ended.
     fn observe_end(&mut self, _scene: WorldView<'_>) {}
 }
@@ -41,8 +44,6 @@ pub trait Monitor: Observer + Any {
     /// The hosts whose [`Io`] it needs.
     fn tapped_hosts(&self) -> &[NodeIndex];
 
-    fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>);
-
     /// Whether a liveness checker still waits for an outcome.
     fn is_waiting(&self, world: WorldView<'_>) -> bool;
 }
@@ -65,6 +66,7 @@ pub enum Io<'a> {
         now: Nanos,
         op: u64,
         seeds: &'a [SocketAddr],
+        replays: bool,
     },
     /// The process is killed, and leaves this snapshot. If it has closed the file, `now` is [`Nanos::MAX`].
     Stopped {
@@ -80,6 +82,7 @@ pub enum Io<'a> {
         now: Nanos,
         call: Call<'a>,
     },
+    NoncesRenewed,
     JoinStep(JoinStep),
     Output(&'a Output<'a>),
     Note(&'a Note),
@@ -182,7 +185,7 @@ impl<'a> Observers<'a> {
 
     pub(super) fn emit_io(&mut self, node: NodeIndex, io: Io<'_>, world: WorldView<'_>) {
         if self.tapped.contains(&node) {
-            self.monitor.observe_io(Moment { at: world.fabric.now, node }, io, world);
+            self.each(|it| it.observe_io(Moment { at: world.fabric.now, node }, io, world));
         }
     }
 

@@ -10,6 +10,7 @@ mod arrivals;
 mod audit;
 #[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod browser;
+mod checkpoints;
 mod ci;
 mod cli;
 mod clusters;

@@ -162,6 +162,10 @@ impl PoolMonitor {
 }
 
 impl Observer for PoolMonitor {
+    fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>) {
+        self.invariants.iter_mut().for_each(|it| it.observe_io(moment, io, world));
+    }
+
     fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         if let Some(invariants) = &mut self.invariants {
             invariants.observe(moment, fact, world);
@@ -264,10 +268,6 @@ impl Monitor for PoolMonitor {
 
     fn tapped_hosts(&self) -> &[NodeIndex] {
         self.invariants.as_ref().map_or(&[], Invariants::modelled)
-    }
-
-    fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>) {
-        self.invariants.iter_mut().for_each(|it| it.observe_io(moment, io, world));
     }
 
     fn is_waiting(&self, world: WorldView<'_>) -> bool {

@@ -183,9 +183,9 @@ impl World<'_> {
         self.operations
             .insert(op, Operation { node, life, kind: OperationKind::Join, command: None });
         self.emit(node, &Fact::Input(Arrived::Command { op }));
-        let io = Io::RejoinSeeds { now: now.as_nanos(), op, seeds: &seeds };
-        self.observers.emit_io(node, io, view!(self));
         let replays = self.driver_of(node).replays;
+        let io = Io::RejoinSeeds { now: now.as_nanos(), op, seeds: &seeds, replays };
+        self.observers.emit_io(node, io, view!(self));
         if let Some(state) = &mut self.nodes[node as usize] {
             state.rejoin_seeds(
                 OpId(op),
@@ -224,7 +224,8 @@ impl World<'_> {
 
     /// With `buggify_driver` a seed also dials itself, as an agent does.
     fn seed_list(&self, node: NodeIndex, seeds: &[NodeIndex]) -> Vec<SocketAddr> {
-        let lists_itself = self.odd_driver.is_some() && self.hosts[node as usize].joiner.is_some();
+        let lists_itself =
+            self.buggify_driver.is_some() && self.hosts[node as usize].joiner.is_some();
         self.addrs(if lists_itself { NodeIndex::MAX } else { node }, seeds)
     }
 

@@ -34,6 +34,7 @@ macro_rules! context {
 mod anomaly;
 pub mod application;
 mod buggify;
+mod buggify_driver;
 mod deferral;
 pub mod disk;
 mod effects;
@@ -46,7 +47,6 @@ pub mod host;
 mod input;
 mod join;
 mod lookahead;
-mod odd_driver;
 mod output;
 mod pipeline;
 mod process;
@@ -161,7 +161,7 @@ pub struct World<'a> {
     pub(crate) fault_rng: Rng,
     pub(crate) workload_rng: Rng,
     buggify_rng: Option<Box<Rng>>,
-    odd_driver: Option<Box<odd_driver::OddDriver>>,
+    buggify_driver: Option<Box<buggify_driver::BuggifyDriver>>,
     /// Commands under way, by their number.
     pub(crate) operations: BTreeMap<u64, Operation>,
     pub(crate) next_operation: u64,
@@ -230,8 +230,8 @@ impl<'a> World<'a> {
             fault_rng: Rng::from_seed_stream(key, FAULT_STREAM),
             workload_rng: Rng::from_seed_stream(key, WORKLOAD_STREAM),
             buggify_rng: buggify.then(|| Rng::from_seed_stream(key, BUGGIFY_STREAM).into()),
-            odd_driver: setup.buggify_driver.then(|| {
-                odd_driver::OddDriver::new(Rng::from_seed_stream(key, DRIVER_STREAM)).into()
+            buggify_driver: setup.buggify_driver.then(|| {
+                buggify_driver::BuggifyDriver::new(Rng::from_seed_stream(key, DRIVER_STREAM)).into()
             }),
             operations: BTreeMap::new(),
             next_operation: 0,
@@ -262,10 +262,10 @@ impl<'a> World<'a> {
         arrivals: &BTreeMap<NodeIndex, Nanos>,
         guest: Option<Box<dyn Guest>>,
     ) {
-        if self.odd_driver.is_some() {
+        if self.buggify_driver.is_some() {
             self.outbox.listen();
         }
-        if guest.is_some() || self.odd_driver.is_some() {
+        if guest.is_some() || self.buggify_driver.is_some() {
             self.outbox.accept_messages();
         }
         self.guest = guest;

@@ -20,7 +20,7 @@ impl World<'_> {
         if !self.evidence.is_empty() {
             self.gather_evidence(node, source);
         }
-        if !self.evidence.is_empty() || self.odd_driver.is_some() {
+        if !self.evidence.is_empty() || self.buggify_driver.is_some() {
             while let Some(note) = self.outbox.take_note() {
                 self.observers.emit_io(node, Io::Note(&note), view!(self));
             }
@@ -110,7 +110,7 @@ impl World<'_> {
                     self.emit_truth(GroundTruth::Trace { node, trace: &trace });
                 }
                 Output::Trace(Trace::ProbeStarted { target, .. }) => {
-                    self.odd_driver.iter_mut().for_each(|it| it.probed = Some(target));
+                    self.buggify_driver.iter_mut().for_each(|it| it.probed = Some(target));
                 }
                 Output::Trace(_) => {}
                 Output::Persist(record) => {

@@ -213,7 +213,7 @@ impl World<'_> {
     /// A piece of workload is due.
     pub(crate) fn on_work(&mut self, index: u32) {
         self.give_odd_command();
-        self.make_odd_call();
+        self.make_rare_call();
         let work = &self.scenario.workload[index as usize];
         match &work.kind {
             WorkKind::Event { from, name, payload } => self.send_event(*from, name, payload),

@@ -68,6 +68,8 @@ pub(super) struct Checker {
     coalesced: Map<Box<str>, BTreeSet<u64>>,
     /// The greatest Lamport time that each host has accepted outside a push/pull.
     heard: Map<NodeIndex, u64>,
+    /// The greatest Lamport time that each host has accepted, or a host whose state it has merged.
+    reached: Map<NodeIndex, u64>,
     /// The greatest Lamport time that a node has accepted.
     newest: u64,
     next_look: Nanos,
@@ -116,17 +118,25 @@ impl Checker {
         });
     }
 
-    /// From now on a process may ignore the events below its clock, except those of its own cluster that it has missed.
+    /// From now on a process may ignore the events that can have reached its host, except those of its own cluster that it has missed.
     fn raise_floor(&mut self, host: NodeIndex, stage: Stage<'_>) {
-        let floor = stage.scene.nodes[host as usize].as_ref().map_or(0, |it| it.info().event_time);
-        // A clock that runs ahead of all events excuses nothing.
-        let floor = floor.min(self.newest + 1);
+        let bound = self.reached.get(&host).map_or(1, |it| it + 1);
+        // The node's clock can only narrow the excuse.
+        let floor = stage.scene.nodes[host as usize]
+            .as_ref()
+            .map_or(0, |it| it.info().event_time)
+            .min(bound);
         self.floors.insert(host, floor);
         for (_, sent) in self.open.iter_mut().take_while(|(id, _)| id.0 < floor) {
             if sent.outsiders.contains(host) || !keeps_promise(host, stage) {
                 sent.forget(host);
             }
         }
+    }
+
+    fn reach(&mut self, host: NodeIndex, ltime: u64) {
+        let reached = self.reached.entry(host).or_default();
+        *reached = ltime.max(*reached);
     }
 
     /// A process has merged a state. If it has entered a cluster by that, it may have skipped events.
@@ -145,6 +155,7 @@ impl Checker {
     /// A push/pull does not say whether an event is coalescable, so a newer coalescable one of its name may replace it.
     fn accepted(&mut self, host: NodeIndex, ltime: u64, path: EventPath) {
         self.newest = self.newest.max(ltime);
+        self.reach(host, ltime);
         let heard = self.heard.entry(host).or_default();
         if path == EventPath::PushPull {
             let first = |ltime| (ltime, Box::default(), Bytes::new());
@@ -322,6 +333,7 @@ impl GossipChecker for Checker {
             &Fact::Trace(&Trace::EventAccepted { ltime, path }) => self.accepted(node, ltime, path),
             Fact::Trace(Trace::PushPullEnded { join, .. }) => {
                 let Some(peer) = stage.phase.merged_from(fact) else { return };
+                self.reach(node, self.reached.get(&peer).copied().unwrap_or(0));
                 self.allow_skip(node, is_entering, *join, stage);
                 self.merged(moment, peer, stage);
             }

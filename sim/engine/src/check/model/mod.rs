@@ -26,6 +26,7 @@ mod keys;
 mod mass_failure;
 mod members;
 mod messages;
+mod nonces;
 mod order;
 mod pipeline;
 mod probe;
@@ -66,7 +67,7 @@ enum Stop {
 
 const PAGE: &str = "docs/protocol.md";
 /// The section of it that each part of the model begins with.
-const SECTIONS: [(&str, &str); 21] = [
+const SECTIONS: [(&str, &str); 22] = [
     ("arrival", "missed-events"),
     ("commands", "joining"),
     ("conflict", "name-conflicts"),
@@ -78,6 +79,7 @@ const SECTIONS: [(&str, &str); 21] = [
     ("mass_failure", "mass-failure"),
     ("members", "members"),
     ("messages", "application-messages"),
+    ("nonces", "encryption"),
     ("order", "order"),
     ("pipeline", "event-pipeline"),
     ("probe", "probe"),
@@ -170,10 +172,10 @@ impl GossipChecker for Checker {
                 self.recording.begin(now, None);
                 started.map(|it| _ = self.processes.insert(moment.node, Ok(Box::new(it))))
             }
-            (_, None) => return,
+            (_, None) | (Io::NoncesRenewed, _) => return,
             (Io::Stuck, _) => Err(Stop::Undecided("loops that are stuck in a send")),
             (Io::Input { now, input }, _) => return self.recording.begin(now, Some(input)),
-            (Io::RejoinSeeds { now, op, seeds }, _) => {
+            (Io::RejoinSeeds { now, op, seeds, .. }, _) => {
                 return self.recording.begin_rejoin(now, op, seeds);
             }
             (Io::Stopped { now, file }, Some(process)) => process.journal.check(file, now),

@@ -11,10 +11,11 @@ use uwasa_sim_scenario::Nanos;
 
 use super::gossip::room;
 use super::process::{Duty, Process};
-use super::step::Step;
+use super::step::{Step, Transport};
 use super::table::{Row, TEXT_MAX};
 use super::wire::{Message, address, requester};
 use super::{Stop, Verdict};
+use crate::check::Map;
 
 /// The versions from which a member understands TCP pings, and nacks.
 const TCP_PINGS: u8 = 3;
@@ -53,6 +54,8 @@ pub(super) struct Probes {
     pub(super) health: u32,
     /// The address of the last path test, until it is dialed.
     pub(super) tested: Option<SocketAddr>,
+    /// The members whose paths were tested, by sequence number.
+    tests: Map<u32, NodeId>,
 }
 
 impl Probes {
@@ -86,6 +89,23 @@ impl Probes {
         if step.is_timeout && self.running.take_if(is_void).is_some() {
             self.free_at = self.free_at.max(step.now);
         }
+    }
+
+    /// An ack explains one report of its transport. That of a path test must be reported, for the member that was tested.
+    pub(super) fn take_report(
+        &self,
+        seq_no: u32,
+        transport: Transport,
+        step: &mut Step<'_>,
+    ) -> Verdict {
+        let reported = step.outputs.acked.extract_if(.., |it| it.0 == transport).next();
+        let Some(&tested) = self.tests.get(&seq_no) else { return Ok(()) };
+        ensure!(
+            reported == Some((transport, tested)),
+            "does not report that {} has answered a path test",
+            step.name(tested)
+        );
+        Ok(())
     }
 
     pub(super) fn on_tcp_ack(&mut self, seq_no: u32) {
@@ -136,7 +156,8 @@ impl Process {
     /// A ping that fills a packet, and one over TCP.
     pub(super) fn test_path(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict {
         let Some(row) = self.table.get(id).filter(|it| it.status.is_some()) else { return Ok(()) };
-        self.take_ping(id, None, false, step)?;
+        let seq_no = self.take_ping(id, None, false, step)?;
+        self.probes.tests.insert(seq_no, id);
         let ping = &mut step.outputs.datagrams[0];
         (ping.is_bare, self.probes.tested) = (true, Some(row.addr()));
         ensure!(
@@ -336,6 +357,7 @@ impl Process {
 
     pub(super) fn on_ack(&mut self, ack: &Ack<'_>, step: &mut Step<'_>) -> Verdict {
         let seq_no = ack.seq_no;
+        self.probes.take_report(seq_no, Transport::Udp, step)?;
         self.contest.iter_mut().for_each(|it| it.on_ack(seq_no));
         if let Some(probe) = self.probes.running.take_if(|it| it.seq_no == seq_no) {
             if let (Some(_), Some(start), Some(found)) =

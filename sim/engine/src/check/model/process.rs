@@ -23,6 +23,7 @@ use super::healing::Healing;
 use super::keys::Keys;
 use super::mass_failure::MassFailure;
 use super::members::Members;
+use super::nonces::Nonces;
 use super::pipeline::Pipeline;
 use super::probe::Probes;
 use super::queries::{INTERNAL, Queries};
@@ -50,6 +51,7 @@ pub(super) struct Process {
     timer: Nanos,
     pub(super) late_at: Nanos,
     pub(super) codec: Codec,
+    nonces: Nonces,
     pub(super) table: Table,
     pub(super) probes: Probes,
     pub(super) coordinates: Coordinates,
@@ -120,6 +122,7 @@ impl Process {
             timer: Nanos::MAX,
             late_at: now,
             codec: Codec::new(node.keyring()),
+            nonces: Nonces::default(),
             table: Table::of(node, world.pool, now),
             probes: Probes::default(),
             coordinates: Coordinates::default(),
@@ -168,9 +171,11 @@ impl Process {
             return Err(Stop::Undecided("abridged push/pulls"));
         }
         let rekeyed = self.open_datagrams(step)?;
+        self.nonces.check(step)?;
         self.begin_transmissions(step);
         self.events.note_wait(step.now);
         self.on_input(cause, step)?;
+        ensure!(step.outputs.acked.is_empty(), "reports an ack that it has not received");
         self.report_changes(step)?;
         for index in 0..step.outputs.effects.len() {
             self.follow(index, step)?;

@@ -8,7 +8,7 @@ use uwasa_core::config::{Config, StateRules};
 use uwasa_core::event::Event;
 use uwasa_core::io::{Input, Output, StreamAction, StreamId, StreamInput};
 use uwasa_core::node::Node;
-use uwasa_core::note::Note;
+use uwasa_core::note::{Note, StreamPing};
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::snapshot::Record;
 use uwasa_core::trace::Trace;
@@ -88,6 +88,14 @@ pub(super) struct Outputs {
     pub(super) messages: Vec<(String, Vec<u8>)>,
     /// The number of Lamport times that the node reports as lost.
     pub(super) lost_events: u64,
+    /// The pings that the node reports as answered.
+    pub(super) acked: Vec<(Transport, NodeId)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Transport {
+    Udp,
+    Tcp,
 }
 
 pub(super) struct Call {
@@ -134,9 +142,15 @@ impl Recording {
         self.0 = Some(Call { now, cause, outputs: Outputs::default() });
     }
 
-    pub(super) const fn add_note(&mut self, note: &Note) {
-        if let (Some(call), Note::EventsLost { count }) = (&mut self.0, note) {
-            call.outputs.lost_events += *count;
+    pub(super) fn add_note(&mut self, note: &Note) {
+        let Some(Call { outputs, .. }) = &mut self.0 else { return };
+        match *note {
+            Note::EventsLost { count } => outputs.lost_events += count,
+            Note::PathAcked { node } => outputs.acked.push((Transport::Udp, node)),
+            Note::StreamPinged { node, outcome: StreamPing::Acked } => {
+                outputs.acked.push((Transport::Tcp, node))
+            }
+            _ => {}
         }
     }
 

@@ -20,7 +20,7 @@ use super::conflict::Rival;
 use super::healing::{STANDING, seed_list};
 use super::members::Change;
 use super::process::{Duty, Process, witness};
-use super::step::{Effect, Step};
+use super::step::{Effect, Step, Transport};
 use super::{Stop, Verdict};
 
 /// How far ahead of its clock a node refutes an intent that it finds in a state.
@@ -191,6 +191,7 @@ impl Process {
         else {
             return Ok(());
         };
+        self.probes.take_report(ack.seq_no, Transport::Tcp, step)?;
         match (role, stream.check.take().zip(stream.to)) {
             (_, Some((op, to))) => {
                 let trusted = self.trusts(to, ack.payload, seed_list(body), step).then_some(to);

@@ -26,12 +26,12 @@ struct Process {
 #[derive(Debug, Default)]
 pub(super) struct Timely {
     processes: Map<NodeIndex, Process>,
-    has_odd_driver: bool,
+    has_buggify_driver: bool,
 }
 
 impl Timely {
-    pub(super) fn new(has_odd_driver: bool) -> Self {
-        Self { has_odd_driver, ..Self::default() }
+    pub(super) fn new(has_buggify_driver: bool) -> Self {
+        Self { has_buggify_driver, ..Self::default() }
     }
 
     pub(super) fn observe(
@@ -47,7 +47,7 @@ impl Timely {
             Fact::Started { life, restored } if at > 0 => {
                 let is_new = (life == 1 || restored.is_none())
                     && holds(Correction::OwnEvents)
-                    && !Driver::of(self.has_odd_driver, node).replays;
+                    && !Driver::of(self.has_buggify_driver, node).replays;
                 self.processes.insert(node, Process { is_new, ..Process::default() });
             }
             Fact::Asked { command: Command::Join { replay_events: true, .. }, .. } => {

@@ -13,13 +13,13 @@ use crate::fact::{Arrived, Fact};
 use crate::observer::{Call, Driver, Io};
 
 #[derive(Debug)]
-pub(super) struct OddDriver {
+pub(super) struct BuggifyDriver {
     rng: Rng,
     /// The target of the probe that the current input has started.
     pub(super) probed: Option<NodeId>,
 }
 
-impl OddDriver {
+impl BuggifyDriver {
     pub(super) const fn new(rng: Rng) -> Self {
         Self { rng, probed: None }
     }
@@ -27,17 +27,17 @@ impl OddDriver {
 
 impl World<'_> {
     pub(super) const fn driver_of(&self, node: NodeIndex) -> Driver {
-        Driver::of(self.odd_driver.is_some(), node)
+        Driver::of(self.buggify_driver.is_some(), node)
     }
 
     /// True with this chance in percent, and never without `buggify_driver`.
-    fn drives_oddly(&mut self, percent: u32) -> bool {
-        self.odd_driver.as_mut().is_some_and(|it| it.rng.chance(percent * 10_000))
+    fn buggifies_driver(&mut self, percent: u32) -> bool {
+        self.buggify_driver.as_mut().is_some_and(|it| it.rng.chance(percent * 10_000))
     }
 
     /// Sometimes sends an application message, tests a path or renews the nonces.
-    pub(super) fn make_odd_call(&mut self) {
-        let (Some(driver), scenario) = (&mut self.odd_driver, self.scenario) else { return };
+    pub(super) fn make_rare_call(&mut self) {
+        let (Some(driver), scenario) = (&mut self.buggify_driver, self.scenario) else { return };
         let [node, other] = [(); 2].map(|()| {
             NodeIndex::try_from(driver.rng.index(scenario.nodes.len())).unwrap_or_default()
         });
@@ -53,18 +53,23 @@ impl World<'_> {
                 self.call(node, Call::Message { to, payload: &bytes[..len] });
             }
             (4, Some(member)) => self.call(node, Call::TestPath(member)),
-            (5, _) => state.renew_nonces(bytes),
+            (5, _) => {
+                state.renew_nonces(bytes);
+                self.observers.emit_io(node, Io::NoncesRenewed, view!(self));
+            }
             _ => {}
         }
     }
 
     /// Sometimes the kernel refuses a ping that has no route.
     pub(super) fn refuse_ping(&mut self, node: NodeIndex) {
-        let Some(target) = self.odd_driver.as_mut().and_then(|it| it.probed.take()) else { return };
+        let Some(target) = self.buggify_driver.as_mut().and_then(|it| it.probed.take()) else {
+            return;
+        };
         if target.0 < self.scenario.members_len()
             && self.fabric.topology.is_blocked(node, target.0)
             && !self.scenario.config.rules().legacy_rules
-            && self.drives_oddly(10)
+            && self.buggifies_driver(10)
         {
             self.call(node, Call::PingUnsent);
         }
@@ -74,7 +79,7 @@ impl World<'_> {
     pub(super) fn moves_live(&mut self, node: NodeIndex, to: SocketAddr) -> bool {
         let is_live = self.live.contains(node)
             && self.fabric.presence(node).takes_input()
-            && self.drives_oddly(50);
+            && self.buggifies_driver(50);
         if is_live {
             self.fabric.packets.strand(node);
             self.fabric.topology.relocate(node, to);
@@ -87,9 +92,9 @@ impl World<'_> {
     pub(super) fn disown_snapshot(&mut self, node: NodeIndex) {
         let (name, addr) =
             (self.scenario.protocol_name(node), self.fabric.topology.advertise(node));
-        let line = if self.drives_oddly(12) {
+        let line = if self.buggifies_driver(12) {
             format!("alive: {name} {addr}\n")
-        } else if self.drives_oddly(12) {
+        } else if self.buggifies_driver(12) {
             format!("# events of {name}-image\n")
         } else {
             return;
