@@ -71,8 +71,8 @@ pub(super) struct Keys {
     /// The primary key comes first.
     ring: Vec<Bytes>,
     waiting: VecDeque<(u64, KeyOp, u8)>,
-    /// The changes whose response waits for the keyring file, each with the keys before it.
-    unstored: Vec<(Asked, Vec<Bytes>)>,
+    /// The changes whose response waits for the keyring file, each with the keys before it. `None`: it was rolled back with an earlier one.
+    unstored: Vec<(Asked, Option<Vec<Bytes>>)>,
 }
 
 impl Keys {
@@ -162,7 +162,7 @@ impl Process {
         let before = self.keys.ring.clone();
         let succeeds = self.keys.apply(query, &asked.payload);
         if succeeds && query != KeyQuery::List && step.config.keyring_file {
-            self.keys.unstored.push((asked, before));
+            self.keys.unstored.push((asked, Some(before)));
             return Ok(());
         }
         self.check_key_response(&asked, succeeds, step)
@@ -176,15 +176,17 @@ impl Process {
         step: &mut Step<'_>,
     ) -> Verdict {
         let place = self.keys.unstored.iter().position(|it| it.0.id == id);
-        let Some(place) = place.filter(|_| !has_failed || self.keys.unstored.len() == 1) else {
-            return Err(Stop::Undecided("several changes of a keyring that could not be stored"));
+        let Some(place) = place else {
+            return Err(Stop::broken("stores a keyring without a change".into()));
         };
         ensure!(step.take_done(op).is_some(), "does not confirm that its keyring is stored");
         let (asked, before) = self.keys.unstored.remove(place);
-        if has_failed {
+        let succeeds = !has_failed && before.is_some();
+        if let Some(before) = before.filter(|_| has_failed) {
             self.keys.ring = before;
+            self.keys.unstored[place..].iter_mut().for_each(|it| it.1 = None);
         }
-        self.check_key_response(&asked, !has_failed, step)
+        self.check_key_response(&asked, succeeds, step)
     }
 
     fn check_key_response(&self, asked: &Asked, succeeds: bool, step: &mut Step<'_>) -> Verdict {
