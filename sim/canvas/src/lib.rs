@@ -8,7 +8,7 @@
 
 use std::io::Write as _;
 
-use ab_glyph::{Font as _, FontRef, PxScale, ScaleFont as _, point};
+use ab_glyph::{Font as _, FontRef, GlyphId, PxScale, ScaleFont as _, point};
 use plotters::backend::{BitMapBackend, DrawingBackend, SVGBackend};
 /// Colour of something drawn.
 pub use plotters::style::RGBColor as Color;
@@ -66,13 +66,22 @@ impl Face {
         FontRef::try_from_slice(FONT).map(Self).map_err(|error| DrawError(error.to_string()))
     }
 
+    fn has(&self, letter: char) -> bool {
+        self.0.glyph_id(letter) != GlyphId(0)
+    }
+
+    /// The font's own glyph for a missing letter is blank.
+    fn glyph(&self, letter: char) -> GlyphId {
+        self.0.glyph_id(if self.has(letter) { letter } else { '?' })
+    }
+
     /// Width of a line of text of `size` pixels per em.
     pub fn width(&self, text: &str, size: f64) -> f64 {
         let font = self.0.as_scaled(self.scale(size));
         let mut width = 0.0;
         let mut previous = None;
         for letter in text.chars() {
-            let glyph = font.glyph_id(letter);
+            let glyph = self.glyph(letter);
             width +=
                 previous.map_or(0.0, |before| font.kern(before, glyph)) + font.h_advance(glyph);
             previous = Some(glyph);
@@ -273,9 +282,17 @@ pub fn png(picture: &dyn Paint) -> Result<Vec<u8>, DrawError> {
     {
         let face = Face::load()?;
         let inner = BitMapBackend::with_buffer(&mut large, size);
-        let mut backend = Bitmap { inner, size, face: face.clone() };
+        let mut backend = Bitmap { inner, size, face: face.clone(), lacks_glyphs: false };
         let (width, height) = (f64::from(FILE.0), f64::from(FILE.1));
         picture.paint(&mut Brush { backend: &mut backend, face: &face, width, height })?;
+        if backend.lacks_glyphs {
+            let (text, at) = (
+                "? stands for letters that this font lacks: see the SVG",
+                (width - 8.0, height - 6.0),
+            );
+            let mut brush = Brush { backend: &mut backend, face: &face, width, height };
+            brush.text(text, at, Align::Right, 14.0, Color(0x5A, 0x5A, 0x5A))?;
+        }
         done::<Bitmap<'_>, _>(backend.present())?;
     }
     encode(&shrink(&large))
@@ -325,6 +342,7 @@ struct Bitmap<'a> {
     inner: BitMapBackend<'a>,
     size: (u32, u32),
     face: Face,
+    lacks_glyphs: bool,
 }
 
 impl Bitmap<'_> {
@@ -424,7 +442,8 @@ impl<'a> DrawingBackend for Bitmap<'a> {
         let baseline = single(f64::from(at.1) + BASELINE * size);
         let (mut pen, mut previous) = (single(f64::from(at.0) + start), None);
         for letter in text.chars() {
-            let glyph = scaled.glyph_id(letter);
+            self.lacks_glyphs |= !font.has(letter);
+            let glyph = font.glyph(letter);
             pen += previous.map_or(0.0, |before| scaled.kern(before, glyph));
             previous = Some(glyph);
             let placed = glyph.with_scale_and_position(scale, point(pen, baseline));

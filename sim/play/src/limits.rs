@@ -32,6 +32,7 @@ pub(crate) fn admit(text: &str, file: &Path) -> Result<Spec, String> {
             (size.tables, TABLES_MAX, "tables"),
             (size.cycles, CYCLES_MAX, "faults with a cycle"),
             (size.repeats, REPEATS_MAX, "repetitions, clients and instances"),
+            (size.keys, REPEATS_MAX, "keys"),
             (size.payload, PAYLOAD_BYTES_MAX, "bytes of payload"),
         ] {
             at_most(count.saturating_mul(size.copies), max, what)?;
@@ -45,6 +46,7 @@ pub(crate) fn admit(text: &str, file: &Path) -> Result<Spec, String> {
     at_most(acts.sum(), REPEATS_MAX, "faults and actions")?;
     // Defaults and lists of hosts multiply what the text names.
     let plans = || spec.datacenters.iter().filter_map(|it| it.servers.as_ref());
+    at_most(plans().map(|it| it.loads.state_bytes).sum(), PAYLOAD_BYTES_MAX, "bytes of values")?;
     let services = || plans().flat_map(|it| &it.services);
     at_most(services().map(|it| it.on.len() as u64).sum(), REPEATS_MAX, "instances")?;
     at_most(
@@ -85,6 +87,7 @@ struct Size {
     tables: u64,
     cycles: u64,
     repeats: u64,
+    keys: u64,
     payload: u64,
 }
 
@@ -103,6 +106,9 @@ impl<'a> Visit<'a> for Size {
         let repeats = ["count", "clients", "instances"].map(|key| number(key).max(1));
         self.repeats =
             self.repeats.saturating_add(repeats.into_iter().fold(1, u64::saturating_mul));
+        let names = ["put", "swap", "read"].iter().find_map(|key| table.get(key)?.as_array());
+        let keys = number("keys").saturating_mul(names.map_or(1, |it| it.len() as u64));
+        self.keys = self.keys.saturating_add(keys);
         let bytes: usize = table.iter().filter_map(|(_, it)| it.as_str()).map(str::len).sum();
         self.payload = self.payload.saturating_add(number("count").saturating_mul(bytes as u64));
         visit::visit_table_like(self, table);

@@ -6,7 +6,8 @@ use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_sim_base::{count, counted, grouped, reached, seconds, trimmed};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{
-    BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, SPLIT_DETECTED, SPLIT_MERGED, Unit,
+    BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, SPLIT_DETECTED, SPLIT_MERGED,
+    SPLIT_MOSTLY_DETECTED, Unit,
 };
 use uwasa_sim_engine::results::metrics::{Departure, QuerySpread, Replies, SeedResult};
 use uwasa_sim_engine::results::outcome::Quantiles;
@@ -149,8 +150,13 @@ fn about(topic: Topic, pool: &PoolSummary<'_>) -> Vec<Answer> {
                 (SPLIT_DETECTED, "until no node listed one beyond the partition as alive"),
                 (SPLIT_MERGED, "from the healing until the sides had merged"),
             ];
-            let split =
-                split.into_iter().filter_map(|(metric, label)| of_metric(pool, metric, label));
+            let mut split = split.map(|(metric, label)| of_metric(pool, metric, label));
+            let most = SPLIT_MOSTLY_DETECTED.over(&pool.values);
+            if let Some(it) =
+                split[0].as_mut().filter(|_| most != SPLIT_DETECTED.over(&pool.values))
+            {
+                it.note += &format!(" For 99 % of the pairs: {}.", most.median(2, " s", ""));
+            }
             let called = pool
                 .shown_membership()
                 .map(|(seed, it)| accused::answer(pool.scenario, seed, &it.accused));
@@ -158,7 +164,7 @@ fn about(topic: Topic, pool: &PoolSummary<'_>) -> Vec<Answer> {
                 recovery.filter(|_| pool.quantiles(SPLIT_MERGED) != pool.quantiles(RECOVERY));
             called
                 .into_iter()
-                .chain(split)
+                .chain(split.into_iter().flatten())
                 .chain(recovery)
                 .chain([false_positives(pool), unseen(pool)])
                 .collect()

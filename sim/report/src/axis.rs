@@ -20,6 +20,8 @@ pub struct Axis {
     suffix: &'static str,
     /// Largest number written; ticks beyond are left out (0: no limit).
     last_tick: f64,
+    /// In place of numbers.
+    names: Vec<String>,
 }
 
 impl Axis {
@@ -42,6 +44,11 @@ impl Axis {
     /// An axis from 0 to a round number that is at least `end`.
     pub fn fitting(label: &str, end: f64) -> Self {
         Self::to(label, round_up(end))
+    }
+
+    /// An axis of named values, which lie at 0.5, 1.5 and so on.
+    pub fn named(label: &str, names: &[String]) -> Self {
+        Self { names: names.into(), ..Self::to(label, count(names.len())) }
     }
 
     /// A logarithmic axis; both ends must be positive. `below`: what is less than `start`, zero too, is drawn there.
@@ -72,6 +79,12 @@ impl Axis {
 
     /// The numbers that are written.
     pub(super) fn ticks(&self, about: u32) -> Vec<f64> {
+        if let all @ 1.. = self.names.len() {
+            return (0..all)
+                .step_by(all.div_ceil(about as usize))
+                .map(|it| count(it) + 0.5)
+                .collect();
+        }
         if self.start > 0.0 {
             return self.powers();
         }
@@ -97,6 +110,9 @@ impl Axis {
 
     /// One of `ticks` as text.
     pub(super) fn number(&self, value: f64, ticks: &[f64]) -> String {
+        if let Some((_, name)) = self.names.iter().enumerate().find(|it| value < count(it.0 + 1)) {
+            return name.clone();
+        }
         let step = if self.start > 0.0 { value } else { ticks.get(1).copied().unwrap_or(1.0) };
         let decimals = (0..6_usize)
             .find(|&digits| {

@@ -1,11 +1,13 @@
 //! One kind of chart for all figures: curves and bands over two axes, with a legend in the emptiest corner.
 
+mod heat;
 mod lanes;
 
 use uwasa_sim_base::count;
 
 use super::axis::Axis;
 use super::canvas::{Align, Brush, Color, DrawError, Paint};
+pub use heat::Heat;
 pub(super) use lanes::{Area, Bar, Fill, Lane, Lanes};
 
 /// Okabe and Ito's colours, which stay apart for colour-blind eyes.
@@ -54,6 +56,8 @@ pub(super) struct Chart {
     pub(super) flags: Vec<Flag>,
     /// If there are any, they are all that is drawn over the horizontal axis.
     pub(super) lanes: Lanes,
+    /// If it has cells, it takes the place of everything else.
+    pub(super) heat: Heat,
 }
 
 /// How a curve is drawn.
@@ -176,6 +180,9 @@ impl Paint for Chart {
             let subtitle = brush.face.fit(&self.subtitle, TEXT, room);
             brush.text(&subtitle, (EDGE, 75.0), Align::Left, TEXT, SOFT)?;
         }
+        if !self.heat.cells.is_empty() {
+            return self.paint_heat(brush, label);
+        }
         if !self.lanes.rows.is_empty() {
             return self.paint_lanes(brush, label);
         }
@@ -219,7 +226,8 @@ impl Chart {
         for &x in x_ticks {
             let (at, _) = layout.place((x, 0.0));
             brush.line(&[(at, layout.top), (at, layout.bottom)], GRID, 1.0)?;
-            let text = self.x.number(x, x_ticks);
+            let room = (brush.width - 2.0 * EDGE) / count(x_ticks.len().min(11));
+            let text = brush.face.fit(&self.x.number(x, x_ticks), TEXT, room);
             brush.text(&text, (at, layout.bottom + 27.0), Align::Middle, TEXT, SOFT)?;
         }
         brush.line(&[(layout.left, layout.bottom), (layout.right, layout.bottom)], AXIS, 1.4)?;

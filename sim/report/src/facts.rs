@@ -127,10 +127,15 @@ pub(super) fn places(pool: &Datacenter) -> impl Iterator<Item = String> {
             .chain(servers.objectives.iter().map(|it| it.line))
             .chain(servers.traffic_bounds.iter().map(|it| it.line))
     });
-    pool.expects.iter().map(|it| it.line).chain(of_servers).map(|line| match line {
-        0 => format!("{} (--set)", portable(pool)),
-        line => format!("{}:{line}", portable(pool)),
-    })
+    pool.expects
+        .iter()
+        .map(|it| it.line)
+        .chain(of_servers)
+        .chain(pool.figure_bounds.iter().map(|it| it.line))
+        .map(|line| match line {
+            0 => format!("{} (--set)", portable(pool)),
+            line => format!("{}:{line}", portable(pool)),
+        })
 }
 
 fn mean_loss(scenario: &Scenario) -> f64 {

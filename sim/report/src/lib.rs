@@ -15,6 +15,7 @@ mod canvas;
 mod chart;
 mod coordinates;
 mod departures;
+mod events;
 mod facts;
 mod federation;
 mod figures;

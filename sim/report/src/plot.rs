@@ -1,8 +1,8 @@
 //! Charts for experiments that are more than one run: a plain description, drawn as SVG and as PNG.
 
 pub use super::axis::Axis;
-pub use super::chart::Stroke;
 use super::chart::{BLUE, Band, Chart, Curve, GREEN, Mark, ORANGE, PURPLE, SKY, VERMILLION};
+pub use super::chart::{Heat, Stroke};
 use super::{ReportError, canvas};
 
 /// The colours, in the order in which curves take them.
@@ -52,7 +52,12 @@ impl Plot {
     /// # Errors
     /// If it cannot be drawn.
     pub fn files(&self) -> Result<[(String, Vec<u8>); 2], ReportError> {
-        let chart = self.chart();
+        self.heat_files(Heat::default())
+    }
+
+    /// The same with a heat map in place of its lines.
+    pub fn heat_files(&self, heat: Heat) -> Result<[(String, Vec<u8>); 2], ReportError> {
+        let chart = Chart { heat, ..self.chart() };
         let svg = canvas::svg(&chart, &self.title, canvas::FILE)?;
         Ok([
             (format!("{}.svg", self.stem), svg.into_bytes()),

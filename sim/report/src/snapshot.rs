@@ -1,5 +1,7 @@
 //! Verdicts and headline figures as a short text to keep under version control.
 
+mod releases;
+
 use similar::{Algorithm, ChangeTag};
 use uwasa_core::text::shown;
 use uwasa_sim_base::{counted, trimmed};
@@ -8,6 +10,9 @@ use uwasa_sim_engine::results::metrics::impact::Reading;
 use uwasa_sim_engine::results::outcome::{InvariantOutcome, Outcome, Quantiles};
 use uwasa_sim_engine::results::{PoolSummary, Summary};
 use uwasa_sim_scenario::{Measure, in_zone};
+
+pub use releases::MARK;
+use releases::Release;
 
 const SCENARIO: &str = "scenario: ";
 const DATACENTER: &str = "datacenter: ";
@@ -63,7 +68,8 @@ fn figures(pool: &PoolSummary<'_>) -> Vec<String> {
             lines.extend(
                 zone.readings
                     .iter()
-                    .filter_map(|(measure, all)| of_zone(&zone.name, *measure, all)),
+                    .filter_map(|(measure, all)| of_zone(&zone.name, *measure, all))
+                    .flatten(),
             );
         }
     }
@@ -80,39 +86,56 @@ fn figures(pool: &PoolSummary<'_>) -> Vec<String> {
         } else {
             metric.label.into()
         };
-        lines.extend(pool.quantiles(metric).and_then(|it| figure(&label, &it, metric.unit)));
+        lines.extend(figure(&label, metric.over(&pool.values).quantiles(), metric.unit));
     }
     lines
 }
 
 /// `None`: no seed has anything to report.
-fn of_zone(zone: &str, measure: Measure, readings: &[Reading]) -> Option<String> {
+fn of_zone(zone: &str, measure: Measure, readings: &[Reading]) -> Option<Vec<String>> {
     let (label, unit) = (format!("{}{}", measure.label(), in_zone(zone)), Unit::of(measure));
     if measure == Measure::FewestInstances {
-        return Some(format!("{label}: {}", readings.first()?.value));
+        return Some(vec![format!("{label}: {}", readings.iter().map(|it| it.value).min()?)]);
     }
     readings.iter().find(|it| it.value > 0 && !it.is_negligible)?;
     let over =
         Quantiles::of(readings.iter().map(|it| (!it.unresolved).then(|| it.number(measure))));
     if unit == Unit::Share {
-        return figure(&label, &over.scaled(100.0), Unit::Percent);
+        return Some(figure(&label, &over.scaled(100.0), Unit::Percent));
     }
-    figure(&if unit == Unit::Latency { format!("p99 of {label}") } else { label }, &over, unit)
+    Some(figure(
+        &if unit == Unit::Latency { format!("p99 of {label}") } else { label },
+        &over,
+        unit,
+    ))
 }
 
-fn slowest<'a>(label: &str, times: impl Iterator<Item = &'a Quantiles>) -> Option<String> {
-    let median = |it: &Quantiles| it.median.unwrap_or(f64::INFINITY);
-    figure(label, times.max_by(|a, b| median(a).total_cmp(&median(b)))?, Unit::Seconds)
+/// The greatest median, and the maximum over all.
+fn slowest<'a>(label: &str, times: impl Iterator<Item = &'a Quantiles>) -> Vec<String> {
+    let worse = |one: Option<f64>, other: Option<f64>| Some(one?.max(other?));
+    let all = times.cloned().reduce(|all, it| Quantiles {
+        seeds: all.seeds + it.seeds,
+        never: all.never + it.never,
+        median: worse(all.median, it.median),
+        max: worse(all.max, it.max),
+        ..all
+    });
+    figure(label, &all.unwrap_or_default(), Unit::Seconds)
 }
 
-fn figure(label: &str, over: &Quantiles, unit: Unit) -> Option<String> {
+fn figure(label: &str, over: &Quantiles, unit: Unit) -> Vec<String> {
     let [median, max] = [over.median, over.max].map(|value| match value {
         Some(value) => format!("{}{}", rounded(value), unit.suffix()),
         None if unit == Unit::Duration => "until the end".into(),
         None => "never".into(),
     });
     let value = if median == max { median } else { format!("median {median}, max {max}") };
-    (over.seeds > 0).then(|| format!("{label}: {value}"))
+    let mut lines = Vec::from_iter((over.seeds > 0).then(|| format!("{label}: {value}")));
+    if over.never > 0 && over.seeds > 1 {
+        let end = if unit == Unit::Duration { "the end of " } else { "" };
+        lines.push(format!("never happened, {end}{label}: {} of {}", over.never, over.seeds));
+    }
+    lines
 }
 
 /// Two significant digits, so that the smallest changes make no difference.
@@ -134,19 +157,30 @@ pub fn is_one(text: &str) -> bool {
         || [SCENARIO, "verdict: "].iter().all(|key| lines.iter().any(|it| it.starts_with(key)))
 }
 
-/// The lines that differ, marked `-` and `+`, below the headings. Empty if none does.
-pub fn difference(kept: &str, new: &str) -> Vec<String> {
-    let (kept, new) = (significant(kept), significant(new));
-    if kept == new {
-        return Vec::new();
+#[derive(Default)]
+pub struct Difference {
+    /// Marked `-` and `+`, below their headings. Empty if none differs.
+    pub lines: Vec<String>,
+    /// The figures that the file's release did not have.
+    pub notes: Vec<String>,
+}
+
+pub fn difference(kept: &str, new: &str) -> Difference {
+    let release = Release::of(if significant(kept).is_empty() { MARK } else { kept });
+    let [kept, new] = [kept, new]
+        .map(|it| Vec::from_iter(significant(it).into_iter().filter_map(|it| release.adapt(it))));
+    let (mut all, mut differs) = (Difference::default(), false);
+    for (tag, lines) in similar::utils::diff_slices(Algorithm::Myers, &kept, &new) {
+        for line in lines {
+            let is_heading = line.starts_with(SCENARIO) || line.starts_with(DATACENTER);
+            if tag == ChangeTag::Insert && release.lacks(line) {
+                all.notes.push(line.clone());
+            } else if is_heading || tag != ChangeTag::Equal {
+                differs |= tag != ChangeTag::Equal;
+                all.lines.push(format!("{tag} {}{line}", if is_heading { "" } else { "  " }));
+            }
+        }
     }
-    let changes = similar::utils::diff_slices(Algorithm::Myers, &kept, &new);
-    let lines =
-        changes.into_iter().flat_map(|(tag, lines)| lines.iter().map(move |line| (tag, line)));
-    let shown = lines.filter_map(|(tag, line)| {
-        let is_heading = line.starts_with(SCENARIO) || line.starts_with(DATACENTER);
-        let indent = if is_heading { "" } else { "  " };
-        (is_heading || tag != ChangeTag::Equal).then(|| format!("{tag} {indent}{line}"))
-    });
-    shown.collect()
+    all.lines.retain(|_| differs);
+    all
 }

@@ -1,13 +1,16 @@
 //! The picture of a split: which groups of nodes see each other over time, beside the true network.
 
+use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{counted, grouped, seconds, trimmed};
 use uwasa_sim_engine::check::oracle::groups;
 use uwasa_sim_engine::results::PoolSummary;
-use uwasa_sim_engine::results::metrics::{Split, SplitPoint};
-use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, named};
+use uwasa_sim_engine::results::metrics::{Split, SplitHistory, SplitPoint};
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, named};
 
 use super::axis::Axis;
-use super::chart::{Area, BLUE, Bar, Chart, Fill, GREEN, Lane, Lanes, ORANGE, SOFT, VERMILLION};
+use super::chart::{
+    Area, BLUE, Bar, Chart, Fill, GREEN, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION,
+};
 use super::facts::Facts;
 use super::figures::Figure;
 use super::flags;
@@ -18,6 +21,8 @@ const TITLE: &str = "Which groups see each other";
 const SEEN: Fill = Fill(BLUE, 0.55);
 const WHOLE: Fill = Fill(SOFT, 0.12);
 const CUT: Fill = Fill(VERMILLION, 0.9);
+const PARTIAL: Fill = Fill(VERMILLION, 0.35);
+const MISSED: Fill = Fill(PURPLE, 0.5);
 const DETECTING: Fill = Fill(ORANGE, 0.55);
 const MERGING: Fill = Fill(GREEN, 0.5);
 
@@ -30,36 +35,31 @@ pub(super) fn figure(pool: &PoolSummary<'_>) -> Option<Figure> {
     }
     let (end, groups) = (seconds(scenario.duration), groups(scenario));
     let mut lanes = Lanes::default();
+    lanes.rows.push(Lane { label: "the network".into(), bars: network(history, scenario) });
+    lanes.legend = vec![(SEEN, "listed as alive; dashed: has a link")];
     if !history.splits.is_empty() {
-        lanes.rows.push(Lane { label: "the network".into(), bars: network(&history.splits, end) });
-        lanes
-            .rows
-            .push(Lane { label: "the cluster".into(), bars: reactions(&history.splits, end) });
+        let bars = reactions(&history.splits, end);
+        let kinds = [
+            (DETECTING, "until detected"),
+            (MERGING, "until merged"),
+            (MISSED, "not detected, or not merged"),
+        ];
+        lanes.legend.extend(kinds.into_iter().filter(|it| bars.iter().any(|bar| bar.fill == it.0)));
+        lanes.rows.push(Lane { label: "the cluster".into(), bars });
     }
-    for (index, (group, [own, others])) in groups.iter().zip(&history.rows).enumerate() {
-        let (name, is_one) = name(scenario, group);
-        let other = match &groups[..] {
-            [_, _] => self::name(scenario, &groups[1 - index]).0,
-            _ => "the others".into(),
+    for (index, rows) in history.rows.iter().enumerate() {
+        let labels = if history.is_shuffled {
+            ["nodes see their own side", "nodes see the other sides"].map(|it| Some(it.into()))
+        } else {
+            labels(scenario, &groups, index)
         };
-        let verb = if is_one { "sees" } else { "see" };
-        for (row, label, is_shown) in [
-            (
-                own,
-                format!("{name} {verb} {}", if is_one { "itself" } else { "each other" }),
-                group.len() > 1,
-            ),
-            (others, format!("{name} {verb} {other}"), groups.len() > 1),
-        ] {
-            if is_shown {
-                let (shares, outline) =
-                    (steps(row, |it| it.seen, end), steps(row, |it| it.linked, end));
-                lanes.areas.push(Area { row: lanes.rows.len(), fill: SEEN, shares, outline });
-                lanes.rows.push(Lane { label, bars: Vec::new() });
-            }
+        for (row, label) in rows.iter().zip(labels).filter_map(|(row, it)| Some((row, it?))) {
+            let (shares, outline) =
+                (steps(row, |it| it.seen, end), steps(row, |it| it.linked, end));
+            lanes.areas.push(Area { row: lanes.rows.len(), fill: SEEN, shares, outline });
+            lanes.rows.push(Lane { label, bars: Vec::new() });
         }
     }
-    lanes.legend = vec![(SEEN, "listed as alive; dashed: has a link")];
     let chart = Chart {
         title: TITLE.into(),
         subtitle: Facts::new(scenario).setting(1).replace("1 seed", &format!("seed {seed}")),
@@ -95,11 +95,28 @@ fn name(scenario: &Scenario, group: &[NodeIndex]) -> (String, bool) {
             let names = Vec::from_iter(names);
             (names.join(", "), names.len() == 1)
         }
-        [first, .., last] if (last - first) as usize + 1 == group.len() => {
-            (format!("{}–{}", node(first), node(last)), false)
+        _ => {
+            let range = |run: &[NodeIndex]| match run {
+                [first, .., last] => format!("{}–{}", node(first), node(last)),
+                _ => node(&run[0]),
+            };
+            let ranges = Vec::from_iter(group.chunk_by(|a, b| a + 1 == *b).take(3).map(range));
+            let many = || format!("{} and {}", node(&group[0]), counted(group.len() - 1, "other"));
+            (if ranges.len() < 3 { ranges.join(", ") } else { many() }, false)
         }
-        _ => (counted(group.len(), "host"), false),
     }
+}
+
+/// Of the two rows of a group; `None`: it has no such pairs.
+fn labels(scenario: &Scenario, groups: &[Vec<NodeIndex>], index: usize) -> [Option<String>; 2] {
+    let (own, is_one) = name(scenario, &groups[index]);
+    let other =
+        if groups.len() == 2 { name(scenario, &groups[1 - index]).0 } else { "the others".into() };
+    let (verb, itself) = if is_one { ("sees", "itself") } else { ("see", "each other") };
+    [
+        (groups[index].len() > 1).then(|| format!("{own} {verb} {itself}")),
+        (groups.len() > 1).then(|| format!("{own} {verb} {other}")),
+    ]
 }
 
 fn steps(row: &[SplitPoint], share: fn(&SplitPoint) -> f64, end: f64) -> Vec<(f64, f64)> {
@@ -110,20 +127,41 @@ fn steps(row: &[SplitPoint], share: fn(&SplitPoint) -> f64, end: f64) -> Vec<(f6
         .collect()
 }
 
-fn network(splits: &[Split], end: f64) -> Vec<Bar> {
-    let whole =
-        |from, until| Bar { from, until, fill: WHOLE, texts: vec!["whole".into()], spills: false };
-    let (mut bars, mut since) = (Vec::new(), 0.0);
-    for split in splits {
-        let (from, until) = (seconds(split.at), split.healed.map_or(end, seconds));
-        let sizes = Vec::from_iter(split.sizes.iter().map(|it| grouped((*it).into()))).join(" | ");
-        let texts = vec![format!("split: {sizes} nodes"), sizes, "split".into()];
-        bars.extend((from > since).then(|| whole(since, from)));
-        bars.push(Bar { from, until, fill: CUT, texts, spills: false });
-        since = until;
-    }
-    bars.extend((end > since).then(|| whole(since, end)));
-    bars
+fn network(history: &SplitHistory, scenario: &Scenario) -> Vec<Bar> {
+    let ends = history.splits.iter().flat_map(|it| [Some(it.at), it.healed]).flatten();
+    let mut times =
+        Vec::from_iter(ends.chain(history.cuts.iter().copied()).chain([0, scenario.duration]));
+    times.order();
+    times.dedup();
+    let bar = |span: &[Nanos]| {
+        let begun = &history.splits[..history.splits.partition_point(|it| it.at <= span[0])];
+        let (fill, texts) = match begun.last().filter(|it| it.healed.is_none_or(|at| span[0] < at))
+        {
+            Some(split) => {
+                let sizes =
+                    Vec::from_iter(split.sizes.iter().map(|it| grouped((*it).into()))).join(" | ");
+                (CUT, vec![format!("split: {sizes} nodes"), sizes, "split".into()])
+            }
+            None if history.is_cut_at(span[0]) => (PARTIAL, partial(scenario, span[0])),
+            None => (WHOLE, vec!["whole".into()]),
+        };
+        Bar { from: seconds(span[0]), until: seconds(span[1]), fill, texts, spills: false }
+    };
+    times.windows(2).map(bar).collect()
+}
+
+/// Words for a cut that begins at this time and leaves some path, the longest first.
+fn partial(scenario: &Scenario, at: Nanos) -> Vec<String> {
+    let named = scenario.faults.iter().filter(|it| it.at == at).find_map(|it| match &it.kind {
+        FaultKind::Ring { reach } => Some(("ring", format!("each node reaches {}", 2 * reach))),
+        FaultKind::Partition { groups, one_way: true } => {
+            Some(("one-way", format!("nothing leaves {}", name(scenario, &groups[0]).0)))
+        }
+        FaultKind::Partition { .. } => Some(("bridge", "the sides have no direct link".into())),
+        _ => None,
+    });
+    let (word, more) = named.unwrap_or(("partial cut", "some links are down".into()));
+    vec![format!("{word}: {more}"), word.into()]
 }
 
 /// The times to detect and to merge.
@@ -135,7 +173,7 @@ fn reactions(splits: &[Split], end: f64) -> Vec<Bar> {
         let bar = |from: f64, time: Option<Nanos>, limit, fill, texts| Bar {
             from,
             until: time.map_or(limit, |it| from + seconds(it)),
-            fill,
+            fill: time.map_or(MISSED, |_| fill),
             texts,
             spills: true,
         };
@@ -145,6 +183,7 @@ fn reactions(splits: &[Split], end: f64) -> Vec<Bar> {
                 |it| format!("{word} in {} s", trimmed(seconds(it), 1)),
             )
         };
+        let brief = |time| format!("{} s", trimmed(seconds(time), 1));
         let (all, most) = (words("detected", split.detected), words("99 %", split.mostly_detected));
         let texts = match (split.detected, split.mostly_detected) {
             (None, Some(_)) => {
@@ -153,17 +192,19 @@ fn reactions(splits: &[Split], end: f64) -> Vec<Bar> {
             (Some(all_at), Some(at)) if all_at > at + SECOND => vec![
                 format!("{all}; {most}"),
                 format!("{}; {most}", all.replace("detected in ", "")),
-                all,
+                format!("99 %: {}", brief(at)),
             ],
-            _ => vec![all],
+            (Some(time), _) => vec![all, brief(time)],
+            (None, None) => vec![all],
         };
         bars.push(bar(seconds(split.at), split.detected, healed.unwrap_or(end), DETECTING, texts));
         let merge = healed.filter(|at| *at < end);
-        bars.extend(
-            merge.map(|at| {
-                bar(at, split.merged, next, MERGING, vec![words("merged", split.merged)])
-            }),
-        );
+        bars.extend(merge.map(|at| {
+            let mut texts = vec![words("merged", split.merged)];
+            // The last one has room behind it.
+            texts.extend(split.merged.filter(|_| next < end).map(brief));
+            bar(at, split.merged, next, MERGING, texts)
+        }));
     }
     bars
 }

@@ -6,12 +6,13 @@ use uwasa_sim_engine::results::metric_table::{
 };
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::results::outcome::{Outcome, WHOLE_AGAIN};
+use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_engine::results::{PoolSummary, analytic};
 use uwasa_sim_scenario::{Scenario, Start};
 
 use super::facts::Facts;
 use super::markup::Page;
-use super::summary;
+use super::{events, summary};
 
 /// Most seeds with a row of their own.
 const SEEDS_SHOWN: usize = 50;
@@ -21,6 +22,9 @@ const ROWS_SHOWN: usize = 24;
 /// Figures over all seeds.
 pub(super) fn key_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts) {
     let outcome = &pool.outcome;
+    for (name, times) in events::by_name(pool).iter().take(ROWS_SHOWN) {
+        page.element("p", &format!("Event {name}: {}.", events::in_words(times)));
+    }
     event_numbers(page, outcome, facts);
     departure_numbers(page, outcome, facts);
     let mut layout = vec![BYTE_RATE, FALSE_FAILURES];
@@ -31,7 +35,12 @@ pub(super) fn key_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts
     let row = |metric: &Metric| {
         let it = pool.quantiles(metric)?;
         let cells = [it.median, it.p90, it.p99, it.max].map(|value| with_unit(value, metric));
-        Some([metric.label.to_owned()].into_iter().chain(cells).collect())
+        Some(
+            [metric.label.to_owned() + &metric.over(&pool.values).lacks("seeds")]
+                .into_iter()
+                .chain(cells)
+                .collect(),
+        )
     };
     let rows = Vec::from_iter(walk(&layout).into_iter().filter_map(row));
     page.table(
@@ -107,7 +116,8 @@ fn departure_numbers(page: &mut Page, outcome: &Outcome, facts: &Facts) {
         } else {
             "–".to_owned()
         };
-        let times = [&it.first, &it.t50, &it.t100].map(|time| figure(time.median, 2, " s"));
+        let times = [&it.first, &it.t50, &it.t100]
+            .map(|time| Statistic::from(time.clone()).median(2, " s", ""));
         let mut row = vec![it.node.clone(), it.kind.to_owned(), suspected];
         row.extend(times);
         rows.push(row);

@@ -1,35 +1,56 @@
 //! The summary for the terminal: verdicts, key figures, and the commands that replay a failure.
 
 mod clients;
+mod splits;
+mod verdict;
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{counted, grouped, nanos_text, percent, reached, real_time, seconds};
-use uwasa_sim_engine::results::metric_table::{BYTE_RATE, LAST_FAULT, Metric, RECOVERY, walk};
+use uwasa_sim_engine::results::metric_table::{
+    BYTE_RATE, LAST_FAULT, Metric, RECOVERY, SPLIT_DETECTED, SPLIT_MERGED, UNDETECTED, UNMERGED,
+    walk,
+};
 use uwasa_sim_engine::results::metrics::{FalseFailure, SeedResult};
 use uwasa_sim_engine::results::outcome::{
     CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, InvariantOutcome, Note,
-    Outcome, Quantiles, RouteFigures, figure, size_in_words,
+    Outcome, Quantiles, RouteFigures, figure,
 };
+use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_engine::results::{PoolSummary, Summary};
 use uwasa_sim_scenario::format_duration;
+
+use super::events;
+pub use verdict::Verdict;
 
 /// Most missed seeds that are named one by one.
 const SEEDS_SHOWN: usize = 12;
 /// Most events, departures and failures that are listed.
 const ROWS_SHOWN: usize = 12;
 
+/// Who reads a summary.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Style {
+    /// Perhaps a script, so every released line stays.
+    Piped,
+    /// A person at a terminal, with or without `--verbose`.
+    Verbose,
+    Brief,
+}
+
 /// Summary of a run over seeds.
-pub fn of_run(summary: &Summary<'_>, sets: &[String]) -> Vec<String> {
+pub fn of_run(summary: &Summary<'_>, sets: &[String], style: Style) -> Vec<String> {
     let PoolSummary { results, outcome, .. } = summary.root();
-    let mut lines = head(summary);
+    let mut lines = head(summary, style);
     if summary.wan.is_some() {
-        lines.extend(summary.datacenters.iter().flat_map(|it| of_datacenter(it, sets)));
+        lines.extend(summary.datacenters.iter().flat_map(|it| of_datacenter(it, sets, style)));
         lines.push("all datacenters".into());
-        lines.extend(invariants(summary.root(), sets));
+        lines.extend(invariants(summary.root(), sets, style));
         lines.extend(notes(outcome));
         lines.extend(route_lines(&summary.routes));
         lines.push(String::new());
-        if let [only] = &results[..] {
+        if let [only] = &results[..]
+            && style != Style::Brief
+        {
             lines.push(row("trace hash", format!("{:016x}", only.trace_hash)));
         }
         lines.push(speed(outcome));
@@ -41,14 +62,14 @@ pub fn of_run(summary: &Summary<'_>, sets: &[String]) -> Vec<String> {
     if outcome.expects.is_empty() {
         lines.push("  (the scenario has no expectations)".into());
     }
-    lines.extend(invariants(summary.root(), sets));
+    lines.extend(invariants(summary.root(), sets, style));
     lines.push(String::new());
-    lines.extend(key_figures(summary.root()));
+    lines.extend(key_figures(summary.root(), style));
     lines
 }
 
 /// Summary of one of several datacenters: its expectations, and what its clients saw.
-fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
+fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String], style: Style) -> Vec<String> {
     let PoolSummary { scenario, outcome, .. } = pool;
     let nodes = counted(scenario.members().len(), "node");
     let mut lines = vec![format!("datacenter {}, {nodes}", scenario.name)];
@@ -56,7 +77,9 @@ fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
     lines.extend(clients::by_zone(pool));
     lines.pop_if(|line| line.is_empty());
     lines.extend(clients::cluster(pool));
-    lines.extend(other_metrics(pool));
+    lines.extend(event_names(pool, style));
+    lines.extend(splits::lines(pool));
+    lines.extend(other_metrics(pool, style));
     lines.extend(notes(outcome));
     lines.push(String::new());
     lines
@@ -79,7 +102,7 @@ fn route_lines(routes: &[RouteFigures]) -> Vec<String> {
 }
 
 /// One line if all held, and what broke them otherwise.
-fn invariants(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
+fn invariants(pool: &PoolSummary<'_>, sets: &[String], style: Style) -> Vec<String> {
     let PoolSummary { outcome, excuses, .. } = pool;
     let all = &outcome.invariants;
     if all.is_empty() {
@@ -90,10 +113,14 @@ fn invariants(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
         decided.filter(wanted).map(|it| it.name).collect()
     };
     let held = all.iter().filter(|it| pool.has_held(it)).count();
-    let mut text = format!("{held} of {} held", counted(all.len(), "invariant"));
+    let (mut text, idle) = if style == Style::Piped {
+        (format!("{held} of {} held", counted(all.len(), "invariant")), "not exercised")
+    } else {
+        (format!("{} held", counted(held, "invariant")), "nothing in this scenario tests")
+    };
     for (what, which) in [
         ("violated", names(|it| it.fail > 0)),
-        ("not exercised", names(|it| it.pass + it.fail == 0 && !it.unchecked)),
+        (idle, names(|it| it.pass + it.fail == 0 && !it.unchecked)),
     ] {
         if !which.is_empty() {
             text.push_str(&format!("; {what}: {}", which.join(", ")));
@@ -126,8 +153,9 @@ fn invariants(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
 /// Summary of one seed, with more detail.
 pub fn of_seed(summary: &Summary<'_>) -> Vec<String> {
     let PoolSummary { results, outcome, recoveries, .. } = summary.root();
-    let (None, [result]) = (&summary.wan, &results[..]) else { return of_run(summary, &[]) };
-    let mut lines = head(summary);
+    let style = Style::Piped;
+    let (None, [result]) = (&summary.wan, &results[..]) else { return of_run(summary, &[], style) };
+    let mut lines = head(summary, style);
     for (expect, verdict) in outcome.expects.iter().zip(&result.verdicts) {
         let word = if verdict.held { "PASS" } else { "MISS" };
         lines.push(format!("  {word}  {}", expect.expected));
@@ -136,17 +164,17 @@ pub fn of_seed(summary: &Summary<'_>) -> Vec<String> {
             lines.push(format!("        reason: {}", one_line(&expect.reason)));
         }
     }
-    lines.extend(invariants(summary.root(), &[]));
+    lines.extend(invariants(summary.root(), &[], style));
     lines.push(String::new());
     lines.push(row("trace hash", format!("{:016x}", result.trace_hash)));
-    lines.extend(key_figures(summary.root()));
+    lines.extend(key_figures(summary.root(), style));
     lines.push(String::new());
     lines.extend(totals(result));
     lines.extend(false_positives(&result.false_failures, &recoveries[0].told_by_sick));
     lines
 }
 
-fn head(summary: &Summary<'_>) -> Vec<String> {
+fn head(summary: &Summary<'_>, style: Style) -> Vec<String> {
     let PoolSummary { scenario, outcome, .. } = summary.root();
     let seeds = match outcome.seeds.as_slice() {
         [only] => format!("seed {only}"),
@@ -155,10 +183,14 @@ fn head(summary: &Summary<'_>) -> Vec<String> {
     vec![
         format!("{}: {}", outcome.scenario, outcome.title),
         format!(
-            "  {}, {} of virtual time, {seeds}, config {}",
+            "  {}, {} of virtual time, {seeds}{}",
             counted(summary.spec.members_len(), "node"),
             format_duration(scenario.duration),
-            outcome.config_hash
+            if style == Style::Brief {
+                String::new()
+            } else {
+                format!(", config {}", outcome.config_hash)
+            }
         ),
         String::new(),
     ]
@@ -193,51 +225,88 @@ fn expectation(expect: &ExpectOutcome, outcome: &Outcome, sets: &[String]) -> Ve
     lines
 }
 
-fn key_figures(pool: &PoolSummary<'_>) -> Vec<String> {
-    let (outcome, over) = (&pool.outcome, median(pool));
-    let mut lines = [clients::by_zone(pool), clients::cluster(pool)].concat();
-    for it in outcome.events.iter().take(ROWS_SHOWN) {
-        lines.push(event(it) + over);
+fn key_figures(pool: &PoolSummary<'_>, style: Style) -> Vec<String> {
+    let (outcome, over, is_full) = (&pool.outcome, median(pool), style != Style::Brief);
+    let mut lines = [clients::by_zone(pool), clients::cluster(pool), splits::lines(pool)].concat();
+    let lacks = |it: &Quantiles| Statistic::from(it.clone()).lacks("seeds");
+    let events = if is_full { &outcome.events[..] } else { &[] };
+    for it in events.iter().take(ROWS_SHOWN) {
+        lines.push(event(it) + over + &lacks(&it.t100));
         lines.extend(coverage(pool, it.index).map(|text| row("", text + over)));
     }
-    lines.extend(outcome.departures.iter().take(ROWS_SHOWN).map(|it| departure(it) + over));
-    let more = outcome.events.len().saturating_sub(ROWS_SHOWN)
+    lines.extend(
+        outcome
+            .departures
+            .iter()
+            .take(ROWS_SHOWN)
+            .map(|it| departure(it) + over + &lacks(&it.t100)),
+    );
+    let more = events.len().saturating_sub(ROWS_SHOWN)
         + outcome.departures.len().saturating_sub(ROWS_SHOWN);
     if more > 0 {
         lines.push(row("", format!("and {more} more events, crashes and leaves in the report")));
     }
+    lines.extend((outcome.departures.len() > ROWS_SHOWN).then(|| all_departures(pool)));
+    lines.extend(event_names(pool, style));
     lines.extend(recovery(pool));
-    let sizes = pool.cluster_size.as_deref().and_then(size_in_words);
-    lines.extend(sizes.map(|words| row("members seen", words)));
-    lines.extend(outcome.coordinates.as_ref().map(coordinates));
+    lines.extend(pool.members_seen().map(|words| row("members seen", words)));
+    lines.extend(outcome.coordinates.as_ref().filter(|_| is_full).map(coordinates));
     let found =
         pool.false_positives().map(|(count, details)| format!("{} {details}", grouped(count)));
     lines.push(row("false positives", found.unwrap_or_else(|| "0".into())));
-    lines
-        .extend(value(pool, BYTE_RATE).map(|it| row("bytes per node", format!("{it} sent{over}"))));
-    lines.extend(other_metrics(pool));
-    lines.push(row("engine events", grouped(outcome.engine_events)));
+    lines.extend(value(pool, BYTE_RATE, " sent", style).map(|it| row("bytes per node", it)));
+    lines.extend(other_metrics(pool, style));
+    lines.extend(is_full.then(|| row("engine events", grouped(outcome.engine_events))));
     lines.push(speed(outcome));
     lines.extend(notes(outcome));
     lines
 }
 
-/// The median of a metric, with its unit.
-fn value(pool: &PoolSummary<'_>, metric: &Metric) -> Option<String> {
-    Some(super::tables::figure(
-        pool.quantiles(metric)?.median,
-        metric.unit.decimals(),
-        metric.unit.suffix(),
-    ))
+/// One line for each name. Beside the lines of single events, it has a label that those do not match.
+fn event_names(pool: &PoolSummary<'_>, style: Style) -> Vec<String> {
+    let (all, word) =
+        (events::by_name(pool), if style == Style::Brief { "event" } else { "every" });
+    let (shown, rest) = all.split_at(all.len().min(ROWS_SHOWN));
+    let lost: usize = rest.iter().map(|it| it.1.quantiles().never).sum();
+    let more =
+        format!("and {}, with {} lost", counted(rest.len(), "more name"), counted(lost, "event"));
+    let lines = shown.iter().map(|(name, it)| row(&format!("{word} {name}"), events::in_words(it)));
+    lines.chain((!rest.is_empty()).then(|| row("", more))).collect()
 }
 
-fn other_metrics(pool: &PoolSummary<'_>) -> impl Iterator<Item = String> {
-    walk(&[]).into_iter().filter_map(|it| {
-        // The column of labels is narrow.
-        let (label, rest) =
-            it.label.strip_suffix(" per node").map_or((it.label, ""), |it| (it, " per node"));
-        Some(row(label, value(pool, it)? + rest + median(pool)))
-    })
+fn all_departures(pool: &PoolSummary<'_>) -> String {
+    let all = pool.results.iter().flat_map(|it| &it.departures);
+    let all = Statistic::of(
+        &mut all.map(|it| reached(&it.delays, it.observers, 1_000).map(seconds).into()),
+    );
+    row("all departures", format!("until all knew: {}{}", all.range(2, " s"), all.lacks("cases")))
+}
+
+/// The median of a metric, with its unit and `words`. People also get the range.
+fn value(pool: &PoolSummary<'_>, metric: &Metric, words: &str, style: Style) -> Option<String> {
+    let (all, unit) = (metric.over(&pool.values), metric.unit);
+    let it = all.quantiles();
+    let [least, most] = [it.min, it.max].map(|it| super::tables::figure(it, unit.decimals(), ""));
+    let remark = if style == Style::Piped || least == most {
+        format!("{words}{}", median(pool))
+    } else {
+        format!("{words} (median; from {least} to {most})")
+    };
+    (it.seeds > 0).then(|| all.median(unit.decimals(), unit.suffix(), &remark))
+}
+
+fn other_metrics(pool: &PoolSummary<'_>, style: Style) -> impl Iterator<Item = String> {
+    // The split checks say the same.
+    let repeated = [UNDETECTED.key, UNMERGED.key, SPLIT_DETECTED.key, SPLIT_MERGED.key];
+    let hidden = if style == Style::Brief { 4 } else { 2 };
+    walk(&[]).into_iter().filter(move |it| !repeated[..hidden].contains(&it.key)).filter_map(
+        move |it| {
+            // The column of labels is narrow.
+            let (label, rest) =
+                it.label.strip_suffix(" per node").map_or((it.label, ""), |it| (it, " per node"));
+            Some(row(label, value(pool, it, rest, style)?))
+        },
+    )
 }
 
 fn speed(Outcome { timing, .. }: &Outcome) -> String {

@@ -52,9 +52,10 @@ impl Scenario {
     fn with_later_keys(&self) -> Datacenter {
         let (Listing { datacenter, sets, text }, plain) =
             (Listing::of(self), Datacenter::plain(self.clone()));
-        let may_have = ["legacy_joins", "buggify", "reachable", "[node]", "node =", "node="]
-            .iter()
-            .any(|it| self.text.contains(it));
+        let may_have =
+            ["legacy_joins", "buggify", "figure", "reachable", "[node]", "node =", "node="]
+                .iter()
+                .any(|it| self.text.contains(it));
         let spec = may_have.then(|| Spec::parse(text, &self.file, &sets).ok()).flatten();
         let parsed = spec
             .as_ref()
@@ -68,6 +69,7 @@ impl Scenario {
                 buggify_driver: it.buggify_driver,
                 arrivals: it.arrivals.clone(),
                 of_reachable: it.of_reachable.clone(),
+                figure_bounds: it.figure_bounds.clone(),
                 ..plain
             },
             None => plain,

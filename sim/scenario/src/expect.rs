@@ -1,5 +1,6 @@
 //! `[[expect]]`: what must hold, and in how many seeds.
 
+pub(crate) mod figure;
 mod serf;
 
 use uwasa_core::config::Config;
@@ -13,8 +14,9 @@ use super::units::{PPM, format_duration};
 use super::{objective, servers};
 use crate::fault::last_fault;
 use crate::{Expect, ExpectKind, Fault, FaultKind, Nanos, NodeIndex, Work, WorkKind};
+use figure::FigureBound;
 
-const KINDS: [&str; 16] = [
+const KINDS: [&str; 17] = [
     "event_coverage",
     "told_once",
     "queues",
@@ -31,6 +33,7 @@ const KINDS: [&str; 16] = [
     "shut_down",
     "up",
     "joined_then_failed",
+    "figure",
 ];
 
 const STATES: [(&str, Option<MemberState>); 5] = [
@@ -52,26 +55,35 @@ pub(super) struct Around<'a> {
     pub(super) complete: bool,
 }
 
-/// Reads all `[[expect]]` blocks, in order of the file. Also returns the positions of those with `of = "reachable"`.
+#[derive(Default)]
+pub(super) struct Expected {
+    pub(super) expects: Vec<Expect>,
+    /// The positions of those with `of = "reachable"`.
+    pub(super) of_reachable: Vec<usize>,
+    pub(super) figure_bounds: Vec<FigureBound>,
+}
+
+/// Reads all `[[expect]]` blocks, in order of the file.
 pub(super) fn read(
     root: &mut Table<'_>,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
-) -> (Vec<Expect>, Vec<usize>) {
+) -> Expected {
     let Some(field) = root.field("expect") else { return Default::default() };
-    let (mut expects, mut of_reachable) = (Vec::new(), Vec::new());
+    let (mut expects, mut of_reachable, mut figure_bounds) = (Vec::new(), Vec::new(), Vec::new());
     for field in field.list("[[expect]] blocks", problems).unwrap_or_default() {
         if is_of_servers(&field) {
             continue;
         }
         let table = field.table("an [[expect]] block", problems);
-        if let Some((expect, is_of_reachable)) = table.and_then(|it| read_one(it, around, problems))
+        if let Some((expect, is_of_reachable)) =
+            table.and_then(|it| read_one(it, &mut figure_bounds, around, problems))
         {
             of_reachable.extend(is_of_reachable.then_some(expects.len()));
             expects.push(expect);
         }
     }
-    (expects, of_reachable)
+    Expected { expects, of_reachable, figure_bounds }
 }
 
 /// Whether a block expects something of servers, and nothing else: it is read with them.
@@ -82,6 +94,7 @@ pub(super) fn is_of_servers(field: &Field<'_>) -> bool {
 
 fn read_one(
     mut table: Table<'_>,
+    figure_bounds: &mut Vec<FigureBound>,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
 ) -> Option<(Expect, bool)> {
@@ -121,6 +134,12 @@ fn read_one(
             around.names.select(&field, problems).map(|nodes| ExpectKind::Up { nodes })
         }
         Some(("joined_then_failed", field)) => joined_then_failed(&field, around, problems),
+        Some(("figure", field)) => {
+            let (reason, seeds_ppm) = (reason.unwrap_or_default().into(), seeds_ppm.unwrap_or(PPM));
+            let bound = figure::read(&field, problems);
+            figure_bounds.extend(bound.map(|it| FigureBound { line, reason, seeds_ppm, ..it }));
+            None
+        }
         Some(_) | None => None,
     };
     table.finish(&[], problems);

@@ -43,6 +43,7 @@ mod work;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+pub use expect::figure::{FIGURES, FigureBound, Notation};
 use uwasa_core::config::Config;
 use uwasa_core::tags::Tags;
 use uwasa_core::trace::{MemberState, MemberStatus};

@@ -6,6 +6,7 @@ use std::path::Path;
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
 use super::document::{self, Item, Value};
+use super::expect::Expected;
 use super::fault::{self, Placed};
 use super::federation::{self, Part};
 use super::field::{Field, Table};
@@ -115,7 +116,8 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
     let (names, config) = (&names, &settings.config);
     let around =
         expect::Around { duration, names, config, faults: &faults, workload: &workload, complete };
-    let (expects, of_reachable) = expect::read(&mut table, &around, problems);
+    let Expected { expects, of_reachable, figure_bounds } =
+        expect::read(&mut table, &around, problems);
     let unchecked = unchecked(&mut table, problems);
     table.finish(&TOP_HINTS, problems);
     settings.let_keep_serf_rules(&like_serf);
@@ -142,7 +144,8 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
     let has_token_clients = servers.as_ref().is_some_and(|it| !it.tokens.is_empty());
     let (servers, arrivals) = (servers.map(Into::into), arrivals.boots);
     let plain = Datacenter { has_token_clients, compare_with_serf, ..settings.apply_to(scenario) };
-    Some(hash::with_joins(Datacenter { servers, fault_variants, of_reachable, arrivals, ..plain }))
+    let judged = Datacenter { of_reachable, figure_bounds, ..plain };
+    Some(hash::with_joins(Datacenter { servers, fault_variants, arrivals, ..judged }))
 }
 
 fn flag(table: &mut Table<'_>, key: &'static str, problems: &mut Problems<'_>) -> bool {

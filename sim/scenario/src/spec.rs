@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use uwasa_core::config::{Config, StateRules};
 
-use super::{FaultKind, Nanos, NodeIndex, Scenario, Servers, Variants};
+use super::{FaultKind, FigureBound, Nanos, NodeIndex, Scenario, Servers, Variants};
 
 /// Everything that a scenario file and its `--set` values describe.
 #[derive(Clone, Debug)]
@@ -36,6 +36,7 @@ pub struct Datacenter {
     pub arrivals: BTreeMap<NodeIndex, Nanos>,
     /// The positions in `expects` of those that count only the nodes which the sender can reach.
     pub of_reachable: Vec<usize>,
+    pub figure_bounds: Vec<FigureBound>,
     /// For the WAN pool: in any datacenter.
     pub has_token_clients: bool,
     /// Whether the report also shows the run under Serf's rules.
@@ -72,9 +73,7 @@ impl Spec {
 
     /// The number of `[[expect]]` blocks.
     pub fn expectations(&self) -> usize {
-        let of_servers =
-            |it: &Servers| it.expects.len() + it.objectives.len() + it.traffic_bounds.len();
-        self.pools().map(|it| it.expects.len() + it.servers().map_or(0, of_servers)).sum()
+        self.pools().map(Datacenter::expectations).sum()
     }
 
     /// The same scenario under Serf's rules, if the report is to show that too.
@@ -84,6 +83,7 @@ impl Spec {
             let mut copy = root.clone();
             copy.scenario.config =
                 Config::clone(&root.config).with_rules(StateRules::serf()).into();
+            copy.scenario.name += ", again under Serf's rules for the report";
             copy.into()
         })
     }
@@ -102,6 +102,7 @@ impl Datacenter {
             legacy_joins: scenario.config.rules().selects_earlier_release(),
             arrivals: BTreeMap::new(),
             of_reachable: Vec::new(),
+            figure_bounds: Vec::new(),
             scenario,
             servers: None,
             fault_variants: Variants::new(),
@@ -112,6 +113,13 @@ impl Datacenter {
             buggify_driver: false,
             compare_with_serf: false,
         }
+    }
+
+    /// The number of its `[[expect]]` blocks.
+    pub fn expectations(&self) -> usize {
+        let of_servers =
+            |it: &Servers| it.expects.len() + it.objectives.len() + it.traffic_bounds.len();
+        self.expects.len() + self.servers().map_or(0, of_servers) + self.figure_bounds.len()
     }
 
     /// Whether `unchecked` does not name this invariant.

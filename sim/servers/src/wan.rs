@@ -1,5 +1,6 @@
 //! A run with several datacenters: the federation, with what judges and measures the WAN.
 
+use uwasa_sim_engine::results::figure_bounds;
 use uwasa_sim_engine::results::routes::Routes;
 use uwasa_sim_engine::results::{PoolRun, Run};
 use uwasa_sim_engine::run::monitor;
@@ -67,6 +68,11 @@ impl<'a> Federated<'a> for Wan<'a> {
         if let Some(traffic) = wan.traffic.take() {
             traffic.charge_to(datacenters.iter_mut().filter_map(|it| it.traffic.as_mut()));
         }
+        // The traffic on the WAN counts too.
+        datacenters
+            .iter_mut()
+            .zip(&spec.datacenters)
+            .for_each(|(run, it)| figure_bounds::judge(it, run));
         let (mut hash, mut invariants) = (Xxh3::new(), Vec::new());
         for PoolRun { result, excuses, rare, .. } in &datacenters {
             rare.iter().for_each(|it| wan.rare.get_or_insert_default().add(it));

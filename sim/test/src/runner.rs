@@ -60,7 +60,7 @@ impl Runner<'_> {
         );
         let meets_expectations = outcome.expects.iter().all(|it| it.met);
         outcome.met &= violation.is_none() && unchecked.is_empty();
-        let mut details = terminal::of_run(&summary, &[]);
+        let mut details = terminal::of_run(&summary, &[], terminal::Style::Piped);
         if let Some(directory) = self.report {
             summary.record_shown_seeds(|seed| {
                 run(&spec, seed, &Options { plugin, history, ..Options::default() })

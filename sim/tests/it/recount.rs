@@ -197,6 +197,26 @@ fn compare_events(log: &Log, run: &PoolRun) -> usize {
     compared
 }
 
+/// No event has more deliveries than there are hosts to which some path has led since it was sent.
+fn compare_paths(log: &Log, run: &PoolRun, spec: &Spec) {
+    let members = BTreeSet::from_iter(0..spec.root().members_len());
+    for event in &run.result.events {
+        let mut near = members.clone();
+        near.retain(|it| spec.root().node_name(*it) == event.from);
+        let first = log.states.partition_point(|it| it.0 < event.sent_at).saturating_sub(1);
+        let mut states = log.states[first..].iter().peekable();
+        for (before, delay) in event.delays.iter().enumerate() {
+            while let Some((_, state)) = states.next_if(|it| it.0 <= event.sent_at + delay) {
+                let next = |from: &u32| {
+                    state.reached(*from, |a, b| state.open.contains(&(a, b)), &members)
+                };
+                near = near.iter().flat_map(next).collect();
+            }
+            assert!(before < near.len(), "seed {}: {event:?}", run.result.seed);
+        }
+    }
+}
+
 fn compare_views(log: &Log, run: &PoolRun) {
     let (mut before, mut least) = (0, u64::MAX);
     for size in &run.recovery.cluster_size {
@@ -282,6 +302,7 @@ fn the_figures_equal_a_recount() {
             .into_root();
         let log = log.lock().expect("no panic");
         compare_views(&log, &run);
+        compare_paths(&log, &run, &spec);
         events += compare_events(&log, &run);
         splits += compare_splits(&log, &run);
         flaps += run.membership.flaps;

@@ -103,21 +103,30 @@ pub(super) struct Compared {
     pub(super) exit: Exit,
     pub(super) message: String,
     pub(super) difference: Vec<String>,
+    pub(super) notes: Vec<String>,
 }
 
 impl Snapshot<'_> {
     /// Compares the file with the text of this run, or rewrites it.
     pub(super) fn settle(&self, new: &str, console: &mut Console) -> Compared {
-        let difference = snapshot::difference(&self.kept, new);
-        let (exit, what) = if difference.is_empty() {
+        let snapshot::Difference { lines: difference, notes } =
+            snapshot::difference(&self.kept, new);
+        let is_outdated = self.bless && !self.kept.contains(snapshot::MARK);
+        let (exit, what) = if difference.is_empty() && !is_outdated {
             (Exit::Met, "matches")
         } else if !self.bless {
             (Exit::Missed, "differs (- the file, + this run); to accept this run, add --bless")
         } else {
-            let written = write("--snapshot", self.file, new, console);
+            let written =
+                write("--snapshot", self.file, &format!("{new}{}\n", snapshot::MARK), console);
             written.map_or_else(|exit| (exit, "is not written"), |()| (Exit::Met, "is written"))
         };
-        Compared { exit, message: format!("snapshot {} {what}", self.file.display()), difference }
+        Compared {
+            exit,
+            message: format!("snapshot {} {what}", self.file.display()),
+            difference,
+            notes,
+        }
     }
 }
 

@@ -9,6 +9,7 @@ pub mod console;
 mod flight;
 mod interrupt;
 mod list;
+mod memory;
 mod merge;
 mod needs;
 mod overlay;

@@ -1,5 +1,6 @@
 //! `sim run`: scenarios over their seeds, a summary, a report.
 
+use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,6 +13,7 @@ use uwasa_sim_engine::results::{PoolSummary, Summary, history};
 use uwasa_sim_engine::run;
 use uwasa_sim_report as report;
 use uwasa_sim_report::junit::{Suite, Verdict};
+use uwasa_sim_report::terminal::Style;
 use uwasa_sim_report::{snapshot, terminal};
 use uwasa_sim_scenario::config_files::{Account, Configured};
 use uwasa_sim_scenario::{Spec, parse_seeds};
@@ -44,7 +46,7 @@ Exit codes:
   0  every expectation was met
   1  an expectation or invariant failed, and the output names the command that replays it; or the snapshot differs
   2  invalid input
-  3  system error: a report could not be written, or threads could not be started
+  3  system error: a report could not be written, or memory or threads are lacking
 130  interrupted by Ctrl-C: the report covers the finished seeds";
 
 /// Arguments of `sim run`.
@@ -71,6 +73,9 @@ pub(super) struct RunArgs {
     /// Do not show progress, and print the summary only on failure
     #[arg(long)]
     quiet: bool,
+    /// On a terminal, also show each event, the hashes, the coordinates and the engine events. Piped output always has them
+    #[arg(long)]
+    verbose: bool,
     /// Maximum records in the history for the report and `sim why`; 0 disables it. The history covers the seed
     /// that the verdict is about
     #[arg(long, value_name = "N", default_value_t = history::LIMIT)]
@@ -101,6 +106,8 @@ struct Collected {
     suites: Vec<Suite>,
     /// One for each scenario whose seeds have all finished.
     snapshots: Vec<String>,
+    verdict: terminal::Verdict,
+    snapshot_differs: bool,
 }
 
 pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> Exit {
@@ -151,7 +158,13 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
     if args.json {
         console.json(document);
     }
-    args.junit.write(&all.suites, console).err().unwrap_or(exit)
+    let exit = args.junit.write(&all.suites, console).err().unwrap_or(exit);
+    if !args.json && (exit == Exit::Missed || !args.quiet) {
+        let is_complete = all.snapshots.len() == scenarios.len() && exit != Exit::Failed;
+        console.line("");
+        console.line(all.verdict.line(is_complete, all.snapshot_differs));
+    }
+    exit
 }
 
 /// Compares with the snapshot or rewrites it, and says so in each output.
@@ -166,10 +179,17 @@ fn compare(
     all.suites.push(compared.suite());
     document["snapshot"] =
         json!({ "met": compared.exit == Exit::Met, "difference": compared.difference });
+    if !compared.notes.is_empty() {
+        document["snapshot"]["notes"] = json!(compared.notes);
+    }
+    all.snapshot_differs = compared.exit == Exit::Missed;
     if !args.json && (!args.quiet || compared.exit != Exit::Met) {
         console.line("");
         console.line(&compared.message);
         compared.difference.iter().for_each(|line| console.line(line));
+        for line in &compared.notes {
+            console.line(format!("note: newer than the file, and not compared: {line}"));
+        }
     }
     compared.exit
 }
@@ -213,6 +233,7 @@ fn run_one(
     };
     let (met, unfinished) =
         (summary.root().outcome.met, seeds.len() - summary.root().results.len());
+    all.verdict.add(&summary);
     all.suites.push(Suite::of_run(&summary, sets));
     all.snapshots.extend((unfinished == 0).then(|| snapshot::text(&summary)));
     let mut exit = if met { Exit::Met } else { Exit::Missed };
@@ -246,7 +267,7 @@ fn run_one(
         let complain = |error| console.error(format!("cannot encode the results as JSON: {error}"));
         all.documents.extend(run.map_err(complain));
     } else if !args.quiet || !met {
-        terminal::of_run(&summary, sets)
+        terminal::of_run(&summary, sets, style(args))
             .into_iter()
             .chain(config_flags::lines(account.as_ref()))
             .chain(capsules.iter().map(|it| format!("  capsule          {}", it.display())))
@@ -255,6 +276,14 @@ fn run_one(
         console.flush();
     }
     exit
+}
+
+fn style(args: &RunArgs) -> Style {
+    match (std::io::stdout().is_terminal(), args.verbose) {
+        (false, _) => Style::Piped,
+        (true, true) => Style::Verbose,
+        (true, false) => Style::Brief,
+    }
 }
 
 /// Runs the seeds, and what only the report needs: Serf's rules, and the history of the seed that the verdict is about.
@@ -279,7 +308,8 @@ fn simulate<'s>(
         return Ok(summary);
     }
     if let Some(serf) = spec.with_serf_rules() {
-        let (runs, _) = Batch { history: None, ..batch }.runs(&serf, seeds, console)?;
+        let noun = "seeds again under Serf's rules, for the chart";
+        let (runs, _) = Batch { history: None, ..batch }.runs(&serf, seeds, noun, console)?;
         summary.root_mut().under_serf = runs.into_iter().map(|it| it.into_root().result).collect();
     }
     if history.is_some() {

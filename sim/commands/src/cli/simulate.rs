@@ -8,12 +8,12 @@ use uwasa_sim_base::counted;
 use uwasa_sim_engine::results::Summary;
 use uwasa_sim_engine::results::outcome::{Note, Timing};
 use uwasa_sim_engine::run::Run;
-use uwasa_sim_engine::run::memory::Footprint;
+use uwasa_sim_engine::run::memory::{Footprint, least_bytes};
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::runner::run_seeds;
 use uwasa_sim_scenario::Spec;
 
-use super::{Console, Exit, progress};
+use super::{Console, Exit, memory, progress};
 
 /// How a command runs seeds.
 pub(super) struct Batch<'a> {
@@ -28,21 +28,22 @@ pub(super) struct Batch<'a> {
 }
 
 impl Batch<'_> {
-    /// The seeds that finish before an interrupt.
+    /// The seeds that finish before an interrupt. The progress calls them `noun`.
     pub(super) fn runs(
         &self,
         spec: &Spec,
         seeds: &[u64],
+        noun: &'static str,
         console: &mut Console,
     ) -> Result<(Vec<Run>, Timing), Exit> {
+        let _watch = memory::admit(Footprint::of(spec), least_bytes(spec), console)?;
         let (root, jobs) = (spec.root(), Footprint::of(spec).jobs(seeds.len(), self.jobs));
         let threads = jobs.threads(spec, seeds.len(), self.jobs);
         if let Some(limited) = jobs.limited.filter(|_| !self.quiet) {
             console.error(format!("{}: {limited}", root.name));
         }
         let (started, total) = (Instant::now(), root.duration.saturating_mul(seeds.len() as u64));
-        let work =
-            progress::Work { name: root.name.clone(), noun: "seeds", runs: seeds.len(), total };
+        let work = progress::Work { name: root.name.clone(), noun, runs: seeds.len(), total };
         let runs = progress::shown_work(work, self.quiet, self.stop, |progress| {
             run_seeds(spec, self.plugin, seeds, threads, self.history, progress)
         });
@@ -64,7 +65,7 @@ impl Batch<'_> {
         seeds: &[u64],
         console: &mut Console,
     ) -> Result<Summary<'s>, Exit> {
-        let (runs, timing) = self.runs(spec, seeds, console)?;
+        let (runs, timing) = self.runs(spec, seeds, "seeds", console)?;
         let note = interruption(&runs, seeds).map(|text| Note { text, first_seed: 0, seeds: 0 });
         let mut summary = Summary::new(spec, runs, &timing);
         summary.root_mut().outcome.notes.splice(..0, note);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde::Serialize;
 use uwasa_sim_base::{folder, grouped, nanos_text};
-use uwasa_sim_engine::run::memory::Footprint;
+use uwasa_sim_engine::run::memory::{Footprint, least_bytes};
 use uwasa_sim_report::junit::{Suite, Verdict};
 use uwasa_sim_scenario::{Nanos, parse_duration};
 
@@ -167,6 +167,7 @@ fn prepare(
     let target = target(args, program, console)?;
     let mut jobs = args.jobs;
     if let Some(target) = &target {
+        super::memory::admit(Footprint::of(target.spec()), least_bytes(target.spec()), console)?;
         let fitting = Footprint::of(target.spec()).jobs(usize::MAX, jobs);
         fitting.limited.iter().for_each(|text| console.error(text));
         jobs = u16::try_from(fitting.count).ok();

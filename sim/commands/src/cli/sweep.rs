@@ -8,7 +8,7 @@ use uwasa_sim_engine::run::memory::Footprint;
 use uwasa_sim_engine::run::runner::Progress;
 
 use super::run::Seeds;
-use super::{Console, Exit, Sets, interrupt, load_one, progress};
+use super::{Console, Exit, Sets, interrupt, load_one, memory, progress};
 use crate::program::Program;
 use crate::study::sweep::{Axis, Grid, Order, Plan, Shard, Sweep, SweepError};
 
@@ -24,11 +24,13 @@ A unit is one point with one seed; unit u belongs to shard i/n if u % n = i - 1.
   results.jsonl  one line of JSON per unit, in order
   table.csv      quantiles of every figure at every point
   table.md       the main figures
+  held.svg       the share of seeds that met the expectations: lines for one axis, a heat map for more; also as PNG
+  times.svg      for one axis, the main times; also as PNG
 
 Exit codes:
   0  done; expectations may have been missed: the table counts them
   2  invalid input, or DIR holds another sweep
-  3  system error: a file could not be written, or threads could not be started
+  3  system error: a file could not be written, or memory or threads are lacking
 130  interrupted by Ctrl-C: the same command resumes the sweep";
 
 /// Arguments of `sim sweep`.
@@ -85,6 +87,11 @@ pub(super) fn sweep(args: &SweepArgs, program: &Program, console: &mut Console) 
             "no --grid: the scenario runs unchanged, as one point; add an axis such as --grid network.loss=0,0.1,0.25",
         );
     }
+    let (bytes, nodes) = plan.largest;
+    let _watch = match memory::admit(Footprint { bytes, nodes }, plan.source.least_bytes, console) {
+        Ok(watch) => watch,
+        Err(exit) => return exit,
+    };
     match run(&plan, args, console) {
         Ok(()) => Exit::Met,
         Err(error) => failed(&error, console),

@@ -88,6 +88,14 @@ impl Exemptions {
         !self.open.is_empty() || !self.stalled.is_empty()
     }
 
+    /// Whether no open fault does anything but cut links, and all hosts have their first keys.
+    pub(super) fn has_only_cuts(&self, scenario: &Scenario) -> bool {
+        use FaultKind::{Cut, Partition, Ring};
+        let mut kinds = self.open.keys().map(|index| &scenario.faults[*index as usize].kind);
+        !self.has_rekeyed
+            && kinds.all(|it| matches!(it, Partition { .. } | Ring { .. } | Cut { .. }))
+    }
+
     /// Since when nothing has happened to a host or to any link.
     pub(super) fn steady_since(&self, host: NodeIndex) -> Nanos {
         self.touched_at[host as usize].max(self.network_at)

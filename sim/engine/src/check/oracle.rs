@@ -4,8 +4,10 @@
 
 mod accusations;
 mod coordinates;
+mod deaths;
 mod degraded;
 mod events;
+mod groups;
 mod matrix;
 pub(crate) mod measurements;
 mod queries;
@@ -19,11 +21,11 @@ mod splits;
 
 pub use coordinates::{Coordinates, Within};
 pub use events::{Events, Sent};
+pub use groups::groups;
 pub use matrix::{Matrix, NodeSet};
 pub use queries::{Asked, Queries};
 pub use reach::Reach;
 pub use series::{ByteSeries, Curve};
-pub use splits::groups;
 
 use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
@@ -34,6 +36,7 @@ use uwasa_sim_scenario::{Datacenter, ExpectKind, Fault, Nanos, NodeIndex, Scenar
 use crate::fact::WorldView;
 use crate::net::Fabric;
 use accusations::Accusations;
+use deaths::TrueDeaths;
 use degraded::Degraded;
 use recovery::Recovery;
 use size::Sizes;
@@ -82,8 +85,9 @@ pub struct Oracle {
     gone: Vec<Gone>,
     /// The latest departure of each node while it is away.
     away: Vec<Option<u32>>,
-    /// Incarnations of each node whose death was first declared when it was true.
-    true_deaths: Vec<Vec<u32>>,
+    true_deaths: TrueDeaths,
+    /// See [`Sizes::finish`].
+    seen_since: Vec<Nanos>,
     false_failures: Vec<(Nanos, NodeIndex, NodeIndex)>,
     /// Per watched subject, what each observer saw.
     sightings: Vec<Option<Box<[Sighting]>>>,
@@ -123,7 +127,8 @@ impl Oracle {
             boots_left: boots,
             gone: Vec::new(),
             away: vec![None; count],
-            true_deaths: vec![Vec::new(); count],
+            true_deaths: TrueDeaths::default(),
+            seen_since: Vec::new(),
             false_failures: Vec::new(),
             sightings: vec![None; count],
             shut_downs: Vec::new(),
@@ -150,7 +155,8 @@ impl Oracle {
             Start::Warm => 0,
         };
         let this = Self::new(datacenter, boots, rng);
-        let splits = datacenter.has_cuts().then(|| Splits::new(datacenter, &this.matrix));
+        let splits =
+            groups::severs_links(datacenter).then(|| Splits::new(datacenter, &this.matrix));
         Self { splits, late, ..this }
     }
 
@@ -423,6 +429,9 @@ impl Oracle {
         }
         if to == Some(MemberState::Dead) && is_live[1] {
             self.accusations.on_failed(observer, subject, edge.incarnation);
+            if is_live[0] {
+                self.recovery.undo();
+            }
         }
         if is_member(to) && !is_member(from) {
             self.accusations.on_alive(observer, subject);
@@ -434,7 +443,9 @@ impl Oracle {
                 self.note_departure(observer, subject, state, fabric.now);
                 if state == MemberState::Dead {
                     self.note_sighting(edge, fabric.now, false);
-                    self.judge_death(edge, world);
+                    if self.true_deaths.is_false(edge, is_live[1], world) {
+                        self.false_failures.push((fabric.now, observer, subject));
+                    }
                 }
             }
             Some(MemberState::Alive) | None => {}
@@ -475,32 +486,6 @@ impl Oracle {
         }
     }
 
-    /// A death is false if its subject lives, its sockets work, both reach each other, have the keys for it, and the
-    /// observer knows the address. Word of a death that was true when it was
-    /// first declared may still travel after its subject is back; that is no new mistake.
-    fn judge_death(&mut self, edge: &Edge, world: WorldView<'_>) {
-        let fabric = world.fabric;
-        let &Edge { observer, subject, incarnation, cause } = edge;
-        let innocent = self.matrix.live().contains(subject)
-            && fabric.presence(subject).is_responsive()
-            && fabric.topology.is_mutually_reachable(observer, subject)
-            && world.can_talk(observer, subject);
-        let true_deaths = &mut self.true_deaths[subject as usize];
-        if !innocent {
-            if !true_deaths.contains(&incarnation) {
-                true_deaths.push(incarnation);
-            }
-            return;
-        }
-        let second_hand = match cause {
-            Cause::Gossip { .. } | Cause::PushPull => true,
-            Cause::Probe { .. } | Cause::SuspicionTimer | Cause::Local | Cause::Reap => false,
-        };
-        if !(second_hand && true_deaths.contains(&incarnation)) {
-            self.false_failures.push((fabric.now, observer, subject));
-        }
-    }
-
     /// Takes every sample of the coordinates that is due by `until`, of the nodes as they are now.
     pub fn sample_coordinates(&mut self, until: Nanos, nodes: &[Option<Node>], fabric: &Fabric) {
         let live = self.matrix.live();
@@ -517,7 +502,7 @@ impl Oracle {
         } else if let Some(since) = self.exact_since.take() {
             self.recovery.broken(since, now);
         }
-        self.sizes.settle();
+        self.sizes.settle(now);
         self.splits.iter_mut().for_each(|it| it.settle(now));
         let (pairs, seen) = self.matrix.pairs();
         let share = if pairs == 0 { 1.0 } else { seen as f64 / pairs as f64 };

@@ -29,7 +29,7 @@ pub enum GroundTruth<'a> {
     ShutDown(NodeIndex),
     /// A fault begins or ends, or a node is made to leave.
     Disturbed,
-    /// A partition or a cut is about to begin or end.
+    /// A partition, a cut or a degradation is about to begin or end.
     Rewired,
     /// The clock of a host has jumped, or changed its rate.
     ClockChanged {

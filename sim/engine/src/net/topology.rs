@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use uwasa_core::collections::Order as _;
 
-use uwasa_sim_base::{NodeSet, prefetch};
+use uwasa_sim_base::{NodeSet, PPM, prefetch};
 use uwasa_sim_scenario::{Degradation, Link, NodeIndex, Scenario, Transport};
 
 use super::cells::Cells;
@@ -44,6 +44,8 @@ pub struct Topology {
     links: Vec<Link>,
     /// Mean delay of each of them, in nanoseconds.
     mean_delays: Vec<f64>,
+    /// One of them loses every datagram.
+    has_dead_links: bool,
     degraded: Degraded,
     masks: Masks,
 }
@@ -74,6 +76,7 @@ impl Topology {
             regions: scenario.network.regions.len().max(1),
             links: scenario.network.links.clone(),
             mean_delays: scenario.network.links.iter().map(Link::mean_delay).collect(),
+            has_dead_links: scenario.network.links.iter().any(|it| it.loss_ppm >= PPM),
             degraded: Degraded::default(),
         }
     }
@@ -172,8 +175,19 @@ impl Topology {
         self.masks.is_stream_blocked(from as usize, to as usize)
     }
 
-    pub(crate) const fn has_cuts(&self) -> bool {
-        !self.masks.is_empty()
+    /// Whether no datagram, and whether no segment, gets from `from` to `to`: by a cut, or by a loss of 100 %.
+    pub(crate) fn stops(&self, from: NodeIndex, to: NodeIndex) -> [bool; 2] {
+        self.or_lost([self.is_blocked(from, to), self.is_stream_blocked(from, to)], from, to)
+    }
+
+    fn or_lost(&self, cuts: [bool; 2], from: NodeIndex, to: NodeIndex) -> [bool; 2] {
+        let link =
+            self.has_total_loss().then(|| self.link(from, to)).filter(|it| it.loss_ppm >= PPM);
+        link.map_or(cuts, |it| [true, cuts[1] || it.stream_loss])
+    }
+
+    fn has_total_loss(&self) -> bool {
+        self.has_dead_links || self.degraded.has_total_loss()
     }
 
     pub(crate) fn has_ring(&self) -> bool {
@@ -195,16 +209,19 @@ impl Topology {
         let mut cells = self.cells();
         if self.has_small_ring() {
             cells.refine(&|host| host);
+        } else if self.has_total_loss() {
+            cells.refine(&|host| self.places[host as usize].region.into());
+            self.degraded.ends().for_each(|end| cells.refine(&|host| end.contains(host).into()));
         }
         cells
     }
 
-    /// The same as [`Self::cuts`] between those cells.
+    /// The same as [`Self::stops`] between those cells.
     pub(crate) fn exact_cuts(&self, from: NodeIndex, to: NodeIndex) -> [bool; 2] {
         if self.has_small_ring() {
-            [self.is_blocked(from, to), self.is_stream_blocked(from, to)]
+            self.stops(from, to)
         } else {
-            self.cuts(from, to)
+            self.or_lost(self.cuts(from, to), from, to)
         }
     }
 
@@ -215,7 +232,7 @@ impl Topology {
     /// The `live` hosts among the first `members` to which datagrams or streams can travel from `from`, also through others.
     pub(crate) fn reachable(&self, from: NodeIndex, live: &NodeSet, members: u32) -> NodeSet {
         let mut set = live.clone();
-        if !self.has_cuts() {
+        if self.masks.is_empty() && !self.has_total_loss() {
             return set;
         }
         let mut cells = self.exact_cells();
@@ -240,7 +257,7 @@ impl Topology {
         let reaches = |from: NodeIndex, to: NodeIndex| {
             self.resolve(from, self.places[to as usize].advertise)
                 .is_some_and(|destination| destination.node == to)
-                && !self.is_blocked(from, to)
+                && !self.stops(from, to)[0]
         };
         reaches(a, b) && reaches(b, a)
     }

@@ -1,6 +1,7 @@
 //! The table of metrics: the numbers that one run yields for each gossip pool.
 //!
-//! To add a metric, add an entry to the table. It then appears in the terminal, `report.html`, `summary.json`, `--json`,
+//! To add a metric, add an entry to the table and to the scenario's `FIGURES`.
+//! It then appears in the terminal, `report.html`, `summary.json`, `--json`,
 //! `sim sweep` and `sim compare`, because each of them calls [`walk`]. If no run has its data yet, measure it in a field of
 //! the oracle's `Scalars`.
 
@@ -10,10 +11,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_base::{count, seconds};
-use uwasa_sim_scenario::{Datacenter, Measure, Scale};
+use uwasa_sim_scenario::{Datacenter, Measure, Nanos, Scale};
 
 use super::PoolRun;
 use super::metrics::{QuerySpread, Replies, Split};
+use super::statistic::{Sample, Statistic};
 use crate::observer::Protocol;
 
 /// Declares a constant for each entry, and the list of all.
@@ -60,14 +62,20 @@ metrics! {
         |_, run| replied(run, |it| it.acks.as_ref())).optional();
     QUERY_RESPONSES = metric("query_responses", "query responses", Unit::Percent,
         |_, run| replied(run, |it| it.responses.as_ref())).optional();
-    SPLIT_BEGAN = metric("split_began", "Start of a lasting split", Unit::Seconds,
-        |_, run| splits(run).iter().find(|it| it.detected.is_some() || it.healed.is_none()).map(|it| seconds(it.at))).optional().placed();
+    SPLIT_BEGAN = metric("split_began", "Start of the first split", Unit::Seconds,
+        |_, run| splits(run).first().map(|it| seconds(it.at))).optional().placed();
     SPLIT_DETECTED = metric("split_detected", "split detected", Unit::Seconds,
-        slowest_detection).optional().only_with(SPLIT_BEGAN);
+        |_, run| slowest_detection(run, |it| it.detected)).optional().only_with(SPLIT_BEGAN);
+    SPLIT_MOSTLY_DETECTED = metric("split_mostly_detected", "Split detected by 99 % of the pairs", Unit::Seconds,
+        |_, run| slowest_detection(run, |it| it.mostly_detected)).optional().only_with(SPLIT_BEGAN).placed();
     SPLIT_HEALED = metric("split_healed", "End of the last split", Unit::Seconds,
-        |pool, run| splits(run).last()?.healed.filter(|at| *at < pool.duration).map(seconds)).optional().placed();
+        |pool, run| healed(pool, run).last()?.healed.map(seconds)).optional().placed();
     SPLIT_MERGED = metric("split_merged", "split merged", Unit::Seconds,
         slowest_merge).optional().only_with(SPLIT_HEALED);
+    UNDETECTED = metric("splits_undetected", "undetected splits", Unit::Count,
+        |_, run| missing(splits(run), |it| it.detected)).optional();
+    UNMERGED = metric("splits_unmerged", "unmerged splits", Unit::Count,
+        |pool, run| missing(healed(pool, run), |it| it.merged)).optional();
     GOSSIP_RATE = metric("gossip_bytes_per_second", "gossip traffic", Unit::BytesPerSecond,
         |pool, run| Some(rate(pool, run.traffic.as_ref()?.bytes(Protocol::Gossip)))).optional();
     RAFT_RATE = metric("raft_bytes_per_second", "Raft traffic", Unit::BytesPerSecond,
@@ -98,20 +106,31 @@ fn splits(run: &PoolRun) -> &[Split] {
     run.membership.splits.as_ref().map_or(&[], |it| &it.splits)
 }
 
+/// The splits that have ended before the run.
+fn healed<'a>(pool: &Datacenter, run: &'a PoolRun) -> &'a [Split] {
+    let all = splits(run);
+    &all[..all.partition_point(|it| it.healed.is_some_and(|at| at < pool.duration))]
+}
+
+fn missing(splits: &[Split], time: fn(&Split) -> Option<Nanos>) -> Option<f64> {
+    splits.first().map(|_| count(splits.iter().filter(|it| time(it).is_none()).count()))
+}
+
 /// `None` also if a split that was not detected is still open, or has lasted longer than that.
-fn slowest_detection(_: &Datacenter, run: &PoolRun) -> Option<f64> {
-    let slowest = splits(run).iter().filter_map(|it| it.detected).max()?;
-    let mut missed = splits(run).iter().filter(|it| it.detected.is_none());
+fn slowest_detection(run: &PoolRun, time: fn(&Split) -> Option<Nanos>) -> Option<f64> {
+    let slowest = splits(run).iter().filter_map(time).max()?;
+    let mut missed = splits(run).iter().filter(|it| time(it).is_none());
     missed.all(|it| it.healed.is_some_and(|at| at - it.at <= slowest)).then(|| seconds(slowest))
 }
 
-/// A split that the next one has overtaken does not count, and neither does one that lasts to the end.
+/// `None` also if sides have stayed apart to the end, or for longer than that until the next split.
 fn slowest_merge(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
-    let last = splits(run).last()?;
-    if last.merged.is_none() && last.healed.is_some_and(|at| at < pool.duration) {
-        return None;
-    }
-    splits(run).iter().filter_map(|it| it.merged).max().map(seconds)
+    let slowest = splits(run).iter().filter_map(|it| it.merged).max()?;
+    let nexts = splits(run).iter().skip(1).map(|it| it.at).chain([Nanos::MAX]);
+    let mut missed = healed(pool, run).iter().zip(nexts).filter(|(it, _)| it.merged.is_none());
+    missed
+        .all(|(it, next)| it.healed.is_some_and(|at| next - at <= slowest))
+        .then(|| seconds(slowest))
 }
 
 fn falsely_failed_nodes(_: &Datacenter, run: &PoolRun) -> Option<f64> {
@@ -162,6 +181,14 @@ impl Metric {
     /// Leaves it out of the statistics of runs in which `other` has no value.
     const fn only_with(self, other: &'static Self) -> Self {
         Self { only_with: Some(other), ..self }
+    }
+
+    pub(super) fn named(key: &str) -> &'static Self {
+        ALL.iter().find(|it| it.key == key).expect("the parser knows the same keys")
+    }
+
+    pub fn over(&self, runs: &[Values]) -> Statistic {
+        Statistic::of(&mut runs.iter().map(|it| it.sample(self)))
     }
 
     pub fn json_key(&self) -> String {
@@ -239,11 +266,11 @@ impl Values {
         Self(metrics.iter().filter_map(|it| Some((*it, self.find(it)?))).collect())
     }
 
-    /// `None`: the metric was not stored, or does not apply. `Some(None)`: it never happened.
-    pub fn sample(&self, metric: &Metric) -> Option<Option<f64>> {
-        self.find(metric).filter(|_| {
-            metric.is_optional || metric.only_with.is_none_or(|it| self.get(it).is_some())
-        })
+    /// A metric that was not stored is absent.
+    pub fn sample(&self, metric: &Metric) -> Sample {
+        let applies =
+            metric.is_optional || metric.only_with.is_none_or(|it| self.get(it).is_some());
+        self.find(metric).filter(|_| applies).map_or(Sample::Absent, Sample::from)
     }
 
     pub fn get(&self, metric: &Metric) -> Option<f64> {
@@ -286,6 +313,18 @@ impl<'de> Deserialize<'de> for Values {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_expectation_can_name_every_metric() {
+        use uwasa_sim_scenario::{FIGURES, Notation};
+        let notation = |it: &Metric| match it.unit.symbol() {
+            "s" => Notation::Time,
+            "%" => Notation::Share,
+            "B/s" => Notation::Rate,
+            _ => Notation::Number,
+        };
+        assert_eq!(Vec::from_iter(ALL.iter().map(|it| (it.key, notation(it)))), FIGURES);
+    }
 
     #[test]
     fn keys_are_unique() {

@@ -21,15 +21,16 @@ pub(crate) fn add(oracle: &Oracle, world: WorldView<'_>, notes: &mut Vec<String>
 /// Events that were sent twice but are one for the protocol.
 fn identical_events(oracle: &Oracle, world: WorldView<'_>, notes: &mut Vec<String>) {
     let name = |node: NodeIndex| &world.scenario.nodes[node as usize].name;
-    for (first, second) in oracle.events.twins() {
+    if let Some((first, second)) = oracle.events.twins().next() {
         notes.push(format!(
             "event `{}` sent at {} by {} has the same Lamport time, name and payload as that sent at {} by {}, so \
-             the protocol treats both as one event.",
+             the protocol treats both as one event. A node runs only one of them, so give them different payloads, as with \
+             {{n}}. Such pairs: {}",
             second.name,
             nanos_text(second.sent_at),
             name(second.from),
             nanos_text(first.sent_at),
-            name(first.from)
+            name(first.from), oracle.events.twins().count()
         ));
     }
 }

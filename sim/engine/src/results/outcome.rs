@@ -230,7 +230,7 @@ impl Quantiles {
 
     /// The quantiles of a metric over the runs that it applies to.
     pub(crate) fn over(runs: &[Values], metric: &Metric) -> Self {
-        Self::of(runs.iter().filter_map(|it| it.sample(metric)))
+        metric.over(runs).quantiles().clone()
     }
 
     /// The same in another unit.
@@ -270,6 +270,7 @@ impl Outcome {
             .enumerate()
             .map(|(index, expect)| judge_expect(scenario, results, index, expect))
             .chain(writes::judge(scenario, results, counts))
+            .chain(super::figure_bounds::outcomes(scenario, results, values))
             .collect();
         let invariants = invariants::judge(scenario, results);
         Self {
@@ -341,7 +342,7 @@ fn judge_expect(
 }
 
 /// How many seeds met expectation number `index`. The caller adds the texts.
-fn tally(results: &[SeedResult], index: usize, seeds_ppm: u32) -> ExpectOutcome {
+pub(super) fn tally(results: &[SeedResult], index: usize, seeds_ppm: u32) -> ExpectOutcome {
     let mut misses = Vec::new();
     for result in results {
         match result.verdicts.get(index) {

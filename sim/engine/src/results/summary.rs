@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_sim_base::{seconds, sorted};
 use uwasa_sim_scenario::{Datacenter, Objective, Spec};
 
 use super::history::Document;
@@ -10,6 +11,7 @@ use super::metrics::impact::LostLock;
 use super::metrics::{Aftermath, Membership, SeedResult};
 use super::outcome::{
     InvariantOutcome, Outcome, Quantiles, RouteFigures, SizeFigures, Timing, WriteFigures,
+    size_in_words,
 };
 use super::{PoolRun, Run};
 use crate::check::{Excuse, Excuses};
@@ -136,6 +138,22 @@ impl<'a> PoolSummary<'a> {
     /// A metric over all seeds; `None`: it does not apply.
     pub fn quantiles(&self, metric: &Metric) -> Option<Quantiles> {
         Some(Quantiles::over(&self.values, metric)).filter(|it| it.seeds > 0)
+    }
+
+    /// The median member list in words. Each length has the time at which the median seed reached it, not that of its sample.
+    pub fn members_seen(&self) -> Option<String> {
+        let (mut sizes, mut before) = (self.cluster_size.clone()?, 0.0);
+        for (index, size) in sizes.iter_mut().enumerate() {
+            let seeds = self.recoveries.iter().zip(&self.memberships);
+            let times = sorted(seeds.filter_map(|(run, it)| {
+                let is_same = run.cluster_size.get(index)?.seen_median == size.seen_median;
+                is_same.then_some(seconds(*it.seen_since.get(index)?))
+            }));
+            let middle = times.get(self.results.len() / 2).or(times.last());
+            size.at_s = middle.map_or(size.at_s, |it| it.max(before));
+            before = size.at_s;
+        }
+        size_in_words(&sizes)
     }
 
     /// The seed that the verdict is about, which names invariants before expectations. `None`: there are no results.

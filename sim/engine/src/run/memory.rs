@@ -1,6 +1,7 @@
 //! The memory that a simulation needs, and how many fit into this machine at once.
 
-use uwasa_sim_scenario::{FaultKind, Scenario, Spec, Start};
+use uwasa_core::time::SECOND;
+use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, Scenario, Spec, Start};
 
 /// What one observer keeps about one subject in a partition: row, suspicion, timers and queued broadcast; see reports/speed.md.
 const BYTES_PER_PAIR: u64 = 200;
@@ -12,6 +13,12 @@ const BYTES_PER_NODE: u64 = 10 << 10;
 const BYTES_PER_PEER: u64 = 128;
 /// Loss from which on members are suspected so often that in the end every row of a table differs from the start.
 const LOSS_THAT_DIFFERS: u32 = 50_000;
+/// Lower bounds: the bytes of a node, of a pair across a partition, and of a pair after a cold start.
+const LEAST_PER_NODE: u64 = 4 << 10;
+const LEAST_PER_CUT_PAIR: u64 = 100;
+const LEAST_PER_COLD_PAIR: u64 = 16;
+/// How many members a node learns of or suspects in a second, at least.
+const LEAST_CHANGES_PER_SECOND: u64 = 50;
 const DEFERRING_NODES_MIN: usize = 200;
 
 /// How many worlds to run at once, and why not more.
@@ -56,9 +63,30 @@ impl Footprint {
     /// An estimate for all its pools together.
     pub fn of(spec: &Spec) -> Self {
         let each = spec.pools().map(|it| {
+            let state = it.servers().map_or(0, |it| it.loads.state_bytes * u64::from(it.count));
             bytes_of(it.nodes.len(), shares_tables(it), peers_met(it).min(it.nodes.len()))
+                .saturating_add(state)
         });
         Self { bytes: each.fold(0, u64::saturating_add), nodes: spec.hosts_len() }
+    }
+
+    /// Says that it does not fit into so many bytes, and how many nodes would.
+    pub fn refusal(self, available: u64) -> String {
+        // Memory is partly linear in the nodes, and grows at most with their square.
+        let (all, bytes) = (self.nodes as u128, u128::from(self.bytes));
+        let linear = bytes.min(all * u128::from(16 * BYTES_PER_NODE));
+        let needs =
+            |nodes: u128| linear * nodes / all + (bytes - linear) * nodes * nodes / (all * all);
+        let sizes =
+            [10_000, 1_000, 100, 10].into_iter().flat_map(|it| (1..10).rev().map(move |n| n * it));
+        let fitting =
+            sizes.filter(|it| *it < all).find(|it| needs(*it) <= u128::from(available / 4 * 3));
+        let remedy = fitting.map_or("fewer keys or nodes".into(), |it| format!("--set nodes={it}"));
+        format!(
+            "a simulation of {all} nodes needs about {} of memory, and only {} are free: free some, or try {remedy}",
+            gibibytes(self.bytes),
+            gibibytes(available)
+        )
     }
 
     /// Limits `wanted` jobs, by default one per CPU, to the memory that this process can get.
@@ -92,6 +120,26 @@ impl Footprint {
         };
         Jobs { count: fitting.clamp(1, wanted), limited: Some(limited) }
     }
+}
+
+/// The memory that a simulation is sure to need. The estimate of [`Footprint`] can be ten times too high, so it refuses nothing.
+pub fn least_bytes(spec: &Spec) -> u64 {
+    let of_pool = |pool: &Datacenter| {
+        let nodes = (pool.nodes.len() - pool.arrivals.len()) as u64;
+        let within =
+            |time: Nanos| nodes * (time / SECOND).saturating_sub(5) * LEAST_CHANGES_PER_SECOND;
+        let of_faults = pool.faults.iter().map(|fault| {
+            let FaultKind::Partition { groups, one_way: false } = &fault.kind else { return 0 };
+            let (sizes, time) =
+                (groups.iter().map(|it| it.len() as u64), fault.until.unwrap_or(pool.duration));
+            let pairs = sizes.clone().sum::<u64>().pow(2) - sizes.map(|it| it * it).sum::<u64>();
+            pairs.min(within(time.min(pool.duration).saturating_sub(fault.at))) * LEAST_PER_CUT_PAIR
+        });
+        let cold = u64::from(!matches!(pool.start, Start::Warm))
+            * within(pool.duration).min(nodes * nodes);
+        of_faults.fold(cold * LEAST_PER_COLD_PAIR, u64::max) + nodes * LEAST_PER_NODE
+    };
+    spec.pools().map(of_pool).sum()
 }
 
 /// How many peers a node probes in the whole run at most, if it keeps their coordinates.

@@ -16,7 +16,7 @@ use crate::results::history::History;
 use crate::results::mass_failures::MassFailures;
 use crate::results::metrics::SeedResult;
 use crate::results::traffic::Traffic;
-use crate::results::{PoolRun, notes};
+use crate::results::{PoolRun, figure_bounds, notes};
 use crate::world::guest::Guest;
 use crate::world::{FinalState, Setup, World};
 
@@ -143,7 +143,10 @@ pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
     // A large world and its document need not fit into memory together.
     drop((nodes, pool));
     let history = history.map(|it| it.to_document(datacenter, seed, trace_hash));
-    PoolRun { result, excuses, rare, scalars, recovery, membership, writes, traffic, history }
+    let mut run =
+        PoolRun { result, excuses, rare, scalars, recovery, membership, writes, traffic, history };
+    figure_bounds::judge(datacenter, &mut run);
+    run
 }
 
 /// The live members to which a path leads from `from`.
@@ -180,7 +183,7 @@ impl Observer for PoolMonitor {
 
     fn observe_server(&mut self, moment: Moment, fact: &ServerFact, world: WorldView<'_>) {
         if let Some(availability) = &mut self.availability {
-            let is_open = |from, to| !world.fabric.topology.is_stream_blocked(from, to);
+            let is_open = |from, to| !world.fabric.topology.stops(from, to)[1];
             availability.observe(moment, fact, &|a, b| is_open(a, b) && is_open(b, a));
         }
         if let Some(invariants) = &mut self.invariants {
@@ -236,7 +239,8 @@ impl Monitor for PoolMonitor {
             GroundTruth::EventDone { from, event } => oracle.events.answered(from, event),
             GroundTruth::EventDelivered { node, event } => {
                 if oracle.is_member(node) {
-                    oracle.events.delivered(now, node, event, packets);
+                    let has_link = |from| fabric.topology.stops(from, node) != [true; 2];
+                    oracle.events.delivered_over(now, node, event, packets, &has_link);
                 }
             }
             GroundTruth::QueryIssued { from, work, name, audience } => {

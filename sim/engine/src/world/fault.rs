@@ -79,7 +79,10 @@ impl<'a> World<'a> {
                 let ends = [from.as_deref(), to.as_deref()];
                 self.fabric.topology.cut(index, ends, *transport);
             }
-            FaultKind::Degrade(degradation) => self.fabric.topology.degrade(index, degradation),
+            FaultKind::Degrade(degradation) => {
+                self.emit_truth(GroundTruth::Rewired);
+                self.fabric.topology.degrade(index, degradation);
+            }
         }
     }
 
@@ -103,6 +106,7 @@ impl<'a> World<'a> {
                 self.fabric.topology.heal(index);
             }
             FaultKind::Degrade(_) => {
+                self.emit_truth(GroundTruth::Rewired);
                 self.fabric.topology.restore(index);
                 self.fabric.hazards.forget(index);
             }

@@ -194,7 +194,9 @@ pub(super) fn add_keys(
     }
     loads.state_bytes += bytes;
     let Some(each) = load.keys else { return Some(names) };
-    let places: BTreeMap<String, usize> = known.iter().cloned().zip(0..).collect_tree();
+    let is_related = |key: &str| names.iter().any(|it| key.starts_with(&known[*it as usize]));
+    let related = known.iter().zip(0..).filter(|(key, _)| is_related(key));
+    let places: BTreeMap<String, usize> = related.map(|(key, at)| (key.clone(), at)).collect_tree();
     let mut keys = Vec::new();
     for name in names {
         for number in 1..=each {

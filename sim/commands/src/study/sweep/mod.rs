@@ -1,5 +1,6 @@
 //! `sim sweep`: a scenario at every point of a grid, over seeds; parallel, resumable, divisible among machines.
 
+mod charts;
 mod clients;
 mod grid;
 mod merge;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use uwasa_sim_engine::run::memory::Footprint;
+use uwasa_sim_engine::run::memory::{Footprint, least_bytes};
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_scenario::{Message, Nanos, ScenarioErrors, Source, Spec};
@@ -74,6 +74,8 @@ pub struct Plan {
 pub struct PlanSource {
     order: Order,
     text: String,
+    /// What the largest world is sure to need.
+    pub(crate) least_bytes: u64,
     pub(super) plugin: Option<&'static dyn Plugin>,
 }
 
@@ -201,7 +203,12 @@ impl Plan {
         };
         let Checked { largest, durations, .. } = checked;
         Ok(Self {
-            source: PlanSource { order, text, plugin: program.plugin },
+            source: PlanSource {
+                least_bytes: checked.least_bytes,
+                order,
+                text,
+                plugin: program.plugin,
+            },
             manifest,
             largest,
             durations,
@@ -260,6 +267,7 @@ struct Checked {
     seeds: Vec<u64>,
     /// Bytes and nodes of the largest world.
     largest: (u64, usize),
+    least_bytes: u64,
     durations: Vec<Nanos>,
     /// Each message once, in order, with the first point that has it and how many have it.
     refused: Vec<(Message, Point, usize)>,
@@ -288,6 +296,11 @@ impl Checked {
                 self.hasher.update(format!("{} {bounds:?}\n", it.measure.key()).as_bytes());
             }
         }
+        for it in spec.pools().flat_map(|it| &it.figure_bounds) {
+            let bounds = (it.at_least, it.at_most, it.seeds_ppm);
+            self.hasher.update(format!("{} {bounds:?}\n", it.name).as_bytes());
+        }
+        self.least_bytes = self.least_bytes.max(least_bytes(spec));
         let Footprint { bytes, nodes } = Footprint::of(spec);
         self.largest = self.largest.max((bytes, nodes));
         self.durations.push(scenario.duration);

@@ -7,6 +7,7 @@ use uwasa_sim_engine::results::metric_table::{
     BY_DEGRADED, BY_HEALTHY, BYTE_RATE, CONVERGED_AT, FALSE_FAILED, FALSE_FAILURES, Metric,
     RECOVERY, Unit, walk,
 };
+use uwasa_sim_engine::results::statistic::Sample;
 use uwasa_sim_scenario::Measure;
 
 use super::clients::RouteRow;
@@ -158,8 +159,8 @@ impl Collector {
     }
 
     fn metrics(&mut self, row: &PoolRow, metrics: &[&Metric]) {
-        for (it, sample) in metrics.iter().filter_map(|it| Some((it, row.values.sample(it)?))) {
-            self.add(&Subject::Pool, it.key, it.unit, sample);
+        for it in metrics.iter().filter(|it| row.values.sample(it) != Sample::Absent) {
+            self.add(&Subject::Pool, it.key, it.unit, row.values.get(it));
         }
     }
 

@@ -125,7 +125,7 @@ impl Store {
         self.journal = None;
         let (mut results, mut csv) = (Draft::new(&self.dir, RESULTS)?, Draft::new(&self.dir, CSV)?);
         let mut tables = Tables::new(&self.manifest);
-        csv.write(&tables.head())?;
+        csv.write(tables.head())?;
         for line in lines {
             let (unit, line) = line?;
             let parsed: Line = serde_json::from_str(&line).map_err(|error| {
@@ -133,15 +133,24 @@ impl Store {
             })?;
             results.write(&line)?;
             results.write("\n")?;
-            csv.write(&tables.add(&parsed))?;
+            csv.write(tables.add(&parsed))?;
             seen(parsed);
         }
-        csv.write(&tables.end_point())?;
+        csv.write(tables.end_point())?;
         let table = tables.markdown();
         let mut markdown = Draft::new(&self.dir, MARKDOWN)?;
         markdown.write(&table)?;
-        // All three are on the disk before the first gets its name.
-        for draft in [results, csv, markdown] {
+        let mut drafts = vec![results, csv, markdown];
+        let pictures = super::charts::files(&self.manifest, &tables.scores);
+        for (name, bytes) in
+            pictures.map_err(|it| SweepError::disk(&self.dir, std::io::Error::other(it)))?
+        {
+            let mut draft = Draft::new(&self.dir, &name)?;
+            draft.write(bytes)?;
+            drafts.push(draft);
+        }
+        // All are on the disk before the first gets its name.
+        for draft in drafts {
             draft.replace()?;
         }
         match fs::remove_file(self.dir.join(JOURNAL)) {
@@ -210,8 +219,8 @@ impl Draft {
         Ok(Self { path, draft, file: BufWriter::new(file) })
     }
 
-    fn write(&mut self, text: &str) -> Result<(), SweepError> {
-        self.file.write_all(text.as_bytes()).map_err(|error| SweepError::disk(&self.path, error))
+    fn write(&mut self, bytes: impl AsRef<[u8]>) -> Result<(), SweepError> {
+        self.file.write_all(bytes.as_ref()).map_err(|error| SweepError::disk(&self.path, error))
     }
 
     /// Waits until the disk has it, and gives it its name.

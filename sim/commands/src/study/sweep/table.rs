@@ -1,17 +1,22 @@
 //! The tables of a sweep: `table.csv` with the quantiles of every figure, and `table.md` with the main ones.
 
 use uwasa_sim_engine::results::metric_table::{
-    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk,
+    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILURES, RECOVERY, SPLIT_DETECTED, Unit, walk,
 };
 use uwasa_sim_engine::results::outcome::{LONGEST, Quantiles, WHOLE_AGAIN, figure};
+use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_scenario::Measure;
 
+use super::charts::Score;
 use super::plan::Manifest;
 use super::row::Line;
 use super::series::{BROKEN, Collector, FAILOVER, HELD, Name, Scope, Series, Subject, UNRESOLVED};
 
 const ROUTES_LEGEND: &str = "A route is `from.to.request`. Each cell is the median (maximum) over the seeds; times are in \
     seconds. `recovery`: from the end of a cut to the next answer; 0 if no request failed, `never` if no cut ended with one.";
+
+/// The times that the pictures show.
+const DRAWN: [&str; 4] = [FAILOVER, "t100", RECOVERY.key, SPLIT_DETECTED.key];
 
 /// A row of a Markdown table: its point, and its cells with the headings of their columns.
 struct TableRow {
@@ -28,12 +33,14 @@ pub(super) struct Tables<'a> {
     pools: Vec<TableRow>,
     zones: Vec<TableRow>,
     routes: Vec<TableRow>,
+    score: Score,
+    pub(super) scores: Vec<Score>,
 }
 
 impl<'a> Tables<'a> {
     pub(super) fn new(manifest: &'a Manifest) -> Self {
-        let (samples, pools, zones, routes) = Default::default();
-        Self { manifest, point: 0, runs: 0, samples, pools, zones, routes }
+        let (samples, pools, zones, routes, score, scores) = Default::default();
+        Self { manifest, point: 0, runs: 0, samples, pools, zones, routes, score, scores }
     }
 
     /// The first line of the CSV file.
@@ -48,6 +55,7 @@ impl<'a> Tables<'a> {
         let point = line.unit.checked_div(self.manifest.seeds.len()).unwrap_or(0);
         let before = if point == self.point { String::new() } else { self.end_point() };
         (self.point, self.runs) = (point, self.runs + 1);
+        self.score.add(&line.run.root);
         self.samples.add_run(&line.run);
         before
     }
@@ -56,6 +64,13 @@ impl<'a> Tables<'a> {
     pub(super) fn end_point(&mut self) -> String {
         let all = std::mem::take(&mut self.samples).series;
         self.add_rows(&all);
+        let own = Vec::from_iter(all.iter().filter(|it| it.name.scope != Scope::Wan));
+        for it in columns().filter(|it| DRAWN.contains(&it.key)) {
+            let (name, times) =
+                (if it.key == RECOVERY.key { "converged" } else { it.head }, it.samples(&own));
+            self.score.times.extend(times.map(|(_, times)| (name, Quantiles::of(times))));
+        }
+        self.scores.push(std::mem::take(&mut self.score));
         self.runs = 0;
         let point = self.manifest.grid.point(self.point);
         let axes: String = point.0.iter().map(|(_, value)| format!("{},", quoted(value))).collect();
@@ -190,19 +205,24 @@ fn columns() -> impl Iterator<Item = Column> {
 }
 
 impl Column {
-    /// The sum of a count, the median and the tail of a time, or else the median. `None`: there is no such figure.
-    fn cell(&self, all: &[&Series]) -> Option<String> {
+    /// `None`: there is no such figure.
+    fn samples(&self, all: &[&Series]) -> Option<(Unit, Vec<Option<f64>>)> {
         let own =
             all.iter().filter(|it| it.name.key == self.key && (self.subject)(&it.name.subject));
-        let unit = own.clone().next()?.unit;
-        let samples = own.flat_map(|it| &it.samples).copied();
+        Some((own.clone().next()?.unit, own.flat_map(|it| &it.samples).copied().collect()))
+    }
+
+    /// The sum of a count, the median and the tail of a time, or else the median.
+    fn cell(&self, all: &[&Series]) -> Option<String> {
+        let (unit, samples) = self.samples(all)?;
         let it = Quantiles::of(samples.clone());
         let [median, p90, p99, max] =
             [it.median, it.p90, it.p99, it.max].map(|it| figure(it, unit.decimals(), ""));
+        let lacks = Statistic::from(it.clone()).lacks("cases");
         Some(match unit {
-            Unit::Count => format!("{:.0}", samples.flatten().sum::<f64>()),
-            Unit::Seconds if self.key == RECOVERY.key => format!("{median} ({p99}, {max})"),
-            Unit::Seconds | Unit::Duration | Unit::Latency => format!("{median} ({p90})"),
+            Unit::Count => format!("{:.0}", samples.iter().flatten().sum::<f64>()),
+            Unit::Seconds if self.key == RECOVERY.key => format!("{median} ({p99}, {max}){lacks}"),
+            Unit::Seconds | Unit::Duration | Unit::Latency => format!("{median} ({p90}){lacks}"),
             _ if it.median.is_none() => "-".into(),
             Unit::Mean | Unit::Share | Unit::Percent | Unit::PerSecond | Unit::BytesPerSecond => {
                 median

@@ -24,6 +24,7 @@ use crate::study::sweep::PoolRow;
 use uwasa_sim_base::{parallel, trimmed};
 use uwasa_sim_engine::results::metric_table::RECOVERY;
 use uwasa_sim_engine::results::outcome::Quantiles;
+use uwasa_sim_engine::results::statistic::Sample;
 use uwasa_sim_engine::run::runner::{Progress, RunError};
 use uwasa_sim_scenario::{Nanos, ScenarioErrors, Spec};
 
@@ -250,7 +251,8 @@ impl Search<'_> {
             // A run that was given up says nothing.
             let Some((at, row)) = one? else { continue };
             self.tried[at].trial.add_run(&row);
-            self.recovery.entry(at).or_default().extend(row.values.sample(RECOVERY));
+            let applies = row.values.sample(RECOVERY) != Sample::Absent;
+            self.recovery.entry(at).or_default().extend(applies.then(|| row.values.get(RECOVERY)));
             self.runs += 1;
         }
         Ok(self.runs - before)

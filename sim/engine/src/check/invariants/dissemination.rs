@@ -7,6 +7,7 @@
 //! to be coalesced, and those that a push/pull brings after a newer such event of their name.
 
 mod clusters;
+mod paths;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,17 +15,22 @@ use bytes::Bytes;
 use uwasa_core::command::{Command, Reply};
 use uwasa_core::event::Event;
 use uwasa_core::internal::Correction;
-use uwasa_core::time::SECOND;
+use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{EventPath, Trace};
 use uwasa_sim_base::NodeSet;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
+use crate::check::sides::Exemption;
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage, views};
 use crate::fact::{Arrived, Fact, Moment};
 use clusters::Clusters;
+use paths::Stall;
 
 /// The longest pause between two comparisons of the views with the truth.
 const COMPARISON_MAX: Nanos = 10 * SECOND;
+
+/// So many of the oldest events are followed through a partial cut.
+const FOLLOWED_MAX: usize = 16;
 
 /// The Lamport time, the name and the payload of an event.
 type Id = (u64, Box<str>, Bytes);
@@ -43,6 +49,7 @@ struct Sent {
     outsiders: NodeSet,
     /// The start of the calm in which its deadline has passed.
     judged: Option<Nanos>,
+    stall: Stall,
 }
 
 /// Events under way and who has had what.
@@ -76,6 +83,8 @@ pub(super) struct Checker {
     /// The start of the calm in which all views were seen to be true, and when they were.
     agreed: Option<(Nanos, Nanos)>,
     next_comparison: Nanos,
+    /// The last look at a partial cut.
+    followed_at: Nanos,
 }
 
 impl Checker {
@@ -115,6 +124,7 @@ impl Checker {
             home,
             outsiders,
             judged: None,
+            stall: Stall::default(),
         });
     }
 
@@ -175,7 +185,13 @@ impl Checker {
     }
 
     fn merged(&mut self, moment: Moment, peer: NodeIndex, stage: Stage<'_>) {
-        let Some(written) = stage.phase.written_at(moment, peer) else { return };
+        let over_link = || {
+            let timeout = duration_nanos(stage.scene.scenario.config.tcp_timeout);
+            let written = moment.at.checked_sub(2 * timeout)?;
+            (paths::applies(stage) && stage.phase.exemptions.changed_at < written)
+                .then_some(written)
+        };
+        let Some(written) = stage.phase.written_at(moment, peer).or_else(over_link) else { return };
         let lacked =
             self.open.iter().filter(|(_, it)| it.at < written && it.missing.contains(moment.node));
         let offered =
@@ -208,13 +224,53 @@ impl Checker {
         missed.extend(
             self.overdue(at, stage).into_iter().map(|(id, host)| (id, host, String::new())),
         );
+        let stalled = self.stalled(at, stage, finding);
+        missed.extend(stalled.map(|(id, host)| (id, host, ", although it has a path".into())));
         for (id, host, how) in missed {
             if self.open.remove(&id).is_some() {
                 finding.violate(at, || {
-                    format!("{} never received event \"{}\"{how}", stage.host(host), id.1)
+                    format!(
+                        "{} never received event \"{}\"{how} (Lamport time {})",
+                        stage.host(host),
+                        id.1,
+                        id.0
+                    )
                 });
             }
         }
+    }
+
+    /// During a partial cut: an event that has stopped spreading, and a host that it should have reached next.
+    fn stalled(
+        &mut self,
+        at: Nanos,
+        stage: Stage<'_>,
+        finding: &mut Finding,
+    ) -> Option<(Id, NodeIndex)> {
+        let time = at - std::mem::replace(&mut self.followed_at, at);
+        if !paths::applies(stage) {
+            let exempt =
+                stage.phase.sides()?.exempt.iter().filter(|it| it.0 == Exemption::PartialCut);
+            exempt.for_each(|(reason, share)| finding.excuse_share(reason.words(), time, *share));
+            return None;
+        }
+        self.open.first_key_value()?;
+        let links = paths::links(stage);
+        for id in Vec::from_iter(self.open.keys().take(FOLLOWED_MAX).cloned()) {
+            let missing = &self.open[&id].missing;
+            let next = links.iter().flat_map(|&[one, other]| [(one, other), (other, one)]);
+            let next =
+                Vec::from_iter(next.filter(|it| {
+                    missing.contains(it.1) && self.had_at(&id, it.0, stage).is_some()
+                }));
+            let stall = &mut self.open.get_mut(&id)?.stall;
+            if stage.phase.since() + time >= at {
+                *stall = Stall::default();
+            } else if stall.extend(time, next.len(), stage) {
+                return Some((id, next.first()?.1));
+            }
+        }
+        None
     }
 
     /// The events whose deadline has passed, each with a host that lacks it.
@@ -274,6 +330,7 @@ impl Sent {
     /// Nothing is demanded of this process any more.
     fn forget(&mut self, host: NodeIndex) {
         self.missing.set(host, false);
+        self.stall = Stall::default();
     }
 }
 
@@ -348,7 +405,11 @@ impl GossipChecker for Checker {
     }
 
     fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
-        stage.phase.excuse_unrest(at, finding);
+        let mut unrest = Finding::default();
+        stage.phase.excuse_unrest(at, &mut unrest);
+        // `stalled` has counted the partial cuts that it could not follow.
+        let others = unrest.excused.iter().filter(|it| it.0 != Exemption::PartialCut.words());
+        others.for_each(|(reason, time)| finding.excuse(reason, *time));
         self.judge(at, stage, finding);
     }
 }

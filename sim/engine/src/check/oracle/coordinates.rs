@@ -108,7 +108,7 @@ impl Coordinates {
         let mut taken = Taken { at, own: Vec::new(), cached: Vec::new() };
         for &(a, b) in &self.pairs {
             // Between two that cannot reach each other there is no true round-trip time.
-            let apart = topology.is_blocked(a, b) || topology.is_blocked(b, a);
+            let apart = topology.stops(a, b)[0] || topology.stops(b, a)[0];
             if apart || !live.contains(a) || !live.contains(b) {
                 continue;
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use uwasa_sim_scenario::{Fault, FaultKind, Nanos, NodeIndex, Scenario};
 
+use super::groups::cut_ends;
 use super::recovery::longest_suspicion;
 
 /// Who is degraded when: from the beginning of the fault until the last suspicion from its time has run out.
@@ -58,7 +59,7 @@ fn isolated(fault: &FaultKind, members: usize) -> impl Iterator<Item = &NodeInde
             sides.push((group, lost));
         }
     }
-    if let FaultKind::Cut { from: Some(from), to: Some(to), .. } = fault {
+    if let Some([Some(from), Some(to)]) = cut_ends(fault) {
         sides.extend([(&from[..], to.len()), (&to[..], from.len())]);
     }
     sides.into_iter().filter(move |(_, lost)| 2 * lost >= members).flat_map(|(side, _)| side)

@@ -125,6 +125,18 @@ impl Events {
 
     /// A node delivered an event to its application. `packets`: datagrams sent by all nodes so far.
     pub fn delivered(&mut self, now: Nanos, node: NodeIndex, event: &UserEvent, packets: u64) {
+        self.delivered_over(now, node, event, packets, &|_| true);
+    }
+
+    /// `has_link` tells whether a host can send to `node`.
+    pub(crate) fn delivered_over(
+        &mut self,
+        now: Nanos,
+        node: NodeIndex,
+        event: &UserEvent,
+        packets: u64,
+        has_link: &dyn Fn(NodeIndex) -> bool,
+    ) {
         let key = key_of(event);
         let oldest = self.delayed.range((node, 0)..=(node, u32::MAX)).next().copied();
         if let Some(delayed) =
@@ -142,42 +154,33 @@ impl Events {
         let Some(same) = self.index.get(&key) else { return };
         let path =
             self.paths.iter().find(|(ltime, _)| *ltime == event.ltime).map(|(_, path)| *path);
-        for &index in same {
-            let sent = &mut self.sent[index as usize];
-            // A restarted node may deliver it again; only the first time counts.
-            if !sent.reach.hear(node, now - sent.sent_at) {
-                if sent.has_come_to(node) {
-                    sent.again.push(node);
-                } else {
-                    sent.outside.push((now - sent.sent_at, node));
-                }
-                continue;
-            }
-            match path {
-                Some(EventPath::PushPull) => sent.by_push_pull += 1,
-                Some(EventPath::Gossip) => sent.packets_until_last = packets,
-                Some(EventPath::Local) | None => {}
-            }
+        // Of events that the protocol cannot tell apart, a node runs one: its own, or one that a neighbor has.
+        let unlikeliness = |index: &&u32| {
+            let it = &self.sent[**index as usize];
+            let is_near =
+                || it.reach.times().iter().chain(&it.outside).any(|(_, from)| has_link(*from));
+            (same.len() > 1).then(|| {
+                let is_new = !it.has_come_to(node);
+                [it.from == node && is_new, is_near(), is_new && it.reach.is_for(node)]
+                    .map(|it| !it)
+            })
+        };
+        let Some(&index) = same.iter().min_by_key(unlikeliness) else { return };
+        let sent = &mut self.sent[index as usize];
+        // A restarted node may deliver it again; only the first time counts.
+        match (sent.reach.hear(node, now - sent.sent_at), path) {
+            (false, _) if sent.has_come_to(node) => sent.again.push(node),
+            (false, _) => sent.outside.push((now - sent.sent_at, node)),
+            (true, Some(EventPath::PushPull)) => sent.by_push_pull += 1,
+            (true, Some(EventPath::Gossip)) => sent.packets_until_last = packets,
+            (true, Some(EventPath::Local) | None) => {}
         }
     }
 
-    /// Sending `event` has become known to the protocol as `key`. If that is an event which was sent before (same
-    /// Lamport time, name and payload), nobody delivers it twice: who has the one has the other.
+    /// Sending `event` has become known to the protocol as `key`.
     fn file(&mut self, key: u64, event: u32) {
         let same = self.index.entry(key).or_default();
-        if let Some(&first) = same.first() {
-            self.twins.push((first, event));
-            let first = &self.sent[first as usize];
-            let sent_at = first.sent_at;
-            let steady = first.reach.steady();
-            let times = first.reach.times().iter().filter(|(_, node)| steady.contains(*node));
-            let mut times: Vec<_> = times.chain(&first.outside).copied().collect();
-            times.sort_unstable();
-            let sent = &mut self.sent[event as usize];
-            for (delay, node) in times {
-                sent.reach.hear(node, (sent_at + delay).saturating_sub(sent.sent_at));
-            }
-        }
+        self.twins.extend(same.first().map(|first| (*first, event)));
         same.push(event);
     }
 
@@ -248,14 +251,14 @@ mod tests {
     }
 
     #[test]
-    fn two_sendings_of_one_event_share_their_deliveries() {
+    fn a_delivery_counts_for_one_of_two_equal_events() {
         let mut events = Events::default();
         send(&mut events, 100, 0, &[0, 1, 3], 7);
         events.delivered(150, 2, &event(7), 0);
         send(&mut events, 200, 1, &[0, 1, 2, 3], 7);
         events.delivered(300, 3, &event(7), 0);
         let delays: Vec<_> = events.sent().iter().map(|sent| sent.reach.delays()).collect();
-        assert_eq!(delays, [vec![0, 100, 200], vec![0, 0, 0, 100]]);
+        assert_eq!(delays, [vec![0, 200], vec![0]]);
         let twins: Vec<_> = events.twins().map(|(a, b)| (a.from, b.from)).collect();
         assert_eq!(twins, [(0, 1)]);
     }

@@ -35,6 +35,8 @@ pub struct Membership {
     pub flaps: u64,
     /// The changes of members that all nodes have reported to their applications.
     pub member_events: u64,
+    /// For each entry of [`Aftermath::cluster_size`], when its median was reached.
+    pub seen_since: Vec<Nanos>,
     /// `None` without partitions and cuts.
     pub splits: Option<SplitHistory>,
 }
@@ -45,6 +47,21 @@ pub struct SplitHistory {
     /// For each group, the share of its pairs within the group and the share of those with the other groups, over time.
     pub rows: Vec<[Vec<SplitPoint>; 2]>,
     pub splits: Vec<Split>,
+    /// The sides change from fault to fault, so one row covers the sides of the latest.
+    pub is_shuffled: bool,
+    /// The times at which some link was cut and at which all were back, in turn.
+    pub cuts: Vec<Nanos>,
+}
+
+impl SplitHistory {
+    /// When the links that are cut at this time are all back.
+    pub fn repair_after(&self, time: Nanos) -> Option<Nanos> {
+        self.cuts.get(self.cuts.partition_point(|it| *it <= time)).copied()
+    }
+
+    pub fn is_cut_at(&self, time: Nanos) -> bool {
+        self.cuts.partition_point(|it| *it <= time) % 2 == 1
+    }
 }
 
 /// Shares of ordered pairs of nodes, from one moment on.
@@ -64,6 +81,8 @@ pub struct Split {
     pub healed: Option<Nanos>,
     /// The members of each part at the start, the largest first.
     pub sizes: Vec<u32>,
+    /// How often a node has dropped a live member of its own part, until the merge.
+    pub dropped: usize,
     /// From the start until no live node lists one of another part as alive.
     pub detected: Option<Nanos>,
     /// The same until at most 1 % of those pairs do. Gossip misses a few, which then wait for push/pull.

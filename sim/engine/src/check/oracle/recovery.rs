@@ -3,22 +3,22 @@
 use uwasa_core::math::suspicion_timeout;
 use uwasa_sim_scenario::{Nanos, Scenario};
 
-/// Looks for the first moment after the last fault from which on every living member sees exactly the living members as
-/// alive. A suspect still counts as alive, as Serf shows it; a moment that a suspicion from the time of the fault may still
-/// undo does not count. So the cluster must stay converged for as long as a suspicion can last, or until something else
-/// happens to it: some node starts or leaves, or the run ends.
+/// Looks for the first moment after the last fault at which every live member sees exactly the live members as alive, and after
+/// which none is declared failed. A suspect counts as alive, as Serf shows it.
 #[derive(Debug)]
 pub(super) struct Recovery {
     last_fault: Option<Nanos>,
     suspicion_max: Nanos,
     after: Option<Nanos>,
+    /// The longest convergence that outlasted all suspicions and still broke. A shorter one proves nothing.
+    relapse: Nanos,
 }
 
 impl Recovery {
     /// Nothing has happened yet.
     pub(super) fn new(scenario: &Scenario) -> Self {
         let suspicion_max = longest_suspicion(scenario);
-        Self { last_fault: scenario.last_fault(), suspicion_max, after: None }
+        Self { last_fault: scenario.last_fault(), suspicion_max, after: None, relapse: 0 }
     }
 
     /// How long it took; `None`: it never came to that, or there was no fault.
@@ -30,14 +30,22 @@ impl Recovery {
     pub(super) fn broken(&mut self, since: Nanos, now: Nanos) {
         if let Some(from) = self.start(since, now)
             && now - from >= self.suspicion_max
+            && self.after.is_none()
         {
-            self.found(from);
+            self.relapse = self.relapse.max(now - from);
         }
+    }
+
+    /// A live member is declared failed.
+    pub(super) const fn undo(&mut self) {
+        self.after = None;
     }
 
     /// The truth itself changes at `now`, or the run ends: what was converged since `since` counts.
     pub(super) fn overtaken(&mut self, since: Option<Nanos>, now: Nanos) {
-        if let Some(from) = since.and_then(|since| self.start(since, now)) {
+        if let Some(from) = since.and_then(|since| self.start(since, now))
+            && now - from >= self.relapse
+        {
             self.found(from);
         }
     }
@@ -72,7 +80,7 @@ mod tests {
     const FAULT: Nanos = 100;
 
     fn recovery() -> Recovery {
-        Recovery { last_fault: Some(FAULT), suspicion_max: 50, after: None }
+        Recovery { last_fault: Some(FAULT), suspicion_max: 50, after: None, relapse: 0 }
     }
 
     #[test]
@@ -85,14 +93,17 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_that_an_old_suspicion_undoes_does_not_count() {
+    fn convergence_lasts_to_the_end() {
         let mut it = recovery();
         it.broken(10, FAULT + 30);
         assert_eq!(it.after(), None);
         it.broken(FAULT + 45, FAULT + 95);
-        assert_eq!(it.after(), Some(45));
+        it.overtaken(Some(FAULT + 99), FAULT + 140);
+        assert_eq!(it.after(), None, "it has broken after a longer time before");
         it.overtaken(Some(FAULT + 99), 400);
-        assert_eq!(it.after(), Some(45), "what comes later is another story");
+        assert_eq!(it.after(), Some(99));
+        it.undo();
+        assert_eq!(it.after(), None);
     }
 
     #[test]

@@ -18,6 +18,7 @@ impl Oracle {
             accused: self.accusations.accused(),
             flaps: self.accusations.flaps,
             member_events,
+            seen_since: std::mem::take(&mut self.seen_since),
             splits: self.splits.take().map(Splits::finish),
         }
     }
@@ -26,10 +27,12 @@ impl Oracle {
     #[must_use]
     pub fn aftermath(&mut self) -> Aftermath {
         let sizes = std::mem::replace(&mut self.sizes, Sizes::new(0, 0));
+        let (cluster_size, since) = sizes.finish(&self.matrix);
+        self.seen_since = since;
         let told = self.false_failures.iter();
         Aftermath {
             whole_again: self.recovery.after(),
-            cluster_size: sizes.finish(&self.matrix),
+            cluster_size,
             told_by_sick: told.map(|(at, observer, _)| self.degraded.at(*observer, *at)).collect(),
         }
     }

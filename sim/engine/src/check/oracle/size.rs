@@ -9,7 +9,7 @@ use super::measurements::ClusterSize;
 const STEPS: u64 = 30;
 
 /// The size of the cluster at the start, after each step, and so at the end.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Sizes {
     taken: Vec<ClusterSize>,
     duration: Nanos,
@@ -18,6 +18,11 @@ pub(super) struct Sizes {
     lists: Lists,
     /// Since the last sample: the shortest list, and the lowest median.
     lowest: (u64, u64),
+    /// When that median was reached, and the present one.
+    lowest_at: Nanos,
+    median_at: Nanos,
+    /// The same for each sample.
+    since: Vec<Nanos>,
 }
 
 /// The lengths of the live nodes' lists, kept so that their median costs little after each change.
@@ -66,7 +71,7 @@ impl Sizes {
     pub(super) fn new(duration: Nanos, nodes: usize) -> Self {
         let lists =
             Lists { lengths: vec![0; nodes], counts: vec![0; nodes + 1], ..Lists::default() };
-        Self { taken: Vec::new(), duration, due: 0, lists, lowest: (u64::MAX, u64::MAX) }
+        Self { duration, lists, lowest: (u64::MAX, u64::MAX), ..Self::default() }
     }
 
     /// A node begins or ceases to be live.
@@ -85,8 +90,14 @@ impl Sizes {
     }
 
     /// The changes so far form a consistent state.
-    pub(super) fn settle(&mut self) {
-        self.lowest.1 = self.lowest.1.min(self.lists.median().unwrap_or(u64::MAX));
+    pub(super) fn settle(&mut self, now: Nanos) {
+        let (before, median) = (self.lists.median as u64, self.lists.median().unwrap_or(u64::MAX));
+        if median != before {
+            self.median_at = now;
+        }
+        if median < self.lowest.1 {
+            (self.lowest.1, self.lowest_at) = (median, self.median_at);
+        }
     }
 
     /// The views change at `now`, and were as in `matrix` until then: takes the samples that are due before.
@@ -98,10 +109,14 @@ impl Sizes {
             let at_rank = |rank: usize| seen.get(rank).copied().unwrap_or(0);
             let (least, dip) = std::mem::replace(&mut self.lowest, (u64::MAX, u64::MAX));
             let (is_last, mut median) = (at == self.duration, at_rank(seen.len() / 2));
+            let index = self.since.len();
+            self.since.push(self.median_at);
             match self.taken.last_mut().filter(|it| dip < median.min(it.seen_median)) {
                 // The last sample tells how the run ends.
-                Some(before) if is_last => before.seen_median = dip,
-                Some(_) => median = dip,
+                Some(before) if is_last => {
+                    (before.seen_median, self.since[index - 1]) = (dip, self.lowest_at)
+                }
+                Some(_) => (median, self.since[index]) = (dip, self.lowest_at),
                 None => {}
             }
             self.taken.push(ClusterSize {
@@ -117,10 +132,10 @@ impl Sizes {
         }
     }
 
-    /// All samples of a run that ended with `matrix`.
-    pub(super) fn finish(mut self, matrix: &Matrix) -> Vec<ClusterSize> {
+    /// All samples of a run that ended with `matrix`, and when the median of each was reached.
+    pub(super) fn finish(mut self, matrix: &Matrix) -> (Vec<ClusterSize>, Vec<Nanos>) {
         self.sample_before(self.duration.saturating_add(1), matrix);
-        self.taken
+        (self.taken, self.since)
     }
 }
 
@@ -139,7 +154,7 @@ mod tests {
         sizes.sample_before(200, &matrix);
         matrix.set(1, 3, false);
         matrix.set(2, 3, false);
-        let taken = sizes.finish(&matrix);
+        let (taken, _) = sizes.finish(&matrix);
         assert_eq!(taken.len(), 31);
         let all = |index: usize| {
             let it = &taken[index];

@@ -1,43 +1,17 @@
 //! Which groups of nodes see each other over time, and how long each split takes to be detected and to merge.
 
 use uwasa_core::collections::Order as _;
-use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
+use super::groups::{self, has_dead_links, members_by};
 use super::matrix::{Matrix, NodeSet};
 use super::measurements::{Split, SplitHistory, SplitPoint};
 use super::recovery::longest_suspicion;
 use crate::net::cells::Cells;
 use crate::net::topology::Topology;
 
-/// More groups make no readable picture.
-const GROUPS_MAX: usize = 4;
 /// A row has at most two points in each of so many steps of a run.
 const STEPS: u64 = 400;
-
-/// The groups of members that the scenario's partitions and cuts keep together, as far as they are few.
-pub fn groups(scenario: &Scenario) -> Vec<Vec<NodeIndex>> {
-    let members = scenario.members().len();
-    let mut cells = Cells::whole(members);
-    for fault in &scenario.faults {
-        let lists = match &fault.kind {
-            FaultKind::Partition { groups, .. } => groups.iter().collect(),
-            FaultKind::Cut { from, to, .. } => Vec::from_iter(from.iter().chain(to)),
-            _ => continue,
-        };
-        let (mut finer, mut labels) = (cells.clone(), vec![0; scenario.nodes.len()]);
-        for (label, hosts) in (1..).zip(lists) {
-            hosts.iter().for_each(|host| labels[*host as usize] = label);
-        }
-        finer.refine(&|host| labels[host as usize]);
-        if finer.hosts().len() > GROUPS_MAX {
-            break;
-        }
-        cells = finer;
-    }
-    let mut groups = vec![Vec::new(); cells.hosts().len()];
-    (0..scenario.members_len()).for_each(|host| groups[cells.of(host)].push(host));
-    groups
-}
 
 /// Ordered pairs of live nodes in which the first belongs to one class of nodes: within it, and with the other classes.
 #[derive(Debug)]
@@ -97,14 +71,15 @@ impl Pairs {
         self.totals[0] = matrix.live_count();
     }
 
-    fn share(&self, class: usize, is_across: bool) -> f64 {
-        let live = self.live[class];
-        let pairs = live * if is_across { self.totals[0] - live } else { live.saturating_sub(1) };
-        if pairs == 0 {
-            1.0
-        } else {
-            self.seen[class][usize::from(is_across)] as f64 / pairs as f64
+    /// Of one class, or of all.
+    fn share(&self, class: Option<usize>, is_across: bool) -> f64 {
+        let (mut seen, mut pairs) = (0, 0);
+        for class in class.map_or(0..self.live.len(), |it| it..it + 1) {
+            let live = self.live[class];
+            pairs += live * if is_across { self.totals[0] - live } else { live.saturating_sub(1) };
+            seen += self.seen[class][usize::from(is_across)];
         }
+        if pairs == 0 { 1.0 } else { seen as f64 / pairs as f64 }
     }
 }
 
@@ -127,18 +102,20 @@ pub(super) struct Splits {
 
 impl Splits {
     pub(super) fn new(scenario: &Scenario, matrix: &Matrix) -> Self {
-        let groups = groups(scenario);
+        let (groups, is_shuffled) = groups::survey(scenario);
+        let rows = if is_shuffled { 1 } else { groups.len() };
         Self {
             by_group: Pairs::count(&groups, matrix),
             by_part: None,
             merged_since: None,
-            linked: vec![[1.0; 2]; groups.len()],
-            stale_since: None,
+            linked: vec![[1.0; 2]; rows],
+            stale_since: has_dead_links(scenario).then_some(0),
             step: (scenario.duration / STEPS).max(1),
             suspicion_max: longest_suspicion(scenario),
             history: SplitHistory {
-                rows: vec![Default::default(); groups.len()],
-                splits: Vec::new(),
+                rows: vec![Default::default(); rows],
+                is_shuffled,
+                ..SplitHistory::default()
             },
             groups,
         }
@@ -151,6 +128,12 @@ impl Splits {
     /// One live node begins or ceases to see another.
     pub(super) fn on_change(&mut self, observer: NodeIndex, subject: NodeIndex, sees: bool) {
         let change = if sees { 1 } else { -1 };
+        if let (Some(Pairs { class_of, .. }), Some(split)) =
+            (&self.by_part, self.history.splits.last_mut())
+        {
+            split.dropped +=
+                usize::from(!sees && class_of[observer as usize] == class_of[subject as usize]);
+        }
         self.by_part
             .iter_mut()
             .chain([&mut self.by_group])
@@ -172,6 +155,10 @@ impl Splits {
     pub(super) fn survey(&mut self, topology: &Topology, matrix: &Matrix) {
         let Some(at) = self.stale_since.take() else { return };
         let (mut cells, members) = (topology.exact_cells(), self.by_group.class_of.len());
+        if self.history.is_shuffled && cells.hosts().len() > 1 && !topology.has_ring() {
+            self.groups = members_by(&cells, members);
+            self.recount(matrix);
+        }
         let group_of = |host: NodeIndex| self.by_group.class_of.get(host as usize).copied();
         cells.refine(&|host| {
             group_of(host).map_or(0, |it| u32::try_from(it + 1).expect("few groups"))
@@ -180,13 +167,14 @@ impl Splits {
         let is_open = |a, b, cut: &dyn Fn([bool; 2]) -> bool| {
             [topology.exact_cuts(a, b), topology.exact_cuts(b, a)].map(|it| !cut(it))
         };
-        let mut pairs = vec![[(0.0, 0.0); 2]; self.groups.len()];
+        let mut pairs = vec![[(0.0, 0.0); 2]; self.linked.len()];
         let occupied = || cells.hosts().iter().zip(&sizes).filter(|(_, size)| **size > 0);
         for ((&one, &ones), (&other, &others)) in
             occupied().flat_map(|a| occupied().map(move |b| (a, b)))
         {
             let count = f64::from(ones) * f64::from(others - u32::from(one == other));
-            let (linked, all) = &mut pairs[group_of(one).unwrap_or(0)]
+            let (linked, all) = &mut pairs
+                [group_of(one).filter(|_| !self.history.is_shuffled).unwrap_or(0)]
                 [usize::from(group_of(one) != group_of(other))];
             *linked += if is_open(one, other, &|it| it[0]) == [true; 2] { count } else { 0.0 };
             *all += count;
@@ -195,6 +183,9 @@ impl Splits {
             .iter()
             .map(|it| it.map(|(linked, all)| if all > 0.0 { linked / all } else { 1.0 }))
             .collect();
+        if self.linked.iter().flatten().any(|share| *share < 1.0) != self.history.is_cut_at(at) {
+            self.history.cuts.push(at);
+        }
         let is_linked = |a, b| is_open(a, b, &|it| it == [true; 2]) != [false; 2];
         let parts = parts(&cells, members, matrix.live(), &is_linked);
         self.on_parts(at, &parts, matrix);
@@ -224,6 +215,7 @@ impl Splits {
                     at,
                     healed: None,
                     sizes,
+                    dropped: 0,
                     detected: None,
                     mostly_detected: None,
                     merged: None,
@@ -265,8 +257,10 @@ impl Splits {
         }
         for (group, rows) in self.history.rows.iter_mut().enumerate() {
             for (across, row) in rows.iter_mut().enumerate() {
-                let (seen, linked) =
-                    (self.by_group.share(group, across == 1), self.linked[group][across]);
+                let (seen, linked) = (
+                    self.by_group.share((!self.history.is_shuffled).then_some(group), across == 1),
+                    self.linked[group][across],
+                );
                 append(row, SplitPoint { at: now, seen, linked }, self.step);
             }
         }

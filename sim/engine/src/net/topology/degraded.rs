@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use uwasa_sim_base::NodeSet;
+use uwasa_sim_base::{NodeSet, PPM};
 use uwasa_sim_scenario::{Burst, Degradation, Link, NodeIndex};
 
 /// What a degradation does to packets beyond the properties of a link. Shares are millionths; 0: never.
@@ -61,6 +61,15 @@ impl Degraded {
 
     pub(super) const fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub(super) fn has_total_loss(&self) -> bool {
+        self.0.iter().any(|it| it.degradation.loss_ppm == Some(PPM))
+    }
+
+    /// The senders and the receivers that degradations name.
+    pub(super) fn ends(&self) -> impl Iterator<Item = &NodeSet> {
+        self.0.iter().flat_map(|it| it.from.iter().chain(&it.to))
     }
 
     fn covering(&self, from: NodeIndex, to: NodeIndex) -> impl Iterator<Item = &Active> {

@@ -11,33 +11,25 @@ use crate::results::metrics::{Departure, EventSpread, SeedResult};
 /// What tells two items of a run apart: the second leave of a node is not its first, nor its crash.
 type Key<'a> = (&'a str, &'a str);
 
-/// Each item of the first run, with the same one of every run that has it. What happens differs from seed to seed where
+/// Each item of any run, with the same one of every run that has it. What happens differs from seed to seed where
 /// nodes stop themselves, so places in the list do not tell who is who.
 fn columns<'a, T>(
     results: &'a [SeedResult],
     items: fn(&SeedResult) -> &[T],
     key: fn(&T) -> Key<'_>,
 ) -> Vec<(&'a T, Vec<&'a T>)> {
-    let grouped: Vec<BTreeMap<Key<'a>, Vec<&'a T>>> = results
-        .iter()
-        .map(|result| {
-            let mut groups: BTreeMap<Key<'a>, Vec<&'a T>> = BTreeMap::new();
-            for item in items(result) {
-                groups.entry(key(item)).or_default().push(item);
-            }
-            groups
-        })
-        .collect();
-    let mut before: BTreeMap<Key<'a>, usize> = BTreeMap::new();
-    let first = results.first().map(items).unwrap_or_default();
-    let column = |item: &'a T| {
-        let nth = before.entry(key(item)).or_default();
-        let same = |run: &BTreeMap<Key<'a>, Vec<&'a T>>| run.get(&key(item))?.get(*nth).copied();
-        let column = grouped.iter().filter_map(same).collect();
-        *nth += 1;
-        (item, column)
-    };
-    first.iter().map(column).collect()
+    let (mut places, mut columns) = (BTreeMap::new(), Vec::<(&T, Vec<&T>)>::new());
+    for result in results {
+        let mut before: BTreeMap<Key<'a>, usize> = BTreeMap::new();
+        for item in items(result) {
+            let nth = before.entry(key(item)).or_default();
+            let place = *places.entry((key(item), *nth)).or_insert(columns.len());
+            columns.extend((place == columns.len()).then(|| (item, Vec::new())));
+            columns[place].1.push(item);
+            *nth += 1;
+        }
+    }
+    columns
 }
 
 pub(super) fn events(results: &[SeedResult]) -> Vec<EventFigures> {
@@ -105,5 +97,7 @@ mod tests {
         let seeds = |index: usize| (figures[index].node.as_str(), figures[index].t100.seeds);
         assert_eq!([seeds(0), seeds(1)], [("host2", 1), ("host3", 2)]);
         assert!(figures[0].t100.median > Some(1.0) && figures[1].t100.max < Some(2.0));
+        results.reverse();
+        assert_eq!(departures(&results).len(), 2, "also what the first seed lacks");
     }
 }

@@ -5,7 +5,7 @@ use uwasa_sim_base::{PPM, percent, short_seconds};
 use uwasa_sim_scenario::{ExpectKind, NodeIndex, Scenario};
 
 /// What it means that a cluster is whole again. `oracle::Whole` looks for the moment.
-pub const WHOLE_AGAIN: &str = "Converged: every live member sees exactly the live members as alive, and that view is stable. The time counts from the \
+pub const WHOLE_AGAIN: &str = "Converged: every live member sees exactly the live members as alive, and none is declared failed later. The time counts from the \
     end of the last fault.";
 
 /// Most nodes that are named one by one.

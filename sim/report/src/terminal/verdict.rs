@@ -1,0 +1,57 @@
+//! The last line of `sim run`.
+
+use uwasa_sim_base::counted;
+use uwasa_sim_engine::results::Summary;
+
+/// Of all scenarios of a command.
+#[derive(Default)]
+pub struct Verdict {
+    expectations: usize,
+    missed: usize,
+    invariants_held: usize,
+    violated: usize,
+    undecided: usize,
+    lost_events: usize,
+}
+
+impl Verdict {
+    pub fn add(&mut self, summary: &Summary<'_>) {
+        for pool in &summary.datacenters {
+            self.expectations += pool.outcome.expects.len();
+            self.missed += pool.outcome.expects.iter().filter(|it| !it.met).count();
+            self.lost_events += pool.outcome.events.iter().map(|it| it.t100.never).sum::<usize>();
+        }
+        let root = summary.root();
+        self.violated += root.outcome.invariants.iter().filter(|it| it.fail > 0).count();
+        self.invariants_held +=
+            root.outcome.invariants.iter().filter(|it| root.has_held(it)).count();
+        self.undecided += root.undecided.len();
+    }
+
+    /// `is_complete`: every seed has run, and every file is written.
+    pub fn line(&self, is_complete: bool, snapshot_differs: bool) -> String {
+        let has_failed = self.missed + self.violated > 0 || snapshot_differs;
+        if !is_complete && !has_failed {
+            return "verdict: NONE, because the command did not finish".into();
+        }
+        let all = counted(self.expectations, "expectation");
+        let mut parts = vec![
+            match (self.expectations, self.missed) {
+                (0, _) => "no expectations".into(),
+                (_, 0) => format!("{all} met"),
+                (_, missed) => format!("{missed} of {all} missed"),
+            },
+            match (self.invariants_held, self.violated) {
+                (0, 0) => "no invariant checked".into(),
+                (_, 0) => "no invariant violated".into(),
+                (_, violated) => format!("{} violated", counted(violated, "invariant")),
+            },
+        ];
+        parts.extend((self.undecided > 0).then(|| format!("{} undecided", self.undecided)));
+        parts.extend(
+            (self.lost_events > 0).then(|| format!("{} lost", counted(self.lost_events, "event"))),
+        );
+        parts.extend(snapshot_differs.then(|| "the snapshot differs".into()));
+        format!("verdict: {} ({})", if has_failed { "FAIL" } else { "PASS" }, parts.join(", "))
+    }
+}
