@@ -198,7 +198,7 @@ fn reactions(splits: &[Split], end: f64) -> Vec<Bar> {
             (None, None) => vec![all],
         };
         bars.push(bar(seconds(split.at), split.detected, healed.unwrap_or(end), DETECTING, texts));
-        let merge = healed.filter(|at| *at < end);
+        let merge = healed.filter(|at| *at < end && split.has_sides);
         bars.extend(merge.map(|at| {
             let mut texts = vec![words("merged", split.merged)];
             // The last one has room behind it.

@@ -15,7 +15,7 @@ use uwasa_sim_engine::results::outcome::{
     CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, InvariantOutcome, Note,
     Outcome, Quantiles, RouteFigures, figure,
 };
-use uwasa_sim_engine::results::statistic::Statistic;
+use uwasa_sim_engine::results::statistic::{Sample, Statistic};
 use uwasa_sim_engine::results::{PoolSummary, Summary};
 use uwasa_sim_scenario::format_duration;
 
@@ -228,25 +228,21 @@ fn expectation(expect: &ExpectOutcome, outcome: &Outcome, sets: &[String]) -> Ve
 fn key_figures(pool: &PoolSummary<'_>, style: Style) -> Vec<String> {
     let (outcome, over, is_full) = (&pool.outcome, median(pool), style != Style::Brief);
     let mut lines = [clients::by_zone(pool), clients::cluster(pool), splits::lines(pool)].concat();
-    let lacks = |it: &Quantiles| Statistic::from(it.clone()).lacks("seeds");
+
     let events = if is_full { &outcome.events[..] } else { &[] };
     for it in events.iter().take(ROWS_SHOWN) {
-        lines.push(event(it) + over + &lacks(&it.t100));
+        lines.push(event(it) + over);
         lines.extend(coverage(pool, it.index).map(|text| row("", text + over)));
     }
-    lines.extend(
-        outcome
-            .departures
-            .iter()
-            .take(ROWS_SHOWN)
-            .map(|it| departure(it) + over + &lacks(&it.t100)),
-    );
+    lines.extend(outcome.departures.iter().take(ROWS_SHOWN).map(|it| departure(it) + over));
     let more = events.len().saturating_sub(ROWS_SHOWN)
         + outcome.departures.len().saturating_sub(ROWS_SHOWN);
     if more > 0 {
         lines.push(row("", format!("and {more} more events, crashes and leaves in the report")));
     }
-    lines.extend((outcome.departures.len() > ROWS_SHOWN).then(|| all_departures(pool)));
+    let is_incomplete = outcome.departures.len() > ROWS_SHOWN
+        || outcome.departures.iter().any(|it| it.t100.never > 0);
+    lines.extend(is_incomplete.then(|| all_departures(pool)));
     lines.extend(event_names(pool, style));
     lines.extend(recovery(pool));
     lines.extend(pool.members_seen().map(|words| row("members seen", words)));
@@ -276,9 +272,11 @@ fn event_names(pool: &PoolSummary<'_>, style: Style) -> Vec<String> {
 
 fn all_departures(pool: &PoolSummary<'_>) -> String {
     let all = pool.results.iter().flat_map(|it| &it.departures);
-    let all = Statistic::of(
-        &mut all.map(|it| reached(&it.delays, it.observers, 1_000).map(seconds).into()),
-    );
+    let all = Statistic::of(&mut all.map(|it| match it.observers {
+        // No node listed it any more.
+        0 => Sample::Is(0.0),
+        observers => reached(&it.delays, observers, 1_000).map(seconds).into(),
+    }));
     row("all departures", format!("until all knew: {}{}", all.range(2, " s"), all.lacks("cases")))
 }
 

@@ -3,10 +3,10 @@
 //! Each node has a copy that is restored from a checkpoint, gets the same inputs, and forgets old profiles. The copy must act as
 //! the node does, and its redacted flight recording must replay and explain every member.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use uwasa_core::io::{Cx, Input, OpId, Outbox, StreamInput};
+use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, StreamId, StreamInput};
 use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
 use uwasa_core::recording::{Recorder, RecorderOptions, Recording, Replayed};
@@ -111,6 +111,8 @@ impl Twin {
 struct Twins<'a> {
     seed: u64,
     all: BTreeMap<u32, Twin>,
+    /// The streams that may hold a part of a message. A checkpoint leaves that out, since the recording gets the whole.
+    reading: BTreeSet<(u32, StreamId)>,
     out: Outbox,
     replayed: &'a AtomicU64,
 }
@@ -135,18 +137,32 @@ impl Observer for Twins<'_> {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "outputs do not count")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "few outputs count")]
     fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>) {
         let host = moment.node;
         match io {
             Io::Input { now, .. } | Io::Call { now, .. } | Io::RejoinSeeds { now, .. } => {
+                if let Io::Input { input: Input::Stream { id, event }, .. } = io {
+                    self.reading.remove(&(host, *id));
+                    self.reading
+                        .extend(matches!(event, StreamInput::Data(_)).then_some((host, *id)));
+                }
                 let twin = self.all.get_mut(&host);
                 if twin.is_some_and(|it| !it.feed(now, io, &mut self.out)) {
                     self.retire(host);
                 }
             }
             Io::NoncesRenewed => self.retire(host),
-            Io::Drained => {
+            Io::Output(Output::Stream { id, .. }) => _ = self.reading.remove(&(host, *id)),
+            Io::Drained if self.reading.iter().all(|it| it.0 != host) => {
+                // Bit flips add names to the pool that all nodes share.
+                if self
+                    .all
+                    .get(&host)
+                    .is_some_and(|it| it.pool.names_len() != world.pool.names_len())
+                {
+                    self.retire(host);
+                }
                 let running = world.nodes[host as usize].as_ref();
                 let Some(node) = running.filter(|it| it.deadline().is_some()) else { return };
                 let twin = self.all.entry(host).or_insert_with(|| Twin::of(node, world.pool));
@@ -172,7 +188,13 @@ fn a_restored_node_acts_as_the_original_and_its_recording_replays() {
         if spec.has_servers() || text.contains("stuck") {
             continue;
         }
-        let twins = Twins { seed, all: BTreeMap::new(), out: Outbox::new(), replayed: &replayed };
+        let twins = Twins {
+            seed,
+            all: BTreeMap::new(),
+            reading: BTreeSet::new(),
+            out: Outbox::new(),
+            replayed: &replayed,
+        };
         _ = Simulation::observed(&spec, seed, &Options::default(), Some(Box::new(twins))).finish();
     }
     assert!(replayed.into_inner() > 10_000);

@@ -76,6 +76,20 @@ fn a_cluster_that_keeps_flapping_has_not_converged() {
 }
 
 #[test]
+fn a_split_that_widens_just_before_the_end_is_neither_noticed_nor_converged() {
+    let late = format!("{{ at = '88s', {HALVES} }}");
+    has(&shown(90, 1, &format!("fault = [{late}]")), &["converged never"]);
+    let faults = format!("fault = [{{ at = '1s', partition = [0.3, 0.7] }}, {late}]");
+    has(&shown(90, 1, &faults), &["no each side noticed"]);
+}
+
+#[test]
+fn a_side_that_dies_has_not_merged() {
+    let faults = "fault = [{ at = '1s', partition = [['host1'], ['host2..host10']] }, { at = '50s', crash = 'host1' }]";
+    assert!(!shown(60, 1, faults).contains("merged"));
+}
+
+#[test]
 fn members_are_seen_from_the_merge_and_not_from_the_next_sample() {
     let said = shown(1_500, 1, &format!("fault = [{{ at = '1s', until = '110s', {HALVES} }}]"));
     has(&said, &["10 from 11"]);

@@ -270,9 +270,16 @@ fn compare_splits(log: &Log, run: &PoolRun) -> usize {
         let across = |cut: &State, it: &State| {
             Vec::from_iter(it.live_pairs().filter(|&(a, b)| !part(cut, a).contains(&b)))
         };
-        let detected =
-            during.iter().find(|(_, it)| across(it, it).iter().all(|pair| !it.sees.contains(pair)));
-        assert_eq!(split.detected, detected.map(|it| it.0 - split.at));
+        let (mut detected, mut network) = (None, None);
+        for (at, it) in &during {
+            let has_changed = network.replace((&it.open, &it.live)) != Some((&it.open, &it.live));
+            if across(it, it).iter().all(|pair| !it.sees.contains(pair)) {
+                detected.get_or_insert(at - split.at);
+            } else if has_changed {
+                detected = None;
+            }
+        }
+        assert_eq!(split.detected, detected, "seed {}", run.result.seed);
         if let (Some(merged), Some((_, cut))) = (split.healed.zip(split.merged), during.last()) {
             let is_merged =
                 |at| across(cut, log.at(at)).iter().all(|pair| log.at(at).sees.contains(pair));
@@ -302,7 +309,10 @@ fn the_figures_equal_a_recount() {
             .into_root();
         let log = log.lock().expect("no panic");
         compare_views(&log, &run);
-        compare_paths(&log, &run, &spec);
+        // The log lacks the paths through hosts of another cluster.
+        if !spec.root().has_strangers() {
+            compare_paths(&log, &run, &spec);
+        }
         events += compare_events(&log, &run);
         splits += compare_splits(&log, &run);
         flaps += run.membership.flaps;

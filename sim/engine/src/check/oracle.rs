@@ -430,7 +430,7 @@ impl Oracle {
         if to == Some(MemberState::Dead) && is_live[1] {
             self.accusations.on_failed(observer, subject, edge.incarnation);
             if is_live[0] {
-                self.recovery.undo();
+                self.recovery.undo(fabric.now);
             }
         }
         if is_member(to) && !is_member(from) {
@@ -445,6 +445,9 @@ impl Oracle {
                     self.note_sighting(edge, fabric.now, false);
                     if self.true_deaths.is_false(edge, is_live[1], world) {
                         self.false_failures.push((fabric.now, observer, subject));
+                        self.splits
+                            .iter_mut()
+                            .for_each(|it| it.on_false_verdict(observer, subject));
                     }
                 }
             }
@@ -524,6 +527,11 @@ impl Oracle {
     /// The run ends: what is converged now counts.
     pub fn end(&mut self, now: Nanos) {
         self.recovery.overtaken(self.exact_since, now);
+        if let Some(history) =
+            self.splits.as_ref().map(|it| &it.history).filter(|it| it.is_cut_at(now))
+        {
+            self.recovery.end_cut(history.splits.last().is_some_and(|it| it.healed.is_none()));
+        }
     }
 }
 

@@ -69,13 +69,13 @@ metrics! {
     SPLIT_MOSTLY_DETECTED = metric("split_mostly_detected", "Split detected by 99 % of the pairs", Unit::Seconds,
         |_, run| slowest_detection(run, |it| it.mostly_detected)).optional().only_with(SPLIT_BEGAN).placed();
     SPLIT_HEALED = metric("split_healed", "End of the last split", Unit::Seconds,
-        |pool, run| healed(pool, run).last()?.healed.map(seconds)).optional().placed();
+        |pool, run| healed(pool, splits(run)).last()?.healed.map(seconds)).optional().placed();
     SPLIT_MERGED = metric("split_merged", "split merged", Unit::Seconds,
         slowest_merge).optional().only_with(SPLIT_HEALED);
     UNDETECTED = metric("splits_undetected", "undetected splits", Unit::Count,
         |_, run| missing(splits(run), |it| it.detected)).optional();
     UNMERGED = metric("splits_unmerged", "unmerged splits", Unit::Count,
-        |pool, run| missing(healed(pool, run), |it| it.merged)).optional();
+        |pool, run| missing(&healed(pool, splits(run)), |it| it.merged)).optional();
     GOSSIP_RATE = metric("gossip_bytes_per_second", "gossip traffic", Unit::BytesPerSecond,
         |pool, run| Some(rate(pool, run.traffic.as_ref()?.bytes(Protocol::Gossip)))).optional();
     RAFT_RATE = metric("raft_bytes_per_second", "Raft traffic", Unit::BytesPerSecond,
@@ -106,10 +106,13 @@ fn splits(run: &PoolRun) -> &[Split] {
     run.membership.splits.as_ref().map_or(&[], |it| &it.splits)
 }
 
-/// The splits that have ended before the run.
-fn healed<'a>(pool: &Datacenter, run: &'a PoolRun) -> &'a [Split] {
-    let all = splits(run);
-    &all[..all.partition_point(|it| it.healed.is_some_and(|at| at < pool.duration))]
+/// Whether its network was repaired before the run ended.
+fn is_repaired(split: &Split, pool: &Datacenter) -> bool {
+    split.has_sides && split.healed.is_some_and(|at| at < pool.duration)
+}
+
+fn healed(pool: &Datacenter, splits: &[Split]) -> Vec<Split> {
+    splits.iter().filter(|it| is_repaired(it, pool)).cloned().collect()
 }
 
 fn missing(splits: &[Split], time: fn(&Split) -> Option<Nanos>) -> Option<f64> {
@@ -127,7 +130,10 @@ fn slowest_detection(run: &PoolRun, time: fn(&Split) -> Option<Nanos>) -> Option
 fn slowest_merge(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
     let slowest = splits(run).iter().filter_map(|it| it.merged).max()?;
     let nexts = splits(run).iter().skip(1).map(|it| it.at).chain([Nanos::MAX]);
-    let mut missed = healed(pool, run).iter().zip(nexts).filter(|(it, _)| it.merged.is_none());
+    let mut missed = splits(run)
+        .iter()
+        .zip(nexts)
+        .filter(|(it, _)| is_repaired(it, pool) && it.merged.is_none());
     missed
         .all(|(it, next)| it.healed.is_some_and(|at| next - at <= slowest))
         .then(|| seconds(slowest))

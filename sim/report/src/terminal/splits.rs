@@ -49,7 +49,8 @@ fn of_splits(splits: &[&Split], pool: &PoolSummary<'_>) -> Vec<String> {
     let (all, most) = (over(splits, |it| it.detected), over(splits, |it| it.mostly_detected));
     let [all_by, most_by] = [&all, &most].map(|it| it.quantiles().max.unwrap_or(f64::INFINITY));
     let isolation = pool.outcome.invariants.iter().find(|it| it.name == "isolation");
-    let has_healed = |it: &&Split| it.healed.is_some_and(|at| at < pool.scenario.duration);
+    let has_healed =
+        |it: &&Split| it.has_sides && it.healed.is_some_and(|at| at < pool.scenario.duration);
     let healed = Vec::from_iter(splits.iter().copied().filter(has_healed));
     let lines = [
         Some(kept),

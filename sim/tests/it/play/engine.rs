@@ -124,6 +124,7 @@ fn a_world_that_is_too_large_is_refused_and_the_run_stays() {
                 + "servers = 1\nservice = [{ name = 'a', count = 30, check = [{}, {}] }]",
             "60,000 checks",
         ),
+        (format!("{SMALL}work = [{}]", "{ put = 'a', keys = 10000 },".repeat(6)), "60,000 keys"),
         (SMALL.replace("6s", "3h"), "10,800 seconds"),
         (
             format!("{SMALL}work = [{{ at = '0s', event = 'e', every = '1us', count = 99999 }}]"),

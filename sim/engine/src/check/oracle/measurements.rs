@@ -81,8 +81,10 @@ pub struct Split {
     pub healed: Option<Nanos>,
     /// The members of each part at the start, the largest first.
     pub sizes: Vec<u32>,
-    /// How often a node has dropped a live member of its own part, until the merge.
+    /// The false positives within a part, until the merge.
     pub dropped: usize,
+    /// False if it has ended because only one part had live nodes left, so that nothing merges.
+    pub has_sides: bool,
     /// From the start until no live node lists one of another part as alive.
     pub detected: Option<Nanos>,
     /// The same until at most 1 % of those pairs do. Gossip misses a few, which then wait for push/pull.

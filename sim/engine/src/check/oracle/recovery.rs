@@ -12,13 +12,21 @@ pub(super) struct Recovery {
     after: Option<Nanos>,
     /// The longest convergence that outlasted all suspicions and still broke. A shorter one proves nothing.
     relapse: Nanos,
+    /// When a live member was last declared failed.
+    failed_at: Option<Nanos>,
 }
 
 impl Recovery {
     /// Nothing has happened yet.
     pub(super) fn new(scenario: &Scenario) -> Self {
         let suspicion_max = longest_suspicion(scenario);
-        Self { last_fault: scenario.last_fault(), suspicion_max, after: None, relapse: 0 }
+        Self {
+            last_fault: scenario.last_fault(),
+            suspicion_max,
+            after: None,
+            relapse: 0,
+            failed_at: None,
+        }
     }
 
     /// How long it took; `None`: it never came to that, or there was no fault.
@@ -37,8 +45,13 @@ impl Recovery {
     }
 
     /// A live member is declared failed.
-    pub(super) const fn undo(&mut self) {
-        self.after = None;
+    pub(super) const fn undo(&mut self, now: Nanos) {
+        (self.after, self.failed_at) = (None, Some(now));
+    }
+
+    /// The run ends while links are cut. If that splits the cluster or has failed members, its views cannot stay true.
+    pub(super) fn end_cut(&mut self, is_split: bool) {
+        self.after.take_if(|_| is_split || self.failed_at > self.last_fault);
     }
 
     /// The truth itself changes at `now`, or the run ends: what was converged since `since` counts.
@@ -80,7 +93,13 @@ mod tests {
     const FAULT: Nanos = 100;
 
     fn recovery() -> Recovery {
-        Recovery { last_fault: Some(FAULT), suspicion_max: 50, after: None, relapse: 0 }
+        Recovery {
+            last_fault: Some(FAULT),
+            suspicion_max: 50,
+            after: None,
+            relapse: 0,
+            failed_at: None,
+        }
     }
 
     #[test]
@@ -102,7 +121,7 @@ mod tests {
         assert_eq!(it.after(), None, "it has broken after a longer time before");
         it.overtaken(Some(FAULT + 99), 400);
         assert_eq!(it.after(), Some(99));
-        it.undo();
+        it.undo(500);
         assert_eq!(it.after(), None);
     }
 

@@ -97,7 +97,7 @@ pub(super) struct Splits {
     pub(super) stale_since: Option<Nanos>,
     step: Nanos,
     suspicion_max: Nanos,
-    history: SplitHistory,
+    pub(super) history: SplitHistory,
 }
 
 impl Splits {
@@ -128,16 +128,18 @@ impl Splits {
     /// One live node begins or ceases to see another.
     pub(super) fn on_change(&mut self, observer: NodeIndex, subject: NodeIndex, sees: bool) {
         let change = if sees { 1 } else { -1 };
-        if let (Some(Pairs { class_of, .. }), Some(split)) =
-            (&self.by_part, self.history.splits.last_mut())
-        {
-            split.dropped +=
-                usize::from(!sees && class_of[observer as usize] == class_of[subject as usize]);
-        }
         self.by_part
             .iter_mut()
             .chain([&mut self.by_group])
             .for_each(|it| it.add(observer, subject, change));
+    }
+
+    pub(super) fn on_false_verdict(&mut self, observer: NodeIndex, subject: NodeIndex) {
+        if let (Some(Pairs { class_of, .. }), Some(split)) =
+            (&self.by_part, self.history.splits.last_mut())
+        {
+            split.dropped += usize::from(class_of[observer as usize] == class_of[subject as usize]);
+        }
     }
 
     /// A node has begun or ceased to be live.
@@ -202,9 +204,15 @@ impl Splits {
                 (split.detected, split.mostly_detected) =
                     (earlier(split.detected), earlier(split.mostly_detected));
                 split.healed = Some(at);
+                split.has_sides = self.by_part.take_if(|it| it.totals[1] == 0).is_none();
             }
             _ if parts.len() < 2 => {}
-            Some(_) => self.by_part = Some(Pairs::count(parts, matrix)),
+            Some(split) => {
+                // New sides have yet to notice each other.
+                let [_, pairs, seen] = self.by_part.insert(Pairs::count(parts, matrix)).totals;
+                split.detected.take_if(|_| seen > 0);
+                split.mostly_detected.take_if(|_| 100 * seen > pairs);
+            }
             None => {
                 let live = |part: &Vec<NodeIndex>| {
                     part.iter().map(|it| u32::from(matrix.live().contains(*it))).sum()
@@ -216,6 +224,7 @@ impl Splits {
                     healed: None,
                     sizes,
                     dropped: 0,
+                    has_sides: true,
                     detected: None,
                     mostly_detected: None,
                     merged: None,
