@@ -8,12 +8,14 @@ pub(crate) mod bench;
 mod buckets;
 mod late;
 mod oldest_first;
+mod shares;
 mod store;
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use self::buckets::Class;
+pub(crate) use self::shares::Shares;
 use self::store::{Entry, Store};
 use crate::paged::{Group, PagedMap};
 use crate::pool::NodeId;

@@ -85,6 +85,12 @@ pub enum Correction {
     SeedEvidence,
     /// A member of the snapshot whose address a live member has is not reported as failed.
     ReplacedMembers,
+    /// No broadcast queue starves another.
+    FairQueues,
+    /// Under loss, queries and user events are sent twice as often.
+    RepeatsUnderLoss,
+    /// The sides of a large partition merge by push/pull.
+    Merges,
 }
 
 impl Correction {
@@ -94,7 +100,11 @@ impl Correction {
         let (since, applies) = match self {
             Self::OwnEvents => (Release::V0_1_5, rules.catch_up_events),
             Self::LateEvents => (Release::V0_1_5, rules.ordered_events),
-            Self::SeedEvidence | Self::ReplacedMembers => (Release::V0_1_5, !rules.is_serf()),
+            Self::RepeatsUnderLoss => (Release::V0_1_5, rules.spreads_bursts()),
+            Self::Merges => (Release::V0_1_5, rules.heal_partitions && !rules.legacy_rules),
+            Self::SeedEvidence | Self::ReplacedMembers | Self::FairQueues => {
+                (Release::V0_1_5, !rules.is_serf())
+            }
         };
         applies && rules.release >= since
     }

@@ -5,7 +5,7 @@
 
 use super::{Node, Turn};
 use crate::math::retransmit_limit;
-use crate::serf::outgoing::Outgoing;
+use crate::serf::outgoing::{KINDS, Outgoing};
 use crate::time::duration_nanos;
 use crate::trace::QueueKind;
 
@@ -25,7 +25,7 @@ impl Node {
             && !config.gossip_interval.is_zero()
     }
 
-    /// A member has joined, perhaps after a restart. Go's agent would take the late round's queries for new ones.
+    /// A member has joined, perhaps after a restart. Go's agent would take the late round's queries, and those repeated under loss, for new ones.
     pub(super) fn drop_late_queries(&mut self) {
         if self.config.rules().skip_old_queries && self.serf.outgoing.len(QueueKind::Query) > 0 {
             let limit = Outgoing::transmit_limit(&self.swim, &self.config);
@@ -60,13 +60,14 @@ impl Node {
                 self.swim.set_late_round(at);
             }
         }
-        let [facts, messages] = [
-            self.swim.transmit_limit(&self.config),
-            Outgoing::transmit_limit(&self.swim, &self.config),
-        ]
-        .map(|limit| (limit - self.late_transmissions(limit)).max(1));
-        let has_sendable = self.swim.facts_mut().has_sendable(facts)
-            || self.serf.outgoing.queues_mut().any(|queue| queue.has_sendable(messages));
+        let early = |limit| u32::max(limit - self.late_transmissions(limit), 1);
+        let (swim, outgoing) = (&self.swim, &self.serf.outgoing);
+        let can_send = |kind| {
+            outgoing
+                .has_sendable(kind, early(outgoing.limit_of(kind, self.now, swim, &self.config)))
+        };
+        let has_sendable = swim.facts().has_sendable(early(swim.transmit_limit(&self.config)))
+            || KINDS.into_iter().any(can_send);
         let (swim, mut cx) = self.swim(turn);
         swim.sleep_until_late_round(!has_sendable, &mut cx);
     }

@@ -4,6 +4,7 @@ mod abridged;
 mod checkpoint;
 mod commands;
 mod facts;
+mod fill;
 mod hot;
 mod info;
 mod late;

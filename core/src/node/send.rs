@@ -6,22 +6,15 @@ use super::{Node, Turn, packet_rules};
 use crate::config::Mutant;
 use crate::io::Scratch;
 use crate::layer::{Send, UserSend};
-use crate::msg::swim::{Ack, Dead, IndirectPing, MessageType, Nack, Ping, Source, Suspect};
-use crate::note::Note;
+use crate::msg::swim::{Ack, IndirectPing, MessageType, Nack, Ping, Source, Suspect};
 use crate::pool::{Pool, ProfileId};
-use crate::queue::Take;
-use crate::serf::outgoing::Outgoing;
 use crate::stats::{bump, bump_by};
-use crate::swim::Fact;
 use crate::wire::coordinate::encode_ping_payload;
-use crate::wire::packet::{PARTS_MAX, Packer, gossip_room, piggyback_room};
+use crate::wire::packet::{Packer, gossip_room, piggyback_room};
 use crate::wire::swim;
 
 /// Lowest announced protocol maximum of a peer that understands checksums.
 const CRC_PROTOCOL: u8 = 5;
-/// A part costs its two length bytes in a compound; a user message one type byte more.
-const FACT_OVERHEAD: usize = 2;
-const USER_OVERHEAD: usize = 3;
 
 impl Node {
     /// Turns one action into a datagram or a dialed stream.
@@ -167,36 +160,6 @@ impl Node {
         self.seal_and_send(to, false, turn);
     }
 
-    /// Adds membership facts, then intents, queries and user events, while they fit into `room` bytes.
-    fn push_broadcasts(&mut self, room: usize, turn: &mut Turn<'_>) {
-        let (pool, packer) = (&*turn.pool, &mut turn.scratch.packer);
-        let parts_max = PARTS_MAX - packer.count();
-        let limit = self.swim.transmit_limit(&self.config);
-        let late = self.late_transmissions(limit);
-        let take = Take { overhead: FACT_OVERHEAD, room, parts_max, limit, late };
-        let facts = self.swim.take_broadcasts(take, |fact| {
-            packer.push(|out| encode_fact(fact, pool, out));
-        });
-        let left = room.saturating_sub(facts.bytes);
-        if left <= USER_OVERHEAD || self.serf.outgoing.is_empty() {
-            return;
-        }
-        let parts_max = parts_max - facts.parts;
-        let limit = Outgoing::transmit_limit(&self.swim, &self.config);
-        let late = self.late_transmissions(limit);
-        // The length kept in the queues counts the user-message byte already.
-        let take = Take { overhead: USER_OVERHEAD - 1, room: left, parts_max, limit, late };
-        let out = &mut *turn.out;
-        let round = Outgoing::round(&self.swim, &self.config);
-        self.serf.outgoing.take(take, round, &self.config, |message| {
-            out.note(|| Note::Said { bytes: message.len() });
-            packer.push(|out| {
-                out.push(MessageType::User as u8);
-                out.extend_from_slice(message);
-            });
-        });
-    }
-
     pub(super) fn seal_and_send(&mut self, to: SocketAddr, crc: bool, turn: &mut Turn<'_>) {
         let mut rules = packet_rules(&self.config, &self.sealer);
         let nonces = self.nonces.as_deref_mut().unwrap_or(&mut self.rng);
@@ -213,20 +176,4 @@ impl Node {
 
 fn wants_crc(pool: &Pool, peer: ProfileId) -> bool {
     pool.profile(peer).vsn.protocol_max() >= CRC_PROTOCOL
-}
-
-fn encode_fact(fact: &Fact, pool: &Pool, out: &mut Vec<u8>) {
-    match fact {
-        Fact::Alive { profile, incarnation } => {
-            pool.encode_alive(*profile, *incarnation, out);
-        }
-        Fact::Suspect { node, incarnation, from } => {
-            let (incarnation, node) = (*incarnation, pool.name(*node));
-            swim::encode_suspect(&Suspect { incarnation, node, from: from.as_str(pool) }, out);
-        }
-        Fact::Dead { node, incarnation, from } => {
-            let (incarnation, node) = (*incarnation, pool.name(*node));
-            swim::encode_dead(&Dead { incarnation, node, from: from.as_str(pool) }, out);
-        }
-    }
 }

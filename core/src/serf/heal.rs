@@ -25,8 +25,7 @@ use crate::trace::{MemberStatus, Trace};
 const FORMER_MAX: usize = 128;
 /// How long a reaped member is remembered.
 const FORMER_AGE_MAX: u64 = 30 * 24 * 3_600 * SECOND;
-/// After so many returns in a row, gossip may have missed one, and two push/pulls follow. It is half of the cluster size above
-/// which the push/pull interval grows.
+/// Until 0.1.4, two push/pulls followed so many returns in a row.
 const MERGE_RETURNS: usize = 16;
 
 /// A member that was reaped while it was failed.

@@ -115,6 +115,7 @@ impl Serf {
         }
         if self.forget_former(id) || old.is_some_and(|old| old.status == MemberStatus::Failed) {
             self.restart_healing(None, cx);
+            swim.on_return(cx);
         }
         set_status(id, status, ltime, swim, cx);
         self.tell(MemberEventKind::Join, id, swim, cx);

@@ -1,4 +1,4 @@
-//! The broadcast queues of the Serf layer: intents, queries and user events, drained in this order.
+//! The broadcast queues of the Serf layer: intents, queries and user events.
 //!
 //! Entries are complete messages and all different: nothing supersedes anything. docs/protocol.md, "Broadcast queue".
 
@@ -12,15 +12,15 @@ use super::order::rank;
 use crate::config::Config;
 use crate::layer::SwimCx;
 use crate::math::retransmit_limit;
-use crate::queue::{BroadcastQueue, Take, Taken, Ticket};
+use crate::queue::{BroadcastQueue, Shares, Take, Taken, Ticket};
 use crate::stats::{bump, bump_by};
 use crate::swim::Swim;
-use crate::time::duration_nanos;
+use crate::time::{Instant, duration_nanos};
 use crate::timers::TimerKind;
 use crate::trace::{QueueKind, Trace};
 use crate::wire::redact::Redactor;
 
-const KINDS: [QueueKind; 3] = [QueueKind::Intent, QueueKind::Query, QueueKind::Event];
+pub(crate) const KINDS: [QueueKind; 3] = [QueueKind::Intent, QueueKind::Query, QueueKind::Event];
 
 /// Longest queue that is sent oldest first. A longer one is overloaded: there a new message must not wait for the backlog.
 const ORDERED_MAX: usize = 256;
@@ -28,6 +28,8 @@ const ORDERED_MAX: usize = 256;
 const ORDERED_QUERY_PACKETS_MAX: usize = 8;
 /// Behind so many packets of large messages, a short one is taken to be from another client.
 const BACKLOG_PACKETS: usize = 3;
+/// Longest queue of queries or events whose transmit limit is raised under loss. A flood would only take longer.
+const REPEATED_MAX: usize = 8;
 
 /// What waits to be gossiped.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,13 +38,15 @@ pub(crate) struct Outgoing {
     empty: bool,
     /// Messages that were ever queued.
     pushed: u64,
+    #[serde(default)]
+    pub(crate) shares: Shares,
     /// Boxed: mostly empty, and what a node touches for every packet is better kept together.
     queues: Box<[BroadcastQueue<Bytes>; 3]>,
 }
 
 impl Default for Outgoing {
     fn default() -> Self {
-        Self { empty: true, pushed: 0, queues: Default::default() }
+        Self { empty: true, pushed: 0, shares: Shares::default(), queues: Default::default() }
     }
 }
 
@@ -113,35 +117,23 @@ impl Outgoing {
         Some(ticket)
     }
 
-    /// Hands out messages that fit, most urgent queue first. `take.overhead` counts the user-message byte already.
-    /// `round`: see [`Outgoing::round`].
+    /// Hands out the messages of one queue that fit. `round`: see [`Outgoing::round`].
     pub(crate) fn take(
         &mut self,
+        kind: QueueKind,
         take: Take,
         round: Option<u32>,
         config: &Config,
-        mut emit: impl FnMut(&Bytes),
+        emit: impl FnMut(&Bytes),
     ) -> Taken {
-        let mut taken = Taken::default();
-        for (queue, kind) in self.queues.iter_mut().zip(KINDS) {
-            if queue.is_empty() {
-                continue;
+        let queue = &mut self.queues[kind as usize];
+        let taken = match round.filter(|_| kind != QueueKind::Intent) {
+            Some(round) => {
+                let round = (!is_overloaded(queue, kind, config)).then_some(round);
+                take_in_order(queue, take, round, config, emit)
             }
-            let take = Take {
-                room: take.room.saturating_sub(taken.bytes),
-                parts_max: take.parts_max - taken.parts,
-                ..take
-            };
-            let more = match round.filter(|_| kind != QueueKind::Intent) {
-                Some(round) => {
-                    let round = (!is_overloaded(queue, kind, config)).then_some(round);
-                    take_in_order(queue, take, round, config, &mut emit)
-                }
-                None => queue.take(take, &mut emit, |_finished| ()),
-            };
-            taken.bytes += more.bytes;
-            taken.parts += more.parts;
-        }
+            None => queue.take(take, emit, |_finished| ()),
+        };
         self.note_empty();
         taken
     }
@@ -149,6 +141,24 @@ impl Outgoing {
     /// Transmissions after which a message is finished: `n` counts all members Serf knows, in every status.
     pub(crate) fn transmit_limit(swim: &Swim, config: &Config) -> u32 {
         retransmit_limit(config.retransmit_mult, swim.records_len())
+    }
+
+    /// That limit for one queue. Random targets miss more members under loss, so queries and events are then sent twice as often.
+    pub(crate) fn limit_of(
+        &self,
+        kind: QueueKind,
+        now: Instant,
+        swim: &Swim,
+        config: &Config,
+    ) -> u32 {
+        let repeats =
+            kind != QueueKind::Intent && swim.sees_loss(now) && self.len(kind) <= REPEATED_MAX;
+        Self::transmit_limit(swim, config).saturating_mul(1 + u32::from(repeats))
+    }
+
+    /// Whether a queue can send anything, if only the first `early` transmissions are free.
+    pub(crate) fn has_sendable(&self, kind: QueueKind, early: u32) -> bool {
+        self.queues[kind as usize].has_sendable(early)
     }
 
     /// Successive packets that carry the same events and queries; `None` if their order is not kept. If one gossip tick

@@ -11,6 +11,7 @@ mod precedence;
 mod probe;
 mod push_pull;
 mod relay;
+mod returns;
 mod rival;
 mod spread;
 mod suspicion;
@@ -75,6 +76,8 @@ pub(crate) struct Swim {
     queue: BroadcastQueue<PackedFact>,
     gossip_phase: u64,
     spread: spread::Spread,
+    #[serde(default)]
+    returns: returns::Returns,
     /// The random wait before the first push/pull period is over.
     push_pull_staggered: bool,
 }
@@ -119,6 +122,7 @@ impl Swim {
             look: None,
             queue: BroadcastQueue::default(),
             gossip_phase: 0,
+            returns: returns::Returns::default(),
             spread: spread::Spread::default(),
             push_pull_staggered,
         };

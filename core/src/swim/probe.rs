@@ -190,6 +190,7 @@ impl Swim {
         let relays = u32::try_from(relays.len()).expect("at most 64 relays");
         cx.trace(Trace::ProbeIndirect { target, seq_no, relays, stream });
         round.indirect = true;
+        self.note_loss(cx);
         cx.timers.set(TimerKind::ProbeWindow, round.window_end);
         self.probe = Some(round);
     }

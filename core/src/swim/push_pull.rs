@@ -1,6 +1,7 @@
 //! Anti-entropy: when full state is exchanged, which exchanges are refused, and how the remote state is merged.
 
 use crate::config::Mutant;
+use crate::config::rule_table::Correction;
 use crate::layer::{Name, Send, SwimCx};
 use crate::math::push_pull_interval;
 use crate::pool::{NodeId, Vsn};
@@ -57,11 +58,24 @@ impl Swim {
     }
 
     /// Re-arms the period, counted from now, with the current size of the table.
-    pub(crate) fn schedule_push_pull(&self, cx: &mut SwimCx<'_>) {
+    pub(crate) fn schedule_push_pull(&mut self, cx: &mut SwimCx<'_>) {
         let base = duration_nanos(cx.config.push_pull_interval);
         if base > 0 {
-            let wait = push_pull_interval(base, self.table.len());
+            let period = push_pull_interval(base, self.table.len());
+            let wait = self.returns.wait(cx.now, merge_base(cx), period, cx.rng);
             cx.timers.set(TimerKind::PushPull, cx.now.plus_nanos(wait));
+        }
+    }
+
+    /// A failed or reaped member is back. A push/pull that is running schedules the next one when it ends.
+    pub(crate) fn on_return(&mut self, cx: &mut SwimCx<'_>) {
+        if Correction::Merges.holds(cx.config.rules())
+            && merge_base(cx) > 0
+            && self.returns.add(cx.now, merge_base(cx))
+            && cx.timers.is_set(TimerKind::PushPull)
+        {
+            self.push_pull_staggered = true;
+            self.schedule_push_pull(cx);
         }
     }
 
@@ -129,4 +143,9 @@ impl Swim {
             (_, None) => {}
         }
     }
+}
+
+/// The time from which those of a merge derive.
+fn merge_base(cx: &SwimCx<'_>) -> u64 {
+    duration_nanos(cx.config.push_pull_interval.min(cx.config.reconnect_interval))
 }

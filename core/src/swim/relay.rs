@@ -39,6 +39,7 @@ impl Swim {
             cx.stats.drop(DropReason::RelaysFull);
             return;
         }
+        self.note_loss(cx);
         let seq_no = self.next_seq_no();
         let deadline = cx.now + cx.config.probe_timeout;
         let relay = Relay {

@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::pool::NodeId;
 use crate::swim::Swim;
@@ -15,6 +16,8 @@ use crate::trace::MemberState;
 /// Gossip rounds in a row. Each takes the place of a later tick, so that a storm is sent at Serf's rate and in full packets. A
 /// third one would spend the whole transmit limit of a small cluster within milliseconds.
 const EAGER_BURST: u64 = 2;
+/// For so many probe intervals, an unanswered ping counts as a sign of loss.
+const LOSS_INTERVALS: u32 = 10;
 /// One neighbor per round, in this order.
 const NEIGHBORS: [Neighbor; 3] = [Neighbor::Next, Neighbor::Previous, Neighbor::SecondNext];
 
@@ -48,6 +51,9 @@ pub(super) struct Spread {
     /// A batch has ripened since the last round.
     #[serde(default)]
     is_late: bool,
+    /// Until when this node assumes that packets get lost.
+    #[serde(default)]
+    lossy_until: Instant,
 }
 
 impl Swim {
@@ -74,6 +80,18 @@ impl Swim {
     /// event that gossip brings for a new one.
     pub(crate) fn hold_eager_round(&mut self) {
         self.spread.is_held = self.has_broadcasts();
+    }
+
+    /// A ping of this node, or of one that asks it to relay, has got no answer.
+    pub(super) fn note_loss(&mut self, cx: &SwimCx<'_>) {
+        if Correction::RepeatsUnderLoss.holds(cx.config.rules()) {
+            self.spread.lossy_until =
+                cx.now + cx.config.probe_interval.saturating_mul(LOSS_INTERVALS);
+        }
+    }
+
+    pub(crate) fn sees_loss(&self, now: Instant) -> bool {
+        now < self.spread.lossy_until
     }
 
     pub(crate) fn has_late_round(&self) -> bool {

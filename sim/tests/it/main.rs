@@ -50,6 +50,7 @@ mod server_history;
 mod server_mutants;
 mod servers;
 mod splits;
+mod storms;
 mod swarm;
 mod swarm_servers;
 mod sweep;

@@ -245,16 +245,15 @@ impl Script {
         let [mut intents, mut queries, mut events] = queued;
         let everything =
             Take { late: 0, overhead: 0, room: usize::MAX / 2, parts_max: 1_000, limit: 0 };
-        self.node.serf.outgoing.take(
-            everything,
-            None,
-            &self.node.config,
-            |message| match described(message) {
-                (SerfMessageType::Query, message) => queries.push(message),
-                (SerfMessageType::UserEvent, message) => events.push(message),
-                (_, message) => intents.push(message),
-            },
-        );
+        for kind in crate::serf::outgoing::KINDS {
+            self.node.serf.outgoing.take(kind, everything, None, &self.node.config, |message| {
+                match described(message) {
+                    (SerfMessageType::Query, message) => queries.push(message),
+                    (SerfMessageType::UserEvent, message) => events.push(message),
+                    (_, message) => intents.push(message),
+                }
+            });
+        }
         let recent = self.node.serf.intents.iter().map(|(name, intent)| {
             let kind = if intent.kind == IntentKind::Join { "join" } else { "leave" };
             (name.to_owned(), json!({ "type": kind, "ltime": intent.ltime }))

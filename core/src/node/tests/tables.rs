@@ -135,12 +135,19 @@ fn recorded_drain_order() {
         }
         // Our queue counts one byte of the recorded overhead as part of the message.
         let overhead = number::<usize>(&case["overhead"]) - 1;
-        let take =
+        let mut take =
             Take { late: 0, overhead, room: number(&case["limit"]), parts_max: 100, limit: 4 };
         let mut got = Vec::new();
-        alone.node.serf.outgoing.take(take, None, &alone.node.config, |message| {
-            got.push(String::from_utf8_lossy(&message[..2]).into_owned());
-        });
+        for kind in crate::serf::outgoing::KINDS {
+            take.room -= alone
+                .node
+                .serf
+                .outgoing
+                .take(kind, take, None, &alone.node.config, |message| {
+                    got.push(String::from_utf8_lossy(&message[..2]).into_owned());
+                })
+                .bytes;
+        }
         assert_eq!(Value::from(got), case["got"], "{case}");
     }
 }

@@ -4,6 +4,7 @@
 //! own, and they are evenly spaced, so the same packets find a repaired link sooner.
 
 use super::{MERGE_RETURNS, move_push_pull};
+use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::pool::{NodeId, ring_position};
 use crate::serf::{Life, Serf};
@@ -27,7 +28,7 @@ impl Serf {
         if cx.now.nanos_since(core::mem::replace(&mut heal.changed, cx.now)) > interval {
             heal.returns = 0;
         }
-        if failed.is_none() {
+        if failed.is_none() && !Correction::Merges.holds(cx.config.rules()) {
             heal.returns += 1;
             if heal.returns == MERGE_RETURNS {
                 move_push_pull(interval / 2, interval / 4, cx);

@@ -29,6 +29,8 @@ pub(super) const REPLACED_SEED: &str = "replaced-seed";
 
 const SMALL: (u64, u64) = (3, 9);
 const LARGE: (u64, u64) = (10, 64);
+/// News about members fills the packets.
+const HUNDREDS: (u64, u64) = (200, 300);
 
 const fn situation(name: &'static str, nodes: (u64, u64), draw: fn(&mut Draft)) -> Situation {
     Situation {
@@ -83,9 +85,10 @@ pub(super) static SITUATIONS: LazyLock<Vec<Situation>> = LazyLock::new(|| {
 });
 
 /// Small and large clusters are judged apart, so that a gain in one cannot hide a loss in the other.
-const OF_LAN: [Situation; 39] = [
+const OF_LAN: [Situation; 41] = [
     situation("loss", SMALL, loss),
     situation("loss", LARGE, loss),
+    situation("loss", HUNDREDS, heavy_loss),
     situation("receiver-blackout", SMALL, |it| blackout(it, "host2")),
     situation("receiver-blackout", LARGE, |it| blackout(it, "host2")),
     situation("sender-blackout", SMALL, |it| blackout(it, "host1")),
@@ -103,6 +106,7 @@ const OF_LAN: [Situation; 39] = [
     situation("cut-off", LARGE, |it| partition(it, 1)),
     situation("partition", SMALL, |it| partition(it, it.nodes / 2)),
     situation("partition", LARGE, |it| partition(it, it.nodes / 2)),
+    situation("partition", HUNDREDS, busy_partition),
     situation("pause", SMALL, pause),
     situation("pause", LARGE, pause),
     situation("move", SMALL, moves),
@@ -137,6 +141,29 @@ fn loss(draft: &mut Draft) {
     draft.network.push_str(&format!(", loss = 0.{percent:02}"));
     traffic(draft, 1_000, every, 8);
     draft.duration = 32_000;
+}
+
+/// An event of up to 400 bytes, and a query.
+fn announcement(draft: &mut Draft, at: u64) {
+    let payload = "x".repeat(usize::try_from(draft.number(0, 400)).unwrap_or_default());
+    draft.work(at, &format!("event = \"e\"\npayload = \"{payload}\"\nfrom = \"host1\""));
+    draft.work(at, "query = \"q\"\nack = true\nfrom = \"host1\"");
+}
+
+fn heavy_loss(draft: &mut Draft) {
+    let percent = draft.number(10, 30);
+    draft.network.push_str(&format!(", loss = 0.{percent}"));
+    announcement(draft, 4_000);
+    draft.duration = 8_100;
+}
+
+/// Announcements follow the cut and the repair.
+fn busy_partition(draft: &mut Draft) {
+    let (side, after) = (draft.nodes * draft.number(5, 9) / 10, draft.number(1_000, 7_000));
+    draft.fault(0, Some(25_000), &format!("partition = \"host1..host{side}\""));
+    announcement(draft, after);
+    announcement(draft, 25_000 + after);
+    draft.duration = 45_000;
 }
 
 /// Five blackouts, each from just before an event and a query. Other events may come in between.

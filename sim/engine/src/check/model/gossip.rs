@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use uwasa_core::config::Config;
+use uwasa_core::internal::Correction;
 use uwasa_core::msg::serf::{QueryMessage, SerfMessageType, UserEventMessage};
 use uwasa_core::msg::swim::MessageType;
 use uwasa_core::pool::NodeId;
@@ -19,11 +20,15 @@ use super::table::{Row, digits};
 use super::wire::{Message, OVERHEAD};
 use super::{Stop, Verdict};
 
-/// In the order in which they fill a packet.
+/// In the order in which a packet lists them.
 const QUEUES: [&str; 4] = ["facts", "intents", "queries", "user events"];
 /// The model's cost per input grows with the queues.
 const ENTRIES_MAX: usize = 1_024;
 const PARTS_MAX: usize = 120;
+/// The most gossip packets in a row that may pass over a queue, beyond a round for each of the others.
+const PASSED_OVER_MAX: u32 = 16;
+/// The longest queue of queries or events that is repeated under loss.
+const REPEATED_MAX: usize = 8;
 
 #[derive(Default)]
 struct Entry {
@@ -43,8 +48,14 @@ struct Entry {
 pub(super) struct Queues {
     entries: BTreeMap<Bytes, Entry>,
     pushed: u64,
-    /// The transmit limits of facts and of the other queues: the lower and the higher of those before and after this call.
-    limits: [[u32; 2]; 2],
+    /// The transmit limits of the queues: the lower and the higher of those before and after this call.
+    limits: [[u32; 2]; 4],
+    /// Until when the node has signs of loss, and whether it had them before this call.
+    lossy_until: Nanos,
+    was_lossy: bool,
+    passed_over: [u32; 4],
+    /// The packets with other broadcasts that must still leave before facts are sure to go first.
+    facts_first_in: u32,
     /// When something was last queued at the end of a call.
     busy_at: Option<Nanos>,
     round_by: Option<Nanos>,
@@ -82,6 +93,52 @@ impl Queues {
         self.entries.get(message).map_or(Some(false), |it| (it.doubtful == 0).then_some(true))
     }
 
+    pub(super) fn note_loss(&mut self, step: &Step<'_>) {
+        if Correction::RepeatsUnderLoss.holds(&step.rules) {
+            self.lossy_until = step.now + 10 * duration_nanos(step.config.probe_interval);
+        }
+    }
+
+    /// Derives the limits of queries and events from that of intents.
+    fn update_limits(&mut self, now: Nanos) {
+        let [low, high] = self.limits[1];
+        for queue in 2..QUEUES.len() {
+            let own = self.entries.values().filter(|it| it.queue == queue);
+            let sure = own.clone().filter(|it| !it.is_new && !it.is_replaced && it.doubtful == 0);
+            let must =
+                self.was_lossy && own.map(|it| it.doubtful.max(1)).sum::<usize>() <= REPEATED_MAX;
+            let may = now < self.lossy_until && sure.count() <= REPEATED_MAX;
+            self.limits[queue] = [low << u32::from(must), high << u32::from(may)];
+        }
+    }
+
+    /// No queue starves another, whatever the sizes of their messages.
+    fn check_fairness(&mut self, datagram: &Datagram, step: &Step<'_>) -> Verdict {
+        let mut waits = [false; 4];
+        for (message, it) in &self.entries {
+            waits[it.queue] |= datagram.explained == 0
+                && !it.is_new
+                && message.len() + OVERHEAD <= room(step)
+                && self.is_sendable(it, step);
+        }
+        let most = PASSED_OVER_MAX + 3 * step.config.gossip_nodes;
+        let (taken, are_first) =
+            (&datagram.messages[datagram.explained..], self.facts_first_in == 0);
+        self.facts_first_in = self.facts_first_in.saturating_sub((!taken.is_empty()).into());
+        for it in taken.iter().filter_map(|it| self.entries.get(it)) {
+            if it.queue == 0 {
+                self.facts_first_in = most;
+            }
+            (waits[it.queue], self.passed_over[it.queue]) = (false, 0);
+        }
+        ensure!(!(are_first && waits[0]), "delays news about a member for other messages");
+        for ((name, waits), count) in QUEUES.iter().zip(waits).zip(&mut self.passed_over) {
+            *count += u32::from(waits);
+            ensure!(*count <= most, "starves its {name}: {count} packets in a row have none");
+        }
+        Ok(())
+    }
+
     pub(super) fn duties(&self, duty: &mut Duty) {
         self.round_by.iter().for_each(|at| duty.add(*at, "gossip"));
     }
@@ -89,9 +146,7 @@ impl Queues {
     /// Whether a message is sure to be sent in the next packet that has room. The last transmissions wait for the late round.
     fn is_sendable(&self, entry: &Entry, step: &Step<'_>) -> bool {
         let is_early = |limit: &u32| entry.sent + late(*limit, step) < *limit;
-        entry.doubtful == 0
-            && !entry.is_replaced
-            && self.limits[entry.queue.min(1)].iter().all(is_early)
+        entry.doubtful == 0 && !entry.is_replaced && self.limits[entry.queue].iter().all(is_early)
     }
 
     /// Whether a packet has all that it should, before its messages are counted.
@@ -110,13 +165,19 @@ impl Queues {
                 Some(((it.queue, it.sent), message.len()))
             })
             .collect();
+        let is_fair = Correction::FairQueues.holds(&step.rules);
+        let left =
+            if taken.len() < PARTS_MAX { room.saturating_sub(size(&mut taken.iter())) } else { 0 };
         let last = ranks.iter().map(|it| it.0).max();
         for (message, entry) in &self.entries {
             let rank = (entry.queue, entry.sent);
             let outranks = entry.queue < 2
                 && Some(rank) < last
-                && ranks.iter().any(|&(other, len)| rank < other && message.len() <= len);
-            let is_due = (all_fit || outranks) && !entry.is_new && self.is_sendable(entry, step);
+                && ranks.iter().any(|&(other, len)| {
+                    rank < other && message.len() <= len && (!is_fair || rank.0 == other.0)
+                });
+            let fits = all_fit || entry.queue < 2 && message.len() + OVERHEAD <= left;
+            let is_due = (fits || outranks) && !entry.is_new && self.is_sendable(entry, step);
             ensure!(
                 !is_due || taken.contains(message),
                 "leaves out of a packet {}, although it is its turn",
@@ -136,17 +197,32 @@ impl Queues {
             {
                 continue;
             }
-            let before = messages
-                .iter()
-                .filter(|it| self.entries.get(*it).is_none_or(|it| it.queue < queue));
-            let room = room(step).saturating_sub(before.map(|it| it.len() + OVERHEAD).sum());
             let queued = entries.map(|(message, it)| Queued {
                 message,
                 serial: it.serial,
                 sent: it.sent,
                 is_late: !self.is_sendable(it, step),
             });
-            order::check(queued.collect(), queue == 2, &Packet { messages, room, round }, step)?;
+            // `earlier` has a bit for each queue that has chosen before this one.
+            let check = |earlier: u8| {
+                let is_earlier = |it: &Entry| it.queue != queue && earlier >> it.queue & 1 == 1;
+                let before =
+                    messages.iter().filter(|it| self.entries.get(*it).is_none_or(is_earlier));
+                let room = room(step).saturating_sub(before.map(|it| it.len() + OVERHEAD).sum());
+                order::check(
+                    queued.clone().collect(),
+                    queue == 2,
+                    &Packet { messages, room, round },
+                    step,
+                )
+            };
+            let in_order = check((1 << queue) - 1);
+            if in_order.is_err()
+                && !(Correction::FairQueues.holds(&step.rules)
+                    && (0..16).any(|it| check(it).is_ok()))
+            {
+                return in_order;
+            }
         }
         Ok(())
     }
@@ -172,7 +248,7 @@ impl Queues {
                 ensure!(is_ordered, "does not write the greatest Lamport time first");
             }
             entry.sent += 1;
-            let [low, high] = self.limits[entry.queue.min(1)];
+            let [low, high] = self.limits[entry.queue];
             if entry.sent >= high && entry.doubtful == 0 {
                 self.entries.remove(message);
             } else if entry.sent >= low {
@@ -262,13 +338,14 @@ impl Process {
         }
     }
 
-    fn transmit_limits(&self, config: &Config) -> [u32; 2] {
-        [self.table.len(), self.table.count(|it| it.status.is_some())]
-            .map(|it| config.retransmit_mult * digits(it))
+    fn transmit_limits(&self, config: &Config) -> [u32; 4] {
+        let all = self.table.count(|it| it.status.is_some());
+        [self.table.len(), all, all, all].map(|it| config.retransmit_mult * digits(it))
     }
 
     pub(super) fn begin_transmissions(&mut self, step: &Step<'_>) {
         self.queues.limits = self.transmit_limits(step.config).map(|it| [it; 2]);
+        self.queues.was_lossy = step.now < self.queues.lossy_until;
     }
 
     fn hears_gossip(&self, row: &Row, step: &Step<'_>) -> bool {
@@ -299,6 +376,10 @@ impl Process {
         let mut packets = 0;
         for datagram in &step.outputs.datagrams {
             let is_gossip = datagram.explained == 0;
+            self.queues.update_limits(step.now);
+            if Correction::FairQueues.holds(&step.rules) {
+                self.queues.check_fairness(datagram, step)?;
+            }
             if is_gossip
                 || datagram.explained == 1
                     && !datagram.is_bare
@@ -315,8 +396,10 @@ impl Process {
             ensure!(step.is_timeout || !is_gossip, "gossips between its rounds");
             packets += usize::from(is_gossip);
         }
+        self.queues.update_limits(step.now);
         self.check_round(packets, has_news, step)?;
         self.queues.limits = after.map(|it| [it; 2]);
+        self.queues.update_limits(step.now);
         // A probe in the same instant may have emptied the queue before the round.
         let is_old = |it: &Entry| !it.is_new && self.queues.is_sendable(it, step);
         if step.is_timeout && !self.queues.entries.values().any(is_old) {

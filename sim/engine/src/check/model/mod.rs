@@ -217,7 +217,11 @@ impl GossipChecker for Checker {
 mod tests {
     use uwasa_sim_scenario::Spec;
 
-    use crate::run::{Options, run};
+    use super::*;
+    use crate::check::Invariants;
+    use crate::fact::WorldView;
+    use crate::observer::Observer;
+    use crate::run::{Options, Simulation, run};
 
     const SCENARIO: &str = "
 title = 't'
@@ -253,6 +257,43 @@ work = [
         let missing = anchors.iter().filter(|it| !table.contains(&format!("#{it})")));
         assert_eq!(Vec::from_iter(missing), [""; 0], "add them to docs/internals/model.md");
         assert!(super::SECTIONS.iter().all(|it| anchors.iter().any(|anchor| anchor == it.1)));
+    }
+
+    /// Judges a world by the rules of another scenario.
+    #[derive(Debug)]
+    struct Judge<'a>(&'a Scenario, Invariants, &'a mut String);
+
+    impl Observer for Judge<'_> {
+        fn observe(&mut self, _: Moment, _: &Fact<'_>, _: WorldView<'_>) {}
+
+        fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>) {
+            self.1.observe_io(moment, io, WorldView { scenario: self.0, ..world });
+        }
+
+        fn observe_end(&mut self, world: WorldView<'_>) {
+            let verdicts = self.1.judge(world.fabric.now, world);
+            self.2.extend(verdicts.into_iter().filter_map(|it| Some(it.first?.text)));
+        }
+    }
+
+    #[test]
+    fn it_finds_that_0_1_4_starves_events() {
+        let long = "x".repeat(470);
+        let text = format!(
+            "title = 't'\nnodes = 16\nduration = '9s'
+            work = [{{ at = '1s', set_tags = {{ a = '{long}' }}, nodes = ['*'] }},
+            {{ at = '2s', event = 'e', payload = '{}' }}]",
+            &long[..400]
+        );
+        let today = Spec::of(&text);
+        for (release, starves) in [("0.1.4", true), ("0.1.5", false)] {
+            let (spec, mut found) =
+                (Spec::of(&format!("config.release = '{release}'\n{text}")), String::new());
+            let invariants = Invariants::only(today.root(), None, &|it| it == "protocol");
+            let judge = Box::new(Judge(today.root(), invariants, &mut found));
+            _ = Simulation::observed(&spec, 1, &Options::default(), Some(judge)).finish();
+            assert_eq!(found.contains("starves its user events"), starves, "{release}: {found}");
+        }
     }
 
     #[test]

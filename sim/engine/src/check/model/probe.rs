@@ -222,6 +222,7 @@ impl Process {
             it.state == Some(MemberState::Alive)
                 && ![self.me, probe.target.node].contains(&it.profile.node)
         };
+        self.queues.note_loss(step);
         let mut asked = Vec::new();
         for datagram in 0..step.outputs.datagrams.len() {
             let datagram = &step.outputs.datagrams[datagram];
@@ -345,6 +346,7 @@ impl Process {
         let Some((seq_no, _)) = ping else {
             return Err(Stop::broken(format!("does not relay a ping for {}", request.node)));
         };
+        self.queues.note_loss(step);
         self.probes.relays.push(Relay {
             seq_no,
             requester: requester(&request.source, from),

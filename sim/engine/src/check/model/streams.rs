@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
+use uwasa_core::internal::Correction;
 use uwasa_core::io::StreamId;
 use uwasa_core::msg::serf::{LeaveIntent, UserEventMessage};
 use uwasa_core::msg::swim::{Alive, MessageType, PushPullNode};
@@ -506,8 +507,8 @@ impl Process {
             .count(|it| it.state == Some(MemberState::Alive) && it.profile.node != self.me);
         // A small table may yield no peer at a tick, though hardly ever twelve times in a row.
         let ticks = if self.table.sure_choice(1, peers) > 0 { 2 } else { 12 };
-        // The push/pulls that follow a merge take the place of the periodic one.
-        let merging = if step.rules.heal_partitions {
+        // Until 0.1.4, the push/pulls that followed a merge took the place of the periodic one.
+        let merging = if step.rules.heal_partitions && !Correction::Merges.holds(&step.rules) {
             2 * duration_nanos(step.config.reconnect_interval)
         } else {
             0

@@ -1,0 +1,53 @@
+//! Events, queries and merges while packets are full or lost. Release 0.1.4 misses each expectation.
+
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_scenario::Spec;
+
+#[track_caller]
+fn is_corrected(seeds: u64, text: &str) {
+    for (release, is_met) in [("0.1.5", true), ("0.1.4", false)] {
+        let spec = Spec::of(&format!("title = 't'\nconfig.release = '{release}'\n{text}"));
+        let miss = (1..=seeds).find_map(|seed| {
+            let result = run(&spec, seed, &Options::default()).into_root().result;
+            let broken = result.invariants.iter().find(|it| it.standing == Standing::Fail);
+            assert!(broken.is_none(), "{release}, seed {seed}: {broken:?}");
+            result.verdicts.into_iter().find(|it| !it.held)
+        });
+        assert_eq!(miss.is_none(), is_met, "{release}: {miss:?}");
+    }
+}
+
+#[test]
+fn facts_starve_neither_events_nor_large_queries() {
+    let [tag, event, query] = [480, 400, 880].map(|len| "x".repeat(len));
+    let text = format!(
+        "nodes = 30\nduration = '6s'
+        work = [{{ at = '1s', set_tags = {{ a = '{tag}' }}, nodes = ['*'] }},
+          {{ at = '2s', event = 'e', payload = '{event}' }},
+          {{ at = '2s', query = 'q', ack = true, payload = '{query}' }}]
+        expect = [{{ event_coverage = {{ event = 'e', share = 0.95, within = '2s' }} }},
+          {{ query = {{ name = 'q', acks = 0.95 }} }}]"
+    );
+    is_corrected(2, &text);
+}
+
+#[test]
+fn the_transmit_limit_leaves_no_member_out_under_loss() {
+    let text = "nodes = 30\nduration = '5.1s'\nnetwork.loss = 0.3
+        work = [{ at = '3s', event = 'e' }]
+        expect = [{ event_coverage = { event = 'e', within = '2s' } }]";
+    is_corrected(20, text);
+}
+
+#[test]
+fn a_merge_does_not_wait_for_gossip_also_with_a_crash_and_serfs_members() {
+    let text = format!(
+        "nodes = {{ count = 70, tags = {{ a = '{}' }} }}\nduration = '55s'
+        node = [{{ nodes = 'host32..host38', rules = 'serf' }}]
+        fault = [{{ at = '0s', for = '35s', partition = [0.5, 0.5] }}, {{ at = '36s', crash = 'host3' }}]
+        expect = [{{ figure = {{ name = 'split_merged', at_most = '12s' }} }}, {{ detected = {{ node = 'host3', within = '18s' }} }}]",
+        "x".repeat(480)
+    );
+    is_corrected(2, &text);
+}
